@@ -154,16 +154,6 @@ impl MetadataWriter {
         Ok(self.check_leadership().await?)
     }
 
-    /// Has the quorum confirm that this controller still leads as in `led`. A decision without records needs that if its answer is
-    /// final, because a leader that was paused learns only from the quorum that it has been replaced.
-    ///
-    /// # Errors
-    /// NOT_CONTROLLER.
-    pub(crate) async fn confirm_leadership(&self, led: LeaderAndEpoch) -> Result<(), KafkaError> {
-        self.log.end().await.map_err(|_| KafkaError::NotController)?;
-        if self.check_leads().await?.epoch == led.epoch { Ok(()) } else { Err(KafkaError::NotController) }
-    }
-
     /// Waits for the end of [`WriteLocks::deletions_paused`].
     ///
     /// # Errors
@@ -242,7 +232,7 @@ impl MetadataWriter {
     }
 
     /// Decides on the newest image, writes the result, and returns once it is committed. `decide` may be called again,
-    /// if another writer was faster.
+    /// if another writer was faster. A refusal, or a result without records, is returned once the quorum has confirmed this leader.
     ///
     /// # Errors
     /// The errors of `decide`. NOT_CONTROLLER: this controller is not the leader, or no longer is, or may not write any
@@ -278,12 +268,17 @@ impl MetadataWriter {
         wait_max: Duration,
         decide: impl Fn(&MetadataImage) -> Result<ControllerResult<A>, KafkaError>,
     ) -> Result<CommittedWrite<A>, KafkaError> {
-        self.try_write(class, wait_max, decide).await.map_err(|why| {
-            if matches!(why, MetadataWriteError::Log(_) | MetadataWriteError::TooManyConflicts) {
-                tracing::warn!(error = migration::error_chain(&why), "a change was not written");
-            }
-            why.into()
-        })
+        self.try_write(class, wait_max, decide).await.map_err(report_write_error)
+    }
+
+    /// [`Self::write`] for the controller's own periodic duties. Nobody gets an answer, so a decision without records does not involve the quorum.
+    pub(crate) async fn write_unprompted<A>(
+        &self,
+        class: WriteClass,
+        decide: impl Fn(&MetadataImage) -> Result<ControllerResult<A>, KafkaError>,
+    ) -> Result<A, KafkaError> {
+        let led = self.check_leads().await?;
+        Ok(self.decide_and_append(led, class, GATE_WAIT_MAX, decide).await.map_err(report_write_error)?.answer)
     }
 
     /// [`Self::write_within`] for callers that need the position, or the exact reason for a failure.
@@ -296,12 +291,34 @@ impl MetadataWriter {
         wait_max: Duration,
         decide: impl Fn(&MetadataImage) -> Result<ControllerResult<A>, KafkaError>,
     ) -> Result<CommittedWrite<A>, MetadataWriteError> {
+        let led = self.check_leadership().await?;
+        let written = self.decide_and_append(led, class, wait_max, decide).await;
+        if matches!(written, Ok(CommittedWrite { records: 0, .. }) | Err(MetadataWriteError::Undecided(_))) {
+            self.confirm_leadership(led).await?;
+        }
+        written
+    }
+
+    /// Has the quorum confirm that this controller still leads as in `led`, which an append does by itself. A leader that was paused
+    /// and replaced would otherwise give final answers from an old image: that no ACL matches a deletion, or that a topic is unknown,
+    /// after which a broker never asks for that ISR again (`Partition.handleAlterPartitionError`).
+    async fn confirm_leadership(&self, led: LeaderAndEpoch) -> Result<(), MetadataWriteError> {
+        self.log.end().await.map_err(|_| MetadataWriteError::NotLeading)?;
+        if self.check_leadership().await?.epoch == led.epoch { Ok(()) } else { Err(MetadataWriteError::NotLeading) }
+    }
+
+    async fn decide_and_append<A>(
+        &self,
+        led: LeaderAndEpoch,
+        class: WriteClass,
+        wait_max: Duration,
+        decide: impl Fn(&MetadataImage) -> Result<ControllerResult<A>, KafkaError>,
+    ) -> Result<CommittedWrite<A>, MetadataWriteError> {
         let decide = |image: &MetadataImage| {
             decide(image)
                 .and_then(|it| self.keep_apart_from_deleted_topics(it, image))
                 .map_err(MetadataWriteError::Undecided)
         };
-        let led = self.check_leadership().await?;
         tokio::select! {
             biased;
             () = async {
@@ -415,6 +432,13 @@ impl MetadataWriter {
         }
         Ok(end)
     }
+}
+
+fn report_write_error(error: MetadataWriteError) -> KafkaError {
+    if matches!(error, MetadataWriteError::Log(_) | MetadataWriteError::TooManyConflicts) {
+        tracing::warn!(error = migration::error_chain(&error), "a change was not written");
+    }
+    error.into()
 }
 
 fn zookeeper_timeout_error() -> Error {
@@ -587,6 +611,18 @@ mod tests {
         });
         assert_eq!(refused, Err(KafkaError::NotController));
         assert_eq!(gate.status().timed_out, 0);
+    }
+
+    #[tokio::test]
+    async fn a_replaced_leader_neither_refuses_nor_says_that_there_is_nothing_to_do() {
+        for answer in [Ok(()), Err(KafkaError::UnknownTopicId)] {
+            let (log, writer, _) = led().await;
+            let decide = |_: &MetadataImage| {
+                log.elect(NodeId(3001));
+                answer.map(|answer| ControllerResult { records: Vec::new(), answer })
+            };
+            assert_eq!(writer.write(WriteClass::Settings, decide).await, Err(KafkaError::NotController), "{answer:?}");
+        }
     }
 
     #[tokio::test]

@@ -100,17 +100,7 @@ impl PartitionService {
             let fitness = ClusterFitness { image, in_zookeeper: Some(&there) };
             alter_partitions(&fitness, id, epoch, &convert_isr_changes(request, version, image)?, version)
         };
-        let outcomes = async {
-            let led = self.writer.check_leads().await?;
-            let outcomes = self.writer.write(WriteClass::LeaderAndIsr, decide).await?;
-            // A broker that is told that its topic is unknown never asks again (`Partition.handleAlterPartitionError`), and the topic may
-            // be one that our successor has created.
-            if outcomes.iter().any(|(_, outcome)| outcome.is_err()) {
-                self.writer.confirm_leadership(led).await?;
-            }
-            Ok::<_, KafkaError>(outcomes)
-        };
-        match outcomes.await {
+        match self.writer.write(WriteClass::LeaderAndIsr, decide).await {
             Ok(outcomes) => response.with_topics(build_isr_change_results(request, outcomes)),
             Err(error) => response.with_error_code(error.code()),
         }
@@ -195,7 +185,7 @@ impl PartitionService {
                     let records = follow_offline_replicas(&fitness, self.unclean.by_default, id, &offline);
                     Ok(ControllerResult { answer: !records.is_empty(), records })
                 };
-                match (self.writer.write(WriteClass::LeaderAndIsr, decide).await, offline.partitions.len()) {
+                match (self.writer.write_unprompted(WriteClass::LeaderAndIsr, decide).await, offline.partitions.len()) {
                     (Ok(false), _) => {}
                     (Ok(true), 0) => tracing::info!(broker = %id, "all replicas of a broker work again"),
                     (Ok(true), replicas) => tracing::warn!(broker = %id, replicas, "a log directory has failed"),
@@ -217,7 +207,7 @@ impl PartitionService {
                 let answer = records.len();
                 Ok(ControllerResult { records, answer })
             };
-            match self.writer.write(WriteClass::LeaderAndIsr, decide).await {
+            match self.writer.write_unprompted(WriteClass::LeaderAndIsr, decide).await {
                 Ok(0) => {}
                 Ok(count) => tracing::info!(count, "restored preferred leaders"),
                 Err(error) => tracing::debug!(%error, "preferred leaders could not be restored"),
@@ -239,7 +229,7 @@ impl PartitionService {
             let answer = (records.len(), image.cluster().brokers().any(|(id, broker)| is_gone(id, broker)));
             Ok(ControllerResult { records, answer })
         };
-        match self.writer.write(WriteClass::LeaderAndIsr, decide).await {
+        match self.writer.write_unprompted(WriteClass::LeaderAndIsr, decide).await {
             Ok((0, more_will_be)) => {
                 if !more_will_be {
                     self.migration.note_leaders_elected(epoch);
