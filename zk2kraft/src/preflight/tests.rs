@@ -154,6 +154,14 @@ async fn each_planted_defect_is_named_by_its_code_and_a_healthy_cluster_by_none(
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_deletion_is_stuck_in_a_cluster_without_a_controller() {
+    let cluster = CapturedCluster::healthy();
+    let mark = ZkOp::create("/admin/delete_topics/audit-log", "", ZkAcl::world_all());
+    cluster.server.foreign(vec![mark, ZkOp::delete("/controller", None)]).unwrap();
+    assert!(codes(&cluster.found("node.id=0").await).contains(&Code::DeletionStuck));
+}
+
+#[tokio::test(start_paused = true)]
 async fn what_others_ran_into_is_found() {
     let id = "EjRWeBI0RniCNFZ4EjRWeQ";
     let topic = |json: &str| vec![("/brokers/topics/t", json.to_owned())];
