@@ -4,6 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use clap::Arg;
+use controller::failure::Failure;
 use controller::monitoring::{MetricFamily, MetricsReading};
 use kafka_config::cluster_settings::{SettingOwner, SettingRole, roles};
 use zk2kraft::program::{all_verbs, command_line};
@@ -23,10 +24,10 @@ pub(crate) struct GeneratedFragment {
     content: FragmentGenerator,
 }
 
-type FragmentGenerator = Box<dyn Fn(&Path) -> Result<String, String>>;
+type FragmentGenerator = Box<dyn Fn(&Path) -> Result<String, Failure>>;
 
 pub(crate) fn fragments() -> Vec<GeneratedFragment> {
-    let fragment = |document: &str, name, content: fn(&Path) -> Result<String, String>| GeneratedFragment {
+    let fragment = |document: &str, name, content: fn(&Path) -> Result<String, Failure>| GeneratedFragment {
         document: document.to_owned(),
         name,
         content: Box::new(content),
@@ -91,8 +92,8 @@ fn flags<'a>(arguments: impl Iterator<Item = &'a Arg>) -> String {
     if rows.is_empty() { rows } else { format!("| | |\n| --- | --- |\n{rows}") }
 }
 
-fn configurations() -> Result<String, String> {
-    let shapes = load_configurations().map_err(|failure| failure.to_string())?;
+fn configurations() -> Result<String, Failure> {
+    let shapes = load_configurations()?;
     let row = |shape: &SampleConfiguration| {
         let (what, source) = (shape.what.replace('|', "\\|"), shape.source.replace('|', "\\|"));
         format!("| `{}` | {what} | {source} |\n", shape.name)
@@ -135,29 +136,34 @@ impl GeneratedFragment {
     ///
     /// # Errors
     /// The error names the document, and what is wrong with it or with the source of the content.
-    pub(crate) fn present_and_fresh(&self, root: &Path) -> Result<(String, String), String> {
+    pub(crate) fn present_and_fresh(&self, root: &Path) -> Result<(String, String), Failure> {
         let present = read(root, &self.document)?;
         let content = (self.content)(root)?;
         let Self { document, name, .. } = self;
-        let fresh = replace(&present, name, &content)
-            .ok_or_else(|| format!("{document} lacks the lines <!-- {name} --> and <!-- /{name} -->, in this order"))?;
+        let fresh = replace(&present, name, &content).ok_or_else(|| {
+            Failure::failed(format!("{document} lacks the lines <!-- {name} --> and <!-- /{name} -->, in this order"))
+        })?;
         Ok((present, fresh))
     }
 }
 
 /// The first table in the documentation of a source file, where it is next to the code that it describes.
-fn table_of(root: &Path, source: &str) -> Result<String, String> {
+fn table_of(root: &Path, source: &str) -> Result<String, Failure> {
     let text = read(root, source)?;
     let lines =
         text.lines().map(|line| line.strip_prefix("//!").or(line.strip_prefix("///")).unwrap_or_default().trim());
     let is_row = |line: &&str| line.starts_with("| ");
     let rows = lines.skip_while(|line| !is_row(line)).take_while(is_row);
     let table: String = rows.flat_map(|row| [row, "\n"]).collect();
-    if table.is_empty() { Err(format!("the documentation of {source} has no table")) } else { Ok(table) }
+    if table.is_empty() {
+        Err(Failure::failed(format!("the documentation of {source} has no table")))
+    } else {
+        Ok(table)
+    }
 }
 
-fn read(root: &Path, file: &str) -> Result<String, String> {
-    fs::read_to_string(root.join(file)).map_err(|error| format!("{file} can't be read: {error}"))
+fn read(root: &Path, file: &str) -> Result<String, Failure> {
+    fs::read_to_string(root.join(file)).map_err(|error| Failure::failed(format!("{file} can't be read: {error}")))
 }
 
 /// The text with new content between the markers; `None` if a marker is missing.
@@ -199,7 +205,7 @@ mod tests {
             .unwrap();
         assert_eq!(table_of(folder.path(), "a.rs").unwrap(), "| a |\n| - |\n");
         fs::write(folder.path().join("b.rs"), "//! Text.\n| Self::Pattern\n").unwrap();
-        assert!(table_of(folder.path(), "b.rs").unwrap_err().contains("b.rs"));
-        assert!(table_of(folder.path(), "c.rs").unwrap_err().contains("c.rs"));
+        assert!(table_of(folder.path(), "b.rs").unwrap_err().to_string().contains("b.rs"));
+        assert!(table_of(folder.path(), "c.rs").unwrap_err().to_string().contains("c.rs"));
     }
 }

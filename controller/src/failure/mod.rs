@@ -29,7 +29,7 @@ pub const CHECK_CREDENTIALS: &str = "check the credentials for ZooKeeper in the 
 /// The failure of a command.
 ///
 /// `Display` is one line: what, and why. With `{:#}` the texts of the remedies follow.
-#[derive(Debug)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Failure {
     exit: ExitStatus,
     what: String,
@@ -46,6 +46,11 @@ impl Failure {
     /// It failed ([`ExitStatus::Failed`]). `what` names the problem, for example "can't write /var/lib/x".
     pub fn failed(what: impl Into<String>) -> Self {
         Self::new(ExitStatus::Failed, what)
+    }
+
+    /// [`Self::failed`] in the words of an error that names the problem by itself.
+    pub fn from_error(error: impl fmt::Display) -> Self {
+        Self::failed(error.to_string())
     }
 
     /// The failure that another process has reported with this code. An unknown one counts as [`ExitStatus::Failed`].
@@ -188,6 +193,8 @@ impl fmt::Display for Failure {
         Ok(())
     }
 }
+
+impl StdError for Failure {}
 
 /// An error and its causes in words, nearest first. A cause that the error before it already quotes is left out.
 #[doc(hidden)]

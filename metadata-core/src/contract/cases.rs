@@ -7,6 +7,7 @@ use std::task::Poll;
 
 use async_trait::async_trait;
 
+use super::BrokenPromise;
 use super::workload::at_latest_version;
 use super::{ChangeWorkload, DeletableFamily, KraftOnly, StoreHarness, StoreMutant};
 use crate::error::{Error, ErrorKind, Result, WriteOutcome};
@@ -31,9 +32,7 @@ pub enum CaseOutcome {
     Skipped(&'static str),
 }
 
-/// What a case found to be wrong.
-type StoreViolation = String;
-type CaseResult = std::result::Result<CaseOutcome, StoreViolation>;
+type CaseResult = std::result::Result<CaseOutcome, BrokenPromise>;
 type CaseFunction = for<'a> fn(&'a mut dyn StoreHarness) -> Pin<Box<dyn Future<Output = CaseResult> + Send + 'a>>;
 
 /// One promise of the trait's docs, as a program that checks it.
@@ -119,7 +118,7 @@ cases![
 macro_rules! ensure {
     ($condition:expr, $($text:tt)+) => {
         if !$condition {
-            return Err(format!($($text)+));
+            return Err(BrokenPromise(format!($($text)+)));
         }
     };
 }
@@ -133,8 +132,8 @@ struct OpenStore {
     image: MetadataImage,
 }
 
-fn text(what: &'static str) -> impl Fn(Error) -> StoreViolation {
-    move |error| format!("{what}: {error} ({:?}, {:?})", error.kind(), error.outcome())
+fn text(what: &'static str) -> impl Fn(Error) -> BrokenPromise {
+    move |error| BrokenPromise(format!("{what}: {error} ({:?}, {:?})", error.kind(), error.outcome()))
 }
 
 /// A log that contains the store's position, and a little more.
@@ -149,12 +148,12 @@ fn workload(seed: u64, lossless: bool) -> ChangeWorkload {
 }
 
 /// Metadata of every family, at `position`.
-fn some_image(seed: u64, position: Position, lossless: bool) -> std::result::Result<MetadataImage, StoreViolation> {
+fn some_image(seed: u64, position: Position, lossless: bool) -> std::result::Result<MetadataImage, BrokenPromise> {
     let mut delta = MetadataDelta::new(&MetadataImage::empty());
     let features = features(lossless);
-    delta.replay_all(&features).map_err(|error| error.to_string())?;
+    delta.replay_all(&features).map_err(BrokenPromise::from_error)?;
     let changes = workload(seed, lossless).draw_changes(delta.image(), 60);
-    changes.iter().try_for_each(|change| delta.replay_all(change)).map_err(|error| error.to_string())?;
+    changes.iter().try_for_each(|change| delta.replay_all(change)).map_err(BrokenPromise::from_error)?;
     Ok(delta.apply(position, TimestampMs(1_700_000_000_000)))
 }
 
@@ -175,7 +174,7 @@ fn features(lossless: bool) -> [VersionedRecord; 2] {
 
 impl OpenStore {
     /// Claims the harness's empty store and fills it a little.
-    async fn claim_and_fill(harness: &mut dyn StoreHarness) -> std::result::Result<Self, StoreViolation> {
+    async fn claim_and_fill(harness: &mut dyn StoreHarness) -> std::result::Result<Self, BrokenPromise> {
         let store = harness.store().await;
         let leadership = harness.elect_next_leader().await;
         let claimed = store.claim(&leadership, &ExpectedContent::Nothing).await.map_err(text("first claim"))?;
@@ -197,7 +196,7 @@ impl OpenStore {
         Ok(Self { store, leadership, claimed, writer, image })
     }
 
-    fn batch(&self, records: Vec<VersionedRecord>) -> std::result::Result<MetadataBatch, StoreViolation> {
+    fn batch(&self, records: Vec<VersionedRecord>) -> std::result::Result<MetadataBatch, BrokenPromise> {
         batch(&self.image, self.leadership, records)
     }
 
@@ -205,7 +204,7 @@ impl OpenStore {
     fn submit(
         &mut self,
         records: Vec<VersionedRecord>,
-    ) -> std::result::Result<(WriteReceipt, Position), StoreViolation> {
+    ) -> std::result::Result<(WriteReceipt, Position), BrokenPromise> {
         self.submit_in(TransactionPart::None, records)
     }
 
@@ -214,14 +213,14 @@ impl OpenStore {
         &mut self,
         txn: TransactionPart,
         records: Vec<VersionedRecord>,
-    ) -> std::result::Result<(WriteReceipt, Position), StoreViolation> {
+    ) -> std::result::Result<(WriteReceipt, Position), BrokenPromise> {
         let batch = MetadataBatch { txn, ..self.batch(records)? };
         self.image = batch.after.clone();
         let end = batch.end();
         Ok((self.writer.submit(batch), end))
     }
 
-    async fn write(&mut self, records: Vec<VersionedRecord>) -> std::result::Result<(), StoreViolation> {
+    async fn write(&mut self, records: Vec<VersionedRecord>) -> std::result::Result<(), BrokenPromise> {
         self.writer.wait_until_ready().await.map_err(text("ready"))?;
         let (receipt, end) = self.submit(records)?;
         let position = receipt.await.map_err(text("write"))?;
@@ -238,7 +237,7 @@ impl OpenStore {
     fn holds(
         &self,
         image: &MetadataImage,
-    ) -> impl Future<Output = std::result::Result<(), StoreViolation>> + Send + use<> {
+    ) -> impl Future<Output = std::result::Result<(), BrokenPromise>> + Send + use<> {
         let (store, image) = (Arc::clone(&self.store), image.clone());
         async move {
             let position = store.read_position().await.map_err(text("position"))?;
@@ -260,24 +259,24 @@ fn batch(
     before: &MetadataImage,
     leadership: KraftLeadership,
     records: Vec<VersionedRecord>,
-) -> std::result::Result<MetadataBatch, StoreViolation> {
+) -> std::result::Result<MetadataBatch, BrokenPromise> {
     let mut delta = MetadataDelta::new(before);
     // The records that begin and end a transaction change no metadata.
     let changes = records.iter().filter(|record| {
         !matches!(record.record, MetadataRecord::BeginTransaction(_) | MetadataRecord::EndTransaction(_))
     });
-    delta.replay_all(changes).map_err(|error| error.to_string())?;
-    let count = i64::try_from(records.len()).map_err(|error| error.to_string())?;
+    delta.replay_all(changes).map_err(BrokenPromise::from_error)?;
+    let count = i64::try_from(records.len()).map_err(BrokenPromise::from_error)?;
     let end = Position { epoch: leadership.epoch, end_offset: before.position().end_offset.plus(count) };
     let after = delta.apply(end, TimestampMs(before.timestamp().0 + 1));
     Ok(MetadataBatch { txn: TransactionPart::None, records: records.into(), before: before.clone(), after })
 }
 
-async fn load(store: &dyn MetadataStore) -> std::result::Result<MetadataImage, StoreViolation> {
+async fn load(store: &dyn MetadataStore) -> std::result::Result<MetadataImage, BrokenPromise> {
     let mut records: Vec<VersionedRecord> = Vec::new();
     let position = store.load(&mut records).await.map_err(text("load"))?;
     let mut delta = MetadataDelta::new(&MetadataImage::empty());
-    delta.replay_all(&records).map_err(|error| format!("what was loaded can't be replayed: {error}"))?;
+    delta.replay_all(&records).map_err(|error| BrokenPromise(format!("what was loaded can't be replayed: {error}")))?;
     Ok(delta.apply(position, TimestampMs(0)))
 }
 
@@ -357,9 +356,9 @@ fn difference(stored: &MetadataImage, expected: &MetadataImage) -> String {
     missing.chain(surplus).collect::<Vec<_>>().join("; ")
 }
 
-fn refused(result: Result<Position>, what: &str) -> std::result::Result<Error, StoreViolation> {
+fn refused(result: Result<Position>, what: &str) -> std::result::Result<Error, BrokenPromise> {
     match result {
-        Ok(position) => Err(format!("{what} was acknowledged at {position}")),
+        Ok(position) => Err(BrokenPromise(format!("{what} was acknowledged at {position}"))),
         Err(error) => Ok(error),
     }
 }
@@ -383,7 +382,7 @@ async fn the_first_claim_asks_for_the_copy(harness: &mut dyn StoreHarness) -> Ca
 async fn a_whole_migration_loses_nothing(harness: &mut dyn StoreHarness) -> CaseResult {
     let mut original = MetadataDelta::new(&MetadataImage::empty());
     let changes = ChangeWorkload::new(31).draw_changes(original.image(), 60);
-    changes.iter().try_for_each(|change| original.replay_all(change)).map_err(|error| error.to_string())?;
+    changes.iter().try_for_each(|change| original.replay_all(change)).map_err(BrokenPromise::from_error)?;
     let original = original.apply(Position::START, TimestampMs(0));
     let Some(projection) = harness.fill(&original).await else {
         return Ok(CaseOutcome::Skipped("no migration begins with this store"));
@@ -397,7 +396,7 @@ async fn a_whole_migration_loses_nothing(harness: &mut dyn StoreHarness) -> Case
     let copied = load(&*store).await?;
     ensure!(same(&copied, &original, false), "the copy is incomplete: {}", difference(&copied, &original));
     let mut log = MetadataDelta::new(&copied);
-    log.replay_all(&features(false)).map_err(|error| error.to_string())?;
+    log.replay_all(&features(false)).map_err(BrokenPromise::from_error)?;
     let copied = log.apply(Position { epoch: leadership.epoch, end_offset: Offset(500) }, TimestampMs(0));
     writer.full_sync(&copied).await.map_err(text("the sync after the copy"))?;
 
@@ -411,7 +410,9 @@ async fn a_whole_migration_loses_nothing(harness: &mut dyn StoreHarness) -> Case
     open.claimed = open.store.claim(&open.leadership, &expected).await.map_err(text("the next leader's claim"))?;
     open.writer = open.store.open_writer(open.claimed).await.map_err(text("the next leader's writer"))?;
     match open.claimed.next {
-        ClaimFollowUp::Copy => return Err("the next leader is asked to copy into a log that has everything".to_owned()),
+        ClaimFollowUp::Copy => {
+            return Err(BrokenPromise("the next leader is asked to copy into a log that has everything".to_owned()));
+        }
         ClaimFollowUp::FullSync => drop(open.writer.full_sync(&open.image).await.map_err(text("the next sync"))?),
         ClaimFollowUp::Resume => {}
     }
@@ -455,12 +456,14 @@ async fn receipts_resolve_in_the_order_of_the_calls(harness: &mut dyn StoreHarne
         Ok(())
     };
     // Awaited in reverse: writes and answers must still follow the order of the calls.
-    let last = receipts.pop().ok_or("there is no change")?;
+    let last = receipts.pop().ok_or_else(|| BrokenPromise("there is no change".to_owned()))?;
     acknowledged(last.0.await, last.1)?;
     for (mut receipt, end) in receipts.into_iter().rev() {
         match std::future::poll_fn(|cx| Poll::Ready(Pin::new(&mut receipt).poll(cx))).await {
             Poll::Ready(answer) => acknowledged(answer, end)?,
-            Poll::Pending => return Err(format!("the batch that ends at {end} is open, and a later one is not")),
+            Poll::Pending => {
+                return Err(BrokenPromise(format!("the batch that ends at {end} is open, and a later one is not")));
+            }
         }
     }
     open.holds(&open.image).await?;
@@ -765,7 +768,7 @@ async fn after_a_barrier_no_outcome_is_open(harness: &mut dyn StoreHarness) -> C
     let position = open.writer.barrier().await.map_err(text("barrier"))?;
     ensure!(position.end_offset >= acknowledged, "the barrier says {position}, and more was acknowledged");
     let settled = images.into_iter().find(|image| image.position() == position);
-    open.image = settled.ok_or_else(|| format!("the barrier says {position}, where no batch ends"))?;
+    open.image = settled.ok_or_else(|| BrokenPromise(format!("the barrier says {position}, where no batch ends")))?;
     open.holds(&open.image).await?;
     let change = open.changes(17, 1).pop().unwrap_or_default();
     open.write(change).await?;
@@ -929,16 +932,16 @@ async fn a_sync_makes_the_store_equal_to_the_image(harness: &mut dyn StoreHarnes
 fn with_topics_created_anew(
     before: &MetadataImage,
     image: &MetadataImage,
-) -> std::result::Result<MetadataImage, StoreViolation> {
+) -> std::result::Result<MetadataImage, BrokenPromise> {
     let mut delta = MetadataDelta::new(image);
     let version = before.metadata_version_or_lowest().partition_record_version();
     for (number, (name, id)) in (1..=3).zip(before.topics().iter_by_name()) {
         let topic_id = TopicId(Uuid::from_u64_pair(1 << 40, number));
         let topic = TopicRecord { name: name.to_string(), topic_id, ..TopicRecord::default() };
-        delta.replay(&topic.into()).map_err(|error| error.to_string())?;
+        delta.replay(&topic.into()).map_err(BrokenPromise::from_error)?;
         for (partition, registration) in before.topics().partitions(id) {
             let record = registration.to_record(topic_id, partition, version);
-            delta.replay(&record.into()).map_err(|error| error.to_string())?;
+            delta.replay(&record.into()).map_err(BrokenPromise::from_error)?;
         }
     }
     Ok(delta.apply(image.position(), image.timestamp()))

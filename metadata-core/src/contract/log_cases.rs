@@ -7,6 +7,7 @@ use std::task::Poll;
 
 use async_trait::async_trait;
 
+use super::BrokenPromise;
 use super::cases::CaseOutcome;
 use crate::error::{Error, ErrorKind, WriteOutcome};
 use crate::id::{KRaftLeaderEpoch, Offset, Position, TopicId};
@@ -71,9 +72,7 @@ macro_rules! log_contract_tests {
     };
 }
 
-/// What a case found to be wrong.
-type LogViolation = String;
-type LogCaseResult = Result<(), LogViolation>;
+type LogCaseResult = Result<(), BrokenPromise>;
 type LogCaseFunction = for<'a> fn(&'a mut dyn LogHarness) -> Pin<Box<dyn Future<Output = LogCaseResult> + Send + 'a>>;
 
 struct LogCase {
@@ -127,7 +126,7 @@ pub fn run_log_case<H: LogHarness>(name: &str, harness: impl Future<Output = H>)
 /// # Panics
 /// When there is no such case.
 #[expect(clippy::panic, reason = "a test fails by panicking")]
-pub fn check_log_case<H: LogHarness>(name: &str, harness: impl Future<Output = H>) -> Result<(), super::BrokenPromise> {
+pub fn check_log_case<H: LogHarness>(name: &str, harness: impl Future<Output = H>) -> Result<(), BrokenPromise> {
     let case = CASES.iter().find(|case| case.name == name).unwrap_or_else(|| panic!("there is no case {name}"));
     let passed = super::run_in_runtime(pin!(async {
         let mut harness = harness.await;
@@ -139,13 +138,13 @@ pub fn check_log_case<H: LogHarness>(name: &str, harness: impl Future<Output = H
 macro_rules! ensure {
     ($condition:expr, $($text:tt)+) => {
         if !$condition {
-            return Err(format!($($text)+));
+            return Err(BrokenPromise(format!($($text)+)));
         }
     };
 }
 
-fn text(what: &'static str) -> impl Fn(Error) -> LogViolation {
-    move |error| format!("{what}: {error} ({:?}, {:?})", error.kind(), error.outcome())
+fn text(what: &'static str) -> impl Fn(Error) -> BrokenPromise {
+    move |error| BrokenPromise(format!("{what}: {error} ({:?}, {:?})", error.kind(), error.outcome()))
 }
 
 fn topic(number: u64) -> VersionedRecord {
@@ -179,7 +178,7 @@ impl ElectedLog {
         Self { log: harness.log().await, epoch: leader.epoch }
     }
 
-    async fn end(&self) -> Result<Offset, LogViolation> {
+    async fn end(&self) -> Result<Offset, BrokenPromise> {
         Ok(self.log.end().await.map_err(text("end"))?.end_offset)
     }
 
@@ -191,7 +190,7 @@ impl ElectedLog {
         AppendRequest { epoch: self.epoch, expected: None, txn, records }
     }
 
-    async fn accept(&self, append: AppendRequest) -> Result<Position, LogViolation> {
+    async fn accept(&self, append: AppendRequest) -> Result<Position, BrokenPromise> {
         self.log.append(append).await.map_err(text("append"))
     }
 
@@ -210,7 +209,7 @@ impl ElectedLog {
     async fn refuse(&self, what: &str, append: AppendRequest, kind: ErrorKind) -> LogCaseResult {
         let before = self.end().await?;
         match self.log.append(append).await {
-            Ok(position) => return Err(format!("{what} was accepted, at {position}")),
+            Ok(position) => return Err(BrokenPromise(format!("{what} was accepted, at {position}"))),
             Err(error) => ensure!(
                 (error.kind(), error.outcome()) == (kind, WriteOutcome::NotApplied),
                 "{what}: {}",
@@ -222,7 +221,7 @@ impl ElectedLog {
         Ok(())
     }
 
-    async fn read_all(&self) -> Result<Vec<LogBatch>, LogViolation> {
+    async fn read_all(&self) -> Result<Vec<LogBatch>, BrokenPromise> {
         self.log.read(Offset::ZERO, usize::MAX).await.map_err(text("read"))
     }
 
@@ -429,9 +428,9 @@ async fn an_image_at_most_is_not_past_its_offset(harness: &mut dyn LogHarness) -
     Ok(())
 }
 
-async fn read_leader_image(log: &Arc<dyn MetadataLog>, offset: Offset) -> Result<MetadataImage, LogViolation> {
+async fn read_leader_image(log: &Arc<dyn MetadataLog>, offset: Offset) -> Result<MetadataImage, BrokenPromise> {
     let image = log.read_image_at_most(offset).await.map_err(text("image_at_most"))?;
-    image.ok_or_else(|| format!("a log that starts at 0 has no image at most at {offset}"))
+    image.ok_or_else(|| BrokenPromise(format!("a log that starts at 0 has no image at most at {offset}")))
 }
 
 async fn what_is_held_can_be_read(harness: &mut dyn LogHarness) -> LogCaseResult {

@@ -127,6 +127,12 @@ pub fn case_names() -> Vec<&'static str> {
 #[error("{0}")]
 pub struct BrokenPromise(String);
 
+impl BrokenPromise {
+    fn from_error(error: impl std::fmt::Display) -> Self {
+        Self(error.to_string())
+    }
+}
+
 /// Runs one case by name on the store of a harness, in a runtime of its own.
 ///
 /// # Panics
@@ -161,8 +167,8 @@ pub fn check_case<H: StoreHarness>(name: &str, harness: impl Future<Output = H>)
 /// runtime for each would take longer than all the rest.
 #[expect(clippy::expect_used, reason = "a test fails by panicking")]
 fn run_in_runtime(
-    case: Pin<&mut dyn Future<Output = Result<CaseOutcome, String>>>,
+    case: Pin<&mut dyn Future<Output = Result<CaseOutcome, BrokenPromise>>>,
 ) -> Result<CaseOutcome, BrokenPromise> {
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
-    runtime.expect("a runtime for the case").block_on(case).map_err(BrokenPromise)
+    runtime.expect("a runtime for the case").block_on(case)
 }

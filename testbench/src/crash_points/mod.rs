@@ -55,8 +55,8 @@ impl CrashPlan {
     /// The variable names a moment that does not exist.
     pub(crate) fn from_environment() -> Result<Option<Arc<Self>>, Failure> {
         let Ok(text) = std::env::var(DIE_AT) else { return Ok(None) };
-        let moment: CrashPoint = text.parse().map_err(|reason: String| {
-            Failure::usage(format!("{DIE_AT}={text} names no moment")).why(reason).next(format!("unset {DIE_AT}"))
+        let moment: CrashPoint = text.parse().map_err(|reason: Failure| {
+            Failure::usage(format!("{DIE_AT}={text} names no moment")).because(&reason).next(format!("unset {DIE_AT}"))
         })?;
         tracing::warn!("this controller will kill itself at {moment}: {DIE_AT} is set");
         Ok(Some(Arc::new(Self {

@@ -4,6 +4,8 @@ use std::fmt;
 use std::num::NonZeroU32;
 use std::str::FromStr;
 
+use controller::failure::Failure;
+
 /// A step of the migration that writes, or that a write depends on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) enum CrashStep {
@@ -196,10 +198,10 @@ impl fmt::Display for CrashPoint {
 }
 
 impl FromStr for CrashPoint {
-    type Err = String;
+    type Err = Failure;
 
-    fn from_str(text: &str) -> Result<Self, String> {
-        let unknown = || format!("{text:?} is not a moment; `chaos --list` names them");
+    fn from_str(text: &str) -> Result<Self, Failure> {
+        let unknown = || Failure::failed(format!("{text:?} is not a moment; `chaos --list` names them"));
         let (step, when) = text.split_once(':').ok_or_else(unknown)?;
         let when = CrashTiming::ALL.into_iter().find(|it| it.name() == when).ok_or_else(unknown)?;
         let (step, number) = numbered(step).ok_or_else(unknown)?;
@@ -222,7 +224,7 @@ pub(super) fn numbered(text: &str) -> Option<(CrashStep, Option<NonZeroU32>)> {
 impl CrashPoint {
     /// All moments that `text` selects: everything (`all`), those of a step, or a single one. For steps that repeat,
     /// this returns the first repetition with `true`, which means that later ones are selected too.
-    pub(crate) fn selected(text: &str) -> Result<Vec<(Self, bool)>, String> {
+    pub(crate) fn selected(text: &str) -> Result<Vec<(Self, bool)>, Failure> {
         let both = |step: CrashStep| CrashTiming::ALL.map(|when| (Self { step, number: 1, when }, step.repeats()));
         if text == "all" {
             return Ok(CrashStep::ALL.into_iter().flat_map(both).collect());
@@ -256,7 +258,7 @@ mod tests {
     #[test]
     fn what_is_no_moment_is_refused() {
         for text in ["", "claim", "claim:", "claim:now", "claim-2:before", "sync-multi-0:after", "sync-multi-x:after"] {
-            assert!(text.parse::<CrashPoint>().unwrap_err().contains("--list"), "{text}");
+            assert!(text.parse::<CrashPoint>().unwrap_err().to_string().contains("--list"), "{text}");
         }
     }
 

@@ -102,7 +102,7 @@ impl FleetControllers {
         cluster_id: &str,
         ports: BTreeMap<i32, u16>,
     ) -> Result<Self, Failure> {
-        let failed = |reason: String| Failure::failed("Kafka's controllers don't start").why(reason);
+        let failed = |failure: Failure| failure.while_doing("Kafka's controllers don't start");
         let find = move || KafkaInstallation::find(TestedRelease::V3_9, &|_| ()).map_err(failed);
         let kafka = run_blocking("can't look for Kafka", find).await?;
         let mut servers = BTreeMap::new();
@@ -171,7 +171,7 @@ impl FleetControllers {
             Self::Kafkas(servers) => {
                 let Some((server, _)) = servers.get_mut(&id) else { return Ok(()) };
                 let again = server.restart().await;
-                again.map_err(|reason| Failure::failed("Kafka's controller does not start again").why(reason))
+                again.map_err(|reason| Failure::failed("Kafka's controller does not start again").because(&reason))
             }
         }
     }

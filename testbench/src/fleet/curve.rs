@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use controller::failure::Failure;
 use plotters::prelude::*;
 
 use super::report::{FleetReport, RestartFigures};
@@ -50,7 +51,7 @@ fn points(fleets: &[FleetReport], controllers: &str) -> Vec<(f64, f64)> {
 ///
 /// # Errors
 /// The file can't be written, with the reason.
-pub(crate) fn draw(fleets: &[FleetReport], into: &Path) -> Result<(), String> {
+pub(crate) fn draw(fleets: &[FleetReport], into: &Path) -> Result<(), Failure> {
     let mut kinds: Vec<&str> = fleets.iter().map(|fleet| fleet.controllers.as_str()).collect();
     kinds.sort_unstable_by(|one, other| other.cmp(one));
     kinds.dedup();
@@ -61,7 +62,7 @@ pub(crate) fn draw(fleets: &[FleetReport], into: &Path) -> Result<(), String> {
         least * 0.7..most * 1.5
     };
     if all().next().is_none() {
-        return Err("there are no measurements to draw".to_owned());
+        return Err(Failure::failed("there are no measurements to draw"));
     }
     let drawn = || -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
         let area = SVGBackend::new(into, SIZE).into_drawing_area();
@@ -92,7 +93,7 @@ pub(crate) fn draw(fleets: &[FleetReport], into: &Path) -> Result<(), String> {
         area.present()?;
         Ok(())
     };
-    drawn().map_err(|error| error.to_string())
+    drawn().map_err(Failure::from_error)
 }
 
 #[cfg(test)]

@@ -51,9 +51,9 @@ pub(crate) struct ClusterSize {
 }
 
 impl FromStr for ClusterSize {
-    type Err = String;
+    type Err = Failure;
 
-    fn from_str(text: &str) -> Result<Self, String> {
+    fn from_str(text: &str) -> Result<Self, Failure> {
         let size = text.split_once('x').and_then(|(brokers, partitions)| {
             let within = |text: &str, range: &RangeInclusive<i64>| {
                 text.parse::<u32>().ok().filter(|number| range.contains(&i64::from(*number)))
@@ -62,7 +62,9 @@ impl FromStr for ClusterSize {
         });
         size.ok_or_else(|| {
             let ((b, brokers), (p, partitions)) = (BROKERS.into_inner(), PARTITIONS.into_inner());
-            format!("give {b} to {brokers} brokers, an x, and {p} to {partitions} partitions, as in 10x10000")
+            Failure::failed(format!(
+                "give {b} to {brokers} brokers, an x, and {p} to {partitions} partitions, as in 10x10000"
+            ))
         })
     }
 }
@@ -190,7 +192,10 @@ mod tests {
         assert_eq!("100x200000".parse(), Ok(ClusterSize { brokers: 100, partitions: 200_000 }));
         for text in ["", "100", "2x100", "100x9", "100x1x1", "-5x100", "1001x100"] {
             let refused = text.parse::<ClusterSize>().unwrap_err();
-            assert!(refused.contains("3 to 1000 brokers") && refused.contains("10x10000"), "{refused}");
+            assert!(
+                refused.to_string().contains("3 to 1000 brokers") && refused.to_string().contains("10x10000"),
+                "{refused}"
+            );
         }
     }
 }

@@ -83,7 +83,7 @@ fn names(round: u64) -> Vec<TopicName> {
 }
 
 /// Creates the topics of this round, and deletes those of the previous one.
-async fn change(at: &str, round: u64) -> Result<(), String> {
+async fn change(at: &str, round: u64) -> Result<(), Failure> {
     let mut connection = KafkaConnection::open(at).await?;
     let topic =
         |name| CreatableTopic::default().with_name(name).with_num_partitions(PARTITIONS).with_replication_factor(3);
@@ -91,13 +91,13 @@ async fn change(at: &str, round: u64) -> Result<(), String> {
     let create = CreateTopicsRequest::default().with_topics(topics).with_timeout_ms(30_000);
     let made = connection.ask(&create, CREATE_TOPICS_VERSION).await?;
     if let Some(refused) = made.topics.iter().find(|topic| topic.error_code != 0) {
-        return Err(format!("{} was not made: error {}", refused.name.0, refused.error_code));
+        return Err(Failure::failed(format!("{} was not made: error {}", refused.name.0, refused.error_code)));
     }
     let Some(before) = round.checked_sub(1) else { return Ok(()) };
     let delete = DeleteTopicsRequest::default().with_topic_names(names(before)).with_timeout_ms(30_000);
     let gone = connection.ask(&delete, DELETE_TOPICS_VERSION).await?;
     match gone.responses.iter().find(|topic| topic.error_code != 0) {
-        Some(refused) => Err(format!("a topic was not deleted: error {}", refused.error_code)),
+        Some(refused) => Err(Failure::failed(format!("a topic was not deleted: error {}", refused.error_code))),
         None => Ok(()),
     }
 }
@@ -116,7 +116,7 @@ impl FleetMigration<'_> {
             }
             let (leader, _) = self.wait_for_leader(None).await?;
             let at = self.controllers.for_clients(leader).unwrap_or_default();
-            change(&at, round).await.map_err(|reason| Failure::failed("topics can't come and go").why(reason))?;
+            change(&at, round).await.map_err(|reason| Failure::failed("topics can't come and go").because(&reason))?;
             held.partitions += TOPICS as u64 * u64::from(PARTITIONS.unsigned_abs());
             held.seconds = began.elapsed().as_secs_f64();
             if looked.elapsed() < LOOK_EVERY {

@@ -156,7 +156,7 @@ impl TestBroker {
     /// Waits until its log since the last start has this text.
     pub(crate) async fn wait_for_log(&mut self, text: &str) -> Result<(), Failure> {
         let what = format!("log \"{text}\"");
-        self.running_server()?.wait_for(|log| log.contains(text), STEP_MAX, &what).await.map_err(Failure::failed)
+        self.running_server()?.wait_for(|log| log.contains(text), STEP_MAX, &what).await
     }
 
     /// What it has logged since its last start; empty if it does not run.
@@ -190,7 +190,7 @@ impl TestBroker {
 
     /// Sends it a signal by name, for example `STOP`.
     pub(crate) fn signal(&mut self, signal: &str) -> Result<(), Failure> {
-        self.running_server()?.signal(signal).map_err(Failure::failed)
+        self.running_server()?.signal(signal)
     }
 
     /// The directory of one of its replicas, for example of `orders-0`.

@@ -55,8 +55,8 @@ pub(crate) fn topic_name(name: &str) -> TopicName {
 }
 
 /// Turns one of Kafka's error codes into its name.
-pub(crate) fn check_code(error_code: i16) -> Result<(), String> {
-    ResponseError::try_from_code(error_code).map_or(Ok(()), |error| Err(format!("{error:?}")))
+pub(crate) fn check_code(error_code: i16) -> Result<(), Failure> {
+    ResponseError::try_from_code(error_code).map_or(Ok(()), |error| Err(Failure::failed(format!("{error:?}"))))
 }
 
 impl TrackingClient {
@@ -64,17 +64,20 @@ impl TrackingClient {
         Self { addresses, next_message: Cell::new(0), acknowledged: RefCell::default() }
     }
 
-    fn address(&self, broker: i32) -> Result<&str, String> {
-        self.addresses.get(&broker).map(String::as_str).ok_or_else(|| format!("there is no broker {broker}"))
+    fn address(&self, broker: i32) -> Result<&str, Failure> {
+        self.addresses
+            .get(&broker)
+            .map(String::as_str)
+            .ok_or_else(|| Failure::failed(format!("there is no broker {broker}")))
     }
 
     /// Opens a connection to a broker.
-    pub(crate) async fn connect(&self, broker: i32) -> Result<KafkaConnection, String> {
+    pub(crate) async fn connect(&self, broker: i32) -> Result<KafkaConnection, Failure> {
         KafkaConnection::open(self.address(broker)?).await
     }
 
     /// Sends a request to a broker.
-    pub(crate) async fn ask<R: Request>(&self, broker: i32, request: &R, version: i16) -> Result<R::Response, String> {
+    pub(crate) async fn ask<R: Request>(&self, broker: i32, request: &R, version: i16) -> Result<R::Response, Failure> {
         self.connect(broker).await?.ask(request, version).await
     }
 
@@ -84,15 +87,15 @@ impl TrackingClient {
         via: i32,
         request: &R,
         version: i16,
-    ) -> Result<R::Response, String> {
+    ) -> Result<R::Response, Failure> {
         let seen = self.read_metadata(via).await?;
         let address = seen.controller.and_then(|id| seen.brokers.get(&id));
-        let address = address.ok_or_else(|| format!("broker {via} knows no controller"))?;
+        let address = address.ok_or_else(|| Failure::failed(format!("broker {via} knows no controller")))?;
         KafkaConnection::open(address).await?.ask(request, version).await
     }
 
     /// The cluster as a broker shows it to its clients.
-    pub(crate) async fn read_metadata(&self, broker: i32) -> Result<ClusterMetadata, String> {
+    pub(crate) async fn read_metadata(&self, broker: i32) -> Result<ClusterMetadata, Failure> {
         read_metadata(self.address(broker)?).await
     }
 
@@ -102,14 +105,14 @@ impl TrackingClient {
         broker: i32,
         topic: &str,
         partition: i32,
-    ) -> Result<PartitionMetadata, String> {
+    ) -> Result<PartitionMetadata, Failure> {
         let mut all = self.read_metadata(broker).await?.partitions.into_iter();
         all.find(|it| it.topic == topic && it.partition == partition)
-            .ok_or_else(|| format!("broker {broker} does not know {topic}-{partition}"))
+            .ok_or_else(|| Failure::failed(format!("broker {broker} does not know {topic}-{partition}")))
     }
 
     /// Asks a broker for a topic as a producer does, so that the broker creates it if it does not know it.
-    pub(crate) async fn ask_for_topic(&self, broker: i32, name: &str) -> Result<(), String> {
+    pub(crate) async fn ask_for_topic(&self, broker: i32, name: &str) -> Result<(), Failure> {
         let topic = MetadataRequestTopic::default().with_name(Some(topic_name(name)));
         let request = MetadataRequest::default().with_topics(Some(vec![topic]));
         self.ask(broker, &request.with_allow_auto_topic_creation(true), 9).await.map(drop)
@@ -124,7 +127,8 @@ impl TrackingClient {
         });
         match created.await {
             true => Ok(()),
-            false => Err(Failure::failed(format!("the topic {name} was not created")).whys(answer.err())),
+            false => Err(Failure::failed(format!("the topic {name} was not created"))
+                .whys(answer.err().map(|it| it.to_string()))),
         }
     }
 
@@ -132,7 +136,7 @@ impl TrackingClient {
     ///
     /// # Errors
     /// The name of Kafka's error, or another reason.
-    pub(crate) async fn try_create_topic(&self, via: i32, name: &str, replicas: &[&[i32]]) -> Result<(), String> {
+    pub(crate) async fn try_create_topic(&self, via: i32, name: &str, replicas: &[&[i32]]) -> Result<(), Failure> {
         let assignments = (0..).zip(replicas).map(|(partition, brokers)| {
             let brokers = brokers.iter().copied().map(BrokerId).collect();
             CreatableReplicaAssignment::default().with_partition_index(partition).with_broker_ids(brokers)
@@ -147,20 +151,20 @@ impl TrackingClient {
         response.topics.iter().try_for_each(|it| check_code(it.error_code))
     }
 
-    async fn find_leader(&self, via: i32, topic: &str, partition: i32) -> Result<i32, String> {
-        self.read_partition(via, topic, partition).await?.leader.ok_or_else(|| "there is no leader".to_owned())
+    async fn find_leader(&self, via: i32, topic: &str, partition: i32) -> Result<i32, Failure> {
+        self.read_partition(via, topic, partition).await?.leader.ok_or_else(|| Failure::failed("there is no leader"))
     }
 
     /// Writes one batch of messages with `acks=all` to the leader that broker `via` names. It tries once.
     ///
     /// # Errors
     /// They were not acknowledged: the name of Kafka's error, or another reason.
-    pub(crate) async fn try_write(&self, via: i32, topic: &str, partition: i32, count: u64) -> Result<(), String> {
+    pub(crate) async fn try_write(&self, via: i32, topic: &str, partition: i32, count: u64) -> Result<(), Failure> {
         let first = self.next_message.replace(self.next_message.get() + count);
         self.produce(via, topic, partition, (first..first + count).collect()).await
     }
 
-    async fn produce(&self, via: i32, topic: &str, partition: i32, messages: BTreeSet<u64>) -> Result<(), String> {
+    async fn produce(&self, via: i32, topic: &str, partition: i32, messages: BTreeSet<u64>) -> Result<(), Failure> {
         let leader = self.find_leader(via, topic, partition).await?;
         let data = PartitionProduceData::default().with_index(partition).with_records(Some(batch(&messages)?));
         let data = TopicProduceData::default().with_name(topic_name(topic)).with_partition_data(vec![data]);
@@ -168,7 +172,7 @@ impl TrackingClient {
             ProduceRequest::default().with_acks(-1).with_timeout_ms(REQUEST_TIMEOUT_MS).with_topic_data(vec![data]);
         let response = self.ask(leader, &request, PRODUCE_VERSION).await?;
         let answer = response.responses.first().and_then(|topic| topic.partition_responses.first());
-        check_code(answer.ok_or("the response has no partition")?.error_code)?;
+        check_code(answer.ok_or_else(|| Failure::failed("the response has no partition"))?.error_code)?;
         self.acknowledged.borrow_mut().entry((topic.to_owned(), partition)).or_default().extend(messages);
         Ok(())
     }
@@ -181,7 +185,7 @@ impl TrackingClient {
             written.is_ok()
         })
         .await;
-        written.map_err(|reason| Failure::failed(format!("{topic}-{partition} takes no writes")).why(reason))
+        written.map_err(|reason| Failure::failed(format!("{topic}-{partition} takes no writes")).because(&reason))
     }
 
     /// Begins to move the first partition of a topic to these replicas.
@@ -190,9 +194,9 @@ impl TrackingClient {
             ReassignablePartition::default().with_replicas(Some(replicas.iter().copied().map(BrokerId).collect()));
         let topic = ReassignableTopic::default().with_name(topic_name(topic)).with_partitions(vec![partition]);
         let request = AlterPartitionReassignmentsRequest::default().with_topics(vec![topic]);
-        let answer = self.ask_controller(via, &request, 0).await.map_err(Failure::failed)?;
+        let answer = self.ask_controller(via, &request, 0).await?;
         let mut partitions = answer.responses.iter().flat_map(|it| &it.partitions);
-        check_code(partitions.next().map_or(answer.error_code, |it| it.error_code)).map_err(Failure::failed)
+        check_code(partitions.next().map_or(answer.error_code, |it| it.error_code))
     }
 
     /// Produces the messages in these copies of a partition's directory that the partition lacks. Returns how many.
@@ -202,7 +206,7 @@ impl TrackingClient {
         topic: &str,
         partition: i32,
         copies: &[PathBuf],
-    ) -> Result<usize, String> {
+    ) -> Result<usize, Failure> {
         let mut lacking = BTreeSet::new();
         for copy in copies {
             lacking.extend(messages_in_directory(copy)?);
@@ -216,13 +220,13 @@ impl TrackingClient {
     }
 
     /// The messages that a consumer gets from a partition.
-    async fn read(&self, via: i32, topic: &str, partition: i32) -> Result<BTreeSet<u64>, String> {
+    async fn read(&self, via: i32, topic: &str, partition: i32) -> Result<BTreeSet<u64>, Failure> {
         let wanted = FetchPartition::default().with_partition(partition).with_partition_max_bytes(FETCH_BYTES_MAX);
         let wanted = FetchTopic::default().with_topic(topic_name(topic)).with_partitions(vec![wanted]);
         let request = FetchRequest::default().with_max_bytes(FETCH_BYTES_MAX).with_topics(vec![wanted]);
         let response = self.ask(self.find_leader(via, topic, partition).await?, &request, FETCH_VERSION).await?;
         let answer = response.responses.first().and_then(|topic| topic.partitions.first());
-        let answer = answer.ok_or("the response has no partition")?;
+        let answer = answer.ok_or_else(|| Failure::failed("the response has no partition"))?;
         check_code(answer.error_code)?;
         messages_in(answer.records.clone().unwrap_or_default())
     }
@@ -231,7 +235,7 @@ impl TrackingClient {
     pub(crate) async fn write_off_losses(&self, via: i32, topic: &str, partition: i32) -> Result<usize, Failure> {
         // Once this write is acknowledged, consumers get everything before it.
         self.write(via, topic, partition, 1).await?;
-        let there = self.read(via, topic, partition).await.map_err(Failure::failed)?;
+        let there = self.read(via, topic, partition).await?;
         let mut acknowledged = self.acknowledged.borrow_mut();
         let wanted = acknowledged.entry((topic.to_owned(), partition)).or_default();
         Ok(wanted.extract_if(.., |message| !there.contains(message)).count())
@@ -264,7 +268,7 @@ impl TrackingClient {
 }
 
 /// One record batch with these messages.
-fn batch(messages: &BTreeSet<u64>) -> Result<Bytes, String> {
+fn batch(messages: &BTreeSet<u64>) -> Result<Bytes, Failure> {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let record = |(index, message): (i32, u64)| Record {
         transactional: false,
@@ -283,18 +287,20 @@ fn batch(messages: &BTreeSet<u64>) -> Result<Bytes, String> {
     };
     let records: Vec<_> = (0..).zip(messages.iter().copied()).map(record).collect();
     let (mut bytes, options) = (BytesMut::new(), RecordEncodeOptions { version: 2, compression: Compression::None });
-    RecordBatchEncoder::encode(&mut bytes, &records, &options).map_err(|error| error.to_string())?;
+    RecordBatchEncoder::encode(&mut bytes, &records, &options).map_err(Failure::from_error)?;
     Ok(bytes.freeze())
 }
 
 /// A scenario never fills the first segment.
-fn messages_in_directory(replica: &Path) -> Result<BTreeSet<u64>, String> {
+fn messages_in_directory(replica: &Path) -> Result<BTreeSet<u64>, Failure> {
     let segment = replica.join("00000000000000000000.log");
-    messages_in(std::fs::read(&segment).map_err(|error| format!("{}: {error}", segment.display()))?.into())
+    messages_in(
+        std::fs::read(&segment).map_err(|error| Failure::failed(format!("{}: {error}", segment.display())))?.into(),
+    )
 }
 
-fn messages_in(mut batches: Bytes) -> Result<BTreeSet<u64>, String> {
-    let batches = RecordBatchDecoder::decode_all(&mut batches).map_err(|error| error.to_string())?;
+fn messages_in(mut batches: Bytes) -> Result<BTreeSet<u64>, Failure> {
+    let batches = RecordBatchDecoder::decode_all(&mut batches).map_err(Failure::from_error)?;
     let values = batches.into_iter().flat_map(|batch| batch.records).filter_map(|record| record.value);
     Ok(values.filter_map(|value| value.as_ref().try_into().ok()).map(u64::from_be_bytes).collect())
 }

@@ -368,22 +368,22 @@ impl<'a> TestCluster<'a> {
     ///
     /// # Errors
     /// The first thing that is not so.
-    async fn check_in_sync(&self) -> Result<(), String> {
+    async fn check_in_sync(&self) -> Result<(), Failure> {
         let mut first = None;
         for TestBroker { id, .. } in &self.brokers {
             let seen = self.client.read_metadata(*id).await?;
             if let Some(unknown) = self.brokers.iter().find(|other| !seen.brokers.contains_key(&other.id)) {
-                return Err(format!("broker {id} does not know broker {}", unknown.id));
+                return Err(Failure::failed(format!("broker {id} does not know broker {}", unknown.id)));
             }
             if let Some(it) = seen.partitions.iter().find(|it| it.leader.is_none() || it.isr.len() < it.replicas.len())
             {
-                return Err(format!("broker {id} shows {it}"));
+                return Err(Failure::failed(format!("broker {id} shows {it}")));
             }
             let mut leaders: Vec<_> =
                 seen.partitions.into_iter().map(|it| (it.topic, it.partition, it.leader)).collect();
             leaders.sort();
             if *first.get_or_insert_with(|| leaders.clone()) != leaders {
-                return Err(format!("broker {id} shows other leaders than broker 0"));
+                return Err(Failure::failed(format!("broker {id} shows other leaders than broker 0")));
             }
         }
         Ok(())
@@ -393,7 +393,7 @@ impl<'a> TestCluster<'a> {
     ///
     /// # Errors
     /// The first thing that is still not so.
-    pub(crate) async fn wait_for_sync_within(&self, within: Duration) -> Result<(), String> {
+    pub(crate) async fn wait_for_sync_within(&self, within: Duration) -> Result<(), Failure> {
         let mut state = Ok(());
         holds_within(within, async || {
             state = self.check_in_sync().await;
@@ -407,7 +407,7 @@ impl<'a> TestCluster<'a> {
     pub(crate) async fn wait_until_in_sync(&self) -> Result<(), Failure> {
         self.wait_for_sync_within(STEP_MAX)
             .await
-            .map_err(|reason| Failure::failed("the brokers are not in sync").why(reason))
+            .map_err(|reason| Failure::failed("the brokers are not in sync").because(&reason))
     }
 
     /// The HTTP status of `/health` at the leading controller, and the body.
@@ -435,10 +435,14 @@ impl<'a> TestCluster<'a> {
     /// was ever acknowledged can be read. All brokers must have been started.
     pub(crate) async fn check_works(&self) -> Result<(), Failure> {
         let in_sync = self.wait_for_sync_within(2 * REACTION_MAX).await;
-        self.run.check("every replica is in sync", in_sync.is_ok(), in_sync.err().as_deref().unwrap_or("all are"));
+        self.run.check(
+            "every replica is in sync",
+            in_sync.is_ok(),
+            in_sync.err().as_ref().map_or("all are", Failure::what),
+        );
         // The write comes before the read, because a follower only truncates its log when it fetches.
         let via = self.pick_broker()?;
-        let mut partitions = self.client.read_metadata(via).await.map_err(Failure::failed)?.partitions;
+        let mut partitions = self.client.read_metadata(via).await?.partitions;
         // The controllers' own topics last only for seconds.
         partitions.retain(|it| !it.topic.starts_with(migration::propagate::PROOF_TOPIC_PREFIX));
         // Only brokers write to these.

@@ -105,7 +105,7 @@ pub(crate) fn lay_out_release(kafka: &KafkaInstallation, release: &Path) -> Resu
         ("console-consumer", KafkaProgram::ConsoleConsumer),
     ] {
         let options = Vec::from_iter((program == KafkaProgram::Server).then_some(logging.as_str()));
-        let arguments = kafka.arguments(program, &options).map_err(Failure::failed)?;
+        let arguments = kafka.arguments(program, &options)?;
         let arguments: String = arguments.iter().map(|it| shell_command!(" {}", it).to_string()).collect();
         let script = release.join(format!("bin/kafka-{name}.sh"));
         fs::write(&script, format!("#!/bin/sh\nexec java{arguments} \"$@\"\n")).map_err(unwritten())?;

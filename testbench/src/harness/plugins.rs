@@ -22,10 +22,9 @@ pub(crate) async fn build_plugins(run: &ScenarioRun) -> Result<PathBuf, Failure>
     let (kafka, folder, shell) =
         (run.lab.install_kafka(TestedRelease::V3_9).await?, run.folder.clone(), run.lab.shell().clone());
     run_blocking("the plug-ins were not compiled", move || {
-        let compiler = maven_jars("compiler", &[compiler_artifact()], &|line| shell.note(line))
-            .map_err(|error| Failure::failed(error.to_string()))?;
+        let compiler =
+            maven_jars("compiler", &[compiler_artifact()], &|line| shell.note(line)).map_err(Failure::from_error)?;
         compile(kafka.java(), &format!("{}:{}", class_path(&compiler), kafka.class_path()), &SOURCES, &folder)
-            .map_err(Failure::failed)
     })
     .await?;
     run.run_shell("python3 -m zipfile -c plugins.jar classes/plugins")?;

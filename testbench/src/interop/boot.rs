@@ -256,8 +256,9 @@ impl BootedCluster {
 async fn find_leaderless(address: &str, absent: NodeId) -> Result<Vec<String>, Failure> {
     let deadline = tokio::time::Instant::now() + SETTLED_MAX;
     loop {
-        let seen =
-            read_partitions(address).await.map_err(|why| Failure::failed("a broker reports no partitions").why(why))?;
+        let seen = read_partitions(address)
+            .await
+            .map_err(|why| Failure::failed("a broker reports no partitions").because(&why))?;
         let stand_still = |it: &&PartitionMetadata| it.leader.is_none() && it.replicas.iter().any(|id| *id != absent.0);
         let found: Vec<_> =
             seen.iter().filter(stand_still).map(|it| format!("without broker {absent}: {it}")).collect();

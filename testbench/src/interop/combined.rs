@@ -103,10 +103,7 @@ impl<'a> ClusterContainers<'a> {
              echo '{{Configuration: {{Loggers: {{Root: {{}}}}}}}}' | tee log4j2.yaml >tools-log4j2.yaml"
         ))?;
         let mut wrapper = tokio::process::Command::new(kafka.java());
-        wrapper
-            .args(kafka.arguments(KafkaProgram::DockerWrapper, &[]).map_err(Failure::failed)?)
-            .envs(new)
-            .current_dir(&folder);
+        wrapper.args(kafka.arguments(KafkaProgram::DockerWrapper, &[])?).envs(new).current_dir(&folder);
         wrapper
             .args("setup --default-configs-dir default --mounted-configs-dir mounted --final-configs-dir .".split(' '));
         let output = wrapper

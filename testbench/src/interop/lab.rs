@@ -66,7 +66,7 @@ impl InteropLab {
     /// Java or Maven is missing, or the download fails, with what to do.
     pub async fn install_kafka(&self, release: TestedRelease) -> Result<KafkaInstallation, Failure> {
         let shell = self.shell.clone();
-        let none = move |reason| Failure::failed(format!("there is no Kafka {release} to ask")).why(reason);
+        let none = move |reason| Failure::failed(format!("there is no Kafka {release} to ask")).because(&reason);
         let kafka = run_blocking("can't look for Kafka", move || {
             KafkaInstallation::find(release, &|line| shell.note(line)).map_err(none)
         })
@@ -131,16 +131,16 @@ pub(crate) fn reserve_port() -> Result<u16, Failure> {
 }
 
 /// Turns a reason into a failure.
-pub(crate) fn failed(what: &str) -> impl Fn(String) -> Failure + '_ {
-    move |reason| Failure::failed(what).why(reason)
+pub(crate) fn failed<E: std::fmt::Display>(what: &str) -> impl Fn(E) -> Failure + '_ {
+    move |reason| Failure::failed(what).why(reason.to_string())
 }
 
 /// Each of Kafka's controllers reports its supported versions to the leader three fetch timeouts after it has begun to
 /// follow (`FollowerState.java`).
 const VOTERS_KNOWN_WITHIN: Duration = Duration::from_secs(60);
 
-fn not_raised(reason: String) -> Failure {
-    Failure::failed("metadata.version is not raised").why(reason)
+fn not_raised(reason: impl std::fmt::Display) -> Failure {
+    Failure::failed("metadata.version is not raised").why(reason.to_string())
 }
 
 /// For example `4.4`.
@@ -154,7 +154,7 @@ pub(crate) async fn raise_metadata_version(kafka: &KafkaInstallation, bootstrap:
     let upgrade = ["--bootstrap-server", bootstrap, "upgrade", "--release-version", release_line(kafka)];
     let deadline = Instant::now() + VOTERS_KNOWN_WITHIN;
     while let Err(reason) = kafka.run(KafkaProgram::Features, &upgrade, "").await {
-        if !reason.contains("not all of the voters support it") || Instant::now() > deadline {
+        if !reason.to_string().contains("not all of the voters support it") || Instant::now() > deadline {
             return Err(not_raised(reason));
         }
         sleep(Duration::from_secs(1)).await;

@@ -3,6 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use controller::failure::Failure;
 use store_zk::testkit::MavenArtifact;
 
 use super::tail;
@@ -20,9 +21,9 @@ pub(crate) fn compiler_artifact() -> MavenArtifact {
 ///
 /// # Errors
 /// The files can't be written, or the compiler fails.
-pub(crate) fn compile(java: &str, jars: &str, sources: &[(&str, &str)], folder: &Path) -> Result<PathBuf, String> {
+pub(crate) fn compile(java: &str, jars: &str, sources: &[(&str, &str)], folder: &Path) -> Result<PathBuf, Failure> {
     let (source_folder, classes) = (folder.join("java"), folder.join("classes"));
-    let unwritten = |error: std::io::Error| format!("{}: {error}", folder.display());
+    let unwritten = |error: std::io::Error| Failure::failed(format!("{}: {error}", folder.display()));
     fs::create_dir_all(&source_folder).map_err(unwritten)?;
     sources.iter().try_for_each(|(name, text)| fs::write(source_folder.join(name), text)).map_err(unwritten)?;
     let compiled = std::process::Command::new(java)
@@ -33,8 +34,9 @@ pub(crate) fn compile(java: &str, jars: &str, sources: &[(&str, &str)], folder: 
         .map_err(unwritten)?;
     match compiled.status.success() {
         true => Ok(classes),
-        false => {
-            Err(format!("our classes don't compile: {}", tail(&String::from_utf8_lossy(&compiled.stderr), TAIL_LINES)))
-        }
+        false => Err(Failure::failed(format!(
+            "our classes don't compile: {}",
+            tail(&String::from_utf8_lossy(&compiled.stderr), TAIL_LINES)
+        ))),
     }
 }

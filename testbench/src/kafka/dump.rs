@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 use std::str::FromStr;
 
+use controller::failure::Failure;
 use serde_json::Value;
 
 /// The parsed dump of a file.
@@ -79,10 +80,10 @@ impl KafkaDump {
     ///
     /// # Errors
     /// A line can't be parsed.
-    pub fn parse(text: &str) -> Result<Self, String> {
+    pub fn parse(text: &str) -> Result<Self, Failure> {
         let mut dump = Self::default();
         for line in text.lines() {
-            let not_understood = || format!("an invalid line: {line}");
+            let not_understood = || Failure::failed(format!("an invalid line: {line}"));
             if line.starts_with("baseOffset: ") {
                 dump.batches.push(batch(line).ok_or_else(not_understood)?);
             } else if let Some(rest) = line.strip_prefix("| ") {
@@ -104,7 +105,7 @@ impl KafkaDump {
     ///
     /// # Errors
     /// A line can't be parsed.
-    pub fn parse_all(text: &str) -> Result<Vec<Self>, String> {
+    pub fn parse_all(text: &str) -> Result<Vec<Self>, Failure> {
         let mut parts: Vec<String> = Vec::new();
         for line in text.lines() {
             if line.starts_with("Dumping ") || parts.is_empty() {

@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use controller::failure::Failure;
 use serde_json::{Map, Value, json};
 
 use super::{KafkaBatch, KafkaDump, KafkaRecord, RecordText, TestedRelease};
@@ -120,15 +121,15 @@ fn kind(record: &Value) -> &str {
 ///
 /// # Errors
 /// A record lacks its fields, or a batch has a wrong checksum.
-pub fn kafkas(release: TestedRelease, dump: &KafkaDump) -> Result<DumpSummary, String> {
+pub fn kafkas(release: TestedRelease, dump: &KafkaDump) -> Result<DumpSummary, Failure> {
     if let Some(batch) = dump.batches.iter().find(|batch| !batch.is_valid) {
-        return Err(format!("Kafka finds the batch at byte {} not valid", batch.position));
+        return Err(Failure::failed(format!("Kafka finds the batch at byte {} not valid", batch.position)));
     }
     let batches = dump.batches.iter().map(|batch| {
         let records = batch.records.iter().map(|record| kafkas_record(release, record)).collect::<Result<_, _>>()?;
         Ok(BatchSummary { header: kafkas_header(batch), records })
     });
-    Ok(DumpSummary { batches: batches.collect::<Result<_, String>>()?, torn_bytes: dump.invalid_bytes, unknown: 0 })
+    Ok(DumpSummary { batches: batches.collect::<Result<_, Failure>>()?, torn_bytes: dump.invalid_bytes, unknown: 0 })
 }
 
 fn kafkas_header(batch: &KafkaBatch) -> Value {
@@ -139,20 +140,24 @@ fn kafkas_header(batch: &KafkaBatch) -> Value {
     })
 }
 
-fn kafkas_record(release: TestedRelease, record: &KafkaRecord) -> Result<Value, String> {
+fn kafkas_record(release: TestedRelease, record: &KafkaRecord) -> Result<Value, Failure> {
     let said = match &record.text {
         RecordText::Metadata(said) => said.clone(),
         RecordText::Control(name, data) => {
             let known = CONTROL_NAMES.iter().find(|(of_type, of_fields)| name == of_type || name == of_fields);
-            let (kind, _) = known.ok_or_else(|| format!("Kafka prints an unknown control record {name}"))?;
+            let (kind, _) =
+                known.ok_or_else(|| Failure::failed(format!("Kafka prints an unknown control record {name}")))?;
             if data.is_none() && !(release == TestedRelease::V3_9 && *kind == WITHOUT_FIELDS) {
-                return Err(format!("Kafka prints no fields for the control record at offset {}", record.offset));
+                return Err(Failure::failed(format!(
+                    "Kafka prints no fields for the control record at offset {}",
+                    record.offset
+                )));
             }
             json!({"type": kind, "version": 0, "data": data})
         }
     };
     let Value::Object(mut told) = said else {
-        return Err(format!("Kafka prints no fields for the record at offset {}", record.offset));
+        return Err(Failure::failed(format!("Kafka prints no fields for the record at offset {}", record.offset)));
     };
     told.insert("offset".to_owned(), record.offset.into());
     told.insert("valueSize".to_owned(), record.value_size.into());
@@ -164,10 +169,10 @@ fn kafkas_record(release: TestedRelease, record: &KafkaRecord) -> Result<Value, 
 ///
 /// # Errors
 /// A line does not belong to a dump.
-pub fn ours(release: TestedRelease, lines: &str, file_size: u64) -> Result<DumpSummary, String> {
+pub fn ours(release: TestedRelease, lines: &str, file_size: u64) -> Result<DumpSummary, Failure> {
     let mut told = DumpSummary::default();
     for line in lines.lines() {
-        let wrong = || format!("an invalid line of dump-log: {line}");
+        let wrong = || Failure::failed(format!("an invalid line of dump-log: {line}"));
         let Ok(Value::Object(mut fields)) = serde_json::from_str(line) else { return Err(wrong()) };
         match fields.remove("item").as_ref().and_then(Value::as_str) {
             Some("batch") => {

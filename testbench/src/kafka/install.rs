@@ -6,6 +6,7 @@ use std::process::Stdio;
 use std::sync::Arc;
 use std::time::Duration;
 
+use controller::failure::Failure;
 use store_zk::testkit::{class_path, find_java, maven_jars};
 use tokio::io::AsyncWriteExt as _;
 
@@ -45,13 +46,14 @@ impl KafkaInstallation {
     ///
     /// # Errors
     /// Java or Maven is missing, or the download fails. The error contains what to install.
-    pub fn find(release: TestedRelease, say: &dyn Fn(&str)) -> Result<Self, String> {
-        let java = find_java().ok_or(
-            "there is no Java in JAVA_HOME or on the PATH: install Java 17 (on Debian: apt-get install \
+    pub fn find(release: TestedRelease, say: &dyn Fn(&str)) -> Result<Self, Failure> {
+        let java = find_java().ok_or_else(|| {
+            Failure::failed(
+                "there is no Java in JAVA_HOME or on the PATH: install Java 17 (on Debian: apt-get install \
              openjdk-17-jre-headless)",
-        )?;
-        let jars =
-            maven_jars(&format!("kafka-{release}"), &release.artifacts(), say).map_err(|error| error.to_string())?;
+            )
+        })?;
+        let jars = maven_jars(&format!("kafka-{release}"), &release.artifacts(), say).map_err(Failure::from_error)?;
         let (class_path, classes) = (class_path(&jars).into(), ClassArchive::beside(&jars));
         Ok(Self {
             release,
@@ -118,9 +120,10 @@ impl KafkaInstallation {
     ///
     /// # Errors
     /// The release has no such program.
-    pub(crate) fn arguments(&self, program: KafkaProgram, options: &[&str]) -> Result<Vec<String>, String> {
+    pub(crate) fn arguments(&self, program: KafkaProgram, options: &[&str]) -> Result<Vec<String>, Failure> {
         let class = self.release.main_class(program);
-        let class = class.ok_or_else(|| format!("Kafka {} has no program {program:?}", self.release))?;
+        let class =
+            class.ok_or_else(|| Failure::failed(format!("Kafka {} has no program {program:?}", self.release)))?;
         let quick = ["-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData"];
         let mut arguments = self.classes.options();
         arguments.extend_from_slice(&self.options);
@@ -139,8 +142,8 @@ impl KafkaInstallation {
         program: KafkaProgram,
         arguments: &[A],
         input: &str,
-    ) -> Result<String, String> {
-        let failed = |reason: String| format!("{program:?} of Kafka {}: {reason}", self.release);
+    ) -> Result<String, Failure> {
+        let failed = |reason: String| Failure::failed(format!("{program:?} of Kafka {}: {reason}", self.release));
         let mut command = tokio::process::Command::new(&*self.java);
         command.args(self.arguments(program, &[TOOL_HEAP])?).args(arguments).kill_on_drop(true);
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
@@ -169,15 +172,16 @@ impl KafkaInstallation {
     ///
     /// # Errors
     /// It can't be run, takes too long, fails, or prints something that can't be parsed.
-    pub async fn dump_files(&self, files: &[PathBuf]) -> Result<Vec<KafkaDump>, String> {
+    pub async fn dump_files(&self, files: &[PathBuf]) -> Result<Vec<KafkaDump>, Failure> {
         let names: Vec<String> = files.iter().map(|file| file.display().to_string()).collect();
         let names = names.join(",");
         let printed = self.run(KafkaProgram::DumpLog, &["--cluster-metadata-decoder", "--files", &names], "").await?;
-        let dumps = KafkaDump::parse_all(&printed).map_err(|reason| format!("Kafka's dump of {names}: {reason}"))?;
+        let dumps = KafkaDump::parse_all(&printed)
+            .map_err(|reason| Failure::failed(format!("Kafka's dump of {names}: {reason}")))?;
         if dumps.len() == files.len() {
             return Ok(dumps);
         }
-        Err(format!("Kafka was asked for {} files and printed {}: {names}", files.len(), dumps.len()))
+        Err(Failure::failed(format!("Kafka was asked for {} files and printed {}: {names}", files.len(), dumps.len())))
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use controller::failure::Failure;
 use kafka_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use kafka_protocol::messages::offset_fetch_request::OffsetFetchRequestTopic;
 use kafka_protocol::messages::{FindCoordinatorRequest, GroupId, OffsetCommitRequest, OffsetFetchRequest};
@@ -26,14 +27,14 @@ impl OffsetLedger {
     }
 
     /// The id of a group's coordinator, and a connection to it.
-    async fn find_coordinator(&self, group: &str) -> Result<(i32, KafkaConnection), String> {
+    async fn find_coordinator(&self, group: &str) -> Result<(i32, KafkaConnection), Failure> {
         let request = FindCoordinatorRequest::default().with_key(StrBytes::from_string(group.to_owned()));
         let ask = async |address: &String| {
             let found = KafkaConnection::open(address).await?.ask(&request, 2).await?;
             check_code(found.error_code)?;
             Ok((found.node_id.0, KafkaConnection::open(&format!("{}:{}", found.host.as_str(), found.port)).await?))
         };
-        let mut answer = Err("there is no broker".to_owned());
+        let mut answer = Err(Failure::failed("there is no broker"));
         for address in &self.brokers {
             answer = ask(address).await;
             if answer.is_ok() {
@@ -44,7 +45,7 @@ impl OffsetLedger {
     }
 
     /// Tries one commit, and returns the coordinator that has acknowledged it.
-    pub(crate) async fn commit(&mut self, group: &str, partition: i32) -> Result<i32, String> {
+    pub(crate) async fn commit(&mut self, group: &str, partition: i32) -> Result<i32, Failure> {
         self.last_offset += 1;
         let offset = OffsetCommitRequestPartition::default()
             .with_partition_index(partition)
@@ -60,7 +61,7 @@ impl OffsetLedger {
                 .iter()
                 .flat_map(|it| &it.partitions)
                 .next()
-                .ok_or("the response has no partition")?
+                .ok_or_else(|| Failure::failed("the response has no partition"))?
                 .error_code,
         )?;
         self.acknowledged.entry(group.to_owned()).or_default().insert(partition, self.last_offset);
@@ -69,7 +70,7 @@ impl OffsetLedger {
 
     /// Asks once. Returns the coordinator, and a sentence for each partition whose offset is lower than the acknowledged one. It may be
     /// higher, by a commit whose answer has not come.
-    pub(crate) async fn find_losses(&self, group: &str) -> Result<(i32, Vec<String>), String> {
+    pub(crate) async fn find_losses(&self, group: &str) -> Result<(i32, Vec<String>), Failure> {
         let acknowledged = self.acknowledged.get(group).cloned().unwrap_or_default();
         let partitions = acknowledged.keys().copied().collect();
         let topic =

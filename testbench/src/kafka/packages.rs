@@ -12,24 +12,26 @@ pub(crate) const LIBRDKAFKA: &str = "confluent-kafka==2.16.2";
 pub(crate) const FRANZ_GO_VERSION: &str = "v1.22.3";
 
 /// Returns the folder with a package such as [`LIBRDKAFKA`], which is kept in `cache`.
-pub(crate) fn install_python_package(package: &str, cache: &Path, say: &dyn Fn(&str)) -> Result<PathBuf, String> {
+pub(crate) fn install_python_package(package: &str, cache: &Path, say: &dyn Fn(&str)) -> Result<PathBuf, Failure> {
     let installed = cache.join(package.replace("==", "-"));
     if installed.exists() {
         return Ok(installed);
     }
     say(&format!("fetching {package} with pip into {}", installed.display()));
-    let unfinished = tempfile::tempdir_in(cache).map_err(|error| format!("{}: {error}", cache.display()))?;
+    let unfinished =
+        tempfile::tempdir_in(cache).map_err(|error| Failure::failed(format!("{}: {error}", cache.display())))?;
     let mut pip = std::process::Command::new("python3");
     pip.args(["-m", "pip", "install", "--only-binary", ":all:", package, "--target"]).arg(unfinished.path());
     let advice = "it needs Python 3 with pip (on Debian: apt-get install python3-pip)";
-    let output = pip.output().map_err(|error| format!("{package} can't be fetched: {error}; {advice}"))?;
+    let output =
+        pip.output().map_err(|error| Failure::failed(format!("{package} can't be fetched: {error}; {advice}")))?;
     if !output.status.success() {
         let said = tail(&String::from_utf8_lossy(&output.stderr), 3);
-        return Err(format!("{package} can't be fetched; {advice}: {said}"));
+        return Err(Failure::failed(format!("{package} can't be fetched; {advice}: {said}")));
     }
     // Another process may have been faster.
     match std::fs::rename(unfinished.path(), &installed) {
-        Err(error) if !installed.exists() => Err(format!("{}: {error}", installed.display())),
+        Err(error) if !installed.exists() => Err(Failure::failed(format!("{}: {error}", installed.display()))),
         _ => Ok(installed),
     }
 }

@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use controller::failure::Failure;
 use kafka_protocol::messages::{BrokerId, MetadataRequest};
 
 use super::wire::KafkaConnection;
@@ -54,7 +55,7 @@ fn ids(ids: &[BrokerId]) -> Vec<i32> {
 ///
 /// # Errors
 /// The broker does not answer, or its answer can't be read.
-pub async fn read_partitions(address: &str) -> Result<Vec<PartitionMetadata>, String> {
+pub async fn read_partitions(address: &str) -> Result<Vec<PartitionMetadata>, Failure> {
     Ok(read_metadata(address).await?.partitions)
 }
 
@@ -62,7 +63,7 @@ pub async fn read_partitions(address: &str) -> Result<Vec<PartitionMetadata>, St
 ///
 /// # Errors
 /// The broker does not answer, or its answer can't be read.
-pub async fn read_metadata(address: &str) -> Result<ClusterMetadata, String> {
+pub async fn read_metadata(address: &str) -> Result<ClusterMetadata, Failure> {
     let mut connection = KafkaConnection::open(address).await?;
     let request = MetadataRequest::default().with_topics(None).with_allow_auto_topic_creation(false);
     let answer = connection.ask(&request, VERSION).await?;

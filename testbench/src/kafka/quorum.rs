@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use broker_service::channel::{ChannelSecurity, ask_broker};
+use controller::failure::Failure;
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData};
@@ -34,13 +35,13 @@ impl ControllersSecurity {
     ///
     /// # Errors
     /// As [`ask_broker`].
-    pub async fn ask<R>(&self, port: u16, request: &R, version: i16) -> Result<R::Response, String>
+    pub async fn ask<R>(&self, port: u16, request: &R, version: i16) -> Result<R::Response, Failure>
     where
         R: Request,
         R::Response: Decodable + HeaderVersion,
     {
         let endpoint = ListenerEndpoint { host: "localhost".into(), port, security_protocol: self.protocol };
-        ask_broker(&endpoint, &self.channel, NodeId::NONE, request, version).await.map_err(|error| error.to_string())
+        ask_broker(&endpoint, &self.channel, NodeId::NONE, request, version).await.map_err(Failure::from_error)
     }
 }
 
@@ -57,7 +58,7 @@ pub async fn find_quorum_leader(ports: &[u16], security: &ControllersSecurity) -
 }
 
 /// The id of this controller if it is the leader: other controllers answer with an error.
-async fn ask(port: u16, security: &ControllersSecurity) -> Result<Option<i32>, String> {
+async fn ask(port: u16, security: &ControllersSecurity) -> Result<Option<i32>, Failure> {
     let topic = TopicData::default()
         .with_topic_name(TopicName(StrBytes::from_static_str(METADATA_TOPIC)))
         .with_partitions(vec![PartitionData::default()]);

@@ -3,6 +3,7 @@
 use std::fmt;
 
 use clap::ValueEnum;
+use controller::failure::Failure;
 use store_zk::testkit::MavenArtifact;
 
 /// A release of Apache Kafka. All of them run on Java 17.
@@ -136,12 +137,12 @@ impl TestedRelease {
     ///
     /// # Errors
     /// The lines that can.
-    pub fn parse_origin(line: &str) -> Result<Self, String> {
+    pub fn parse_origin(line: &str) -> Result<Self, Failure> {
         let all = [&Self::WITH_AGENT[..], &Self::WITH_MIGRATION].concat();
         let lines: Vec<_> = all.iter().map(|it| it.line()).collect();
         all.into_iter()
             .find(|it| it.line() == line)
-            .ok_or_else(|| format!("only brokers of {} can migrate", lines.join(", ")))
+            .ok_or_else(|| Failure::failed(format!("only brokers of {} can migrate", lines.join(", "))))
     }
 
     /// The release line, for example `3.9`.

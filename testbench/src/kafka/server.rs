@@ -6,6 +6,7 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use controller::failure::Failure;
 use local_process::ChildProcess;
 use tokio::time::{Instant, sleep};
 
@@ -80,7 +81,7 @@ impl KafkaServer {
     ///
     /// # Errors
     /// It can't be run, ended, or did not start within two minutes. The message contains the end of its log.
-    pub async fn start(spec: ServerSpec) -> Result<Self, String> {
+    pub async fn start(spec: ServerSpec) -> Result<Self, Failure> {
         let mut server = Self::launch(spec)?;
         server.wait_until_started().await.map(|()| server)
     }
@@ -89,15 +90,15 @@ impl KafkaServer {
     ///
     /// # Errors
     /// It can't be run, or its files can't be written.
-    pub fn launch(spec: ServerSpec) -> Result<Self, String> {
+    pub fn launch(spec: ServerSpec) -> Result<Self, Failure> {
         let mut server = Self { spec, process: None, recording: None, starts: 0, log_start: 0 };
         server.run()?;
         Ok(server)
     }
 
-    fn run(&mut self) -> Result<(), String> {
+    fn run(&mut self) -> Result<(), Failure> {
         let spec = &self.spec;
-        let in_folder = |error: io::Error| format!("{}: {error}", spec.folder.display());
+        let in_folder = |error: io::Error| Failure::failed(format!("{}: {error}", spec.folder.display()));
         let (config, logging, log) = (spec.file("properties"), spec.file("log4j"), spec.file("log"));
         let config = match &spec.file {
             Some(file) => file.clone(),
@@ -123,7 +124,8 @@ impl KafkaServer {
             command.envs(spec.environment.iter().map(|(name, value)| (name, value)));
             command.current_dir(&spec.folder).stdin(std::process::Stdio::null()).stdout(output).stderr(errors);
         });
-        self.process = Some(process.map_err(|error| format!("{} can't be run: {error}", spec.kafka.java()))?);
+        self.process =
+            Some(process.map_err(|error| Failure::failed(format!("{} can't be run: {error}", spec.kafka.java())))?);
         self.recording = recording;
         self.starts += 1;
         Ok(())
@@ -133,7 +135,7 @@ impl KafkaServer {
     ///
     /// # Errors
     /// As for [`start`](Self::start).
-    pub async fn wait_until_started(&mut self) -> Result<(), String> {
+    pub async fn wait_until_started(&mut self) -> Result<(), Failure> {
         self.wait_for(|log| STARTED.iter().any(|line| log.contains(line)), START_MAX, "say that it has started").await
     }
 
@@ -146,7 +148,7 @@ impl KafkaServer {
         reached: impl Fn(&str) -> bool,
         limit: Duration,
         what: &str,
-    ) -> Result<(), String> {
+    ) -> Result<(), Failure> {
         let (start, deadline) = (Instant::now(), Instant::now() + limit);
         loop {
             // Check this before the log, so that the last lines of a server that ended are read.
@@ -157,11 +159,17 @@ impl KafkaServer {
             }
             let name = format!("Kafka {} ({})", self.spec.kafka.release(), self.spec.name);
             if let Some(how) = ended {
-                return Err(format!("{name} ended ({how}) and did not {what}:\n{}", tail(&log, TAIL_LINES)));
+                return Err(Failure::failed(format!(
+                    "{name} ended ({how}) and did not {what}:\n{}",
+                    tail(&log, TAIL_LINES)
+                )));
             }
             if Instant::now() > deadline {
                 let limit = limit.as_secs();
-                return Err(format!("{name} did not {what} within {limit} s:\n{}", tail(&log, TAIL_LINES)));
+                return Err(Failure::failed(format!(
+                    "{name} did not {what} within {limit} s:\n{}",
+                    tail(&log, TAIL_LINES)
+                )));
             }
             // A log may be long, and a caller that waits for long must not keep the machine busy by reading it.
             sleep(POLL.max(start.elapsed() / 20)).await;
@@ -216,18 +224,21 @@ impl KafkaServer {
     ///
     /// # Errors
     /// It still ran after 90 s and was killed, or it can't be signalled.
-    pub async fn stop(&mut self) -> Result<(), String> {
+    pub async fn stop(&mut self) -> Result<(), Failure> {
         let (process, recording) = (self.process.take(), self.recording.take());
         let Some(process) = process else { return Ok(()) };
         if process.poll_exit_status().is_some() {
             return Ok(());
         }
-        process.signal("TERM").map_err(|error| format!("{}: {error}", self.spec.name))?;
+        process.signal("TERM").map_err(|error| Failure::failed(format!("{}: {error}", self.spec.name)))?;
         let deadline = Instant::now() + STOP_MAX;
         while process.poll_exit_status().is_none() {
             if Instant::now() > deadline {
                 let limit = STOP_MAX.as_secs();
-                return Err(format!("{} did not stop within {limit} s and was killed", self.spec.name));
+                return Err(Failure::failed(format!(
+                    "{} did not stop within {limit} s and was killed",
+                    self.spec.name
+                )));
             }
             sleep(POLL).await;
         }
@@ -241,9 +252,10 @@ impl KafkaServer {
     ///
     /// # Errors
     /// It does not run.
-    pub fn signal(&self, signal: &str) -> Result<(), String> {
-        let process = self.process.as_ref().ok_or_else(|| format!("{} does not run", self.spec.name))?;
-        process.signal(signal).map_err(|error| format!("{}: {error}", self.spec.name))
+    pub fn signal(&self, signal: &str) -> Result<(), Failure> {
+        let process =
+            self.process.as_ref().ok_or_else(|| Failure::failed(format!("{} does not run", self.spec.name)))?;
+        process.signal(signal).map_err(|error| Failure::failed(format!("{}: {error}", self.spec.name)))
     }
 
     /// Kills the server with SIGKILL.
@@ -256,7 +268,7 @@ impl KafkaServer {
     ///
     /// # Errors
     /// As for [`start`](Self::start).
-    pub async fn restart(&mut self) -> Result<(), String> {
+    pub async fn restart(&mut self) -> Result<(), Failure> {
         self.kill();
         self.run()?;
         self.wait_until_started().await

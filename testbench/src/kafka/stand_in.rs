@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use controller::failure::Failure;
 use kafka_protocol::messages::broker_registration_request::{BrokerRegistrationRequest, Feature, Listener};
 use kafka_protocol::messages::{BrokerId, BrokerRegistrationResponse};
 use kafka_protocol::protocol::StrBytes;
@@ -40,12 +41,14 @@ impl StandIn {
     ///
     /// # Errors
     /// The controller can't be reached, refuses, or is not active within the time limit.
-    pub async fn register(&self, controller: &str, limit: Duration) -> Result<(), String> {
+    pub async fn register(&self, controller: &str, limit: Duration) -> Result<(), Failure> {
         let deadline = Instant::now() + limit;
-        let failed = |reason: String| format!("broker {} can't be registered with {controller}: {reason}", self.id);
-        let mut connection = KafkaConnection::open(controller).await.map_err(failed)?;
+        let failed = |reason: String| {
+            Failure::failed(format!("broker {} can't be registered with {controller}: {reason}", self.id))
+        };
+        let mut connection = KafkaConnection::open(controller).await.map_err(|error| failed(error.to_string()))?;
         loop {
-            let answer = connection.ask(&self.request(), VERSION).await.map_err(failed)?;
+            let answer = connection.ask(&self.request(), VERSION).await.map_err(|error| failed(error.to_string()))?;
             match classify_answer(&answer) {
                 RegistrationAnswer::Registered => return Ok(()),
                 RegistrationAnswer::Later if Instant::now() < deadline => sleep(RETRY).await,

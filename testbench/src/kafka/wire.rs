@@ -7,6 +7,7 @@ use std::time::Duration;
 use broker_service::network::{NetworkTransport, TcpTransport};
 use broker_service::wire::ConnectionStream;
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
+use controller::failure::Failure;
 use kafka_config::split_address;
 use kafka_protocol::messages::{RequestHeader, ResponseHeader};
 use kafka_protocol::protocol::{Decodable as _, Encodable as _, HeaderVersion as _, Request, StrBytes};
@@ -24,8 +25,8 @@ const ANSWER_SIZE_MAX: usize = 16 << 20;
 const CLIENT_ID: &str = "xtask-interop";
 
 /// The listener at `host:port` on this machine, without TLS or a login.
-pub(crate) fn loopback_endpoint(address: &str) -> Result<metadata_core::image::ListenerEndpoint, String> {
-    let (_, port) = split_address(address).ok_or("it is not host:port")?;
+pub(crate) fn loopback_endpoint(address: &str) -> Result<metadata_core::image::ListenerEndpoint, Failure> {
+    let (_, port) = split_address(address).ok_or_else(|| Failure::failed("it is not host:port"))?;
     Ok(metadata_core::image::ListenerEndpoint { host: "localhost".to_owned(), port, security_protocol: 0 })
 }
 
@@ -59,18 +60,18 @@ impl KafkaConnection {
     ///
     /// # Errors
     /// There is no connection within half a minute.
-    pub async fn open(address: &str) -> Result<Self, String> {
+    pub async fn open(address: &str) -> Result<Self, Failure> {
         Self::open_in(&TcpTransport, address).await
     }
 
     /// The same from another address of the loopback interface, to a server on this machine.
-    pub(crate) async fn open_from(source: Ipv4Addr, address: &str) -> Result<Self, String> {
+    pub(crate) async fn open_from(source: Ipv4Addr, address: &str) -> Result<Self, Failure> {
         Self::open_in(&LoopbackFrom(source), address).await
     }
 
     /// The same in any network.
-    pub(crate) async fn open_in(network: &dyn NetworkTransport, address: &str) -> Result<Self, String> {
-        let failed = |reason: String| format!("no connection with {address}: {reason}");
+    pub(crate) async fn open_in(network: &dyn NetworkTransport, address: &str) -> Result<Self, Failure> {
+        let failed = |reason: String| Failure::failed(format!("no connection with {address}: {reason}"));
         let (host, port) = split_address(address).ok_or_else(|| failed("it is not host:port".to_owned()))?;
         let connecting = network.connect(host, port);
         let stream = match timeout(ANSWER_MAX, connecting).await {
@@ -89,14 +90,14 @@ impl KafkaConnection {
     ///
     /// # Errors
     /// There is no answer within half a minute, or it can't be read. The connection can't be used afterwards.
-    pub async fn ask<R: Request>(&mut self, request: &R, version: i16) -> Result<R::Response, String> {
+    pub async fn ask<R: Request>(&mut self, request: &R, version: i16) -> Result<R::Response, Failure> {
         self.correlation_id += 1;
         let frame = request_frame(request, version, self.correlation_id)?;
         let asking = async {
             self.stream.write_all(&frame).await?;
             let size = usize::try_from(self.stream.read_i32().await?).unwrap_or(usize::MAX);
             if size > ANSWER_SIZE_MAX {
-                return Ok(Err(format!("an answer of {size} bytes")));
+                return Ok(Err(Failure::failed(format!("an answer of {size} bytes"))));
             }
             let mut answer = vec![0; size];
             self.stream.read_exact(&mut answer).await?;
@@ -105,17 +106,18 @@ impl KafkaConnection {
         let key = R::KEY;
         match timeout(ANSWER_MAX, asking).await {
             Ok(Ok(answer)) => response::<R>(answer?, version, self.correlation_id),
-            Ok(Err(error)) => Err(format!("request {key}: {error}")),
-            Err(_) => Err(format!("request {key}: no answer within {} s", ANSWER_MAX.as_secs())),
+            Ok(Err(error)) => Err(Failure::failed(format!("request {key}: {error}"))),
+            Err(_) => Err(Failure::failed(format!("request {key}: no answer within {} s", ANSWER_MAX.as_secs()))),
         }
     }
 }
 
 /// Encodes a request with its length and header.
-pub(crate) fn request_frame<R: Request>(request: &R, version: i16, correlation_id: i32) -> Result<Bytes, String> {
+pub(crate) fn request_frame<R: Request>(request: &R, version: i16, correlation_id: i32) -> Result<Bytes, Failure> {
     let key = R::KEY;
-    let failed =
-        |error: &dyn std::fmt::Display| format!("request {key} can't be encoded in version {version}: {error}");
+    let failed = |error: &dyn std::fmt::Display| {
+        Failure::failed(format!("request {key} can't be encoded in version {version}: {error}"))
+    };
     let header = RequestHeader::default()
         .with_request_api_key(key)
         .with_request_api_version(version)
@@ -130,9 +132,10 @@ pub(crate) fn request_frame<R: Request>(request: &R, version: i16, correlation_i
     Ok(frame.freeze())
 }
 
-fn response<R: Request>(mut answer: Bytes, version: i16, correlation_id: i32) -> Result<R::Response, String> {
+fn response<R: Request>(mut answer: Bytes, version: i16, correlation_id: i32) -> Result<R::Response, Failure> {
     let key = R::KEY;
-    let failed = |error: &dyn std::fmt::Display| format!("the answer to request {key} can't be read: {error}");
+    let failed =
+        |error: &dyn std::fmt::Display| Failure::failed(format!("the answer to request {key} can't be read: {error}"));
     let header = ResponseHeader::decode(&mut answer, R::Response::header_version(version));
     let header = header.map_err(|error| failed(&error))?;
     if header.correlation_id != correlation_id {
@@ -167,9 +170,9 @@ mod tests {
         let read = |bytes: &[u8], id| response::<BrokerRegistrationRequest>(Bytes::copy_from_slice(bytes), 4, id);
         let answer = read(&ANSWER, 1).unwrap();
         assert_eq!((answer.error_code, answer.broker_epoch), (0, 18));
-        assert!(read(&ANSWER, 2).unwrap_err().contains("it is the answer to 1"));
+        assert!(read(&ANSWER, 2).unwrap_err().to_string().contains("it is the answer to 1"));
         assert!(read(&ANSWER[..19], 1).is_err());
-        assert!(read(&[&ANSWER[..], &[0]].concat(), 1).unwrap_err().contains("1 bytes too many"));
+        assert!(read(&[&ANSWER[..], &[0]].concat(), 1).unwrap_err().to_string().contains("1 bytes too many"));
         assert!(read(&[], 1).is_err());
     }
 }

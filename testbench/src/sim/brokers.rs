@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use broker_registry::{BrokerHeartbeat, BrokerServiceKind, RegistrationRequest};
+use controller::failure::Failure;
 use futures::FutureExt as _;
 use metadata_core::id::{DirectoryId, IncarnationId, KRaftLeaderEpoch, NodeId, ProducerId};
 use metadata_core::image::FeatureRange;
@@ -91,7 +92,7 @@ fn request(id: NodeId, process: u64) -> RegistrationRequest {
 
 impl SimWorld {
     /// Lets the brokers take a step.
-    pub(super) async fn step_brokers(&mut self) -> Result<(), String> {
+    pub(super) async fn step_brokers(&mut self) -> Result<(), Failure> {
         if !self.brokers.there {
             return Ok(());
         }
@@ -125,7 +126,7 @@ impl SimWorld {
     }
 
     /// A ZooKeeper-mode broker takes the next block from the znode, without any controller.
-    async fn take_ids_from_zookeeper(&mut self) -> Result<(), String> {
+    async fn take_ids_from_zookeeper(&mut self) -> Result<(), Failure> {
         let node = self.net.zookeeper.node(path::PRODUCER_IDS);
         let last = node.as_ref().and_then(|node| ProducerIdBlock::decode(Some(&node.data)).ok()?);
         let first = last.map_or(0, |block| block.next().0);

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use controller::failure::Failure;
 use futures::FutureExt as _;
 use metadata_core::id::{BrokerEpoch, NodeId};
 use metadata_core::log::{AppendRequest, MetadataLog as _};
@@ -154,7 +155,7 @@ impl FaultProbabilities {
 }
 
 impl SimWorld {
-    pub(super) async fn take_chances(&mut self) -> Result<(), String> {
+    pub(super) async fn take_chances(&mut self) -> Result<(), Failure> {
         self.end_due_faults();
         if self.quorum.leader().leader.is_none() && self.random.draw_chance(20) {
             self.elect_one();
@@ -268,7 +269,7 @@ impl SimWorld {
         self.net.state().trace.count(kind, format_args!("node {id} leads in epoch {}", leader.epoch));
     }
 
-    async fn cause_event(&mut self, kind: EventChance) -> Result<(), String> {
+    async fn cause_event(&mut self, kind: EventChance) -> Result<(), Failure> {
         match kind {
             EventChance::Crash => {
                 if let Some(id) = self.pick_node() {
@@ -367,7 +368,7 @@ impl SimWorld {
     }
 
     /// A task of a controller panics, so the process must be restarted. A mutant does not notice.
-    async fn cause_panic(&mut self) -> Result<(), String> {
+    async fn cause_panic(&mut self) -> Result<(), Failure> {
         let Some(id) = self.pick_node() else { return Ok(()) };
         self.net.state().trace.count("panics", format_args!("node {id}"));
         if !self.net.is(SimMutant::DeadTaskUnnoticed) {
@@ -380,7 +381,7 @@ impl SimWorld {
     }
 
     /// SIGKILL. Requests that were sent may still be carried out, even late.
-    pub(super) async fn crash(&mut self, id: NodeId) -> Result<(), String> {
+    pub(super) async fn crash(&mut self, id: NodeId) -> Result<(), Failure> {
         let Some(node) = self.nodes.remove(&id) else { return Ok(()) };
         node.process.kill();
         self.net.state().trace.count("crashes", format_args!("node {id}, run {}", node.run));
@@ -469,7 +470,7 @@ impl SimWorld {
         }
     }
 
-    async fn toggle_broker(&mut self) -> Result<(), String> {
+    async fn toggle_broker(&mut self) -> Result<(), Failure> {
         let id = 1 + self.random.draw_below(3);
         let znode = format!("{}/{id}", path::BROKER_IDS);
         let op = if self.net.zookeeper.node(&znode).is_some() {
@@ -486,7 +487,7 @@ impl SimWorld {
     }
 
     /// Another client creates a znode that the chain is about to create.
-    async fn write_as_stranger(&mut self) -> Result<(), String> {
+    async fn write_as_stranger(&mut self) -> Result<(), Failure> {
         if self.log.state() != ZkMigrationState::Migration {
             return Ok(());
         }
@@ -508,7 +509,7 @@ impl SimWorld {
     }
 
     /// Applies ops that none of our sessions sends, one by one.
-    pub(super) async fn apply_by_hand(&mut self, ops: Vec<ZkOp>) -> Result<(), String> {
+    pub(super) async fn apply_by_hand(&mut self, ops: Vec<ZkOp>) -> Result<(), Failure> {
         for op in ops {
             // An op that is no longer possible is skipped.
             _ = self.net.zookeeper.foreign(vec![op]);

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use controller::failure::Failure;
 use fencing::SyncState;
 use metadata_core::error::ErrorKind;
 use metadata_core::record::ZkMigrationState;
@@ -27,7 +28,7 @@ const TICKS_OF_A_LEADER: u32 = 100;
 
 impl SimWorld {
     /// Lets the migration finish. Returns how it ended.
-    pub(super) async fn finish(&mut self) -> Result<String, String> {
+    pub(super) async fn finish(&mut self) -> Result<String, Failure> {
         self.net.state().trace.add_event("no more faults");
         self.heal();
         let deadline = Instant::now() + FINISHES_WITHIN;
@@ -62,7 +63,7 @@ impl SimWorld {
     }
 
     /// Also finalizes the migration once no controller has the flag, and then elects other leaders.
-    async fn finalize(&mut self) -> Result<String, String> {
+    async fn finalize(&mut self) -> Result<String, Failure> {
         self.net.state().trace.add_event("every flag goes");
         self.flags.send_replace(announced(false));
         let deadline = Instant::now() + FINISHES_WITHIN;
@@ -83,10 +84,10 @@ impl SimWorld {
             if self.broken.is_some() {
                 return Ok("broken".to_owned());
             }
-            match asked.await.map_err(|error| error.to_string())? {
+            match asked.await.map_err(Failure::from_error)? {
                 Ok(FinalizationOutcome::Done(_)) => {}
                 Ok(FinalizationOutcome::Possible { .. }) => {
-                    return Err("a finalization was taken for a dry run".to_owned());
+                    return Err(Failure::failed("a finalization was taken for a dry run"));
                 }
                 Ok(FinalizationOutcome::Refused(blockers)) => {
                     let strangers = self.disturbed || !self.foreign.is_empty();

@@ -1,5 +1,6 @@
 //! An operator's mistakes during the migration, and what must follow from each.
 
+use controller::failure::Failure;
 use metadata_core::record::ZkMigrationState;
 use store_zk::client::{ZkAcl, ZkOp};
 use store_zk::znode::path;
@@ -57,7 +58,7 @@ impl OperatorMistake {
 }
 
 impl SimWorld {
-    pub(super) async fn make_mistake(&mut self, step: u32) -> Result<(), String> {
+    pub(super) async fn make_mistake(&mut self, step: u32) -> Result<(), Failure> {
         let Some((_, mistake)) = self.mistake.filter(|(at, _)| *at == step) else { return Ok(()) };
         let copied = self.log.state() == ZkMigrationState::Migration;
         let when = if copied { "after the copy" } else { "before the copy" };
@@ -89,7 +90,7 @@ impl SimWorld {
         }
     }
 
-    async fn restore_old_copy(&mut self) -> Result<(), String> {
+    async fn restore_old_copy(&mut self) -> Result<(), Failure> {
         let marker = self.decisive.marker().map(|marker| marker.position.end_offset.0).filter(|end| *end > 1);
         let Some(written) = marker else { return Ok(()) };
         let end = self.random.draw_below(u32::try_from(written).unwrap_or(u32::MAX));

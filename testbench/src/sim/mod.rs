@@ -15,6 +15,8 @@
 //! - `messages`: histories of [`HistoryKind::Messages`], with their own world and rules.
 //! - `mutant`, `tamper`: known bugs, injected on purpose. A simulator that does not find them proves nothing.
 
+use controller::failure::Failure;
+
 mod brokers;
 mod chance;
 mod content;
@@ -93,12 +95,12 @@ pub(crate) struct InvariantViolation {
 ///
 /// # Errors
 /// The runtime or the initial cluster can't be created.
-pub(crate) fn run(seed: u64, play: HistoryKind, mutant: Option<SimMutant>) -> Result<HistoryResult, String> {
+pub(crate) fn run(seed: u64, play: HistoryKind, mutant: Option<SimMutant>) -> Result<HistoryResult, Failure> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_time()
         .start_paused(true)
         .build()
-        .map_err(|error| format!("no runtime for a history: {error}"))?;
+        .map_err(|error| Failure::failed(format!("no runtime for a history: {error}")))?;
     match play {
         HistoryKind::Messages => runtime.block_on(messages::run(seed)),
         _ => runtime.block_on(async { world::SimWorld::new(seed, play, mutant).await?.run_history().await }),

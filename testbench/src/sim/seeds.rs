@@ -1,5 +1,7 @@
 //! Seeds that have failed before. Each run begins with them.
 
+use controller::failure::Failure;
+
 use super::HistoryKind;
 
 /// A seed, and what it revealed.
@@ -15,16 +17,17 @@ pub(crate) struct RegressionSeed {
 ///
 /// # Errors
 /// A line is neither empty, nor a comment, nor a seed with its reason.
-pub(crate) fn kept() -> Result<Vec<RegressionSeed>, String> {
+pub(crate) fn kept() -> Result<Vec<RegressionSeed>, Failure> {
     parse(include_str!("seeds.txt"))
 }
 
-fn parse(text: &'static str) -> Result<Vec<RegressionSeed>, String> {
+fn parse(text: &'static str) -> Result<Vec<RegressionSeed>, Failure> {
     let lines = text.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#'));
     lines
         .map(|line| {
-            let (seed, why) = line.split_once(' ').ok_or_else(|| format!("seeds.txt: \"{line}\" has no reason"))?;
-            let seed = seed.parse().map_err(|error| format!("seeds.txt: \"{seed}\": {error}"))?;
+            let (seed, why) =
+                line.split_once(' ').ok_or_else(|| Failure::failed(format!("seeds.txt: \"{line}\" has no reason")))?;
+            let seed = seed.parse().map_err(|error| Failure::failed(format!("seeds.txt: \"{seed}\": {error}")))?;
             let (play, why) = why
                 .strip_prefix("--messages")
                 .map_or((HistoryKind::OneWriter, why), |why| (HistoryKind::Messages, why));
@@ -47,7 +50,7 @@ mod tests {
             parse("8 --messages a"),
             Ok(vec![RegressionSeed { seed: 8, play: HistoryKind::Messages, why: "a" }])
         );
-        assert!(parse("7").is_err_and(|error| error.contains("no reason")));
+        assert!(parse("7").is_err_and(|error| error.to_string().contains("no reason")));
         assert!(parse("x y").is_err());
         assert!(kept().is_ok());
     }

@@ -1,5 +1,6 @@
 //! Carries out requests, in random order, and checks the invariants after each.
 
+use controller::failure::Failure;
 use futures::FutureExt as _;
 use metadata_core::id::NodeId;
 use metadata_core::log::MetadataLog as _;
@@ -24,7 +25,7 @@ const DIFFERENCES_LISTED: usize = 100;
 
 impl SimWorld {
     /// Lets ZooKeeper and the quorum process pending requests.
-    pub(super) async fn process_traffic(&mut self) -> Result<(), String> {
+    pub(super) async fn process_traffic(&mut self) -> Result<(), Failure> {
         let mut sessions = self.net.zookeeper.sessions();
         self.random.shuffle(&mut sessions);
         for session in sessions {
@@ -52,7 +53,7 @@ impl SimWorld {
         self.serve_quorum().await
     }
 
-    async fn serve_quorum(&mut self) -> Result<(), String> {
+    async fn serve_quorum(&mut self) -> Result<(), Failure> {
         let mut voters: Vec<NodeId> = self.voters.iter().copied().collect();
         self.random.shuffle(&mut voters);
         for id in voters {
@@ -83,7 +84,7 @@ impl SimWorld {
         Ok(())
     }
 
-    pub(super) async fn serve_one(&mut self, id: NodeId) -> Result<(), String> {
+    pub(super) async fn serve_one(&mut self, id: NodeId) -> Result<(), Failure> {
         let fate = match self.random.draw_below(100) {
             _ if self.chances.over => CallFate::Answered,
             roll if roll < self.chances.log_lost_percent => CallFate::AnswerLost,
@@ -103,7 +104,7 @@ impl SimWorld {
             if let Err(how) = check(&mut **rule)
                 && self.broken.is_none()
             {
-                self.broken = Some(InvariantViolation { id: rule.id(), never: rule.never(), how: how.clone() });
+                self.broken = Some(InvariantViolation { id: rule.id(), never: rule.never(), how: how.to_string() });
                 self.net.state().trace.add_event(format_args!("BROKEN {}: {how}", rule.id()));
             }
         }
@@ -119,7 +120,7 @@ impl SimWorld {
     }
 
     /// Checks the multis that were carried out since the last call.
-    pub(super) async fn observe(&mut self) -> Result<(), String> {
+    pub(super) async fn observe(&mut self) -> Result<(), Failure> {
         for applied in self.net.zookeeper.history_from(self.seen_multis) {
             self.seen_multis += 1;
             self.observe_multi(&applied).await?;
@@ -127,7 +128,7 @@ impl SimWorld {
         Ok(())
     }
 
-    async fn observe_multi(&mut self, applied: &AppliedMulti) -> Result<(), String> {
+    async fn observe_multi(&mut self, applied: &AppliedMulti) -> Result<(), Failure> {
         let after = ClaimTruth::from(&self.net.now());
         let before = std::mem::replace(&mut self.decisive, after.clone());
         let owner = applied.session.and_then(|session| self.net.state().sessions.get(&session.0).cloned());
@@ -189,7 +190,7 @@ impl SimWorld {
     }
 
     /// Compares the tree if the marker indicates that it equals the image at its position.
-    async fn compare_if_whole(&mut self, before: &ClaimTruth, after: &ClaimTruth) -> Result<(), String> {
+    async fn compare_if_whole(&mut self, before: &ClaimTruth, after: &ClaimTruth) -> Result<(), Failure> {
         let whole = |decisive: &ClaimTruth| {
             let marker = decisive.marker()?;
             let chain = marker.chain.as_ref()?;
@@ -214,11 +215,16 @@ impl SimWorld {
     }
 
     /// Compares the tree with the image at a position.
-    pub(super) async fn compare(&mut self, at: metadata_core::id::Position, by: ComparisonCause) -> Result<(), String> {
+    pub(super) async fn compare(
+        &mut self,
+        at: metadata_core::id::Position,
+        by: ComparisonCause,
+    ) -> Result<(), Failure> {
         // Another invariant covers positions that the log does not have.
         let Some(image) = image_at(&self.quorum.log(), at) else { return Ok(()) };
         let comparison = self.oracle.compare(&image, DIFFERENCES_LISTED).await;
-        let comparison = comparison.map_err(|error| format!("ZooKeeper can't be compared: {error}"))?;
+        let comparison =
+            comparison.map_err(|error| Failure::failed(format!("ZooKeeper can't be compared: {error}")))?;
         self.net.state().trace.tick("comparisons");
         // Only a sync repairs znodes that other clients created and that no batch concerns.
         let strange = |it: &EntityDifference| {
@@ -244,12 +250,16 @@ impl SimWorld {
     }
 
     /// Checks the batches that were committed since the last call.
-    pub(super) async fn observe_log(&mut self) -> Result<(), String> {
+    pub(super) async fn observe_log(&mut self) -> Result<(), Failure> {
         let log = self.quorum.log();
-        let batches = log.read(self.log_end(), usize::MAX).await.map_err(|error| format!("the log: {error}"))?;
+        let batches =
+            log.read(self.log_end(), usize::MAX).await.map_err(|error| Failure::failed(format!("the log: {error}")))?;
         for batch in batches {
             // During a transaction, the image is still the one before it.
-            let image = log.read_image_at_most(batch.end_offset).await.map_err(|error| format!("the log: {error}"))?;
+            let image = log
+                .read_image_at_most(batch.end_offset)
+                .await
+                .map_err(|error| Failure::failed(format!("the log: {error}")))?;
             let image = image.unwrap_or_default().with_position(batch.end(), batch.timestamp);
             let after = LogTruth { extent: log.extent(), image };
             let before = std::mem::replace(&mut self.log, after.clone());

@@ -5,6 +5,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use async_trait::async_trait;
+use controller::failure::Failure;
 use metadata_core::contract::{ChangeWorkload, LogMutant, MemLog};
 use metadata_core::controllers::{ControllerAnnouncement, ControllerWatch, PeerAnnouncer};
 use metadata_core::id::{NodeId, Offset, Position, TimestampMs};
@@ -156,15 +157,15 @@ fn options(play: HistoryKind, request_size_max: Option<usize>) -> ZkStoreOptions
 }
 
 impl SimWorld {
-    pub(super) async fn new(seed: u64, play: HistoryKind, mutant: Option<SimMutant>) -> Result<Self, String> {
+    pub(super) async fn new(seed: u64, play: HistoryKind, mutant: Option<SimMutant>) -> Result<Self, Failure> {
         let mut random = SeededRandom::of(seed, "sim world", 0);
         let zookeeper = FakeZooKeeper::new();
         content::make(&zookeeper, seed, 3 + usize::try_from(random.draw_below(12)).unwrap_or_default())
-            .map_err(|error| format!("the cluster before the migration can't be made: {error}"))?;
+            .map_err(|error| Failure::failed(format!("the cluster before the migration can't be made: {error}")))?;
         let writers = (play == HistoryKind::TwoWriters).then(|| SettingWriters::draw(seed));
         if writers.is_some() {
             let made = zookeeper.foreign(SimSetting::first_znodes());
-            made.map_err(|error| format!("the settings before the migration can't be made: {error}"))?;
+            made.map_err(|error| Failure::failed(format!("the settings before the migration can't be made: {error}")))?;
         }
         let log = match mutant {
             Some(SimMutant::CopyShownEarly) => MemLog::broken(LogMutant::TransactionShownEarly),
@@ -246,7 +247,7 @@ impl SimWorld {
         self.nodes.insert(id, SimNode { run, process, handle, task, desk });
     }
 
-    pub(super) async fn run_history(mut self) -> Result<HistoryResult, String> {
+    pub(super) async fn run_history(mut self) -> Result<HistoryResult, Failure> {
         if self.chances.late {
             self.settle_in().await?;
         }
@@ -269,7 +270,7 @@ impl SimWorld {
     }
 
     /// A change of settings takes several consecutive requests, which all fit into a step.
-    async fn draw_rounds(&mut self) -> Result<(), String> {
+    async fn draw_rounds(&mut self) -> Result<(), Failure> {
         let rounds = self.writers.as_mut().map_or(0, SettingWriters::draw_rounds);
         for _ in 0..rounds {
             if self.broken.is_some() {
@@ -282,7 +283,7 @@ impl SimWorld {
     }
 
     /// Runs without faults until a leader is in dual-write. Otherwise, most histories would only cover the copy.
-    async fn settle_in(&mut self) -> Result<(), String> {
+    async fn settle_in(&mut self) -> Result<(), Failure> {
         self.chances.over = true;
         self.elect_one();
         for _ in 0..SETTLING_STEPS {

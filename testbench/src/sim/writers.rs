@@ -12,6 +12,7 @@ use broker_service::KafkaError;
 use broker_service::decide::ControllerResult;
 use broker_service::write::{MetadataWriter, WriteLocks};
 use bytes::Bytes;
+use controller::failure::Failure;
 use futures::FutureExt as _;
 use metadata_core::id::{NodeId, TopicId, ZkVersion};
 use metadata_core::image::MetadataImage;
@@ -174,7 +175,7 @@ impl Drop for ClientPort {
 
 impl SimWorld {
     /// Lets brokers and clients take a step.
-    pub(super) async fn step_writers(&mut self) -> Result<(), String> {
+    pub(super) async fn step_writers(&mut self) -> Result<(), Failure> {
         let Some(mut writers) = self.writers.take() else { return Ok(()) };
         if !self.chances.over && writers.random.draw_chance(writers.busy_percent) {
             let at = writers.random.draw_below(u32::try_from(SimSetting::ALL.len()).unwrap_or_default());
@@ -334,7 +335,7 @@ impl SimWorld {
     }
 
     /// Checks the final value of each setting once no change is on its way.
-    pub(super) async fn check_settings_explained(&mut self) -> Result<(), String> {
+    pub(super) async fn check_settings_explained(&mut self) -> Result<(), Failure> {
         if self.writers.is_none() {
             return Ok(());
         }
@@ -384,7 +385,7 @@ impl SimWorld {
     }
 
     /// Makes the leader read everything. Returns whether it did.
-    async fn try_pause(&mut self, deadline: Instant) -> Result<bool, String> {
+    async fn try_pause(&mut self, deadline: Instant) -> Result<bool, Failure> {
         while Instant::now() < deadline {
             let leader = self.quorum.leader().leader.and_then(|leader| self.nodes.get(&leader));
             let Some(handle) = leader.map(|node| node.handle.clone()) else { return Ok(false) };

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use broker_service::KafkaError;
+use controller::failure::Failure;
 use kafka_protocol::messages::{
     AllocateProducerIdsRequest, AlterPartitionRequest, ApiKey, ApiVersionsRequest, ControlledShutdownRequest,
 };
@@ -37,7 +38,7 @@ pub(super) async fn request_isr_changes(broker: Arc<StandInBroker>) {
         match ask(&broker, ApiKey::AlterPartition, request, |answer| answer.error_code).await {
             Ok(Some(answer)) => broker.memory().replicas.apply_altered(&answer),
             Ok(None) => {}
-            Err(reason) => tracing::debug!(broker = broker.id.0, reason, "a stand-in got no ISR"),
+            Err(reason) => tracing::debug!(broker = broker.id.0, %reason, "a stand-in got no ISR"),
         }
     }
 }
@@ -56,7 +57,7 @@ pub(super) async fn request_producer_ids(broker: Arc<StandInBroker>) {
                 broker.memory().producer_ids.take(start..start + i64::from(answer.producer_id_len));
             }
             Ok(None) => {}
-            Err(reason) => tracing::debug!(broker = broker.id.0, reason, "a stand-in got no producer ids"),
+            Err(reason) => tracing::debug!(broker = broker.id.0, %reason, "a stand-in got no producer ids"),
         }
     }
 }
@@ -68,7 +69,7 @@ async fn ask<R: Request>(
     api: ApiKey,
     request: impl FnOnce(i64) -> R,
     error_code: fn(&R::Response) -> i16,
-) -> Result<Option<R::Response>, String> {
+) -> Result<Option<R::Response>, Failure> {
     let how = broker.memory().fault_in(api);
     match how {
         Some(FaultBehaviour::Ignored) => return Ok(None),
@@ -88,17 +89,18 @@ async fn ask<R: Request>(
     let code = answer.as_ref().map_or(KafkaError::NotController.code(), error_code);
     let goes_on = code != KafkaError::NotController.code() || how == Some(FaultBehaviour::Feigned);
     broker.memory().remember(R::KEY, goes_on.then_some(at));
-    if code == 0 || answer.is_err() { answer.map(Some) } else { Err(format!("error {code}")) }
+    if code == 0 || answer.is_err() { answer.map(Some) } else { Err(Failure::failed(format!("error {code}"))) }
 }
 
 /// Sends one request over a new connection. Like all of Kafka's clients, a broker first asks for the supported
 /// requests.
-async fn answer_at<R: Request>(at: &str, request: &R) -> Result<R::Response, String> {
+async fn answer_at<R: Request>(at: &str, request: &R) -> Result<R::Response, Failure> {
     let mut connection = KafkaConnection::open(at).await?;
     let known = connection.ask(&ApiVersionsRequest::default(), 0).await?;
     let known = known.api_keys.iter().find(|api| api.api_key == R::KEY);
-    let version =
-        known.map(|api| api.max_version.min(R::VERSIONS.max)).ok_or_else(|| format!("{at} does not serve it"))?;
+    let version = known
+        .map(|api| api.max_version.min(R::VERSIONS.max))
+        .ok_or_else(|| Failure::failed(format!("{at} does not serve it")))?;
     connection.ask(request, version).await
 }
 
@@ -110,11 +112,11 @@ const SHUT_DOWN_AGAIN: Duration = Duration::from_secs(5);
 ///
 /// # Errors
 /// The permission is denied, or there is no answer, with the reason.
-pub(super) async fn to_shut_down(broker: &StandInBroker) -> Result<(), String> {
+pub(super) async fn to_shut_down(broker: &StandInBroker) -> Result<(), Failure> {
     for _ in 0..SHUT_DOWN_RETRIES {
         match shut_down_once(broker).await {
             Ok(()) => return Ok(()),
-            Err(reason) => tracing::warn!(broker = broker.id.0, reason, "a stand-in may not shut down yet"),
+            Err(reason) => tracing::warn!(broker = broker.id.0, %reason, "a stand-in may not shut down yet"),
         }
         sleep(SHUT_DOWN_AGAIN).await;
     }
@@ -122,16 +124,16 @@ pub(super) async fn to_shut_down(broker: &StandInBroker) -> Result<(), String> {
 }
 
 /// It looks up the controller each time.
-async fn shut_down_once(broker: &StandInBroker) -> Result<(), String> {
+async fn shut_down_once(broker: &StandInBroker) -> Result<(), Failure> {
     let (at, epoch) = {
         let memory = broker.memory();
         (memory.metadata.controller_address(), memory.epoch)
     };
-    let at = at.ok_or("it knows no controller")?;
+    let at = at.ok_or_else(|| Failure::failed("it knows no controller"))?;
     let request = ControlledShutdownRequest::default().with_broker_id(broker.id).with_broker_epoch(epoch);
     let answer = answer_at(&at, &request).await?;
     match (answer.error_code, answer.remaining_partitions.len()) {
         (0, 0) => Ok(()),
-        (code, remaining) => Err(format!("error {code}, and it still leads {remaining} partitions")),
+        (code, remaining) => Err(Failure::failed(format!("error {code}, and it still leads {remaining} partitions"))),
     }
 }

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicI32, Ordering};
 
 use broker_service::KafkaError;
 use broker_service::network::NetworkTransport;
+use controller::failure::Failure;
 use kafka_protocol::protocol::Request;
 
 use crate::kafka::KafkaConnection;
@@ -28,7 +29,7 @@ impl ControllerAddresses {
         Self { cluster_id: cluster_id.to_owned(), addresses, network, leader: AtomicI32::new(NONE) }
     }
 
-    pub(super) async fn connect(&self, address: &str) -> Result<KafkaConnection, String> {
+    pub(super) async fn connect(&self, address: &str) -> Result<KafkaConnection, Failure> {
         KafkaConnection::open_in(&*self.network, address).await
     }
 
@@ -59,17 +60,19 @@ impl ControllerAddresses {
         request: &R,
         version: i16,
         error_code: impl Fn(&R::Response) -> i16,
-    ) -> Result<R::Response, String> {
-        let (id, at) = self.whom_to_ask(*last).ok_or("there are no controllers")?;
+    ) -> Result<R::Response, Failure> {
+        let (id, at) = self.whom_to_ask(*last).ok_or_else(|| Failure::failed("there are no controllers"))?;
         // It counts as unhelpful until it has answered.
         *last = Some(id);
         let answer = self.connect(at).await?.ask(request, version).await?;
         match error_code(&answer) {
             0 => {}
-            code if code == KafkaError::NotController.code() => return Err(format!("controller {id} does not lead")),
+            code if code == KafkaError::NotController.code() => {
+                return Err(Failure::failed(format!("controller {id} does not lead")));
+            }
             code => {
                 *last = None;
-                return Err(format!("error {code} from controller {id}"));
+                return Err(Failure::failed(format!("error {code} from controller {id}")));
             }
         }
         self.note_leader(id);

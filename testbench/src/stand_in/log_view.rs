@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use controller::failure::Failure;
 use imbl::ordmap::DiffItem;
 use kafka_protocol::messages::BrokerId;
 use metadata_core::id::NodeId;
@@ -42,15 +43,15 @@ fn leader_of_short(now: &PartitionRegistration) -> Option<NodeId> {
 }
 
 impl IndexedImage {
-    fn replay(&mut self, bytes: &[u8]) -> Result<(), String> {
+    fn replay(&mut self, bytes: &[u8]) -> Result<(), Failure> {
         for batch in batches(bytes) {
             let header = batch.header();
             let values = batch.records().flatten().filter(|_| !header.control).map(|record| record.value);
             let records: Result<Vec<_>, _> = values.map(VersionedRecord::decode).collect();
-            let records = records.map_err(|error| error.to_string())?;
+            let records = records.map_err(Failure::from_error)?;
             let (base, end) = (header.base_offset, header.end_offset());
             let replayed = self.loader.replay_batch(base, end, header.epoch, header.timestamp, &records);
-            replayed.map_err(|error| error.to_string())?;
+            replayed.map_err(Failure::from_error)?;
         }
         let before = std::mem::replace(&mut self.image, self.loader.image().clone());
         for item in before.topics().partition_map().diff(self.image.topics().partition_map()) {
@@ -102,7 +103,8 @@ impl LogView {
         let mut observer = LogObserver::new(id, controllers);
         loop {
             let asked = Instant::now();
-            let read = timeout(within, observer.fetch()).await.unwrap_or_else(|late| Err(late.to_string()));
+            let read =
+                timeout(within, observer.fetch()).await.unwrap_or_else(|late| Err(Failure::failed(late.to_string())));
             let replayed = match read {
                 Ok(FetchedData::Batches(read)) => self.now().replay(&read),
                 Ok(FetchedData::Snapshot(read)) => {
@@ -116,13 +118,13 @@ impl LogView {
                     Ok(())
                 }
                 Err(reason) => {
-                    tracing::debug!(reason, "the metadata log was not read on");
+                    tracing::debug!(%reason, "the metadata log was not read on");
                     sleep(AGAIN).await;
                     continue;
                 }
             };
             if let Err(reason) = replayed {
-                tracing::error!(reason, "the metadata log can't be read");
+                tracing::error!(%reason, "the metadata log can't be read");
                 return;
             }
             if observer.is_caught_up() {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use controller::failure::Failure;
 use kafka_protocol::messages::alter_partition_request::{self, BrokerState};
 use kafka_protocol::messages::assign_replicas_to_dirs_request::{DirectoryData, PartitionData, TopicData};
 use kafka_protocol::messages::broker_registration_request::{Feature, Listener};
@@ -70,9 +71,9 @@ fn heartbeat(broker: &StandInBroker, epoch: i64, migrates: bool) -> BrokerHeartb
 ///
 /// # Errors
 /// It is not granted within five minutes, with the reason.
-pub(super) async fn shut_down(broker: &StandInBroker, controllers: &ControllerAddresses) -> Result<(), String> {
+pub(super) async fn shut_down(broker: &StandInBroker, controllers: &ControllerAddresses) -> Result<(), Failure> {
     let epoch = broker.memory().epoch;
-    let (mut last, mut why) = (None, "it still leads partitions".to_owned());
+    let (mut last, mut why) = (None, Failure::failed("it still leads partitions"));
     for _ in 0..SHUT_DOWN_WITHIN.as_millis() / AGAIN.as_millis() {
         let request = heartbeat(broker, epoch, false).with_want_shut_down(true);
         match controllers.ask(&mut last, &request, 1, |answer| answer.error_code).await {
@@ -164,8 +165,8 @@ impl QuorumClient {
         }
     }
 
-    async fn note_failure(&self, what: &str, reason: &str) {
-        tracing::debug!(broker = self.broker.id.0, reason, "a stand-in {what}");
+    async fn note_failure(&self, what: &str, reason: &Failure) {
+        tracing::debug!(broker = self.broker.id.0, %reason, "a stand-in {what}");
         sleep(AGAIN).await;
     }
 

@@ -291,7 +291,7 @@ impl StandIns {
             Some(controllers) => member::shut_down(broker, &controllers).await,
             None => controller_requests::to_shut_down(broker).await,
         };
-        asked.map_err(|reason| Failure::failed(format!("broker {id} may not shut down")).why(reason))?;
+        asked.map_err(|reason| Failure::failed(format!("broker {id} may not shut down")).because(&reason))?;
         self.die(id).await;
         Ok(())
     }

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use controller::failure::Failure;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ReplicaState};
 use kafka_protocol::messages::fetch_response::PartitionData;
 use kafka_protocol::messages::fetch_snapshot_request::{PartitionSnapshot, SnapshotId, TopicSnapshot};
@@ -66,24 +67,27 @@ impl LogObserver {
     ///
     /// # Errors
     /// There is no answer, or that controller does not lead: the next call tries another one.
-    pub(super) async fn fetch(&mut self) -> Result<FetchedData, String> {
+    pub(super) async fn fetch(&mut self) -> Result<FetchedData, Failure> {
         let (id, mut connection) = match self.connection.take() {
             Some(open) => open,
             None => {
-                let (id, at) = self.controllers.whom_to_ask(self.last).ok_or("there are no controllers")?;
+                let (id, at) = self
+                    .controllers
+                    .whom_to_ask(self.last)
+                    .ok_or_else(|| Failure::failed("there are no controllers"))?;
                 self.last = Some(id);
                 (id, self.controllers.connect(at).await?)
             }
         };
         let answer = connection.ask(&self.request(), FETCH_VERSION).await?;
         let data = answer.responses.first().and_then(|topic| topic.partitions.first());
-        let data = data.ok_or_else(|| format!("error {} to a Fetch of the log", answer.error_code))?;
+        let data = data.ok_or_else(|| Failure::failed(format!("error {} to a Fetch of the log", answer.error_code)))?;
         let leader = data.current_leader.leader_id.0;
         self.leader_epoch = self.leader_epoch.max(data.current_leader.leader_epoch);
         self.controllers.note_leader(leader);
         if data.error_code != 0 {
             self.last = Some(id).filter(|id| *id != leader);
-            return Err(format!("error {} to a Fetch of the log", data.error_code));
+            return Err(Failure::failed(format!("error {} to a Fetch of the log", data.error_code)));
         }
         self.controllers.note_leader(id);
         self.last = None;
@@ -109,7 +113,7 @@ impl LogObserver {
         StrBytes::from_string(self.controllers.cluster_id.clone())
     }
 
-    async fn take(&mut self, data: &PartitionData, connection: &mut KafkaConnection) -> Result<FetchedData, String> {
+    async fn take(&mut self, data: &PartitionData, connection: &mut KafkaConnection) -> Result<FetchedData, Failure> {
         if data.diverging_epoch.end_offset >= 0 {
             (self.offset, self.last_epoch) = (0, 0);
             return Ok(FetchedData::Anew);
@@ -128,10 +132,10 @@ impl LogObserver {
         Ok(FetchedData::Batches(batches))
     }
 
-    async fn fetch_snapshot(&mut self, id: (i64, i32), connection: &mut KafkaConnection) -> Result<Vec<u8>, String> {
+    async fn fetch_snapshot(&mut self, id: (i64, i32), connection: &mut KafkaConnection) -> Result<Vec<u8>, Failure> {
         let mut read = Vec::new();
         loop {
-            let position = i64::try_from(read.len()).map_err(|error| error.to_string())?;
+            let position = i64::try_from(read.len()).map_err(Failure::from_error)?;
             let partition = PartitionSnapshot::default()
                 .with_current_leader_epoch(self.leader_epoch)
                 .with_snapshot_id(SnapshotId::default().with_end_offset(id.0).with_epoch(id.1))
@@ -145,7 +149,8 @@ impl LogObserver {
             let answer = connection.ask(&request, FETCH_SNAPSHOT_VERSION).await?;
             let piece = answer.topics.first().and_then(|topic| topic.partitions.first());
             let piece = piece.filter(|piece| piece.error_code == 0);
-            let piece = piece.ok_or_else(|| format!("error {} to a FetchSnapshot", answer.error_code))?;
+            let piece =
+                piece.ok_or_else(|| Failure::failed(format!("error {} to a FetchSnapshot", answer.error_code)))?;
             read.extend_from_slice(&piece.unaligned_records);
             if i64::try_from(read.len()).is_ok_and(|length| length >= piece.size) {
                 return Ok(read);

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use broker_service::KafkaError;
 use bytes::Bytes;
+use controller::failure::Failure;
 use kafka_protocol::messages::{
     AllocateProducerIdsRequest, AllocateProducerIdsResponse, AlterPartitionRequest, AlterPartitionResponse, ApiKey,
     ApiVersionsRequest, ApiVersionsResponse, BrokerId, DescribeConfigsRequest, DescribeConfigsResponse,
@@ -85,7 +86,7 @@ async fn converse(broker: &Arc<StandInBroker>, mut stream: TcpStream) -> io::Res
 
 impl RequestFrame {
     /// The frame with the answer.
-    fn answer_for(self, broker: &StandInBroker) -> Result<Bytes, String> {
+    fn answer_for(self, broker: &StandInBroker) -> Result<Bytes, Failure> {
         if self.api == ApiKey::UpdateMetadata {
             return self.update_metadata(broker);
         }
@@ -136,14 +137,17 @@ impl RequestFrame {
                 let refusal = AllocateProducerIdsResponse::default().with_error_code(error);
                 self.reply(memory, refusal, |memory, _: &AllocateProducerIdsRequest| memory.allocate_producer_ids())
             }
-            other => Err(format!("a stand-in does not answer {other:?}")),
+            other => Err(Failure::failed(format!("a stand-in does not answer {other:?}"))),
         }
     }
 
     /// All brokers get the same content, which takes long to decode.
-    fn update_metadata(self, broker: &StandInBroker) -> Result<Bytes, String> {
+    fn update_metadata(self, broker: &StandInBroker) -> Result<Bytes, Failure> {
         if self.version != update_cache::VERSION {
-            return Err(format!("a stand-in only supports UpdateMetadata in version {}", update_cache::VERSION));
+            return Err(Failure::failed(format!(
+                "a stand-in only supports UpdateMetadata in version {}",
+                update_cache::VERSION
+            )));
         }
         let (epoch, told) = broker.world.hearsay.read(self.body.clone())?;
         let refusal = UpdateMetadataResponse::default().with_error_code(KafkaError::UnknownServerError.code());
@@ -155,7 +159,7 @@ impl RequestFrame {
         memory: &mut BrokerMemory,
         refusal: R::Response,
         answer: impl FnOnce(&mut BrokerMemory, &R) -> R::Response,
-    ) -> Result<Bytes, String> {
+    ) -> Result<Bytes, Failure> {
         let api = self.api;
         self.answer(|request: R| respond(api, memory, refusal, |memory| answer(memory, &request)))
     }

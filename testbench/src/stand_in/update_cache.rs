@@ -5,6 +5,7 @@ use std::collections::VecDeque;
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
+use controller::failure::Failure;
 use kafka_protocol::messages::UpdateMetadataRequest;
 use kafka_protocol::protocol::Decodable as _;
 use parking_lot::Mutex;
@@ -32,9 +33,9 @@ pub(super) struct DecodedUpdate {
 }
 
 impl DecodedUpdate {
-    fn new(body: Bytes) -> Result<Self, String> {
+    fn new(body: Bytes) -> Result<Self, Failure> {
         let request = UpdateMetadataRequest::decode(&mut body.clone(), VERSION);
-        let request = request.map_err(|error| format!("UpdateMetadata: {error}"))?;
+        let request = request.map_err(|error| Failure::failed(format!("UpdateMetadata: {error}")))?;
         Ok(Self { body, request, alone: OnceLock::new(), changed: Mutex::default() })
     }
 
@@ -82,10 +83,10 @@ pub(super) struct UpdateCache(Mutex<VecDeque<Arc<DecodedUpdate>>>);
 
 impl UpdateCache {
     /// Reads a request without its header. Also returns the broker epoch in it.
-    pub(super) fn read(&self, body: Bytes) -> Result<(i64, Arc<DecodedUpdate>), String> {
+    pub(super) fn read(&self, body: Bytes) -> Result<(i64, Arc<DecodedUpdate>), Failure> {
         let (start, end) = EPOCH;
         let epoch = body.get(start..end).and_then(|epoch| epoch.try_into().ok()).map(i64::from_be_bytes);
-        let epoch = epoch.ok_or("an UpdateMetadata without a broker epoch")?;
+        let epoch = epoch.ok_or_else(|| Failure::failed("an UpdateMetadata without a broker epoch"))?;
         // Brokers that receive the same request meanwhile wait here, and then find it.
         let mut last = self.0.lock();
         if let Some(known) = last.iter().find(|known| known.is(&body)) {

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use broker_service::Secret;
 use broker_service::channel::{BrokerConnection, ChannelSecurity, SaslCredentials, SaslMechanism};
+use controller::failure::Failure;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::create_acls_request::AclCreation;
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
@@ -68,48 +69,36 @@ impl AccessProbe {
     ];
 
     /// The error code in the response, if it has one.
-    async fn send(self, connection: &mut BrokerConnection) -> Result<Option<i16>, String> {
+    async fn send(self, connection: &mut BrokerConnection) -> Result<Option<i16>, Failure> {
         Ok(match self {
             Self::CreateTopic => {
                 let topic = CreatableTopic::default().with_name(topic_name("probe"));
                 let topics = vec![topic.with_num_partitions(1).with_replication_factor(1)];
                 let request = CreateTopicsRequest::default().with_topics(topics).with_validate_only(true);
-                connection
-                    .ask(&request, 5)
-                    .await
-                    .map_err(|error| error.to_string())?
-                    .topics
-                    .first()
-                    .map(|it| it.error_code)
+                connection.ask(&request, 5).await.map_err(Failure::from_error)?.topics.first().map(|it| it.error_code)
             }
             Self::ChangeBrokerConfig => {
                 let request = change_of_all_brokers("log.retention.ms", "172800000").with_validate_only(true);
                 connection
                     .ask(&request, 1)
                     .await
-                    .map_err(|error| error.to_string())?
+                    .map_err(Failure::from_error)?
                     .responses
                     .first()
                     .map(|it| it.error_code)
             }
             Self::ListReassignments => {
                 let request = ListPartitionReassignmentsRequest::default().with_topics(None);
-                Some(connection.ask(&request, 0).await.map_err(|error| error.to_string())?.error_code)
+                Some(connection.ask(&request, 0).await.map_err(Failure::from_error)?.error_code)
             }
             Self::DescribeAcls => {
-                Some(connection.ask(&describe_all(), 1).await.map_err(|error| error.to_string())?.error_code)
+                Some(connection.ask(&describe_all(), 1).await.map_err(Failure::from_error)?.error_code)
             }
             Self::DescribeTopic => {
                 let topics = vec![MetadataRequestTopic::default().with_name(Some(topic_name("first")))];
                 let request =
                     MetadataRequest::default().with_topics(Some(topics)).with_allow_auto_topic_creation(false);
-                connection
-                    .ask(&request, 9)
-                    .await
-                    .map_err(|error| error.to_string())?
-                    .topics
-                    .first()
-                    .map(|it| it.error_code)
+                connection.ask(&request, 9).await.map_err(Failure::from_error)?.topics.first().map(|it| it.error_code)
             }
             Self::DeleteRecords => {
                 let topic = DeleteRecordsTopic::default().with_name(topic_name("first"));
@@ -117,7 +106,7 @@ impl AccessProbe {
                 let response = connection
                     .ask(&DeleteRecordsRequest::default().with_topics(topics), 1)
                     .await
-                    .map_err(|error| error.to_string())?;
+                    .map_err(Failure::from_error)?;
                 response.topics.first().and_then(|it| it.partitions.first()).map(|it| it.error_code)
             }
         })
@@ -195,7 +184,7 @@ async fn connect(
     address: &str,
     user: Option<&str>,
     client_id: NodeId,
-) -> Result<BrokerConnection, String> {
+) -> Result<BrokerConnection, Failure> {
     let mut security = ChannelSecurity::default().over(Arc::new(LoopbackFrom(source)));
     if let Some(user) = user {
         let mechanism = SaslMechanism::ScramSha256;
@@ -206,7 +195,7 @@ async fn connect(
         security_protocol: if user.is_some() { 2 } else { 0 },
         ..crate::kafka::loopback_endpoint(address)?
     };
-    BrokerConnection::open(&endpoint, &security, client_id).await.map_err(|error| error.to_string())
+    BrokerConnection::open(&endpoint, &security, client_id).await.map_err(Failure::from_error)
 }
 
 /// Denies `alice`, who may otherwise use every topic, all of them from one address.

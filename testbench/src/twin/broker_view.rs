@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 
+use controller::failure::Failure;
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::{
     DescribeClientQuotasRequest, DescribeConfigsRequest, DescribeUserScramCredentialsRequest,
@@ -20,7 +21,7 @@ const OWN_CONFIG: i8 = 1;
 pub(super) async fn read_settings(
     mut broker: KafkaConnection,
     topics: &BTreeSet<&String>,
-) -> Result<BTreeSet<String>, String> {
+) -> Result<BTreeSet<String>, Failure> {
     let mut lines = BTreeSet::new();
     let resource = |name: &&String| {
         let resource = DescribeConfigsResource::default().with_resource_type(TOPIC).with_configuration_keys(None);

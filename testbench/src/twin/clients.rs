@@ -107,22 +107,26 @@ impl TwinClients {
         ];
         fields.into_iter().for_each(|(field, value)| call[field] = value);
         let process = if client == ClientLibrary::Java { &self.java } else { &self.librdkafka };
-        let answered = timeout(CALL_MAX, process.call(call)).await.unwrap_or_else(|_| Err("it hangs".to_owned()));
-        answered.map_err(|reason| Failure::failed(format!("the client {client:?} does not answer")).why(reason))
+        let answered = timeout(CALL_MAX, process.call(call)).await.unwrap_or_else(|_| Err(Failure::failed("it hangs")));
+        answered.map_err(|reason| Failure::failed(format!("the client {client:?} does not answer")).because(&reason))
     }
 }
 
 /// The command lines of the Java client and of librdkafka.
-fn commands(folder: &Path, say: &dyn Fn(&str)) -> Result<[Command; 2], String> {
-    let java = find_java().ok_or("there is no Java in JAVA_HOME or on the PATH: install Java 17")?;
+fn commands(folder: &Path, say: &dyn Fn(&str)) -> Result<[Command; 2], Failure> {
+    let java =
+        find_java().ok_or_else(|| Failure::failed("there is no Java in JAVA_HOME or on the PATH: install Java 17"))?;
     let artifacts = [
         MavenArtifact::new("org.apache.kafka", "kafka-clients", TestedRelease::V3_9.version()),
         MavenArtifact::new("com.fasterxml.jackson.core", "jackson-databind", "2.16.2"),
         MavenArtifact::new("org.slf4j", "slf4j-nop", "1.7.36"),
         compiler_artifact(),
     ];
-    let jars = maven_jars("twin-clients", &artifacts, say).map_err(|error| error.to_string())?;
-    let cache = jars.first().and_then(|jar| jar.ancestors().nth(2)).ok_or("Maven has fetched nothing")?;
+    let jars = maven_jars("twin-clients", &artifacts, say).map_err(Failure::from_error)?;
+    let cache = jars
+        .first()
+        .and_then(|jar| jar.ancestors().nth(2))
+        .ok_or_else(|| Failure::failed("Maven has fetched nothing"))?;
     let jars = class_path(&jars);
     let class_path = format!("{}:{jars}", compile(&java, &jars, &JAVA_SOURCES, folder)?.display());
     let (mut java, mut python) = (Command::new(java), Command::new("python3"));
@@ -164,11 +168,11 @@ impl ClientProcess {
         })
     }
 
-    async fn call(&self, mut call: Value) -> Result<AnswerMap, String> {
+    async fn call(&self, mut call: Value) -> Result<AnswerMap, Failure> {
         let id = self.last_id.get() + 1;
         self.last_id.set(id);
         call["id"] = json!(id);
-        self.calls.lock().await.write_all(format!("{call}\n").as_bytes()).await.map_err(|error| error.to_string())?;
+        self.calls.lock().await.write_all(format!("{call}\n").as_bytes()).await.map_err(Failure::from_error)?;
         loop {
             let has_arrived = self.has_arrived.notified();
             if let Some(answers) = self.unclaimed.borrow_mut().remove(&id) {
@@ -177,8 +181,8 @@ impl ClientProcess {
             tokio::select! {
                 () = has_arrived => {}
                 line = async { self.replies.lock().await.next_line().await } => {
-                    let line = line.map_err(|error| error.to_string())?.ok_or("it has ended")?;
-                    let reply: ClientReply = serde_json::from_str(&line).map_err(|error| format!("{error}: {line}"))?;
+                    let line = line.map_err(Failure::from_error)?.ok_or_else(|| Failure::failed("it has ended"))?;
+                    let reply: ClientReply = serde_json::from_str(&line).map_err(|error| Failure::failed(format!("{error}: {line}")))?;
                     self.unclaimed.borrow_mut().insert(reply.id, reply.answers);
                     self.has_arrived.notify_waiters();
                 }

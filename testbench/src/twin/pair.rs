@@ -99,8 +99,8 @@ impl<'a> ClusterPair<'a> {
         }
         if settings.is_secured && settings.denies_a_host {
             for side in [&pair.reference, &pair.migrated] {
-                let response = side.cluster.client.ask(0, &denial_of_a_host(), 1).await.map_err(Failure::failed)?;
-                response.results.iter().try_for_each(|it| check_code(it.error_code)).map_err(Failure::failed)?;
+                let response = side.cluster.client.ask(0, &denial_of_a_host(), 1).await?;
+                response.results.iter().try_for_each(|it| check_code(it.error_code))?;
             }
         }
         pair.compare().await.map(|()| pair)
@@ -440,10 +440,12 @@ impl<'a> ClusterPair<'a> {
         match join(self.reference.settle(&self.diverged), self.migrated.settle(&self.diverged)).await {
             (Ok(reference), Ok(migrated)) => Ok([reference, migrated]),
             (Err(reason), _) => {
-                Err(Failure::failed("the cluster on ZooKeeper does not come to rest").why(reason).into())
+                Err(Failure::failed("the cluster on ZooKeeper does not come to rest").because(&reason).into())
             }
             (_, Err(reason)) => Err(StopCause::Differences(
-                AnswerDifference::between("the twin", "cluster: state", ["at rest", &reason]).into_iter().collect(),
+                AnswerDifference::between("the twin", "cluster: state", ["at rest", &reason.to_string()])
+                    .into_iter()
+                    .collect(),
             )),
         }
     }

@@ -219,7 +219,7 @@ impl<'a> TwinCluster<'a> {
     ///
     /// # Errors
     /// What still has not happened.
-    pub(super) async fn settle(&self, ignored: &BTreeSet<String>) -> Result<Vec<PartitionMetadata>, String> {
+    pub(super) async fn settle(&self, ignored: &BTreeSet<String>) -> Result<Vec<PartitionMetadata>, Failure> {
         let mut settled = Ok(Vec::new());
         holds_within(REACTION_MAX, async || {
             settled = self.wait_for_settled_partitions(ignored).await;
@@ -229,32 +229,32 @@ impl<'a> TwinCluster<'a> {
         settled
     }
 
-    async fn wait_for_settled_partitions(&self, ignored: &BTreeSet<String>) -> Result<Vec<PartitionMetadata>, String> {
+    async fn wait_for_settled_partitions(&self, ignored: &BTreeSet<String>) -> Result<Vec<PartitionMetadata>, Failure> {
         let (present, mut agreed, mut agreed_settings) = (self.present_brokers(), None, None);
         for id in &present {
             let mut seen = self.cluster.client.read_metadata(*id).await?;
             if !seen.brokers.keys().filter(|id| **id < FIRST_CONTROLLER).eq(&present) || seen.controller.is_none() {
-                return Err(format!(
+                return Err(Failure::failed(format!(
                     "broker {id} knows the brokers {:?}, and the controller {:?}",
                     seen.brokers.keys(),
                     seen.controller
-                ));
+                )));
             }
             seen.partitions.retain(|it| !ignored.contains(&format!("topic {}", it.topic)));
             seen.partitions.sort_by(|a, b| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)));
             seen.partitions.iter_mut().for_each(|it| it.isr.sort_unstable());
             if let Some(unsettled) = seen.partitions.iter().find(|it| !self.is_settled(it)) {
-                return Err(format!("broker {id} shows {unsettled}"));
+                return Err(Failure::failed(format!("broker {id} shows {unsettled}")));
             }
             if *agreed.get_or_insert_with(|| seen.partitions.clone()) != seen.partitions {
-                return Err(format!("broker {id} shows other partitions than the one before it"));
+                return Err(Failure::failed(format!("broker {id} shows other partitions than the one before it")));
             }
             let topics = seen.partitions.iter().map(|it| &it.topic).collect();
             let settings = read_settings(self.cluster.client.connect(*id).await?, &topics).await?;
             if let Some(line) =
                 agreed_settings.get_or_insert_with(|| settings.clone()).symmetric_difference(&settings).next()
             {
-                return Err(format!("broker {id} and the one before it disagree whether {line}"));
+                return Err(Failure::failed(format!("broker {id} and the one before it disagree whether {line}")));
             }
         }
         Ok(agreed.unwrap_or_default())

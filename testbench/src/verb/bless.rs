@@ -20,7 +20,7 @@ pub(crate) fn run(args: &BlessArgs) -> VerbResult {
     let mut outcome = VerbOutcome::done();
     let mut written = Vec::new();
     for fragment in fragments() {
-        let (present, fresh) = fragment.present_and_fresh(&root).map_err(Failure::failed)?;
+        let (present, fresh) = fragment.present_and_fresh(&root)?;
         let name = format!("{} in {}", fragment.name, fragment.document);
         if present == fresh {
             outcome = outcome.add_line(format!("{name} is up to date"));

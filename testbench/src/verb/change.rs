@@ -289,14 +289,15 @@ fn parse_pairs(typed: Vec<String>, form: &str) -> Result<Vec<(String, String)>, 
 }
 
 /// Parses a value by the name that Kafka's tools use for it, in upper or lower case.
-fn named<T: DeserializeOwned>(name: &str) -> Result<T, String> {
+fn named<T: DeserializeOwned>(name: &str) -> Result<T, Failure> {
     let value = |name: String| serde_json::from_value(serde_json::Value::String(name));
-    value(name.to_uppercase()).or_else(|_| value(name.to_lowercase())).map_err(|error| error.to_string())
+    value(name.to_uppercase()).or_else(|_| value(name.to_lowercase())).map_err(Failure::from_error)
 }
 
 /// Parses `TYPE:NAME`.
-fn resource(text: &str) -> Result<(AclResourceType, String), String> {
-    let (kind, name) = text.split_once(':').ok_or("write it as TYPE:NAME, for example topic:orders")?;
+fn resource(text: &str) -> Result<(AclResourceType, String), Failure> {
+    let (kind, name) =
+        text.split_once(':').ok_or_else(|| Failure::failed("write it as TYPE:NAME, for example topic:orders"))?;
     let kind = named(kind)?;
     Ok((kind, name.to_owned()))
 }

@@ -32,7 +32,7 @@ pub(crate) fn run(args: &FetchArgs, shell: &Shell) -> VerbResult {
                 ZooKeeperRelease::ALL
                     .into_iter()
                     .try_for_each(|it| find_zookeeper(it, &say).map(drop))
-                    .map_err(|error| error.to_string()),
+                    .map_err(Failure::from_error),
                 "no ZooKeeper was found",
             ),
             FetchTarget::Kafka => (KafkaInstallation::find(TestedRelease::V3_9, &say).map(drop), "no Kafka was found"),

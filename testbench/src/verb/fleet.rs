@@ -14,7 +14,7 @@ pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
     if let Some(picture) = &args.picture {
         draw(&fleets, picture).map_err(|reason| {
             Failure::failed(format!("can't write {}", picture.display()))
-                .why(reason)
+                .because(&reason)
                 .next("the figures are in the output")
         })?;
     }

@@ -191,19 +191,19 @@ struct OnlineArgs {
     repeat: u32,
 }
 
-fn takes_over(text: &str) -> Result<TestedRelease, String> {
+fn takes_over(text: &str) -> Result<TestedRelease, Failure> {
     let release = <TestedRelease as clap::ValueEnum>::from_str(text, false)
         .ok()
         .filter(|release| *release != TestedRelease::V2_4);
-    release.ok_or_else(|| "only 3.9, 4.0 to 4.3, and 4 can take over".to_owned())
+    release.ok_or_else(|| Failure::failed("only 3.9, 4.0 to 4.3, and 4 can take over"))
 }
 
-fn with_a_way_back(text: &str) -> Result<MigrationPhase, String> {
+fn with_a_way_back(text: &str) -> Result<MigrationPhase, Failure> {
     let phase = <MigrationPhase as clap::ValueEnum>::from_str(text, false).ok().filter(|phase| phase.has_a_way_back());
     phase.ok_or_else(|| {
         let names: Vec<_> =
             MigrationPhase::ALL.into_iter().filter(|phase| phase.has_a_way_back()).map(MigrationPhase::name).collect();
-        format!("a rollback is possible from {}", names.join(", "))
+        Failure::failed(format!("a rollback is possible from {}", names.join(", ")))
     })
 }
 

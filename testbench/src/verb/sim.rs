@@ -80,8 +80,8 @@ fn list_mutants() -> VerbOutcome {
     outcome.field("mutants", listed)
 }
 
-fn not_run(reason: String) -> Failure {
-    Failure::failed("can't run a history").why(reason)
+fn not_run(reason: impl std::fmt::Display) -> Failure {
+    Failure::failed("can't run a history").why(reason.to_string())
 }
 
 /// The command that repeats a history.
@@ -163,7 +163,7 @@ fn find(mutant: SimMutant, shell: &Shell) -> VerbResult {
 }
 
 /// The first of its seeds whose history breaks an invariant.
-fn first_broken(mutant: SimMutant, ran: impl Fn()) -> Result<Option<HistoryResult>, String> {
+fn first_broken(mutant: SimMutant, ran: impl Fn()) -> Result<Option<HistoryResult>, Failure> {
     for seed in mutant.seeds() {
         let history = sim::run(seed, mutant.play(), Some(mutant))?;
         ran();
@@ -181,11 +181,11 @@ struct SimTotals {
     histories: u64,
     coverage: EventCoverage,
     broken: Option<HistoryResult>,
-    error: Option<String>,
+    error: Option<Failure>,
 }
 
 impl SimTotals {
-    fn take(&mut self, history: Result<HistoryResult, String>) {
+    fn take(&mut self, history: Result<HistoryResult, Failure>) {
         match history {
             Ok(history) => {
                 self.histories += 1;

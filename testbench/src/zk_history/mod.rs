@@ -128,19 +128,18 @@ impl ZkHistory {
         let mut transactions = Vec::new();
         for (_, path) in files {
             let bytes = fs::read(&path).map_err(|error| unreadable(&error))?;
-            transactions
-                .extend(transactions_of(&bytes).map_err(|reason| {
-                    Failure::failed(format!("{} can't be understood", path.display())).why(reason)
-                })?);
+            transactions.extend(transactions_of(&bytes).map_err(|reason| {
+                Failure::failed(format!("{} can't be understood", path.display())).because(&reason)
+            })?);
         }
         Ok(Self { transactions })
     }
 }
 
 /// The transactions in a file, up to the zeros at its end.
-fn transactions_of(file: &[u8]) -> Result<Vec<ZkTransaction>, String> {
+fn transactions_of(file: &[u8]) -> Result<Vec<ZkTransaction>, Failure> {
     if !file.starts_with(MAGIC) {
-        return Err("it does not begin with ZKLG".to_owned());
+        return Err(Failure::failed("it does not begin with ZKLG"));
     }
     let mut rest = JuteReader(file.get(HEADER_BYTES..).unwrap_or_default());
     let mut transactions = Vec::new();
@@ -161,7 +160,7 @@ fn transactions_of(file: &[u8]) -> Result<Vec<ZkTransaction>, String> {
     Ok(transactions)
 }
 
-fn transaction(mut entry: JuteReader<'_>) -> Result<Option<ZkTransaction>, String> {
+fn transaction(mut entry: JuteReader<'_>) -> Result<Option<ZkTransaction>, Failure> {
     let session = entry.read_long()?;
     entry.read_int()?; // the client's own number of the request
     let zxid = entry.read_long()?;
@@ -178,7 +177,7 @@ fn transaction(mut entry: JuteReader<'_>) -> Result<Option<ZkTransaction>, Strin
     Ok(Some(ZkTransaction { zxid, session, result }))
 }
 
-fn read_multi(entry: &mut JuteReader<'_>) -> Result<Result<Vec<ZnodeChange>, i32>, String> {
+fn read_multi(entry: &mut JuteReader<'_>) -> Result<Result<Vec<ZnodeChange>, i32>, Failure> {
     let count = entry.read_int()?;
     let mut changes = Vec::new();
     let mut failed = None;
@@ -200,7 +199,7 @@ fn read_multi(entry: &mut JuteReader<'_>) -> Result<Result<Vec<ZnodeChange>, i32
 }
 
 /// The change; `None` if the op changes no data.
-fn change(kind: i32, body: &mut JuteReader<'_>) -> Result<Option<ZnodeChange>, String> {
+fn change(kind: i32, body: &mut JuteReader<'_>) -> Result<Option<ZnodeChange>, Failure> {
     Ok(Some(match kind {
         op::CREATE | op::CREATE2 => ZnodeChange::Create { path: body.read_text()?, data: body.read_buffer()?.to_vec() },
         op::DELETE => ZnodeChange::Delete { path: body.read_text()? },
@@ -217,40 +216,42 @@ fn change(kind: i32, body: &mut JuteReader<'_>) -> Result<Option<ZnodeChange>, S
 struct JuteReader<'a>(&'a [u8]);
 
 impl<'a> JuteReader<'a> {
-    fn take(&mut self, length: i32) -> Result<&'a [u8], String> {
+    fn take(&mut self, length: i32) -> Result<&'a [u8], Failure> {
         // A length of -1 means that there is no value.
-        let length = usize::try_from(length.max(0)).map_err(|error| error.to_string())?;
-        let (taken, rest) = self.0.split_at_checked(length).ok_or("it ends in the middle of a transaction")?;
+        let length = usize::try_from(length.max(0)).map_err(Failure::from_error)?;
+        let (taken, rest) =
+            self.0.split_at_checked(length).ok_or_else(|| Failure::failed("it ends in the middle of a transaction"))?;
         self.0 = rest;
         Ok(taken)
     }
 
-    fn read_array<const N: usize>(&mut self) -> Result<[u8; N], String> {
-        let (taken, rest) = self.0.split_first_chunk().ok_or("it ends in the middle of a transaction")?;
+    fn read_array<const N: usize>(&mut self) -> Result<[u8; N], Failure> {
+        let (taken, rest) =
+            self.0.split_first_chunk().ok_or_else(|| Failure::failed("it ends in the middle of a transaction"))?;
         self.0 = rest;
         Ok(*taken)
     }
 
-    fn read_byte(&mut self) -> Result<u8, String> {
+    fn read_byte(&mut self) -> Result<u8, Failure> {
         self.read_array().map(|[byte]| byte)
     }
 
-    fn read_int(&mut self) -> Result<i32, String> {
+    fn read_int(&mut self) -> Result<i32, Failure> {
         self.read_array().map(i32::from_be_bytes)
     }
 
-    fn read_long(&mut self) -> Result<i64, String> {
+    fn read_long(&mut self) -> Result<i64, Failure> {
         self.read_array().map(i64::from_be_bytes)
     }
 
-    fn read_buffer(&mut self) -> Result<&'a [u8], String> {
+    fn read_buffer(&mut self) -> Result<&'a [u8], Failure> {
         let length = self.read_int()?;
         self.take(length)
     }
 
-    fn read_text(&mut self) -> Result<String, String> {
+    fn read_text(&mut self) -> Result<String, Failure> {
         let bytes = self.read_buffer()?;
-        String::from_utf8(bytes.to_vec()).map_err(|_| "a path is not UTF-8".to_owned())
+        String::from_utf8(bytes.to_vec()).map_err(|_| Failure::failed("a path is not UTF-8"))
     }
 }
 
@@ -311,7 +312,7 @@ mod tests {
 
     #[test]
     fn what_is_no_transaction_log_is_refused_and_a_torn_end_is_none() {
-        assert!(transactions_of(b"PK\x03\x04").unwrap_err().contains("ZKLG"));
+        assert!(transactions_of(b"PK\x03\x04").unwrap_err().to_string().contains("ZKLG"));
         let set = [text("/a"), text("x"), 3i32.to_be_bytes().to_vec()].concat();
         let whole = file(&[entry(1, 2, op::SET_DATA, &set)]);
         let torn = &whole[..whole.len() - 64 - 3];

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use anyhow::anyhow;
 use serde_json::Value;
 
 use crate::cargo::PACKAGE_PREFIX;
@@ -102,8 +103,9 @@ struct DependencyGraph {
 ///
 /// # Errors
 /// What is missing in the metadata.
-pub(crate) fn wrong_arrows(metadata: &Value) -> Result<Vec<String>, String> {
-    let graph = DependencyGraph::read(metadata).ok_or("the output of cargo metadata is not understood")?;
+pub(crate) fn wrong_arrows(metadata: &Value) -> anyhow::Result<Vec<String>> {
+    let graph =
+        DependencyGraph::read(metadata).ok_or_else(|| anyhow!("the output of cargo metadata is not understood"))?;
     let mut wrong = graph.between_our_crates();
     wrong.extend(graph.below_migration());
     Ok(wrong)

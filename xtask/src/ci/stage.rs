@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use anyhow::anyhow;
 use clap::ValueEnum;
 
 use super::arrows::wrong_arrows;
@@ -122,7 +123,7 @@ impl CiStage {
 /// The state before the first stage.
 pub(super) struct InitialState {
     /// The result of [`read_tree_state`].
-    tree: Result<String, String>,
+    tree: anyhow::Result<String>,
     /// The test bench program, if a stage needs it.
     testbench: PathBuf,
     /// The tests, if they are to run. They are built before anything else is compiled, because cargo can't do both at
@@ -224,7 +225,7 @@ fn arrows() -> StageResult {
     match wrong_arrows(&metadata) {
         Ok(wrong) if wrong.is_empty() => StageResult::Passed(String::new()),
         Ok(wrong) => StageResult::Failed(wrong),
-        Err(reason) => StageResult::Failed(vec![reason]),
+        Err(reason) => StageResult::Failed(vec![reason.to_string()]),
     }
 }
 
@@ -318,21 +319,21 @@ fn format_chain(error: &anyhow::Error) -> Vec<String> {
 }
 
 /// The state of the source tree, to compare with a later one, or why it can't be read.
-pub(super) async fn read_tree_state() -> Result<String, String> {
+pub(super) async fn read_tree_state() -> anyhow::Result<String> {
     let mut state = String::new();
     for arguments in [["status", "--porcelain"].as_slice(), &["diff"]] {
         let mut git = command("git");
         git.args(arguments);
         match command_output::capture_output(git).await {
             Ok(output) if output.success => state.push_str(&output.stdout),
-            Ok(output) => return Err(format!("git {}: {}", arguments.join(" "), output.stderr.trim())),
-            Err(error) => return Err(format!("git can't be run: {error}")),
+            Ok(output) => return Err(anyhow!("git {}: {}", arguments.join(" "), output.stderr.trim())),
+            Err(error) => return Err(anyhow!("git can't be run: {error}")),
         }
     }
     Ok(state)
 }
 
-async fn check_tree(before: &Result<String, String>) -> StageResult {
+async fn check_tree(before: &anyhow::Result<String>) -> StageResult {
     match (before, read_tree_state().await) {
         (Ok(before), Ok(now)) if *before == now => StageResult::Passed(String::new()),
         (Ok(before), Ok(now)) => {
@@ -340,8 +341,8 @@ async fn check_tree(before: &Result<String, String>) -> StageResult {
             let new = now.lines().filter(|line| !known.contains(line)).map(str::to_owned);
             StageResult::Failed(["the checks have changed the tree".to_owned()].into_iter().chain(new).collect())
         }
-        (Err(reason), _) => StageResult::NotRun(reason.clone()),
-        (_, Err(reason)) => StageResult::NotRun(reason),
+        (Err(reason), _) => StageResult::NotRun(reason.to_string()),
+        (_, Err(reason)) => StageResult::NotRun(reason.to_string()),
     }
 }
 
@@ -358,7 +359,7 @@ mod tests {
             matches!(&end, StageResult::Failed(lines) if lines[0].contains("changed the tree"))
                 || matches!(end, StageResult::NotRun(_))
         );
-        assert_eq!(check_tree(&Err("no git".to_owned())).await, StageResult::NotRun("no git".to_owned()));
+        assert_eq!(check_tree(&Err(anyhow!("no git"))).await, StageResult::NotRun("no git".to_owned()));
     }
 
     #[test]

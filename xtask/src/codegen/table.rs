@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
+use anyhow::anyhow;
+
 #[derive(Debug)]
 pub(super) struct RecordTable {
     /// Records and structs, in the order of the table.
@@ -103,14 +105,14 @@ pub(super) fn parse(text: &str) -> Result<RecordTable, TableError> {
     let mut entries: Vec<TableEntry> = Vec::new();
     for (index, content) in text.lines().enumerate() {
         let line = index + 1;
-        let refuse = |reason: String| TableError { line, reason };
+        let refuse = |error: anyhow::Error| TableError { line, reason: error.to_string() };
         if content.trim().is_empty() || content.starts_with('#') {
             continue;
         }
         let cells: Vec<&str> = content.split('|').map(str::trim).collect();
         if content.starts_with(' ') {
             let field = parse_field(line, &cells).map_err(refuse)?;
-            let entry = entries.last_mut().ok_or_else(|| refuse("a field before any record".to_owned()))?;
+            let entry = entries.last_mut().ok_or_else(|| refuse(anyhow!("a field before any record")))?;
             entry.fields.push(field);
         } else {
             entries.push(parse_entry(line, &cells).map_err(refuse)?);
@@ -121,7 +123,7 @@ pub(super) fn parse(text: &str) -> Result<RecordTable, TableError> {
     Ok(table)
 }
 
-fn parse_entry(line: usize, cells: &[&str]) -> Result<TableEntry, String> {
+fn parse_entry(line: usize, cells: &[&str]) -> anyhow::Result<TableEntry> {
     let (head, kind, doc) = match cells {
         [head, doc] if head.starts_with("struct ") => (head, EntryKind::Struct, doc),
         [head, number, versions, doc] => {
@@ -131,25 +133,25 @@ fn parse_entry(line: usize, cells: &[&str]) -> Result<TableEntry, String> {
             } else if head.starts_with("control ") {
                 EntryKind::Control { number: parse_number(number, "type")?, lowest, highest }
             } else {
-                return Err(format!("{head:?} is not an entry: expected record, control or struct, and a name"));
+                return Err(anyhow!("{head:?} is not an entry: expected record, control or struct, and a name"));
             };
             (head, kind, doc)
         }
-        _ => return Err("an entry has the cells NAME | key K | versions LOW-HIGH | sentence".to_owned()),
+        _ => return Err(anyhow!("an entry has the cells NAME | key K | versions LOW-HIGH | sentence")),
     };
     let name = head.split_once(' ').map_or("", |(_, name)| name.trim());
     Ok(TableEntry { name: parse_name(name)?, kind, doc: parse_doc(doc)?, fields: Vec::new(), line })
 }
 
-fn parse_field(line: usize, cells: &[&str]) -> Result<TableField, String> {
+fn parse_field(line: usize, cells: &[&str]) -> anyhow::Result<TableField> {
     let [name, kind, since, attributes, doc] = cells else {
-        return Err(format!("a field has 5 cells, NAME | TYPE | SINCE+ | ATTRIBUTES | sentence, not {}", cells.len()));
+        return Err(anyhow!("a field has 5 cells, NAME | TYPE | SINCE+ | ATTRIBUTES | sentence, not {}", cells.len()));
     };
     let since = since.strip_suffix('+').and_then(|since| since.parse().ok());
     let mut field = TableField {
         name: parse_name(name)?,
         kind: parse_kind(kind)?,
-        since: since.filter(|since| *since >= 0).ok_or("the first version must look like 0+")?,
+        since: since.filter(|since| *since >= 0).ok_or_else(|| anyhow!("the first version must look like 0+"))?,
         tag: None,
         default: None,
         secret: false,
@@ -159,42 +161,42 @@ fn parse_field(line: usize, cells: &[&str]) -> Result<TableField, String> {
     for attribute in attributes.split(',').map(str::trim).filter(|attribute| !attribute.is_empty()) {
         match attribute.split_once(' ').unwrap_or((attribute, "")) {
             ("tag", number) => {
-                field.tag = Some(number.parse().map_err(|_| format!("{number:?} is not a tag: expected a number"))?);
+                field.tag = Some(number.parse().map_err(|_| anyhow!("{number:?} is not a tag: expected a number"))?);
             }
             ("default", value) => field.default = Some(parse_default(value, &field.kind)?),
             ("secret", "") => field.secret = true,
-            _ => return Err(format!("{attribute:?} is not an attribute: expected tag N, default V or secret")),
+            _ => return Err(anyhow!("{attribute:?} is not an attribute: expected tag N, default V or secret")),
         }
     }
     Ok(field)
 }
 
-fn parse_name(name: &str) -> Result<String, String> {
+fn parse_name(name: &str) -> anyhow::Result<String> {
     let valid = name.starts_with(|first: char| first.is_ascii_uppercase())
         && name.chars().all(|letter| letter.is_ascii_alphanumeric());
-    if valid { Ok(name.to_owned()) } else { Err(format!("{name:?} is not a name: expected upper camel case")) }
+    if valid { Ok(name.to_owned()) } else { Err(anyhow!("{name:?} is not a name: expected upper camel case")) }
 }
 
-fn parse_doc(doc: &str) -> Result<String, String> {
-    if doc.ends_with('.') { Ok(doc.to_owned()) } else { Err("the sentence is missing, or its full stop is".to_owned()) }
+fn parse_doc(doc: &str) -> anyhow::Result<String> {
+    if doc.ends_with('.') { Ok(doc.to_owned()) } else { Err(anyhow!("the sentence is missing, or its full stop is")) }
 }
 
 /// `key 3` or `type 3`.
-fn parse_number(cell: &str, word: &str) -> Result<i16, String> {
+fn parse_number(cell: &str, word: &str) -> anyhow::Result<i16> {
     let number = cell.strip_prefix(word).and_then(|number| number.trim().parse().ok());
-    number.filter(|number| *number >= 0).ok_or_else(|| format!("{cell:?} should be the word {word} and a number"))
+    number.filter(|number| *number >= 0).ok_or_else(|| anyhow!("{cell:?} should be the word {word} and a number"))
 }
 
 /// `versions 0-2`, both ends inclusive.
-fn parse_versions(cell: &str) -> Result<(i16, i16), String> {
+fn parse_versions(cell: &str) -> anyhow::Result<(i16, i16)> {
     cell.strip_prefix("versions ")
         .and_then(|range| range.split_once('-'))
         .and_then(|(low, high)| Some((low.parse().ok()?, high.parse().ok()?)))
         .filter(|(low, high): &(i16, i16)| 0 <= *low && low <= high)
-        .ok_or_else(|| format!("{cell:?} should look like: versions 0-2"))
+        .ok_or_else(|| anyhow!("{cell:?} should look like: versions 0-2"))
 }
 
-fn parse_kind(text: &str) -> Result<FieldKind, String> {
+fn parse_kind(text: &str) -> anyhow::Result<FieldKind> {
     let (text, nullable) = text.strip_suffix('?').map_or((text, false), |text| (text, true));
     let (text, array) = text.strip_prefix("[]").map_or((text, false), |text| (text, true));
     let int = |size| BaseType::Int { rust: text.to_owned(), newtype: false, size };
@@ -214,17 +216,17 @@ fn parse_kind(text: &str) -> Result<FieldKind, String> {
                 BaseType::Uuid(text.to_owned())
             } else {
                 // `check` tests later whether the table has such a struct.
-                BaseType::Struct(parse_name(text).map_err(|_| format!("{text:?} is not a type"))?)
+                BaseType::Struct(parse_name(text).map_err(|_| anyhow!("{text:?} is not a type"))?)
             }
         }
     };
     if nullable && !array && base != BaseType::String {
-        return Err("only a string or an array can be nullable".to_owned());
+        return Err(anyhow!("only a string or an array can be nullable"));
     }
     Ok(FieldKind { base, array, nullable })
 }
 
-fn parse_default(value: &str, kind: &FieldKind) -> Result<String, String> {
+fn parse_default(value: &str, kind: &FieldKind) -> anyhow::Result<String> {
     let fits = match (kind, value) {
         (FieldKind { nullable: true, .. }, "null") => true,
         (FieldKind { array: true, .. }, _) | (FieldKind { nullable: true, .. }, _) => false,
@@ -232,7 +234,7 @@ fn parse_default(value: &str, kind: &FieldKind) -> Result<String, String> {
         (FieldKind { base: BaseType::Int { .. }, .. }, _) => value.parse::<i64>().is_ok_and(|number| number != 0),
         _ => false,
     };
-    if fits { Ok(value.to_owned()) } else { Err(format!("{value:?} is not a default of its own for this type")) }
+    if fits { Ok(value.to_owned()) } else { Err(anyhow!("{value:?} is not a default of its own for this type")) }
 }
 
 /// Checks the rules that concern several lines.

@@ -7,6 +7,8 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
+use anyhow::anyhow;
+
 use super::promises::{check_proof, read_proof, table_rows};
 use super::results::{TestEntry, TestResult};
 
@@ -30,14 +32,15 @@ fn row(name: &str, account: TestResult) -> TestEntry {
 fn check_duties(text: &str, ran: &[TestEntry], exists: impl Fn(&str) -> bool) -> Vec<TestEntry> {
     let ends: BTreeMap<String, &TestResult> = ran.iter().map(|test| (test.path(), &test.account)).collect();
     let judge_row = |cells: &[&str]| {
-        let [name, _, _, paths, proof] = cells else { return Err(format!("a row must have five cells: {cells:?}")) };
+        let [name, _, _, paths, proof] = cells else { return Err(anyhow!("a row must have five cells: {cells:?}")) };
         match paths.split('`').skip(1).step_by(2).find(|path| !exists(path)) {
-            Some(path) => Err(format!("{name} names {path}, which does not exist")),
+            Some(path) => Err(anyhow!("{name} names {path}, which does not exist")),
             None => Ok(check_proof(name, &read_proof(name, proof)?, &ends)),
         }
     };
     let rows = table_rows(text.split_once(END).map_or(text, |(with_proofs, _)| with_proofs));
-    rows.map(|cells| row(cells[0], judge_row(&cells).unwrap_or_else(TestResult::Failed))).collect()
+    rows.map(|cells| row(cells[0], judge_row(&cells).unwrap_or_else(|error| TestResult::Failed(error.to_string()))))
+        .collect()
 }
 
 #[cfg(test)]

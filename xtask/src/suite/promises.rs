@@ -13,6 +13,8 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
+use anyhow::anyhow;
+
 use super::results::{TestEntry, TestResult};
 
 /// The path of the document, relative to the root of the repository.
@@ -39,7 +41,7 @@ pub(super) enum PromiseProof {
 }
 
 /// The rows of the document. An invalid row has an error instead.
-type PromiseRows = Vec<(String, Result<PromiseProof, String>)>;
+type PromiseRows = Vec<(String, anyhow::Result<PromiseProof>)>;
 
 /// The rows of the document in `root`, as tests of the account. `ran` has all tests that ran.
 pub(crate) fn account(root: &Path, ran: &[TestEntry]) -> Vec<TestEntry> {
@@ -60,7 +62,7 @@ fn ids() -> impl Iterator<Item = String> {
 
 fn check_promises(text: &str, ran: &[TestEntry]) -> Vec<TestEntry> {
     let ends: BTreeMap<String, &TestResult> = ran.iter().map(|test| (test.path(), &test.account)).collect();
-    let mut rows: BTreeMap<String, Vec<Result<PromiseProof, String>>> = BTreeMap::new();
+    let mut rows: BTreeMap<String, Vec<anyhow::Result<PromiseProof>>> = BTreeMap::new();
     for (id, proof) in read(text) {
         rows.entry(id).or_default().push(proof);
     }
@@ -68,7 +70,7 @@ fn check_promises(text: &str, ran: &[TestEntry]) -> Vec<TestEntry> {
         .map(|id| {
             let account = match rows.remove(&id).as_deref() {
                 Some([Ok(proof)]) => check_proof(&id, proof, &ends),
-                Some([Err(wrong)]) => TestResult::Failed(wrong.clone()),
+                Some([Err(wrong)]) => TestResult::Failed(wrong.to_string()),
                 Some(several) if several.len() > 1 => TestResult::Failed(format!("{id} has {} rows", several.len())),
                 _ => TestResult::Failed(format!("{id} has no row in {DOCUMENT}")),
             };
@@ -128,20 +130,20 @@ fn read(text: &str) -> PromiseRows {
     table_rows(text).map(|cells| (cells[0].to_owned(), read_row(&cells))).collect()
 }
 
-fn read_row(cells: &[&str]) -> Result<PromiseProof, String> {
+fn read_row(cells: &[&str]) -> anyhow::Result<PromiseProof> {
     let [id, promise, proof] = cells else {
-        return Err(format!("a row has id, promise and proof, and this has {} cells: {cells:?}", cells.len()));
+        return Err(anyhow!("a row has id, promise and proof, and this has {} cells: {cells:?}", cells.len()));
     };
     if promise.is_empty() {
-        return Err(format!("{id} promises nothing"));
+        return Err(anyhow!("{id} promises nothing"));
     }
     read_proof(id, proof)
 }
 
-pub(super) fn read_proof(id: &str, text: &str) -> Result<PromiseProof, String> {
+pub(super) fn read_proof(id: &str, text: &str) -> anyhow::Result<PromiseProof> {
     let with_reason = |rest: &str| match rest.split_once(':') {
         Some((what, reason)) if !reason.trim().is_empty() => Ok((what.trim().to_owned(), reason.trim().to_owned())),
-        _ => Err(format!("{id} does not say why: {text:?}")),
+        _ => Err(anyhow!("{id} does not say why: {text:?}")),
     };
     if let Some(rest) = text.strip_prefix("pending") {
         let (part, reason) = with_reason(rest.trim_start_matches(','))?;
@@ -153,11 +155,11 @@ pub(super) fn read_proof(id: &str, text: &str) -> Result<PromiseProof, String> {
     let quoted: Vec<&str> = text.split('`').skip(1).step_by(2).collect();
     let between: String = text.split('`').step_by(2).collect();
     if quoted.is_empty() || between.chars().any(|c| c != ',' && c != ' ') {
-        return Err(format!("{id} has a proof that is not a list of names in backticks: {text:?}"));
+        return Err(anyhow!("{id} has a proof that is not a list of names in backticks: {text:?}"));
     }
     let (tests, runs): (Vec<&str>, Vec<&str>) = quoted.into_iter().partition(|name| name.contains("::"));
     if let Some(unknown) = runs.iter().find(|run| !is_run(run)) {
-        return Err(format!("{id} names {unknown:?}, which is neither a test nor a run of a verb"));
+        return Err(anyhow!("{id} names {unknown:?}, which is neither a test nor a run of a verb"));
     }
     let owned = |names: Vec<&str>| names.into_iter().map(str::to_owned).collect();
     Ok(PromiseProof::Shown { tests: owned(tests), runs: owned(runs) })

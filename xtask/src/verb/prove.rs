@@ -1,5 +1,7 @@
 //! `cargo xtask prove`: the long runs, started by hand before a large piece of work is finished.
 
+use anyhow::anyhow;
+
 use crate::ci::{self, CiStage, RunLength};
 use crate::outcome::TaskOutcome;
 
@@ -14,9 +16,9 @@ pub(crate) struct ProveArgs {
     stages: Vec<CiStage>,
 }
 
-fn with_a_long_run(text: &str) -> Result<CiStage, String> {
+fn with_a_long_run(text: &str) -> anyhow::Result<CiStage> {
     let found = LONG.into_iter().find(|stage| stage.name() == text);
-    found.ok_or_else(|| format!("there is a long run of {}", LONG.map(CiStage::name).join(", ")))
+    found.ok_or_else(|| anyhow!("there is a long run of {}", LONG.map(CiStage::name).join(", ")))
 }
 
 pub(crate) async fn run(args: ProveArgs) -> anyhow::Result<TaskOutcome> {
@@ -30,8 +32,8 @@ mod tests {
 
     #[test]
     fn only_what_has_a_long_run_is_taken() {
-        assert_eq!(with_a_long_run("sim"), Ok(CiStage::Sim));
+        assert_eq!(with_a_long_run("sim").ok(), Some(CiStage::Sim));
         let refused = with_a_long_run("clippy").unwrap_err();
-        assert_eq!(refused, "there is a long run of demo, chaos, fleet, interop, twin, sim");
+        assert_eq!(refused.to_string(), "there is a long run of demo, chaos, fleet, interop, twin, sim");
     }
 }

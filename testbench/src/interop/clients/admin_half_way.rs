@@ -47,7 +47,7 @@ pub(super) async fn compare_nodes(run: &ScenarioRun) -> Result<(), Failure> {
     let create = CreateTopicsRequest::default()
         .with_topics(vec![topic.with_assignments(vec![replicas])])
         .with_timeout_ms(30_000);
-    let answer = cluster.client.ask(0, &create, 5).await.map_err(Failure::failed)?;
+    let answer = cluster.client.ask(0, &create, 5).await?;
     let codes: Vec<_> = answer.topics.iter().map(|it| it.error_code).collect();
     run.check(
         "it gets no replica",
@@ -115,12 +115,12 @@ pub(super) async fn run_with_kafkas_controller(run: &ScenarioRun) -> Result<(), 
     let (kafka, file) = (run.lab.install_kafka(TestedRelease::V3_9).await?, run.folder.join("format.properties"));
     settings.write(&file).map_err(Failure::unwritten(&file))?;
     let format = ["format", "--cluster-id", CLUSTER_ID, "--config", &file.display().to_string()];
-    kafka.run(KafkaProgram::Storage, &format, "").await.map_err(Failure::failed)?;
+    kafka.run(KafkaProgram::Storage, &format, "").await?;
     let controller = KafkaServer::start(ServerSpec::new(&kafka, "controller", &run.folder, settings)).await;
-    let mut controller = controller.map_err(Failure::failed)?;
+    let mut controller = controller?;
     cluster.start_brokers().await?;
     let has_migrated = |log: &str| log.contains("to DUAL_WRITE state");
-    controller.wait_for(has_migrated, 4 * REACTION_MAX, "migrate").await.map_err(Failure::failed)?;
+    controller.wait_for(has_migrated, 4 * REACTION_MAX, "migrate").await?;
     let first = &mut cluster.brokers[0];
     first.stop().await?;
     set_kraft_mode(&mut first.settings, 0);
@@ -183,7 +183,7 @@ async fn measure(
     };
     let create = CreateTopicsRequest::default().with_topics(old.iter().map(topic).collect()).with_timeout_ms(30_000);
     let created = cluster.client.ask_controller(last, &create, 5).await;
-    created.and_then(|it| it.topics.iter().try_for_each(|it| check_code(it.error_code))).map_err(Failure::failed)?;
+    created.and_then(|it| it.topics.iter().try_for_each(|it| check_code(it.error_code)))?;
     for (action, topics, partitions_afterwards, per_client) in
         [("create", &new, 1, ROUNDS), ("grow", &old, 2, ROUNDS), ("delete", &old, 0, ROUNDS), ("create", &single, 1, 1)]
     {
@@ -192,7 +192,7 @@ async fn measure(
         if errors.iter().any(Option::is_some) {
             tokio::time::sleep(SETTLED_AFTER).await;
         }
-        let partitions = cluster.client.read_metadata(last).await.map_err(Failure::failed)?.partitions;
+        let partitions = cluster.client.read_metadata(last).await?.partitions;
         let tally = &mut tallies[usize::from(per_client == 1)];
         for (topic, error) in topics.iter().zip(errors) {
             let is_done = partitions.iter().filter(|it| it.topic == *topic).count() == partitions_afterwards;

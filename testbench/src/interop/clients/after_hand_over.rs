@@ -28,12 +28,9 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
         .run(KafkaProgram::Features, &["--bootstrap-server", address, "upgrade", "--release-version", "4.4"], "")
         .await
         .err();
-    let is_blocked = refusal.as_ref().is_some_and(|it| it.contains("Broker 1"));
-    run.check("it holds metadata.version back", is_blocked, refusal.as_deref().unwrap_or("it does not"));
-    kafka
-        .run(KafkaProgram::Cluster, &["unregister", "--bootstrap-server", address, "--id", "1"], "")
-        .await
-        .map_err(Failure::failed)?;
+    let is_blocked = refusal.as_ref().is_some_and(|it| it.to_string().contains("Broker 1"));
+    run.check("it holds metadata.version back", is_blocked, refusal.as_ref().map_or("it does not", Failure::what));
+    kafka.run(KafkaProgram::Cluster, &["unregister", "--bootstrap-server", address, "--id", "1"], "").await?;
     let raised = cluster.raise_metadata_version().await;
     run.check(
         "until it is unregistered",
@@ -56,7 +53,7 @@ async fn start_without_voters_first(cluster: &TestCluster<'_>) -> Result<KafkaSe
     settings.write(&own).map_err(Failure::unwritten(&own))?;
     let spec =
         ServerSpec::new(&run.lab.install_kafka(TestedRelease::V4).await?, "controller", &run.folder, Properties::new());
-    let without = KafkaServer::launch(ServerSpec { file: Some(own), ..spec.clone() }).map_err(Failure::failed)?;
+    let without = KafkaServer::launch(ServerSpec { file: Some(own), ..spec.clone() })?;
     let output = operator.run(&["hand-over", "--to", "4.4", "--wait", "15"]).await?;
     run.check(
         "a file without the voters is named as a cause",
@@ -64,7 +61,7 @@ async fn start_without_voters_first(cluster: &TestCluster<'_>) -> Result<KafkaSe
         output,
     );
     drop(without);
-    let controller = KafkaServer::start(ServerSpec { file: Some(given), ..spec }).await.map_err(Failure::failed)?;
+    let controller = KafkaServer::start(ServerSpec { file: Some(given), ..spec }).await?;
     let output = operator.run(&["hand-over", "--to", "4.4", "--wait", "60"]).await?;
     run.check("with them Kafka's controller leads", output.succeeded(), output);
     Ok(controller)

@@ -102,7 +102,7 @@ async fn check_before_takeover(cluster: &TestCluster<'_>, machines: &LocalMachin
 
     let delete = DeleteTopicsRequest::default().with_topic_names(vec![topic_name(RESERVED)]).with_timeout_ms(30_000);
     let deleted = client.ask_controller(0, &delete, 4).await;
-    deleted.and_then(|it| it.responses.iter().try_for_each(|it| check_code(it.error_code))).map_err(Failure::failed)?;
+    deleted.and_then(|it| it.responses.iter().try_for_each(|it| check_code(it.error_code)))?;
     wait_until("its directory is gone", async || !directory.exists()).await
 }
 
@@ -113,7 +113,7 @@ async fn check_tiny_segments(cluster: &mut TestCluster<'_>, machines: &mut Local
         CreatableTopic::default().with_name(topic_name("tiny")).with_num_partitions(1).with_replication_factor(2);
     let create =
         CreateTopicsRequest::default().with_topics(vec![topic.with_configs(vec![config])]).with_timeout_ms(30_000);
-    let answer = cluster.client.ask_controller(0, &create, 5).await.map_err(Failure::failed)?;
+    let answer = cluster.client.ask_controller(0, &create, 5).await?;
     let codes: Vec<_> = answer.topics.iter().map(|it| it.error_code).collect();
     let is_refused = codes == [ResponseError::InvalidConfig.code()];
     run.check("the controllers refuse segments that Kafka 4 refuses", is_refused, format_args!("error {codes:?}"));
@@ -211,5 +211,5 @@ pub(super) async fn set_config(
     let resource = resource.with_resource_name(resource_name.into()).with_configs(vec![config]);
     let answer =
         cluster.client.ask(1, &IncrementalAlterConfigsRequest::default().with_resources(vec![resource]), 1).await;
-    answer.and_then(|it| it.responses.iter().try_for_each(|it| check_code(it.error_code))).map_err(Failure::failed)
+    answer.and_then(|it| it.responses.iter().try_for_each(|it| check_code(it.error_code)))
 }

@@ -73,7 +73,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
 
     // The last check reads only the present format.
     let delete = DeleteTopicsRequest::default().with_topic_names(topics.iter().map(|it| topic_name(it)).collect());
-    cluster.client.ask(0, &delete.with_timeout_ms(30_000), 4).await.map_err(Failure::failed)?;
+    cluster.client.ask(0, &delete.with_timeout_ms(30_000), 4).await?;
     let are_gone = async || {
         cluster.client.read_metadata(0).await.is_ok_and(|it| it.partitions.iter().all(|it| !topics.contains(&it.topic)))
     };

@@ -152,7 +152,7 @@ async fn migrate_fully(
     let zookeeper = lab.start_zookeeper().await?;
     let data = folder.join("data");
     fs::create_dir(&data).map_err(Failure::unwritten(&data))?;
-    let free_port = || reserve_port().map_err(|failure| failure.to_string());
+    let free_port = reserve_port;
     let address = zookeeper.address().to_string();
     let mut places = PlaceholderValues {
         zookeeper: &address,

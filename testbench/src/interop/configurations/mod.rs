@@ -36,7 +36,7 @@ pub(crate) fn load_configurations() -> Result<Vec<SampleConfiguration>, Failure>
     let parse = |file: &Path| {
         let name = file.file_stem().unwrap_or_default().to_string_lossy();
         let text = std::fs::read_to_string(file).map_err(unread)?;
-        SampleConfiguration::parse(&name, &text).map_err(Failure::failed)
+        SampleConfiguration::parse(&name, &text)
     };
     files.iter().map(|file| parse(file)).collect()
 }

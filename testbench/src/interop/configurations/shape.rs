@@ -15,6 +15,8 @@
 
 use std::path::Path;
 
+use controller::failure::Failure;
+
 use crate::kafka::Properties;
 
 /// A dynamic config.
@@ -49,13 +51,15 @@ impl SampleConfiguration {
     ///
     /// # Errors
     /// A line that is not understood, or a missing one.
-    pub(super) fn parse(name: &str, text: &str) -> Result<Self, String> {
+    pub(super) fn parse(name: &str, text: &str) -> Result<Self, Failure> {
         let mut shape = Self { name: name.to_owned(), text: text.to_owned(), ..Self::default() };
         let first = text.lines().next().and_then(|line| line.strip_prefix("# "));
-        shape.what = first.ok_or_else(|| format!("{name}: the first line does not say what is special"))?.to_owned();
+        shape.what = first
+            .ok_or_else(|| Failure::failed(format!("{name}: the first line does not say what is special")))?
+            .to_owned();
         let pair = |text: &str| text.split_once('=').map(|(name, value)| (name.to_owned(), value.to_owned()));
         for line in text.lines().filter_map(|line| line.strip_prefix("#: ")) {
-            let unknown = || format!("{name}: not understood: {line}");
+            let unknown = || Failure::failed(format!("{name}: not understood: {line}"));
             let (what, rest) = line.trim_end().split_once(' ').ok_or_else(unknown)?;
             match (what, rest) {
                 ("source", rest) => rest.clone_into(&mut shape.source),
@@ -71,7 +75,7 @@ impl SampleConfiguration {
                 _ => return Err(unknown()),
             }
         }
-        if shape.source.is_empty() { Err(format!("{name} has no source")) } else { Ok(shape) }
+        if shape.source.is_empty() { Err(Failure::failed(format!("{name} has no source"))) } else { Ok(shape) }
     }
 
     /// The lines of its file, with their placeholders; `None` if that is not a valid file.
@@ -85,12 +89,13 @@ impl SampleConfiguration {
     }
 
     /// The broker's file, with places instead of their placeholders.
-    pub(super) fn render_file(&self, places: &mut PlaceholderValues<'_>) -> Result<Vec<u8>, String> {
+    pub(super) fn render_file(&self, places: &mut PlaceholderValues<'_>) -> Result<Vec<u8>, Failure> {
         let text = places.fill(&self.text)?;
         if !self.is_latin1 {
             return Ok(text.into_bytes());
         }
-        let byte = |char| u8::try_from(u32::from(char)).map_err(|_| format!("{char} is not in ISO-8859-1"));
+        let byte =
+            |char| u8::try_from(u32::from(char)).map_err(|_| Failure::failed(format!("{char} is not in ISO-8859-1")));
         text.chars().map(byte).collect()
     }
 }
@@ -103,19 +108,19 @@ pub(super) struct PlaceholderValues<'a> {
     /// By name.
     pub(super) ports: Vec<(String, u16)>,
     /// Finds a free port.
-    pub(super) free_port: &'a dyn Fn() -> Result<u16, String>,
+    pub(super) free_port: &'a dyn Fn() -> Result<u16, Failure>,
 }
 
 impl PlaceholderValues<'_> {
     /// Replaces every placeholder.
-    pub(super) fn fill(&mut self, text: &str) -> Result<String, String> {
+    pub(super) fn fill(&mut self, text: &str) -> Result<String, Failure> {
         let place = |path: &Path| path.display().to_string();
         let text = text.replace("@zookeeper@", self.zookeeper);
         let text = text.replace("@data@", &place(self.data)).replace("@tls@", &place(self.tls));
         let mut parts = text.split("@port:");
         let mut filled = parts.next().unwrap_or_default().to_owned();
         for part in parts {
-            let (name, rest) = part.split_once('@').ok_or("a placeholder has no end")?;
+            let (name, rest) = part.split_once('@').ok_or_else(|| Failure::failed("a placeholder has no end"))?;
             let known = self.ports.iter().find(|(known, _)| known == name).map(|(_, port)| *port);
             let port = match known {
                 Some(port) => port,
@@ -166,7 +171,7 @@ mod tests {
         for (text, part) in
             [("x=1\n", "special"), ("# A.\n", "no source"), ("# A.\n#: source b\n#: encoding UTF-16\n", "UTF-16")]
         {
-            assert!(SampleConfiguration::parse("it", text).unwrap_err().contains(part), "{text}");
+            assert!(SampleConfiguration::parse("it", text).unwrap_err().to_string().contains(part), "{text}");
         }
     }
 }

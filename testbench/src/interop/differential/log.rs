@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
+use controller::failure::Failure;
 use metadata_core::record::MetadataRecord;
 use store_kraft::log::{DumpItem, LogDump, RecordContent};
 
@@ -40,8 +41,9 @@ impl MigrationLog {
     ///
     /// # Errors
     /// The log can't be read, is damaged, has an unknown record, or has no completed copy.
-    pub(super) fn read(data_dir: &Path) -> Result<Self, String> {
-        let in_dir = |reason: &dyn std::fmt::Display| format!("the log in {}: {reason}", data_dir.display());
+    pub(super) fn read(data_dir: &Path) -> Result<Self, Failure> {
+        let in_dir =
+            |reason: &dyn std::fmt::Display| Failure::failed(format!("the log in {}: {reason}", data_dir.display()));
         let mut entries = Vec::new();
         for item in LogDump::open(data_dir).map_err(|error| in_dir(&error))? {
             let batch = match item.map_err(|error| in_dir(&error))? {
@@ -60,7 +62,7 @@ impl MigrationLog {
         Self::of(entries).map_err(|reason| in_dir(&reason))
     }
 
-    fn of(entries: impl IntoIterator<Item = ComparableRecord>) -> Result<Self, String> {
+    fn of(entries: impl IntoIterator<Item = ComparableRecord>) -> Result<Self, Failure> {
         let (mut log, mut part) = (Self::default(), LogSection::Bootstrap);
         for entry in entries {
             if matches!(part, LogSection::Later) {
@@ -79,7 +81,7 @@ impl MigrationLog {
                     log.copy.push(entry);
                 }
                 (LogSection::Copy, MetadataRecord::AbortTransaction(_)) => {
-                    return Err("its copy was aborted".to_owned());
+                    return Err(Failure::failed("its copy was aborted"));
                 }
                 (LogSection::Copy, MetadataRecord::EndTransaction(_)) => {
                     part = LogSection::Later;
@@ -90,8 +92,8 @@ impl MigrationLog {
             }
         }
         match part {
-            LogSection::Bootstrap => Err("it has no copy".to_owned()),
-            LogSection::Copy => Err("its copy has no end".to_owned()),
+            LogSection::Bootstrap => Err(Failure::failed("it has no copy")),
+            LogSection::Copy => Err(Failure::failed("its copy has no end")),
             LogSection::Later => Ok(log),
         }
     }
@@ -205,11 +207,11 @@ mod tests {
 
     #[test]
     fn only_a_finished_copy_is_one() {
-        assert!(MigrationLog::of([]).unwrap_err().contains("no copy"));
-        assert!(MigrationLog::of([begin("other"), end()]).unwrap_err().contains("no copy"));
-        assert!(MigrationLog::of([begin(COPY), entry(topic("a", 1))]).unwrap_err().contains("no end"));
+        assert!(MigrationLog::of([]).unwrap_err().to_string().contains("no copy"));
+        assert!(MigrationLog::of([begin("other"), end()]).unwrap_err().to_string().contains("no copy"));
+        assert!(MigrationLog::of([begin(COPY), entry(topic("a", 1))]).unwrap_err().to_string().contains("no end"));
         let aborted = [begin(COPY), entry(AbortTransactionRecord::default()), begin(COPY), end()];
-        assert!(MigrationLog::of(aborted).unwrap_err().contains("aborted"));
+        assert!(MigrationLog::of(aborted).unwrap_err().to_string().contains("aborted"));
     }
 
     #[test]

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use controller::failure::Failure;
+
 /// The start of each line about a completed copy, after the logger's prefix (`KRaftMigrationDriver.java`).
 pub(super) const FINISHED: &str = "Completed migration of metadata from ZooKeeper to KRaft";
 
@@ -19,9 +21,12 @@ pub(super) struct KafkaManifest {
 
 impl KafkaManifest {
     /// Finds the report in a controller's log.
-    pub(super) fn find(log: &str) -> Result<Self, String> {
-        let line = log.lines().find(|line| line.contains(FINISHED)).ok_or("no line reports the end of the copy")?;
-        Self::parse(line).ok_or_else(|| format!("an invalid line: {line}"))
+    pub(super) fn find(log: &str) -> Result<Self, Failure> {
+        let line = log
+            .lines()
+            .find(|line| line.contains(FINISHED))
+            .ok_or_else(|| Failure::failed("no line reports the end of the copy"))?;
+        Self::parse(line).ok_or_else(|| Failure::failed(format!("an invalid line: {line}")))
     }
 
     fn parse(line: &str) -> Option<Self> {
@@ -65,9 +70,9 @@ mod tests {
 
     #[test]
     fn what_is_not_understood_is_said() {
-        assert!(KafkaManifest::find("started").unwrap_err().contains("no line"));
+        assert!(KafkaManifest::find("started").unwrap_err().to_string().contains("no line"));
         let other = LINE.replace("617 ms", "long");
-        assert!(KafkaManifest::find(&other).unwrap_err().contains("an invalid line"));
+        assert!(KafkaManifest::find(&other).unwrap_err().to_string().contains("an invalid line"));
         assert!(KafkaManifest::find(&LINE.replace("=23", "")).is_err());
     }
 }

@@ -33,7 +33,7 @@ async fn ask_controller(cluster: &TestCluster<'_>) -> Result<Vec<i16>, Failure> 
     let mut codes = Vec::new();
     for (name, value) in CHANGES {
         let request = change_of_all_brokers(name, value);
-        let response = cluster.client.ask_controller(0, &request, 1).await.map_err(Failure::failed)?;
+        let response = cluster.client.ask_controller(0, &request, 1).await?;
         codes.extend(response.responses.iter().map(|it| it.error_code));
     }
     Ok(codes)

@@ -70,7 +70,7 @@ async fn alter(cluster: &TestCluster<'_>, request: AlterUserScramCredentialsRequ
 }
 
 /// The users that broker 0 knows, sorted.
-async fn list_users(cluster: &TestCluster<'_>) -> Result<Vec<String>, String> {
+async fn list_users(cluster: &TestCluster<'_>) -> Result<Vec<String>, Failure> {
     let response = cluster.client.ask(0, &DescribeUserScramCredentialsRequest::default().with_users(None), 0).await?;
     let mut users: Vec<_> = response.results.iter().map(|it| it.user.to_string()).collect();
     users.sort();
@@ -78,7 +78,7 @@ async fn list_users(cluster: &TestCluster<'_>) -> Result<Vec<String>, String> {
 }
 
 async fn check_users(run: &ScenarioRun, cluster: &TestCluster<'_>) -> Result<(), Failure> {
-    let users = list_users(cluster).await.map_err(Failure::failed)?;
+    let users = list_users(cluster).await?;
     run.check("the broker knows every user but the deleted one", users == KEPT, format_args!("it knows {users:?}"));
     cluster.check_works().await
 }

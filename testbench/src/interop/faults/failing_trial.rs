@@ -76,7 +76,7 @@ async fn keep_writing(cluster: &TestCluster<'_>, seen: &mut WriterExperience) ->
             }
             match cluster.client.try_write(0, "orders", partition, 1).await {
                 Ok(()) => seen.acknowledged += 1,
-                Err(error) => seen.refused += usize::from(error.starts_with("NotEnoughReplicas")),
+                Err(error) => seen.refused += usize::from(error.what().starts_with("NotEnoughReplicas")),
             }
         }
         sleep(WRITE_EVERY).await;

@@ -81,7 +81,7 @@ async fn interrupt(run: &ScenarioRun, interruption: ClaimInterruption) -> Result
     let is_ours = cluster.is_dual_writing().await;
     run.check("the copy is finished", is_ours, if is_ours { "it is" } else { "the role was given back" });
     cluster.check_works().await?;
-    let after = cluster.client.read_partition(0, "orders", 0).await.map_err(Failure::failed)?;
+    let after = cluster.client.read_partition(0, "orders", 0).await?;
     run.check("the follower has become the leader", after.leader == Some(0), after);
     cluster.check_health().await;
     Ok(())

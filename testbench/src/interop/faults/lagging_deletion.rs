@@ -87,7 +87,7 @@ pub(super) async fn run_with_long_log(run: &ScenarioRun) -> Result<(), Failure> 
     cluster.client.create_topic(1, "other", &[&[0, 1]]).await?;
     let mut answer = Ok(());
     let is_released = holds_within(WATCHED_FOR, async || {
-        answer = cluster.client.try_create_topic(1, SINGLE, &[&[0]]).await;
+        answer = cluster.client.try_create_topic(1, SINGLE, &[&[0]]).await.map_err(|it| it.to_string());
         answer != Err("TopicAlreadyExists".to_owned())
     });
     run.check("the name stays taken", !is_released.await, format_args!("{answer:?}"));
@@ -167,8 +167,8 @@ pub(super) async fn run_with_unregistered_broker(run: &ScenarioRun) -> Result<()
     pause_leader_and_delete(run, &mut cluster, &[SINGLE]).await?;
     wait_for_lost_session(&cluster).await?;
     run.step("the leader is unregistered, and the topic is created on another broker");
-    let answer = cluster.client.ask(2, &UnregisterBrokerRequest::default(), 0).await.map_err(Failure::failed)?;
-    check_code(answer.error_code).map_err(Failure::failed)?;
+    let answer = cluster.client.ask(2, &UnregisterBrokerRequest::default(), 0).await?;
+    check_code(answer.error_code)?;
     cluster.client.create_topic(1, SINGLE, &[&[1]]).await?;
     cluster.client.write(1, SINGLE, 0, 100).await?;
     run.step("the leader goes on");
@@ -554,7 +554,7 @@ async fn pause_leader_and_delete(
 async fn delete(cluster: &TestCluster<'_>, topics: &[&str]) -> Result<(), Failure> {
     let names = topics.iter().copied().map(topic_name).collect();
     let deletion = DeleteTopicsRequest::default().with_topic_names(names).with_timeout_ms(10_000);
-    cluster.client.ask_controller(1, &deletion, 5).await.map_err(Failure::failed)?;
+    cluster.client.ask_controller(1, &deletion, 5).await?;
     wait_until("the other broker knows that", async || cluster.client.read_partition(1, topics[0], 0).await.is_err())
         .await
 }
@@ -566,7 +566,8 @@ async fn check_creation(
     expected: Result<(), &str>,
 ) -> Result<(), Failure> {
     let answer = cluster.client.try_create_topic(1, name, &[&[1, 0]]).await;
-    let holds = answer == expected.map_err(str::to_owned);
+    let answer = answer.as_ref().copied().map_err(Failure::what);
+    let holds = answer == expected;
     run.check(&format!("the creation of {name} gets {expected:?}"), holds, format_args!("{answer:?}"));
     Ok(())
 }

@@ -66,7 +66,7 @@ pub(super) async fn run_slow_election(run: &ScenarioRun) -> Result<(), Failure> 
         broker.signal("STOP")?;
         sleep(PAUSE).await;
         for number in 0..BROKERS {
-            client.ask_for_topic((elected + 1) % BROKERS, &format!("late-{number}")).await.map_err(Failure::failed)?;
+            client.ask_for_topic((elected + 1) % BROKERS, &format!("late-{number}")).await?;
         }
         broker.signal("CONT")
     };
@@ -86,7 +86,7 @@ async fn take_over(run: &ScenarioRun, replicas: usize) -> Result<TestCluster<'_>
 
 async fn ask_for_topics(cluster: &TestCluster<'_>) -> Result<(), Failure> {
     for number in 0..TOPICS {
-        cluster.client.ask_for_topic(0, &format!("late-{number}")).await.map_err(Failure::failed)?;
+        cluster.client.ask_for_topic(0, &format!("late-{number}")).await?;
         sleep(TOPIC_EVERY).await;
     }
     Ok(())
@@ -98,7 +98,7 @@ async fn check_topics(cluster: &TestCluster<'_>, replicas: usize) -> Result<(), 
     let mut wrong = 0;
     for name in &names {
         let znode = cluster.zookeeper.get(&path::topic(name)).await?.unwrap_or_default().to_string();
-        let znode = TopicZnode::decode(znode.as_bytes()).map_err(|error| Failure::failed(error.to_string()))?;
+        let znode = TopicZnode::decode(znode.as_bytes()).map_err(Failure::from_error)?;
         let mut all = znode.partitions.values().map(|it| &it.replicas);
         wrong += usize::from(!all.all(|ids| ids.len() == replicas && ids.iter().all(|id| id.0 < BROKERS)));
     }

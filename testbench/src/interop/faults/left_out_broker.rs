@@ -19,7 +19,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let is_honest = !go.text.contains("3 brokers") && go.text.contains("broker 2");
     run.check("`go` names the broker that was left out, and does not count it", is_honest, &go);
     let in_sync = cluster.wait_for_sync_within(REACTION_MAX).await;
-    run.check("no ISR stays shrunk", in_sync.is_ok(), in_sync.err().as_deref().unwrap_or("all are complete"));
+    run.check("no ISR stays shrunk", in_sync.is_ok(), in_sync.err().as_ref().map_or("all are complete", Failure::what));
 
     run.step("the firewall is opened, and broker 2 is restarted as it was");
     firewall.open()?;

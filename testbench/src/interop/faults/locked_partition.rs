@@ -32,7 +32,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     run.step("it returns, and the other broker is killed");
     cluster.start_together(&[1]).await?;
     let in_sync = cluster.wait_for_sync_within(Duration::from_secs(60)).await;
-    run.check("it catches up meanwhile", in_sync.is_ok(), in_sync.err().unwrap_or_else(|| "it does".to_owned()));
+    run.check("it catches up meanwhile", in_sync.is_ok(), in_sync.err().unwrap_or_else(|| Failure::failed("it does")));
     cluster.kill_together(&[0]).await?;
     check_writes(&cluster, 1).await;
 

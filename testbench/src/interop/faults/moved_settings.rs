@@ -95,7 +95,7 @@ async fn ask_questions(run: &ScenarioRun, cluster: &mut TestCluster<'_>, stage: 
     let name = topic_name(&when.replace(' ', "-"));
     let topic = CreatableTopic::default().with_name(name.clone()).with_num_partitions(-1).with_replication_factor(-1);
     let create = CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(TIMEOUT_MS);
-    let created = cluster.client.ask_controller(0, &create, VERSION).await.map_err(Failure::failed)?;
+    let created = cluster.client.ask_controller(0, &create, VERSION).await?;
     let created = created.topics.first().ok_or_else(|| Failure::failed("the response has no topic"))?;
     check_code(created.error_code).map_err(failed("a topic can't be created"))?;
     let numbers = (created.num_partitions, created.replication_factor);
@@ -103,16 +103,16 @@ async fn ask_questions(run: &ScenarioRun, cluster: &mut TestCluster<'_>, stage: 
     run.check(&format!("{when}, a new topic has the brokers' defaults"), numbers == (4, 2), seen);
 
     let delete = DeleteTopicsRequest::default().with_topic_names(vec![name]).with_timeout_ms(TIMEOUT_MS);
-    let deleted = cluster.client.ask_controller(0, &delete, VERSION).await.map_err(Failure::failed)?;
+    let deleted = cluster.client.ask_controller(0, &delete, VERSION).await?;
     let refusal = deleted.responses.iter().try_for_each(|it| check_code(it.error_code)).err();
-    let seen = refusal.as_deref().unwrap_or("it was deleted");
+    let seen = refusal.as_ref().map_or("it was deleted", Failure::what);
     run.check(&format!("{when}, a deletion is refused"), seen == "TopicDeletionDisabled", seen);
 
     cluster.brokers[1].stop().await?;
     let is_alone = async || cluster.client.read_partition(0, "orders", 0).await.is_ok_and(|it| it.isr == [0]);
     wait_until("broker 0 is the only replica in sync", is_alone).await?;
     let refusal = cluster.client.try_write(0, "orders", 0, 100).await.err();
-    let seen = refusal.as_deref().unwrap_or("100 messages were acknowledged with one copy");
+    let seen = refusal.as_ref().map_or("100 messages were acknowledged with one copy", Failure::what);
     run.check(&format!("{when}, a write with one replica is refused"), seen == "NotEnoughReplicas", seen);
     match stage {
         SettingsStage::BeforeGo | SettingsStage::AfterGo => cluster.brokers[1].start().await?,

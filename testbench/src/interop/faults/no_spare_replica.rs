@@ -42,7 +42,7 @@ async fn keep_writing(cluster: &TestCluster<'_>, acknowledged: &mut usize, refus
         for partition in 0..2 {
             match cluster.client.try_write(0, "orders", partition, 1).await {
                 Ok(()) => *acknowledged += 1,
-                Err(error) => *refused += usize::from(error.starts_with("NotEnoughReplicas")),
+                Err(error) => *refused += usize::from(error.what().starts_with("NotEnoughReplicas")),
             }
         }
         sleep(WRITE_EVERY).await;

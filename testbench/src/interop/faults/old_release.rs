@@ -153,7 +153,7 @@ pub(super) async fn run_without_agent(run: &ScenarioRun) -> Result<(), Failure> 
         is_logged && wait.text.contains(REASON),
         &wait,
     );
-    let seen = cluster.client.read_metadata(1).await.map_err(Failure::failed)?;
+    let seen = cluster.client.read_metadata(1).await?;
     let is_harmless = !seen.brokers.contains_key(&0) && seen.partitions.iter().all(|it| it.leader == Some(1));
     run.check(
         "clients don't see it, and it leads nothing",
@@ -192,11 +192,7 @@ pub(super) async fn run_with_moved_replica(run: &ScenarioRun) -> Result<(), Fail
     let disk = cluster.brokers[0].log_dirs.iter().find(|dir| !before.starts_with(dir)).cloned().unwrap_or_default();
     let topic = AlterReplicaLogDirTopic::default().with_name(topic_name("single")).with_partitions(vec![0]);
     let target = AlterReplicaLogDir::default().with_path(disk.display().to_string().into()).with_topics(vec![topic]);
-    cluster
-        .client
-        .ask(0, &AlterReplicaLogDirsRequest::default().with_dirs(vec![target]), 1)
-        .await
-        .map_err(Failure::failed)?;
+    cluster.client.ask(0, &AlterReplicaLogDirsRequest::default().with_dirs(vec![target]), 1).await?;
     wait_until("it is there", async || disk.join("single-0").exists() && !before.exists()).await?;
     let next = cluster.run_next(0, &["--despite-partitions"]).await?;
     run.check("`next` refuses, and names the replica", next.was_refused() && next.text.contains("single-0"), &next);

@@ -24,7 +24,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
         cluster.fill_topic(topic, &[&[0, 1]], 100).await?;
     }
     cluster.take_over().await?;
-    let before = cluster.client.read_metadata(0).await.map_err(Failure::failed)?.partitions;
+    let before = cluster.client.read_metadata(0).await?.partitions;
 
     run.step("old tools create and delete a topic, add a partition, move one, and ask for an election");
     let create = |path: &str, data: Value| ZkOp::create(path, data.to_string(), ZkAcl::world_all());
@@ -48,7 +48,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     run.check("the new topic takes writes", written.is_ok(), seen);
     let all = [IGNORED_DELETION, ELECTION, REASSIGNMENT, GROWN];
     check_ignored(run, &cluster, "`status` names every other request as ignored", &all).await;
-    let after = cluster.client.read_metadata(0).await.map_err(Failure::failed)?.partitions;
+    let after = cluster.client.read_metadata(0).await?.partitions;
     let changed: Vec<_> = after.iter().filter(|it| it.topic != "created" && !before.contains(it)).collect();
     let is_unchanged = changed.is_empty() && before.iter().all(|it| after.contains(it));
     run.check("none of them is half carried out", is_unchanged, format_args!("{} partitions differ", changed.len()));

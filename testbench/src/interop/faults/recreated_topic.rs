@@ -27,7 +27,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
 
     run.step("the topic is deleted, and created again without configs");
     let deletion = DeleteTopicsRequest::default().with_topic_names(vec![topic_name(TOPIC)]).with_timeout_ms(10_000);
-    cluster.client.ask_controller(0, &deletion, 5).await.map_err(Failure::failed)?;
+    cluster.client.ask_controller(0, &deletion, 5).await?;
     wait_until("the topic is gone", async || cluster.client.read_partition(0, TOPIC, 0).await.is_err()).await?;
     cluster.fill_topic(TOPIC, &[&[0, 1]], 100).await?;
     for id in 0..2 {

@@ -82,7 +82,7 @@ async fn revoke(cluster: &TestCluster<'_>, users: &[StrBytes]) -> Result<(), Fai
 }
 
 /// The users who have a right according to the authorizer of broker 0, sorted.
-async fn list_holders(cluster: &TestCluster<'_>) -> Result<Vec<StrBytes>, String> {
+async fn list_holders(cluster: &TestCluster<'_>) -> Result<Vec<StrBytes>, Failure> {
     let response = cluster.client.ask(0, &describe_all(), 1).await?;
     let mut users: Vec<_> = response.resources.into_iter().flat_map(|it| it.acls).map(|it| it.principal).collect();
     users.sort();

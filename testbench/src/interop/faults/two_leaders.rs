@@ -133,7 +133,7 @@ async fn overrule(run: &ScenarioRun, cluster: &mut TestCluster<'_>, named_as: &s
 
 /// Assigns `orders-0` to its leader alone, and then as before.
 async fn copy_replicas_again(cluster: &TestCluster<'_>) -> Result<(), Failure> {
-    let before = cluster.client.read_partition(1, "orders", 0).await.map_err(Failure::failed)?;
+    let before = cluster.client.read_partition(1, "orders", 0).await?;
     for replicas in [before.leader.as_slice(), &before.replicas] {
         cluster.client.reassign(1, "orders", replicas).await?;
         wait_until("exactly these brokers have a replica", async || {

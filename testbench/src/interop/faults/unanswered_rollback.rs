@@ -30,7 +30,8 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let rollback = rollback.finish().await?;
     run.check("`rollback` does not claim to know the outcome", !rollback.succeeded(), &rollback);
     let answers = ask_as_broker(&cluster).await;
-    let are_passive = answers.iter().all(|answer| answer.as_ref().is_err_and(|error| error == "NotController"));
+    let answers: Vec<_> = answers.iter().map(|answer| answer.as_ref().map_err(Failure::what)).collect();
+    let are_passive = answers.iter().all(|answer| *answer == Err("NotController"));
     run.check("each of our controllers answers NOT_CONTROLLER", are_passive, format_args!("{answers:?}"));
 
     let of_broker_0 = fetch_producer_ids(&cluster, 0).await?;
@@ -40,7 +41,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let twice = fetch_producer_ids(&cluster, 1).await?.intersection(&of_broker_0).count();
     run.check("no producer id is handed out twice", twice == 0, format_args!("{twice} of {PRODUCER_IDS} were"));
     let in_sync = cluster.wait_for_sync_within(REACTION_MAX).await;
-    let seen = in_sync.as_ref().err().map_or("broker 1 is back in the ISR", String::as_str);
+    let seen = in_sync.as_ref().err().map_or("broker 1 is back in the ISR", Failure::what);
     run.check("changes of ISRs reach ZooKeeper's controller", in_sync.is_ok(), seen);
 
     run.step("the controllers reach ZooKeeper again");
@@ -52,7 +53,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
 }
 
 /// What each controller answers if a broker asks it for producer ids.
-async fn ask_as_broker(cluster: &TestCluster<'_>) -> Vec<Result<(), String>> {
+async fn ask_as_broker(cluster: &TestCluster<'_>) -> Vec<Result<(), Failure>> {
     let ask = async |address: &String| {
         let response = KafkaConnection::open(address).await?.ask(&AllocateProducerIdsRequest::default(), 0).await?;
         check_code(response.error_code)

@@ -234,7 +234,7 @@ async fn check_refusal_and_advice(run: &ScenarioRun, cluster: &mut TestCluster<'
 async fn check_follower_leads(run: &ScenarioRun, cluster: &TestCluster<'_>, topic: &str) -> Result<(), Failure> {
     wait_until("the controllers write to ZooKeeper again", async || cluster.is_dual_writing().await).await?;
     cluster.check_works().await?;
-    let after = cluster.client.read_partition(0, topic, 0).await.map_err(Failure::failed)?;
+    let after = cluster.client.read_partition(0, topic, 0).await?;
     run.check("the follower has become the leader", after.leader == Some(0), after);
     Ok(())
 }
@@ -245,7 +245,7 @@ async fn restart_unseen(
     topic: &str,
     blindness: UnseenReason,
 ) -> Result<(), Failure> {
-    let before = cluster.client.read_partition(0, topic, 0).await.map_err(Failure::failed)?;
+    let before = cluster.client.read_partition(0, topic, 0).await?;
     if before.leader != Some(cluster.brokers[LEADER].id) || before.isr.len() < 2 {
         return Err(Failure::failed(format!("broker {LEADER} should lead, with a follower")).why(before.to_string()));
     }

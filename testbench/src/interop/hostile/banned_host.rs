@@ -51,7 +51,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     );
 
     let ban = change_of_all_brokers(PER_IP_OVERRIDES, "127.0.0.8:0");
-    cluster.client.ask(0, &ban, 1).await.map_err(Failure::failed)?;
+    cluster.client.ask(0, &ban, 1).await?;
     wait_until("a broker follows the new value", async || count_answers(LATER_ATTACKER, broker).await == 0).await?;
     let follows = holds_within(REACTION_MAX, async || {
         [count_answers(ATTACKER, controller).await, count_answers(LATER_ATTACKER, controller).await] == [3, 0]

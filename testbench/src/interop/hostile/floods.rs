@@ -49,7 +49,7 @@ async fn connect(source: Ipv4Addr, address: &str) -> Option<Box<dyn ConnectionSt
 async fn connect_all(address: &str) -> Result<Vec<Box<dyn ConnectionStream>>, Failure> {
     let mut streams = Vec::new();
     for source in sources() {
-        streams.push(KafkaConnection::open_from(source, address).await.map_err(Failure::failed)?.into_stream());
+        streams.push(KafkaConnection::open_from(source, address).await?.into_stream());
     }
     Ok(streams)
 }
@@ -90,7 +90,7 @@ async fn keep_silent(secured: &SecuredCluster<'_>) -> Result<(), Failure> {
 /// Each connection sends a large frame that begins like a Fetch, without a login, and starts anew once it is closed.
 async fn pose_as_brokers(secured: &SecuredCluster<'_>) -> Result<(), Failure> {
     let handshake = request_frame(&SaslHandshakeRequest::default().with_mechanism("PLAIN".into()), 0, 1);
-    let frames = [handshake.map_err(Failure::failed)?, build_large_fetch(400)?].concat();
+    let frames = [handshake?, build_large_fetch(400)?].concat();
     let mut flood = JoinSet::new();
     for source in sources() {
         let (address, frames) = (secured.internal.clone(), frames.clone());
@@ -144,5 +144,5 @@ async fn leave_responses_unread(secured: &SecuredCluster<'_>) -> Result<(), Fail
 fn build_large_fetch(topics: usize) -> Result<bytes::Bytes, Failure> {
     let topic = |number| FetchTopic::default().with_topic(topic_name(&format!("{number:0200}")));
     let topics = (0..topics).map(|number| topic(number).with_partitions(vec![FetchPartition::default()]));
-    request_frame(&FetchRequest::default().with_topics(topics.collect()), 4, 2).map_err(Failure::failed)
+    request_frame(&FetchRequest::default().with_topics(topics.collect()), 4, 2)
 }

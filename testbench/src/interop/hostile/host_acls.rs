@@ -33,7 +33,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let mut cluster = TestCluster::start(run, setup).await?;
     cluster.fill_topic("orders", &[&[0, 1], &[1, 0]], 10).await?;
     admit_one_host(&cluster).await?;
-    for address in cluster.client.read_metadata(0).await.map_err(Failure::failed)?.brokers.values() {
+    for address in cluster.client.read_metadata(0).await?.brokers.values() {
         wait_until("a broker refuses the stranger", async || trespass(address).await.is_empty()).await?;
     }
 
@@ -98,7 +98,7 @@ async fn check_admitted(run: &ScenarioRun, controller: &str) {
     run.check("it serves the admitted host", codes == [Ok(0), Ok(0)], format_args!("codes {codes:?}"));
 }
 
-async fn change_config(source: Ipv4Addr, address: &str) -> Result<i16, String> {
+async fn change_config(source: Ipv4Addr, address: &str) -> Result<i16, Failure> {
     let request = change_of_all_brokers("log.retention.ms", "172800000");
     ask_from(source, address, &request, 1).await.map(|it| it.responses[0].error_code)
 }

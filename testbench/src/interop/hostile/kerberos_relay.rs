@@ -38,7 +38,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
 
     let logs = async |text: &str| holds_within(REACTION_MAX, async || cluster.controllers.has_logged(text)).await;
 
-    let mut admin = log_in(ADMIN).await.map_err(|error| Failure::failed(error.to_string()))?;
+    let mut admin = log_in(ADMIN).await.map_err(Failure::from_error)?;
     let created = create_topic(&mut admin, "by-admin").await;
     run.check("the super user creates a topic", created == Ok(0), format_args!("{created:?}"));
     let replayed =
@@ -55,7 +55,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let is_refused = refusal.as_ref().is_some_and(|it| it.to_string().contains("login is refused"));
     run.check("a principal that no rule names is refused", is_refused, format_args!("{refusal:?}"));
 
-    let mut guest = log_in(GUEST).await.map_err(|error| Failure::failed(error.to_string()))?;
+    let mut guest = log_in(GUEST).await.map_err(Failure::from_error)?;
     let created = create_topic(&mut guest, "by-guest").await;
     let is_refused = created == Ok(TopicAuthorizationFailed.code());
     run.check("a user without rights creates none", is_refused, format_args!("{created:?}"));
@@ -74,8 +74,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let created = create_topic(&mut admin, "too-late").await;
     let has_ended = created.is_err() && logs("its Kerberos ticket has expired").await;
     run.check("the super user's other rights end with the ticket", has_ended, format_args!("{created:?}"));
-    let created =
-        create_topic(&mut log_in(ADMIN).await.map_err(|error| Failure::failed(error.to_string()))?, "in-time").await;
+    let created = create_topic(&mut log_in(ADMIN).await.map_err(Failure::from_error)?, "in-time").await;
     run.check("a new ticket brings them back", created == Ok(0), format_args!("{created:?}"));
     cluster.check_works().await
 }
@@ -106,13 +105,13 @@ async fn take_over<'a>(run: &'a ScenarioRun, kdc: &TestKdc) -> Result<(TestClust
     Ok((cluster, endpoint))
 }
 
-async fn create_topic(connection: &mut BrokerConnection, name: &str) -> Result<i16, String> {
+async fn create_topic(connection: &mut BrokerConnection, name: &str) -> Result<i16, Failure> {
     let topic = CreatableTopic::default().with_name(topic_name(name)).with_num_partitions(1).with_replication_factor(2);
     let response = connection
         .ask(&CreateTopicsRequest::default().with_topics(vec![topic]), 5)
         .await
-        .map_err(|error| error.to_string())?;
-    response.topics.first().map(|it| it.error_code).ok_or_else(|| "the response names no topic".to_owned())
+        .map_err(Failure::from_error)?;
+    response.topics.first().map(|it| it.error_code).ok_or_else(|| Failure::failed("the response names no topic"))
 }
 
 /// A network that keeps what clients send, as an eavesdropper would.

@@ -16,6 +16,7 @@ mod widened_access;
 
 use std::net::Ipv4Addr;
 
+use controller::failure::Failure;
 use kafka_protocol::protocol::Request;
 
 use super::scenario::{FaultScenario, ScenarioCatalog};
@@ -56,6 +57,6 @@ async fn ask_from<R: Request>(
     address: &str,
     request: &R,
     version: i16,
-) -> Result<R::Response, String> {
+) -> Result<R::Response, Failure> {
     KafkaConnection::open_from(source, address).await?.ask(request, version).await
 }

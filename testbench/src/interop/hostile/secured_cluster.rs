@@ -92,7 +92,7 @@ impl<'a> SecuredCluster<'a> {
 }
 
 /// The request has a stale broker epoch, so it changes nothing.
-async fn ask_as_broker(address: &str, partitions: i32) -> Result<(), String> {
+async fn ask_as_broker(address: &str, partitions: i32) -> Result<(), Failure> {
     let partitions = (0..partitions).map(|index| PartitionData::default().with_partition_index(index)).collect();
     let topics = vec![TopicData::default().with_partitions(partitions)];
     let request = AlterPartitionRequest::default().with_broker_id(BrokerId(1)).with_broker_epoch(0).with_topics(topics);
@@ -100,7 +100,7 @@ async fn ask_as_broker(address: &str, partitions: i32) -> Result<(), String> {
     connection.ask(&request, 3).await.map(drop)
 }
 
-pub(super) async fn log_in(source: Ipv4Addr, address: &str, user: &str) -> Result<KafkaConnection, String> {
+pub(super) async fn log_in(source: Ipv4Addr, address: &str, user: &str) -> Result<KafkaConnection, Failure> {
     log_in_with(source, address, [user, &format!("{user}-secret")], 1).await
 }
 
@@ -110,7 +110,7 @@ pub(super) async fn log_in_with(
     address: &str,
     [user, password]: [&str; 2],
     version: i16,
-) -> Result<KafkaConnection, String> {
+) -> Result<KafkaConnection, Failure> {
     let mut connection = KafkaConnection::open_from(source, address).await?;
     check_code(connection.ask(&SaslHandshakeRequest::default().with_mechanism("PLAIN".into()), 1).await?.error_code)?;
     let login = SaslAuthenticateRequest::default().with_auth_bytes(format!("\0{user}\0{password}").into());

@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use controller::failure::Failure;
 use serde::Serialize;
 
 use super::classes::{TestException, TestExceptions};
@@ -42,12 +43,12 @@ impl ClassResult {
     ///
     /// # Errors
     /// A line is invalid.
-    pub(super) fn read(text: &str) -> Result<Self, String> {
+    pub(super) fn read(text: &str) -> Result<Self, Failure> {
         let mut result = Self::default();
         for line in text.lines() {
             let columns: Vec<&str> = line.split('\t').collect();
             let &[_, method, run, outcome, millis, reason, wording] = columns.as_slice() else {
-                return Err(format!("an invalid result: {line}"));
+                return Err(Failure::failed(format!("an invalid result: {line}")));
             };
             result.seconds += millis.parse::<f64>().unwrap_or_default() / 1000.0;
             let test = || NamedTest { name: format!("{method} {run}").trim().to_owned(), reason: reason.to_owned() };

@@ -145,20 +145,21 @@ impl KafkaTestRunner {
         run_blocking("can't prepare Kafka's tests", preparing).await
     }
 
-    fn prepare_blocking(folder: PathBuf, say: &dyn Fn(&str)) -> Result<Self, String> {
-        let java = find_java().ok_or("there is no Java in JAVA_HOME or on the PATH: install Java 17")?;
-        let mut jars =
-            maven_jars(&format!("kafka-{RELEASE}-tests"), &artifacts(), say).map_err(|error| error.to_string())?;
+    fn prepare_blocking(folder: PathBuf, say: &dyn Fn(&str)) -> Result<Self, Failure> {
+        let java = find_java()
+            .ok_or_else(|| Failure::failed("there is no Java in JAVA_HOME or on the PATH: install Java 17"))?;
+        let mut jars = maven_jars(&format!("kafka-{RELEASE}-tests"), &artifacts(), say).map_err(Failure::from_error)?;
         // An earlier version of a library that the tests have under another name. It comes with the Kerberos server.
         jars.retain(|jar| !jar.to_string_lossy().contains("bcprov-jdk15on"));
         let agent = jars.iter().find(|jar| jar.to_string_lossy().contains("byte-buddy-agent"));
-        let agent = agent.ok_or("the agent that changes classes is not among the jars")?.clone();
+        let agent =
+            agent.ok_or_else(|| Failure::failed("the agent that changes classes is not among the jars"))?.clone();
         let jars = class_path(&jars);
         let classes = compile(&java, &jars, &SOURCES, &folder)?;
         for (name, text) in [EXTENSIONS, LOGGING] {
             let file = classes.join(name);
             let written = file.parent().map_or(Ok(()), fs::create_dir_all).and_then(|()| fs::write(&file, text));
-            written.map_err(|error| format!("{}: {error}", file.display()))?;
+            written.map_err(|error| Failure::failed(format!("{}: {error}", file.display())))?;
         }
         Ok(Self { java, class_path: format!("{}:{jars}", classes.display()), agent, folder })
     }
@@ -231,7 +232,7 @@ impl KafkaTestRunner {
             return Err(not_run(tail(&fs::read_to_string(&log).unwrap_or_default(), TAIL_LINES)));
         }
         let disturbances = fs::read_to_string(place.join(DISTURBANCES)).unwrap_or_default().lines().count();
-        let mut result = ClassResult::read(&text).map_err(not_run)?;
+        let mut result = ClassResult::read(&text).map_err(|error| not_run(error.to_string()))?;
         exceptions.into_iter().for_each(|exceptions| result.remove_excepted(exceptions));
         let output = (!result.failed.is_empty()).then(keep_output).transpose();
         let output = output.map_err(|error| not_run(error.to_string()))?;

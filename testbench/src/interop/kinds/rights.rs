@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use broker_service::Secret;
 use broker_service::channel::{ChannelSecurity, SaslCredentials, SaslMechanism, ask_broker};
+use controller::failure::Failure;
 use kafka_config::split_address;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::create_acls_request::AclCreation;
@@ -43,12 +44,12 @@ async fn ask<R: Request>(
     user: &str,
     request: &R,
     version: i16,
-) -> Result<R::Response, String> {
+) -> Result<R::Response, Failure> {
     let login =
         SaslCredentials { mechanism: SaslMechanism::Plain, user: user.to_owned(), password: Secret::new(PASSWORD) };
     ask_broker(node, &ChannelSecurity::default().with_sasl(login), NodeId::NONE, request, version)
         .await
-        .map_err(|error| error.to_string())
+        .map_err(Failure::from_error)
 }
 
 fn endpoint(host: &str, port: u16) -> ListenerEndpoint {

@@ -116,7 +116,7 @@ impl ChangeTools {
             {
                 self.ask(call)
                     .await
-                    .map_err(|why| Failure::failed("the user gets no right to create topics").why(why))?;
+                    .map_err(|why| Failure::failed("the user gets no right to create topics").because(&why))?;
             }
         }
         let mut changed = ChangeResults::default();
@@ -142,13 +142,13 @@ impl ChangeTools {
     }
 
     /// Runs a tool, with retries where a user would retry.
-    async fn ask(&self, call: &ToolCall) -> Result<String, String> {
+    async fn ask(&self, call: &ToolCall) -> Result<String, Failure> {
         let arguments: Vec<&str> = call.arguments.iter().map(String::as_str).collect();
         let mut outcome = self.asked.run_tool(call.program, &arguments, "").await;
         // The second error is a broker's answer if one of our changes came first (docs/design/two-writers.md).
         let passes = ["NotControllerException", "UnknownServerException"];
         for _ in 0..self.misdirected_max {
-            if !outcome.as_ref().is_err_and(|reason| passes.iter().any(|it| reason.contains(it))) {
+            if !outcome.as_ref().is_err_and(|reason| passes.iter().any(|it| reason.to_string().contains(it))) {
                 break;
             }
             outcome = self.asked.run_tool(call.program, &arguments, "").await;
@@ -157,7 +157,7 @@ impl ChangeTools {
     }
 
     /// Requests a delegation token as the user itself.
-    async fn request_token(&self) -> Result<(), String> {
+    async fn request_token(&self) -> Result<(), Failure> {
         self.run_as_user(
             KafkaProgram::DelegationTokens,
             "--create --max-life-time-period -1 --renewer-principal User:renewer",
@@ -166,12 +166,13 @@ impl ChangeTools {
     }
 
     /// Creates a topic as the user, at a listener that only clients use.
-    async fn create_topic_as_user(&self, phase: MigrationPhase) -> Result<(), String> {
+    async fn create_topic_as_user(&self, phase: MigrationPhase) -> Result<(), Failure> {
         let line = format!("--create --topic {USERS_TOPICS}{phase} --partitions 1 --replication-factor 3");
         let mut outcome = self.run_as_user(KafkaProgram::Topics, &line).await;
         for _ in 0..LOOKS_MAX.max(self.misdirected_max) {
             // The brokers may not know yet that it is allowed.
-            let passes = |reason: &String| {
+            let passes = |failure: &Failure| {
+                let reason = failure.to_string();
                 reason.contains("AuthorizationException")
                     || self.misdirected_max > 0 && reason.contains("NotControllerException")
             };
@@ -184,7 +185,7 @@ impl ChangeTools {
         outcome
     }
 
-    async fn run_as_user(&self, program: KafkaProgram, line: &str) -> Result<(), String> {
+    async fn run_as_user(&self, program: KafkaProgram, line: &str) -> Result<(), Failure> {
         let login = self.login.display().to_string();
         let own = ["--bootstrap-server", &self.sasl_bootstrap, "--command-config", &login];
         let arguments: Vec<&str> = own.into_iter().chain(line.split(' ')).collect();
@@ -237,7 +238,7 @@ impl ChangeTools {
             let arguments: Vec<&str> = line.split(' ').collect();
             let mut seen = String::new();
             for _ in 0..LOOKS_MAX {
-                seen = self.asked.run_tool(program, &arguments, "").await.unwrap_or_else(|reason| reason);
+                seen = self.asked.run_tool(program, &arguments, "").await.unwrap_or_else(|reason| reason.to_string());
                 if wanted.iter().all(|wanted| seen.contains(wanted)) {
                     break;
                 }

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
+use controller::failure::Failure;
 use kafka_protocol::messages::alter_client_quotas_request::{EntityData, EntryData, OpData};
 use kafka_protocol::messages::create_acls_request::AclCreation;
 use kafka_protocol::messages::delete_acls_request::DeleteAclsFilter;
@@ -62,12 +63,12 @@ fn text(text: &str) -> StrBytes {
     StrBytes::from_string(text.to_owned())
 }
 
-fn check_code(codes: impl IntoIterator<Item = i16>) -> Result<(), String> {
-    codes.into_iter().find(|code| *code != 0).map_or(Ok(()), |code| Err(format!("error {code}")))
+fn check_code(codes: impl IntoIterator<Item = i16>) -> Result<(), Failure> {
+    codes.into_iter().find(|code| *code != 0).map_or(Ok(()), |code| Err(Failure::failed(format!("error {code}"))))
 }
 
 impl ChurnedSetting {
-    async fn set(&self, broker: &mut KafkaConnection, value: Option<u32>) -> Result<(), String> {
+    async fn set(&self, broker: &mut KafkaConnection, value: Option<u32>) -> Result<(), Failure> {
         match self {
             Self::Quota(client) => {
                 let entity =
@@ -121,7 +122,7 @@ impl ChurnedSetting {
         }
     }
 
-    async fn get(&self, broker: &mut KafkaConnection) -> Result<Option<u32>, String> {
+    async fn get(&self, broker: &mut KafkaConnection) -> Result<Option<u32>, Failure> {
         match self {
             Self::Quota(client) => {
                 let of = ComponentData::default().with_entity_type(text("client-id")).with_match(Some(text(client)));
@@ -226,15 +227,15 @@ impl SettingsChurn {
             if acknowledged == 0 {
                 changed.broken.push(format!("{setting:?} was never changed"));
             }
-            changed.broken.extend(self.wait_until_consistent(&setting, &writes).await.err());
+            changed.broken.extend(self.wait_until_consistent(&setting, &writes).await.err().map(|it| it.to_string()));
         }
         changed
     }
 
     /// Waits until each broker reports a value that is consistent with the writes.
-    async fn wait_until_consistent(&self, setting: &ChurnedSetting, writes: &[SettingWrite]) -> Result<(), String> {
+    async fn wait_until_consistent(&self, setting: &ChurnedSetting, writes: &[SettingWrite]) -> Result<(), Failure> {
         for broker in &self.brokers {
-            let mut seen = Err("it was never read".to_owned());
+            let mut seen = Err(Failure::failed("it was never read"));
             for _ in 0..LOOKS_MAX {
                 seen = match KafkaConnection::open(broker).await {
                     Ok(mut broker) => setting.get(&mut broker).await,
@@ -245,10 +246,13 @@ impl SettingsChurn {
                 }
                 tokio::time::sleep(LOOK_PAUSE).await;
             }
-            let found = seen.map_err(|reason| format!("{setting:?} can't be read at {broker}: {reason}"))?;
+            let found =
+                seen.map_err(|reason| Failure::failed(format!("{setting:?} can't be read at {broker}: {reason}")))?;
             if origin(writes, found) != ValueOrigin::LastWrite {
                 let last = writes.get(writes.len().saturating_sub(3)..).unwrap_or_default();
-                return Err(format!("{setting:?} is {found:?} at {broker}, but the last writes were {last:?}"));
+                return Err(Failure::failed(format!(
+                    "{setting:?} is {found:?} at {broker}, but the last writes were {last:?}"
+                )));
             }
         }
         Ok(())

@@ -32,7 +32,7 @@ impl ControllerListeners {
             CallerIdentity::Impostor,
             CallerIdentity::NotLoggedIn,
         ] {
-            let mut judge = |what: &str, answer: Result<i16, String>, if_allowed: KafkaError| {
+            let mut judge = |what: &str, answer: Result<i16, Failure>, if_allowed: KafkaError| {
                 let expected = match caller {
                     CallerIdentity::SuperUser => Some(if_allowed.code()),
                     CallerIdentity::WithoutRights => Some(KafkaError::ClusterAuthorizationFailed.code()),

@@ -62,7 +62,7 @@ impl KafkaTools {
         program: KafkaProgram,
         arguments: &[&str],
         input: &str,
-    ) -> Result<String, String> {
+    ) -> Result<String, Failure> {
         let all: Vec<&str> = ["--bootstrap-server", &self.bootstrap].iter().chain(arguments).copied().collect();
         self.kafka.run(program, &all, input).await
     }
@@ -93,9 +93,9 @@ impl KafkaTools {
 
     /// The state according to the brokers that answer. If they differ, the worst one counts, because clients may use
     /// that broker.
-    async fn read_partitions(&self, without: Option<i32>) -> Result<PartitionHealth, String> {
+    async fn read_partitions(&self, without: Option<i32>) -> Result<PartitionHealth, Failure> {
         let asking = self.bootstrap.split(',').map(read_partitions);
-        let (mut known, mut reason) = (Vec::new(), String::new());
+        let (mut known, mut reason) = (Vec::new(), Failure::failed("there is no broker"));
         for answer in futures::future::join_all(asking).await {
             match answer {
                 Ok(partitions) => known.push(PartitionHealth::of(&partitions, without)),

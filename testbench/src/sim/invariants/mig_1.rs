@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 
+use controller::failure::Failure;
 use metadata_core::id::NodeId;
 use store_zk::client::SessionId;
 
@@ -39,11 +40,11 @@ impl SimInvariant for OneWriter {
             MultiKind::Barrier => Ok(()),
             MultiKind::Chain | MultiKind::Other => {
                 let Some((_, version)) = step.before.epoch else {
-                    return Err(format!("node {} wrote where no controller epoch is", writer.0));
+                    return Err(Failure::failed(format!("node {} wrote where no controller epoch is", writer.0)));
                 };
                 match self.claims.get(&version.0) {
                     Some(claimant) if *claimant == writer => Ok(()),
-                    claimant => Err(format!(
+                    claimant => Err(Failure::failed(format!(
                         "session {} of node {} wrote under version {version} of /controller_epoch, which was claimed by {}",
                         writer.1,
                         writer.0,
@@ -51,7 +52,7 @@ impl SimInvariant for OneWriter {
                             || "none of our controllers".to_owned(),
                             |(node, session)| format!("session {session} of node {node}")
                         ),
-                    )),
+                    ))),
                 }
             }
         }

@@ -3,6 +3,7 @@
 //! Source: `docs/design/write-chain.md`, 4: a repeated create fails the multi, a repeated set changes a version, and an
 //! omitted op loses a change. So a successor continues exactly at `next_op`.
 
+use controller::failure::Failure;
 use fencing::SyncState;
 use metadata_core::id::{Offset, Position, ZkControllerEpoch};
 use metadata_core::image::MetadataImage;
@@ -60,7 +61,11 @@ impl SimInvariant for MultiFollowsPlan {
         }
         let (Some(before), Some(after)) = (step.before.marker(), step.after.marker()) else { return Ok(()) };
         if step.kind == MultiKind::Claim && synced(before) && synced(after) && place(before) != place(after) {
-            return Err(format!("a claim moved the chain from {:?} to {:?}", place(before), place(after)));
+            return Err(Failure::failed(format!(
+                "a claim moved the chain from {:?} to {:?}",
+                place(before),
+                place(after)
+            )));
         }
         if step.kind != MultiKind::Chain || self.disturbed || !synced(before) || !synced(after) {
             return Ok(());
@@ -72,7 +77,10 @@ impl SimInvariant for MultiFollowsPlan {
             return Ok(());
         }
         let (Some(image), Some(next)) = ((step.image_at)(before.position.end_offset), (step.image_at)(end)) else {
-            return Err(format!("a batch goes from {} to {end}, but the log has no such batch", before.position));
+            return Err(Failure::failed(format!(
+                "a batch goes from {} to {end}, but the log has no such batch",
+                before.position
+            )));
         };
         let written: Vec<&str> = step.ops.iter().skip(OPS_BEFORE).map(ZkOp::path).collect();
         let begun = if from.batch_end.is_some() { from.next_op } else { 0 };
@@ -91,11 +99,11 @@ impl SimInvariant for MultiFollowsPlan {
         if known.map_or_else(|| fits(false) || fits(true), fits) {
             return Ok(());
         }
-        Err(format!(
+        Err(Failure::failed(format!(
             "{} ops were written from op {begun} of the batch from {} to {end} on, but they are not the plan's: {}",
             written.len(),
             before.position,
             written.iter().take(4).copied().collect::<Vec<_>>().join(", ")
-        ))
+        )))
     }
 }

@@ -3,6 +3,7 @@
 //! Source: idea 4. A controller's own status decides when a migration can be finalized, and which images are kept.
 
 use super::{BeliefStep, InvariantResult, SimInvariant};
+use controller::failure::Failure;
 
 pub(super) struct NoUnfoundedBelief;
 
@@ -19,9 +20,9 @@ impl SimInvariant for NoUnfoundedBelief {
         if step.store_position <= step.furthest {
             return Ok(());
         }
-        Err(format!(
+        Err(Failure::failed(format!(
             "node {} reports that ZooKeeper is at {}, but the marker was never beyond {}",
             step.node, step.store_position, step.furthest
-        ))
+        )))
     }
 }

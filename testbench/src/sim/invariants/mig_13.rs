@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 
+use controller::failure::Failure;
 use metadata_core::id::NodeId;
 use metadata_core::record::MetadataRecord;
 
@@ -34,7 +35,9 @@ impl SimInvariant for LiveBrokersStay {
             let latest = self.latest.entry(registered.broker_id).or_default();
             if process < *latest {
                 let id = registered.broker_id;
-                return Err(format!("process {process} of broker {id} was registered after process {latest}"));
+                return Err(Failure::failed(format!(
+                    "process {process} of broker {id} was registered after process {latest}"
+                )));
             }
             *latest = process;
         }

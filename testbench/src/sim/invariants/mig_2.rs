@@ -4,6 +4,7 @@
 //! MIGRATION. The other half, that batches and syncs are only handed over in the right states, is checked at the port
 //! (`sim/store.rs`). The copy may raise the counter of producer ids, which only makes brokers skip some; MIG-14 judges that.
 
+use controller::failure::Failure;
 use metadata_core::record::ZkMigrationState;
 use store_zk::client::ZkOp;
 use store_zk::znode::path::PRODUCER_IDS;
@@ -26,10 +27,10 @@ impl SimInvariant for NoDeltaBeforeItsTime {
         let is_reservation = |op: &&ZkOp| op.path() == PRODUCER_IDS && !matches!(op, ZkOp::Check { .. });
         let content = step.content() - step.ops.iter().filter(is_reservation).count();
         if step.by.is_some() && content > 0 && step.log.state() != ZkMigrationState::Migration {
-            return Err(format!(
+            return Err(Failure::failed(format!(
                 "{content} ops of metadata were applied while the log is in state {}",
                 step.log.state()
-            ));
+            )));
         }
         Ok(())
     }

@@ -6,6 +6,7 @@
 use super::{ComparisonCause, InvariantResult, SimInvariant, WholeStep, equal};
 use crate::sim::tamper::MultiKind;
 use crate::sim::truth::MultiStep;
+use controller::failure::Failure;
 
 pub(super) struct ExactPrefix;
 
@@ -23,19 +24,19 @@ impl SimInvariant for ExactPrefix {
             return Ok(());
         }
         if step.kind != MultiKind::Chain && step.content() > 0 {
-            return Err(format!("{} ops of metadata were applied without the marker", step.content()));
+            return Err(Failure::failed(format!("{} ops of metadata were applied without the marker", step.content())));
         }
         let Some(marker) = step.after.marker() else { return Ok(()) };
         let end = step.log.extent.end_offset;
         if step.kind != MultiKind::Barrier && !step.log.has(marker.position) {
-            return Err(format!(
+            return Err(Failure::failed(format!(
                 "the marker is at {}, but the log ends at {end} or has another epoch there",
                 marker.position
-            ));
+            )));
         }
         match marker.chain.as_ref().and_then(|chain| chain.batch_end) {
             Some(under_way) if under_way > end => {
-                Err(format!("a batch up to {under_way} is under way and the log ends at {end}"))
+                Err(Failure::failed(format!("a batch up to {under_way} is under way and the log ends at {end}")))
             }
             _ => Ok(()),
         }
@@ -45,6 +46,6 @@ impl SimInvariant for ExactPrefix {
         if step.by != ComparisonCause::Batch {
             return Ok(());
         }
-        equal(step).map_err(|how| format!("the marker is at {}, but {how}", step.at))
+        equal(step).map_err(|how| Failure::failed(format!("the marker is at {}, but {how}", step.at)))
     }
 }

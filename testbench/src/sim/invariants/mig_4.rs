@@ -2,6 +2,7 @@
 //!
 //! Source: KIP-866, idea 1: ZooKeeper contains `project(image)`, without what it can't represent.
 
+use controller::failure::Failure;
 use fencing::SyncState;
 
 use super::{ComparisonCause, InvariantResult, SimInvariant, WholeStep, equal};
@@ -26,7 +27,7 @@ impl SimInvariant for SidesAgree {
             && step.kind == MultiKind::Claim
             && (before, after) == (Some(SyncState::Running), Some(SyncState::Done))
         {
-            return Err("a claim calls a sync done that was interrupted".to_owned());
+            return Err(Failure::failed("a claim calls a sync done that was interrupted"));
         }
         Ok(())
     }
@@ -37,6 +38,6 @@ impl SimInvariant for SidesAgree {
             ComparisonCause::Sync => "the sync",
             ComparisonCause::Copy => "the copy",
         };
-        equal(step).map_err(|how| format!("{what} is done at {}, and {how}", step.at))
+        equal(step).map_err(|how| Failure::failed(format!("{what} is done at {}, and {how}", step.at)))
     }
 }

@@ -2,6 +2,7 @@
 //!
 //! Source: KIP-868: the copy is one transaction, and the log shows none of it before its end.
 
+use controller::failure::Failure;
 use metadata_core::record::ZkMigrationState;
 
 use super::{InvariantResult, SimInvariant};
@@ -25,10 +26,10 @@ impl SimInvariant for AbortedCopyIsInvisible {
         if copied || ends_later || step.after.image.is_free_of_cluster_metadata() {
             return Ok(());
         }
-        Err(format!(
+        Err(Failure::failed(format!(
             "the log is in state {} at {} and has metadata of the cluster",
             step.after.state(),
             step.after.image.position()
-        ))
+        )))
     }
 }

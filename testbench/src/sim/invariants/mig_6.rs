@@ -2,6 +2,7 @@
 //!
 //! Source: KIP-866, "Finalizing the migration": there is no rollback, and ZooKeeper may be switched off.
 
+use controller::failure::Failure;
 use metadata_core::record::ZkMigrationState;
 
 use super::{InvariantResult, SimInvariant};
@@ -21,7 +22,7 @@ impl SimInvariant for PostMigrationIsFinal {
 
     fn check_multi(&mut self, step: &MultiStep<'_>) -> InvariantResult {
         if step.by.is_some() && step.kind != MultiKind::Barrier && step.log.state() == ZkMigrationState::PostMigration {
-            return Err("ZooKeeper was written after the migration was finalized".to_owned());
+            return Err(Failure::failed("ZooKeeper was written after the migration was finalized"));
         }
         Ok(())
     }
@@ -29,7 +30,7 @@ impl SimInvariant for PostMigrationIsFinal {
     fn append(&mut self, step: &AppendStep<'_>) -> InvariantResult {
         let (before, after) = (step.before.state(), step.after.state());
         if before == ZkMigrationState::PostMigration && after != before {
-            return Err(format!("the log went from {before} to {after}"));
+            return Err(Failure::failed(format!("the log went from {before} to {after}")));
         }
         Ok(())
     }

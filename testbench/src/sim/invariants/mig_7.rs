@@ -4,6 +4,7 @@
 
 use super::{InvariantResult, SimInvariant};
 use crate::sim::truth::{AppendStep, MultiStep};
+use controller::failure::Failure;
 
 pub(super) struct MonotonicEpochs;
 
@@ -24,17 +25,17 @@ impl SimInvariant for MonotonicEpochs {
         if let (Some((from, _)), Some((to, _))) = (before.epoch, after.epoch)
             && to < from
         {
-            return Err(format!("/controller_epoch went from {from} to {to}"));
+            return Err(Failure::failed(format!("/controller_epoch went from {from} to {to}")));
         }
         let kraft = |controller: &Option<_>| (*controller).and_then(|(_, epoch)| epoch);
         if let (Some(from), Some(to)) = (kraft(&before.controller), kraft(&after.controller))
             && to < from
         {
-            return Err(format!("the KRaft epoch in /controller went from {from} to {to}"));
+            return Err(Failure::failed(format!("the KRaft epoch in /controller went from {from} to {to}")));
         }
         match (before.marker(), after.marker()) {
             (Some(from), Some(to)) if to.position < from.position => {
-                Err(format!("/migration went from {} to {}", from.position, to.position))
+                Err(Failure::failed(format!("/migration went from {} to {}", from.position, to.position)))
             }
             _ => Ok(()),
         }
@@ -43,6 +44,6 @@ impl SimInvariant for MonotonicEpochs {
     fn append(&mut self, step: &AppendStep<'_>) -> InvariantResult {
         let (before, after) = (step.before.image.position(), step.after.image.position());
         let goes_on = after.end_offset > before.end_offset && after.epoch >= before.epoch;
-        if goes_on { Ok(()) } else { Err(format!("the log went from {before} to {after}")) }
+        if goes_on { Ok(()) } else { Err(Failure::failed(format!("the log went from {before} to {after}"))) }
     }
 }

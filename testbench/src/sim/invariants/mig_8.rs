@@ -3,6 +3,7 @@
 //! Source: idea 6: a ZooKeeper-mode controller may have made changes since, so only an operator can end that state.
 //! Kafka has no such state and overwrites the changes.
 
+use controller::failure::Failure;
 use metadata_core::record::ZkMigrationState;
 
 use super::{InvariantResult, SimInvariant};
@@ -24,10 +25,10 @@ impl SimInvariant for GovernedIsKept {
         let Some((node, _)) = step.by.filter(|_| step.kind != MultiKind::Barrier) else { return Ok(()) };
         let copied = step.log.state() == ZkMigrationState::Migration;
         if copied && step.before.is_governed_elsewhere(step.voters) {
-            return Err(format!(
+            return Err(Failure::failed(format!(
                 "node {node} wrote to ZooKeeper although another controller is active: {:?}",
                 step.before
-            ));
+            )));
         }
         Ok(())
     }

@@ -3,6 +3,7 @@
 //! Source: KIP-866: the state goes from NONE through PRE_MIGRATION and MIGRATION to POST_MIGRATION, and never back. A
 //! copy whose acknowledgement was lost is not repeated.
 
+use controller::failure::Failure;
 use metadata_core::record::{MetadataRecord, ZkMigrationState};
 
 use super::{InvariantResult, SimInvariant};
@@ -36,9 +37,13 @@ impl SimInvariant for OneCopy {
         let copied = MetadataRecord::from(ZkMigrationState::Migration.to_record());
         self.copies += u32::from(step.batch.records.iter().any(|record| record.record == copied));
         if self.copies > 1 {
-            return Err(format!("the copy at {} is the second one", step.batch.base_offset));
+            return Err(Failure::failed(format!("the copy at {} is the second one", step.batch.base_offset)));
         }
         let (before, after) = (step.before.state(), step.after.state());
-        if rank(after) < rank(before) { Err(format!("the log went from {before} to {after}")) } else { Ok(()) }
+        if rank(after) < rank(before) {
+            Err(Failure::failed(format!("the log went from {before} to {after}")))
+        } else {
+            Ok(())
+        }
     }
 }

@@ -17,6 +17,7 @@ mod mig_7;
 mod mig_8;
 mod mig_9;
 
+use controller::failure::Failure;
 use metadata_core::id::Position;
 use metadata_core::projection::EntityDifference;
 use store_zk::project::SettingsAuthority;
@@ -53,7 +54,7 @@ pub(super) struct BeliefStep {
 }
 
 /// The result of a check: how the invariant was violated, if it was.
-pub(super) type InvariantResult = Result<(), String>;
+pub(super) type InvariantResult = Result<(), Failure>;
 
 /// An invariant. It sees every step of the simulation, and may keep state.
 pub(super) trait SimInvariant {
@@ -118,7 +119,7 @@ fn equal(step: &WholeStep<'_>) -> InvariantResult {
             format!("{} is {}, but {} in the image", it.entity, of(&it.actual), of(&it.expected))
         })
         .collect();
-    Err(format!("{} znodes differ: {}", step.divergent, shown.join("; ")))
+    Err(Failure::failed(format!("{} znodes differ: {}", step.divergent, shown.join("; "))))
 }
 
 #[cfg(test)]

@@ -5,6 +5,7 @@ use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Duration;
 
+use controller::failure::Failure;
 use futures::FutureExt as _;
 use serde_json::json;
 use store_zk::client::{ZkConnector as _, ZkOp};
@@ -69,7 +70,7 @@ impl SimCluster {
     ///
     /// # Errors
     /// The znodes can't be created.
-    pub(super) fn draw(seed: u64, net: Arc<SimNetwork>, wires: Arc<SimWires>) -> Result<Self, String> {
+    pub(super) fn draw(seed: u64, net: Arc<SimNetwork>, wires: Arc<SimWires>) -> Result<Self, Failure> {
         let mut random = SeededRandom::of(seed, "sim cluster", 0);
         let count = random.pick([3, 3, 4]);
         let (mut partitions, certain) = (PartitionDecisions::new(), random.pick([0, 0, 1, 2]));
@@ -83,7 +84,7 @@ impl SimCluster {
             }
         }
         let created = net.zookeeper.foreign(create_cluster(&partitions));
-        created.map_err(|error| format!("the cluster before the migration can't be made: {error}"))?;
+        created.map_err(|error| Failure::failed(format!("the cluster before the migration can't be made: {error}")))?;
         Ok(Self {
             net,
             wires,

@@ -8,6 +8,7 @@ use broker_service::channel::ChannelSecurity;
 use broker_service::serve::{AdvertisedListener, BrokerPresenceOptions, RelayListener};
 use broker_service::wire::ListenerSecurity;
 use checks::ControllerFacts;
+use controller::failure::Failure;
 use controller::{BrokerServiceOptions, Controller, ControllerOptions, DataDir};
 use kafka_config::{Properties, SecurityProtocol};
 use metadata_core::contract::MemLog;
@@ -82,7 +83,7 @@ pub(super) struct SimControllers {
 impl SimControllers {
     /// # Errors
     /// There is no folder for their data directories.
-    pub(super) fn new(seed: u64, net: Arc<SimNetwork>, wires: Arc<SimWires>) -> Result<Self, String> {
+    pub(super) fn new(seed: u64, net: Arc<SimNetwork>, wires: Arc<SimWires>) -> Result<Self, Failure> {
         let mut properties = Properties::default();
         properties.set("zookeeper.connect", "zookeeper:2181");
         let settings = ZkSettings::from_properties(&properties, &|_| Ok(String::new()));
@@ -92,8 +93,9 @@ impl SimControllers {
             wires,
             quorum: SimQuorum::new(&VOTERS, MemLog::new(), SeededRandom::of(seed, "sim quorum", 0)),
             gossip: MemberGossip::new(),
-            folder: tempfile::tempdir().map_err(|error| format!("no folder for the controllers: {error}"))?,
-            settings: settings.map_err(|error| error.to_string())?,
+            folder: tempfile::tempdir()
+                .map_err(|error| Failure::failed(format!("no folder for the controllers: {error}")))?,
+            settings: settings.map_err(Failure::from_error)?,
             nodes: BTreeMap::new(),
             starts: VOTERS.map(|id| (id, Instant::now() + draw_seconds(&mut random, 1, 3))).into(),
             random,
@@ -108,7 +110,7 @@ impl SimControllers {
     ///
     /// # Errors
     /// As [`Self::new`].
-    pub(super) fn replace(&mut self, seed: u64) -> Result<(), String> {
+    pub(super) fn replace(&mut self, seed: u64) -> Result<(), Failure> {
         self.kill_all(Duration::ZERO);
         let log_id = self.log_id.chars().rev().collect();
         *self = Self { log_id, ..Self::new(seed, Arc::clone(&self.net), Arc::clone(&self.wires))? };

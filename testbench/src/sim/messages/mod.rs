@@ -35,6 +35,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use controller::failure::Failure;
 use parking_lot::{Mutex, MutexGuard};
 use store_zk::fake::FakeZooKeeper;
 use tokio::time::{Instant, sleep};
@@ -96,7 +97,7 @@ fn draw_one<T: Clone>(random: &mut SeededRandom, items: &[T]) -> Option<T> {
 ///
 /// # Errors
 /// Its cluster or its folder can't be created.
-pub(super) async fn run(seed: u64) -> Result<HistoryResult, String> {
+pub(super) async fn run(seed: u64) -> Result<HistoryResult, Failure> {
     let net = Arc::new(SimNetwork::new(FakeZooKeeper::new(), None, SeededRandom::of(seed, "sim net", 0)));
     net.state().trace.keep(EVENTS_KEPT);
     let wires = Arc::new(SimWires::new(seed));

@@ -55,7 +55,7 @@ pub(super) fn list() -> VerbOutcome {
 
 pub(super) async fn run(args: &ChaosArgs, text: &str, servers: &str, folder: &Path, shell: &Shell) -> VerbResult {
     let selected = CrashPoint::selected(text)
-        .map_err(|reason| Failure::usage("--at names no moment").why(reason).next("cargo xtask chaos --list"))?;
+        .map_err(|reason| Failure::usage("--at names no moment").because(&reason).next("cargo xtask chaos --list"))?;
     let mut expected = BTreeMap::new();
     for story in selected.iter().map(|(moment, _)| ClusterStory::of(moment.step)) {
         if let Entry::Vacant(unknown) = expected.entry(story) {

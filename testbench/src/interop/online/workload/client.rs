@@ -71,7 +71,7 @@ impl WorkloadClient {
         let java = plan.java();
         let java: Vec<&str> = java.iter().map(String::as_str).collect();
         let all = plan.kafka.arguments(spec.program, &java);
-        let mut all = all.map_err(|why| Failure::failed(format!("can't start the client {name}")).why(why))?;
+        let mut all = all.map_err(|why| Failure::failed(format!("can't start the client {name}")).because(&why))?;
         all.extend(arguments);
         let files = ["out", "err"].map(|ending| spec.file(&plan.folder, ending));
         let [out, err] = &files;
