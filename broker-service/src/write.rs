@@ -302,7 +302,7 @@ impl MetadataWriter {
     /// Has the quorum confirm that this controller still leads as in `led`, which an append does by itself. A leader that was paused
     /// and replaced would otherwise give final answers from an old image: that no ACL matches a deletion, or that a topic is unknown,
     /// after which a broker never asks for that ISR again (`Partition.handleAlterPartitionError`).
-    async fn confirm_leadership(&self, led: LeaderAndEpoch) -> Result<(), MetadataWriteError> {
+    pub(crate) async fn confirm_leadership(&self, led: LeaderAndEpoch) -> Result<(), MetadataWriteError> {
         self.log.end().await.map_err(|_| MetadataWriteError::NotLeading)?;
         if self.check_leadership().await?.epoch == led.epoch { Ok(()) } else { Err(MetadataWriteError::NotLeading) }
     }

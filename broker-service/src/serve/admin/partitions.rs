@@ -60,7 +60,8 @@ impl AdminService {
         &self,
         request: &ListPartitionReassignmentsRequest,
     ) -> Result<ListPartitionReassignmentsResponse, KafkaError> {
-        self.writer.check_leads().await?;
+        // An empty list tells a script that a broker can be retired.
+        self.writer.confirm_leadership(self.writer.check_leads().await?).await?;
         let image = self.log.image();
         let wanted: Option<BTreeSet<(&str, i32)>> = request.topics.as_ref().map(|topics| {
             topics.iter().flat_map(|it| it.partition_indexes.iter().map(|index| (it.name.as_str(), *index))).collect()
