@@ -92,6 +92,11 @@ const SCENARIOS: &[FaultScenario] = &[
     FaultScenario { name: "deleted-controller", labels: &["C4"], run: |run| Box::pin(deleted_controller::run(run)) },
     FaultScenario { name: "two-leaders", labels: &["C4"], run: |run| Box::pin(two_leaders::run(run)) },
     FaultScenario { name: "same-epoch", labels: &["C4"], run: |run| Box::pin(two_leaders::run_with_same_epoch(run)) },
+    FaultScenario {
+        name: "unseen-reassignment",
+        labels: &["C4"],
+        run: |run| Box::pin(two_leaders::run_with_unseen_reassignment(run)),
+    },
     FaultScenario { name: "twin-topics", labels: &["C4"], run: |run| Box::pin(two_leaders::run_with_twin_topics(run)) },
     FaultScenario { name: "hidden-settings", labels: &["C5"], run: |run| Box::pin(hidden_settings::run(run)) },
     FaultScenario { name: "removed-flag", labels: &["C5"], run: |run| Box::pin(removed_flag::run(run)) },

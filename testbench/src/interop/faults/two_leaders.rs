@@ -102,6 +102,29 @@ pub(super) async fn run_with_same_epoch(run: &ScenarioRun) -> Result<(), Failure
     cluster.check_works().await
 }
 
+/// The partition moves to broker 0, and the other controller gives it back to broker 1 without any write to its znodes.
+pub(super) async fn run_with_unseen_reassignment(run: &ScenarioRun) -> Result<(), Failure> {
+    let mut cluster = TestCluster::start(run, ClusterSetup::brokers(2)).await?;
+    cluster.fill_topic("orders", &[&[1]], 100).await?;
+    cluster.take_over().await?;
+    cluster.operator.require(&["verify"]).await?;
+
+    run.step("the controller loses ZooKeeper, and moves the partition to broker 0");
+    cluster.controllers.link.cut();
+    cluster.client.reassign(0, "orders", &[0]).await?;
+    wait_until("broker 1 has no replica", async || cluster.brokers[1].find_replica_dir("orders-0").is_err()).await?;
+    cluster.client.write(0, "orders", 0, 20).await?;
+
+    run.step("deleteall /controller; broker 1 leads again");
+    cluster.controllers.kill();
+    cluster.zookeeper.delete_controller().await?;
+    wait_until("broker 1 leads", async || read_leader(&cluster).await == Some(1)).await?;
+    cluster.client.write(1, "orders", 0, 30).await?;
+    cluster.controllers.link.heal();
+
+    overrule(run, &mut cluster, "orders-0 (broker 0 in the log, broker 1 in ZooKeeper)").await
+}
+
 /// Follows the advice for `orders-0`, of which brokers 0 and 1 each have messages that the other lacks.
 async fn overrule(run: &ScenarioRun, cluster: &mut TestCluster<'_>, named_as: &str) -> Result<(), Failure> {
     run.step("the controller starts with --overrule-zk-governed");

@@ -114,7 +114,8 @@ mod tests {
     #[test]
     fn scenarios_are_chosen_by_name_or_label_and_unknown_names_are_refused() {
         let chosen = |names, quick| FAULTS.choose(&options(names), quick).iter().map(|it| it.name).collect::<Vec<_>>();
-        let of_c1_and_c4 = ["failed-disk", "deleted-controller", "two-leaders", "same-epoch", "twin-topics"];
+        let of_c1_and_c4 =
+            ["failed-disk", "deleted-controller", "two-leaders", "same-epoch", "unseen-reassignment", "twin-topics"];
         assert_eq!(chosen(&["c4", "failed-disk", "C1"], true), of_c1_and_c4);
         assert_eq!(chosen(&[], true), FAULTS.sample);
         assert_eq!(chosen(&[], false).len(), FAULTS.scenarios.len());
