@@ -173,7 +173,7 @@ fn is_settled(
 /// That is always so if ZooKeeper's leader is not in the log's ISR, and a broker in KRaft mode is, which has not followed the other
 /// controller. After overruling it is assumed unless there is proof of the contrary. An unchanged znode is no proof, because a new
 /// controller puts the old state into force without writing it. Nor is a leader from the log's ISR: ZooKeeper shows only the last
-/// one, which may have truncated its messages as the follower of an earlier one.
+/// one, which may have truncated its messages as the follower of an earlier one. Nor is a broker's mode, because the roll may have gone on.
 fn is_disputed(
     found: &PartitionRecord,
     own: &PartitionRegistration,
@@ -185,31 +185,26 @@ fn is_disputed(
     let ImportScope::Overruling { base, .. } = scope else {
         return has_dropped_out && found.leader_epoch > own.leader_epoch;
     };
-    // The other controller considers brokers in KRaft mode dead, so none of them has led on its orders.
-    let was_offline = is_in_kraft_mode(theirs, image) && own.isr.contains(&theirs);
-    has_dropped_out || !(was_offline || has_one_history(found, own, base))
+    has_dropped_out || !has_one_history(found, own, base)
 }
 
-/// Whether one side only continues the other, or both have done the same.
+/// Whether the log has not touched the partition since `base`, or one broker has led it throughout.
 fn has_one_history(found: &PartitionRecord, own: &PartitionRegistration, base: Option<&MetadataImage>) -> bool {
-    let is_same = has_same_leader_and_isr(found, own);
-    let Some(base) = base else {
-        // Whichever replica the other controller has elected had all of the log's messages.
-        let were_all_in_sync = is_within(&own.replicas, &own.isr) && is_within(&found.replicas, &own.isr);
-        return is_same && found.leader_epoch == own.leader_epoch
-            || were_all_in_sync && found.leader_epoch > own.leader_epoch;
-    };
+    let is_equal = has_same_leader_and_isr(found, own) && found.leader_epoch == own.leader_epoch;
+    let Some(base) = base else { return is_equal };
     let Some(base) = base.topics().partition(found.topic_id, found.partition_id) else {
-        return is_same && found.leader_epoch == LeaderEpoch(0);
+        return is_equal && own.leader_epoch == LeaderEpoch(0);
     };
-    // A replica that has joined the ISR takes no message from the others.
-    let is_unmoved = |epoch, isr: &[NodeId]| epoch == base.leader_epoch && is_within(&base.isr, isr);
-    let continues_log = is_unmoved(own.leader_epoch, &own.isr) && is_newer(found, own, true);
-    let continues_zookeeper = is_unmoved(found.leader_epoch, &found.isr)
-        && found.leader.known().is_none_or(|leader| own.leader == Some(leader) && is_within(&own.isr, &found.isr));
-    // With a higher epoch ZooKeeper has had time for another leader on the way.
-    let is_same_change = is_same && found.leader_epoch.0 <= base.leader_epoch.0.saturating_add(1);
-    continues_log || continues_zookeeper || is_same_change
+    // The way to another leader and back takes two epochs.
+    let has_one_leader = [(own.leader, own.leader_epoch), (found.leader.known(), found.leader_epoch)]
+        .iter()
+        .all(|(leader, epoch)| *leader == base.leader && epoch.0 <= base.leader_epoch.0.saturating_add(1));
+    // That leader may have waited for either ISR, so the one that goes on must be part of the other.
+    if is_newer(found, own, true) {
+        own.partition_epoch == base.partition_epoch || has_one_leader && is_within(&found.isr, &own.isr)
+    } else {
+        has_one_leader && is_within(&own.isr, &found.isr)
+    }
 }
 
 fn has_same_leader_and_isr(found: &PartitionRecord, own: &PartitionRegistration) -> bool {

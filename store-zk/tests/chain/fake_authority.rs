@@ -170,9 +170,10 @@ async fn a_partition_that_has_had_two_leaders_stops_the_sync_and_is_left_alone()
         ("the same change on both sides", 1, &[], true, state(2, 2, "2,3"), None),
         ("the log is one epoch ahead, as if it had taken that over", 4, &[], true, state(2, 4, "2,3"), Some(2)),
         ("the same without a base", 4, &[], false, state(2, 4, "2,3"), Some(2)),
-        ("no leader, because all are in KRaft mode", 1, &[2, 3], true, state(-1, 4, "3"), None),
+        ("no leader, because all are in KRaft mode", 0, &[2, 3], true, state(-1, 4, "3"), None),
+        ("a leader that has gone on to KRaft mode", 1, &[2, 3], true, state(-1, 4, "3"), Some(3)),
         ("only ZooKeeper has changed", 0, &[2], true, state(3, 4, "1,3"), None),
-        ("the same without a base", 0, &[2], false, state(3, 4, "1,3"), None),
+        ("the same without a base", 0, &[2], false, state(3, 4, "1,3"), Some(3)),
         ("only the log has changed", 1, &[], true, state(2, 1, "1,2,3"), None),
     ] {
         let (zookeeper, store) = used().await;
@@ -216,6 +217,7 @@ async fn a_partition_is_disputed_unless_it_is_proven_to_have_one_history() {
         ("a replica that ZooKeeper doesn't know counts as in sync", 0, &[2, 4], &[], true, vec![]),
         ("ZooKeeper waits for a broker in KRaft mode that has left", 0, &[4], &[2], true, set(state(-1, 4, "2"))),
         ("a reassignment, without a base", 0, &[4], &[], false, set(state(2, 4, "1,2,3"))),
+        ("the same new leader, but the old one has led again", 0, &[3], &[], true, set(state(3, 2, "3"))),
         ("both sides have added it", 1, &[1], &[], true, added),
     ] {
         let (zookeeper, store) = used().await;
@@ -264,15 +266,15 @@ async fn two_histories_are_disputed_even_if_they_end_in_the_same_state_and_epoch
 async fn a_sync_does_not_dispute_what_it_has_imported_or_written_itself() {
     let new_topic = format!(r#"{{"version":3,"topic_id":"{}","partitions":{{"0":[3]}}}}"#, topic_id(2));
     // Each needs a second pass.
-    for (changes, op, leader_epoch) in
-        [(0, ZkOp::set_data(STATE, state(3, 4, "1,3"), None), 5), (3, create(&path::topic("new"), &new_topic), 4)]
+    for (op, leader_epoch) in
+        [(ZkOp::set_data(STATE, state(3, 4, "1,3"), None), 5), (create(&path::topic("new"), &new_topic), 1)]
     {
         let faults =
             (0..5).flat_map(|at| [InjectedFault::DropRequest, InjectedFault::LoseReply].map(|it| Some((at, it))));
         for fault in faults.chain([None]) {
             let (zookeeper, store) = used().await;
             let base = governed(&store).await.0;
-            let image = shrink_unseen(&base, &[2, 3], &[], changes);
+            let image = batch(&base, [topic(3, "unseen", 1), vec![new_leader(3, 0, 2)]].concat()).after;
             delete_controller(&zookeeper);
             elect_broker(&zookeeper);
             zookeeper.foreign(vec![op.clone()]).expect("the broker's change");
