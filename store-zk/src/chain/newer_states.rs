@@ -68,11 +68,11 @@ impl SettledPartitions {
 }
 
 /// Whether a partition of this topic has got a new leader epoch since `base`. It can then be disputed although ZooKeeper equals the log.
-pub(super) fn has_new_leader_epochs(name: &str, image: &MetadataImage, base: &MetadataImage) -> bool {
+pub(super) fn has_new_leader_epochs(name: &str, image: &MetadataImage, base: Option<&MetadataImage>) -> bool {
     let Some(topic_id) = image.topics().id(name) else { return false };
     image.topics().partitions(topic_id).any(|(partition, own)| {
-        own.leader_epoch
-            != base.topics().partition(topic_id, partition).map_or(LeaderEpoch(0), |base| base.leader_epoch)
+        let base = base.and_then(|base| base.topics().partition(topic_id, partition));
+        own.leader_epoch != base.map_or(LeaderEpoch(0), |base| base.leader_epoch)
     })
 }
 
@@ -190,10 +190,8 @@ fn is_disputed(
 
 /// Whether the log has not touched the partition since `base`, or one broker has led it throughout.
 fn has_one_history(found: &PartitionRecord, own: &PartitionRegistration, base: Option<&MetadataImage>) -> bool {
-    let is_equal = has_same_leader_and_isr(found, own) && found.leader_epoch == own.leader_epoch;
-    let Some(base) = base else { return is_equal };
-    let Some(base) = base.topics().partition(found.topic_id, found.partition_id) else {
-        return is_equal && own.leader_epoch == LeaderEpoch(0);
+    let Some(base) = base.and_then(|base| base.topics().partition(found.topic_id, found.partition_id)) else {
+        return has_same_leader_and_isr(found, own) && found.leader_epoch.max(own.leader_epoch) == LeaderEpoch(0);
     };
     // The way to another leader and back takes two epochs.
     let has_one_leader = [(own.leader, own.leader_epoch), (found.leader.known(), found.leader_epoch)]

@@ -316,7 +316,7 @@ impl ChainActor {
     ) -> Result<NewerPartitions> {
         let overrules = self.options.overrules;
         let ProjectedEntity::Topic(name) = entity else { return Ok(NewerPartitions::default()) };
-        let is_changed = || !plan.ops.is_empty() || base.is_some_and(|base| has_new_leader_epochs(name, image, base));
+        let is_changed = || !plan.ops.is_empty() || has_new_leader_epochs(name, image, base);
         if !(plan.has_newer_state || overrules && is_changed()) {
             return Ok(NewerPartitions::default());
         }

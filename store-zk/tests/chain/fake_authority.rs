@@ -258,8 +258,11 @@ async fn two_histories_are_disputed_even_if_they_end_in_the_same_state_and_epoch
     zookeeper.foreign(changes.into()).expect("the broker's changes");
     let claimed = store.claim(&leader(2), &ExpectedContent::LogOverruling(extent(&image))).await.expect("the claim");
     let mut writer = store.open_writer(claimed).await.expect("a writer");
-    let refusal = writer.overrule(&image, Some(&base)).await.expect_err("broker 1 has led in between");
-    assert!(refusal.to_string().contains("orders-0"), "{refusal}");
+    // Without `/migration`, the base is the empty image, or none if the log was purged.
+    for base in [Some(&base), Some(&MetadataImage::empty()), None] {
+        let refusal = writer.overrule(&image, base).await.expect_err("broker 1 has led in between");
+        assert!(refusal.to_string().contains("orders-0"), "{refusal}");
+    }
 }
 
 #[tokio::test(start_paused = true)]
