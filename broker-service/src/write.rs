@@ -271,7 +271,7 @@ impl MetadataWriter {
         self.try_write(class, wait_max, decide).await.map_err(report_write_error)
     }
 
-    /// [`Self::write`] for the controller's own periodic duties. Nobody gets an answer, so a decision without records does not involve the quorum.
+    /// [`Self::write`] for the controller's own periodic duties. No client waits for them, so a decision without records does not involve the quorum.
     pub(crate) async fn write_unprompted<A>(
         &self,
         class: WriteClass,
