@@ -2,6 +2,8 @@
 
 #![expect(clippy::unwrap_used, reason = "helpers of tests fail the test, as the tests do")]
 
+use std::fs;
+use std::os::unix::fs::symlink;
 use std::process::{Command, Output};
 
 use serde_json::Value;
@@ -22,4 +24,17 @@ fn a_program_gets_one_object_and_nothing_else() {
 #[test]
 fn a_line_that_is_not_understood_is_wrong_usage() {
     assert_eq!(xtask(&["codgen"]).status.code(), Some(2));
+}
+
+/// Cargo locks the target folder. A check with low priority may hold that lock for longer than the doc tests are allowed to take.
+#[test]
+fn the_doc_tests_run_once_and_end_before_a_check_compiles() {
+    let target = tempfile::tempdir().unwrap();
+    let recorder = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/record_calls.sh");
+    fs::create_dir(target.path().join("debug")).unwrap();
+    symlink(recorder, target.path().join("debug/testbench")).unwrap();
+    let mut ci = Command::new(env!("CARGO_BIN_EXE_xtask"));
+    ci.args(["ci", "docs", "tests"]).env("CARGO", recorder).env("CARGO_TARGET_DIR", target.path()).output().unwrap();
+    let calls = fs::read_to_string(target.path().join("calls")).unwrap();
+    assert_eq!(calls, "the doc tests have ended\nrustdoc starts\n");
 }

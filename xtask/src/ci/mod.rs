@@ -49,7 +49,11 @@ pub(crate) async fn run(stages: &[CiStage], extent: RunLength) -> anyhow::Result
         }
         rows
     };
-    let (compiled, served, own) = tokio::join!(run(StageLane::Compiler), run(StageLane::Servers), run(StageLane::Ours));
+    let compile = async {
+        start.wait_for_doc_tests().await;
+        run(StageLane::Compiler).await
+    };
+    let (compiled, served, own) = tokio::join!(compile, run(StageLane::Servers), run(StageLane::Ours));
     let last = run(StageLane::End).await;
     let rows: Vec<StageRow> = [compiled, own, served, last].into_iter().flatten().collect();
     Ok(report(&rows, minutes(began)))

@@ -146,6 +146,15 @@ impl InitialState {
         Ok(Self { tree: read_tree_state().await, testbench, suite })
     }
 
+    /// Waits until the tests no longer need cargo. A check with low priority holds cargo's lock for as long as the machine is busy,
+    /// which may be longer than a test program is allowed to take.
+    pub(super) async fn wait_for_doc_tests(&self) {
+        if let Some(Ok(suite)) = &self.suite {
+            // After an error the stage `tests` tries again, and reports it.
+            _ = suite.finish_doc_tests().await;
+        }
+    }
+
     /// Runs a verb of the test bench. `judge` gets the command as typed, and its output, which ends with the JSON
     /// object.
     pub(super) async fn run(

@@ -1,13 +1,14 @@
 //! Builds the test programs and runs them, two at a time.
 
 use std::fs::{self, File};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, anyhow, bail, ensure};
 use futures::StreamExt as _;
 use tokio::process::Command;
+use tokio::sync::OnceCell;
 
 use super::libtest::{parse, parse_list};
 use super::results::{SuiteReport, TestEntry, TestResult, classify_result, join};
@@ -48,17 +49,36 @@ struct TestProgram {
 pub(crate) struct TestSuite {
     options: SuiteOptions,
     programs: Vec<TestProgram>,
+    output_folder: PathBuf,
+    doc_results: OnceCell<Vec<TestEntry>>,
 }
 
 impl TestSuite {
     /// Builds the test programs.
     ///
     /// # Errors
-    /// The build fails.
+    /// The build fails, or the folder for the tests' output can't be created.
     pub(crate) async fn build(options: SuiteOptions) -> anyhow::Result<Self> {
         note("building the tests");
         let programs = build_programs(&options).await?;
-        Ok(Self { options, programs })
+        let output_folder = target_folder().join("test-output");
+        fs::create_dir_all(&output_folder).with_context(|| cannot_write(&output_folder))?;
+        Ok(Self { options, programs, output_folder, doc_results: OnceCell::new() })
+    }
+
+    /// Runs the doc tests, or waits for the run that has already begun. They are the only tests that need cargo's lock on the
+    /// target folder.
+    ///
+    /// # Errors
+    /// Cargo can't be run, or its output can't be saved.
+    pub(crate) async fn finish_doc_tests(&self) -> anyhow::Result<&[TestEntry]> {
+        let run = async || {
+            let started = Instant::now();
+            let ended = run_doc_tests(&self.options, &self.output_folder).await?;
+            report_progress("all crates", DOC, &ended, started);
+            anyhow::Ok(ended)
+        };
+        Ok(self.doc_results.get_or_try_init(run).await?)
     }
 
     /// Runs the tests. Failed tests are in the report; an error means that there is no report.
@@ -66,17 +86,15 @@ impl TestSuite {
     /// # Errors
     /// Something that the tests need is not available, or no test matches.
     pub(crate) async fn run(&self) -> anyhow::Result<SuiteReport> {
-        let Self { options, programs } = self;
+        let Self { options, programs, output_folder, .. } = self;
         // Tests that are selected by name fetch what they need themselves.
         if options.filter.is_none() {
             get_ready().await?;
         }
-        let folder = target_folder().join("test-output");
-        fs::create_dir_all(&folder).with_context(|| cannot_write(&folder))?;
 
         let run = async |program: &TestProgram| {
             let started = Instant::now();
-            let ended = run_program(program, options, &folder).await?;
+            let ended = run_program(program, options, output_folder).await?;
             report_progress(&program.binary.package, &program.binary.name, &ended, started);
             anyhow::Ok(ended)
         };
@@ -88,15 +106,8 @@ impl TestSuite {
             }
             anyhow::Ok(tests)
         };
-        // Cargo may have to wait for another cargo process before it compiles the doc tests.
-        let documented = async {
-            let started = Instant::now();
-            let ended = run_doc_tests(options, &folder).await?;
-            report_progress("all crates", DOC, &ended, started);
-            anyhow::Ok(ended)
-        };
-        let (mut tests, documented) = tokio::try_join!(programs, documented)?;
-        tests.extend(documented);
+        let (mut tests, documented) = tokio::try_join!(programs, self.finish_doc_tests())?;
+        tests.extend_from_slice(documented);
         if tests.is_empty() {
             match &options.filter {
                 Some(filter) => bail!("no test has {filter} in its path"),
@@ -107,7 +118,7 @@ impl TestSuite {
             tests.extend(promises::account(&repository_root(), &tests));
             tests.extend(duties::account(&repository_root(), &tests));
         }
-        note(format_args!("what the tests printed: {}", folder.display()));
+        note(format_args!("what the tests printed: {}", output_folder.display()));
         Ok(SuiteReport::of(&tests))
     }
 }
