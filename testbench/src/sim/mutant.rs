@@ -40,8 +40,8 @@ pub(crate) enum SimMutant {
 /// The description of a bug.
 pub(crate) struct MutantDescription {
     pub(crate) name: &'static str,
-    /// The first history that showed it. Other changes to the simulator may move the bug to another seed.
-    seed: u64,
+    /// A history that shows it. If a change moves the bug to another seed, a test names the new one.
+    pub(super) seed: u64,
     /// What the bug does, and where it comes from.
     pub(crate) story: &'static str,
     /// The invariants that can detect it, by id.
@@ -122,26 +122,26 @@ impl SimMutant {
             ),
             Self::BlindRetry => told(
                 "blind-retry",
-                22,
+                57,
                 "no version is expected of the marker, and a multi whose answer was lost is sent again (Kafka: \
                  retryMigrationRequestsUntilConnected)",
                 &["MIG-3", "MIG-4", "MIG-7", "MIG-10", "MIG-11", "MIG-12"],
             ),
             Self::ResumeOneOpLate => told(
                 "resume-one-op-late",
-                47,
+                57,
                 "a successor continues one op after next_op",
                 &["MIG-3", "MIG-4", "MIG-10", "MIG-11"],
             ),
             Self::ResumeOneOpEarly => told(
                 "resume-one-op-early",
-                47,
+                57,
                 "a successor repeats the op before next_op",
                 &["MIG-3", "MIG-4", "MIG-10", "MIG-11"],
             ),
             Self::ClaimUnconditional => told(
                 "claim-unconditional",
-                19,
+                57,
                 "the claim sets its nodes at whatever version they have, as a plain set-data would",
                 &["MIG-1", "MIG-3", "MIG-7", "MIG-8", "MIG-10"],
             ),
@@ -159,7 +159,7 @@ impl SimMutant {
             ),
             Self::StaleMarkerAtClaim => told(
                 "stale-marker-at-claim",
-                38,
+                81,
                 "the marker is read without a barrier and not checked by the claim (KAFKA-16171)",
                 &["MIG-1", "MIG-3", "MIG-4", "MIG-7", "MIG-10", "MIG-11"],
             ),
@@ -198,7 +198,7 @@ impl SimMutant {
             }
             Self::MarkerFirst => told(
                 "marker-first",
-                3,
+                4,
                 "the marker names the batch's end with the first of its multis",
                 &["MIG-3", "MIG-10"],
             ),
@@ -210,31 +210,31 @@ impl SimMutant {
             ),
             Self::SessionsOutliveTheirLeader => told(
                 "sessions-outlive-their-leader",
-                4,
+                19,
                 "a controller that leads again uses the brokers' requests from when it led before (ours, once)",
                 &["MIG-13"],
             ),
             Self::ProducerIdsOfOthersIgnored => told(
                 "producer-ids-of-others-ignored",
-                10,
+                8,
                 "producer ids that ZooKeeper gave out after the copy had read them do not get into the log (ours, once)",
                 &["MIG-12"],
             ),
             Self::IdsGivenBeforeTheSync => told(
                 "ids-given-before-the-sync",
-                10,
+                8,
                 "producer ids are given out as soon as the copy is done, before the ids that ZooKeeper gave out are known (ours, once)",
                 &["MIG-14"],
             ),
             Self::EntriesOfAnotherPlace => told(
                 "entries-of-another-place",
-                6,
+                19,
                 "a member that received a snapshot counts entries from where its log began before (ours, once)",
                 &["MIG-3", "MIG-4", "MIG-10", "MIG-11"],
             ),
             Self::DeadTaskUnnoticed => told(
                 "dead-task-unnoticed",
-                14,
+                36,
                 "a controller keeps leading after one of its tasks has panicked (ours, once)",
                 &["MIG-11"],
             ),
@@ -246,7 +246,7 @@ impl SimMutant {
             ),
             Self::SyncSetsSettings => told(
                 "sync-sets-settings",
-                15,
+                24,
                 "a full sync overwrites the settings with those in the log (ours, once)",
                 &["MIG-4", "MIG-15"],
             ),
@@ -258,7 +258,7 @@ impl SimMutant {
             ),
             Self::ZnodeWrittenWhole => told(
                 "znode-written-whole",
-                17,
+                3,
                 "a client's change overwrites the whole znode with what the log has",
                 &["MIG-4", "MIG-15"],
             ),
@@ -270,7 +270,7 @@ impl SimMutant {
             ),
             Self::TopicsComeAndGoAtOnce => told(
                 "topics-come-and-go-at-once",
-                69,
+                157,
                 "a topic that a broker made and a client deleted is in neither image of a batch, and stays in ZooKeeper (ours, once)",
                 &["MIG-4", "MIG-15"],
             ),

@@ -1,8 +1,6 @@
 //! Tests of the simulator: the same seed gives the same history, known bugs are found, and the real code has none of
 //! them.
 
-use std::sync::atomic::{AtomicUsize, Ordering};
-
 use super::*;
 
 /// Number of histories to run here. `cargo xtask sim` runs as many as its time allows.
@@ -54,25 +52,18 @@ fn the_patch_that_takes_mends_out_still_applies() {
     }
 }
 
+/// An outdated seed fails too, because the search for another would add minutes to every run.
 #[test]
 fn every_mutant_is_found_by_a_rule_that_is_to_find_it() {
-    let next = AtomicUsize::new(0);
-    let work = || {
-        while let Some(mutant) = SimMutant::ALL.get(next.fetch_add(1, Ordering::Relaxed)).copied() {
-            let histories = mutant.seeds().map(|seed| run(seed, mutant.play(), Some(mutant)).unwrap());
-            let found = histories.filter_map(|history| history.broken).next();
-            let broken = found.unwrap_or_else(|| panic!("{mutant} was not found"));
-            assert!(
-                mutant.story().caught_by.contains(&broken.id),
-                "{mutant} was found by {}: {}",
-                broken.id,
-                broken.how
-            );
+    let mut moved = Vec::new();
+    for mutant in SimMutant::ALL {
+        let found =
+            mutant.seeds().find_map(|seed| Some((seed, run(seed, mutant.play(), Some(mutant)).unwrap().broken?)));
+        let (seed, broken) = found.unwrap_or_else(|| panic!("{mutant} was not found"));
+        assert!(mutant.story().caught_by.contains(&broken.id), "{mutant} was found by {}: {}", broken.id, broken.how);
+        if seed != mutant.story().seed {
+            moved.push(format!("{seed} for {mutant}"));
         }
-    };
-    std::thread::scope(|scope| {
-        for _ in 0..2 {
-            scope.spawn(work);
-        }
-    });
+    }
+    assert!(moved.is_empty(), "write these seeds into testbench/src/sim/mutant.rs: {}", moved.join(", "));
 }
