@@ -222,7 +222,7 @@ impl ChainActor {
             }
             ChainCommand::FullSync { image, base, answer } => {
                 self.settle_all().await;
-                let result = self.full_sync(&image, base.as_deref()).await;
+                let result = self.full_sync(&image, &base).await;
                 self.publish();
                 let _ = answer.send(result);
             }

@@ -38,8 +38,8 @@ pub(super) enum ImportScope<'a> {
     HigherLeaderEpochs,
     Overruling {
         is_restored: bool,
-        /// The last image that both sides had, if it is known.
-        base: Option<&'a MetadataImage>,
+        /// The last image that both sides had; empty if it is not known.
+        base: &'a MetadataImage,
         settled: &'a SettledPartitions,
     },
 }
@@ -68,10 +68,10 @@ impl SettledPartitions {
 }
 
 /// Whether a partition of this topic has got a new leader epoch since `base`. It can then be disputed although ZooKeeper equals the log.
-pub(super) fn has_new_leader_epochs(name: &str, image: &MetadataImage, base: Option<&MetadataImage>) -> bool {
+pub(super) fn has_new_leader_epochs(name: &str, image: &MetadataImage, base: &MetadataImage) -> bool {
     let Some(topic_id) = image.topics().id(name) else { return false };
     image.topics().partitions(topic_id).any(|(partition, own)| {
-        let base = base.and_then(|base| base.topics().partition(topic_id, partition));
+        let base = base.topics().partition(topic_id, partition);
         own.leader_epoch != base.map_or(LeaderEpoch(0), |base| base.leader_epoch)
     })
 }
@@ -104,7 +104,7 @@ pub(super) fn compare_topic(
     let (topic_id, overrules) = (topic.topic_id, matches!(scope, ImportScope::Overruling { .. }));
     if own_id != Some(topic_id) {
         let base_id = match scope {
-            ImportScope::Overruling { base, .. } => base.and_then(|base| base.topics().id(name)),
+            ImportScope::Overruling { base, .. } => base.topics().id(name),
             ImportScope::HigherLeaderEpochs => None,
         };
         // Unless it is being deleted, the other controller has had brokers serve it, even if the log had replaced it before.
@@ -189,8 +189,8 @@ fn is_disputed(
 }
 
 /// Whether the log has not touched the partition since `base`, or one broker has led it throughout.
-fn has_one_history(found: &PartitionRecord, own: &PartitionRegistration, base: Option<&MetadataImage>) -> bool {
-    let Some(base) = base.and_then(|base| base.topics().partition(found.topic_id, found.partition_id)) else {
+fn has_one_history(found: &PartitionRecord, own: &PartitionRegistration, base: &MetadataImage) -> bool {
+    let Some(base) = base.topics().partition(found.topic_id, found.partition_id) else {
         return has_same_leader_and_isr(found, own) && found.leader_epoch.max(own.leader_epoch) == LeaderEpoch(0);
     };
     // The way to another leader and back takes two epochs.

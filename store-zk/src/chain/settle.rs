@@ -16,6 +16,7 @@ use std::time::Duration;
 
 use metadata_core::error::{Error, ErrorKind, Result, WriteOutcome};
 use metadata_core::id::Position;
+use metadata_core::image::MetadataImage;
 use metadata_core::leadership::ClaimFollowUp;
 
 use super::actor::{ChainActor, MultiContent};
@@ -178,7 +179,7 @@ impl ChainActor {
         tracing::warn!("running a full sync to repair it");
         let mut queue = std::mem::take(&mut self.queue);
         let result = match if claim { self.try_reclaim().await } else { Ok(()) } {
-            Ok(()) => Box::pin(self.full_sync(&image, None)).await,
+            Ok(()) => Box::pin(self.full_sync(&image, &MetadataImage::empty())).await,
             Err(error) => Err(Error::unknown(error.kind(), error.to_string())),
         };
         let result = result.and_then(|report| match report.ahead.is_empty() {

@@ -101,12 +101,8 @@ fn refuse_disputed(partitions: &[String]) -> Error {
 
 impl ChainActor {
     /// Makes ZooKeeper equal to `image`. The queue must be empty. If another controller has written to ZooKeeper and is
-    /// now overruled, `base` is what ZooKeeper held before that, if it is known.
-    pub(super) async fn full_sync(
-        &mut self,
-        image: &MetadataImage,
-        base: Option<&MetadataImage>,
-    ) -> Result<SyncReport> {
+    /// now overruled, `base` is what ZooKeeper held before that, or empty if that is not known.
+    pub(super) async fn full_sync(&mut self, image: &MetadataImage, base: &MetadataImage) -> Result<SyncReport> {
         if self.stopped.is_some() {
             return Err(self.stop_error());
         }
@@ -130,12 +126,7 @@ impl ChainActor {
         }
     }
 
-    async fn retry_sync(
-        &mut self,
-        image: &MetadataImage,
-        base: Option<&MetadataImage>,
-        sync: &mut SyncProgress,
-    ) -> Result<()> {
+    async fn retry_sync(&mut self, image: &MetadataImage, base: &MetadataImage, sync: &mut SyncProgress) -> Result<()> {
         let mut lost = 0;
         for _ in 0..ATTEMPTS_MAX {
             self.settled_partitions.note_claim(self.zk.epoch);
@@ -178,7 +169,7 @@ impl ChainActor {
     async fn attempt(
         &mut self,
         image: &MetadataImage,
-        base: Option<&MetadataImage>,
+        base: &MetadataImage,
         sync: &mut SyncProgress,
     ) -> std::result::Result<(), SyncFailure> {
         let mut context = self.context(self.brokers.get());
@@ -312,7 +303,7 @@ impl ChainActor {
         plan: &SyncPlan,
         actual: &BTreeMap<String, Znode>,
         image: &MetadataImage,
-        base: Option<&MetadataImage>,
+        base: &MetadataImage,
     ) -> Result<NewerPartitions> {
         let overrules = self.options.overrules;
         let ProjectedEntity::Topic(name) = entity else { return Ok(NewerPartitions::default()) };

@@ -23,7 +23,7 @@ pub(crate) enum ChainCommand {
     },
     FullSync {
         image: Box<MetadataImage>,
-        base: Option<Box<MetadataImage>>,
+        base: Box<MetadataImage>,
         answer: oneshot::Sender<Result<SyncReport>>,
     },
     ReserveProducerIds {
@@ -115,7 +115,7 @@ impl StoreWriter for ChainWriter {
     }
 
     async fn overrule(&mut self, image: &MetadataImage, base: Option<&MetadataImage>) -> Result<SyncReport> {
-        let (image, base) = (Box::new(image.clone()), base.cloned().map(Box::new));
+        let (image, base) = (Box::new(image.clone()), Box::new(base.cloned().unwrap_or_else(MetadataImage::empty)));
         ask(&self.commands, |answer| ChainCommand::FullSync { image, base, answer }).await
     }
 
