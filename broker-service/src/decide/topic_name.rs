@@ -3,13 +3,10 @@
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
 
-use metadata_core::image::TopicsImage;
+use metadata_core::image::{TOPIC_NAME_LENGTH_MAX, TopicsImage};
 use metadata_core::log::METADATA_TOPIC;
 
 use crate::error::{ApiError, KafkaError};
-
-/// The longest name, in bytes, inclusive: a partition number is appended to it for the directory's name.
-const LENGTH_MAX: usize = 249;
 
 /// The characters that are the same in the names of metrics.
 const COLLIDING_CHARS: [char; 2] = ['.', '_'];
@@ -68,12 +65,13 @@ impl<'a> TakenNames<'a> {
 /// INVALID_TOPIC_EXCEPTION.
 pub(crate) fn check_legal(name: &str) -> Result<(), ApiError> {
     let illegal = |c: char| !(c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-'));
-    if !(name.is_empty() || name == "." || name == ".." || name.len() > LENGTH_MAX || name.contains(illegal)) {
+    if !(name.is_empty() || name == "." || name == ".." || name.len() > TOPIC_NAME_LENGTH_MAX || name.contains(illegal))
+    {
         return Ok(());
     }
-    let shown: String = name.chars().take(LENGTH_MAX + 1).collect();
+    let shown: String = name.chars().take(TOPIC_NAME_LENGTH_MAX + 1).collect();
     let why = format!(
-        "{shown:?} is not a valid topic name: use 1 to {LENGTH_MAX} of the characters a-z A-Z 0-9 . _ -, but not . or .."
+        "{shown:?} is not a valid topic name: use 1 to {TOPIC_NAME_LENGTH_MAX} of the characters a-z A-Z 0-9 . _ -, but not . or .."
     );
     Err(ApiError::new(KafkaError::InvalidTopicException, why))
 }

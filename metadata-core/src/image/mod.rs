@@ -34,7 +34,7 @@ pub use loader::ImageLoader;
 pub use partition::{LeaderRecoveryState, PartitionRegistration};
 pub use records::UnwritableMetadata;
 pub use tally::PartitionTally;
-pub use topics::{TopicPartition, TopicsImage};
+pub use topics::{TOPIC_NAME_LENGTH_MAX, TopicPartition, TopicsImage};
 
 use crate::id::{Position, ProducerId, TimestampMs};
 use crate::metadata_version::MetadataVersion;

@@ -20,6 +20,10 @@ pub struct TopicPartition {
     pub partition: PartitionId,
 }
 
+/// The longest name of a new topic, in characters, inclusive (`Topic.validate`), because a partition's number is appended to it
+/// for the name of a directory. An image may have longer names, which old brokers accepted.
+pub const TOPIC_NAME_LENGTH_MAX: usize = 249;
+
 /// All topics, by id and by name. One flat map holds the partitions, so that changing one costs O(log n), and two
 /// images share all the rest.
 #[derive(Debug, Clone, Default, PartialEq)]

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use metadata_core::id::{DirectoryId, LeaderEpoch, NodeId, PartitionEpoch, PartitionId, TopicId, ZkControllerEpoch};
-use metadata_core::image::LeaderRecoveryState;
+use metadata_core::image::{LeaderRecoveryState, TOPIC_NAME_LENGTH_MAX};
 use metadata_core::record::{MetadataRecord, PartitionRecord, TopicRecord, VersionedRecord};
 use metadata_core::uuid::Uuid;
 use sha2::{Digest as _, Sha256};
@@ -14,9 +14,6 @@ use super::{ImportRemedy, ZnodeImporter, check_size};
 use crate::znode::partition::PartitionState;
 use crate::znode::topic::{ReplicaAssignment, TopicZnode, has_observers};
 use crate::znode::{MalformedData, Znode, path};
-
-/// The longest name of a topic, in characters (`Topic.validate`). Old brokers accepted longer ones.
-const NAME_MAX: usize = 249;
 
 /// The znodes of one topic.
 #[derive(Debug, Clone, Copy)]
@@ -48,11 +45,11 @@ impl ZnodeImporter {
         };
         let problems = self.findings.problem_count();
         let topic_path = path::topic(znodes.name);
-        if znodes.name.chars().count() > NAME_MAX {
+        if znodes.name.chars().count() > TOPIC_NAME_LENGTH_MAX {
             self.findings.warn_unsupported(
                 &topic_path,
                 format!(
-                    "the topic's name has more than {NAME_MAX} characters: it is copied, and works, but in KRaft mode \
+                    "the topic's name has more than {TOPIC_NAME_LENGTH_MAX} characters: it is copied, and works, but in KRaft mode \
                      `kafka-topics.sh --describe` fails for all topics while it exists; copy its messages into a topic \
                      with a shorter name, then delete it"
                 ),
