@@ -76,6 +76,7 @@ struct MemLogState {
     /// Nothing before this offset can be read.
     start: Offset,
     fails_reads: bool,
+    fails_confirmations: bool,
 }
 
 /// A log of one member that elects the given node. Clones are the same log.
@@ -106,6 +107,7 @@ impl MemLog {
                 reply_lost: 0,
                 start: Offset::ZERO,
                 fails_reads: false,
+                fails_confirmations: false,
             })),
             leader: Arc::new(watch::Sender::new(leaderless)),
             end: Arc::new(watch::Sender::new(Offset::ZERO)),
@@ -185,6 +187,11 @@ impl MemLog {
     /// Fails every read of batches from now on, as a damaged segment does.
     pub fn fail_reads(&self) {
         self.state().fails_reads = true;
+    }
+
+    /// Fails every [`MetadataLog::end`] from now on, as a leader does that has been replaced and does not know it yet.
+    pub fn fail_confirmations(&self) {
+        self.state().fails_confirmations = true;
     }
 
     fn publish(&self) {
@@ -328,7 +335,11 @@ impl MetadataLog for MemLog {
     }
 
     async fn end(&self) -> Result<Position> {
-        Ok(self.state().image().position())
+        let state = self.state();
+        if state.fails_confirmations {
+            return Err(Error::not_applied(ErrorKind::Unavailable, "the quorum does not confirm this leader"));
+        }
+        Ok(state.image().position())
     }
 
     fn extent(&self) -> LogExtent {

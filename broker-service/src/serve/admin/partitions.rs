@@ -126,3 +126,42 @@ impl AdminService {
         Ok(ElectLeadersResponse::default().with_replica_election_results(results))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use kafka_config::OldestRelease;
+    use metadata_core::contract::{MemLog, MemStore};
+    use metadata_core::id::NodeId;
+    use metadata_core::log::MetadataLog;
+    use migration::gate::{DivergenceBudget, Gate};
+    use migration::{Migration, MigrationOptions};
+
+    use super::*;
+    use crate::channel::DeliveryMonitor;
+    use crate::serve::AdminOptions;
+    use crate::write::{MetadataWriter, WriteLocks};
+
+    fn leading_service(log: &MemLog) -> AdminService {
+        let own = NodeId(3000);
+        log.elect(own);
+        let shared = || Arc::new(log.clone());
+        let builder = Migration::builder(MigrationOptions::new("cluster"), shared(), Arc::new(MemStore::new()));
+        let (_, migration) = builder.sole_voter(own).without_brokers().build().unwrap();
+        let gate = Gate::over(&log.image(), DivergenceBudget::default());
+        let writer = MetadataWriter::new(shared(), gate, WriteLocks::default());
+        let (deliveries, options) = (DeliveryMonitor::default(), AdminOptions::default());
+        AdminService::new(shared(), migration, writer, deliveries, options, OldestRelease::default())
+    }
+
+    #[tokio::test]
+    async fn only_a_confirmed_leader_says_that_no_reassignment_is_under_way() {
+        let log = MemLog::new();
+        let service = leading_service(&log);
+        let request = ListPartitionReassignmentsRequest::default().with_topics(None);
+        assert_eq!(service.list_reassignments(&request).await.unwrap().topics, []);
+        log.fail_confirmations();
+        assert_eq!(service.list_reassignments(&request).await, Err(KafkaError::NotController));
+    }
+}
