@@ -249,9 +249,9 @@ impl BrokerService {
         loop {
             tokio::time::sleep(LISTING_LOOK_EVERY).await;
             if !decide(&self.log.image()).is_empty() {
-                let writing = self
-                    .writer
-                    .write(WriteClass::BrokerLifecycle, |it| Ok(ControllerResult { records: decide(it), answer: () }));
+                let writing = self.writer.write_unprompted(WriteClass::BrokerLifecycle, |it| {
+                    Ok(ControllerResult { records: decide(it), answer: () })
+                });
                 // Those that don't lead are refused, and the leader tries again.
                 _ = writing.await;
             }

@@ -261,7 +261,7 @@ impl AdminService {
                 let answer = records.len();
                 Ok(ControllerResult { records, answer })
             };
-            match self.writer.write(WriteClass::Settings, sweep).await {
+            match self.writer.write_unprompted(WriteClass::Settings, sweep).await {
                 Ok(0) => {}
                 Ok(count) => tracing::info!(count, "expired delegation tokens were deleted"),
                 Err(error) => tracing::debug!(%error, "can't check for expired delegation tokens"),
