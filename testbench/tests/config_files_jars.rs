@@ -13,7 +13,7 @@ use proptest::collection::vec;
 use proptest::sample::select;
 use proptest::strategy::{Strategy as _, ValueTree as _};
 use proptest::test_runner::TestRunner;
-use store_zk::testkit::{MavenArtifact, class_path, find_java, maven_jars};
+use store_zk::testkit::{JAVA_QUICK_START, MavenArtifact, class_path, find_java, maven_jars};
 use testbench::kafka::TestedRelease;
 
 const SOURCE: &str = include_str!("../java/configuration/Reads.java");
@@ -62,7 +62,7 @@ fn clients(version: &'static str) -> MavenArtifact {
 }
 
 fn run(java: &str, arguments: &[&str]) -> String {
-    let ran = Command::new(java).args(arguments).env(VARIABLE.0, VARIABLE.1).output().unwrap();
+    let ran = Command::new(java).args(JAVA_QUICK_START).args(arguments).env(VARIABLE.0, VARIABLE.1).output().unwrap();
     assert!(ran.status.success(), "{}", String::from_utf8_lossy(&ran.stderr));
     String::from_utf8(ran.stdout).unwrap()
 }

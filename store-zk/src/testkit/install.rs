@@ -101,6 +101,9 @@ pub fn find_zookeeper(release: ZooKeeperRelease, say: &dyn Fn(&str)) -> Result<Z
     Ok(ZooKeeperProgram { java, class_path: class_path(&jars), source })
 }
 
+/// Options for a Java process that is short-lived or mostly idle, where the optimizing compiler costs more CPU time than it saves.
+pub const JAVA_QUICK_START: [&str; 2] = ["-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"];
+
 /// A `java` that can be run: in `JAVA_HOME`, or on the PATH.
 pub fn find_java() -> Option<String> {
     let at_home = std::env::var_os("JAVA_HOME").map(|home| Path::new(&home).join("bin/java"));

@@ -5,6 +5,7 @@ use std::process::Command;
 use std::{fs, io};
 
 use super::debian;
+use super::install::JAVA_QUICK_START;
 use super::server::ServerError;
 
 const DEBIAN_PACKAGE: &str = "maven";
@@ -97,7 +98,9 @@ fn ensure_maven(say: &dyn Fn(&str)) -> Result<(), ServerError> {
 }
 
 fn fetch(project: &Path, jars: &Path) -> Result<(), ServerError> {
+    let java_options = std::env::var_os("MAVEN_OPTS").unwrap_or_else(|| JAVA_QUICK_START.join(" ").into());
     let fetched = Command::new("mvn")
+        .env("MAVEN_OPTS", java_options)
         .args(["--batch-mode", "--quiet", "--file"])
         .arg(project)
         .arg("dependency:copy-dependencies")

@@ -12,6 +12,6 @@ pub mod proxy;
 pub mod server;
 mod shared;
 
-pub use self::install::{ZooKeeperProgram, ZooKeeperRelease, find_java, find_zookeeper};
+pub use self::install::{JAVA_QUICK_START, ZooKeeperProgram, ZooKeeperRelease, find_java, find_zookeeper};
 pub use self::maven::{MavenArtifact, class_path, maven_jars};
 pub use self::shared::{start_shared_server, start_shared_server_of, unique_path};

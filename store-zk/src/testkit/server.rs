@@ -14,7 +14,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::install::{ZooKeeperProgram, ZooKeeperRelease, find_zookeeper};
+use super::install::{JAVA_QUICK_START, ZooKeeperProgram, ZooKeeperRelease, find_zookeeper};
 use crate::client::config::ZkCredentials;
 
 const MAIN_CLASS: &str = "org.apache.zookeeper.server.quorum.QuorumPeerMain";
@@ -348,7 +348,7 @@ impl ZkServer {
             format!("-Dzookeeper.forceSync={}", if self.options.force_sync { "yes" } else { "no" }),
         ];
         if self.options.quick_start {
-            arguments.extend(["-XX:+UseSerialGC".to_owned(), "-XX:TieredStopAtLevel=1".to_owned()]);
+            arguments.extend(JAVA_QUICK_START.map(str::to_owned));
         }
         if !self.members.is_empty() {
             // Notifications that are lost during an election are repeated after a pause that doubles up to this limit,

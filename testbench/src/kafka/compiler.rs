@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use controller::failure::Failure;
-use store_zk::testkit::MavenArtifact;
+use store_zk::testkit::{JAVA_QUICK_START, MavenArtifact};
 
 use super::tail;
 
@@ -27,6 +27,7 @@ pub(crate) fn compile(java: &str, jars: &str, sources: &[(&str, &str)], folder: 
     fs::create_dir_all(&source_folder).map_err(unwritten)?;
     sources.iter().try_for_each(|(name, text)| fs::write(source_folder.join(name), text)).map_err(unwritten)?;
     let compiled = std::process::Command::new(java)
+        .args(JAVA_QUICK_START)
         .args(["-cp", jars, "org.eclipse.jdt.internal.compiler.batch.Main"])
         .args(["-17", "-nowarn", "-proc:none", "-cp", jars, "-d"])
         .args([&classes, &source_folder])

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use controller::failure::Failure;
-use store_zk::testkit::{class_path, find_java, maven_jars};
+use store_zk::testkit::{JAVA_QUICK_START, class_path, find_java, maven_jars};
 use tokio::io::AsyncWriteExt as _;
 
 use super::KafkaDump;
@@ -124,11 +124,11 @@ impl KafkaInstallation {
         let class = self.release.main_class(program);
         let class =
             class.ok_or_else(|| Failure::failed(format!("Kafka {} has no program {program:?}", self.release)))?;
-        let quick = ["-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData"];
+        let quick = JAVA_QUICK_START.iter().chain(&["-XX:-UsePerfData"]);
         let mut arguments = self.classes.options();
         arguments.extend_from_slice(&self.options);
         arguments.extend(self.agent.clone().filter(|_| program == KafkaProgram::Server));
-        arguments.extend(quick.iter().chain(options).chain(&["-cp", &self.class_path, class]).map(|&it| it.to_owned()));
+        arguments.extend(quick.chain(options).chain(&["-cp", &self.class_path, class]).map(|&it| it.to_owned()));
         Ok(arguments)
     }
 

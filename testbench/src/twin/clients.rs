@@ -9,7 +9,7 @@ use std::time::Duration;
 use controller::failure::{Failure, run_blocking};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use store_zk::testkit::{MavenArtifact, class_path, find_java, maven_jars};
+use store_zk::testkit::{JAVA_QUICK_START, MavenArtifact, class_path, find_java, maven_jars};
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader, Lines};
 use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 use tokio::sync::Mutex;
@@ -130,7 +130,7 @@ fn commands(folder: &Path, say: &dyn Fn(&str)) -> Result<[Command; 2], Failure> 
     let jars = class_path(&jars);
     let class_path = format!("{}:{jars}", compile(&java, &jars, &JAVA_SOURCES, folder)?.display());
     let (mut java, mut python) = (Command::new(java), Command::new("python3"));
-    java.args(["-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xmx512m", "-cp", &class_path, "twin.Main"]);
+    java.args(JAVA_QUICK_START).args(["-Xmx512m", "-cp", &class_path, "twin.Main"]);
     python.env("PYTHONPATH", install_python_package(LIBRDKAFKA, cache, say)?).args(["-c", PYTHON_SOURCE]);
     Ok([java, python])
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use controller::failure::{Failure, run_blocking};
 use local_process::ChildProcess;
-use store_zk::testkit::{MavenArtifact, class_path, find_java, maven_jars};
+use store_zk::testkit::{JAVA_QUICK_START, MavenArtifact, class_path, find_java, maven_jars};
 use tokio::time::{Instant, sleep};
 use zk2kraft::cli::Shell;
 
@@ -184,8 +184,6 @@ impl KafkaTestRunner {
         let output = fs::File::create(&log).map_err(|error| not_run(error.to_string()))?;
         let mut arguments: Vec<String> = [
             "-Xmx1500m",
-            "-XX:+UseSerialGC",
-            "-XX:TieredStopAtLevel=1",
             // As in Kafka's own build.
             "--add-opens=java.base/java.util=ALL-UNNAMED",
             "--add-opens=java.security.jgss/sun.security.krb5=ALL-UNNAMED",
@@ -193,6 +191,7 @@ impl KafkaTestRunner {
         ]
         .map(str::to_owned)
         .to_vec();
+        arguments.extend(JAVA_QUICK_START.map(str::to_owned));
         arguments.push(format!("-javaagent:{}", self.agent.display()));
         arguments.push(format!("-Djava.io.tmpdir={}", temporary.display()));
         arguments.push(format!("-Djudge.zookeeper={}", conditions.zookeeper_mode));
