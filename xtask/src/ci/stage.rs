@@ -300,7 +300,8 @@ async fn check_features() -> StageResult {
 
 async fn build_docs() -> StageResult {
     let mut docs = yielding(&["doc", "--workspace", "--no-deps", "--all-features"]);
-    docs.env("RUSTDOCFLAGS", "-D warnings");
+    // Clippy has already seen the code with these features.
+    docs.env("RUSTDOCFLAGS", "-D warnings").env_remove("RUSTC_WORKSPACE_WRAPPER");
     command_output::run(docs, "cargo doc").await
 }
 
