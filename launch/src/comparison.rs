@@ -1,6 +1,6 @@
 //! What a broker had before its restart, and no longer has.
 
-use crate::java_options::parse_size;
+use crate::java_options::{is_dropped, parse_size};
 use crate::{JavaProcess, file_name, parent};
 
 fn list_numbers(text: &str) -> impl Iterator<Item = u16> {
@@ -22,7 +22,7 @@ fn list_agents<'a>(options: &[&'a str]) -> Vec<&'a str> {
 /// Options that begin like one of `dropped` are not missed.
 pub fn list_lost_options(old: &JavaProcess, new: &JavaProcess, dropped: &[String]) -> Vec<String> {
     let mut options = old.options();
-    options.retain(|option| !dropped.iter().any(|it| option.starts_with(it)));
+    options.retain(|option| !is_dropped(option, dropped));
     let (heap, new_agents) = (new.find_option("-Xmx"), list_agents(&new.options()));
     let larger = options
         .iter()
@@ -38,8 +38,7 @@ pub fn list_lost_options(old: &JavaProcess, new: &JavaProcess, dropped: &[String
 /// [`list_lost_options`], with ports and log files too. `listeners` is that setting of the old broker: the controllers
 /// compare those ports, and KRaft mode has no control plane listener.
 pub fn list_losses(old: &JavaProcess, new: &JavaProcess, dropped: &[String], listeners: &str) -> Vec<String> {
-    let (gone, kept): (Vec<_>, Vec<_>) =
-        old.options().into_iter().partition(|option| dropped.iter().any(|it| option.starts_with(it)));
+    let (gone, kept): (Vec<_>, Vec<_>) = old.options().into_iter().partition(|option| is_dropped(option, dropped));
     let (gone, kept) = (format!("{listeners} {}", gone.join(" ")), kept.join(" "));
     let is_missed = |port: &&u16| {
         let is_named = |text| list_numbers(text).any(|it| it == **port);

@@ -65,3 +65,8 @@ pub(crate) fn parse_size(size: &str) -> Option<u64> {
     let power = ["", "k", "m", "g", "t"].iter().position(|it| it.eq_ignore_ascii_case(&size[digits.len()..]))?;
     digits.parse::<u64>().ok()?.checked_mul(1 << (10 * power))
 }
+
+/// Whether an option begins like one of those that the operator has dropped.
+pub(crate) fn is_dropped(option: &str, dropped: &[String]) -> bool {
+    dropped.iter().any(|it| option.starts_with(it))
+}

@@ -50,6 +50,9 @@ pub struct LaunchTarget<'a> {
     pub old_config: &'a str,
     /// Where [`LaunchPlan::environment`] will be.
     pub environment_file: &'a str,
+    /// The text of that file from an earlier change of the release, or empty. The broker may still use files of that
+    /// release.
+    pub earlier_environment: &'a str,
     /// Options for Java that it gets beside its own.
     pub added_options: &'a [String],
     /// The beginnings of options that it loses.
@@ -62,7 +65,7 @@ impl LaunchTarget<'_> {
     }
 
     pub(crate) fn drops(&self, option: &str) -> bool {
-        self.dropped_options.iter().any(|it| option.starts_with(it))
+        crate::java_options::is_dropped(option, self.dropped_options)
     }
 }
 
@@ -139,7 +142,7 @@ impl LaunchPlan {
             None => (render_launcher(&process.context, target), String::new()),
         };
         Self {
-            environment: render_environment(&lines, process, supplied),
+            environment: render_environment(&lines, process, supplied, target),
             variable_names: lines.iter().map(|(name, _)| (*name).to_owned()).collect(),
             class_path: variables.get("CLASSPATH").cloned().unwrap_or_default(),
             logging_file: find_own_logging_file(process),

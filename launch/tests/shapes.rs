@@ -59,6 +59,7 @@ fn derive(process: &JavaProcess, service: Option<&BrokerService>) -> LaunchPlan 
         config: "/own/file",
         old_config: "/etc/server.properties",
         environment_file: "/own/env",
+        earlier_environment: "# The old release was in /opt/older",
         added_options: &[],
         dropped_options: &["-Ddropped".to_owned()],
     };
@@ -292,10 +293,10 @@ fn a_controller_gets_the_brokers_exporter_and_a_heap_that_fits() {
 #[test]
 fn only_what_is_in_force_holds_on_to_the_old_release() {
     let plan = derive(&process("-Dkafka.logs.dir=/opt/kafka/bin/../logs", ""), Some(&service(START, "")));
-    let unit = format!(
-        "[Service]\n{START}\nEnvironment=A=file:/opt/kafka/jaas B=/opt/kafka_4\n# /k.service.d/{DROP_IN}\n{}",
-        plan.starter
-    );
+    let unit = format!("[Service]\n{START}\nEnvironment=A=file:/opt/kafka/jaas B=/opt/kafka_4 C=/opt/older/log4j\n# /k.service.d/{DROP_IN}\n{}", plan.starter);
     let text = ServiceUnit::parse_with_ours("k.service", &unit).render_settings() + &plan.environment;
-    assert_eq!(list_mentions(&text, &find_old_release(&plan.environment)), ["/opt/kafka/jaas", "/opt/old/logs"]);
+    assert_eq!(
+        list_mentions(&text, &find_old_release(&plan.environment)),
+        ["/opt/kafka/jaas", "/opt/older/log4j", "/opt/old/logs"]
+    );
 }

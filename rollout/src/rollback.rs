@@ -205,6 +205,9 @@ impl Rollout<'_> {
             Failure::failed("the cluster is back on ZooKeeper, but zk2kraft was not removed everywhere"),
             &left,
         )?;
+        if survey.seen_brokers().any(|(_, it)| it.file.is_upgraded()) {
+            self.console.print("The brokers keep Kafka 3.9, with its drop-in and the lines in their files: docs/guides/old-releases.md says how to undo that too.");
+        }
         let rest = if warnings.is_empty() {
             "and zk2kraft is removed from its machines"
         } else {

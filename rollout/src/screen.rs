@@ -40,7 +40,9 @@ fn render_screen(survey: &ClusterSurvey, name_log_command: impl Fn(NodeId) -> Op
     let mut marks = ["now", "next"].into_iter();
     let width = list_stages(route).map(|it| it.name().as_str().len() + 1).max().unwrap_or_default();
     for stage in list_stages(route) {
-        let is_done = now.is_none_or(|now| stage.name() < now);
+        // A rollback does not undo the upgrade.
+        let is_done =
+            now.is_none_or(|now| stage.name() < now) || stage.name() == StageName::Upgrade && stage.is_done(survey);
         let mark = if is_done { "done" } else { marks.next().unwrap_or_default() };
         lines.push(
             format!("{mark:<5} {:<width$} {}", stage.name().as_str(), stage.describe(survey, is_done))

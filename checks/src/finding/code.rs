@@ -199,7 +199,7 @@ codes! {
     PortClosed = "PORT_CLOSED", Blocker,
         "a broker's machine can't connect to a controller's, or that can't connect to another, to a broker, or to any server of ZooKeeper";
     LaunchUncertain = "LAUNCH_UNCERTAIN", Blocker,
-        "a command of a broker's service seems to need ZooKeeper, or to write the old file. It can be accepted by name";
+        "a command of a broker's service seems to need ZooKeeper, or to write the old file; or configuration management may take out lines that the broker needs. It can be accepted by name";
     LaunchDiffers = "LAUNCH_DIFFERS", Blocker,
         "with the new release a broker lacks heap, an agent, a port or a log file that it had. It can be accepted by name";
     OldLaunchFails = "OLD_LAUNCH_FAILS", Blocker,

@@ -289,6 +289,29 @@ impl<'a> BrokerHost<'a> {
         BrokerCounters::of(&self.found.machine.run(&script).await.map_err(MissingFact::new)?)
     }
 
+    /// For the routes that add lines to the operator's file. A broker that is restarted without them would speak
+    /// another protocol than the others, or would not register.
+    pub(crate) async fn inspect_configuration_management(&self) -> MachineFault {
+        let output =
+            match self.found.machine.run(&self.script().then(shell_command!("find_configuration_management"))).await {
+                Ok(output) => output,
+                Err(failure) => return describe_failure(&failure),
+            };
+        let cause = "for its extra restart on ZooKeeper, lines are added to its present file".to_owned();
+        let remedy = "pause your configuration management until the broker runs in KRaft mode".to_owned();
+        match output
+            .text("managers")
+            .lines()
+            .next()
+            .or(output.has("generated").then_some("the tool that generates that file"))
+        {
+            Some(manager) => {
+                MachineFault::LaunchUncertain { cause: format!("{cause}, and {manager} may take them out"), remedy }
+            }
+            None => MachineFault::LaunchChanges { cause, remedy },
+        }
+    }
+
     fn begin_lock_out(&self) -> ShellScript {
         self.script().then(shell_command!("lock_out_zookeeper_mode{}", self.quote_log_dirs()))
     }
@@ -466,19 +489,19 @@ mod on_files {
     }
 
     #[tokio::test]
-    async fn the_release_from_before_kafka_3_9_is_remembered_too() {
+    async fn a_stopped_broker_that_was_switched_before_gets_a_new_metadata_log() {
         let folder = tempfile::tempdir().unwrap();
-        let home = folder.path().join("file-1");
-        fs::create_dir(&home).and(fs::write(folder.path().join("meta.properties"), "")).unwrap();
-        fs::write(home.join(INTERIM_ENVIRONMENT_FILE), "# The old release was in /2.8\n").unwrap();
+        let [home, log] = ["file-1", PARTITION_DIR].map(|name| folder.path().join(name));
+        fs::create_dir(&home).and(fs::create_dir(&log)).unwrap();
+        fs::write(folder.path().join("meta.properties"), "")
+            .and(fs::write(home.join("server.properties"), ""))
+            .unwrap();
         let script = begin_switch(&folder.path().join("file"))
             .with("log_dir", folder.path())
-            .with("new_starter", encode("start"))
-            .with("new_environment", encode("# The old release was in /3.9\n"))
-            .then(shell_command!("starter_mode=755; switch_to_kraft_mode ''"));
+            .with("metadata_log", &log)
+            .then(shell_command!("switch_to_kraft_mode ''"));
         RemoteMachine::new("env", "b1").unwrap().run(&script).await.unwrap();
-        let written = fs::read_to_string(home.join(launch::ENVIRONMENT_FILE)).unwrap();
-        assert_eq!(launch::find_old_release(&written), ["/3.9", "/2.8"]);
+        assert!(!log.exists());
     }
 
     #[tokio::test]

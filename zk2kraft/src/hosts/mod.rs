@@ -29,5 +29,6 @@ pub(crate) use self::canary::inspect_canary;
 pub(crate) use self::controller::{ControllerHost, OwnProgram};
 pub(crate) use self::counters::BrokerCounters;
 pub(crate) use self::inspection::describe_failure;
+pub(crate) use self::launch::describe_first_restart;
 pub(crate) use self::switch::BrokerSwitch;
 pub(crate) use self::units::{controller_unit, locate_kafka_unit};

@@ -211,18 +211,15 @@ switch_to_kraft_mode() {
         stage_private "$kraft_config"
     fi
     if [ -n "$new_starter" ]; then
-        # After a restart into Kafka 3.9 there are two old releases, and the process shows only the second.
-        new_environment=$({ decode "$new_environment" && grep -s '^# The old release was in ' "$home/kafka-3.9-env.sh"; } | base64)
         stage_unless_edited "$environment" "$user" 600 "$new_environment"
         stage_unless_edited "$starter" "$(id -un)" "$starter_mode" "$new_starter"
     fi
     commit "$copies/process" "$copies/old.properties"
-    find_process "$config"
-    old_pid=$pid
     stop_broker
     require_topic_ids "$@"
-    # Without our drop-in it has run on ZooKeeper again, so its copy of the metadata log lacks the replicas that it has got since.
-    if [ -n "$old_pid" ] && [ -f "$kraft_config" ] && is_metadata_log "$metadata_log"; then rm -rf "$metadata_log"; fi
+    # Since an earlier switch it may have run on ZooKeeper, without our drop-in. The controllers then turn it away until its copy of the
+    # metadata log is gone. It fetches a new one.
+    if [ -f "$kraft_config" ] && is_metadata_log "$metadata_log"; then rm -rf "$metadata_log"; fi
     commit "$copies/server.properties" "$copies/${environment##*/}" "$environment" "$copies/${starter##*/}" "$kraft_config" "$starter"
     reload
     run_command "$start"

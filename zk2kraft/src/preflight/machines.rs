@@ -11,10 +11,11 @@ use kafka_config::{Properties, SecurityProtocol, differences};
 use metadata_core::brokers::BrokerPresence;
 use metadata_core::id::NodeId;
 use metadata_core::image::ListenerEndpoint;
+use rollout::broker_file::select_migration_settings;
 
 use super::log_directories::check_log_directories;
 use crate::export::BrokerLogs;
-use crate::hosts::{BrokerHost, ControllerHost, OwnProgram, describe_failure};
+use crate::hosts::{BrokerHost, ControllerHost, OwnProgram, describe_failure, describe_first_restart};
 use crate::machine::PARALLEL_MACHINES_MAX;
 use crate::setup::{FILE_NAME, MigrationSetup, QUORUM};
 
@@ -130,15 +131,27 @@ impl BrokerInspection<'_> {
             host.config().keep_behaviour_of(release, new);
         }
         let (mut machine, mut dirs) = host.inspect(new.as_ref().and_then(|it| it.as_ref().ok()), self.addresses).await;
+        if let Some(Ok(new)) = new.as_ref().filter(|_| self.setup.file.brokers.migration_mode) {
+            let added = select_migration_settings(id, host.config().written(), new);
+            machine.changes.splice(..0, describe_first_restart(&host, "with migration settings", &added));
+        }
         machine.faults.extend(new.and_then(Result::err).map(|error| MachineFault::ConfigRefused(error.to_string())));
         if let Some(release) = interim {
             machine.faults.extend(host.inspect_interim_release(release).await);
+            if let Some((old, protocol)) = self
+                .facts
+                .brokers
+                .releases
+                .get(&id)
+                .filter(|it| it.needs_agent())
+                .zip(self.facts.brokers.protocols.get(&id))
+            {
+                let added = host.config().list_lines_for_upgrade(*old, *protocol);
+                machine.changes.splice(..0, describe_first_restart(&host, &format!("with {release}"), &added));
+            }
         }
         if interim.is_some() || self.setup.file.brokers.migration_mode {
-            machine.faults.push(MachineFault::LaunchChanges {
-                cause: "for its extra restart on ZooKeeper, lines are added to its present file".to_owned(),
-                remedy: "pause your configuration management until the broker runs in KRaft mode".to_owned(),
-            });
+            machine.faults.push(host.inspect_configuration_management().await);
         }
         if !host.is_running() {
             let cause = format!("no broker there was started with {}", host.config_location());

@@ -80,7 +80,7 @@ impl BrokerHost<'_> {
         let mut script = script
             .with("release", release)
             .with("named_java", java.unwrap_or_default())
-            .then(shell_command!("read_launch"));
+            .then(shell_command!("read_launch {}", INTERIM_ENVIRONMENT_FILE));
         for (number, program) in programs.iter().enumerate() {
             script = script.then(shell_command!("emit_script script-{} {}", number, program));
         }
@@ -96,6 +96,7 @@ impl BrokerHost<'_> {
         });
         let environment_file = format!("{}/{environment_file}", brokers.directory_of(self.id));
         let target = LaunchTarget {
+            earlier_environment: &output.text("interim-environment"),
             release,
             jars: &Vec::from_iter(output.text("jars").lines().map(str::to_owned)),
             java: parse_java(&output)?,

@@ -43,6 +43,13 @@ fn compare_command_lines(launch: &BrokerLaunch, tried: &JavaProcess) -> Vec<Stri
     lines
 }
 
+/// The same for a restart on ZooKeeper, for which the operator's file gets the `added` settings.
+pub(crate) fn describe_first_restart(host: &BrokerHost<'_>, purpose: &str, added: &Properties) -> Vec<String> {
+    let path = host.file.brokers.config.replace("{id}", "ID");
+    [vec![format!("first a restart {purpose}, for which {path} gets")], compare_settings(&Properties::new(), added)]
+        .concat()
+}
+
 /// `tried` is the command line of the trial.
 pub(crate) fn describe_changes(
     host: &BrokerHost<'_>,
@@ -51,8 +58,9 @@ pub(crate) fn describe_changes(
     tried: Option<&JavaProcess>,
 ) -> Vec<String> {
     let (brokers, id) = (&host.file.brokers, host.id);
-    let mut lines =
-        vec![format!("new {}, from {}, which stays as it is", brokers.kraft_config_of(id), brokers.config_of(id))];
+    let is_extended = brokers.migration_mode || brokers.interim_release.is_some();
+    let rest = if is_extended { "" } else { ", which stays as it is" };
+    let mut lines = vec![format!("new {}, from {}{rest}", brokers.kraft_config_of(id), brokers.config_of(id))];
     lines.extend(compare_settings(host.config().written(), new));
     let overrides = Vec::from_iter(host.found.process.iter().flat_map(|it| &it.overrides).map(|(key, _)| key.as_str()));
     lines.extend((!overrides.is_empty()).then(|| format!("    and what --override has set: {}", overrides.join(", "))));

@@ -1,6 +1,7 @@
 //! Derives, tries and writes the service of Kafka's controller.
 
 use controller::failure::Failure;
+use kafka_config::kraft_mode::KafkaRelease;
 use launch::{ControllerLaunch, JavaProcess, MetricsExporter};
 use metadata_core::id::NodeId;
 use metadata_core::shell_command;
@@ -74,7 +75,7 @@ impl ControllerHost<'_> {
             id: self.id.0,
             user: &controllers.user,
             release: &self.file.brokers.release,
-            has_log4j_2: read_release(&output).is_some_and(|it| !it.starts_with("3.")),
+            has_log4j_2: read_release(&output).is_some_and(|it| it.parse().is_ok_and(|it: KafkaRelease| it.is_4())),
             java_home: &parse_java(&output)?.home,
             config: &controllers.kafka_file(self.id),
             folder,
@@ -109,8 +110,12 @@ impl ControllerHost<'_> {
             &variables,
             &shell_command!("{}/bin/kafka-server-start.sh trial", self.file.brokers.release),
         );
-        let TrialOutcome::Failed(why) = TrialOutcome::of(&self.machine.run(&script.then(call)).await?, &none) else {
-            return Ok(());
+        let why = match TrialOutcome::of(&self.machine.run(&script.then(call)).await?, &none) {
+            TrialOutcome::Launched(_) => return Ok(()),
+            TrialOutcome::PortInUse => {
+                "it needs a port that is in use, such as a JMX_PORT in the release's scripts".to_owned()
+            }
+            TrialOutcome::Failed(why) => why,
         };
         Err(Failure::blocked(format!("the launch of Kafka's controller was tried on {}, and has failed", self.host()))
             .why(why)
