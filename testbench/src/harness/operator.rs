@@ -120,7 +120,7 @@ impl<'a> RunningCommand<'a> {
     }
 
     /// The whole lines that it has printed since the last call.
-    pub(super) fn take_new_lines(&mut self) -> Vec<String> {
+    pub(crate) fn take_new_lines(&mut self) -> Vec<String> {
         let printed = std::fs::read_to_string(&self.output).unwrap_or_default();
         let lines = printed.split_inclusive('\n').skip(self.lines_taken).filter_map(|line| line.strip_suffix('\n'));
         let lines: Vec<_> = lines.map(str::to_owned).collect();

@@ -27,6 +27,8 @@ pub enum InteropPart {
     Combined,
     /// Brokers start in KRaft mode with configurations of all kinds, and clients can use their listeners as before
     Configurations,
+    /// What a migration costs beside plain restarts
+    Cost,
     /// Kafka 3.9's own controller migrates the same ZooKeeper, and both logs have the same content
     Differential,
     /// Disks, brokers, networks and ZooKeeper fail while our controllers govern, and no message is lost
@@ -112,6 +114,7 @@ impl InteropPart {
             Self::Clients => "clients",
             Self::Combined => "combined",
             Self::Kinds => "kinds",
+            Self::Cost => "cost",
             Self::Configurations => "configurations",
             Self::Differential => "differential",
             Self::Faults => "faults",
@@ -151,6 +154,7 @@ impl InteropPart {
             Self::Combined => COMBINED.run(lab, &options.scenarios, options.quick).await,
             Self::Kinds => KINDS.run(lab, &options.scenarios, options.quick).await,
             Self::Configurations => configurations::run(lab, &options).await,
+            Self::Cost => rollout::measure_cost(lab, &options.scenarios).await,
             Self::Differential => differential::run(lab, options).await,
             Self::Faults => FAULTS.run(lab, &options.scenarios, options.quick).await,
             Self::Hostile => ATTACKS.run(lab, &options.scenarios, options.quick).await,

@@ -67,6 +67,8 @@ enum InteropCommand {
     Hostile(ScenarioArgs),
     /// Migrate brokers that were installed from tutorials, packages and roles, and go through the day after; needs root
     Installations(ScenarioArgs),
+    /// Time a migration beside plain restarts of the same cluster; needs root
+    Cost(ScenarioArgs),
     /// Have Kafka's tools read our logs and snapshots, and boot a KRaft cluster from an exported directory
     KafkaReads,
     /// Run Apache Kafka's own integration tests with our controller in place of Kafka's
@@ -324,6 +326,7 @@ impl InteropArgs {
             Some(InteropCommand::Combined(_)) => vec![InteropPart::Combined],
             Some(InteropCommand::Kinds(_)) => vec![InteropPart::Kinds],
             Some(InteropCommand::Differential) => vec![InteropPart::Differential],
+            Some(InteropCommand::Cost(_)) => vec![InteropPart::Cost],
             Some(InteropCommand::Faults(_)) => vec![InteropPart::Faults],
             Some(InteropCommand::Hostile(_)) => vec![InteropPart::Hostile],
             Some(InteropCommand::Installations(_)) => vec![InteropPart::Installations],
@@ -359,6 +362,7 @@ pub(crate) async fn run(args: InteropArgs, shell: &Shell) -> VerbResult {
             InteropCommand::Clients(chosen)
             | InteropCommand::Combined(chosen)
             | InteropCommand::Kinds(chosen)
+            | InteropCommand::Cost(chosen)
             | InteropCommand::Faults(chosen)
             | InteropCommand::Hostile(chosen)
             | InteropCommand::Installations(chosen)

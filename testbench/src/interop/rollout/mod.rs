@@ -7,6 +7,7 @@
 mod broker;
 mod cases;
 mod cluster;
+mod cost;
 mod day_after;
 mod held_restart;
 mod installations;
@@ -68,4 +69,13 @@ async fn play(
         run.step(failure);
     }
     ended
+}
+
+/// `interop cost`.
+pub(super) async fn measure_cost(lab: &InteropLab, options: &ScenarioOptions) -> Result<PartFindings, Failure> {
+    if let Some(obstacle) = machines::find_obstacle().await? {
+        return Err(Failure::failed(obstacle));
+    }
+    let program = crate::subprocess::find_tested_program(options.program.as_deref())?;
+    cost::run(&ScenarioRun::new(InteropLab::new(lab.shell())?, "cost", &program, false)?).await
 }

@@ -12,7 +12,8 @@ mod two_operators;
 use controller::failure::Failure;
 use futures::future::LocalBoxFuture;
 
-use super::cluster::ClusterLayout::{self, Compact, MigrationMode, Usual, WithAgent};
+use super::cluster::ClusterLayout::{self, Compact, MigrationMode, Mixed, Usual, WithAgent};
+use super::cluster::MixedCluster;
 use super::site::RolloutSite;
 use crate::interop::scenario::{FaultScenario, ScenarioCatalog};
 
@@ -138,6 +139,14 @@ pub(in crate::interop) const ROLLOUT: ScenarioCatalog<RolloutStory> = ScenarioCa
             name: "open-permit",
             labels: &["D5"],
             run: (WithAgent, |it| Box::pin(two_operators::roll_back_before_restart(it))),
+        },
+        FaultScenario {
+            name: "interim-release",
+            labels: &[],
+            run: (
+                Mixed(MixedCluster { shapes: &["tutorial"; 3], has_ensemble: false, is_secured: false, is_old: true }),
+                |it| Box::pin(crossing::go_by_interim_release(it)),
+            ),
         },
         FaultScenario {
             name: "migration-mode",

@@ -91,7 +91,21 @@ pub(super) async fn remove_drop_in(site: &RolloutSite<'_>) -> Result<(), Failure
     site.broker(1).ask("remove-drop-in").await?;
     site.broker(1).restart().await?;
     site.check_releases(&[]).await?;
-    site.go_half_way().await?;
+
+    site.run.step("it is put back by hand, and the broker's metadata log lacks a topic that only this broker has");
+    let (broker, client) = (site.broker(1), &site.cluster.client);
+    client.create_topic(2, "meanwhile", &[&[1]]).await?;
+    client.write(2, "meanwhile", 0, 100).await?;
+    broker.stop().await?;
+    broker.ask("restore-drop-in").await?;
+    broker.ask("start").await?;
+    let names_log = async || site.attempt("status").await.is_ok_and(|it| it.text.contains("__cluster_metadata-0"));
+    let is_named = holds_within(STEP_MAX, names_log).await;
+    site.run.check("`status` names the outdated log", is_named, site.attempt("status").await?);
+    site.migrate("--brokers 1 --despite-partitions").await?;
+    site.check_releases(&[1]).await?;
+    client.reassign(2, "meanwhile", &[1, 2, 3]).await?;
+    site.cluster.wait_until_in_sync().await?;
 
     site.run.step("it is removed again, without a restart");
     site.broker(1).ask("remove-drop-in").await?;

@@ -1,0 +1,170 @@
+//! What the operator waits for: a migration beside plain restarts of the same cluster.
+
+use std::cell::RefCell;
+use std::convert::Infallible;
+use std::time::Duration;
+
+use controller::failure::Failure;
+use futures::future::{join, try_join_all};
+use futures::stream::{FuturesUnordered, StreamExt as _};
+use serde::Serialize;
+use tokio::time::{Instant, interval, sleep};
+
+use super::cluster::{ClusterLayout, ORDERS, SharedCluster};
+use super::site::RolloutSite;
+use crate::harness::{ScenarioRun, wait_until};
+use crate::interop::PartFindings;
+
+const PROBE_INTERVAL: Duration = Duration::from_millis(200);
+const OUTPUT_INTERVAL: Duration = Duration::from_millis(50);
+
+/// Times in seconds. The lists have an entry for each broker.
+#[derive(Serialize)]
+struct MigrationCost {
+    restarts_on_zookeeper: Vec<f64>,
+    restarts_as_kafka_4: Vec<f64>,
+    /// From the return of the broker before, so that all of our work in between counts.
+    turns: Vec<f64>,
+    migration: f64,
+    without_controller_at_takeover: f64,
+    without_controller_at_hand_over: f64,
+    start_of_kafkas_controllers: f64,
+}
+
+/// The moments at which a controller has answered a client.
+#[derive(Default)]
+struct ControllerProbe(RefCell<Vec<Instant>>);
+
+impl ControllerProbe {
+    /// Only a controller refuses a topic because it exists. No request waits for another, which may hang.
+    async fn run(&self, cluster: &SharedCluster) -> Infallible {
+        let (mut requests, mut ticks) = (FuturesUnordered::new(), interval(PROBE_INTERVAL));
+        loop {
+            tokio::select! {
+                _ = ticks.tick() => requests.push(cluster.client.try_create_topic(2, ORDERS, &[&[1]])),
+                Some(answer) = requests.next() => {
+                    if answer.is_err_and(|it| it.what().contains("TopicAlreadyExists")) {
+                        self.0.borrow_mut().push(Instant::now());
+                    }
+                }
+            }
+        }
+    }
+
+    fn find_longest_silence(&self, from: Instant, to: Instant) -> f64 {
+        let answers = self.0.borrow().iter().copied().filter(|it| (from..to).contains(it)).collect();
+        list_intervals(&[vec![from], answers, vec![to]].concat()).into_iter().fold(0.0, f64::max)
+    }
+
+    async fn wait_for_answer(&self) -> Result<(), Failure> {
+        let now = Some(Instant::now());
+        wait_until("a controller answers", async || self.0.borrow().last().copied() > now).await
+    }
+}
+
+fn list_intervals(moments: &[Instant]) -> Vec<f64> {
+    moments.windows(2).map(|it| (it[1] - it[0]).as_secs_f64()).collect()
+}
+
+async fn time_rolling_restart(site: &RolloutSite<'_>) -> Result<Vec<f64>, Failure> {
+    site.run.step("a plain rolling restart");
+    let mut moments = vec![Instant::now()];
+    for broker in site.brokers() {
+        broker.restart().await?;
+        moments.push(Instant::now());
+    }
+    Ok(list_intervals(&moments))
+}
+
+/// Returns when the first broker's turn began, and when each broker was back.
+async fn time_migration(site: &RolloutSite<'_>) -> Result<Vec<Instant>, Failure> {
+    let (mut migrate, mut moments) = (site.spawn("migrate --yes")?, Vec::new());
+    while !migrate.has_ended() {
+        for line in migrate.take_new_lines() {
+            moments
+                .extend((line.contains("are fit for KRaft mode") || line.contains("is back after")).then(Instant::now));
+            site.run.step(line);
+        }
+        sleep(OUTPUT_INTERVAL).await;
+    }
+    let output = migrate.finish().await?;
+    match output.succeeded() && moments.len() == site.brokers().count() + 1 {
+        true => Ok(moments),
+        false => Err(Failure::failed("`migrate` has not taken each broker across").why(output.to_string())),
+    }
+}
+
+async fn time_start_of_controllers(site: &RolloutSite<'_>, probe: &ControllerProbe) -> Result<f64, Failure> {
+    let command_all = async |verb| {
+        let script = format!("cd /etc/systemd/system; systemctl {verb} kafka-controller-*.service");
+        try_join_all(site.cluster.layout.controller_hosts().map(|host| site.run_on(host, &script))).await
+    };
+    site.run.step("Kafka's controllers are stopped, and started together");
+    command_all("stop").await?;
+    let began = Instant::now();
+    command_all("start").await?;
+    probe.wait_for_answer().await?;
+    Ok(probe.find_longest_silence(began, Instant::now()))
+}
+
+async fn measure(site: &RolloutSite<'_>, probe: &ControllerProbe) -> Result<MigrationCost, Failure> {
+    site.ask_brokers("drop-requirement").await?;
+    let restarts_on_zookeeper = time_rolling_restart(site).await?;
+    site.init().await?;
+    probe.wait_for_answer().await?;
+    let (began, turns, ended) = (Instant::now(), time_migration(site).await?, Instant::now());
+    Ok(MigrationCost {
+        restarts_on_zookeeper,
+        turns: list_intervals(&turns),
+        migration: (ended - began).as_secs_f64(),
+        without_controller_at_takeover: probe.find_longest_silence(began, turns[0]),
+        without_controller_at_hand_over: probe.find_longest_silence(turns[turns.len() - 1], ended),
+        restarts_as_kafka_4: time_rolling_restart(site).await?,
+        start_of_kafkas_controllers: time_start_of_controllers(site, probe).await?,
+    })
+}
+
+impl MigrationCost {
+    fn report(&self) -> PartFindings {
+        let [old, new, turns] =
+            [&self.restarts_on_zookeeper, &self.restarts_as_kafka_4, &self.turns].map(|it| it.iter().sum::<f64>());
+        let (hand_over, start) = (self.without_controller_at_hand_over, self.start_of_kafkas_controllers);
+        let mut findings = PartFindings::new();
+        for (label, seconds) in [
+            ("a plain rolling restart on ZooKeeper", old),
+            ("a plain rolling restart as Kafka 4", new),
+            ("all of `migrate`", self.migration),
+            ("  the brokers' turns", turns),
+            ("    our own share for each broker", (turns - new) / self.turns.len() as f64),
+            ("  the fixed part", self.migration - turns),
+            ("without a controller at the takeover", self.without_controller_at_takeover),
+            ("without a controller at the hand-over", hand_over),
+            ("a start of Kafka's controllers alone", start),
+        ] {
+            findings.add_line(format!("{label:<48}{seconds:6.1} s"));
+        }
+        for (field, label, ratio) in [
+            ("migration_ratio", "`migrate` / rolling restart as Kafka 4", self.migration / new),
+            ("turn_ratio", "turn / restart as Kafka 4 (goal: 1.2)", turns / new),
+            ("hand_over_ratio", "hand-over / start of controllers (goal: 1.2)", hand_over / start),
+        ] {
+            findings.add_line(format!("{label:<48}{ratio:7.2}"));
+            findings.add_field(field, ratio);
+        }
+        findings.add_field("times", self);
+        findings
+    }
+}
+
+/// A goal that is missed is not a failure, because times depend on the machine's other work.
+pub(super) async fn run(run: &ScenarioRun) -> Result<PartFindings, Failure> {
+    let (cluster, probe) = (SharedCluster::start(run, ClusterLayout::Compact).await?, ControllerProbe::default());
+    let site = RolloutSite { run, cluster: &cluster };
+    let mut findings = tokio::select! {
+        cost = measure(&site, &probe) => cost?.report(),
+        (never, _) = join(cluster.produce(), probe.run(&cluster)) => match never {},
+    };
+    site.check_messages(0).await;
+    run.checks().into_iter().filter(|it| !it.holds).for_each(|it| findings.add_problem(it.seen));
+    Ok(findings)
+}
