@@ -293,7 +293,10 @@ fn a_controller_gets_the_brokers_exporter_and_a_heap_that_fits() {
 #[test]
 fn only_what_is_in_force_holds_on_to_the_old_release() {
     let plan = derive(&process("-Dkafka.logs.dir=/opt/kafka/bin/../logs", ""), Some(&service(START, "")));
-    let unit = format!("[Service]\n{START}\nEnvironment=A=file:/opt/kafka/jaas B=/opt/kafka_4 C=/opt/older/log4j\n# /k.service.d/{DROP_IN}\n{}", plan.starter);
+    let unit = format!(
+        "[Service]\n{START}\nEnvironment=A=file:/opt/kafka/jaas B=/opt/kafka_4 C=/opt/older/log4j\n# /k.service.d/{DROP_IN}\n{}",
+        plan.starter
+    );
     let text = ServiceUnit::parse_with_ours("k.service", &unit).render_settings() + &plan.environment;
     assert_eq!(
         list_mentions(&text, &find_old_release(&plan.environment)),

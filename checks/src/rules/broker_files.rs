@@ -66,6 +66,20 @@ pub(super) fn unconvertible_settings(facts: &ClusterFacts) -> Vec<Finding> {
     facts.brokers.files.iter().flat_map(|file| check_file(file, facts)).collect()
 }
 
+pub(super) fn unsupported_directories(ClusterFacts { brokers, controllers, .. }: &ClusterFacts) -> Vec<Finding> {
+    let version = controllers.metadata_version;
+    let finding = |file: &BrokerFile| {
+        let cause = format!("several log.dirs, which metadata version {version} does not support");
+        let remedy = format!(
+            "set {}=3.7-IV2 or later for the controllers; if they have been started, roll back first",
+            keys::METADATA_VERSION
+        );
+        Finding::new(Code::MetadataVersion, file.subject(), cause, remedy)
+    };
+    let is_unsupported = |file: &&BrokerFile| file.config.log_dirs().len() > 1 && !version.supports_directories();
+    brokers.files.iter().filter(is_unsupported).map(finding).collect()
+}
+
 /// In KRaft mode the controllers decide how long a broker may be silent, for example during a garbage collection.
 pub(super) fn shorter_sessions(ClusterFacts { brokers, controllers, .. }: &ClusterFacts) -> Vec<Finding> {
     let on_zookeeper = brokers.files.iter().filter(|file| file.config.get("process.roles").is_none());
@@ -81,7 +95,7 @@ pub(super) fn shorter_sessions(ClusterFacts { brokers, controllers, .. }: &Clust
 }
 
 fn check_file(file: &BrokerFile, facts: &ClusterFacts) -> Vec<Finding> {
-    let (config, version) = (&file.config, facts.controllers.metadata_version);
+    let config = &file.config;
     let found = |code, cause: String, remedy: &str| Finding::new(code, file.subject(), cause, remedy);
     let generated = config.id().is_none().then(|| {
         let cause = match config.get("broker.id") {
@@ -100,10 +114,6 @@ fn check_file(file: &BrokerFile, facts: &ClusterFacts) -> Vec<Finding> {
     let refused = find_refusals(&converted).into_iter().map(|cause| {
         let cause = format!("a broker in KRaft mode would not start with these settings: {cause}");
         found(Code::BrokerConfigRefused, cause, "change that in the file before the broker's restart")
-    });
-    let directories = (config.log_dirs().len() > 1 && !version.supports_directories()).then(|| {
-        let cause = format!("several log.dirs, which metadata version {version} does not support");
-        found(Code::MetadataVersion, cause, "start with metadata version 3.7-IV2 or later")
     });
     // The comparison with the controllers' settings reports plug-ins.
     let ignored = find_ignored_settings(|key| config.get(key)).into_iter().filter(|(key, _)| !is_compared(key)).map(
@@ -127,7 +137,7 @@ fn check_file(file: &BrokerFile, facts: &ClusterFacts) -> Vec<Finding> {
         let cause = format!("{}: {}", advice.setting, advice.why);
         found(Code::SettingGone, cause, &remedy)
     });
-    generated.into_iter().chain(refused).chain(directories).chain(ignored).chain(gone).collect()
+    generated.into_iter().chain(refused).chain(ignored).chain(gone).collect()
 }
 
 #[cfg(test)]

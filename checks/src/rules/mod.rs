@@ -103,6 +103,7 @@ const RULES: &[(CheckRule, FactSource, &[CheckStage])] = {
         (metadata::dynamic_reporters, Metadata, &[Report]),
         (broker_files::log_directories, Settings, &[Report]),
         (broker_files::unconvertible_settings, Settings, &[Report]),
+        (broker_files::unsupported_directories, Settings, &[Restart, Report]),
         (broker_files::shorter_sessions, Settings, &[]),
         (machines::faults, Machines, &[Restart]),
         (machines::full_disks, Machines, &[Restart]),

@@ -63,6 +63,8 @@ pub struct RestartBaseline {
     /// The broker's replicas, as in `orders-0`, if they may lack their topic's id on disk. Kafka 2.8 leaves it behind when it moves a
     /// replica to another disk, and writes it again at its controller's next request.
     pub replicas_to_check: BTreeSet<String>,
+    /// The level of the log's `metadata.version`, if the log has one yet.
+    pub metadata_level: Option<i16>,
 }
 
 /// How the listeners of a broker answered.
@@ -296,6 +298,7 @@ impl RestartTracker {
             topics.iter().flat_map(|it| it.all_partitions()).filter(|(_, partition)| partition.replicas.contains(&id));
         let replicas_to_check =
             own.filter_map(|(key, _)| Some(format!("{}-{}", topics?.name(key.topic_id)?, key.partition))).collect();
+        let metadata_level = image.features().metadata_version().map(|it| it.level());
         let registered = image.cluster().broker(id);
         let endpoint = registered.and_then(|broker| broker.endpoints.get(&self.inter_broker_listener));
         let Some(broker) = registered.filter(|broker| !broker.fenced) else {
@@ -307,6 +310,7 @@ impl RestartTracker {
                 silent: Vec::new(),
                 old_release,
                 replicas_to_check,
+                metadata_level,
             };
         };
         let mut before = try_listeners(&*self.security.network(), broker, |_| true).await;
@@ -334,7 +338,15 @@ impl RestartTracker {
             Some(endpoint) => read_start_settings(endpoint, id, &self.security).await.map_err(MissingFact::new),
             None => Err(MissingFact::new(format!("it has no listener {}", self.inter_broker_listener))),
         };
-        RestartBaseline { needed_at_start, started_with, controller, silent, old_release, replicas_to_check }
+        RestartBaseline {
+            needed_at_start,
+            started_with,
+            controller,
+            silent,
+            old_release,
+            replicas_to_check,
+            metadata_level,
+        }
     }
 
     /// Tries the listeners of restarted brokers, of each process until they have answered as before.

@@ -10,6 +10,7 @@ use kafka_config::controller_config::keys;
 use kafka_config::kraft_mode::{KafkaRelease, TargetRelease, allowed_urls_option, find_refusals, in_kraft_mode};
 use kafka_config::{BrokerConfig, BrokerRelease, Properties};
 use metadata_core::id::NodeId;
+use metadata_core::metadata_version::MetadataVersion;
 use store_kraft::log::BrokerDir;
 
 use super::checks::{
@@ -164,6 +165,8 @@ impl<'a> RestartGate<'a> {
         let controller = self.read_controller_file()?;
         self.facts = describe_settings(id, old, &before.needed_at_start, &controller);
         self.facts.controllers.target = find_target(&controller);
+        self.facts.controllers.metadata_version = (before.metadata_level.and_then(MetadataVersion::from_level))
+            .ok_or_else(|| self.explain_failed_conversion("the controllers' log has no metadata version yet"))?;
         let mut new = in_kraft_mode(id, &old.clone().with_settings(&before.needed_at_start), &controller)
             .map_err(|error| self.explain_failed_conversion(format!("the controller's configuration: {error}")))?;
         if let Some(release) = before.old_release {
@@ -292,6 +295,22 @@ mod on_files {
             silent: Vec::new(),
             old_release: Some(BrokerRelease::V2_8),
             replicas_to_check: replicas.iter().map(|it| (*it).to_owned()).collect(),
+            metadata_level: Some(MetadataVersion::LATEST_PRODUCTION.level()),
+        }
+    }
+
+    #[tokio::test]
+    async fn several_log_directories_need_a_metadata_version_that_supports_them() {
+        for (dirs, version, is_refused) in
+            [("/absent/a,/absent/b", "3.6", true), ("/absent/a,/absent/b", "3.7", false), ("/absent/a", "3.6", false)]
+        {
+            let old = BrokerConfig::parse(&format!("log.dirs={dirs}")).unwrap();
+            let metadata_level = Some(version.parse::<MetadataVersion>().unwrap().level());
+            let baseline = RestartBaseline { metadata_level, ..make_baseline("", &[]) };
+            let options = RestartOptions { despite_unknown_clients: true, ..RestartOptions::default() };
+            let failure = RestartGate::new(NodeId(1), &baseline, options).pass_with_file(&old).await.err();
+            let names_them = failure.map(|it| format!("{it:#}").contains("several log.dirs"));
+            assert_eq!(names_them, is_refused.then_some(true), "{dirs}, {version}");
         }
     }
 

@@ -70,6 +70,7 @@ impl ActiveController for SimPorts<'_> {
                 silent: Vec::new(),
                 old_release: None,
                 replicas_to_check: [].into(),
+                metadata_level: None,
             })
         })
         .await
