@@ -115,7 +115,7 @@ impl SuccessorConfig {
     ///
     /// # Errors
     /// The file can't be written.
-    pub fn write(&self, data_dir: &Path) -> Result<(), Failure> {
+    pub(crate) fn write(&self, data_dir: &Path) -> Result<(), Failure> {
         let path = data_dir.join(KAFKA_PROPERTIES);
         self.properties.write(&path).map_err(Failure::unwritten(&path))
     }

@@ -160,7 +160,9 @@ impl Controller {
     }
 
     async fn launch(log: Arc<dyn QuorumLog>, options: ControllerOptions, data_dir: DataDir) -> Result<Self, Failure> {
-        if let Err(failure) = check_launch(&options, data_dir.node_id, &log.image()).await {
+        // The brokers' new files are derived from this one, and Kafka's controller will start with it.
+        let write_successor = |()| options.successor.iter().try_for_each(|it| it.write(&data_dir.path));
+        if let Err(failure) = check_launch(&options, data_dir.node_id, &log.image()).await.and_then(write_successor) {
             wiring::close_log(log.as_ref()).await;
             return Err(failure);
         }

@@ -280,7 +280,6 @@ impl<'a> ClusterUnderTest<'a> {
     /// Returns once the controller has looked at the cluster, because `go` waits only ten seconds for that.
     async fn start_controller(&self) -> (Arc<Controller>, ControlServer) {
         let (options, _) = read_options(self.old);
-        options.successor.as_ref().unwrap().write(&self.data_dir.path).unwrap();
         let controller = Arc::new(Controller::start(options, self.data_dir.clone()).await.unwrap());
         let server = ControlServer::start(&self.data_dir.path, Arc::<Controller>::clone(&controller)).unwrap();
         let status = controller.watch();

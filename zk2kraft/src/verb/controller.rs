@@ -183,9 +183,6 @@ async fn run_one_attempt(
         if data_dir.is_new { "formatted" } else { "continuing in" },
         data_dir.path.display()
     ));
-    if let Some(successor) = &options.successor {
-        successor.write(&data_dir.path)?;
-    }
     raise_open_files_limit();
     let controller = Arc::new(Controller::start(options, data_dir).await?);
     if let Some(note) =
