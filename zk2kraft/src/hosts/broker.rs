@@ -324,7 +324,8 @@ impl<'a> BrokerHost<'a> {
     pub(crate) async fn tidy_up_after_migration(&self) -> Result<Vec<String>, Failure> {
         let interim = locate_drop_in(&self.file.brokers.service_of(self.id).unwrap_or_default(), INTERIM_DROP_IN);
         let call = shell_command!("tidy_up_after_migration {} \"$home\"/{}", interim, INTERIM_ENVIRONMENT_FILE);
-        let output = self.found.machine.run(&self.begin_lock_out().then(call)).await?;
+        let script = self.begin_lock_out().then(shell_command!("delete_own_strays{}", self.quote_log_dirs()));
+        let output = self.found.machine.run(&script.then(call)).await?;
         // It is not known what else names the agent, and a broker does not start without a jar that is named.
         let left = self.file.brokers.agent.iter().filter(|_| output.has("agent-left"));
         Ok(left
@@ -418,6 +419,25 @@ mod on_files {
                 is_refused,
                 "{replica}, {release}"
             );
+        }
+    }
+
+    #[tokio::test]
+    async fn an_empty_replica_of_the_proof_that_was_set_aside_neither_stays_nor_blocks_the_way_back() {
+        let proof = format!("{}1-0.ID", migration::propagate::PROOF_TOPIC_PREFIX);
+        for (replica, messages, is_kept, is_refused) in [
+            (format!("{proof}-stray"), "", false, false),
+            (format!("{proof}-stray"), "message", true, true),
+            (proof.clone(), "", true, false),
+            ("orders-0.ID-stray".to_owned(), "", true, true),
+        ] {
+            let folder = tempfile::tempdir().unwrap();
+            let path = folder.path().join(&replica);
+            fs::create_dir(&path).and(fs::write(path.join("0.log"), messages)).unwrap();
+            let call = shell_command!("switch_to_zookeeper_mode none {}", folder.path());
+            let script = begin_switch(&folder.path().join("file")).then(call);
+            let ran = RemoteMachine::new("env", "b1").unwrap().run(&script).await;
+            assert_eq!((path.exists(), ran.is_err()), (is_kept, is_refused), "{replica} with {messages:?}");
         }
     }
 

@@ -7,6 +7,7 @@ use launch::{DROP_IN, ENVIRONMENT_FILE, LAUNCHER, list_losses, redact_output};
 use metadata_core::foreign_text::ShellCommand;
 use metadata_core::id::NodeId;
 use metadata_core::shell_command;
+use migration::propagate::PROOF_TOPIC_PREFIX;
 use rollout::broker_file::ConfigFile;
 use rollout::port::{BrokerState, UnusedFile};
 
@@ -45,6 +46,7 @@ pub(super) fn begin_script(file: &MigrationFile, id: NodeId) -> ShellScript {
         .with("named_java", brokers.java.as_deref().unwrap_or_default())
         .with("agent", brokers.agent_of(id).unwrap_or_default())
         .with("service", brokers.service_of(id).unwrap_or_default())
+        .with("proof_prefix", PROOF_TOPIC_PREFIX)
 }
 
 /// A broker's machine, and the path of its file there.

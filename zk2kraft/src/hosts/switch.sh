@@ -225,6 +225,16 @@ switch_to_kraft_mode() {
     run_command "$start"
 }
 
+# A broker that was down while the controllers deleted a topic of their proof sets its replica aside, and Kafka never deletes that. The
+# names of those topics begin with $proof_prefix, and they have no messages. The arguments are the log directories.
+delete_own_strays() {
+    for directory; do
+        for replica in "$directory/${proof_prefix:?}"*-stray; do
+            [ ! -d "$replica" ] || [ -n "$(find "$replica" -name '*.log' -size +0c)" ] || rm -r "$replica"
+        done
+    done
+}
+
 # A release before 3.6 does not start beside a replica that KRaft mode has set aside. $old_release is the folder of the release to
 # return to, or empty if that is not known. The arguments are the log directories.
 refuse_strays() {
@@ -250,6 +260,7 @@ stage_meta_properties() {
 switch_to_zookeeper_mode() {
     metadata_log=$1
     shift
+    delete_own_strays "$@"
     refuse_strays "$@"
     for path in "$environment" "$starter"; do
         ! is_edited "$path" ||
