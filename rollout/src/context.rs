@@ -16,8 +16,11 @@ use crate::port::{
 };
 use crate::waits::WaitTracker;
 
-/// How many brokers' machines are asked at the same time.
-const PARALLEL_MACHINES_MAX: usize = 8;
+/// How many machines are asked at the same time. Each takes up to four of the 1,024 files that a process may usually
+/// open.
+pub const PARALLEL_MACHINES_MAX: usize = 128;
+/// How many requests the active controller gets at the same time. Each is a login to the same machine.
+const PARALLEL_REQUESTS_MAX: usize = 8;
 
 /// Which cluster goes where, and by which way.
 #[derive(Debug, Clone, Default)]
@@ -111,7 +114,7 @@ impl<'a> Rollout<'a> {
             options,
             brokers: TimedPort::new(brokers, console),
             controllers: TimedPort::new(controllers, console),
-            leader: TimedPort::new(leader, console),
+            leader: TimedPort::new(leader, console).with_calls_max(PARALLEL_REQUESTS_MAX),
             cluster: TimedPort::new(cluster, console),
             console,
             passed_check: RefCell::default(),
@@ -184,7 +187,7 @@ impl<'a> Rollout<'a> {
     }
 }
 
-/// Does the same for several brokers, a few at a time, and returns the results in their order.
+/// Does the same for several brokers, side by side, and returns the results in their order.
 pub(crate) async fn for_each_broker<T>(
     ids: impl IntoIterator<Item = i32>,
     work: impl AsyncFn(i32) -> T,

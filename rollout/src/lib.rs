@@ -21,6 +21,6 @@ mod survey;
 mod waits;
 pub mod wording;
 
-pub use self::context::{MigrationRoute, Rollout, RolloutOptions, RolloutPorts};
+pub use self::context::{MigrationRoute, PARALLEL_MACHINES_MAX, Rollout, RolloutOptions, RolloutPorts};
 pub use self::stages::StageName;
 pub use self::survey::{ClusterSurvey, ControllerSurvey};

@@ -5,6 +5,7 @@ use std::pin::pin;
 use std::time::Duration;
 
 use controller::failure::Failure;
+use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout_at};
 
 use super::OperatorConsole;
@@ -22,11 +23,17 @@ pub(crate) const BULK_WORK: Duration = Duration::from_secs(2 * 3600);
 pub(crate) struct TimedPort<'a, P: ?Sized> {
     port: &'a P,
     console: &'a dyn OperatorConsole,
+    slots: Semaphore,
 }
 
 impl<'a, P: ?Sized> TimedPort<'a, P> {
     pub(crate) fn new(port: &'a P, console: &'a dyn OperatorConsole) -> Self {
-        Self { port, console }
+        Self { port, console, slots: Semaphore::new(Semaphore::MAX_PERMITS) }
+    }
+
+    /// Has further calls wait for their turn, which does not count towards their deadline.
+    pub(crate) fn with_calls_max(self, count: usize) -> Self {
+        Self { slots: Semaphore::new(count), ..self }
     }
 
     /// For the methods that reach no other machine.
@@ -44,6 +51,7 @@ impl<'a, P: ?Sized> TimedPort<'a, P> {
         limit: Duration,
         call: impl FnOnce(&'a P) -> F,
     ) -> Result<T, Failure> {
+        let _slot = self.slots.acquire().await;
         let (mut answer, began, mut waited) = (pin!(call(self.port)), Instant::now(), FIRST_REPORT_DELAY.min(limit));
         loop {
             if let Ok(answer) = timeout_at(began + waited, &mut answer).await {

@@ -17,7 +17,7 @@ use tokio::process::{Child, Command};
 use tokio::time::timeout;
 
 use super::{STATUS_TIMEOUT, find_leader_dir};
-use crate::machine::is_shell_safe;
+use crate::machine::{LOGINS, is_shell_safe};
 use crate::setup::MigrationFile;
 use crate::wording::FailureText as _;
 
@@ -167,11 +167,11 @@ impl ControllerClient {
     /// No controller leads, or as [`ControllerTarget::ask`]. The next request looks for the leader again.
     pub async fn ask<T: DeserializeOwned>(&self, request: &ControlRequest) -> Result<T, Failure> {
         // The last answer may be an hour old, so a step is only sent to a controller that has just said that it leads.
-        let known = self.cached_leader.lock().take().filter(|_| !request.survives_disconnect());
+        let known = self.cached_leader.lock().clone().filter(|_| !request.survives_disconnect());
         if let Some(leader) = known {
             match leader.ask(request).await {
                 // Such a request can be repeated, and the next leader may answer it.
-                Err(failure) if failure.exit() != ExitStatus::Blocked => {}
+                Err(failure) if failure.exit() != ExitStatus::Blocked => *self.cached_leader.lock() = None,
                 answer => {
                     *self.cached_leader.lock() = answer.is_ok().then_some(leader);
                     return answer;
@@ -252,27 +252,44 @@ impl ControllerTarget {
                 .await?
                 .map_or(RequestOutcome::NotRunning(data_dir), RequestOutcome::Answer)),
             Self::Remote { host, command } => {
-                let (stream, mut child) =
-                    start(command).map_err(|error| Failure::failed(format!("can't run {command}")).because(&error))?;
-                let answer = match request {
-                    ControlRequest::Status => timeout(REMOTE_STATUS_TIMEOUT, ask_over(stream, request, progress)).await,
-                    _ => Ok(ask_over(stream, request, progress).await),
-                };
-                match answer {
-                    Ok(Ok(answer)) => Ok(RequestOutcome::Answer(answer)),
-                    Ok(Err(NoAnswer::Failed(failure))) => Err(failure),
-                    Ok(Err(NoAnswer::Lost(reason))) => {
-                        let failure = not_reached(host, command, &reason, read_stderr(&mut child).await);
-                        let unknown = "it may have done what you asked all the same: `zk2kraft status` shows it";
-                        Err(if request.survives_disconnect() { failure.why(unknown) } else { failure })
-                    }
-                    Err(_) => {
-                        let reason = format!("there was no answer within {} s", REMOTE_STATUS_TIMEOUT.as_secs());
-                        Err(not_reached(host, command, &reason, String::new()))
-                    }
-                }
+                ask_remote(host, command, request, progress).await.map(RequestOutcome::Answer)
             }
         }
+    }
+}
+
+async fn ask_remote<T: DeserializeOwned>(
+    host: &str,
+    command: &str,
+    request: &ControlRequest,
+    mut progress: impl FnMut(RequestProgress),
+) -> Result<T, Failure> {
+    let mut failures = 0;
+    loop {
+        LOGINS.wait_for_turn().await;
+        let (stream, mut child) =
+            start(command).map_err(|error| Failure::failed(format!("can't run {command}")).because(&error))?;
+        let answer = match request {
+            ControlRequest::Status => timeout(REMOTE_STATUS_TIMEOUT, ask_over(stream, request, &mut progress)).await,
+            _ => Ok(ask_over(stream, request, &mut progress).await),
+        };
+        return match answer {
+            Ok(Ok(answer)) => Ok(answer),
+            Ok(Err(NoAnswer::Failed(failure))) => Err(failure),
+            Ok(Err(NoAnswer::Lost(reason))) => {
+                let stderr = read_stderr(&mut child).await;
+                if LOGINS.wait_for_retry(&stderr, &mut failures).await {
+                    continue;
+                }
+                let failure = not_reached(host, command, &reason, stderr);
+                let unknown = "it may have done what you asked all the same: `zk2kraft status` shows it";
+                Err(if request.survives_disconnect() { failure.why(unknown) } else { failure })
+            }
+            Err(_) => {
+                let reason = format!("there was no answer within {} s", REMOTE_STATUS_TIMEOUT.as_secs());
+                Err(not_reached(host, command, &reason, String::new()))
+            }
+        };
     }
 }
 

@@ -5,9 +5,10 @@ use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use launch::{CONFIG_FILE, ENVIRONMENT_FILE};
 use metadata_core::id::NodeId;
 use metadata_core::shell_command;
+use rollout::PARALLEL_MACHINES_MAX;
 
 use crate::hosts::{locate_kafka_unit, locate_starter};
-use crate::machine::{PARALLEL_MACHINES_MAX, RemoteMachine, ShellScript, is_shell_safe};
+use crate::machine::{RemoteMachine, ShellScript, is_shell_safe};
 use crate::setup::MigrationSetup;
 
 pub(super) const FUNCTIONS: &str = include_str!("installation.sh");

@@ -8,10 +8,11 @@ use launch::{ENVIRONMENT_FILE, ServiceUnit, find_old_release, list_mentions};
 use metadata_core::foreign_text::ShellCommand;
 use metadata_core::id::NodeId;
 use metadata_core::shell_command;
+use rollout::PARALLEL_MACHINES_MAX;
 
 use super::files::FUNCTIONS;
 use crate::cli::{Shell, VerbOutcome, VerbResult};
-use crate::machine::{PARALLEL_MACHINES_MAX, RemoteMachine, ShellScript};
+use crate::machine::{RemoteMachine, ShellScript};
 use crate::preflight::{CheckArgs, list_znodes_outside_chroot};
 use crate::setup::{MigrationFile, MigrationSetup};
 

@@ -1,9 +1,12 @@
 //! Runs scripts on another machine, with the operator's own command such as `ssh {host} sudo`.
 //!
-//! A script arrives as the standard input of `sh`. So nothing is quoted for a second shell, and no password is on a command line.
+//! A script arrives as the standard input of `sh`. So nothing is quoted for a second shell, and no password is on a
+//! command line.
 
+mod login;
 mod script;
 
+use std::io;
 use std::path::Path;
 use std::process::{Output, Stdio};
 use std::time::Duration;
@@ -13,24 +16,24 @@ use tokio::io::AsyncWriteExt as _;
 use tokio::process::Command;
 use tokio::time::timeout;
 
+pub(crate) use self::login::LOGINS;
 pub(crate) use self::script::{ScriptOutput, ShellScript, checksum, encode, read_release};
 
 /// A login with ssh can be slow, and so can the start of Java.
 const SCRIPT_TIMEOUT: Duration = Duration::from_secs(120);
 
 const UPLOAD_TIMEOUT: Duration = Duration::from_secs(480);
-/// How many machines are asked at the same time.
-pub(crate) const PARALLEL_MACHINES_MAX: usize = 8;
 
-/// Whether a name passes unchanged through `ssh`, which has a second shell split the command, and can't be taken for an option.
+/// Whether a name passes unchanged through `ssh`, which has a second shell split the command, and can't be taken for an
+/// option.
 pub(crate) fn is_shell_safe(text: &str, allowed: &str) -> bool {
     !text.is_empty()
         && !text.starts_with('-')
         && text.chars().all(|it| it.is_ascii_alphanumeric() || allowed.contains(it))
 }
 
-/// A shell in a session of its own. So Ctrl-C does not reach it, and what asks for a password fails, because it has no terminal, and does
-/// not wait for ever.
+/// A shell in a session of its own. So Ctrl-C does not reach it, and what asks for a password fails, because it has no
+/// terminal, and does not wait for ever.
 pub(crate) fn detached_shell(command: &str) -> Command {
     let mut shell = Command::new("setsid");
     shell.args(["sh", "-c", command]);
@@ -72,7 +75,8 @@ impl RemoteMachine {
         self.deliver(script).await?
     }
 
-    /// [`Self::run_to_end`] for a caller that must know whether the script has begun: if so, its own result is the inner one.
+    /// [`Self::run_to_end`] for a caller that must know whether the script has begun: if so, its own result is the
+    /// inner one.
     ///
     /// # Errors
     /// The machine has not answered, so the script may still begin.
@@ -85,7 +89,7 @@ impl RemoteMachine {
         script: &ShellScript,
         may_be_stopped: bool,
     ) -> Result<Result<ScriptOutput, Failure>, Failure> {
-        let running = async {
+        let running = log_in(|| async {
             let mut shell = detached_shell(&format!("{} sh", self.reach));
             shell.kill_on_drop(may_be_stopped).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
             let mut child = shell.spawn()?;
@@ -94,7 +98,7 @@ impl RemoteMachine {
                 drop(stdin.write_all(script.text().as_bytes()).await);
             }
             child.wait_with_output().await
-        };
+        });
         let output = running.await.map_err(|error| self.unreachable(error.to_string()))?;
         match ScriptOutput::parse(&output.stdout) {
             Some(parsed) if output.status.success() => Ok(Ok(parsed)),
@@ -112,21 +116,21 @@ impl RemoteMachine {
         }
     }
 
-    /// Copies a file of this machine to the plain path `to`, whose folder must exist. The caller checks that all of it has arrived.
+    /// Copies a file of this machine to the plain path `to`, whose folder must exist. The caller checks that all of it
+    /// has arrived.
     ///
     /// # Errors
     /// The machine can't be reached, or the file can't be read or written.
     pub(crate) async fn upload(&self, from: &Path, to: &str) -> Result<(), Failure> {
         let failed = || Failure::failed(format!("{} was not copied to {}:{to}", from.display(), self.host));
-        let file = std::fs::File::open(from).map_err(|error| failed().because(&error))?;
-        let mut shell = detached_shell(&format!("{} dd of={to} bs=1048576", self.reach));
+        let copying = log_in(|| async {
+            let mut shell = detached_shell(&format!("{} dd of={to} bs=1048576", self.reach));
+            shell.stdin(std::fs::File::open(from)?).kill_on_drop(true).output().await
+        });
         let late = |_| {
             failed().why(format!("that took more than {} s", UPLOAD_TIMEOUT.as_secs())).next("check the connection")
         };
-        let output = timeout(UPLOAD_TIMEOUT, shell.stdin(file).kill_on_drop(true).output())
-            .await
-            .map_err(late)?
-            .map_err(|error| failed().because(&error))?;
+        let output = timeout(UPLOAD_TIMEOUT, copying).await.map_err(late)?.map_err(|error| failed().because(&error))?;
         if output.status.success() {
             Ok(())
         } else {
@@ -141,6 +145,19 @@ impl RemoteMachine {
             "check that name; then make this work without a password, or change `reach`: {} id",
             self.reach
         ))
+    }
+}
+
+/// Runs a command that logs in to a machine, and repeats it if sshd has turned it away.
+async fn log_in<F: Future<Output = io::Result<Output>>>(run: impl Fn() -> F) -> io::Result<Output> {
+    let mut failures = 0;
+    loop {
+        LOGINS.wait_for_turn().await;
+        let output = run().await?;
+        let has_begun = output.status.success() || !output.stdout.is_empty();
+        if has_begun || !LOGINS.wait_for_retry(&String::from_utf8_lossy(&output.stderr), &mut failures).await {
+            return Ok(output);
+        }
     }
 }
 

@@ -14,89 +14,85 @@ use controller::{
 use metadata_core::id::NodeId;
 use rollout::port::{ActiveController, RoleReturn};
 
-use super::MachinePorts;
-use crate::setup::QUORUM;
+use crate::fleet::ControllerClient;
+use crate::setup::{FILE_NAME, QUORUM};
 use crate::wording::describe_rollback;
 
 #[async_trait(?Send)]
-impl ActiveController for MachinePorts<'_> {
+impl ActiveController for ControllerClient {
     async fn check_takeover(&self) -> Result<GoReport, Failure> {
-        self.leader.args.send_takeover_request(&ControlRequest::CheckGo { without: BTreeSet::new() }).await
+        self.args.send_takeover_request(&ControlRequest::CheckGo { without: BTreeSet::new() }).await
     }
 
     async fn take_over(&self, order: GoOrder) -> Result<GoReport, Failure> {
-        self.leader.args.send_takeover_request(&ControlRequest::Go { order }).await
+        self.args.send_takeover_request(&ControlRequest::Go { order }).await
     }
 
     async fn assess_roll(&self, question: &RollQuestion) -> Result<RollReport, Failure> {
-        self.leader.ask(&ControlRequest::Roll(question.clone())).await
+        self.ask(&ControlRequest::Roll(question.clone())).await
     }
 
     async fn record_baseline(&self, id: NodeId) -> Result<RestartBaseline, Failure> {
-        self.leader.ask(&ControlRequest::BeforeRestart { broker: id.0 }).await
+        self.ask(&ControlRequest::BeforeRestart { broker: id.0 }).await
     }
 
     async fn allow_restart(&self, question: &RollQuestion, holder: &str, valid_for: Duration) -> Result<(), Failure> {
-        self.leader
-            .ask(&ControlRequest::AllowRestart {
-                question: question.clone(),
-                by: holder.to_owned(),
-                valid_for: Some(valid_for),
-            })
-            .await
+        self.ask(&ControlRequest::AllowRestart {
+            question: question.clone(),
+            by: holder.to_owned(),
+            valid_for: Some(valid_for),
+        })
+        .await
     }
 
     async fn reserve_restart(&self, id: NodeId, holder: &str, valid_for: Duration) -> Result<(), Failure> {
-        self.leader.ask(&ControlRequest::ReserveRestart { broker: id.0, by: holder.to_owned(), valid_for }).await
+        self.ask(&ControlRequest::ReserveRestart { broker: id.0, by: holder.to_owned(), valid_for }).await
     }
 
     async fn renew_permits(&self, holder: &str) -> Result<(), Failure> {
-        self.leader.ask(&ControlRequest::RenewPermits { by: holder.to_owned() }).await
+        self.ask(&ControlRequest::RenewPermits { by: holder.to_owned() }).await
     }
 
     async fn return_permits(&self, holder: &str) -> Result<(), Failure> {
-        self.leader.ask(&ControlRequest::ReturnPermits { by: holder.to_owned() }).await
+        self.ask(&ControlRequest::ReturnPermits { by: holder.to_owned() }).await
     }
 
     async fn set_direction(&self, direction: RollDirection) -> Result<(), Failure> {
-        self.leader.ask(&ControlRequest::SetDirection { direction }).await
+        self.ask(&ControlRequest::SetDirection { direction }).await
     }
 
     async fn retire_broker(&self, id: NodeId) -> Result<(), Failure> {
-        self.leader.ask(&ControlRequest::RetireBroker { broker: id.0 }).await
+        self.ask(&ControlRequest::RetireBroker { broker: id.0 }).await
     }
 
     async fn remove_voter(&self, id: NodeId) -> Result<(), Failure> {
-        self.leader.ask::<QuorumReport>(&ControlRequest::RemoveVoter { id: id.0 }).await.map(drop)
+        self.ask::<QuorumReport>(&ControlRequest::RemoveVoter { id: id.0 }).await.map(drop)
     }
 
     async fn add_voter(&self, id: NodeId) -> Result<(), Failure> {
-        self.leader
-            .ask::<QuorumReport>(&ControlRequest::AddVoter {
-                id: id.0,
-                address: self.setup.file.advertised_address(QUORUM, id),
-            })
+        let unknown = || Failure::usage(format!("without {FILE_NAME} the address of controller {id} is not known"));
+        let file = self.args.from_file.as_ref().ok_or_else(unknown)?;
+        self.ask::<QuorumReport>(&ControlRequest::AddVoter { id: id.0, address: file.advertised_address(QUORUM, id) })
             .await
             .map(drop)
     }
 
     async fn check_finalization(&self, despite_brokers: bool) -> Result<FinalizeReport, Failure> {
-        self.leader.ask(&ControlRequest::CheckFinalize { despite_brokers }).await
+        self.ask(&ControlRequest::CheckFinalize { despite_brokers }).await
     }
 
     async fn finalize(&self, despite_brokers: bool) -> Result<FinalizeReport, Failure> {
-        self.leader.ask(&ControlRequest::Finalize { despite_brokers }).await
+        self.ask(&ControlRequest::Finalize { despite_brokers }).await
     }
 
     async fn hand_over(&self, release: KafkaRelease, options: HandOverOptions) -> Result<HandOverReport, Failure> {
         let HandOverOptions { dry_run, despite_brokers } = options;
-        self.leader.ask(&ControlRequest::HandOver { release, dry_run, despite_brokers }).await
+        self.ask(&ControlRequest::HandOver { release, dry_run, despite_brokers }).await
     }
 
     async fn give_role_back(&self, order: RollbackOrder) -> Result<RoleReturn, Failure> {
         let RollbackOrder { dry_run, election_max, despite_brokers } = order;
         let report: RollbackReport = self
-            .leader
             .ask(&ControlRequest::Rollback { dry_run, election_seconds: election_max.as_secs(), despite_brokers })
             .await?;
         let is_plain = report.restart.is_empty()

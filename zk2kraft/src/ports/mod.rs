@@ -51,7 +51,7 @@ impl<'a> MachinePorts<'a> {
         Rollout::new(
             route,
             options,
-            RolloutPorts { brokers: self, controllers: self, leader: self, cluster: self, console: self },
+            RolloutPorts { brokers: self, controllers: self, leader: &self.leader, cluster: self, console: self },
         )
     }
 }

@@ -11,12 +11,12 @@ use kafka_config::{Properties, SecurityProtocol, differences};
 use metadata_core::brokers::BrokerPresence;
 use metadata_core::id::NodeId;
 use metadata_core::image::ListenerEndpoint;
+use rollout::PARALLEL_MACHINES_MAX;
 use rollout::broker_file::select_migration_settings;
 
 use super::log_directories::check_log_directories;
 use crate::export::BrokerLogs;
 use crate::hosts::{BrokerHost, ControllerHost, OwnProgram, describe_failure, describe_first_restart};
-use crate::machine::PARALLEL_MACHINES_MAX;
 use crate::setup::{FILE_NAME, MigrationSetup, QUORUM};
 
 /// Adds the facts of every machine, with the brokers' files and log directories. `security` is for the connections to

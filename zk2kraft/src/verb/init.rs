@@ -11,12 +11,13 @@ use kafka_config::controller_config::{QuorumConfig, keys};
 use kafka_config::kraft_mode::TargetRelease;
 use kafka_config::private_file::write_private;
 use metadata_core::id::NodeId;
+use rollout::PARALLEL_MACHINES_MAX;
 
 use crate::cli::{
     InterruptSignal, Shell, VerbOutcome, VerbResult, ZooKeeperArgs, ZooKeeperTarget, confirm, unusable_file,
 };
 use crate::hosts::{BrokerHost, controller_unit};
-use crate::machine::{PARALLEL_MACHINES_MAX, RemoteMachine};
+use crate::machine::RemoteMachine;
 use crate::preflight::{ZooKeeperCluster, gather_from_brokers, read_dynamic_configs};
 use crate::setup::{
     BROKER_DIRECTORY, BrokerMachine, BrokersSection, CommandsSection, ControllerDraft, ControllersSection, FILE_NAME,
