@@ -1,56 +1,53 @@
-//! The verbs of `cargo xtask`.
+//! The verbs of `cargo xtask` that are not a program of their own.
 
 use clap::Subcommand;
+use testbed::seed;
 use zk2kraft::cli::{Shell, VerbResult};
 use zk2kraft::program::{VerbSet, on_tokio};
 
-#[cfg(feature = "trials")]
-use crate::trial::{self, TrialVerb};
-use crate::verb::{demo, seed};
+use crate::verb::{add_user, bless, fetch, interop, kraft_controller, tour, twin, zookeeper};
 
-/// The verbs of `cargo xtask`, except for the tools in `xtask`.
 #[derive(Subcommand)]
 pub(crate) enum TestbenchVerb {
     /// Migrate a generated cluster from start to dual-write, and check every znode of it
-    Demo(demo::DemoArgs),
+    Demo(tour::TourArgs),
     #[command(flatten)]
     Operators(zk2kraft::ProgramVerb),
     /// Write a realistic ZooKeeper-mode cluster into an empty ZooKeeper path
-    Seed(seed::SeedArgs),
-    #[cfg(feature = "trials")]
-    #[command(flatten)]
-    Trial(TrialVerb),
+    Seed(seed::verb::SeedArgs),
+    /// Have Apache Kafka check what we write, and read what it wrote
+    Interop(interop::InteropArgs),
+    /// Migrate a real cluster while its twin stays on ZooKeeper, do the same to both, and compare what clients see
+    Twin(twin::TwinArgs),
+    /// Give a SCRAM credential to a user of a cluster without brokers
+    #[command(hide = true)]
+    AddUser(add_user::AddUserArgs),
+    /// Regenerate the files that tests compare with
+    Bless(bless::BlessArgs),
+    /// Find or download what the tests need
+    Fetch(fetch::FetchArgs),
+    /// Run a controller for a cluster that was created in KRaft mode, without any ZooKeeper, until Ctrl-C
+    KraftController(kraft_controller::KraftControllerArgs),
+    /// Run a real ZooKeeper in the foreground, until Ctrl-C
+    Zookeeper(zookeeper::ServerArgs),
 }
 
 impl VerbSet for TestbenchVerb {
-    const ABOUT: &str = "Runs, tries and proves the migration from ZooKeeper to KRaft. For work on the repository there are also \
-                         `cargo xtask test`, `ci`, `prove`, `fix` and `codegen`";
+    const ABOUT: &str = "Runs, tries and proves the migration from ZooKeeper to KRaft. There are also `cargo xtask sim`, \
+                         `chaos` and `fleet`, and for work on the repository `test`, `ci`, `prove`, `fix` and `codegen`";
 
     fn run(self, shell: &Shell) -> VerbResult {
         match self {
-            Self::Demo(args) => on_tokio(demo::run(args, shell)),
-            #[cfg(feature = "trials")]
-            Self::Operators(verb) => trial::fated(verb, shell),
-            #[cfg(not(feature = "trials"))]
-            Self::Operators(verb) => verb.run(shell),
-            Self::Seed(args) => on_tokio(seed::run(args, shell)),
-            #[cfg(feature = "trials")]
-            Self::Trial(trial) => trial.run(shell),
+            Self::Demo(_) => on_tokio(tour::run(shell)),
+            Self::Operators(verb) => verb.run_with(crash_points::read_interceptor()?, shell),
+            Self::Seed(args) => on_tokio(seed::verb::run(args, shell)),
+            Self::Interop(args) => on_tokio(interop::run(args, shell)),
+            Self::Twin(args) => on_tokio(twin::run(args, shell)),
+            Self::AddUser(args) => on_tokio(add_user::run(args)),
+            Self::Bless(args) => bless::run(&args),
+            Self::Fetch(args) => fetch::run(&args, shell),
+            Self::KraftController(args) => on_tokio(kraft_controller::run(args, shell)),
+            Self::Zookeeper(args) => on_tokio(zookeeper::run(args, shell)),
         }
-    }
-}
-
-/// The name that operators call the program by.
-pub(crate) const NAME: &str = "cargo xtask";
-
-#[cfg(test)]
-mod tests {
-    use zk2kraft::program::command_line;
-
-    use super::*;
-
-    #[test]
-    fn the_command_line_is_consistent() {
-        command_line::<TestbenchVerb>(NAME).debug_assert();
     }
 }

@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
-use clap::ValueEnum as _;
-use zk2kraft::program::{all_verbs, command_line};
+use clap::Subcommand as _;
+use testbed::{PROGRAM_NAME, reference, repository_root};
+use zk2kraft::program::command_line;
 
-use crate::dispatch::{NAME, TestbenchVerb};
+use crate::dispatch::TestbenchVerb;
 use crate::interop::InteropPart;
-use crate::repository_root;
 
 /// Each document, by name, with its text.
 fn documents() -> Vec<(String, String)> {
@@ -30,11 +30,6 @@ fn documents() -> Vec<(String, String)> {
         files.map(|file| (file.display().to_string(), fs::read_to_string(&file).unwrap())).collect();
     assert!(documents.len() >= 4, "README, ARCHITECTURE, CONTRIBUTING and CHANGELOG are there");
     documents
-}
-
-/// All verbs, of both programs.
-fn verbs() -> impl Iterator<Item = clap::Command> {
-    all_verbs(&command_line::<TestbenchVerb>(NAME)).map(|(_, verb)| verb.clone()).collect::<Vec<_>>().into_iter()
 }
 
 /// The words that follow `cargo xtask` and `zk2kraft` in the text.
@@ -65,9 +60,9 @@ fn files_named(text: &str) -> impl Iterator<Item = &str> {
 #[test]
 fn every_verb_that_the_documents_name_exists() {
     let mut known: BTreeSet<String> =
-        command_line::<TestbenchVerb>(NAME).get_subcommands().map(|verb| verb.get_name().to_owned()).collect();
+        command_line::<TestbenchVerb>(PROGRAM_NAME).get_subcommands().map(|verb| verb.get_name().to_owned()).collect();
     // Package `xtask` checks its own verbs against that table.
-    let tools = reference().into_iter().find(|(heading, _)| heading == "For developers").unwrap().1;
+    let tools = reference::read_sections().into_iter().find(|(heading, _)| heading == "Verbs").unwrap().1;
     let rows = tools.lines().filter_map(|line| line.strip_prefix("| `")?.split(['`', ' ']).next());
     known.extend(rows.map(str::to_owned));
     for (document, text) in documents() {
@@ -83,67 +78,15 @@ fn every_run_that_proves_a_promise_exists() {
     let text = read("testbench/PROMISES.md") + &read("docs/evidence/duties.md");
     let rows = text.lines().filter(|line| line.starts_with('|'));
     let parts = rows.flat_map(|row| row.split("`interop ").skip(1)).filter_map(|rest| rest.split('`').next());
-    let known: Vec<&str> = InteropPart::value_variants().iter().map(|part| part.name()).collect();
     assert!(parts.clone().count() > 0);
     for part in parts {
-        assert!(known.contains(&part), "a promise or a duty names `interop {part}`, which does not exist");
+        assert!(InteropPart::has_subcommand(part), "a promise or a duty names `interop {part}`, which does not exist");
     }
-}
-
-/// The headings of docs/reference/cli.md and testbench/README.md, with the section of each verb.
-fn reference() -> Vec<(String, String)> {
-    let docs = repository_root().join("docs");
-    let read = |file: &Path| fs::read_to_string(file).unwrap();
-    let mut sections = Vec::new();
-    for document in ["reference/cli.md", "../testbench/README.md"] {
-        let text = read(&docs.join(document));
-        let found = text.split("\n## ").map(|section| section.split_once('\n').unwrap_or((section, "")));
-        sections.extend(found.map(|(heading, text)| (heading.to_owned(), text.to_owned())));
-    }
-    for page in fs::read_dir(docs.join("reference/cli")).unwrap() {
-        let page = page.unwrap().path();
-        sections.push((page.file_stem().unwrap().to_str().unwrap().to_owned(), read(&page)));
-    }
-    sections
-}
-
-/// The long flags of a verb and of all its subcommands.
-fn flags(command: &clap::Command) -> Vec<String> {
-    let own = command.get_arguments().filter(|it| !it.is_hide_set()).filter_map(clap::Arg::get_long);
-    let own = own.map(|flag| format!("--{flag}")).collect::<Vec<_>>();
-    own.into_iter().chain(command.get_subcommands().flat_map(flags)).collect()
 }
 
 #[test]
 fn the_reference_has_every_verb_and_every_flag() {
-    let sections = reference();
-    let text_of = |heading: &str| sections.iter().find(|(found, _)| found == heading).map(|(_, text)| text.as_str());
-    let shared = ["What all verbs share", "The configuration file"].map(|heading| text_of(heading).unwrap()).concat();
-    for verb in verbs().filter(|verb| !verb.is_hide_set()) {
-        let name = verb.get_name();
-        let text =
-            text_of(name).or_else(|| text_of("For developers").filter(|text| text.contains(&format!("| `{name}"))));
-        let text = text.or_else(|| text_of("migrate").filter(|text| text.contains(&format!("`zk2kraft step {name}`"))));
-        let text = text.unwrap_or_else(|| panic!("the reference does not have {name}"));
-        for flag in flags(&verb) {
-            let has = |text: &str| text.split(|c: char| c != '-' && !c.is_alphanumeric()).any(|word| word == flag);
-            // "what `check` takes" refers to the flags of that section.
-            let borrowed = text.split("what `").skip(1).filter_map(|rest| text_of(rest.split_once("` takes")?.0));
-            assert!(
-                has(text) || has(&shared) || borrowed.clone().any(has),
-                "the reference does not have {flag} of {name}"
-            );
-        }
-    }
-}
-
-/// Checks that the reference documents every field that a verb prints.
-pub(crate) fn assert_fields_are_documented<'a>(fields: impl IntoIterator<Item = &'a str>) {
-    let sections = reference();
-    for field in fields {
-        let quoted = format!("`{field}`");
-        assert!(sections.iter().any(|(_, text)| text.contains(&quoted)), "the reference does not have {quoted}");
-    }
+    reference::assert_verbs_are_documented::<TestbenchVerb>();
 }
 
 #[test]

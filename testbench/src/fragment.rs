@@ -176,8 +176,9 @@ fn replace(text: &str, name: &str, content: &str) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
+    use testbed::repository_root;
+
     use super::*;
-    use crate::repository_root;
 
     #[test]
     fn the_documents_hold_what_the_code_says() {

@@ -3,7 +3,6 @@
 use std::process::ExitCode;
 
 /// The allocator of the installed program, because this one measures its controllers.
-#[cfg(feature = "trials")]
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 

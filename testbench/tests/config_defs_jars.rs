@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use checks::OLDEST_VERSIONS;
 use kafka_config::kraft_mode::changed_defaults::CHANGED_DEFAULTS;
 use kafka_config::kraft_mode::removed::{REMOVED, advice};
-use testbench::kafka::{KafkaInstallation, KafkaProgram, TestedRelease};
+use testbed::kafka::{KafkaInstallation, KafkaProgram, TestedRelease};
 
 const TABLE: &str = include_str!("../../kafka-config/data/config-defs.tsv");
 

@@ -14,7 +14,7 @@ use proptest::sample::select;
 use proptest::strategy::{Strategy as _, ValueTree as _};
 use proptest::test_runner::TestRunner;
 use store_zk::testkit::{JAVA_QUICK_START, MavenArtifact, class_path, find_java, maven_jars};
-use testbench::kafka::TestedRelease;
+use testbed::kafka::TestedRelease;
 
 const SOURCE: &str = include_str!("../java/configuration/Reads.java");
 

@@ -16,7 +16,7 @@ use metadata_core::metadata_version::MetadataVersion;
 use metadata_core::record::{ConfigRecord, VersionedRecord, ZkMigrationState, ZkMigrationStateRecord};
 use metadata_core::store::TransactionPart;
 use store_kraft::{KraftLog, KraftLogOptions};
-use testbench::kafka::{KafkaInstallation, KafkaServer, Properties, ServerSpec, TestedRelease};
+use testbed::kafka::{KafkaInstallation, KafkaServer, Properties, ServerSpec, TestedRelease};
 
 const IDS: [NodeId; 3] = [NodeId(3000), NodeId(3001), NodeId(3002)];
 const LEFT_BEHIND: NodeId = IDS[2];

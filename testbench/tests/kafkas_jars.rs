@@ -16,8 +16,8 @@ use metadata_core::log::{AppendRequest, MetadataLog as _};
 use metadata_core::record::{ConfigRecord, VersionedRecord};
 use metadata_core::store::TransactionPart;
 use store_kraft::{KraftLog, KraftLogOptions, SEGMENT_BYTES_MIN};
-use testbench::kafka::dump_comparison::{DumpSummary, TYPES_OF_OURS, differences, kafkas, ours};
-use testbench::kafka::{KafkaInstallation, TestedRelease};
+use testbed::kafka::dump_comparison::{DumpSummary, TYPES_OF_OURS, differences, kafkas, ours};
+use testbed::kafka::{KafkaInstallation, TestedRelease};
 
 use self::harness::{Cluster, RunningController, xtask};
 
@@ -88,7 +88,7 @@ async fn kafka_reads_every_file_of_a_migrated_cluster_as_we_do() {
     let kafka = kafka().await;
     let cluster = Cluster::seeded(70).await;
     let running = RunningController::start(&cluster).await;
-    cluster.get("change", &["random", "--count", "2000", "--seed", "70"]).await;
+    cluster.change_at_random(2000, 70).await.unwrap();
     assert_eq!(running.stop().await.code, Some(0));
     grow(&cluster).await;
 
@@ -113,9 +113,9 @@ async fn kafka_reads_what_a_killed_controller_had_committed() {
     let kafka = kafka().await;
     let cluster = Cluster::seeded(71).await;
     let running = RunningController::start(&cluster).await;
-    let made = cluster.get("change", &["random", "--count", "500", "--seed", "71"]).await;
+    let made = cluster.change_at_random(500, 71).await.unwrap();
     // Kill it while more changes are on their way. They fail with it.
-    let (_, ()) = tokio::join!(cluster.ask("change", &["random", "--count", "50000"]), async {
+    let (_, ()) = tokio::join!(cluster.change_at_random(50000, 1), async {
         tokio::time::sleep(std::time::Duration::from_millis(500)).await;
         running.kill().await;
     });
@@ -132,7 +132,7 @@ async fn kafka_reads_what_a_killed_controller_had_committed() {
         found.push(kafkas);
     }
     let last = found.iter().flat_map(|told| &told.batches).next_back().unwrap().header["lastOffset"].as_i64().unwrap();
-    assert!(last >= made["last_offset"].as_i64().unwrap(), "what was acknowledged and applied is there: {last}");
+    assert!(last >= made.last_offset, "what was acknowledged and applied is there: {last}");
 
     // Opening the log truncates a torn end, but fails if that would remove records that the sidecar marks as durable.
     let log = KraftLog::open(options(&cluster)).await.unwrap();

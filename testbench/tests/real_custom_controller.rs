@@ -10,7 +10,7 @@ mod embedded;
 use broker_registry::BrokerServiceKind;
 use store_zk::client::config::ZkClientConfig;
 use store_zk::testkit::{start_shared_server, unique_path};
-use testbench::seed::{self, ClusterBlueprint, PASSWORD_ENCODER_SECRET, SeedOptions};
+use testbed::seed::{self, ClusterBlueprint, PASSWORD_ENCODER_SECRET, SeedOptions};
 use zk2kraft::cli::{InterruptSignal, ProgressDisplay};
 
 #[tokio::test]

@@ -10,7 +10,7 @@ use serde_json::Value;
 use store_zk::client::ZkSession;
 use store_zk::client::config::ZkClientConfig;
 use store_zk::testkit::{start_shared_server, unique_path};
-use testbench::seed::{self, ClusterBlueprint, HeldBrokers, SeedManifest, SeedOptions};
+use testbed::seed::{self, ClusterBlueprint, HeldBrokers, SeedManifest, SeedOptions};
 use zk2kraft::cli::{InterruptSignal, ProgressDisplay};
 
 const SMALL: [&str; 4] = ["--topics", "20", "--partitions-per-topic", "3"];

@@ -21,7 +21,7 @@ use store_kraft::{KraftLog, KraftLogOptions};
 use store_zk::ZkBrokerIds;
 use store_zk::client::{ZkAcl, ZkOp};
 use store_zk::fake::FakeZooKeeper;
-use testbench::kafka::{KafkaInstallation, KafkaServer, Properties, RecordText, ServerSpec, TestedRelease};
+use testbed::kafka::{KafkaInstallation, KafkaServer, Properties, RecordText, ServerSpec, TestedRelease};
 use tokio::sync::watch;
 
 const NODE: NodeId = NodeId(3000);

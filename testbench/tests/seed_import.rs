@@ -7,7 +7,7 @@ use metadata_core::metadata_version::MetadataVersion;
 use store_zk::import::{ImportContext, import_tree};
 use store_zk::znode::Znode;
 use store_zk::znode::password::PasswordSecret;
-use testbench::seed::{ClusterBlueprint, PASSWORD_ENCODER_SECRET, SeedOptions};
+use testbed::seed::{ClusterBlueprint, PASSWORD_ENCODER_SECRET, SeedOptions};
 
 #[test]
 fn the_importer_makes_what_the_manifest_expects() {

@@ -4,7 +4,7 @@ use futures::{StreamExt as _, stream};
 use kafka_config::kraft_mode::find_refusals;
 use kafka_config::{BrokerConfig, Properties};
 use metadata_core::id::NodeId;
-use testbench::kafka::{KafkaInstallation, TestedRelease};
+use testbed::kafka::{KafkaInstallation, TestedRelease};
 use zk2kraft::restart::validate_config_with_kafka;
 
 /// A configuration that every release accepts.

@@ -1,5 +1,5 @@
-//! Brokers and clients of the log change the same settings, and then something fails: `docs/design/two-writers.md`. It covers
-//! the whole path of a change, with an in-memory ZooKeeper and log.
+//! Brokers and clients of the log change the same settings, and then something fails: `docs/design/two-writers.md`. It
+//! covers the whole path of a change, with an in-memory ZooKeeper and log.
 
 #![expect(clippy::expect_used, reason = "a test fails by panicking, in its supporting functions too")]
 
@@ -20,7 +20,7 @@ use metadata_core::record::{
 use migration::gate::WriteClass;
 use store_zk::client::{SessionId, ZkAcl, ZkAclEntry, ZkOp, ZkPermissions};
 use store_zk::fake::FakeZooKeeper;
-use testbench::in_memory_cluster::{A_WHILE, InMemoryCluster, LeadingController, announce, create};
+use testbed::in_memory_cluster::{A_WHILE, InMemoryCluster, LeadingController, announce, create};
 
 fn retention(ms: u32) -> ConfigRecord {
     let (name, value) = ("retention.ms".to_owned(), Some(ms.to_string()));

@@ -21,6 +21,13 @@ pub(crate) fn cargo() -> Command {
     command(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()))
 }
 
+/// A call of the test bench that was built together with the tests, so that nothing is compiled twice.
+pub(crate) fn testbench(arguments: &[&str]) -> Command {
+    let mut command = command(target_folder().join("debug/testbench"));
+    command.args(arguments);
+    command
+}
+
 /// Cargo's target folder: `CARGO_TARGET_DIR`, otherwise `target`.
 pub(crate) fn target_folder() -> PathBuf {
     let set = std::env::var_os("CARGO_TARGET_DIR").filter(|folder| !folder.is_empty());

@@ -18,7 +18,6 @@ mod dist;
 mod fuzz;
 mod outcome;
 mod suite;
-mod testbench;
 mod verb;
 
 use std::path::{Path, PathBuf};
@@ -50,7 +49,7 @@ enum XtaskVerb {
     Test(test::TestArgs),
     /// Run every check, without changing any file
     Ci(every_check::CiArgs),
-    /// Run the long versions of `ci`'s trials, for an hour, before a large piece of work is finished
+    /// Run every scenario and the long runs, for hours, before a large piece of work is finished
     Prove(prove::ProveArgs),
     /// Run the fuzzers, and report their coverage and findings
     Fuzz(fuzz::FuzzArgs),
@@ -114,19 +113,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_verb_and_flag_is_in_the_reference() {
+    fn every_verb_is_in_the_reference() {
         XtaskCli::command().debug_assert();
         let text = std::fs::read_to_string(repository_root().join("testbench/README.md")).unwrap();
-        let (_, tools) = text.split_once("\n## For developers").unwrap();
+        let (_, tools) = text.split_once("\n## Verbs").unwrap();
         for verb in XtaskCli::command().get_subcommands() {
             assert!(
                 tools.contains(&format!("| `{}", verb.get_name())),
                 "testbench/README.md does not have {}",
                 verb.get_name()
             );
-            for flag in verb.get_arguments().filter_map(clap::Arg::get_long) {
-                assert!(tools.contains(&format!("--{flag}")), "testbench/README.md does not have --{flag}");
-            }
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The canonical form of a tree, implemented a second time: from the documentation (lines C1 to C12 of
+//! The canonical form of a tree, implemented a second time: from the documentation ("Normal forms" in
 //! `store_zk::project`), on JSON, without our codecs. These are only used to decrypt passwords.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,7 +11,7 @@ use store_zk::znode::password::{self, PasswordSecret};
 /// Content by path, and the version of partition states. Containers have null.
 pub(crate) type Canonical = BTreeMap<String, (Value, Option<i32>)>;
 
-/// C11: all containers exist.
+/// All containers exist.
 const CONTAINERS: [&str; 37] = [
     "/admin",
     "/admin/delete_topics",
@@ -71,7 +71,7 @@ pub(crate) fn canonical(tree: &BTreeMap<String, Znode>, zk_epoch: i32, secret: &
         let json = parsed(znode);
         let parts: Vec<&str> = path.split('/').skip(1).collect();
         match parts[..] {
-            // C3: topics that are being deleted are removed.
+            // Topics that are being deleted are removed.
             ["brokers", "topics", topic] if !pending.contains(topic) => {
                 topic_znodes(&mut out, tree, topic, &json, zk_epoch);
             }
@@ -89,13 +89,13 @@ pub(crate) fn canonical(tree: &BTreeMap<String, Znode>, zk_epoch: i32, secret: &
                 if let Some(properties) = properties(&json) {
                     let user = format!("/config/users/{user}");
                     out.insert(format!("{user}/clients"), (Value::Null, None));
-                    // C6: the user's own node came before this one, if it has any properties.
+                    // The user's own node came before this one, if it has any properties.
                     out.entry(user).or_insert((json!({"version": 1, "config": {}}), None));
                     out.insert(path.clone(), (json!({"version": 1, "config": numbers(properties)}), None));
                 }
             }
             ["latest_producer_id_block"] if !json.is_null() => {
-                // C10: the block has 1000 ids, with the same last id.
+                // The block has 1000 ids, with the same last id.
                 let last: i64 = json["block_end"].as_str().unwrap().parse().unwrap();
                 let block = json!({
                     "version": 1, "broker": -1,
@@ -103,12 +103,12 @@ pub(crate) fn canonical(tree: &BTreeMap<String, Znode>, zk_epoch: i32, secret: &
                 });
                 out.insert(path.clone(), (block, None));
             }
-            // C7: resources without entries are removed.
+            // Resources without entries are removed.
             ["kafka-acl", _, _] | ["kafka-acl-extended", "prefixed", _, _] if has_entries(&json) => {
                 let acl = json!({"version": 1, "acls": sorted(json["acls"].clone())});
                 out.insert(path.clone(), (acl, None));
             }
-            // C12: tokens without data are removed.
+            // Tokens without data are removed.
             ["delegation_token", "tokens", _] if !json.is_null() => {
                 let requester = json.get("tokenRequester").unwrap_or(&json["owner"]);
                 let mut token = json!({
@@ -129,7 +129,7 @@ pub(crate) fn canonical(tree: &BTreeMap<String, Znode>, zk_epoch: i32, secret: &
     out
 }
 
-/// Applies C1, C2, C4 and C5. Every listed partition must have a state.
+/// The canonical form of a topic's znodes. Every listed partition must have a state.
 fn topic_znodes(out: &mut Canonical, tree: &BTreeMap<String, Znode>, topic: &str, json: &Value, zk_epoch: i32) {
     let path = format!("/brokers/topics/{topic}");
     let map = |key: &str| json.get(key).filter(|map| !map.is_null()).cloned().unwrap_or_else(|| json!({}));
@@ -158,7 +158,7 @@ fn properties(json: &Value) -> Option<Value> {
     json.get("config").filter(|map| map.as_object().is_some_and(|map| !map.is_empty())).cloned()
 }
 
-/// C9: numbers in the format that brokers write. For those in captured trees Java and Rust give the same text.
+/// Numbers in the format that brokers write. For those in captured trees Java and Rust give the same text.
 fn numbers(mut properties: Value) -> Value {
     for (key, value) in properties.as_object_mut().unwrap() {
         let text = value.as_str().unwrap().to_owned();
@@ -184,7 +184,7 @@ fn sorted(mut entries: Value) -> Value {
     entries
 }
 
-/// C8: passwords in clear text.
+/// Passwords in clear text.
 fn clear(mut json: Value, secret: &PasswordSecret) -> Value {
     for (key, value) in json["config"].as_object_mut().unwrap() {
         if PASSWORDS.iter().any(|ending| key.ends_with(ending)) {

@@ -7,13 +7,13 @@ use store_zk::import::acl_id;
 
 const NOWHERE: [&str; 3] = ["", ".", ".."];
 
-/// Applies lines N1 to N6 of `store_zk::project`.
+/// The normal form, as `store_zk::project` describes it.
 pub(crate) fn normal(image: &MetadataImage, with_passwords: bool) -> MetadataImage {
     let mut records: Vec<MetadataRecord> = Vec::new();
     for (topic_id, name) in image.topics().iter() {
         records.push(TopicRecord { name: name.to_string(), topic_id, ..Default::default() }.into());
         for (partition, registration) in image.topics().partitions(topic_id) {
-            // N2: version 0 has neither directories nor eligible leader replicas.
+            // Version 0 has neither directories nor eligible leader replicas.
             records.push(registration.to_record(topic_id, partition, 0).into());
         }
     }
@@ -62,7 +62,7 @@ pub(crate) fn normal(image: &MetadataImage, with_passwords: bool) -> MetadataIma
             && (0..=14).contains(&entry.operation)
             && entry.principal.contains(':');
         if placed {
-            // N3: the id is derived from the content.
+            // The id is derived from the content.
             records.push(entry.to_record(acl_id(entry)).into());
         }
     }
@@ -71,7 +71,7 @@ pub(crate) fn normal(image: &MetadataImage, with_passwords: bool) -> MetadataIma
             records.push(token.to_record(id).into());
         }
     }
-    // N5: a producer id of 0 or less counts as none.
+    // A producer id of 0 or less counts as none.
     if let Some(next_producer_id) = image.producer_id().filter(|next| *next > ProducerId(0)) {
         records.push(ProducerIdsRecord { next_producer_id, ..Default::default() }.into());
     }
@@ -87,7 +87,7 @@ fn normal_quota(entity: &QuotaEntity, key: &str, value: f64) -> Option<f64> {
     if entity.0.values().flatten().any(|name| NOWHERE.contains(&&**name)) || value.is_nan() {
         return None;
     }
-    // N4: a value within 1e-6 of an integer becomes that integer.
+    // A value within 1e-6 of an integer becomes that integer.
     let integer = |max: f64| Some(value.round() + 0.0).filter(|int| (int - value).abs() <= 1e-6 && int.abs() <= max);
     match (kinds.as_slice(), key) {
         (["ip"], "connection_creation_rate") => integer(f64::from(i32::MAX)),

@@ -171,10 +171,8 @@ public final class ForeignControllers {
         for (Object one : (Collection<?>) field(Formatter.class, "scramArguments").get(formatter)) {
             Matcher user = SCRAM.matcher((String) one);
             if (!user.matches()) throw new IOException("a user that can't be parsed");
-            Path password = Files.writeString(folder.resolve("password"), user.group(3));
-            ControllerProcess.run("change", "--data-dir", COUNT > 1 ? folder.toString() : directory(nodeId), "scram", "set", user.group(2), "--mechanism", user.group(1),
-                "--password-file", password.toString());
-            Files.delete(password);
+            String controllers = COUNT > 1 ? folder.toString() : directory(nodeId);
+            ControllerProcess.run("add-user", controllers, user.group(1), user.group(2), user.group(3));
         }
     }
 

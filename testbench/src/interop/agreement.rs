@@ -3,12 +3,11 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use cluster::failed;
 use controller::failure::Failure;
-
-use super::lab::failed;
-use crate::kafka::dump_comparison::{DumpSummary, differences, kafkas, ours};
-use crate::kafka::{KafkaInstallation, TestedRelease};
-use crate::subprocess::{RUN_MAX, this_program};
+use testbed::kafka::dump_comparison::{DumpSummary, differences, kafkas, ours};
+use testbed::kafka::{KafkaInstallation, TestedRelease};
+use testbed::subprocess::{RUN_MAX, this_program};
 
 /// The comparison of the two tools' output.
 pub(super) struct DumpAgreement {

@@ -4,18 +4,19 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
+use cluster::{SASL_LISTENER, TestCluster, failed};
 use controller::failure::Failure;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use kafka_config::kraft_mode::QuorumAddresses;
 use kafka_config::{BrokerConfig, QuorumVoters};
 use metadata_core::id::NodeId;
-
-use super::lab::{failed, reserve_port};
-use super::view::{ClusterAddress, ClusterListing, write_login};
-use super::{CreatedMetadata, ZkModeCluster, consume};
-use crate::kafka::{
+use testbed::kafka::{
     KafkaInstallation, KafkaProgram, KafkaServer, PartitionMetadata, ServerSpec, TestedRelease, read_partitions,
 };
+use testbed::reserve_port;
+
+use super::view::{ClusterAddress, ClusterListing, write_login};
+use super::{CreatedMetadata, consume};
 
 /// Number of tools that run at the same time.
 const TOOLS_AT_ONCE: usize = 3;
@@ -114,7 +115,7 @@ impl BootedCluster {
     /// Waits for nodes with both roles, which have the addresses of the brokers of `old`.
     pub(super) async fn wait_for_nodes(
         mut brokers: Vec<KafkaServer>,
-        old: &ZkModeCluster,
+        old: &TestCluster<'_>,
         kafka: &KafkaInstallation,
     ) -> Result<Self, Failure> {
         for node in &mut brokers {
@@ -124,10 +125,10 @@ impl BootedCluster {
             brokers,
             controller: None,
             kafka: kafka.clone(),
-            folder: old.folder().to_owned(),
+            folder: old.run.folder.clone(),
             bootstrap: old.bootstrap(),
-            sasl_bootstrap: old.sasl_bootstrap(),
-            is_old: old.kafka().release() == TestedRelease::V2_4,
+            sasl_bootstrap: old.bootstrap_at(SASL_LISTENER),
+            is_old: old.old_kafka.release() == TestedRelease::V2_4,
             stood_still: Vec::new(),
         })
     }

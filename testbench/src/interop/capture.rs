@@ -7,16 +7,15 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use cluster::{ClusterSetup, InteropLab, PASSWORD_ENCODER_SECRET, ScenarioRun, TestCluster};
 use controller::failure::Failure;
 use store_zk::backup::{BackupOrigin, ZkBackup};
+use store_zk::client::config::{Secret, ZkCredentials};
 use store_zk::znode::path::{ZnodeFamily, ZnodeKind};
+use testbed::kafka::TestedRelease;
 
-use super::lab::failed;
 use super::populate::UNCLEAN_TOPIC;
-use super::{
-    ClusterSpec, InteropLab, PASSWORD_ENCODER_SECRET, PopulateOptions, ZkModeCluster, leave_half_done, populate,
-};
-use crate::kafka::TestedRelease;
+use super::{PopulateOptions, leave_half_done, populate};
 
 /// How often to read a tree until it no longer changes, and the pause between two reads.
 const READS_MAX: u32 = 60;
@@ -124,19 +123,16 @@ pub async fn capture(lab: &InteropLab, releases: &[TestedRelease], out: &Path) -
 }
 
 async fn play(lab: &InteropLab, scene: CaptureScene, out: &Path) -> Result<Vec<CapturedFile>, Failure> {
-    let kafka = lab.install_kafka(scene.release).await?;
-    let mut spec = ClusterSpec::new(&kafka, BROKERS);
-    CHROOT.clone_into(&mut spec.chroot);
-    spec.secure = scene.secure;
-    let name = if scene.secure { format!("secure-{}", scene.release) } else { scene.release.to_string() };
-    let mut cluster = ZkModeCluster::start(lab, &name, spec).await?;
+    let run = ScenarioRun::of_own_program(lab.shell(), "capture")?;
+    let setup = ClusterSetup::brokers(BROKERS).with_every_feature(scene.release).chroot(CHROOT);
+    let mut cluster = TestCluster::start(&run, if scene.secure { protect_znodes(&run, setup)? } else { setup }).await?;
     // Without credentials, the tool can't write the settings of an absent broker to ZooKeeper.
-    populate(lab, &cluster, &PopulateOptions { absent_broker: !scene.secure, ..PopulateOptions::default() }).await?;
+    populate(&cluster, &PopulateOptions { absent_broker: !scene.secure, ..PopulateOptions::default() }).await?;
     let mut captured = Vec::new();
     for &act in scene.acts {
         match act {
             CaptureAction::Populated => {}
-            CaptureAction::HalfDone => drop(leave_half_done(lab, &mut cluster).await?),
+            CaptureAction::HalfDone => drop(leave_half_done(&cluster).await?),
             CaptureAction::Unclean => elect_uncleanly(&mut cluster).await?,
             CaptureAction::Upgraded => upgrade(lab, &mut cluster).await?,
         }
@@ -147,36 +143,38 @@ async fn play(lab: &InteropLab, scene: CaptureScene, out: &Path) -> Result<Vec<C
     Ok(captured)
 }
 
+/// Has the brokers log in at ZooKeeper, with SASL DIGEST-MD5, and keep others from their znodes.
+fn protect_znodes(run: &ScenarioRun, setup: ClusterSetup) -> Result<ClusterSetup, Failure> {
+    let (user, password, file) = ("kafka", "kafkas-secret", run.folder.join("zookeeper.jaas"));
+    let module = "org.apache.zookeeper.server.auth.DigestLoginModule required";
+    let login = format!("Client {{\n  {module} username=\"{user}\" password=\"{password}\";\n}};\n");
+    fs::write(&file, login).map_err(Failure::unwritten(&file))?;
+    Ok(setup
+        .zookeeper_users(vec![ZkCredentials { user: user.to_owned(), password: Secret::new(password) }])
+        .java(&[format!("-Djava.security.auth.login.config={}", file.display())])
+        .broker_setting("zookeeper.set.acl", "true"))
+}
+
 /// Restarts the running brokers with the last release that can migrate, and waits until every topic has an id.
-async fn upgrade(lab: &InteropLab, cluster: &mut ZkModeCluster) -> Result<(), Failure> {
+async fn upgrade(lab: &InteropLab, cluster: &mut TestCluster<'_>) -> Result<(), Failure> {
     let kafka = lab.install_kafka(TestedRelease::V3_9).await?;
     lab.note(format_args!("upgrading its brokers to Kafka {}", kafka.release()));
-    let running: Vec<usize> = (0..cluster.brokers.len())
-        .filter(|&index| cluster.brokers.get(index).is_some_and(|broker| broker.pid().is_some()))
-        .collect();
+    let running: Vec<_> = cluster.brokers.iter().filter(|it| it.is_started()).map(|it| it.id).collect();
     // All at once, because the protocol between brokers changes with the release.
-    for &index in &running {
-        if let Some(broker) = cluster.brokers.get_mut(index) {
-            broker.stop().await.map_err(failed("a broker does not stop"))?;
-        }
-    }
-    for &index in &running {
-        if let Some(broker) = cluster.brokers.get_mut(index) {
-            broker.upgrade(&kafka);
-            broker.restart().await.map_err(failed("a broker does not start after its upgrade"))?;
-        }
+    cluster.stop_brokers().await?;
+    for broker in cluster.brokers.iter_mut().filter(|it| running.contains(&it.id)) {
+        broker.zookeeper_mode_release = kafka.clone();
+        broker.start().await?;
     }
     wait_until_all_have(cluster, |place| matches!(place, ZnodeKind::Topic(_)), "topic_id").await
 }
 
 /// Stops the running brokers and starts the one that was stopped. A topic that allows it then gets a leader that was
 /// not in sync, which its state shows.
-async fn elect_uncleanly(cluster: &mut ZkModeCluster) -> Result<(), Failure> {
-    let Some((last, others)) = cluster.brokers.split_last_mut() else { return Ok(()) };
-    for broker in others {
-        broker.stop().await.map_err(failed("a broker does not stop"))?;
-    }
-    last.restart().await.map_err(failed("a broker does not start again"))?;
+async fn elect_uncleanly(cluster: &mut TestCluster<'_>) -> Result<(), Failure> {
+    cluster.stop_brokers().await?;
+    let Some(last) = cluster.brokers.last_mut() else { return Ok(()) };
+    last.start().await?;
     let unclean =
         |place: &ZnodeKind<'_>| matches!(place, ZnodeKind::PartitionState(topic, _) if *topic == UNCLEAN_TOPIC);
     wait_until_all_have(cluster, unclean, "leader_recovery_state").await
@@ -184,7 +182,7 @@ async fn elect_uncleanly(cluster: &mut ZkModeCluster) -> Result<(), Failure> {
 
 /// Waits until all znodes of a kind have this key.
 async fn wait_until_all_have(
-    cluster: &ZkModeCluster,
+    cluster: &TestCluster<'_>,
     kind: impl Fn(&ZnodeKind<'_>) -> bool,
     key: &str,
 ) -> Result<(), Failure> {
@@ -199,8 +197,8 @@ async fn wait_until_all_have(
 }
 
 /// Kafka's znodes in the cluster's ZooKeeper, once two consecutive reads are equal.
-async fn read_stable_tree(cluster: &ZkModeCluster, origin: &BackupOrigin) -> Result<ZkBackup, Failure> {
-    let connector = cluster.zookeeper_client()?.connector()?;
+async fn read_stable_tree(cluster: &TestCluster<'_>, origin: &BackupOrigin) -> Result<ZkBackup, Failure> {
+    let connector = cluster.zookeeper.client_config()?.connector()?;
     let read = || ZkBackup::read(connector.as_ref(), origin.clone());
     let mut last = read().await?;
     for _ in 0..READS_MAX {

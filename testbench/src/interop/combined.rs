@@ -1,39 +1,31 @@
-//! Stopped brokers become nodes with both roles. No container runs: `KafkaDockerWrapper`, with which the image of Apache Kafka begins, turns
-//! the variables that `export` has printed into the file.
+//! Stopped brokers become nodes with both roles. No container runs: `KafkaDockerWrapper`, with which the image of
+//! Apache Kafka begins, turns the variables that `export` has printed into the file.
 
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::PathBuf;
 
+use cluster::{ClusterFixture as _, ClusterSetup, CommandOutput, ScenarioRun, TestCluster, failed};
 use controller::failure::Failure;
 use kafka_config::kraft_mode::PASSWORD_PLACEHOLDER;
 use kafka_protocol::messages::UnregisterBrokerRequest;
 use serde_json::Value;
 use store_kraft::log::BACKUP;
-
-use super::boot::BootedCluster;
-use super::lab::{failed, reserve_port};
-use super::scenario::{FaultScenario, ScenarioCatalog};
-use super::source::SourceCluster;
-use crate::harness::{ClusterSetup, CommandOutput, ScenarioRun, ScriptedOperator, TestCluster};
-use crate::kafka::{
+use testbed::kafka::{
     KafkaConnection, KafkaInstallation, KafkaProgram, KafkaServer, Properties, ServerSpec, TestedRelease,
 };
+use testbed::reserve_port;
+
+use super::boot::BootedCluster;
+use super::scenario::{ScenarioCatalog, scenario};
+use super::source::SourceCluster;
 
 pub(super) const COMBINED: ScenarioCatalog = ScenarioCatalog {
     name: "combined",
     scenarios: &[
-        FaultScenario {
-            name: "one-of-3-9",
-            labels: &[],
-            run: |run| Box::pin(convert(run, TestedRelease::V3_9, 1, "confluent")),
-        },
-        FaultScenario {
-            name: "three-of-2-4",
-            labels: &[],
-            run: |run| Box::pin(convert(run, TestedRelease::V2_4, 3, "apache")),
-        },
-        FaultScenario { name: "interrupted", labels: &[], run: |run| Box::pin(interrupt(run)) },
+        scenario!("one-of-3-9", convert, TestedRelease::V3_9, 1, "confluent"),
+        scenario!("three-of-2-4", convert, TestedRelease::V2_4, 3, "apache"),
+        scenario!("interrupted", interrupt),
     ],
     sample: &["interrupted"],
 };
@@ -51,16 +43,17 @@ struct ClusterContainers<'a> {
 
 impl<'a> ClusterContainers<'a> {
     /// `prefix` is that of the old image's variables, and `image` the new one.
-    fn new(run: &'a ScenarioRun, settings: &[Properties], prefix: &str, image: &str) -> Result<Self, Failure> {
+    fn new(cluster: &TestCluster<'a>, prefix: &str, image: &str) -> Result<Self, Failure> {
         let spell = |key: &str| {
             format!("{prefix}{}", key.replace('_', "__").replace('-', "___").replace('.', "_").to_uppercase())
         };
+        let run = cluster.run;
         let mut this = Self { run, variables: Vec::new(), addresses: Vec::new(), export: Vec::new() };
-        let zookeeper = settings.first().and_then(|it| it.get("zookeeper.connect")).unwrap_or_default();
+        let zookeeper = &cluster.zookeeper.connect_string();
         this.export =
             ["export", "--combined", "--env", image, "--zookeeper", zookeeper, "--json"].map(str::to_owned).into();
         let mut voters = Vec::new();
-        for (id, settings) in settings.iter().enumerate() {
+        for (id, settings) in cluster.brokers.iter().map(|it| &it.settings).enumerate() {
             let variables: EnvironmentVariables =
                 settings.iter().map(|(key, value)| (spell(key), value.to_owned())).collect();
             let (text, file): (String, _) =
@@ -75,16 +68,12 @@ impl<'a> ClusterContainers<'a> {
         Ok(this)
     }
 
-    async fn export(&self, more: &[&str]) -> Result<CommandOutput, Failure> {
-        let words: Vec<_> = self.export.iter().map(String::as_str).chain(more.iter().copied()).collect();
-        ScriptedOperator::with_migration_file(self.run).run(&words).await
+    async fn export(&self, cluster: &TestCluster<'_>, flags: &str) -> Result<CommandOutput, Failure> {
+        cluster.attempt(&format!("{} {flags}", testbed::typed(&self.export).join(" "))).await
     }
 
-    async fn require_export(&self, more: &[&str]) -> Result<Value, Failure> {
-        match self.export(more).await? {
-            output if output.succeeded() => Ok(output.object()),
-            output => Err(Failure::failed("`export` has failed").why(output.text)),
-        }
+    async fn require_export(&self, cluster: &TestCluster<'_>, flags: &str) -> Result<Value, Failure> {
+        Ok(self.export(cluster, flags).await?.require_success("export")?.object())
     }
 
     /// Changes a container's variables as `export` has said, and returns the file that the image makes of them.
@@ -121,14 +110,12 @@ impl<'a> ClusterContainers<'a> {
 
 /// A cluster with every kind of metadata. It goes back once before it goes on.
 async fn convert(run: &ScenarioRun, old: TestedRelease, brokers: i32, image: &str) -> Result<(), Failure> {
-    let (old, new) = (run.lab.install_kafka(old).await?, run.lab.install_kafka(TestedRelease::V4).await?);
-    let name = run.folder.join("cluster").display().to_string();
-    let mut source = SourceCluster::start(&run.lab, &name, &old, &new, brokers, 6).await?;
-    let settings: Vec<_> = source.cluster.brokers.iter().map(|it| it.spec().properties.clone()).collect();
-    let mut containers = ClusterContainers::new(run, &settings, "KAFKA_", image)?;
-    let alive = containers.export(&[]).await?;
+    let new = run.lab.install_kafka(TestedRelease::V4).await?;
+    let mut source = SourceCluster::start(run, old, &new, brokers, 6).await?;
+    let mut containers = ClusterContainers::new(&source.cluster, "KAFKA_", image)?;
+    let alive = containers.export(&source.cluster, "").await?;
     run.check("a cluster that runs is refused", alive.was_refused(), "it is");
-    containers.export.push(format!("--zookeeper-config={name}/broker-0.properties"));
+    containers.export.push("--zookeeper-config=broker-0.properties".to_owned());
 
     source.cluster.stop_brokers().await?;
     // Kafka deletes its lock file when it stops.
@@ -136,14 +123,14 @@ async fn convert(run: &ScenarioRun, old: TestedRelease, brokers: i32, image: &st
         source.digest_files().map(|all| Vec::from_iter(all.into_iter().filter(|(path, _)| !path.ends_with(".lock"))))
     };
     let files = list_files()?;
-    containers.require_export(&[]).await?;
-    containers.require_export(&["--undo"]).await?;
+    containers.require_export(&source.cluster, "").await?;
+    containers.require_export(&source.cluster, "--undo").await?;
     run.check("after --undo every file is as before", list_files()? == files, format_args!("{} files", files.len()));
 
-    let exported = containers.require_export(&[]).await?;
-    source.cluster.zookeeper.kill();
+    let exported = containers.require_export(&source.cluster, "").await?;
+    source.cluster.zookeeper.server.kill();
     let mut nodes = Vec::new();
-    for id in 0..settings.len() {
+    for id in 0..source.cluster.brokers.len() {
         let spec = ServerSpec::new(&new, format!("node-{id}"), &run.folder, Properties::new());
         let file = Some(containers.configure(id, &exported, &new).await?);
         nodes.push(KafkaServer::launch(ServerSpec { file, ..spec }).map_err(failed("a node does not start"))?);
@@ -158,7 +145,7 @@ async fn convert(run: &ScenarioRun, old: TestedRelease, brokers: i32, image: &st
         differences.is_empty(),
         seen.trim_end(),
     );
-    let strays = run.run_shell("find cluster -name '*-stray'")?;
+    let strays = run.run_shell("find broker-*-disk-* -name '*-stray'")?;
     let written = exported["without_topic_id"].as_array().map_or(0, Vec::len);
     run.check("no replica is set aside", strays.is_empty(), format_args!("{written} topic ids were written {strays}"));
     let stranger = async {
@@ -166,7 +153,7 @@ async fn convert(run: &ScenarioRun, old: TestedRelease, brokers: i32, image: &st
     }
     .await;
     run.check("the controller answers no client without a login", stranger.is_err(), format_args!("{stranger:?}"));
-    let late = containers.export(&["--undo"]).await?;
+    let late = containers.export(&source.cluster, "--undo").await?;
     run.check(
         "it can no longer be undone",
         late.was_refused() && late.text.contains("has been written to"),
@@ -181,28 +168,25 @@ async fn interrupt(run: &ScenarioRun) -> Result<(), Failure> {
     cluster.fill_topic("before", &[&[0, 1], &[1, 0]], 100).await?;
     // Only the broker that is left unconverted can lead it.
     cluster.fill_topic("alone", &[&[1]], 100).await?;
-    let settings: Vec<_> = cluster.brokers.iter().map(|it| it.settings.clone()).collect();
-    let containers = ClusterContainers::new(run, &settings, "KAFKA_CFG_", "apache")?;
-    let export_until = async |cluster: &mut TestCluster<'_>, converted: usize| {
-        for broker in &mut cluster.brokers {
-            broker.stop().await?;
-        }
-        let exported = containers.require_export(&[]).await?;
+    let containers = ClusterContainers::new(&cluster, "KAFKA_CFG_", "apache")?;
+    let export_until = async |cluster: &TestCluster<'_>, converted: usize| {
+        cluster.stop_brokers().await?;
+        let exported = containers.require_export(cluster, "").await?;
         for id in converted..2 {
             run.run_shell(&format!("cd broker-{id}-disk-0 && cp {BACKUP} meta.properties"))?;
         }
         Ok::<_, Failure>(exported)
     };
     run.step("the export ends before the first meta.properties, and the old release starts");
-    export_until(&mut cluster, 0).await?;
+    export_until(&cluster, 0).await?;
     cluster.start_together(&[0, 1]).await?;
     cluster.fill_topic("meanwhile", &[&[0, 1]], 100).await?;
     cluster.check_works().await?;
 
     run.step("it is repeated, ends after the first meta.properties, and the new release starts");
-    let (exported, new) = (export_until(&mut cluster, 1).await?, run.lab.install_kafka(TestedRelease::V4).await?);
+    let (exported, new) = (export_until(&cluster, 1).await?, run.lab.install_kafka(TestedRelease::V4).await?);
     cluster.zookeeper.server.kill();
-    for (id, broker) in cluster.brokers.iter_mut().enumerate() {
+    for (id, broker) in cluster.brokers.iter().enumerate() {
         broker.launch_release(&new, Some(containers.configure(id, &exported, &new).await?))?;
     }
     cluster.wait_until_in_sync().await?;

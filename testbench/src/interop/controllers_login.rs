@@ -1,6 +1,6 @@
 //! The security of the controllers' listener: all clients authenticate with SASL PLAIN, optionally over TLS. With TLS,
-//! brokers use the same security among themselves, or certificates, or an [`CredentialIssuer`], which clients then use too.
-//! Kerberos replaces PLAIN at the controllers' listener as well.
+//! brokers use the same security among themselves, or certificates, or an [`CredentialIssuer`], which clients then use
+//! too. Kerberos replaces PLAIN at the controllers' listener as well.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -8,21 +8,18 @@ use std::sync::Arc;
 
 use broker_service::channel::{BrokerFiles, ChannelSecurity, SaslCredentials, SaslMechanism};
 use broker_service::{Secret, wire};
+use cluster::broker_mode::SECURITY_PROTOCOLS;
 use controller::failure::Failure;
 use kafka_config::controller_config::keys;
 use kafka_config::jaas::PLAIN_MODULE;
+use testbed::kafka::{ControllersSecurity, Properties, write_private};
 
-use super::broker_mode::SECURITY_PROTOCOLS;
 use super::issuer::{ADMIN as USER, CredentialIssuer, GUEST, IMPOSTOR};
-use crate::kafka::{ControllersSecurity, Properties, write_private};
 
 /// The super user's password. It protects nothing.
 const PASSWORD: &str = "controllers-secret";
 
 const PROTOCOL_MAP: &str = "listener.security.protocol.map";
-
-/// The super users of every cluster: clients without authentication, and the brokers by password or certificate.
-pub(super) const SUPER_USERS: &str = "User:ANONYMOUS;User:admin;User:CN=localhost";
 
 /// The name of the inter-broker listener, if it is secured.
 const BETWEEN_BROKERS: &str = "BROKERS";

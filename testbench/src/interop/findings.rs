@@ -3,6 +3,38 @@
 use controller::failure::FailureFields;
 use serde::Serialize;
 
+/// The result of a part or of a scenario.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(into = "&str")]
+pub(crate) enum RunVerdict {
+    /// It ran to its end, and every check holds.
+    Holds,
+    /// A check failed, whether or not it ran to its end.
+    Broken,
+    /// No check failed, but some were never reached.
+    NotRun,
+}
+
+impl RunVerdict {
+    pub(super) fn of(checks_hold: bool, is_complete: bool) -> Self {
+        match (checks_hold, is_complete) {
+            (false, _) => Self::Broken,
+            (true, false) => Self::NotRun,
+            (true, true) => Self::Holds,
+        }
+    }
+}
+
+impl From<RunVerdict> for &str {
+    fn from(verdict: RunVerdict) -> Self {
+        match verdict {
+            RunVerdict::Holds => "holds",
+            RunVerdict::Broken => "broken",
+            RunVerdict::NotRun => "not run",
+        }
+    }
+}
+
 /// The findings of a part. The part passes if none of them is a problem.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct PartFindings {
@@ -38,9 +70,8 @@ impl PartFindings {
         self.not_run.push(what.into());
     }
 
-    /// Whether everything ran, without problems.
-    pub fn holds(&self) -> bool {
-        self.broken.is_empty() && self.not_run.is_empty()
+    pub(crate) fn verdict(&self) -> RunVerdict {
+        RunVerdict::of(self.broken.is_empty(), self.not_run.is_empty())
     }
 
     /// The lines for people.

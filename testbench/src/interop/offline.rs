@@ -1,22 +1,22 @@
 //! A stopped ZooKeeper-mode cluster goes straight to Kafka 4.x.
 
+use cluster::{InteropLab, ScenarioRun, raise_metadata_version};
 use controller::failure::Failure;
+use testbed::kafka::TestedRelease;
 
+use super::PartFindings;
 use super::boot::BootedCluster;
-use super::lab::raise_metadata_version;
 use super::source::SourceCluster;
-use super::{InteropLab, PartFindings, PartOptions};
-use crate::kafka::TestedRelease;
 
 /// Number of partitions of the largest topic.
 const PARTITIONS: i32 = 12;
 
-pub(super) async fn run(lab: &InteropLab, options: PartOptions) -> Result<PartFindings, Failure> {
+pub(super) async fn run(lab: &InteropLab, quick: bool) -> Result<PartFindings, Failure> {
     let mut findings = PartFindings::new();
     let sources: &[TestedRelease] =
-        if options.quick { &[TestedRelease::V3_9] } else { &[TestedRelease::V3_9, TestedRelease::V2_4] };
+        if quick { &[TestedRelease::V3_9] } else { &[TestedRelease::V3_9, TestedRelease::V2_4] };
     for source in sources {
-        export_and_boot(lab, *source, if options.quick { 2 } else { 3 }, &mut findings).await?;
+        export_and_boot(lab, *source, if quick { 2 } else { 3 }, &mut findings).await?;
     }
     Ok(findings)
 }
@@ -28,30 +28,29 @@ async fn export_and_boot(
     brokers: i32,
     findings: &mut PartFindings,
 ) -> Result<(), Failure> {
-    let (old, new) = (lab.install_kafka(old).await?, lab.install_kafka(TestedRelease::V4).await?);
-    let name = format!("offline-{}", old.release());
-    let mut source = SourceCluster::start(lab, &name, &old, &new, brokers, PARTITIONS).await?;
+    let (run, new) =
+        (ScenarioRun::of_own_program(lab.shell(), "offline")?, lab.install_kafka(TestedRelease::V4).await?);
+    let source = SourceCluster::start(&run, old, &new, brokers, PARTITIONS).await?;
     source.stop().await?;
-    let exported = source.export(lab, findings).await?;
+    let exported = source.export(findings).await?;
     lab.note(format_args!("booting Kafka {} on it", new.release()));
     let mut booted = BootedCluster::start(&source.boot(&new, &exported)).await?;
     for difference in booted.find_differences(&source.expected(&exported.object), &source.made).await? {
-        findings.add_problem(format!("{}: {difference}", old.release()));
+        findings.add_problem(format!("{old}: {difference}"));
     }
     let level = raise_metadata_version(&new, booted.bootstrap()).await?;
     booted.stop().await?;
     let shown = source.before.counts();
     findings.add_line(format!(
-        "Kafka {} serves what Kafka {} made in ZooKeeper mode: {} records, and {} things that its tools show as before; metadata \
+        "Kafka {} serves what Kafka {old} made in ZooKeeper mode: {} records, and {} things that its tools show as before; metadata \
          version then raised to {level}",
         new.release(),
-        old.release(),
         exported.object["records"],
         shown.values().sum::<usize>(),
     ));
     let of = |field: &str| exported.object[field].clone();
     findings.add_field(
-        &format!("from_{}", old.release()),
+        &format!("from_{old}"),
         serde_json::json!({
             "export_seconds": of("seconds"),
             "records": of("records"),

@@ -12,7 +12,10 @@ mod plan;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use cluster::{ClusterFixture as _, TestCluster, failed};
+use controller::failure::Failure;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
+use testbed::kafka::{KafkaInstallation, TestedRelease};
 
 use self::calls::{ToolAddresses, ToolInvocation};
 pub use self::created_metadata::{
@@ -21,11 +24,6 @@ pub use self::created_metadata::{
 };
 pub use self::half_done::{PendingOperations, leave_half_done};
 pub(super) use self::plan::UNCLEAN_TOPIC;
-use controller::failure::Failure;
-
-use super::lab::failed;
-use super::{InteropLab, ZkModeCluster};
-use crate::kafka::{KafkaInstallation, TestedRelease};
 
 /// Number of tools that run at the same time. Most of their time is the start of Java.
 const TOOLS_AT_ONCE: usize = 3;
@@ -57,14 +55,10 @@ impl Default for PopulateOptions {
 ///
 /// # Errors
 /// A tool fails, or a consumer does not get the messages that were sent.
-pub async fn populate(
-    lab: &InteropLab,
-    cluster: &ZkModeCluster,
-    options: &PopulateOptions,
-) -> Result<CreatedMetadata, Failure> {
-    let kafka = cluster.kafka();
-    lab.note(format_args!("making every kind of metadata with the tools of Kafka {}", kafka.release()));
-    let mut made = plan::plan(kafka.release(), &broker_ids(cluster), options);
+pub async fn populate(cluster: &TestCluster<'_>, options: &PopulateOptions) -> Result<CreatedMetadata, Failure> {
+    let kafka = &cluster.old_kafka;
+    cluster.run.step(format_args!("making every kind of metadata with the tools of Kafka {}", kafka.release()));
+    let mut made = plan::plan(kafka.release(), &cluster.broker_ids(), options);
     let tools = ToolAddresses::of(cluster);
     run_all(kafka, tools.first(&made)).await?;
     run_all(kafka, tools.second(&made)).await?;
@@ -95,12 +89,6 @@ pub async fn consume(
     Err(Failure::failed(format!("a consumer of {topic} got {got} messages of {count}")))
 }
 
-/// The ids of the brokers that were started.
-fn broker_ids(cluster: &ZkModeCluster) -> Vec<i32> {
-    let ids = cluster.brokers.iter().filter_map(|broker| broker.spec().properties.get("broker.id"));
-    ids.filter_map(|id| id.parse().ok()).collect()
-}
-
 async fn run(kafka: &KafkaInstallation, call: &ToolInvocation) -> Result<String, Failure> {
     kafka.run(call.program, &call.arguments, &call.input).await.map_err(failed("one of Kafka's tools fails"))
 }
@@ -112,12 +100,12 @@ async fn run_all(kafka: &KafkaInstallation, calls: Vec<ToolInvocation>) -> Resul
 }
 
 /// Consumes the messages of each topic with a separate group, whose offsets are kept.
-async fn consume_all(cluster: &ZkModeCluster, made: &CreatedMetadata) -> Result<(), Failure> {
+async fn consume_all(cluster: &TestCluster<'_>, made: &CreatedMetadata) -> Result<(), Failure> {
     let bootstrap = cluster.bootstrap();
     for (topic, group) in &made.groups {
         let mut sent = made.messages.get(topic).cloned().unwrap_or_default();
         sent.sort();
-        if consume(cluster.kafka(), &bootstrap, topic, group, sent.len()).await? != sent {
+        if consume(&cluster.old_kafka, &bootstrap, topic, group, sent.len()).await? != sent {
             return Err(Failure::failed(format!("a consumer of {topic} got other messages than were sent")));
         }
     }
@@ -125,25 +113,25 @@ async fn consume_all(cluster: &ZkModeCluster, made: &CreatedMetadata) -> Result<
 }
 
 async fn make_tokens(
-    cluster: &ZkModeCluster,
+    cluster: &TestCluster<'_>,
     tools: &ToolAddresses,
     made: &mut CreatedMetadata,
 ) -> Result<(), Failure> {
     let logins: BTreeMap<_, _> = made.users.iter().map(|user| (user.name.clone(), user.password.clone())).collect();
     let login = |user: &str| -> Result<calls::ScramClientFile, Failure> {
         let password = logins.get(user).map(String::as_str).unwrap_or_default();
-        calls::ScramClientFile::write(cluster.folder(), user, password)
+        calls::ScramClientFile::write(&cluster.run.folder, user, password)
             .map_err(|error| Failure::failed(format!("can't write the login of {user}")).because(&error))
     };
-    for wanted in plan::tokens(cluster.kafka().release()) {
+    for wanted in plan::tokens(cluster.old_kafka.release()) {
         let call = tools.create_token(&login(wanted.requester)?, &wanted);
-        let printed = run_logged_in(cluster.kafka(), &call).await?;
+        let printed = run_logged_in(&cluster.old_kafka, &call).await?;
         let token = wanted.made(&printed).ok_or_else(|| {
             // The output is not shown, because it contains the token's secret.
             Failure::failed("the tool of delegation tokens printed no token")
         })?;
         if wanted.renewed {
-            run_logged_in(cluster.kafka(), &tools.renew_token(&login(wanted.requester)?, &token)).await?;
+            run_logged_in(&cluster.old_kafka, &tools.renew_token(&login(wanted.requester)?, &token)).await?;
         }
         made.tokens.push(token);
     }

@@ -4,22 +4,21 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use cluster::{ClusterSetup, SASL_LISTENER, ScenarioRun, TestBroker, TestCluster};
 use controller::failure::Failure;
 use metadata_core::id::NodeId;
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
-use store_zk::client::config::ZkClientConfig;
 use store_zk::client::{ReadOutcome, ZkOp, ZkRead, ZkSession};
 use store_zk::testkit::ZooKeeperRelease;
 use store_zk::znode::path::{self, ZnodeKind};
 use store_zk::znode::topic::TopicZnode;
+use testbed::kafka::{KafkaInstallation, TestedRelease};
+use testbed::subprocess::{run_for_output, run_to_success, this_program};
 
 use super::boot::{BootSpec, first_user, owners};
-use super::lab::failed;
 use super::view::{ClusterAddress, ClusterListing, write_login};
-use super::{ClusterSpec, CreatedMetadata, InteropLab, PartFindings, PopulateOptions, ZkModeCluster, populate};
-use crate::kafka::{KafkaInstallation, TestedRelease};
-use crate::subprocess::{run_for_output, run_to_success, this_program};
+use super::{CreatedMetadata, PartFindings, PopulateOptions, populate};
 
 /// The id of the controller that takes over.
 const NODE_ID: i32 = 3000;
@@ -35,61 +34,52 @@ pub(super) struct ExportResult {
 }
 
 /// A ZooKeeper-mode cluster with every kind of metadata, and its initial state.
-pub(super) struct SourceCluster {
-    pub(super) cluster: ZkModeCluster,
+pub(super) struct SourceCluster<'a> {
+    pub(super) cluster: TestCluster<'a>,
     pub(super) made: CreatedMetadata,
     pub(super) before: ClusterListing,
-    brokers: Vec<i32>,
 }
 
-impl SourceCluster {
+impl<'a> SourceCluster<'a> {
     /// Starts a cluster, fills it, and records its state with the tools of `judge`. Its first broker has two log
     /// directories.
     pub(super) async fn start(
-        lab: &InteropLab,
-        name: &str,
-        kafka: &KafkaInstallation,
+        run: &'a ScenarioRun,
+        release: TestedRelease,
         judge: &KafkaInstallation,
         brokers: i32,
         partitions: i32,
     ) -> Result<Self, Failure> {
-        let mut spec = ClusterSpec::new(kafka, brokers);
-        if kafka.release() == TestedRelease::V2_4 {
-            spec.zookeeper = ZooKeeperRelease::V3_5;
-        }
-        let mut cluster = ZkModeCluster::start(lab, name, spec).await?;
-        let dirs = [cluster.log_dir(0), cluster.folder().join("data-0-second")];
-        let dirs = dirs.map(|dir| dir.display().to_string()).join(",");
-        if let Some(first) = cluster.brokers.first_mut() {
-            first.stop().await.map_err(failed("a broker does not stop"))?;
-            first.properties_mut().set("log.dirs", dirs);
-            first.restart().await.map_err(failed("a broker does not start"))?;
-        }
+        let is_old = release == TestedRelease::V2_4;
+        let zookeeper = if is_old { ZooKeeperRelease::V3_5 } else { ZooKeeperRelease::default() };
+        let setup = ClusterSetup::brokers(brokers).with_every_feature(release).zookeeper(zookeeper);
+        let mut cluster = TestCluster::prepare(run, setup).await?;
+        cluster.brokers[0].add_log_dir();
+        cluster.start_brokers().await?;
         let options = PopulateOptions { partitions, ..PopulateOptions::default() };
-        let made = populate(lab, &cluster, &options).await?;
+        let made = populate(&cluster, &options).await?;
         let (user, password) = first_user(&made)?;
-        lab.note("looking at it");
+        run.step("looking at it");
         let asked = ClusterAddress {
             kafka: judge,
             bootstrap: cluster.bootstrap(),
-            sasl_bootstrap: cluster.sasl_bootstrap(),
-            login: write_login(cluster.folder(), "before", &user, &password, false)?,
+            sasl_bootstrap: cluster.bootstrap_at(SASL_LISTENER),
+            login: write_login(&cluster.run.folder, "before", &user, &password, false)?,
             owners: owners(&made),
-            is_old: kafka.release() == TestedRelease::V2_4,
+            is_old,
         };
         let before = ClusterListing::capture(&asked).await?;
         if let Some(kind) = before.empty() {
             return Err(Failure::failed(format!("Kafka's tools show no {kind}, so nothing could be compared")));
         }
-        Ok(Self { cluster, made, before, brokers: (0..brokers).collect() })
+        Ok(Self { cluster, made, before })
     }
 
     /// Stops all brokers. The metadata shows all replicas in sync, as in a cluster whose controller stops first, so
     /// that no controller removes the brokers that stop later from the ISRs.
-    pub(super) async fn stop(&mut self) -> Result<(), Failure> {
+    pub(super) async fn stop(&self) -> Result<(), Failure> {
         self.cluster.stop_brokers().await?;
-        let client = ZkClientConfig::from_connect_string(&self.cluster.zookeeper_connect())?;
-        let session = client.connector()?.connect().await?;
+        let session = self.cluster.zookeeper.client_config()?.connector()?.connect().await?;
         let written = mark_all_in_sync(session.as_ref()).await;
         session.close().await?;
         written
@@ -97,13 +87,11 @@ impl SourceCluster {
 
     /// The brokers' configuration files.
     fn configs(&self) -> Vec<PathBuf> {
-        self.brokers.iter().map(|id| self.cluster.folder().join(format!("broker-{id}.properties"))).collect()
+        self.cluster.brokers.iter().map(TestBroker::zookeeper_mode_file).collect()
     }
 
     fn log_dirs(&self) -> Vec<PathBuf> {
-        let mut dirs: Vec<_> = self.brokers.iter().map(|id| self.cluster.log_dir(*id)).collect();
-        dirs.push(self.cluster.folder().join("data-0-second"));
-        dirs
+        self.cluster.brokers.iter().flat_map(|broker| broker.log_dirs.clone()).collect()
     }
 
     /// The command for the verb, with the arguments for this cluster.
@@ -117,23 +105,23 @@ impl SourceCluster {
             command.arg("--broker-config").arg(config);
         }
         // See `BootedCluster::start`.
-        if let [_, .., last] = self.brokers.as_slice() {
-            command.args(["--absent-broker", &last.to_string()]);
+        if let [_, .., last] = self.cluster.brokers.as_slice() {
+            command.args(["--absent-broker", &last.id.to_string()]);
         }
-        if self.cluster.kafka().release() == TestedRelease::V2_4 {
+        if self.cluster.old_kafka.release() == TestedRelease::V2_4 {
             command.arg("--make-topic-ids");
         }
         Ok(command)
     }
 
-    pub(super) fn boot<'a>(&'a self, kafka: &'a KafkaInstallation, exported: &'a ExportResult) -> BootSpec<'a> {
+    pub(super) fn boot(&'a self, kafka: &'a KafkaInstallation, exported: &'a ExportResult) -> BootSpec<'a> {
         BootSpec {
             kafka,
-            folder: self.cluster.folder(),
+            folder: &self.cluster.run.folder,
             controller_dir: &exported.dir,
             node_id: NodeId(NODE_ID),
             configs: self.configs(),
-            is_old: self.cluster.kafka().release() == TestedRelease::V2_4,
+            is_old: self.cluster.old_kafka.release() == TestedRelease::V2_4,
         }
     }
 
@@ -154,16 +142,16 @@ impl SourceCluster {
 
     /// Exports the cluster as an operator would: first a dry run, then the real one, with a check that nothing else was
     /// changed.
-    pub(super) async fn export(&self, lab: &InteropLab, findings: &mut PartFindings) -> Result<ExportResult, Failure> {
-        let dir = self.cluster.folder().join("controller");
+    pub(super) async fn export(&self, findings: &mut PartFindings) -> Result<ExportResult, Failure> {
+        let dir = self.cluster.run.folder.join("controller");
         let (znodes, files) = (self.read_znodes().await?, self.digest_files()?);
-        lab.note("export --dry-run");
+        self.cluster.run.step("export --dry-run");
         let tried =
             run_to_success("the dry run", self.build_command(&dir, &["--dry-run", "--convert-brokers"])?).await?;
         if dir.exists() || self.digest_files()? != files {
             findings.add_problem("a dry run wrote something");
         }
-        let aside = self.cluster.folder().join("aside");
+        let aside = self.cluster.run.folder.join("aside");
         let lacks_topic_ids = tried["without_topic_id"].as_array().is_some_and(|it| !it.is_empty());
         let (status, alone) = run_for_output(self.build_command(&aside, &[])?).await?;
         if status.code() != Some(if lacks_topic_ids { 3 } else { 0 }) {
@@ -174,7 +162,7 @@ impl SourceCluster {
         if self.digest_files()? != files {
             findings.add_problem("an export without the option to convert the brokers' directories changed them");
         }
-        lab.note("export");
+        self.cluster.run.step("export");
         let object = run_to_success("the export", self.build_command(&dir, &["--convert-brokers"])?).await?;
         for field in ["records", "by_type", "files"] {
             if tried[field] != object[field] {
@@ -248,8 +236,7 @@ impl SourceCluster {
 
     /// The data and versions of all znodes.
     async fn read_znodes(&self) -> Result<BTreeMap<String, (Vec<u8>, i64)>, Failure> {
-        let client = ZkClientConfig::from_connect_string(&self.cluster.zookeeper_connect())?;
-        let session = client.connector()?.connect().await?;
+        let session = self.cluster.zookeeper.client_config()?.connector()?.connect().await?;
         let tree = read_tree(session.as_ref()).await;
         session.close().await?;
         tree

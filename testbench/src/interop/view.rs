@@ -3,12 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
+use cluster::failed;
 use controller::failure::Failure;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use sha2::{Digest as _, Sha256};
-
-use super::lab::failed;
-use crate::kafka::{KafkaInstallation, KafkaProgram, Properties};
+use testbed::kafka::{KafkaInstallation, KafkaProgram, Properties};
 
 /// Number of tools that run at the same time.
 const TOOLS_AT_ONCE: usize = 3;

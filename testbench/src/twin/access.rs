@@ -1,7 +1,7 @@
 //! Whether a client can do something through a controller that it could not do at a broker, from the same address.
 //!
-//! The probes change nothing even if they are granted: they only validate, read, or delete the messages before offset 0. Only the
-//! question for the quota creates a topic.
+//! The probes change nothing even if they are granted: they only validate, read, or delete the messages before offset
+//! 0. Only the question for the quota creates a topic.
 
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use broker_service::Secret;
 use broker_service::channel::{BrokerConnection, ChannelSecurity, SaslCredentials, SaslMechanism};
+use cluster::change_of_all_brokers;
 use controller::failure::Failure;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::create_acls_request::AclCreation;
@@ -22,13 +23,11 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 use metadata_core::id::NodeId;
 use metadata_core::image::ListenerEndpoint;
+use testbed::kafka::acl::{ALL, DENY, LITERAL, TOPIC, describe_all};
+use testbed::kafka::{LoopbackFrom, topic_name};
 use tokio::time::Instant;
 
 use super::request::PASSWORD;
-use crate::harness::topic_name;
-use crate::interop::faults::change_of_all_brokers;
-use crate::kafka::LoopbackFrom;
-use crate::kafka::acl::{ALL, DENY, LITERAL, TOPIC, describe_all};
 
 /// In some histories the brokers allow this address no connection.
 pub(super) const BANNED_HOST: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 8);
@@ -113,8 +112,8 @@ impl AccessProbe {
     }
 }
 
-/// The requests that get past the authorization at a server, each with its sender. A closed connection counts as a refusal, and
-/// so does `NOT_CONTROLLER`, after which a client asks another server.
+/// The requests that get past the authorization at a server, each with its sender. A closed connection counts as a
+/// refusal, and so does `NOT_CONTROLLER`, after which a client asks another server.
 pub(super) async fn find_granted(server: &ServerListeners) -> BTreeSet<String> {
     use ResponseError::{ClusterAuthorizationFailed, NotController, TopicAuthorizationFailed};
     let refusals = [ClusterAuthorizationFailed, TopicAuthorizationFailed, NotController].map(|it| it.code());
@@ -162,7 +161,8 @@ impl IdleLogin {
     }
 }
 
-/// Creates [`THROTTLED_TOPICS`] one after the other, and returns the error codes; `None` if the server is not the controller.
+/// Creates [`THROTTLED_TOPICS`] one after the other, and returns the error codes; `None` if the server is not the
+/// controller.
 pub(super) async fn exceed_quota(server: &ServerListeners) -> Option<Vec<i16>> {
     let client_id = NodeId(THROTTLED_CLIENT.parse().ok()?);
     let mut codes = Vec::new();
@@ -193,7 +193,7 @@ async fn connect(
     }
     let endpoint = ListenerEndpoint {
         security_protocol: if user.is_some() { 2 } else { 0 },
-        ..crate::kafka::loopback_endpoint(address)?
+        ..testbed::kafka::loopback_endpoint(address)?
     };
     BrokerConnection::open(&endpoint, &security, client_id).await.map_err(Failure::from_error)
 }

@@ -3,11 +3,12 @@
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
+use testbed::kafka::{PartitionMetadata, TestedRelease};
+
 use super::answers::{CONNECTION_DROPPED, TIMED_OUT};
 use super::difference::{ABSENT, AnswerDifference};
 use super::history::{BROKERS, BrokerFault, TwinStage};
 use super::request::TwinRequest;
-use crate::kafka::{PartitionMetadata, TestedRelease};
 
 /// When a difference was found.
 pub(super) struct DifferenceContext<'a> {

@@ -1,7 +1,7 @@
 //! What two clusters have answered to one request, and what follows from that.
 //!
-//! A fault hits coordinators and the controller by chance, so during one a client of either cluster may have to repeat a
-//! request. Without a fault even that is a difference.
+//! A fault hits coordinators and the controller by chance, so during one a client of either cluster may have to repeat
+//! a request. Without a fault even that is a difference.
 
 use super::difference::AnswerDifference;
 use super::request::TwinRequest;

@@ -1,5 +1,5 @@
-//! The settings as one broker shows them. A client asks whichever broker it likes, so a difference that only one of them
-//! has would vanish with the next attempt.
+//! The settings as one broker shows them. A client asks whichever broker it likes, so a difference that only one of
+//! them has would vanish with the next attempt.
 
 use std::collections::BTreeSet;
 
@@ -9,10 +9,10 @@ use kafka_protocol::messages::{
     DescribeClientQuotasRequest, DescribeConfigsRequest, DescribeUserScramCredentialsRequest,
 };
 use kafka_protocol::protocol::StrBytes;
+use testbed::kafka::KafkaConnection;
+use testbed::kafka::acl::{TOPIC, describe_all};
 
 use super::clients::AnswerMap;
-use crate::kafka::KafkaConnection;
-use crate::kafka::acl::{TOPIC, describe_all};
 
 /// Kafka's code for a config that the topic itself has.
 const OWN_CONFIG: i8 = 1;
@@ -46,7 +46,8 @@ pub(super) async fn read_settings(
     Ok(lines)
 }
 
-/// The quotas of users and clients that a broker in ZooKeeper mode enforces, according to its log (`ClientQuotaManager`).
+/// The quotas of users and clients that a broker in ZooKeeper mode enforces, according to its log
+/// (`ClientQuotaManager`).
 pub(super) fn quotas_in_effect(log: &str) -> AnswerMap {
     let mut quotas = AnswerMap::new();
     for line in log.lines().filter_map(|line| Some(line.rsplit_once(" (kafka.server.")?.0)) {

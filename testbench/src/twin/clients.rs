@@ -6,21 +6,20 @@ use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 
+use cluster::{InteropLab, failed};
 use controller::failure::{Failure, run_blocking};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use store_zk::testkit::{JAVA_QUICK_START, MavenArtifact, class_path, find_java, maven_jars};
+use testbed::kafka::TestedRelease;
+use testbed::kafka::compiler::{compile, compiler_artifact};
+use testbed::kafka::packages::{LIBRDKAFKA, install_python_package};
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader, Lines};
 use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 use tokio::sync::Mutex;
 use tokio::time::timeout;
 
 use super::request::{ClientLibrary, PASSWORD, RequestUser, TwinRequest};
-use crate::interop::InteropLab;
-use crate::interop::lab::failed;
-use crate::kafka::TestedRelease;
-use crate::kafka::compiler::{compile, compiler_artifact};
-use crate::kafka::packages::{LIBRDKAFKA, install_python_package};
 
 const JAVA_SOURCES: [(&str, &str); 4] = [
     ("Main.java", include_str!("../../java/twin/Main.java")),

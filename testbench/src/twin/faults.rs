@@ -1,21 +1,20 @@
 //! Faults and incidents, as they happen to one cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+use std::{fs, io};
 
+use cluster::wait_until;
 use controller::failure::Failure;
 use serde_json::{Value, json};
 use store_zk::client::{ZkAcl, ZkOp};
+use testbed::kafka::PartitionMetadata;
 use tokio::time::sleep;
 
 use super::history::{BROKERS, BrokerFault, TwinStage};
 use super::request::TwinRequest;
 use super::side::TwinCluster;
-use crate::harness::wait_until;
-use crate::kafka::PartitionMetadata;
 
 /// How long a broker in KRaft mode takes to tell its controller on which disk a replica is (`AssignmentsManager`).
 const DISKS_REPORTED_WITHIN: Duration = Duration::from_millis(1_500);
@@ -122,8 +121,8 @@ impl TwinCluster<'_> {
         self.cluster.brokers[id.cast_unsigned() as usize].kill(&self.cluster.zookeeper).await
     }
 
-    /// Returns the replicas that were on the disk. Each broker distributes them in its own order, so they are moved first:
-    /// those of even partitions to the second disk, which fails.
+    /// Returns the replicas that were on the disk. Each broker distributes them in its own order, so they are moved
+    /// first: those of even partitions to the second disk, which fails.
     async fn fail_disk(&mut self, broker: i32, assigned: &[PartitionMetadata]) -> Result<BTreeSet<String>, Failure> {
         let disks = self.broker(broker).log_dirs.clone();
         let mut wanted = Vec::new();
@@ -167,7 +166,7 @@ impl TwinCluster<'_> {
     ) -> Result<(), Failure> {
         let is_unseen = is_unseen && self.stage >= TwinStage::TAKEN_OVER;
         if is_unseen {
-            self.kill_controller();
+            self.cluster.controllers.kill();
         }
         self.kill_broker(broker).await?;
         for segment in self.list_segments(broker, assigned)? {
@@ -182,7 +181,7 @@ impl TwinCluster<'_> {
                 wait_until("the broker is back in ZooKeeper", async || self.cluster.zookeeper.has(&znode).await)
                     .await?;
             }
-            self.start_controller(&[]).await?;
+            self.restart_controller(&[]).await?;
         }
         self.broker(broker).wait_until_started().await
     }
@@ -193,8 +192,7 @@ impl TwinCluster<'_> {
         if self.stage < TwinStage::TAKEN_OVER {
             self.wait_until_a_broker_is_controller().await?;
         } else {
-            self.kill_controller();
-            self.start_controller(&[]).await?;
+            self.restart_controller(&[]).await?;
         }
         Ok(is_deleted)
     }
@@ -204,7 +202,7 @@ impl TwinCluster<'_> {
         self.wait_until_a_broker_is_controller().await
     }
 
-    pub(super) async fn wait_until_a_broker_is_controller(&self) -> Result<(), Failure> {
+    async fn wait_until_a_broker_is_controller(&self) -> Result<(), Failure> {
         let is_a_broker = async || self.cluster.is_governed_by_broker().await;
         wait_until("a broker is the controller", is_a_broker).await
     }
@@ -253,7 +251,7 @@ impl TwinCluster<'_> {
             TwinRequest::AlterConfig { name, key, value, .. } => {
                 let config = json!({ "version": 1, "config": { *key: value } }).to_string();
                 let change = json!({ "version": 2, "entity_path": format!("topics/{name}") }).to_string();
-                let notification = crate::in_memory_cluster::announce("/config/changes/config_change_", &change);
+                let notification = testbed::in_memory_cluster::announce("/config/changes/config_change_", &change);
                 (vec![ZkOp::set_data(format!("/config/topics/{name}"), config, None), notification], None)
             }
             TwinRequest::DeleteTopic { topic } => {

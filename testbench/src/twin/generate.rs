@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use testbed::kafka::TestedRelease;
+use testbed::seed::SeededRandom;
+
 use super::history::{BROKERS, BrokerFault, HistoryStep, TwinHistory, TwinIncident, TwinStage};
 use super::request::{ClientLibrary, PASSWORD, RequestUser, RequestedReplicas, TwinRequest};
 use super::settings::TwinSettings;
 use crate::interop::SampleConfiguration;
-use crate::kafka::TestedRelease;
-use crate::seed::SeededRandom;
 
 /// Configs of topics, of which the last three are invalid.
 const TOPIC_CONFIGS: [(&str, &str); 13] = [
@@ -50,12 +51,14 @@ pub(super) fn broker_configs_changed_by(request: &TwinRequest) -> Vec<&'static s
     }
 }
 
-/// Bounds for [`HistoryGenerator::request`]. The requests that change partitions come first, because a fault affects them most.
+/// Bounds for [`HistoryGenerator::request`]. The requests that change partitions come first, because a fault affects
+/// them most.
 const OF_PARTITIONS: u32 = 35;
 const ALL_KINDS: u32 = 100;
 
-/// Old releases refuse writes to a topic with fewer replicas than this, and new ones don't (`docs/reference/what-changes.md`). Every later answer
-/// about such a topic would differ, so their histories leave it at 1.
+/// Old releases refuse writes to a topic with fewer replicas than this, and new ones don't
+/// (`docs/reference/what-changes.md`). Every later answer about such a topic would differ, so their histories leave it
+/// at 1.
 const MIN_IN_SYNC: &str = "min.insync.replicas";
 
 const GROUPS: [&str; 2] = ["billing", "audit"];

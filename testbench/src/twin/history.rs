@@ -30,7 +30,7 @@ impl TwinHistory {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum TwinStage {
     ZooKeeper,
-    /// The controllers run, and wait for `go`, or for the brokers to get migration settings.
+    /// The controllers run, and wait for the takeover, or for the brokers to get migration settings.
     Prepared,
     /// They govern, and the brokers with ids below this number run in KRaft mode.
     DualWrite(i32),
@@ -74,9 +74,9 @@ pub(super) enum HistoryStep {
     Incident(TwinIncident),
     /// The migrated cluster goes on to its next stage. A fault lasts through that, unless the program refuses.
     Advance,
-    /// `go --trial`.
+    /// `migrate --trial`.
     Trial,
-    /// The brokers in KRaft mode go back, and then `rollback` runs.
+    /// `rollback`, perhaps after the controller has died.
     RollBack {
         without_controller: bool,
     },

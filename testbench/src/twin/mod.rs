@@ -28,8 +28,10 @@ mod stages;
 
 use std::path::PathBuf;
 
+use cluster::{InteropLab, ScenarioRun};
 use controller::failure::Failure;
 use futures::{StreamExt as _, stream};
+use testbed::kafka::TestedRelease;
 use zk2kraft::cli::Shell;
 
 pub(crate) use self::announced_differences::differences_as_markdown;
@@ -37,10 +39,7 @@ use self::clients::TwinClients;
 use self::history::{TwinHistory, TwinStage};
 use self::pair::{ClusterPair, StopCause};
 use self::report::{EventTally, FailedHistory, TwinReport};
-use crate::harness::ScenarioRun;
-use crate::interop::{InteropLab, load_configurations};
-use crate::kafka::TestedRelease;
-
+use crate::interop::load_configurations;
 /// The options of `cargo xtask twin`.
 pub(crate) struct TwinOptions {
     pub(crate) first_seed: u64,
@@ -59,7 +58,8 @@ pub(crate) struct TwinOptions {
 /// Runs the histories, and shrinks the first one that has a difference.
 ///
 /// # Errors
-/// A step does not exist, or a client or a release of Kafka can't be had. What goes wrong within a history is in the report.
+/// A step does not exist, or a client or a release of Kafka can't be had. What goes wrong within a history is in the
+/// report.
 pub(crate) async fn run(options: &TwinOptions, shell: &Shell) -> Result<TwinReport, Failure> {
     let shapes = load_configurations()?;
     let generate = |seed| generate::generate_history(seed, &shapes, options.quick, options.from);

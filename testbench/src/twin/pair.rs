@@ -1,15 +1,17 @@
 //! Takes each step in both clusters, and compares them afterwards.
 //!
-//! Two clusters never place replicas alike. So leaders and ISRs are compared only for *assigned* topics, which were created
-//! with their replicas, and the messages of the others only until a fault has destroyed some.
+//! Two clusters never place replicas alike. So leaders and ISRs are compared only for *assigned* topics, which were
+//! created with their replicas, and the messages of the others only until a fault has destroyed some.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use cluster::{ClusterFixture as _, REACTION_MAX, ScenarioRun, holds_within};
 use controller::failure::Failure;
 use futures::future::{join, try_join};
 use kafka_protocol::ResponseError;
 use store_zk::client::ZkOp;
+use testbed::kafka::{PartitionMetadata, check_code};
 use tokio::time::{Instant, sleep};
 
 use super::access::{IdleLogin, THROTTLED_CLIENT, THROTTLED_TOPICS, denial_of_a_host, exceed_quota, find_granted};
@@ -24,8 +26,6 @@ use super::report::EventTally;
 use super::request::{ClientLibrary, PASSWORD, RequestUser, TwinRequest};
 use super::settings::TwinSettings;
 use super::side::TwinCluster;
-use crate::harness::{REACTION_MAX, ScenarioRun, check_code, holds_within};
-use crate::kafka::PartitionMetadata;
 
 /// How long the answers may differ, because one cluster is slower.
 const AGREE_WITHIN: Duration = Duration::from_secs(20);
@@ -135,7 +135,7 @@ impl<'a> ClusterPair<'a> {
             HistoryStep::Heal => return self.heal().await,
             HistoryStep::Incident(incident) => self.cause_incident(*incident).await?,
             HistoryStep::Advance => self.advance().await?,
-            HistoryStep::Trial => self.migrated.try_takeover().await?,
+            HistoryStep::Trial => self.migrated.cluster.migrate("--trial 2").await?,
             HistoryStep::RollBack { without_controller } => {
                 self.migrated.roll_back(*without_controller).await?;
                 self.elect_preferred_leaders().await?;
@@ -219,7 +219,8 @@ impl<'a> ClusterPair<'a> {
             Some(request),
         )?;
         match answers.effect(request) {
-            // Kafka's controller never tells a broker that comes back without a restart of a deletion that it has missed.
+            // Kafka's controller never tells a broker that comes back without a restart of a deletion that it has
+            // missed.
             RequestEffect::InBoth
                 if matches!(request, TwinRequest::DeleteTopic { .. }) && self.reference.has_unreachable_broker() =>
             {
@@ -294,7 +295,7 @@ impl<'a> ClusterPair<'a> {
         self.note_success(request);
         let Some(znode) = ignored.filter(|_| self.migrated.stage >= TwinStage::TAKEN_OVER) else { return Ok(()) };
         let cluster = &self.migrated.cluster;
-        let is_named = async || cluster.operator.read_status().await["ignored_requests"].to_string().contains(&znode);
+        let is_named = async || cluster.read_status().await["ignored_requests"].to_string().contains(&znode);
         let result = if holds_within(REACTION_MAX, is_named).await { "named by status" } else { "not named by status" };
         cluster.zookeeper.write(vec![ZkOp::delete(znode, None)]).await?;
         self.migrated.send(ClientLibrary::Java, RequestUser::Anonymous, request).await?;
@@ -356,7 +357,7 @@ impl<'a> ClusterPair<'a> {
                     // The new controller takes a broker in KRaft mode for dead, so two replicas must be left.
                     self.write_to(&assigned.into_iter().filter(|it| it.replicas.len() == 3).collect::<Vec<_>>())
                         .await?;
-                    self.migrated.start_controller(&["--overrule-zk-governed"]).await?;
+                    self.migrated.restart_controller(&["--overrule-zk-governed"]).await?;
                     self.elect_preferred_leaders().await?;
                 }
             }
@@ -386,7 +387,7 @@ impl<'a> ClusterPair<'a> {
 
     /// Follows the advice of `finalize` in both clusters, if the brokers don't have the same `min.insync.replicas`.
     async fn make_brokers_agree(&mut self) -> Result<(), StopCause> {
-        let dry_run = self.migrated.cluster.operator.run(&["finalize", "--dry-run"]).await?;
+        let dry_run = self.migrated.cluster.attempt_step("finalize --dry-run").await?;
         if !dry_run.text.contains("give all brokers the same value") {
             return Ok(());
         }
@@ -524,7 +525,8 @@ impl<'a> ClusterPair<'a> {
         self.check_differences(difference.into_iter().collect(), None)
     }
 
-    /// Returns the number of requests that our controller grants, and those of them that the reference's brokers refuse.
+    /// Returns the number of requests that our controller grants, and those of them that the reference's brokers
+    /// refuse.
     async fn compare_access(&self) -> (u64, Vec<AnswerDifference>) {
         let has_same_rights = ["acl", "user alice", "user bob"].iter().all(|subject| !self.diverged.contains(*subject));
         let Some(controller) = self.migrated.listeners_of_controller().filter(|_| has_same_rights) else {
@@ -564,7 +566,7 @@ impl<'a> ClusterPair<'a> {
         if !matches!(self.migrated.stage, TwinStage::DualWrite(_)) {
             return Ok(Vec::new());
         }
-        let verify = self.migrated.cluster.operator.run(&["verify"]).await?;
+        let verify = self.migrated.cluster.attempt_step("verify").await?;
         let result = if verify.succeeded() { "complete".to_owned() } else { verify.to_string() };
         Ok(AnswerDifference::between("`verify`", "ZooKeeper: content", ["complete", &result]).into_iter().collect())
     }

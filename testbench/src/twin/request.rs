@@ -1,5 +1,5 @@
-//! The requests of clients. `testbench/java/twin` and `testbench/python/twin.py` get them as JSON; fields that are `str`
-//! have the names of Kafka's constants.
+//! The requests of clients. `testbench/java/twin` and `testbench/python/twin.py` get them as JSON; fields that are
+//! `str` have the names of Kafka's constants.
 
 use std::collections::BTreeMap;
 

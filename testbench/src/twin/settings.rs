@@ -1,10 +1,11 @@
-//! The brokers' files: what one of `testbench/configurations` says about behaviour, and settings that a controller acts on.
+//! The brokers' files: what one of `testbench/configurations` says about behaviour, and settings that a controller acts
+//! on.
 
 use store_zk::testkit::ZooKeeperRelease;
+use testbed::kafka::Properties;
+use testbed::seed::SeededRandom;
 
 use crate::interop::SampleConfiguration;
-use crate::kafka::Properties;
-use crate::seed::SeededRandom;
 
 /// How the settings begin that are taken from a configuration. The others name addresses, files and classes.
 const TAKEN: [&str; 14] = [

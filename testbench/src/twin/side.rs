@@ -2,9 +2,14 @@
 
 use std::collections::BTreeSet;
 
+use cluster::{
+    ClusterSetup, FIRST_CONTROLLER, REACTION_MAX, SWAPPING_BUILDER, ScenarioRun, TestBroker, TestCluster,
+    build_plugins, holds_within,
+};
 use controller::failure::Failure;
-use kafka_config::address_limits::{BROKERS_PREFIX, PER_IP_OVERRIDES};
+use kafka_config::address_limits::PER_IP_OVERRIDES;
 use kafka_config::controller_config::keys;
+use testbed::kafka::PartitionMetadata;
 
 use super::access::{BANNED_HOST, SESSION, ServerListeners};
 use super::broker_view::read_settings;
@@ -13,14 +18,8 @@ use super::faults::ActiveFault;
 use super::history::{BROKERS, TwinStage};
 use super::request::{ClientLibrary, PASSWORD, RequestUser, TwinRequest};
 use super::settings::TwinSettings;
-use crate::harness::{
-    ClusterSetup, FIRST_CONTROLLER, REACTION_MAX, SWAPPING_BUILDER, ScenarioRun, TestBroker, TestCluster,
-    build_plugins, holds_within,
-};
-use crate::interop::lab::reserve_port;
-use crate::kafka::{KafkaServer, PartitionMetadata};
 
-/// The lines of a cluster with access control. Brokers hide most of them, so the controllers' file has them from the start.
+/// The lines of a cluster with access control.
 const SECURED: [(&str, &str); 4] = [
     ("authorizer.class.name", "kafka.security.authorizer.AclAuthorizer"),
     ("super.users", "User:ANONYMOUS;User:admin"),
@@ -45,11 +44,6 @@ pub(super) struct TwinCluster<'a> {
     /// Whether a fault has destroyed replicas, which differ between the clusters unless they were assigned.
     pub(super) has_lost_replicas: bool,
     pub(super) uses_migration_settings: bool,
-    pub(super) kafka_controller: Option<KafkaServer>,
-    /// The brokers' addresses at that listener.
-    client_addresses: Vec<String>,
-    /// The controller's address there, unless the brokers get migration settings.
-    controller_client_address: Option<String>,
 }
 
 impl<'a> TwinCluster<'a> {
@@ -59,82 +53,38 @@ impl<'a> TwinCluster<'a> {
         clients: &'a TwinClients,
     ) -> Result<Self, Failure> {
         let setup = ClusterSetup::brokers(BROKERS).log_dirs(2).controller_setting("broker.session.timeout.ms", "6000");
-        let setup = setup.setting("password.encoder.secret", PASSWORD).zookeeper(settings.zookeeper);
+        let setup = setup.broker_setting("password.encoder.secret", PASSWORD).zookeeper(settings.zookeeper);
         let mut setup = settings.lines.iter().fold(setup, |setup, (key, value)| setup.broker_setting(key, value));
         if settings.is_secured {
-            setup = SECURED.iter().fold(setup, |setup, (key, value)| setup.setting(key, value));
-            setup = setup.broker_setting(SCRAM.0, SCRAM.1);
+            setup = SECURED.iter().fold(setup, |setup, (key, value)| setup.broker_setting(key, value));
+            setup = setup.listener("CLIENT").broker_setting(SCRAM.0, SCRAM.1);
         }
         if settings.is_secured || settings.has_control_plane {
             setup = setup.broker_setting("listener.security.protocol.map", PROTOCOLS);
-            setup = setup
-                .controller_setting("listener.security.protocol.map", &format!("{PROTOCOLS},CONTROLLER:PLAINTEXT"));
         }
         if settings.is_secured && settings.limits_sessions {
             setup = setup.broker_setting("connections.max.reauth.ms", &SESSION.as_millis().to_string());
         }
         if settings.bans_a_host {
-            let ban = format!("{BANNED_HOST}:0");
-            setup = setup.broker_setting(PER_IP_OVERRIDES, &ban);
-            setup = setup.controller_setting(&format!("{BROKERS_PREFIX}{PER_IP_OVERRIDES}"), &ban);
+            setup = setup.broker_setting(PER_IP_OVERRIDES, &format!("{BANNED_HOST}:0"));
         }
         if settings.has_builder {
-            setup = setup.setting("principal.builder.class", SWAPPING_BUILDER);
+            setup =
+                setup.broker_setting("principal.builder.class", SWAPPING_BUILDER).plugins(&[build_plugins(run).await?]);
             setup = NAMED_USERS.iter().fold(setup, |setup, (key, value)| setup.controller_setting(key, value));
         }
-        let mut cluster = TestCluster::prepare(run, setup).await?;
-        if settings.has_builder {
-            let jars = [build_plugins(run).await?];
-            cluster.brokers.iter_mut().for_each(|broker| broker.install_plugins(&jars));
-        }
-        let mut client_addresses = Vec::new();
-        for broker in &mut cluster.brokers {
-            if settings.has_racks {
-                broker.settings.set("broker.rack", format!("rack-{}", broker.id));
-            }
-            if settings.is_secured {
-                let address = format!("127.0.0.1:{}", reserve_port()?);
-                broker.settings.set("listeners", format!("PLAINTEXT://{},CLIENT://{address}", broker.address));
-                client_addresses.push(address);
-            }
-            if settings.has_control_plane {
-                let others = broker.settings.get("listeners").unwrap_or_default();
-                broker.settings.set("listeners", format!("{others},CONTROL://127.0.0.1:{}", reserve_port()?));
-                broker.settings.set("control.plane.listener.name", "CONTROL");
-            }
-        }
-        if !settings.uses_migration_settings {
-            // `check` reads the file before the controllers complete it, and refuses another relay without this one.
-            let between = cluster.controllers.first_address_among_brokers()?;
-            cluster.controllers.settings.set(&keys::relay("PLAINTEXT"), format!("{FIRST_CONTROLLER}@{between}"));
-        }
         if settings.has_control_plane {
-            let address = format!("{FIRST_CONTROLLER}@localhost:{}", reserve_port()?);
-            cluster.controllers.settings.set(&keys::relay("CONTROL"), address);
+            setup = setup.listener("CONTROL").broker_setting("control.plane.listener.name", "CONTROL");
         }
-        let file = cluster.brokers[0].zookeeper_mode_file().display().to_string();
-        cluster.controllers.settings.set(keys::BROKER_FILE, file);
         let uses_migration_settings = settings.uses_migration_settings;
-        let mut controller_client_address = None;
-        if uses_migration_settings {
-            cluster.controllers.expect_migration_settings();
-        } else if settings.is_secured {
-            let address = controller_client_address.insert(format!("localhost:{}", reserve_port()?));
-            cluster.controllers.settings.set(&keys::relay("CLIENT"), format!("{FIRST_CONTROLLER}@{address}"));
+        let mut cluster =
+            TestCluster::prepare(run, if uses_migration_settings { setup.migration_mode() } else { setup }).await?;
+        for broker in cluster.brokers.iter_mut().filter(|_| settings.has_racks) {
+            broker.settings.set("broker.rack", format!("rack-{}", broker.id));
         }
         cluster.start_brokers().await?;
         let stage = TwinStage::ZooKeeper;
-        Ok(Self {
-            cluster,
-            clients,
-            stage,
-            fault: None,
-            has_lost_replicas: false,
-            uses_migration_settings,
-            kafka_controller: None,
-            client_addresses,
-            controller_client_address,
-        })
+        Ok(Self { cluster, clients, stage, fault: None, has_lost_replicas: false, uses_migration_settings })
     }
 
     pub(super) fn broker(&mut self, id: i32) -> &mut TestBroker {
@@ -159,7 +109,8 @@ impl<'a> TwinCluster<'a> {
         self.uses_migration_settings && self.stage >= TwinStage::TAKEN_OVER && !self.stage.runs_in_kraft_mode(id)
     }
 
-    /// Whether a controller takes this broker for dead when its session with ZooKeeper ends, and not when its heartbeats do.
+    /// Whether a controller takes this broker for dead when its session with ZooKeeper ends, and not when its
+    /// heartbeats do.
     pub(super) fn lives_by_zookeeper(&self, id: i32) -> bool {
         !(self.has_migration_settings(id) || self.stage.runs_in_kraft_mode(id))
     }
@@ -171,23 +122,26 @@ impl<'a> TwinCluster<'a> {
 
     pub(super) fn bootstrap(&self, user: RequestUser) -> String {
         let address = |id: i32| match (user, id.cast_unsigned() as usize) {
-            (RequestUser::Anonymous, index) => self.cluster.brokers[index].address.clone(),
-            (_, index) => self.client_addresses[index].clone(),
+            (RequestUser::Anonymous, index) => Some(self.cluster.brokers[index].address.clone()),
+            (_, index) => self.cluster.brokers[index].address_at("CLIENT"),
         };
-        self.present_brokers().into_iter().map(address).collect::<Vec<_>>().join(",")
+        self.present_brokers().into_iter().filter_map(address).collect::<Vec<_>>().join(",")
     }
 
     pub(super) fn listeners_of_broker(&self, id: i32) -> ServerListeners {
         let index = id.cast_unsigned() as usize;
-        let with_scram = self.client_addresses.get(index).cloned();
+        let with_scram = self.cluster.brokers[index].address_at("CLIENT");
         ServerListeners { without_login: self.cluster.brokers[index].address.clone(), with_scram }
     }
 
     /// Where our controller stands in for a broker; `None` if it does not.
     pub(super) fn listeners_of_controller(&self) -> Option<ServerListeners> {
-        let without_login = self.cluster.controllers.first_address_among_brokers().ok()?;
+        let without_login = self.cluster.controllers.relay_address("PLAINTEXT").ok()?;
         let is_running = (TwinStage::Prepared..=TwinStage::Finalized).contains(&self.stage);
-        is_running.then(|| ServerListeners { without_login, with_scram: self.controller_client_address.clone() })
+        is_running.then(|| ServerListeners {
+            without_login,
+            with_scram: self.cluster.controllers.relay_address("CLIENT").ok(),
+        })
     }
 
     pub(super) async fn send(
@@ -214,8 +168,8 @@ impl<'a> TwinCluster<'a> {
         }
     }
 
-    /// Waits until the cluster has reacted to everything and its brokers agree, and returns its partitions, except for those of the `ignored`
-    /// subjects.
+    /// Waits until the cluster has reacted to everything and its brokers agree, and returns its partitions, except for
+    /// those of the `ignored` subjects.
     ///
     /// # Errors
     /// What still has not happened.

@@ -3,10 +3,10 @@
 use std::fs;
 
 use controller::failure::Failure;
+use testbed::repository_root;
 use zk2kraft::cli::{VerbOutcome, VerbResult};
 
 use crate::fragment::fragments;
-use crate::repository_root;
 
 #[derive(clap::Args)]
 pub(crate) struct BlessArgs {

@@ -3,9 +3,8 @@
 use clap::ValueEnum;
 use controller::failure::Failure;
 use store_zk::testkit::{ZooKeeperRelease, find_zookeeper};
+use testbed::kafka::{KafkaInstallation, TestedRelease};
 use zk2kraft::cli::{Shell, VerbOutcome, VerbResult};
-
-use crate::kafka::{KafkaInstallation, TestedRelease};
 
 #[derive(clap::Args)]
 pub(crate) struct FetchArgs {

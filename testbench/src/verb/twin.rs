@@ -4,9 +4,9 @@ use std::num::NonZeroUsize;
 use std::path::PathBuf;
 
 use controller::failure::Failure;
+use testbed::kafka::TestedRelease;
 use zk2kraft::cli::{InterruptSignal, Shell, VerbOutcome, VerbResult, fields_of};
 
-use crate::kafka::TestedRelease;
 use crate::twin::{self, TwinOptions};
 
 #[derive(clap::Args)]
@@ -26,7 +26,7 @@ pub(crate) struct TwinArgs {
     /// How often the first history with a difference is replayed with fewer steps, to find those that matter
     #[arg(long, value_name = "N", default_value = "8")]
     shrink: usize,
-    /// Short histories, which stay with Kafka 3.9 and end with `finalize`
+    /// Short histories, which end with `finalize`
     #[arg(long)]
     quick: bool,
     /// The release of the brokers on ZooKeeper: 2.8 to 3.4, or 3.9
@@ -46,7 +46,7 @@ pub(crate) async fn run(args: TwinArgs, shell: &Shell) -> VerbResult {
         let lines = twin::describe_history(seed, quick, from)?;
         return Ok(lines.iter().fold(VerbOutcome::done(), VerbOutcome::add_line).field("lines", lines));
     }
-    let program = crate::subprocess::find_tested_program(program.as_deref())?;
+    let program = testbed::subprocess::find_tested_program(program.as_deref())?;
     let random = || getrandom::u32().map_err(|error| Failure::failed("there is no random seed").why(error.to_string()));
     let options = TwinOptions {
         first_seed: seed.map_or_else(|| random().map(u64::from), Ok)?,

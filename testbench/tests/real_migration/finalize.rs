@@ -6,6 +6,7 @@ use std::process::Stdio;
 use serde_json::Value;
 use store_zk::client::{ZkAcl, ZkOp, ZkSession};
 use store_zk::testkit::server::ZkServer;
+use testbed::change::topic_creation;
 use tokio::io::AsyncWriteExt as _;
 use tokio::process::Command;
 
@@ -33,7 +34,7 @@ fn reasons(object: &Value) -> String {
 async fn it_is_refused_with_every_reason_then_done_and_zookeeper_is_written_no_more() {
     let cluster = Cluster::seeded(31).await;
     let running = RunningController::start(&cluster).await;
-    cluster.get("change", &["random", "--count", "50", "--seed", "3"]).await;
+    cluster.change_at_random(50, 3).await.unwrap();
 
     // Brokers have replicas, but none is registered in KRaft mode.
     let refused = cluster.ask("finalize", &["--yes"]).await;
@@ -67,7 +68,7 @@ async fn it_is_refused_with_every_reason_then_done_and_zookeeper_is_written_no_m
     assert_eq!(done["already"], false);
     let before = written_by(session.as_ref()).await;
     assert!(before.len() > 50, "{} znodes", before.len());
-    cluster.get("change", &["random", "--count", "50", "--seed", "4"]).await;
+    cluster.change_at_random(50, 4).await.unwrap();
     let status = cluster.get("status", &[]).await;
     assert_eq!((&status["driver_state"], &status["migration_state"]), (&"INACTIVE".into(), &"POST_MIGRATION".into()));
     assert_eq!((&status["zookeeper_may_go"], &status["decision"]), (&true.into(), &"FINALIZED".into()));
@@ -113,7 +114,7 @@ async fn at_a_terminal_only_a_typed_yes_finalizes() {
 async fn without_a_process_it_catches_up_first_and_then_zookeeper_may_be_switched_off() {
     let (cluster, server): (Cluster, ZkServer) = Cluster::seeded_on_its_own(32).await;
     let running = RunningController::start(&cluster).await;
-    cluster.get("change", &["random", "--count", "20", "--seed", "3"]).await;
+    cluster.change_at_random(20, 3).await.unwrap();
     running.kill().await;
     let config = cluster.path("kafka.properties");
     let done = cluster.get("finalize", &["--yes", "--despite-brokers", "--zookeeper-config", &config]).await;
@@ -123,8 +124,8 @@ async fn without_a_process_it_catches_up_first_and_then_zookeeper_may_be_switche
 
     drop(server);
     let running = RunningController::start_finalized(&cluster).await;
-    let made = cluster.get("change", &["topic", "create", "after", "--partitions", "1"]).await;
-    assert_eq!(made["changes"], 1);
+    let made = cluster.change(topic_creation("after", 1, -1)).await.unwrap();
+    assert_eq!(made.changes, 1);
     let status = cluster.get("status", &[]).await;
     assert_eq!((&status["driver_state"], &status["reason"]), (&"INACTIVE".into(), &Value::Null));
     // The leftover settings cause a warning, and do no harm.

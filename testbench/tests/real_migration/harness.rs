@@ -6,6 +6,9 @@ use std::process::{Child, Command, Output, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
 
+use controller::change::MetadataChange;
+use controller::control::ChangeReport;
+use controller::failure::Failure;
 use kafka_config::Properties;
 use serde_json::Value;
 use store_zk::client::config::{Secret, ZkClientConfig, ZkCredentials};
@@ -13,8 +16,9 @@ use store_zk::client::{ZkConnector, ZkSession};
 use store_zk::testkit::server::{ServerOptions, ZkServer};
 use store_zk::testkit::{start_shared_server, unique_path};
 use tempfile::TempDir;
-use testbench::local_quorum::write_controller_file;
-use testbench::seed::{self, ClusterBlueprint, HeldBrokers, PASSWORD_ENCODER_SECRET, SeedManifest, SeedOptions};
+use testbed::change::{make_change, make_random_changes};
+use testbed::local_quorum::write_controller_file;
+use testbed::seed::{self, ClusterBlueprint, HeldBrokers, PASSWORD_ENCODER_SECRET, SeedManifest, SeedOptions};
 use tokio::time::{Instant, sleep};
 use zk2kraft::cli::{InterruptSignal, ProgressDisplay};
 
@@ -64,7 +68,7 @@ pub(crate) async fn place() -> String {
 
 /// Runs `cargo xtask` to its end, outside the async runtime.
 pub(crate) async fn xtask(arguments: &[&str]) -> FinishedRun {
-    let arguments = testbench::typed(arguments);
+    let arguments = testbed::typed(arguments);
     let run = move || Command::new(env!("CARGO_BIN_EXE_testbench")).args(arguments).output().unwrap();
     tokio::task::spawn_blocking(run).await.unwrap().into()
 }
@@ -73,7 +77,7 @@ pub(crate) async fn xtask(arguments: &[&str]) -> FinishedRun {
 pub(crate) async fn kill_when(arguments: &[&str], mut is_so: impl AsyncFnMut() -> bool) {
     let mut command = Command::new(env!("CARGO_BIN_EXE_testbench"));
     let mut child =
-        command.args(testbench::typed(arguments)).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
+        command.args(testbed::typed(arguments)).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
     let deadline = Instant::now() + PATIENCE;
     while child.try_wait().unwrap().is_none() && !is_so().await {
         assert!(Instant::now() < deadline, "{arguments:?} does not come to the point");
@@ -144,8 +148,8 @@ impl Cluster {
         HeldBrokers::register(self.connector().await.as_ref(), self.blueprint.brokers().collect(), false).await.unwrap()
     }
 
-    /// Writes the file of a controller with this cluster's settings, and returns the arguments that start it. `more` has flags, and
-    /// lines for the file, such as `node.id=2`.
+    /// Writes the file of a controller with this cluster's settings, and returns the arguments that start it. `more`
+    /// has flags, and lines for the file, such as `node.id=2`.
     pub(crate) fn controller_arguments(&self, more: &[&str]) -> Vec<String> {
         let (lines, flags): (Vec<&str>, Vec<&str>) = more.iter().partition(|word| word.contains('='));
         let shared = fs::read_to_string(self.file("kafka.properties")).unwrap();
@@ -166,6 +170,15 @@ impl Cluster {
         let data_dir = self.data_dir();
         let flags = [verb, "--json"].into_iter().chain(more.iter().copied()).chain(["--data-dir", &data_dir]);
         xtask(&flags.collect::<Vec<_>>()).await
+    }
+
+    /// Asks the running controller for a change.
+    pub(crate) async fn change(&self, change: MetadataChange) -> Result<ChangeReport, Failure> {
+        make_change(&self.file("data"), change).await
+    }
+
+    pub(crate) async fn change_at_random(&self, count: u64, seed: u64) -> Result<ChangeReport, Failure> {
+        make_random_changes(&self.file("data"), count, seed).await
     }
 
     /// Like [`Self::ask`], but it must succeed.
@@ -207,7 +220,7 @@ impl<'a> RunningController<'a> {
     pub(crate) async fn start_until(cluster: &'a Cluster, flags: &[&str], reached: impl Fn(&Value) -> bool) -> Self {
         let log = fs::File::options().create(true).append(true).open(cluster.file("migrate.log")).unwrap();
         let child = Command::new(env!("CARGO_BIN_EXE_testbench"))
-            .args(testbench::typed(&cluster.controller_arguments(flags)))
+            .args(testbed::typed(&cluster.controller_arguments(flags)))
             .stdout(Stdio::piped())
             .stderr(log)
             .spawn()

@@ -3,7 +3,6 @@
 #![expect(clippy::unwrap_used, reason = "helpers of tests fail the test, as the tests do")]
 
 mod change;
-mod demo;
 mod finalize;
 mod full_disk;
 mod harness;

@@ -3,7 +3,7 @@
 use std::fs;
 
 use serde_json::Value;
-use testbench::files::copy_folder;
+use testbed::files::copy_folder;
 
 use super::harness::{Cluster, RunningController, xtask};
 
@@ -63,7 +63,7 @@ async fn until_dual_write_ends_when_zookeeper_has_everything() {
 async fn a_killed_controller_goes_on_where_it_was() {
     let cluster = Cluster::seeded(2).await;
     let running = RunningController::start(&cluster).await;
-    cluster.get("change", &["random", "--count", "300", "--seed", "5"]).await;
+    cluster.change_at_random(300, 5).await.unwrap();
     running.kill().await;
 
     // The files show how far it got; none of them is damaged.
@@ -74,7 +74,7 @@ async fn a_killed_controller_goes_on_where_it_was() {
     let status = cluster.get("status", &[]).await;
     assert!(status["copy"].is_null(), "nothing is copied twice: {status}");
     assert!(status["sync"].is_null(), "and nothing is synced again: {status}");
-    cluster.get("change", &["random", "--count", "100", "--seed", "6"]).await;
+    cluster.change_at_random(100, 6).await.unwrap();
     let verified = cluster.get("verify", &[]).await;
     assert_eq!(verified["divergent"], 0, "{verified}");
     let ended = running.stop().await;
@@ -112,7 +112,7 @@ async fn a_data_directory_restored_from_an_old_copy_is_damaged_data() {
     let (data, old) = (cluster.file("data"), cluster.file("old"));
     copy_folder(&data, &old).unwrap();
     let running = RunningController::start(&cluster).await;
-    cluster.get("change", &["random", "--count", "50"]).await;
+    cluster.change_at_random(50, 1).await.unwrap();
     assert_eq!(cluster.get("verify", &[]).await["divergent"], 0);
     running.stop().await;
     fs::rename(&data, cluster.file("newest")).unwrap();
@@ -201,8 +201,8 @@ async fn the_log_goes_on_while_zookeeper_is_away() {
     let before = cluster.session().await.get_data("/migration").await.unwrap();
     server.kill();
     // Changes only concern the quorum.
-    let made = cluster.get("change", &["random", "--count", "200", "--seed", "9"]).await;
-    assert_eq!(made["changes"], 200);
+    let made = cluster.change_at_random(200, 9).await.unwrap();
+    assert_eq!(made.changes, 200);
     server.restart().await.unwrap();
     catches_up(&cluster).await;
     let now = cluster.session().await.get_data("/migration").await.unwrap();

@@ -6,6 +6,7 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use serde_json::Value;
+use testbed::change::topic_creation;
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::TcpStream;
 use tokio::process::Command;
@@ -46,7 +47,7 @@ async fn dashboards_for_kafka_find_their_metrics_and_the_log_is_json() {
     assert!(lines.iter().all(|line| line["timestamp"].is_string() && line["level"].is_string()), "{log}");
     let address = &metrics_address(&cluster);
 
-    cluster.get("change", &["topic", "create", "orders"]).await;
+    cluster.change(topic_creation("orders", -1, -1)).await.unwrap();
     cluster.get("verify", &[]).await;
     let status = cluster.get("status", &[]).await;
     let (head, metrics) = asked(address, "GET /metrics").await;

@@ -2,6 +2,7 @@
 
 use std::fs;
 
+use controller::failure::ExitStatus;
 use controller::{DataDir, ROLLBACK_FILE, zk_store};
 use metadata_core::id::{KRaftLeaderEpoch, NodeId};
 use metadata_core::leadership::{ExpectedContent, KraftLeadership};
@@ -12,6 +13,7 @@ use metadata_core::store::{MetadataStore as _, TransactionPart};
 use serde_json::Value;
 use store_kraft::{KraftLog, KraftLogOptions};
 use store_zk::client::{CreateMode, ZkAcl, ZkOp};
+use testbed::change::topic_creation;
 use zk2kraft::cli::ZooKeeperArgs;
 
 use super::harness::{Cluster, FinishedRun, RunningController, xtask};
@@ -57,8 +59,8 @@ async fn ends_well(cluster: &Cluster) {
     );
     let status = cluster.get("status", &[]).await;
     assert!(status["reason"].as_str().unwrap().contains("rolled back at"), "{status}");
-    let change = cluster.ask("change", &["topic", "create", "late"]).await;
-    assert_eq!(change.code, Some(3), "{change:#?}");
+    let refusal = cluster.change(topic_creation("late", 1, 1)).await.unwrap_err();
+    assert_eq!(refusal.exit(), ExitStatus::Blocked, "{refusal}");
     migrates_anew(cluster, "second").await;
     // Later work of another log does not concern this one.
     let again = roll_back(cluster, &[]).await;
@@ -110,7 +112,7 @@ async fn claimed_and_nothing_copied(cluster: &Cluster) {
 async fn a_running_controller_goes_back_from_dual_write_and_ends() {
     let cluster = Cluster::seeded(90).await;
     let running = RunningController::start(&cluster).await;
-    cluster.get("change", &["random", "--count", "60", "--seed", "4"]).await;
+    cluster.change_at_random(60, 4).await.unwrap();
     let session = cluster.session().await;
     let before = session.get_data("/migration").await.unwrap();
     let planned = roll_back(&cluster, &["--dry-run"]).await;
@@ -142,7 +144,7 @@ async fn a_stopped_and_a_killed_controller_are_rolled_back_without_them() {
     for (number, kill) in [(91, false), (92, true)] {
         let cluster = Cluster::seeded(number).await;
         let running = RunningController::start(&cluster).await;
-        cluster.get("change", &["random", "--count", "200", "--seed", "5"]).await;
+        cluster.change_at_random(200, 5).await.unwrap();
         if kill {
             running.kill().await
         } else {

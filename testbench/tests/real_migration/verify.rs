@@ -1,7 +1,9 @@
 //! Comparisons that find differences.
 
+use controller::failure::ExitStatus;
 use serde_json::Value;
 use store_zk::client::{ZkAcl, ZkOp};
+use testbed::change::topic_creation;
 
 use super::harness::{Cluster, FinishedRun, RunningController};
 
@@ -14,7 +16,7 @@ fn difference<'a>(ended: &'a FinishedRun, path: &str) -> &'a Value {
 async fn what_a_stranger_wrote_is_found_and_shown_without_secrets() {
     let cluster = Cluster::seeded(60).await;
     let running = RunningController::start(&cluster).await;
-    cluster.get("change", &["topic", "create", "orders", "--replication-factor", "2"]).await;
+    cluster.change(topic_creation("orders", -1, 2)).await.unwrap();
     assert_eq!(cluster.get("verify", &[]).await["divergent"], 0);
 
     let session = cluster.session().await;
@@ -84,15 +86,11 @@ async fn a_directory_that_a_starting_controller_has_locked_is_left_to_it() {
     let config = cluster.path("kafka.properties");
     // As if a controller had opened its log, but not yet its socket.
     let lock = store_kraft::log::DirectoryLock::take(&cluster.file("data")).unwrap();
-    for verb in [&["verify", "--zookeeper-config", config.as_str()][..], &["change", "topic", "create", "late"]] {
-        let ended = cluster.ask(verb[0], &verb[1..]).await;
-        assert_eq!((ended.code, &ended.object["exit_code"]), (Some(3), &3.into()), "{ended:#?}");
-        assert!(
-            ended.stderr.contains("may just be starting") && ended.stderr.contains("try again"),
-            "{}",
-            ended.stderr
-        );
-    }
+    let ended = cluster.ask("verify", &["--zookeeper-config", &config]).await;
+    assert_eq!((ended.code, &ended.object["exit_code"]), (Some(3), &3.into()), "{ended:#?}");
+    assert!(ended.stderr.contains("may just be starting") && ended.stderr.contains("try again"), "{}", ended.stderr);
+    let refusal = cluster.change(topic_creation("late", 1, 1)).await.unwrap_err();
+    assert!(refusal.exit() == ExitStatus::Blocked && refusal.to_string().contains("may just be starting"), "{refusal}");
     let reason = cluster.get("status", &[]).await["reason"].to_string();
     assert!(reason.contains("is starting or stopping"), "{reason}");
     drop(lock);

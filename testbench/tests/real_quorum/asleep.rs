@@ -8,8 +8,8 @@ use controller::control::{ChangeReport, ControlRequest, ask};
 use controller::{RollbackReport, StatusReport, VerifyReport};
 use metadata_core::id::NodeId;
 use store_zk::testkit::server::ZkServer;
-use testbench::local_quorum::{LocalQuorum, LocalQuorumSpec};
-use testbench::seed::PASSWORD_ENCODER_SECRET;
+use testbed::local_quorum::{LocalQuorum, LocalQuorumSpec};
+use testbed::seed::PASSWORD_ENCODER_SECRET;
 use zk2kraft::fleet::{FleetView, compare_logs, find_leader_dir, members_in};
 
 use super::trio::{IDS, PATIENCE, judged, seeded, topic_named};

@@ -22,7 +22,7 @@ use store_zk::client::config::{ZkClientConfig, ZkSettings};
 use store_zk::testkit::proxy::FaultProxy;
 use store_zk::testkit::server::{ServerOptions, ZkServer};
 use tempfile::TempDir;
-use testbench::seed::{self, ClusterBlueprint, PASSWORD_ENCODER_SECRET, SeedOptions};
+use testbed::seed::{self, ClusterBlueprint, PASSWORD_ENCODER_SECRET, SeedOptions};
 use testbench::zk_history::{HistoryVerdict, ZkHistory};
 use tokio::time::{sleep, timeout};
 use zk2kraft::cli::{InterruptSignal, ProgressDisplay};
@@ -270,8 +270,8 @@ impl Trio {
         self.of(id).change(&topic_named(topic)).await.map(drop)
     }
 
-    /// Creates a topic at whichever of these controllers leads. A busy machine may cause another election at any moment, and only that
-    /// excuses a failure.
+    /// Creates a topic at whichever of these controllers leads. A busy machine may cause another election at any
+    /// moment, and only that excuses a failure.
     pub(crate) async fn make_at_leader(&self, among: &[NodeId], prefix: &str) {
         let find_leader = async || {
             let leader = self.leader_among(among).await;

@@ -9,11 +9,12 @@ use controller::failure::ExitStatus;
 use controller::{Controller, ControllerOptions, DataDir};
 use kafka_config::controller_config::ControllerConfig;
 use local_process::free_port;
+use metadata_core::id::NodeId;
 use store_kraft::{KraftLog, KraftLogOptions};
 use store_zk::client::{ZkAcl, ZkOp};
 
 use self::BlockerCause::{ControllerLines, OnMachine, OwnerlessZnode, SeenAnywhere};
-use super::machines::FakeMachines;
+use super::machines::ClusterMachines;
 use super::old_cluster::{OldCluster, until};
 use super::unfit_clusters;
 
@@ -161,11 +162,25 @@ pub(crate) async fn find_open_starts(old: &OldCluster, lines: &[&str], words: &s
     open
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn an_embedded_controller_has_what_the_restart_of_a_broker_needs() {
+    let old = OldCluster::start(2, 0).await;
+    let listener = format!("listeners=CONTROLLER://127.0.0.1:{}", free_port().unwrap());
+    old.cluster.controller_arguments(&[&listener, &format!("zk2kraft.relay.plaintext=3000@{}", old.controller_at)]);
+    let config = ControllerConfig::read(&old.cluster.file("controller.properties")).unwrap();
+    let (options, id) = (ControllerOptions::from_config(&config).unwrap(), old.cluster.manifest.cluster_id.clone());
+    let data_dir = DataDir::prepare_async(config.data_dir, config.node_id, id, options.metadata_version).await;
+    let controller = Controller::start(options, data_dir.unwrap()).await.unwrap();
+    until("it leads", async || controller.prepare_restart(NodeId(1)).await.is_ok()).await;
+    assert!(controller.prepare_restart(NodeId(1)).await.unwrap().controller.unwrap().contains("process.roles"));
+    controller.stop().await.unwrap();
+}
+
 /// The stand-ins have few replicas, and don't show the settings of their files.
 const USUAL_FLAGS: &str = "--despite-partitions --despite-differences";
 
 /// The entrances that allow a restart, or refuse it without these words.
-async fn find_open_restarts(machines: &FakeMachines<'_>, entrances: &[&str], words: &str) -> Vec<String> {
+async fn find_open_restarts(machines: &ClusterMachines<'_>, entrances: &[&str], words: &str) -> Vec<String> {
     let mut open = Vec::new();
     for entrance in entrances {
         let ended = machines.run_verb(&format!("{entrance} {USUAL_FLAGS}")).await;
@@ -202,7 +217,7 @@ async fn every_blocker_is_refused_at_every_entrance() {
     until("a broker may be restarted", is_ready).await;
     for &(code, cause, words) in BLOCKERS {
         let (OnMachine(script) | SeenAnywhere(script)) = cause else { continue };
-        let machines = FakeMachines::lay_out(&old.cluster).await;
+        let machines = ClusterMachines::lay_out(&old.cluster).await;
         machines.run_script(script).await;
         let mut found = find_open_restarts(&machines, &WITH_MACHINES, words).await;
         found.extend(match cause {
@@ -213,7 +228,7 @@ async fn every_blocker_is_refused_at_every_entrance() {
     }
     assert!(open.is_empty(), "{}", open.join("\n"));
 
-    let sound = FakeMachines::lay_out(&old.cluster).await;
+    let sound = ClusterMachines::lay_out(&old.cluster).await;
     assert!(sound.read_stopped().is_empty() && !old.cluster.file("new").exists());
     for entrance in WITH_MACHINES[..3].iter().copied().chain(accepting.iter().map(String::as_str)) {
         let ended = sound.run_verb(&format!("{entrance} {USUAL_FLAGS}")).await;

@@ -17,9 +17,9 @@ use kafka_protocol::protocol::StrBytes;
 use parking_lot::Mutex;
 use serde_json::json;
 use store_zk::client::{ZkAcl, ZkOp};
-use testbench::kafka::KafkaConnection;
-use testbench::stand_in::FaultBehaviour::{self, Feigned, Ignored, Refused};
-use testbench::stand_in::FaultTrigger;
+use testbed::kafka::KafkaConnection;
+use testbed::stand_in::FaultBehaviour::{self, Feigned, Ignored, Refused};
+use testbed::stand_in::FaultTrigger;
 use tokio::time::sleep;
 
 use super::harness::FinishedRun;

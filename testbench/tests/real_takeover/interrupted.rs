@@ -5,8 +5,8 @@ use std::time::Duration;
 use kafka_protocol::messages::ApiKey::{AlterPartition, ApiVersions};
 use serde_json::Value;
 use store_zk::client::ZkOp;
-use testbench::stand_in::FaultBehaviour::Ignored;
-use testbench::stand_in::FaultTrigger;
+use testbed::stand_in::FaultBehaviour::Ignored;
+use testbed::stand_in::FaultTrigger;
 use tokio::time::sleep;
 
 use super::old_cluster::{CONTROLLER, OldCluster, until};

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::machines::FakeMachines;
+use super::machines::ClusterMachines;
 use super::old_cluster::OldCluster;
 
 #[tokio::test]
@@ -11,7 +11,7 @@ async fn a_dry_run_restarts_no_broker_and_a_failed_restart_does_not_hold_up_the_
     let _controller = old.controller().await;
     old.cluster.get("go", &[]).await;
     old.brokers.keep_up();
-    let machines = FakeMachines::lay_out(&old.cluster).await;
+    let machines = ClusterMachines::lay_out(&old.cluster).await;
     let roll = "step roll --despite-partitions --despite-differences --within 60";
 
     let dry = machines.run_verb(&format!("{roll} --dry-run")).await;

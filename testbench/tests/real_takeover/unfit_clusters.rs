@@ -16,12 +16,12 @@ use kafka_config::controller_config::ControllerConfig;
 use kafka_protocol::messages::ApiKey;
 use local_process::free_port;
 use store_zk::client::{ZkAcl, ZkAclEntry, ZkOp, ZkPermissions};
-use testbench::stand_in::{FaultBehaviour, FaultTrigger};
+use testbed::stand_in::{FaultBehaviour, FaultTrigger};
 
 use self::ClusterDefect::{BrokerLines, Deleted, ReadOnly, Refusing, Script, Topic, VersionsUpTo, Znode};
 use self::RefusedAction::{Migration, Permit, Restart, RestartOnMachine, Start, Takeover};
 use super::entrances::{WITH_MACHINES, WITHOUT_MACHINES, find_open_starts};
-use super::machines::FakeMachines;
+use super::machines::ClusterMachines;
 use super::old_cluster::{BROKERS, CONTROLLER, OldCluster, until};
 
 /// What is wrong with a cluster.
@@ -199,7 +199,7 @@ pub(crate) fn is_caused(code: Code) -> bool {
 /// A cluster with its machines, and with the file and the data directory of a controller.
 struct ClusterUnderTest<'a> {
     old: &'a OldCluster,
-    machines: FakeMachines<'a>,
+    machines: ClusterMachines<'a>,
     data_dir: DataDir,
 }
 
@@ -225,7 +225,7 @@ impl<'a> ClusterUnderTest<'a> {
         let ((options, config), id) = (read_options(old), old.cluster.manifest.cluster_id.clone());
         let data_dir =
             DataDir::prepare_async(config.data_dir, config.node_id, id, options.metadata_version).await.unwrap();
-        let machines = FakeMachines::lay_out(&old.cluster).await;
+        let machines = ClusterMachines::lay_out(&old.cluster).await;
         machines
             .run_script("mkdir -m 700 secrets; grep ^password kafka.properties > secrets/controllers.properties")
             .await;

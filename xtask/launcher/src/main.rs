@@ -2,8 +2,8 @@
 //!
 //! Cargo's alias starts this program, which has no dependencies and is built within a second. So the first call in a
 //! fresh clone can announce at once how long the build takes, and show cargo's progress. Verbs that compute for minutes
-//! are built with optimization right away, without an unoptimized build first. `demo`, usually the first verb to be
-//! tried, is built without the others.
+//! are built with optimization right away, without an unoptimized build first. Only the package that has the verb is
+//! built.
 
 use std::env;
 use std::ffi::{OsStr, OsString};
@@ -12,11 +12,14 @@ use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 
-/// The verbs of package `xtask`. All others belong to the test bench.
+/// The verbs of package `xtask`.
 const TOOLS: [&str; 7] = ["ci", "codegen", "dist", "fix", "fuzz", "prove", "test"];
 
+/// The verbs that have a package of the same name.
+const SEPARATE_VERBS: [&str; 4] = ["chaos", "demo", "fleet", "sim"];
+
 /// Verbs that run long enough to justify an optimized build.
-const COMPUTING: [&str; 3] = ["bench", "chaos", "sim"];
+const COMPUTING: [&str; 2] = ["chaos", "sim"];
 
 /// Flags that only print text, for which any build will do.
 const ASKING: [&str; 4] = ["--help", "-h", "--list", "--list-mutants"];
@@ -27,56 +30,16 @@ fn verb(arguments: &[OsString]) -> Option<&OsStr> {
     arguments.iter().map(OsString::as_os_str).find(|argument| !is_flag(argument))
 }
 
-/// The program that implements the verb.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum TargetBinary {
-    /// The tools in package `xtask`.
-    Xtask,
-    /// The test bench, with all of its verbs.
-    Testbench,
-    /// The test bench with only `demo`.
-    Demo,
-}
-
-impl TargetBinary {
-    /// The program for the verb in these arguments.
-    fn of(arguments: &[OsString]) -> Self {
-        match verb(arguments) {
-            Some(verb) if TOOLS.iter().any(|name| verb == *name) => Self::Xtask,
-            // A demo that migrates to Apache Kafka needs the test bench's Kafka servers, and the help must list
-            // everything.
-            Some(verb)
-                if verb == "demo" && !arguments.iter().any(|argument| argument == "--to-kafka" || asks(argument)) =>
-            {
-                Self::Demo
-            }
-            _ => Self::Testbench,
-        }
-    }
-
-    fn name(self) -> &'static str {
-        match self {
-            Self::Xtask => "xtask",
-            Self::Testbench => "testbench",
-            Self::Demo => "demo",
-        }
-    }
-
-    /// What cargo has to build.
-    fn selection(self) -> &'static [&'static str] {
-        match self {
-            Self::Xtask => &["--package", "xtask"],
-            Self::Testbench => &["--package", "testbench", "--bin", "testbench"],
-            Self::Demo => &["--package", "testbench", "--bin", "demo", "--no-default-features"],
-        }
-    }
-}
-
-/// Whether the program needs TLS, and Kerberos with it: `interop` has brokers and controllers that use them, and `init` in
-/// `demo --to-kafka` makes the quorum's certificates.
-fn needs_tls(arguments: &[OsString]) -> bool {
+/// The package with the verb. Its program has the same name.
+fn choose_package(arguments: &[OsString]) -> &'static str {
+    let verb = verb(arguments).unwrap_or_default();
+    // That demo needs real brokers.
     let is_tour = arguments.iter().any(|argument| argument == "--to-kafka");
-    is_tour || verb(arguments).is_some_and(|verb| verb == "interop") && !arguments.iter().any(asks)
+    match SEPARATE_VERBS.into_iter().find(|name| verb == *name && !is_tour) {
+        Some(package) => package,
+        None if TOOLS.iter().any(|name| verb == *name) => "xtask",
+        None => "testbench",
+    }
 }
 
 fn asks(argument: &OsString) -> bool {
@@ -135,7 +98,7 @@ impl BuildProfile {
 
 fn main() -> ExitCode {
     let arguments: Vec<OsString> = env::args_os().skip(1).collect();
-    match build(TargetBinary::of(&arguments), BuildProfile::of(&arguments), needs_tls(&arguments)) {
+    match build(choose_package(&arguments), BuildProfile::of(&arguments)) {
         // Cargo has already printed the reason.
         Ok(None) => ExitCode::FAILURE,
         Ok(Some(program)) => {
@@ -154,18 +117,15 @@ fn fail(what: &str, error: &io::Error) -> ExitCode {
 }
 
 /// Builds the program with visible progress. Returns its path, or nothing if it can't be built.
-fn build(binary: TargetBinary, profile: BuildProfile, tls: bool) -> io::Result<Option<PathBuf>> {
-    let program = program(&env::current_exe()?, binary.name(), profile);
+fn build(package: &str, profile: BuildProfile) -> io::Result<Option<PathBuf>> {
+    let program = program(&env::current_exe()?, package, profile);
     // The tools are built in almost no time.
-    if !program.exists() && binary != TargetBinary::Xtask {
+    if !program.exists() && package != "xtask" {
         eprintln!("cargo xtask: {}", profile.first_build());
     }
     let cargo = env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let mut cargo = without_own_package(Path::new(&cargo));
-    cargo.args(["build", "--profile", profile.name()]).args(binary.selection());
-    if tls {
-        cargo.args(["--features", "kerberos,tls"]);
-    }
+    cargo.args(["build", "--profile", profile.name(), "--package", package]);
     if env::var_os("CARGO_INCREMENTAL").is_none() && !program.parent().is_some_and(compiled_incrementally) {
         cargo.env("CARGO_INCREMENTAL", "0");
     }
@@ -220,7 +180,6 @@ mod tests {
             ("demo --topics 5", BuildProfile::Dev),
             ("sim --seconds 60", BuildProfile::Optimized),
             ("--json chaos --kills 3", BuildProfile::Optimized),
-            ("bench append", BuildProfile::Optimized),
             ("fleet --brokers 5", BuildProfile::Release),
             ("sim --help", BuildProfile::Dev),
             ("sim --list-mutants", BuildProfile::Dev),
@@ -229,20 +188,6 @@ mod tests {
         ] {
             let arguments: Vec<OsString> = line.split_whitespace().map(OsString::from).collect();
             assert_eq!(BuildProfile::of(&arguments), profile, "{line}");
-        }
-    }
-
-    #[test]
-    fn only_verbs_with_certificates_have_tls() {
-        for (line, expected) in [
-            ("demo --to-kafka", true),
-            ("interop configurations", true),
-            ("interop --help", false),
-            ("sim", false),
-            ("", false),
-        ] {
-            let arguments: Vec<OsString> = line.split_whitespace().map(OsString::from).collect();
-            assert_eq!(needs_tls(&arguments), expected, "{line}");
         }
     }
 
@@ -256,18 +201,19 @@ mod tests {
     #[test]
     fn each_verb_is_built_with_no_more_than_it_needs() {
         for (line, expected) in [
-            ("ci tests", TargetBinary::Xtask),
-            ("--json test sim", TargetBinary::Xtask),
-            ("sim --seed 1", TargetBinary::Testbench),
-            ("--help", TargetBinary::Testbench),
-            ("demo", TargetBinary::Demo),
-            ("--json demo --controllers 3", TargetBinary::Demo),
-            ("demo --to-kafka", TargetBinary::Testbench),
-            ("demo --help", TargetBinary::Testbench),
-            ("ci demo", TargetBinary::Xtask),
+            ("ci tests", "xtask"),
+            ("--json test sim", "xtask"),
+            ("sim --seed 1", "sim"),
+            ("interop faults", "testbench"),
+            ("--help", "testbench"),
+            ("demo", "demo"),
+            ("--json demo --controllers 3", "demo"),
+            ("demo --to-kafka", "testbench"),
+            ("demo --help", "demo"),
+            ("ci demo", "xtask"),
         ] {
             let arguments: Vec<OsString> = line.split_whitespace().map(OsString::from).collect();
-            assert_eq!(TargetBinary::of(&arguments), expected, "{line}");
+            assert_eq!(choose_package(&arguments), expected, "{line}");
         }
     }
 

@@ -7,8 +7,21 @@ use serde_json::Value;
 
 use crate::cargo::PACKAGE_PREFIX;
 
-/// All of our crates, each with those of our crates that it may use. Development dependencies count.
-const ARROWS: [(&str, &[&str]); 21] = [
+/// The crates of the test bench, each with the others of them that it may use, beside all of [`ARROWS`].
+const TEST_BENCH: [(&str, &[&str]); 9] = [
+    ("trials", &[]),
+    ("crash-points", &[]),
+    ("testbed", &[]),
+    ("cluster", &["testbed"]),
+    ("chaos", &["crash-points", "testbed", "trials"]),
+    ("demo", &["testbed", "trials"]),
+    ("fleet", &["testbed", "trials"]),
+    ("sim", &["testbed", "trials"]),
+    ("testbench", &["cluster", "crash-points", "testbed", "trials"]),
+];
+
+/// All our other crates, each with those of our crates that it may use. Development dependencies count.
+const ARROWS: [(&str, &[&str]); 20] = [
     ("metadata-core", &[]),
     ("kafka-config", &["metadata-core"]),
     ("fencing", &["metadata-core"]),
@@ -70,24 +83,6 @@ const ARROWS: [(&str, &[&str]); 21] = [
     ),
     ("fuzz", &["broker-service", "kafka-config", "metadata-core", "store-kraft", "store-zk"]),
     ("xtask", &[]),
-    (
-        "testbench",
-        &[
-            "broker-registry",
-            "broker-service",
-            "checks",
-            "controller",
-            "fencing",
-            "kafka-config",
-            "local-process",
-            "metadata-core",
-            "migration",
-            "rollout-sim",
-            "store-kraft",
-            "store-zk",
-            "zk2kraft",
-        ],
-    ),
     ("xtask-launcher", &[]),
 ];
 
@@ -147,15 +142,17 @@ impl DependencyGraph {
     }
 
     fn between_our_crates(&self) -> Vec<String> {
+        let is_test_bench = |name: &str| TEST_BENCH.iter().any(|(known, _)| *known == name);
         let mut wrong = Vec::new();
         for user in &self.ours {
             let name = self.name(user);
-            let Some((_, allowed)) = ARROWS.iter().find(|(known, _)| *known == name) else {
+            let Some((_, allowed)) = ARROWS.iter().chain(&TEST_BENCH).find(|(known, _)| *known == name) else {
                 wrong.push(format!("{name} is not among the crates that ARCHITECTURE.md names"));
                 continue;
             };
             let used = self.edges(user).iter().map(|(id, _)| id).filter(|id| *id != user && self.ours.contains(*id));
-            for used in used.map(|id| self.name(id)).filter(|used| !allowed.contains(used)) {
+            let is_allowed = |used: &&str| allowed.contains(used) || is_test_bench(name) && !is_test_bench(used);
+            for used in used.map(|id| self.name(id)).filter(|used| !is_allowed(used)) {
                 wrong.push(format!("{name} must not use {used}"));
             }
         }
@@ -194,7 +191,8 @@ mod tests {
     /// A workspace with these dependencies: user, used, kind. Names without a row in `ARROWS` are third-party crates,
     /// except for those in `ours`.
     fn metadata(edges: &[(&str, &str, Option<&str>)], ours: &[&str]) -> Value {
-        let mut names: BTreeSet<&str> = ARROWS.iter().map(|(name, _)| *name).chain(ours.iter().copied()).collect();
+        let mut names: BTreeSet<&str> =
+            ARROWS.iter().chain(&TEST_BENCH).map(|(name, _)| *name).chain(ours.iter().copied()).collect();
         let members: Vec<_> = names.iter().map(|name| format!("{name}-id")).collect();
         names.extend(edges.iter().flat_map(|(user, used, _)| [*user, *used]));
         let packages: Vec<_> = names.iter().map(|name| json!({"id": format!("{name}-id"), "name": name})).collect();
@@ -239,6 +237,8 @@ mod tests {
         let twice = ["migration must not use store-zk", "store-zk must not be below migration"];
         assert_eq!(wrong(&[("migration", "store-zk", Some("dev"))]), twice);
         assert_eq!(wrong(&[("migration", "controller", None)]), ["migration must not use controller"]);
+        assert_eq!(wrong(&[("testbed", "cluster", None)]), ["testbed must not use cluster"]);
+        assert_eq!(wrong(&[("zk2kraft", "testbed", None)]), ["zk2kraft must not use testbed"]);
         let stranger = wrong_arrows(&metadata(&[], &["tools"])).unwrap();
         assert_eq!(stranger, ["tools is not among the crates that ARCHITECTURE.md names"]);
     }

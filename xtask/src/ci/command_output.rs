@@ -53,7 +53,7 @@ pub(super) async fn capture_output(command: std::process::Command) -> std::io::R
 }
 
 /// The result of a stage if its command failed.
-pub(super) fn failed(name: &str, output: &CapturedOutput) -> StageResult {
+fn failed(name: &str, output: &CapturedOutput) -> StageResult {
     let mut lines = vec![format!("{name} failed")];
     let said: Vec<&str> = output.stdout.lines().chain(output.stderr.lines()).collect();
     let left_out = said.len().saturating_sub(LINES_MAX);
@@ -67,7 +67,7 @@ pub(super) fn failed(name: &str, output: &CapturedOutput) -> StageResult {
 
 /// Replaces the host of every address in the line, because the sources from which a machine gets its crates must not be
 /// shown.
-fn without_hosts(line: &str) -> String {
+pub(super) fn without_hosts(line: &str) -> String {
     let mut shown = String::with_capacity(line.len());
     let mut rest = line;
     while let Some((before, after)) = rest.split_once("://") {

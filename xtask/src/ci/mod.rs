@@ -1,22 +1,20 @@
 //! The checks of `.ci/run`: every check that the repository must pass. None of them writes to the source tree.
 //!
 //! - [`stage`]: the checks;
-//! - [`trial`]: those that run our own verbs, for minutes in CI and for an hour by hand (`cargo xtask prove`);
 //! - [`arrows`]: which crate may use which;
 //! - [`command_output`]: commands with output that is shown only if they fail, without the hosts of registries.
 
 mod arrows;
 mod command_output;
 mod stage;
-mod trial;
 
 use std::time::Instant;
 
+use futures::StreamExt as _;
 use serde::Serialize;
 
 pub(crate) use self::stage::CiStage;
 use self::stage::{InitialState, StageLane, StageResult, run_stage};
-pub(crate) use self::trial::RunLength;
 use crate::columns::columns;
 use crate::outcome::{TaskOutcome, note};
 
@@ -26,7 +24,7 @@ const FAILED: &str = "FAILED";
 /// A row of the table.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 struct StageRow {
-    stage: &'static str,
+    stage: String,
     result: &'static str,
     minutes: f64,
     detail: String,
@@ -35,27 +33,27 @@ struct StageRow {
 /// Runs all of these stages, even if some fail, and prints the table.
 ///
 /// # Errors
-/// The test bench can't be built, but a stage needs it.
-pub(crate) async fn run(stages: &[CiStage], extent: RunLength) -> anyhow::Result<TaskOutcome> {
-    let start = InitialState::prepare(stages, extent).await?;
+/// The tests can't be built, but a stage needs them.
+pub(crate) async fn run(stages: &[CiStage]) -> anyhow::Result<TaskOutcome> {
+    let start = InitialState::prepare(stages).await?;
     let began = Instant::now();
-    let run = async |lane: StageLane| {
-        let mut rows = Vec::new();
-        for stage in stages.iter().copied().filter(|stage| stage.lane() == lane) {
-            note(format_args!("== {}: {}", stage.name(), stage.what()));
-            let started = Instant::now();
-            let end = run_stage(stage, extent, &start).await;
-            rows.push(row(stage, end, started));
-        }
-        rows
+    let run_one = async |stage: CiStage| {
+        note(format_args!("== {}: {}", stage.name(), stage.what()));
+        let started = Instant::now();
+        row(stage, run_stage(stage, &start).await, started)
+    };
+    let run = |lane: StageLane, at_once| {
+        let stages = stages.iter().copied().filter(move |stage| stage.lane() == lane);
+        futures::stream::iter(stages).map(&run_one).buffer_unordered(at_once).collect::<Vec<_>>()
     };
     let compile = async {
-        start.wait_for_doc_tests().await;
-        run(StageLane::Compiler).await
+        if stages.contains(&CiStage::Tests) {
+            start.wait_for_doc_tests().await;
+        }
+        run(StageLane::Compiler, 1).await
     };
-    let (compiled, served, own) = tokio::join!(compile, run(StageLane::Servers), run(StageLane::Ours));
-    let last = run(StageLane::End).await;
-    let rows: Vec<StageRow> = [compiled, own, served, last].into_iter().flatten().collect();
+    let (compiled, tested) = tokio::join!(compile, run(StageLane::Main, 2));
+    let rows = [compiled, tested, run(StageLane::End, 1).await].concat();
     Ok(report(&rows, minutes(began)))
 }
 
@@ -79,7 +77,7 @@ fn minutes(since: Instant) -> f64 {
 }
 
 fn report(rows: &[StageRow], minutes: f64) -> TaskOutcome {
-    let failed: Vec<_> = rows.iter().filter(|row| row.result == FAILED).map(|row| row.stage).collect();
+    let failed: Vec<_> = rows.iter().filter(|row| row.result == FAILED).map(|row| row.stage.as_str()).collect();
     let outcome = table(rows).into_iter().fold(TaskOutcome::default(), TaskOutcome::add_line).field("stages", rows);
     // This is less than the sum, because some stages ran in parallel.
     let outcome = outcome.add_line(format!("{minutes:.1} minutes from beginning to end"));
@@ -88,7 +86,7 @@ fn report(rows: &[StageRow], minutes: f64) -> TaskOutcome {
 
 fn table(rows: &[StageRow]) -> Vec<String> {
     let mut table = vec![["stage", "result", "minutes"].map(str::to_owned)];
-    table.extend(rows.iter().map(|row| [row.stage.to_owned(), row.result.to_owned(), format!("{:.1}", row.minutes)]));
+    table.extend(rows.iter().map(|row| [row.stage.clone(), row.result.to_owned(), format!("{:.1}", row.minutes)]));
     let mut lines = columns(&table, 2);
     for (line, row) in lines.iter_mut().skip(1).zip(rows).filter(|(_, row)| !row.detail.is_empty()) {
         line.push_str("  ");
@@ -102,7 +100,7 @@ mod tests {
     use super::*;
 
     fn row(stage: &'static str, result: &'static str, detail: &str) -> StageRow {
-        StageRow { stage, result, minutes: 1.26, detail: detail.to_owned() }
+        StageRow { stage: stage.to_owned(), result, minutes: 1.26, detail: detail.to_owned() }
     }
 
     #[test]

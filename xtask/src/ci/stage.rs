@@ -1,18 +1,14 @@
 //! The checks, one by one.
 
-use std::path::PathBuf;
-
 use anyhow::anyhow;
 use clap::ValueEnum;
 
 use super::arrows::wrong_arrows;
-use super::command_output::{self, CapturedOutput, failed};
-use super::trial::{self, RunLength};
-use crate::cargo::{cargo, command, metadata};
+use super::command_output;
+use crate::cargo::{cargo, command, metadata, testbench};
 use crate::codegen;
 use crate::outcome::note;
-use crate::suite::{SuiteOptions, TestSuite};
-use crate::testbench;
+use crate::suite::{SuiteOptions, SuiteReport, TestSuite};
 
 /// The result of a stage.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -25,15 +21,13 @@ pub(super) enum StageResult {
     Failed(Vec<String>),
 }
 
-/// Stages of one lane run one after the other, in parallel with those of the other lanes.
+/// When a stage runs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum StageLane {
     /// Stages that only compile, with the CPU time that the others leave.
     Compiler,
-    /// Stages that mostly wait for Kafka's servers to start and stop.
-    Servers,
-    /// Stages that run our own programs.
-    Ours,
+    /// Two of these run at a time, the long ones first, so that both cores are busy to the end.
+    Main,
     /// Stages that run after all others.
     End,
 }
@@ -59,72 +53,45 @@ pub(crate) enum CiStage {
     Docs,
     /// Every test, as run by `cargo xtask test`
     Tests,
+    /// `cargo xtask interop faults`: faults that once lost messages lose none
+    Faults,
+    /// `cargo xtask interop`: Apache Kafka migrates the same content, reads our log, and starts from it
+    Interop,
+    /// `cargo xtask interop rollout`: a cluster goes half-way, back, and to the end, over ssh and with systemd
+    Rollout,
+    /// `cargo xtask fleet`: ten stand-in brokers move from ZooKeeper mode to KRaft mode, and always have the metadata
+    /// that they need
+    Fleet,
+    /// `cargo xtask sim`: new histories, and those that once failed, break no rule
+    Sim,
     /// `cargo xtask demo` finds no divergence, with a small cluster, and with three controllers and leaders that are
     /// killed
     Demo,
     /// `cargo xtask chaos`: random kills, some at specific steps of a migration, and no divergence at the end
     Chaos,
-    /// `cargo xtask fleet`: ten stand-in brokers move from ZooKeeper mode to KRaft mode, and always have the metadata
-    /// that they need
-    Fleet,
-    /// `cargo xtask interop`: Apache Kafka migrates the same content, reads our log, and starts from it
-    Interop,
     /// `cargo xtask twin`: clients see the same in a migrated cluster as in one that stays on ZooKeeper
     Twin,
-    /// `cargo xtask interop rollout`: a cluster goes half-way, back, and to the end, over ssh and with systemd
-    Rollout,
-    /// `cargo xtask sim`: new histories, and those that once failed, break no rule
-    Sim,
     /// The source tree is unchanged
     Tree,
 }
 
 impl CiStage {
     /// The stage's name, as typed and printed.
-    pub(crate) fn name(self) -> &'static str {
-        match self {
-            Self::Format => "format",
-            Self::Generated => "generated",
-            Self::Arrows => "arrows",
-            Self::Deny => "deny",
-            Self::Shellcheck => "shellcheck",
-            Self::Clippy => "clippy",
-            Self::Features => "features",
-            Self::Docs => "docs",
-            Self::Tests => "tests",
-            Self::Demo => "demo",
-            Self::Chaos => "chaos",
-            Self::Fleet => "fleet",
-            Self::Interop => "interop",
-            Self::Twin => "twin",
-            Self::Rollout => "rollout",
-            Self::Sim => "sim",
-            Self::Tree => "tree",
-        }
+    pub(crate) fn name(self) -> String {
+        format!("{self:?}").to_lowercase()
     }
 
     /// The lane in which it runs.
     pub(super) fn lane(self) -> StageLane {
         match self {
             Self::Clippy | Self::Features | Self::Docs => StageLane::Compiler,
-            Self::Interop | Self::Twin => StageLane::Servers,
             Self::Tree => StageLane::End,
-            _ => StageLane::Ours,
+            _ => StageLane::Main,
         }
     }
 
-    fn runs_the_test_bench(self) -> bool {
-        matches!(
-            self,
-            Self::Generated
-                | Self::Demo
-                | Self::Chaos
-                | Self::Fleet
-                | Self::Interop
-                | Self::Twin
-                | Self::Rollout
-                | Self::Sim
-        )
+    fn needs_the_tests(self) -> bool {
+        self.lane() == StageLane::Main && !matches!(self, Self::Format | Self::Arrows | Self::Deny | Self::Shellcheck)
     }
 
     /// What it checks, as shown in the help.
@@ -137,71 +104,65 @@ impl CiStage {
 pub(super) struct InitialState {
     /// The result of [`read_tree_state`].
     tree: anyhow::Result<String>,
-    /// The test bench program, if a stage needs it.
-    testbench: PathBuf,
-    /// The tests, if they are to run. They are built before anything else is compiled, because cargo can't do both at
-    /// once.
-    suite: Option<anyhow::Result<TestSuite>>,
+    /// The tests, if a stage needs them. They are built before anything else is compiled, because cargo can't do both
+    /// at once.
+    suite: Option<TestSuite>,
 }
 
 impl InitialState {
     /// Builds what these stages need.
-    pub(super) async fn prepare(stages: &[CiStage], extent: RunLength) -> anyhow::Result<Self> {
-        let testbench = match extent {
-            RunLength::Long => testbench::build_optimized()?,
-            RunLength::Short if stages.iter().any(|stage| stage.runs_the_test_bench()) => testbench::build()?,
-            RunLength::Short => testbench::of_the_tests(),
-        };
-        let suite = match stages.contains(&CiStage::Tests) {
-            true => Some(TestSuite::build(SuiteOptions { filter: None, frozen_tree: true }).await),
+    pub(super) async fn prepare(stages: &[CiStage]) -> anyhow::Result<Self> {
+        let suite = match stages.iter().any(|stage| stage.needs_the_tests()) {
+            true => Some(TestSuite::build(SuiteOptions { frozen_tree: true, ..SuiteOptions::default() }).await?),
             false => None,
         };
-        Ok(Self { tree: read_tree_state().await, testbench, suite })
+        Ok(Self { tree: read_tree_state().await, suite })
     }
 
     /// Waits until the tests no longer need cargo. A check with low priority holds cargo's lock for as long as the machine is busy,
     /// which may be longer than a test program is allowed to take.
     pub(super) async fn wait_for_doc_tests(&self) {
-        if let Some(Ok(suite)) = &self.suite {
+        if let Some(suite) = &self.suite {
             // After an error the stage `tests` tries again, and reports it.
             _ = suite.finish_doc_tests().await;
         }
     }
 
-    /// Runs a verb of the test bench. `judge` gets the command as typed, and its output, which ends with the JSON
-    /// object.
-    pub(super) async fn run(
-        &self,
-        arguments: &[&str],
-        judge: impl FnOnce(&str, &CapturedOutput) -> StageResult,
-    ) -> StageResult {
-        let typed = format!("cargo xtask {}", arguments.join(" "));
-        match command_output::capture_output(with(with(command(&self.testbench), arguments), &["--json"])).await {
-            Ok(output) => judge(&typed, &output),
-            Err(error) => StageResult::Failed(vec![format!("{typed} can't be run: {error}")]),
+    /// Has `run` run some of the tests.
+    async fn test(&self, run: impl AsyncFnOnce(&TestSuite) -> anyhow::Result<SuiteReport>) -> StageResult {
+        let Some(suite) = &self.suite else { return StageResult::Failed(vec!["the tests were not built".to_owned()]) };
+        let report = match run(suite).await {
+            Ok(report) => report,
+            Err(error) => return StageResult::Failed(format_chain(&error)),
+        };
+        report.lines().iter().for_each(|line| note(command_output::without_hosts(line)));
+        match report.not_run.first() {
+            _ if report.failed() > 0 => StageResult::Failed(vec![report.sum()]),
+            Some(first) if report.passed() == 0 => StageResult::NotRun(first.reason.clone()),
+            _ => StageResult::Passed(report.sum()),
         }
     }
 }
 
 /// Runs a stage.
-pub(super) async fn run_stage(stage: CiStage, extent: RunLength, start: &InitialState) -> StageResult {
+pub(super) async fn run_stage(stage: CiStage, start: &InitialState) -> StageResult {
+    let name = stage.name();
+    let scenarios = async |choice: &[&str]| start.test(async |suite| suite.run_scenarios(&name, choice).await).await;
     match stage {
         CiStage::Format => format().await,
-        CiStage::Generated => check_generated(start).await,
+        CiStage::Generated => check_generated().await,
         CiStage::Arrows => arrows(),
         CiStage::Deny => deny().await,
         CiStage::Shellcheck => check_scripts().await,
         CiStage::Clippy => run_clippy().await,
         CiStage::Features => check_features().await,
         CiStage::Docs => build_docs().await,
-        CiStage::Tests => run_tests(start).await,
-        CiStage::Demo => trial::DEMO.run(extent, start).await,
-        CiStage::Chaos => trial::CHAOS.run(extent, start).await,
-        CiStage::Fleet => trial::FLEET.run(extent, start).await,
-        CiStage::Interop => trial::INTEROP.run(extent, start).await,
-        CiStage::Twin => trial::TWIN.run(extent, start).await,
-        CiStage::Rollout => trial::ROLLOUT.run(extent, start).await,
-        CiStage::Sim => trial::SIM.run(extent, start).await,
+        CiStage::Tests => start.test(TestSuite::run).await,
+        CiStage::Faults | CiStage::Rollout => scenarios(&[&format!("quick::interop::{name}::")]).await,
+        CiStage::Interop => scenarios(&["quick::interop::", "--skip", "::faults::", "--skip", "::rollout::"]).await,
+        CiStage::Fleet | CiStage::Sim | CiStage::Demo | CiStage::Chaos | CiStage::Twin => {
+            scenarios(&[&format!("quick::{name}::")]).await
+        }
         CiStage::Tree => check_tree(&start.tree).await,
     }
 }
@@ -230,15 +191,11 @@ async fn format() -> StageResult {
     }
 }
 
-async fn check_generated(start: &InitialState) -> StageResult {
+async fn check_generated() -> StageResult {
     if let Err(error) = codegen::run(&codegen::CodegenArgs { check: true }) {
         return StageResult::Failed(format_chain(&error));
     }
-    start
-        .run(&["bless", "--check"], |typed, output| {
-            if output.success { StageResult::Passed(String::new()) } else { failed(typed, output) }
-        })
-        .await
+    command_output::run(testbench(&["bless", "--check"]), "cargo xtask bless --check").await
 }
 
 fn arrows() -> StageResult {
@@ -307,20 +264,17 @@ async fn check_features() -> StageResult {
     let packages = libraries.map(|library| format!("{}{library}", crate::cargo::PACKAGE_PREFIX));
     let mut arguments = vec!["check", "--no-default-features", "--package", "zk2kraft"];
     arguments.extend(packages.iter().flat_map(|package| ["--package", package]));
-    let libraries = command_output::run_without_warnings(yielding(&arguments), "cargo check of the libraries").await;
-    if !matches!(libraries, StageResult::Passed(_)) {
-        return libraries;
+    // The installed program must build without the features for tests, and the demo as `cargo xtask demo` builds it.
+    for arguments in [arguments.as_slice(), &["check", "--package", "zk2kraft"], &["check", "--package", "demo"]] {
+        let mut check = yielding(arguments);
+        // Clippy has its own stage, and would only slow this one down.
+        check.env_remove("RUSTC_WORKSPACE_WRAPPER");
+        let end = command_output::run_without_warnings(check, &format!("cargo {}", arguments.join(" "))).await;
+        if !matches!(end, StageResult::Passed(_)) {
+            return end;
+        }
     }
-    // The installed program must build without the features for tests.
-    let installed =
-        command_output::run_without_warnings(yielding(&["check", "--package", "zk2kraft"]), "cargo check of zk2kraft")
-            .await;
-    if !matches!(installed, StageResult::Passed(_)) {
-        return installed;
-    }
-    // As `cargo xtask demo` is built.
-    let demo = yielding(&["check", "--package", "testbench", "--no-default-features"]);
-    command_output::run_without_warnings(demo, "cargo check of the demo").await
+    StageResult::Passed(String::new())
 }
 
 async fn build_docs() -> StageResult {
@@ -328,24 +282,6 @@ async fn build_docs() -> StageResult {
     // Clippy has already seen the code with these features.
     docs.env("RUSTDOCFLAGS", "-D warnings").env_remove("RUSTC_WORKSPACE_WRAPPER");
     command_output::run(docs, "cargo doc").await
-}
-
-async fn run_tests(start: &InitialState) -> StageResult {
-    let suite = match &start.suite {
-        Some(Ok(suite)) => suite,
-        Some(Err(error)) => return StageResult::Failed(format_chain(error)),
-        None => return StageResult::NotRun("they were not built".to_owned()),
-    };
-    match suite.run().await {
-        Ok(report) if report.failed() == 0 => {
-            for line in report.lines() {
-                note(line);
-            }
-            StageResult::Passed(report.sum())
-        }
-        Ok(report) => StageResult::Failed([report.sum()].into_iter().chain(report.lines()).collect()),
-        Err(error) => StageResult::Failed(format_chain(&error)),
-    }
 }
 
 /// An error and its causes, one per line.

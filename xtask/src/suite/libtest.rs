@@ -1,176 +1,118 @@
-//! Parses the output of a test program.
+//! Parses the output of a test program, which libtest or libtest-mimic prints.
 
-/// The verdict about a test.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum TestVerdict {
-    /// It passed.
-    Passed,
-    /// It failed.
-    Failed,
-    /// The test has an `ignore` attribute, perhaps with a reason.
-    Ignored(String),
-}
+use std::collections::BTreeMap;
 
-/// A test that has ended.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct FinishedTest {
-    /// Its path within the program.
-    pub(crate) name: String,
-    /// The verdict about the test.
-    pub(crate) verdict: TestVerdict,
-    /// What it printed.
-    pub(crate) output: String,
-}
+use super::results::TestResult;
 
 /// The output of one or more runs, one after the other.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct LibtestOutput {
+#[derive(Debug, Default)]
+pub(super) struct LibtestOutput {
     /// The number of announced tests.
-    pub(crate) announced: usize,
-    /// The number of passed tests, according to the program's own summary.
-    pub(crate) passed: usize,
-    /// The tests that ended.
-    pub(crate) finished: Vec<FinishedTest>,
+    pub(super) announced: usize,
+    /// The tests that ended, by name.
+    pub(super) ended: BTreeMap<String, TestResult>,
 }
 
-/// Parses the plain format, as printed with `--show-output`.
-pub(crate) fn parse(stdout: &str) -> LibtestOutput {
+/// Parses the plain format, as printed with `--show-output`. A test that is marked as ignored gets `if_ignored`.
+pub(super) fn parse(stdout: &str, if_ignored: &TestResult) -> LibtestOutput {
     let mut printed = LibtestOutput::default();
-    // The index of the test that the following output belongs to.
-    let mut showing = None;
+    // The last heading, and the test whose output is being shown below it.
+    let (mut heading, mut showing) = ("", None);
     for line in stdout.lines() {
-        if let Some(count) = announcement(line) {
-            printed.announced += count;
-            showing = None;
-        } else if let Some(name) = line.strip_prefix("---- ").and_then(|rest| rest.strip_suffix(" stdout ----")) {
-            showing = printed.finished.iter().rposition(|test| test.name == name);
-        } else if let Some(result) = line.strip_prefix("test result: ") {
-            printed.passed += passed(result).unwrap_or(0);
-            showing = None;
-        } else if matches!(line, "successes:" | "failures:") {
-            showing = None;
-        } else if let Some(test) = showing.and_then(|index| printed.finished.get_mut(index)) {
-            test.output.push_str(line);
-            test.output.push('\n');
-        } else if let Some(test) = result(line) {
-            printed.finished.push(test);
+        if matches!(line, "successes:" | "failures:") || line.starts_with("test result: ") {
+            (heading, showing) = (line, None);
+        } else if let Some(name) = line.strip_prefix("---- ").and_then(|rest| rest.strip_suffix(" ----")) {
+            showing = Some(name.trim_end_matches(" stdout"));
+        } else if let Some(name) = showing {
+            if let Some(TestResult::Failed(output)) = printed.ended.get_mut(name) {
+                output.extend([line, "\n"]);
+            } else if let Some(reason) = read_excuse(name, line) {
+                printed.ended.insert(name.to_owned(), TestResult::Skipped(reason.to_owned()));
+            }
+        } else if let Some(name) = line.strip_prefix("    ").filter(|_| heading == "successes:") {
+            // A test's own line is lost if another one writes to standard output at that moment.
+            printed.ended.entry(name.to_owned()).or_insert(TestResult::Passed);
+        } else {
+            printed.announced += read_announcement(line).unwrap_or(0);
+            printed.ended.extend(read_result(line, if_ignored));
         }
-    }
-    for test in &mut printed.finished {
-        test.output.truncate(test.output.trim_end().len());
     }
     printed
 }
 
-/// Parses the output of `--list --format terse`.
-pub(crate) fn parse_list(stdout: &str) -> Vec<String> {
-    stdout.lines().filter_map(|line| line.strip_suffix(": test")).map(str::to_owned).collect()
-}
-
 /// Parses, for example, `running 7 tests`.
-fn announcement(line: &str) -> Option<usize> {
-    let (count, what) = line.strip_prefix("running ")?.split_once(' ')?;
-    matches!(what, "test" | "tests").then(|| count.parse().ok())?
+fn read_announcement(line: &str) -> Option<usize> {
+    line.strip_prefix("running ")?.trim_end_matches('s').strip_suffix(" test")?.parse().ok()
 }
 
-/// Parses, for example, `ok. 7 passed; ...`.
-fn passed(result: &str) -> Option<usize> {
-    result.split_once(". ")?.1.split_once(" passed; ")?.0.parse().ok()
-}
-
-/// Parses, for example, `test a::b ... ok`, without suffixes that attributes add to the name (` - should panic`, ` -
-/// compile`).
-fn result(line: &str) -> Option<FinishedTest> {
-    let (name, end) = line.strip_prefix("test ")?.rsplit_once(" ... ")?;
-    let verdict = match end {
-        "ok" => TestVerdict::Passed,
-        "FAILED" => TestVerdict::Failed,
-        _ => TestVerdict::Ignored(end.strip_prefix("ignored")?.trim_start_matches(", ").to_owned()),
+/// Parses, for example, `test a::b ... ok`, without the suffixes that attributes add to the name.
+fn read_result(line: &str, if_ignored: &TestResult) -> Option<(String, TestResult)> {
+    let (name, end) = line.strip_prefix("test ")?.split_once(" ... ")?;
+    let result = match end {
+        "ok" => TestResult::Passed,
+        "FAILED" => TestResult::Failed(String::new()),
+        _ => match end.strip_prefix("ignored")?.strip_prefix(" (") {
+            Some(reason) => TestResult::Skipped(reason.strip_suffix(')')?.to_owned()),
+            None => if_ignored.clone(),
+        },
     };
     let added = [" - should panic", " - compile fail", " - compile"];
     let name = added.iter().find_map(|added| name.strip_suffix(added)).unwrap_or(name);
-    Some(FinishedTest { name: name.to_owned(), verdict, output: String::new() })
+    Some((name.trim_end().to_owned(), result))
+}
+
+/// The reason in `case NAME: not run, REASON`. With `contract` before it, it counts only in the test of that very case,
+/// because the test of a mutant runs all cases.
+fn read_excuse<'a>(test: &str, line: &'a str) -> Option<&'a str> {
+    let (case, reason) = line.split_once(": not run, ")?;
+    (case.starts_with("case ") || case.strip_prefix("contract case ") == test.rsplit("::").next()).then_some(reason)
 }
 
 #[cfg(test)]
 mod tests {
+    use super::TestResult::{Failed, Passed, Skipped};
     use super::*;
 
-    fn finished(name: &str, verdict: TestVerdict, output: &str) -> FinishedTest {
-        FinishedTest { name: name.to_owned(), verdict, output: output.to_owned() }
-    }
-
     #[test]
-    fn a_run_with_every_verdict() {
+    fn runs_with_every_result_add_up_and_an_aborted_one_shows() {
         let stdout = "
-running 5 tests
-test a::passes ... ok
-test a::panics - should panic ... ok
-test b::fails ... FAILED
-test b::is_left_out ... ignored
-test b::is_left_out_too ... ignored, needs a moon
-
+running 6 tests
+test a::sync ... ok
+test b::panics - should panic ... ok
+test c::fails ... FAILED
+test d::marked ... ignored, needs a moon
+test e::garbled ... noise
+test f::mounts ... ok
 successes:
-
----- a::passes stdout ----
-contract case passes: not run, the store is read-only
-second line, of test b::fails ... ok
-
-
+---- a::sync stdout ----
+contract case sync: not run, it is read-only
+test c::fails ... ok
+---- b::panics stdout ----
+contract case sync: not run, it is read-only
+---- f::mounts stdout ----
+case disk: not run, no root
 successes:
-    a::passes
-    a::panics
-
+    a::sync
+    e::garbled
 failures:
-
----- b::fails stdout ----
-
-thread 'b::fails' panicked at src/lib.rs:1:1:
-no
-
+---- c::fails stdout ----
+case disk: not run, no root
 failures:
-    b::fails
-
-test result: FAILED. 2 passed; 1 failed; 2 ignored; 0 measured; 0 filtered out; finished in 0.10s
-";
-        let expected = vec![
-            finished(
-                "a::passes",
-                TestVerdict::Passed,
-                "contract case passes: not run, the store is read-only\nsecond line, of test b::fails ... ok",
-            ),
-            finished("a::panics", TestVerdict::Passed, ""),
-            finished("b::fails", TestVerdict::Failed, "\nthread 'b::fails' panicked at src/lib.rs:1:1:\nno"),
-            finished("b::is_left_out", TestVerdict::Ignored(String::new()), ""),
-            finished("b::is_left_out_too", TestVerdict::Ignored("needs a moon".to_owned()), ""),
+    c::fails
+test result: FAILED. 4 passed; 1 failed; 1 ignored
+running 2 tests
+test g::lab   ... ignored (no containers)
+test h::hangs ... ";
+        let expected = [
+            ("a::sync", Skipped("it is read-only".into())),
+            ("b::panics", Passed),
+            ("c::fails", Failed("case disk: not run, no root\n".into())),
+            ("d::marked", Failed("ignored".into())),
+            ("e::garbled", Passed),
+            ("f::mounts", Skipped("no root".into())),
+            ("g::lab", Skipped("no containers".into())),
         ];
-        assert_eq!(parse(stdout), LibtestOutput { announced: 5, passed: 2, finished: expected });
-    }
-
-    #[test]
-    fn runs_one_after_the_other_add_up_and_an_aborted_one_shows() {
-        let stdout = "
-running 1 test
-test fencing/src/lib.rs - (line 9) ... ok
-
-test result: ok. 1 passed; 0 failed; 0 ignored; 0 measured; 0 filtered out; finished in 0.00s
-
-
-running 3 tests
-test migration/src/lib.rs - (line 11) - compile ... ok
-";
-        let expected = vec![
-            finished("fencing/src/lib.rs - (line 9)", TestVerdict::Passed, ""),
-            finished("migration/src/lib.rs - (line 11)", TestVerdict::Passed, ""),
-        ];
-        assert_eq!(parse(stdout), LibtestOutput { announced: 4, passed: 1, finished: expected });
-    }
-
-    #[test]
-    fn a_list_names_tests_and_no_benchmarks() {
-        assert_eq!(
-            parse_list("a::b: test\nc: benchmark\nd - should panic: test\n\n2 tests"),
-            ["a::b", "d - should panic"]
-        );
+        let printed = parse(stdout, &Failed("ignored".into()));
+        assert_eq!((printed.announced, printed.ended), (8, expected.map(|(name, it)| (name.to_owned(), it)).into()));
     }
 }

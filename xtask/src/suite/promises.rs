@@ -174,22 +174,7 @@ fn is_run(name: &str) -> bool {
 fn nearest<'a>(wanted: &str, names: impl Iterator<Item = &'a String>) -> Option<&'a str> {
     let own = |name: &str| name.rsplit("::").next().unwrap_or_default().to_owned();
     let wanted_own = own(wanted);
-    names.map(String::as_str).min_by_key(|name| (own(name) != wanted_own, edits(wanted, name)))
-}
-
-/// The Levenshtein distance.
-fn edits(from: &str, to: &str) -> usize {
-    let to: Vec<char> = to.chars().collect();
-    let mut row: Vec<usize> = (0..=to.len()).collect();
-    for (i, a) in from.chars().enumerate() {
-        let mut next = vec![i + 1];
-        for (j, b) in to.iter().enumerate() {
-            let replaced = row[j] + usize::from(a != *b);
-            next.push(replaced.min(row[j + 1] + 1).min(next[j] + 1));
-        }
-        row = next;
-    }
-    row[to.len()]
+    names.map(String::as_str).min_by_key(|name| (own(name) != wanted_own, strsim::levenshtein(wanted, name)))
 }
 
 #[cfg(test)]

@@ -1,11 +1,11 @@
-//! Compares the tests that were meant to run with those that did, and their results.
+//! The results of all test programs in one report.
 
 use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-use super::libtest::{FinishedTest, LibtestOutput, TestVerdict};
 use crate::columns::columns;
+use crate::outcome::TaskOutcome;
 
 /// The final result of a test.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -33,70 +33,8 @@ pub(crate) struct TestEntry {
 impl TestEntry {
     /// The test's full path.
     pub(crate) fn path(&self) -> String {
-        path(&self.package, &self.binary, &self.name)
+        format!("{}::{}::{}", self.package, self.binary, self.name)
     }
-}
-
-/// Crate, program and test as one path.
-pub(crate) fn path(package: &str, binary: &str, name: &str) -> String {
-    format!("{package}::{binary}::{name}")
-}
-
-/// Matches the listed names with the output. `how` describes how the program ended.
-///
-/// A test's result line is lost if the test writes to standard output directly, bypassing the harness. So a test
-/// without a result has passed if the program's own summary counts all such tests as passed.
-pub(crate) fn join(
-    package: &str,
-    binary: &str,
-    listed: Vec<String>,
-    printed: LibtestOutput,
-    how: &str,
-) -> Vec<TestEntry> {
-    let seen_to_pass = printed.finished.iter().filter(|test| test.verdict == TestVerdict::Passed).count();
-    let mut finished: BTreeMap<String, FinishedTest> =
-        printed.finished.into_iter().map(|test| (test.name.clone(), test)).collect();
-    let lost = listed.iter().filter(|name| !finished.contains_key(*name)).count();
-    let all_passed = printed.passed == seen_to_pass + lost;
-    let account = |name: &str| match finished.remove(name) {
-        Some(ended) => classify_result(&ended),
-        None if all_passed => TestResult::Passed,
-        None => TestResult::Failed(format!("it did not end: the test program {how}")),
-    };
-    let accounts: Vec<TestResult> = listed.iter().map(String::as_str).map(account).collect();
-    let tests = listed.into_iter().zip(accounts).map(|(name, account)| TestEntry {
-        package: package.to_owned(),
-        binary: binary.to_owned(),
-        name,
-        account,
-    });
-    tests.collect()
-}
-
-/// The result of a test that has ended.
-pub(crate) fn classify_result(test: &FinishedTest) -> TestResult {
-    match &test.verdict {
-        TestVerdict::Failed => TestResult::Failed(test.output.clone()),
-        TestVerdict::Ignored(reason) if reason.is_empty() => {
-            TestResult::Failed("it is marked to be ignored: every test runs".to_owned())
-        }
-        TestVerdict::Ignored(reason) => {
-            TestResult::Failed(format!("it is marked to be ignored ({reason}): every test runs"))
-        }
-        TestVerdict::Passed => match not_run(test) {
-            Some(reason) => TestResult::Skipped(reason),
-            None => TestResult::Passed,
-        },
-    }
-}
-
-/// The reason in `contract case NAME: not run, REASON`, printed by the test of that very case, or in `case NAME: not
-/// run, REASON`, printed by a test that needs something which only some machines allow.
-fn not_run(test: &FinishedTest) -> Option<String> {
-    let own_name = test.name.rsplit("::").next().unwrap_or(&test.name);
-    let said = format!("case {own_name}: not run, ");
-    let lines = test.output.lines().map(|line| line.strip_prefix("contract ").unwrap_or(line));
-    lines.filter_map(|line| line.strip_prefix(&said)).next().map(str::to_owned)
 }
 
 /// A row of the table: the tests of one program.
@@ -194,10 +132,26 @@ impl SuiteReport {
         }
         for (reason, tests) in by_reason {
             lines.push(format!("not run, {reason}:"));
-            lines.extend(tests.into_iter().map(|test| format!("    {test}")));
+            lines.extend(tests.iter().take(NAMES_SHOWN).map(|test| format!("    {test}")));
+            lines.extend((tests.len() > NAMES_SHOWN).then(|| format!("    and {} more", tests.len() - NAMES_SHOWN)));
         }
         lines.push(self.sum());
         lines
+    }
+
+    /// The report as the result of a verb.
+    pub(crate) fn to_outcome(&self) -> TaskOutcome {
+        let outcome = self
+            .lines()
+            .into_iter()
+            .fold(TaskOutcome::default(), TaskOutcome::add_line)
+            .field("passed", self.passed())
+            .field("failed", self.failed())
+            .field("skipped", self.skipped())
+            .field("tests", &self.rows)
+            .field("failures", &self.failures)
+            .field("not_run", &self.not_run);
+        if self.failed() == 0 { outcome } else { outcome.failed(format!("{} tests failed", self.failed())) }
     }
 
     /// `N passed, N failed`, and `, N skipped` if there are any.
@@ -207,8 +161,11 @@ impl SuiteReport {
     }
 }
 
+/// How many tests are named that did not run for the same reason. The JSON object has all.
+const NAMES_SHOWN: usize = 8;
+
 /// How many lines of a failed test's output are shown.
-const EXCERPT_LINES: usize = 60;
+const EXCERPT_LINES: usize = 160;
 
 /// The end of a long output, because the failure is printed last. Backtraces are left out, because they would displace its message.
 fn excerpt(output: &str) -> Vec<String> {
@@ -226,49 +183,6 @@ fn excerpt(output: &str) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    fn finished(name: &str, verdict: TestVerdict, output: &str) -> FinishedTest {
-        FinishedTest { name: name.to_owned(), verdict, output: output.to_owned() }
-    }
-
-    #[test]
-    fn each_end_has_its_account() {
-        let skipped = "contract case sync: not run, the store cannot sync";
-        for (test, account) in [
-            (finished("a", TestVerdict::Passed, "contract case b: not run, no"), TestResult::Passed),
-            (
-                finished("x::sync", TestVerdict::Passed, skipped),
-                TestResult::Skipped("the store cannot sync".to_owned()),
-            ),
-            (finished("x", TestVerdict::Passed, "case x: not run, no root"), TestResult::Skipped("no root".to_owned())),
-            (finished("x::sync", TestVerdict::Failed, skipped), TestResult::Failed(skipped.to_owned())),
-            (
-                finished("a", TestVerdict::Ignored(String::new()), ""),
-                TestResult::Failed("it is marked to be ignored: every test runs".to_owned()),
-            ),
-            (
-                finished("a", TestVerdict::Ignored("slow".to_owned()), ""),
-                TestResult::Failed("it is marked to be ignored (slow): every test runs".to_owned()),
-            ),
-        ] {
-            assert_eq!(classify_result(&test), account, "{test:?}");
-        }
-    }
-
-    #[test]
-    fn a_test_that_was_listed_and_did_not_end_has_failed_unless_the_count_says_otherwise() {
-        let accounts = |passed| {
-            let listed = vec!["a".to_owned(), "b".to_owned()];
-            let printed =
-                LibtestOutput { announced: 2, passed, finished: vec![finished("a", TestVerdict::Passed, "")] };
-            let tests = join("fencing", "lib", listed, printed, "died of signal 6");
-            tests.into_iter().map(|test| test.account).collect::<Vec<_>>()
-        };
-        let unfinished = TestResult::Failed("it did not end: the test program died of signal 6".to_owned());
-        assert_eq!(accounts(0), [TestResult::Passed, unfinished.clone()]);
-        assert_eq!(accounts(1), [TestResult::Passed, unfinished]);
-        assert_eq!(accounts(2), [TestResult::Passed, TestResult::Passed]);
-    }
 
     #[test]
     fn the_table_the_reasons_and_the_sum() {
@@ -302,9 +216,9 @@ mod tests {
 
     #[test]
     fn of_a_long_output_the_end_is_shown() {
-        let long: Vec<String> = (0..100).map(|i| i.to_string()).collect();
+        let long: Vec<String> = (0..200).map(|i| i.to_string()).collect();
         let shown = excerpt(&long.join("\n"));
-        assert_eq!((shown[0].as_str(), shown[1].as_str(), shown.len()), ("(40 lines left out)", "40", 61));
+        assert_eq!((shown[0].as_str(), shown[1].as_str(), shown.len()), ("(40 lines left out)", "40", 161));
     }
 
     #[test]

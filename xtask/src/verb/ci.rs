@@ -2,7 +2,7 @@
 
 use clap::ValueEnum as _;
 
-use crate::ci::{self, CiStage, RunLength};
+use crate::ci::{self, CiStage};
 use crate::outcome::TaskOutcome;
 
 #[derive(clap::Args)]
@@ -14,5 +14,5 @@ pub(crate) struct CiArgs {
 
 pub(crate) async fn run(args: CiArgs) -> anyhow::Result<TaskOutcome> {
     let stages = if args.stages.is_empty() { CiStage::value_variants() } else { &args.stages };
-    ci::run(stages, RunLength::Short).await
+    ci::run(stages).await
 }

@@ -1,39 +1,37 @@
 //! `cargo xtask prove`: the long runs, started by hand before a large piece of work is finished.
 
-use anyhow::anyhow;
-
-use crate::ci::{self, CiStage, RunLength};
 use crate::outcome::TaskOutcome;
-
-/// The stages that have a long run, in order.
-const LONG: [CiStage; 7] =
-    [CiStage::Demo, CiStage::Chaos, CiStage::Fleet, CiStage::Interop, CiStage::Twin, CiStage::Rollout, CiStage::Sim];
+use crate::suite::{SuiteOptions, TestSuite};
 
 #[derive(clap::Args)]
 pub(crate) struct ProveArgs {
-    /// Run only these
-    #[arg(value_parser = with_a_long_run)]
-    stages: Vec<CiStage>,
-}
+    /// Run only the scenarios with this text in their name, for example sim::, faults or unmended
+    filter: Option<String>,
 
-fn with_a_long_run(text: &str) -> anyhow::Result<CiStage> {
-    let found = LONG.into_iter().find(|stage| stage.name() == text);
-    found.ok_or_else(|| anyhow!("there is a long run of {}", LONG.map(CiStage::name).join(", ")))
+    /// Leave out those with this text in their name; may be repeated
+    #[arg(long, value_name = "TEXT")]
+    skip: Vec<String>,
+
+    /// Print their names, and run nothing
+    #[arg(long)]
+    list: bool,
+
+    /// Use the build of `cargo xtask test`. It is too slow for the large fleet and for measurements
+    #[arg(long)]
+    unoptimized: bool,
 }
 
 pub(crate) async fn run(args: ProveArgs) -> anyhow::Result<TaskOutcome> {
-    let stages = if args.stages.is_empty() { &LONG[..] } else { &args.stages };
-    ci::run(stages, RunLength::Long).await
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_what_has_a_long_run_is_taken() {
-        assert_eq!(with_a_long_run("sim").ok(), Some(CiStage::Sim));
-        let refused = with_a_long_run("clippy").unwrap_err();
-        assert_eq!(refused.to_string(), "there is a long run of demo, chaos, fleet, interop, twin, rollout, sim");
+    let cargo_arguments: &[&str] = match args.list || args.unoptimized {
+        true => &["--test", "scenarios"],
+        false => &["--test", "scenarios", "--profile", "optimized"],
+    };
+    let suite = TestSuite::build(SuiteOptions { filter: None, frozen_tree: true, cargo_arguments }).await?;
+    let skipped = args.skip.iter().map(String::as_str).chain(["quick::"]);
+    let choice: Vec<_> = skipped.flat_map(|text| ["--skip", text]).chain(args.filter.as_deref()).collect();
+    if args.list {
+        let names = suite.list_scenarios(&choice).await?;
+        return Ok(names.iter().fold(TaskOutcome::default(), TaskOutcome::add_line).field("scenarios", &names));
     }
+    Ok(suite.run_scenarios("prove", &choice).await?.to_outcome())
 }

@@ -1,9 +1,7 @@
 //! `cargo xtask test`: runs every test of the workspace, and reports the result of each.
 
-use serde_json::json;
-
 use crate::outcome::TaskOutcome;
-use crate::suite::{SuiteOptions, SuiteReport, TestSuite};
+use crate::suite::{SuiteOptions, TestSuite};
 
 #[derive(clap::Args)]
 pub(crate) struct TestArgs {
@@ -12,22 +10,6 @@ pub(crate) struct TestArgs {
 }
 
 pub(crate) async fn run(args: TestArgs) -> anyhow::Result<TaskOutcome> {
-    let report = TestSuite::build(SuiteOptions { filter: args.filter, frozen_tree: false }).await?.run().await?;
-    let outcome = report.lines().into_iter().fold(TaskOutcome::default(), TaskOutcome::add_line);
-    let outcome = fields(&report).into_iter().fold(outcome, |outcome, (key, value)| outcome.field(key, value));
-    Ok(match report.failed() {
-        0 => outcome,
-        failed => outcome.failed(format!("{failed} tests failed")),
-    })
-}
-
-fn fields(report: &SuiteReport) -> [(&'static str, serde_json::Value); 6] {
-    [
-        ("passed", report.passed().into()),
-        ("failed", report.failed().into()),
-        ("skipped", report.skipped().into()),
-        ("tests", json!(report.rows)),
-        ("failures", json!(report.failures)),
-        ("not_run", json!(report.not_run)),
-    ]
+    let suite = TestSuite::build(SuiteOptions { filter: args.filter, ..SuiteOptions::default() }).await?;
+    Ok(suite.run().await?.to_outcome())
 }

@@ -1,22 +1,23 @@
-//! Admin clients create topics, add partitions and delete topics while some brokers run in KRaft mode and the others don't.
+//! Admin clients create topics, add partitions and delete topics while some brokers run in KRaft mode and the others
+//! don't.
 
 use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
+use cluster::broker_mode::set_kraft_mode;
+use cluster::{
+    ClusterFixture as _, ClusterSetup, FIRST_CONTROLLER, REACTION_MAX, ScenarioRun, TestCluster, holds_within,
+};
 use controller::failure::Failure;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::CreateTopicsRequest;
 use kafka_protocol::messages::create_topics_request::{CreatableReplicaAssignment, CreatableTopic};
 use store_zk::client::{ZkAcl, ZkOp};
+use testbed::kafka::{KafkaProgram, KafkaServer, Properties, ServerSpec, TestedRelease, check_code, topic_name};
 
 use super::programs::ClientPrograms;
-use crate::harness::{
-    ClusterSetup, FIRST_CONTROLLER, REACTION_MAX, ScenarioRun, TestCluster, check_code, holds_within, topic_name,
-};
-use crate::interop::broker_mode::set_kraft_mode;
-use crate::kafka::{KafkaProgram, KafkaServer, Properties, ServerSpec, TestedRelease};
 
 const CLIENTS: [&str; 4] = ["librdkafka", "franz-go", "sarama@2.1.0", "kafka-python"];
 
@@ -33,11 +34,10 @@ const ANNOUNCED: [&str; 3] = ["NOT_CONTROLLER", "not the correct controller", "N
 
 /// A client drops its connection to a node that one of the brokers does not list.
 pub(super) async fn compare_nodes(run: &ScenarioRun) -> Result<(), Failure> {
-    let mut cluster = TestCluster::start(run, ClusterSetup::brokers(2).controllers(3)).await?;
+    let cluster = TestCluster::start(run, ClusterSetup::brokers(2).controllers(3)).await?;
     cluster.fill_topic("orders", &[&[0, 1], &[1, 0]], 10).await?;
-    cluster.take_over().await?;
-    cluster.move_to_kraft_mode(0, &[]).await?;
-    let first = cluster.find_leading_controller().await.ok_or_else(|| Failure::failed("no controller leads"))?;
+    cluster.migrate_broker(0, "").await?;
+    let first = cluster.require_leader().await?;
     check_nodes(&cluster, "half-way both kinds of brokers list the controller", |ids| ids == [0, 1, first.0]).await;
     let replicas = CreatableReplicaAssignment::default().with_broker_ids(vec![first.0.into()]);
     let topic = CreatableTopic::default()
@@ -58,7 +58,7 @@ pub(super) async fn compare_nodes(run: &ScenarioRun) -> Result<(), Failure> {
     check_nodes(&cluster, "they list its successor in its place", |ids| ids.len() == 3 && !ids.contains(&first.0))
         .await;
     cluster.controllers.restart(|id| id == first)?;
-    cluster.move_to_kraft_mode(1, &[]).await?;
+    cluster.migrate_broker(1, "").await?;
     check_nodes(&cluster, "after the last restart they list only brokers", |ids| ids == [0, 1]).await;
     cluster.check_works().await
 }
@@ -76,14 +76,14 @@ async fn check_nodes(cluster: &TestCluster<'_>, promise: &str, are_expected: imp
 }
 
 /// Measures whenever one of `stops` of these many brokers run in KRaft mode.
-pub(super) async fn run(run: &ScenarioRun, brokers: u8, stops: &[usize]) -> Result<(), Failure> {
-    let mut cluster = TestCluster::start(run, ClusterSetup::brokers(brokers.into())).await?;
+pub(super) async fn run(run: &ScenarioRun, brokers: u8, stops: &[i32]) -> Result<(), Failure> {
+    let cluster = TestCluster::start(run, ClusterSetup::brokers(brokers.into())).await?;
     cluster.fill_topic("orders", &[&[0, 1], &[1, 2]], 10).await?;
     cluster.take_over().await?;
     let programs = ClientPrograms::install(&cluster).await?;
     for restarted in 1..=stops.last().copied().unwrap_or_default() {
         // The clients' topics have a single replica.
-        cluster.move_to_kraft_mode(restarted - 1, &["--despite-partitions"]).await?;
+        cluster.migrate_broker(restarted - 1, "--despite-partitions").await?;
         if stops.contains(&restarted) {
             check_all_clients(&cluster, &programs, restarted, &ANNOUNCED).await?;
         }
@@ -91,7 +91,8 @@ pub(super) async fn run(run: &ScenarioRun, brokers: u8, stops: &[usize]) -> Resu
     cluster.check_works().await
 }
 
-/// The same for Kafka's own migration, with one of three brokers. Its brokers have migration settings, and forward these requests.
+/// The same for Kafka's own migration, with one of three brokers. Its brokers have migration settings, and forward
+/// these requests.
 pub(super) async fn run_with_kafkas_controller(run: &ScenarioRun) -> Result<(), Failure> {
     const CLUSTER_ID: &str = "px2T8tQaQtyku9b1moS7dQ";
     let mut cluster =
@@ -134,7 +135,7 @@ pub(super) async fn run_with_kafkas_controller(run: &ScenarioRun) -> Result<(), 
 async fn check_all_clients(
     cluster: &TestCluster<'_>,
     programs: &ClientPrograms<'_>,
-    restarted: usize,
+    restarted: i32,
     announced: &[&str],
 ) -> Result<(), Failure> {
     for client in CLIENTS {
@@ -170,7 +171,7 @@ async fn measure(
     cluster: &TestCluster<'_>,
     programs: &ClientPrograms<'_>,
     client: &str,
-    stop: usize,
+    stop: i32,
 ) -> Result<[ChangeTally; 2], Failure> {
     // It runs in ZooKeeper mode, and so names a node that takes these requests.
     let last = cluster.brokers.last().map_or(0, |it| it.id);

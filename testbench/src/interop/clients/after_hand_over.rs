@@ -1,27 +1,27 @@
 //! Two ways in which the last steps get stuck under Kafka's controllers, and the advice for each, followed to its end.
 
+use cluster::{ClusterFixture as _, ClusterSetup, FIRST_CONTROLLER, ScenarioRun, TestCluster, raise_metadata_version};
 use controller::failure::Failure;
-
-use crate::harness::{ClusterSetup, FIRST_CONTROLLER, ScenarioRun, TestCluster};
-use crate::kafka::{KafkaProgram, KafkaServer, Properties, ServerSpec, TestedRelease};
+use metadata_core::id::NodeId;
+use testbed::kafka::{KafkaProgram, Properties, TestedRelease};
 
 const VOTERS: &str = "controller.quorum.voters";
 
 pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
-    let mut cluster = TestCluster::start(run, ClusterSetup::brokers(2).controllers(1)).await?;
+    let mut cluster = TestCluster::start(run, ClusterSetup::brokers(2)).await?;
     cluster.fill_topic("orders", &[&[0]], 10).await?;
     cluster.take_over().await?;
     cluster.brokers[1].kraft_mode_release = run.lab.install_kafka(TestedRelease::V3_9).await?;
     for id in 0..2 {
-        cluster.move_to_kraft_mode(id, &["--despite-partitions"]).await?;
+        cluster.migrate_broker_by_steps(id, "--despite-partitions").await?;
     }
     run.step("broker 1 leaves for good, as Kafka 3.9");
     cluster.brokers.remove(1).stop().await?;
-    cluster.operator.require(&["finalize", "--yes"]).await?;
-    let output = cluster.operator.require(&["hand-over", "--to", "4.4"]).await?;
+    cluster.require_step("finalize --yes").await?;
+    let output = cluster.require_step("hand-over --to 4.4").await?;
     let is_named = output.text.contains("broker 1 is fenced") && output.text.contains("kafka-cluster.sh unregister");
     run.check("the hand-over names it, with the way to remove it", is_named, output);
-    let _controller = start_without_voters_first(&cluster).await?;
+    start_without_voters_first(&cluster).await?;
 
     let (kafka, address) = (run.lab.install_kafka(TestedRelease::V4).await?, &cluster.brokers[0].address);
     let refusal = kafka
@@ -31,38 +31,30 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let is_blocked = refusal.as_ref().is_some_and(|it| it.to_string().contains("Broker 1"));
     run.check("it holds metadata.version back", is_blocked, refusal.as_ref().map_or("it does not", Failure::what));
     kafka.run(KafkaProgram::Cluster, &["unregister", "--bootstrap-server", address, "--id", "1"], "").await?;
-    let raised = cluster.raise_metadata_version().await;
-    run.check(
-        "until it is unregistered",
-        raised.is_ok(),
-        raised.map_or_else(|it| it.to_string(), |()| "raised".to_owned()),
-    );
+    let raised = raise_metadata_version(&kafka, address).await;
+    run.check("until it is unregistered", raised.is_ok(), raised.unwrap_or_else(|it| it.to_string()));
     cluster.check_works().await
 }
 
 /// Charts for Kafka 4 name the controllers only in `controller.quorum.bootstrap.servers`.
-async fn start_without_voters_first(cluster: &TestCluster<'_>) -> Result<KafkaServer, Failure> {
-    let TestCluster { run, controllers, operator, .. } = cluster;
-    let (given, own) = (
-        controllers.folder.join(format!("controller-{FIRST_CONTROLLER}/kafka.properties")),
-        run.folder.join("own.properties"),
-    );
+async fn start_without_voters_first(cluster: &TestCluster<'_>) -> Result<(), Failure> {
+    let TestCluster { run, controllers, .. } = cluster;
+    let id = NodeId(FIRST_CONTROLLER);
+    let (given, own) = (controllers.data_dir(id).join("kafka.properties"), run.folder.join("own.properties"));
     let mut settings = Properties::read(&given)?;
     settings.remove(VOTERS);
     settings.set("controller.quorum.bootstrap.servers", controllers.voters.0.values().cloned().collect::<String>());
     settings.write(&own).map_err(Failure::unwritten(&own))?;
-    let spec =
-        ServerSpec::new(&run.lab.install_kafka(TestedRelease::V4).await?, "controller", &run.folder, Properties::new());
-    let without = KafkaServer::launch(ServerSpec { file: Some(own), ..spec.clone() })?;
-    let output = operator.run(&["hand-over", "--to", "4.4", "--wait", "15"]).await?;
+    controllers.launch_kafkas(id, own)?;
+    let output = cluster.attempt_step("hand-over --to 4.4 --wait 15").await?;
     run.check(
         "a file without the voters is named as a cause",
         !output.succeeded() && output.text.contains(VOTERS),
         output,
     );
-    drop(without);
-    let controller = KafkaServer::start(ServerSpec { file: Some(given), ..spec }).await?;
-    let output = operator.run(&["hand-over", "--to", "4.4", "--wait", "60"]).await?;
+    controllers.kill();
+    controllers.launch_kafkas(id, given)?;
+    let output = cluster.attempt_step("hand-over --to 4.4 --wait 60").await?;
     run.check("with them Kafka's controller leads", output.succeeded(), output);
-    Ok(controller)
+    Ok(())
 }

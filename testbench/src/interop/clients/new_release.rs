@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use cluster::{ClusterFixture as _, ClusterSetup, REACTION_MAX, ScenarioRun, TestCluster, holds_within, wait_until};
 use controller::control::{self, ControlRequest};
 use controller::failure::Failure;
 use controller::roll::RollQuestion;
@@ -15,55 +16,53 @@ use kafka_protocol::messages::{
 use metadata_core::image::ConfigResourceType;
 use serde_json::Value;
 use store_zk::client::{ZkAcl, ZkOp};
+use testbed::kafka::{check_code, topic_name};
 
 use super::programs::ClientPrograms;
-use crate::harness::{
-    ClusterSetup, LocalMachines, REACTION_MAX, ScenarioRun, TestCluster, check_code, holds_within, topic_name,
-    wait_until,
-};
 
 const RESERVED: &str = "__cluster_metadata";
-const CHECK: [&str; 2] = ["check", "--rehearse=false"];
 
 pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     // With any list of reporters, even an empty one, Kafka 4 has no JmxReporter.
-    let mut cluster =
-        TestCluster::start(run, ClusterSetup::brokers(2).with_jmx().broker_setting("metric.reporters", "")).await?;
+    let cluster = TestCluster::start(
+        run,
+        ClusterSetup::brokers(2).controllers(3).with_jmx().broker_setting("metric.reporters", ""),
+    )
+    .await?;
     cluster.fill_topic("orders", &[&[0, 1], &[1, 0]], 10).await?;
     cluster.client.create_topic(0, "clients", &[&[0, 1]]).await?;
-    let (mut machines, file) = (LocalMachines::new(run).await?, cluster.brokers[0].zookeeper_mode_file());
-    machines.init(&mut cluster, &file).await?;
-    check_before_takeover(&cluster, &machines).await?;
-    machines.require(&mut cluster, &["migrate", "--until", "takeover", "--yes"]).await?;
-    check_tiny_segments(&mut cluster, &mut machines).await?;
+    cluster.init().await?;
+    check_before_takeover(&cluster).await?;
+    cluster.migrate("--until takeover").await?;
+    check_tiny_segments(&cluster).await?;
 
-    let first = machines.require(&mut cluster, &["migrate", "--within", "180"]).await?;
-    let has_stopped = machines.broker_starts.len() == 1 && first.text.contains("is the first in KRaft mode. It leads");
+    let first = cluster.require("migrate --within 180").await?;
+    let has_stopped = cluster.broker_starts().len() == 1 && first.text.contains("is the first in KRaft mode. It leads");
     run.check("`migrate` stops after the first broker, and shows its counters", has_stopped, &first);
     run.check(
         "that broker still has JmxReporter",
         first.text.contains("failed logins: 0"),
         "by its count of failed logins",
     );
-    check_repeated_entry(&cluster, &mut machines).await?;
+    check_repeated_entry(&cluster).await?;
     run.step("the controller that was killed is started again");
-    machines.require(&mut cluster, &["migrate", "--until", "takeover", "--yes"]).await?;
+    cluster.migrate("--until takeover").await?;
     set_segment_bytes(&cluster, "100000").await?;
-    wait_until("the controllers see that", async || reports_tiny_segments(&machines).await).await?;
-    let back = machines.run(&mut cluster, &["rollback", "--yes"]).await?;
+    wait_until("the controllers see that", async || reports_tiny_segments(&cluster).await).await?;
+    let back = cluster.attempt("rollback --yes").await?;
     let is_back = back.succeeded() && cluster.is_governed_by_broker().await;
     run.check("one command goes back from there, whatever Kafka 4 could not start with", is_back, back);
     set_segment_bytes(&cluster, "1048576").await?;
 
-    machines.require(&mut cluster, &["migrate", "--yes"]).await?;
+    cluster.migrate("").await?;
     let error = ClientPrograms::install(&cluster).await?.act_once("librdkafka", "write-ahead").await?;
     run.check("a message stamped two hours ahead is taken", error.is_none(), error.as_deref().unwrap_or("it is"));
-    check_freeze(&mut cluster).await?;
+    check_freeze(&cluster).await?;
     cluster.check_works().await
 }
 
 /// The brokers' session in ZooKeeper lasted 40 s, and Kafka's default in KRaft mode is 9 s.
-async fn check_freeze(cluster: &mut TestCluster<'_>) -> Result<(), Failure> {
+async fn check_freeze(cluster: &TestCluster<'_>) -> Result<(), Failure> {
     let sessions =
         cluster.run.run_shell("cat etc/controller-*.properties | grep '^broker.session.timeout.ms=' | xargs")?;
     cluster.run.check("Kafka's controllers get the session", sessions.matches("=40000").count() == 3, &sessions);
@@ -75,7 +74,7 @@ async fn check_freeze(cluster: &mut TestCluster<'_>) -> Result<(), Failure> {
     cluster.brokers[1].signal("CONT")
 }
 
-async fn check_before_takeover(cluster: &TestCluster<'_>, machines: &LocalMachines<'_>) -> Result<(), Failure> {
+async fn check_before_takeover(cluster: &TestCluster<'_>) -> Result<(), Failure> {
     let TestCluster { run, zookeeper, client, .. } = cluster;
     // Brokers have refused to create a topic of that name only since Kafka 3.4.
     let assignment = r#"{"version":3,"partitions":{"0":[0,1]},"adding_replicas":{},"removing_replicas":{}}"#;
@@ -88,7 +87,7 @@ async fn check_before_takeover(cluster: &TestCluster<'_>, machines: &LocalMachin
     run.run_shell(
         "cp broker-1.properties original && echo replica.selector.class=com.example.Selector >> broker-1.properties",
     )?;
-    let check = machines.operator.run(&CHECK).await?;
+    let check = cluster.attempt("check --rehearse=false").await?;
     run.run_shell("cp original broker-1.properties")?;
     for (promise, expected) in [
         ("a class that the new release lacks is a blocker", "CLASS_MISSING  broker 1"),
@@ -106,7 +105,7 @@ async fn check_before_takeover(cluster: &TestCluster<'_>, machines: &LocalMachin
     wait_until("its directory is gone", async || !directory.exists()).await
 }
 
-async fn check_tiny_segments(cluster: &mut TestCluster<'_>, machines: &mut LocalMachines<'_>) -> Result<(), Failure> {
+async fn check_tiny_segments(cluster: &TestCluster<'_>) -> Result<(), Failure> {
     let run = cluster.run;
     let config = CreatableTopicConfig::default().with_name("segment.bytes".into()).with_value(Some("100000".into()));
     let topic =
@@ -119,21 +118,21 @@ async fn check_tiny_segments(cluster: &mut TestCluster<'_>, machines: &mut Local
     run.check("the controllers refuse segments that Kafka 4 refuses", is_refused, format_args!("error {codes:?}"));
 
     set_segment_bytes(cluster, "100000").await?;
-    let is_named = async || reports_tiny_segments(machines).await;
+    let is_named = async || reports_tiny_segments(cluster).await;
     run.check(
         "`status` names those that a broker has written",
         holds_within(REACTION_MAX, is_named).await,
         "topic orders",
     );
-    let migrate = machines.run(cluster, &["migrate", "--within", "3"]).await?;
+    let migrate = cluster.attempt("migrate --within 3").await?;
     let has_waited =
-        migrate.was_refused() && migrate.text.contains("segment.bytes") && machines.broker_starts.is_empty();
+        migrate.was_refused() && migrate.text.contains("segment.bytes") && cluster.broker_starts().is_empty();
     run.check("no broker is restarted meanwhile", has_waited, migrate);
     set_segment_bytes(cluster, "1048576").await
 }
 
 /// Kafka 4 would ignore that default, and delete the messages of compacted topics.
-async fn check_repeated_entry(cluster: &TestCluster<'_>, machines: &mut LocalMachines<'_>) -> Result<(), Failure> {
+async fn check_repeated_entry(cluster: &TestCluster<'_>) -> Result<(), Failure> {
     let set = async |value| set_config(cluster, (ConfigResourceType::Broker, ""), "log.cleanup.policy", value).await;
     let resource = DescribeConfigsResource::default().with_resource_type(ConfigResourceType::Topic.code());
     let resource =
@@ -147,33 +146,34 @@ async fn check_repeated_entry(cluster: &TestCluster<'_>, machines: &mut LocalMac
     set("compact").await?;
     wait_until("broker 0 compacts", async || has_policy("compact").await).await?;
     set("compact,compact").await?;
-    let is_named = async || machines.operator.read_status().await["held_back"].to_string().contains("to [compact]");
+    let is_named = async || cluster.read_status().await["held_back"].to_string().contains("to [compact]");
     let holds = holds_within(REACTION_MAX, is_named).await && has_policy("compact").await;
     cluster.run.check("a default that Kafka 4 would ignore is named, and the previous one stays", holds, "compact");
-    let dry_run = machines.operator.run(&["migrate", "--dry-run"]).await?;
+    let dry_run = cluster.attempt("migrate --dry-run").await?;
     let is_awaited = dry_run
         .text
         .lines()
         .any(|it| (it.contains("can be restarted yet") || it.contains("why:")) && it.contains("log.cleanup.policy"));
     cluster.run.check("no broker that has it is restarted", is_awaited, dry_run);
-    let finalize = machines.operator.run(&["finalize", "--dry-run"]).await?;
+    let finalize = cluster.attempt("step finalize --dry-run").await?;
     let is_refused = finalize.was_refused() && finalize.text.contains("log.cleanup.policy");
     cluster.run.check("it holds the finalization back too", is_refused, finalize);
-    check_new_leader(cluster.run, machines).await?;
+    check_new_leader(cluster).await?;
     set("delete").await?;
     wait_until("the next one arrives", async || has_policy("delete").await).await
 }
 
 /// A new leader is in DUAL_WRITE some milliseconds before it has read what brokers wrote, so it is asked without a
 /// pause.
-async fn check_new_leader(run: &ScenarioRun, machines: &mut LocalMachines<'_>) -> Result<(), Failure> {
-    let leader = machines.operator.read_status().await["quorum"]["leader"].as_u64();
-    let leader = leader.ok_or_else(|| Failure::failed("no controller leads"))? as usize;
-    machines.kill_controller(leader);
+async fn check_new_leader(cluster: &TestCluster<'_>) -> Result<(), Failure> {
+    let (TestCluster { run, controllers, .. }, leader) = (cluster, cluster.require_leader().await?);
+    controllers.kill_one(leader);
     let ask_until_answered = async |request: ControlRequest| {
         let deadline = Instant::now() + REACTION_MAX;
-        for id in (3000..3003).filter(|id| *id != leader).cycle().take_while(|_| Instant::now() < deadline) {
-            match control::ask::<Value>(&run.folder.join(format!("data/{id}")), &request, drop).await {
+        for id in
+            controllers.voters.0.keys().filter(|id| **id != leader).cycle().take_while(|_| Instant::now() < deadline)
+        {
+            match control::ask::<Value>(&controllers.data_dir(*id), &request, drop).await {
                 Ok(Some(_)) => return Err("it was allowed"),
                 Err(refusal) if refusal.reasons().concat().contains("log.cleanup.policy") => return Ok(()),
                 // That reason passes with the next heartbeat, so it must not be the only one.
@@ -195,8 +195,8 @@ async fn check_new_leader(run: &ScenarioRun, machines: &mut LocalMachines<'_>) -
     Ok(())
 }
 
-async fn reports_tiny_segments(machines: &LocalMachines<'_>) -> bool {
-    machines.operator.read_status().await["warnings"].to_string().contains("segment.bytes")
+async fn reports_tiny_segments(cluster: &TestCluster<'_>) -> bool {
+    cluster.read_status().await["warnings"].to_string().contains("segment.bytes")
 }
 
 async fn set_segment_bytes(cluster: &TestCluster<'_>, bytes: &'static str) -> Result<(), Failure> {

@@ -1,11 +1,11 @@
 //! Clients of several ages write and read in each stage. `check` must name exactly those that Kafka 4 turns away.
 
+use cluster::{ClusterFixture as _, ClusterSetup, ScenarioRun, TestCluster};
 use controller::failure::Failure;
 use futures::future::try_join_all;
+use testbed::kafka::TestedRelease;
 
 use super::programs::ClientPrograms;
-use crate::harness::{ClusterSetup, LocalMachines, ScenarioRun, TestCluster};
-use crate::kafka::TestedRelease;
 
 /// The old ones come last, because a broker's counts only grow. Telegraf sets sarama to 0.10.2 by default. With its own
 /// default, 1.0.0, sarama writes and reads, but can't list topics.
@@ -20,23 +20,18 @@ const CLIENTS: [&str; 8] = [
     "librdkafka@0.9.0",
 ];
 
-async fn start(
-    run: &ScenarioRun,
-    release: TestedRelease,
-) -> Result<(TestCluster<'_>, LocalMachines<'_>, ClientPrograms<'_>), Failure> {
-    let mut cluster = TestCluster::start(run, ClusterSetup::brokers(2).with_jmx()).await?;
+async fn start(run: &ScenarioRun, release: TestedRelease) -> Result<(TestCluster<'_>, ClientPrograms<'_>), Failure> {
+    let cluster = TestCluster::start(run, ClusterSetup::brokers(2).with_jmx().target(release)).await?;
     cluster.fill_topic("orders", &[&[0, 1], &[1, 0]], 10).await?;
     cluster.client.create_topic(0, "clients", &[&[0, 1]]).await?;
-    let (mut machines, file) =
-        (LocalMachines::with_release(run, release).await?, cluster.brokers[0].zookeeper_mode_file());
-    machines.init(&mut cluster, &file).await?;
+    cluster.init().await?;
     let programs = ClientPrograms::install(&cluster).await?;
-    Ok((cluster, machines, programs))
+    Ok((cluster, programs))
 }
 
 /// The lines of `check` with the requests that Kafka 4 would refuse, and their counts.
-async fn find_refused_requests(machines: &LocalMachines<'_>) -> Result<Vec<String>, Failure> {
-    let check = machines.operator.run(&["check", "--rehearse=false", "--json"]).await?;
+async fn find_refused_requests(cluster: &TestCluster<'_>) -> Result<Vec<String>, Failure> {
+    let check = cluster.attempt("check --rehearse=false --json").await?;
     let findings = check.object()["findings"].as_array().cloned().unwrap_or_default();
     let find = |code: &str| findings.iter().find(|it| it["code"] == code).and_then(|it| it["cause"].as_str());
     let cause = find("OLD_CLIENTS").or(find("CLIENTS_COUNTED"));
@@ -45,31 +40,31 @@ async fn find_refused_requests(machines: &LocalMachines<'_>) -> Result<Vec<Strin
 }
 
 pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
-    let (mut cluster, mut machines, programs) = start(run, TestedRelease::V4).await?;
-    let (mut known, mut predictions) = (find_refused_requests(&machines).await?, Vec::new());
+    let (cluster, programs) = start(run, TestedRelease::V4).await?;
+    let (mut known, mut predictions) = (find_refused_requests(&cluster).await?, Vec::new());
     run.check("our own requests are not taken for an old client's", known.is_empty(), known.join("; "));
     for client in CLIENTS {
         let error = programs.act_once(client, "use").await?;
         run.check(&format!("{client} works on ZooKeeper"), error.is_none(), error.as_deref().unwrap_or("it does"));
-        let refused = find_refused_requests(&machines).await?;
+        let refused = find_refused_requests(&cluster).await?;
         predictions.push(refused.iter().filter(|line| !known.contains(line)).cloned().collect::<Vec<_>>().join("; "));
         known = refused;
     }
-    let migrate = machines.run(&mut cluster, &["migrate", "--yes"]).await?;
-    let is_refused = migrate.was_refused() && migrate.text.contains("OLD_CLIENTS") && !machines.has_our_controller();
+    let migrate = cluster.attempt("migrate --yes").await?;
+    let is_refused = migrate.was_refused() && migrate.text.contains("OLD_CLIENTS") && !cluster.controllers.has_ours();
     run.check("`migrate` refuses before it starts a controller", is_refused, migrate);
 
-    let refusing = machines.edit_file("\n[controllers]", "accept = [\"OLD_CLIENTS\"]\n[controllers]")?;
-    machines.require(&mut cluster, &["migrate", "--until", "takeover", "--yes"]).await?;
+    let refusing = cluster.edit_file("\n[controllers]", "accept = [\"OLD_CLIENTS\"]\n[controllers]")?;
+    cluster.migrate("--until takeover").await?;
     check_clients(run, &programs, "after the takeover", &vec![String::new(); CLIENTS.len()]).await?;
-    let accepting = machines.edit_file("accept = [\"OLD_CLIENTS\"]\n", "\n")?;
-    let restart = machines.run(&mut cluster, &["migrate", "--yes"]).await?;
-    let is_refused = restart.text.contains("Kafka 4 refuses") && machines.broker_starts.is_empty();
+    let accepting = cluster.edit_file("accept = [\"OLD_CLIENTS\"]\n", "\n")?;
+    let restart = cluster.attempt("migrate --yes").await?;
+    let is_refused = restart.text.contains("Kafka 4 refuses") && cluster.broker_starts().is_empty();
     run.check("each restart looks for them again", is_refused, restart);
-    machines.edit_file(&refusing, &accepting)?;
+    cluster.edit_file(&refusing, &accepting)?;
 
     for (stage, when) in [("brokers", "with brokers of Kafka 4"), ("finish", "at the end")] {
-        machines.require(&mut cluster, &["migrate", "--until", stage, "--yes"]).await?;
+        cluster.migrate(&format!("--until {stage}")).await?;
         check_clients(run, &programs, when, &predictions).await?;
     }
     cluster.check_works().await
@@ -94,10 +89,10 @@ async fn check_clients(
 
 /// The other way out for a cluster with old clients.
 pub(super) async fn run_to_3_9(run: &ScenarioRun) -> Result<(), Failure> {
-    let (mut cluster, mut machines, programs) = start(run, TestedRelease::V3_9).await?;
+    let (cluster, programs) = start(run, TestedRelease::V3_9).await?;
     let all_work = vec![String::new(); CLIENTS.len()];
     check_clients(run, &programs, "on ZooKeeper", &all_work).await?;
-    let migrate = machines.require(&mut cluster, &["migrate", "--yes", "--json"]).await?;
+    let migrate = cluster.require("migrate --yes --json").await?;
     run.check("`migrate` ends, and nothing had to be accepted", migrate.object()["stage"].is_null(), "it does");
     check_clients(run, &programs, "under Kafka 3.9's own controllers", &all_work).await?;
     cluster.check_works().await

@@ -1,12 +1,13 @@
 //! What a cluster has stored years ago, and a transaction that is open all along, come through to Kafka 4.
 
+use cluster::{ClusterFixture as _, ClusterSetup, ScenarioRun, TestCluster, wait_until};
 use controller::failure::Failure;
 use kafka_protocol::messages::DeleteTopicsRequest;
 use metadata_core::image::ConfigResourceType;
+use testbed::kafka::topic_name;
 
 use super::new_release::set_config;
 use super::programs::ClientPrograms;
-use crate::harness::{ClusterSetup, LocalMachines, ScenarioRun, TestCluster, topic_name, wait_until};
 
 const PROTOCOL: &str = "inter.broker.protocol.version";
 
@@ -51,9 +52,8 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     }
     cluster.client.create_topic(0, "clients", &[&[0, 1]]).await?;
     cluster.fill_topic("orders", &[&[0, 1], &[1, 0]], 10).await?;
-    let (mut machines, file) = (LocalMachines::new(run).await?, cluster.brokers[0].zookeeper_mode_file());
-    machines.init(&mut cluster, &file).await?;
-    let check = machines.operator.run(&["check", "--rehearse=false"]).await?;
+    cluster.init().await?;
+    let check = cluster.attempt("check --rehearse=false").await?;
     let is_told = ["ignores message.format.version", "set message.timestamp.before.max.ms"]
         .iter()
         .all(|it| check.text.contains(it));
@@ -62,7 +62,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let open = run.folder.join("open");
     let migrate = async {
         wait_until("a transaction is open", async || open.exists()).await?;
-        machines.require(&mut cluster, &["migrate", "--yes"]).await?;
+        cluster.migrate("").await?;
         std::fs::remove_file(&open).map_err(Failure::unwritten(&open))
     };
     let (error, ()) = tokio::try_join!(programs.act_once("librdkafka", "transact"), migrate)?;

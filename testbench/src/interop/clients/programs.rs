@@ -4,15 +4,13 @@ use std::path::PathBuf;
 use std::process::Stdio;
 use std::time::Duration;
 
+use cluster::{ScenarioRun, TestCluster, failed};
 use controller::failure::{Failure, run_blocking};
+use testbed::kafka::packages::{FRANZ_GO_VERSION, LIBRDKAFKA, install_python_package, run_go};
+use testbed::kafka::{TestedRelease, tail};
 use tokio::process::Command;
 use tokio::sync::OnceCell;
 use tokio::time::timeout;
-
-use crate::harness::{ScenarioRun, TestCluster};
-use crate::interop::lab::failed;
-use crate::kafka::packages::{FRANZ_GO_VERSION, LIBRDKAFKA, install_python_package, run_go};
-use crate::kafka::{TestedRelease, tail};
 
 /// The releases that most installations from before Kafka 4 have.
 const KAFKA_PYTHON: &str = "kafka-python==2.0.2";
@@ -55,8 +53,8 @@ impl<'a> ClientPrograms<'a> {
         Ok(folder.join("clients"))
     }
 
-    /// Has one process of a client act on each topic in turn, and returns its error for each, if any. `client` is a library, perhaps with
-    /// the version of Kafka that it is set to, as in `sarama@2.1.0`.
+    /// Has one process of a client act on each topic in turn, and returns its error for each, if any. `client` is a
+    /// library, perhaps with the version of Kafka that it is set to, as in `sarama@2.1.0`.
     pub(super) async fn act(
         &self,
         client: &str,

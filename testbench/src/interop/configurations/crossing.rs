@@ -4,22 +4,21 @@ use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
-use broker_service::channel::BrokerSettings;
-use broker_service::channel::key_at;
+use broker_service::channel::{BrokerSettings, key_at};
+use cluster::{InteropLab, failed};
 use controller::failure::Failure;
 use kafka_config::controller_config::keys;
 use kafka_config::{BrokerConfig, Properties, SecurityProtocol};
 use serde::Serialize;
 use serde_json::Value;
+use testbed::kafka::{KafkaInstallation, KafkaProgram, KafkaServer, ServerSpec, tail, write_private};
+use testbed::reserve_port;
+use testbed::subprocess::{
+    controller_command, end, find_own_program, run_for_output, run_to_success, this_program, wait_for_status,
+};
 use tokio::process::{Child, Command};
 
 use super::shape::{PlaceholderValues, SampleConfiguration};
-use crate::interop::InteropLab;
-use crate::interop::lab::{failed, reserve_port};
-use crate::kafka::{KafkaInstallation, KafkaProgram, KafkaServer, ServerSpec, tail, write_private};
-use crate::subprocess::{
-    controller_command, end, find_own_program, run_for_output, run_to_success, this_program, wait_for_status,
-};
 
 const CONTROLLER: &str = "3000";
 

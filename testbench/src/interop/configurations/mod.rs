@@ -1,5 +1,6 @@
 //! Configurations as people have them, each with a real broker: in ZooKeeper mode, and with the configuration that
-//! `next` makes of it in KRaft mode, with Kafka 3.9 and Kafka 4. It must start, and every listener must answer as before.
+//! `next` makes of it in KRaft mode, with Kafka 3.9 and Kafka 4. It must start, and every listener must answer as
+//! before.
 
 mod crossing;
 mod shape;
@@ -7,15 +8,16 @@ mod stores;
 
 use std::path::Path;
 
+use cluster::InteropLab;
 use controller::failure::Failure;
 use futures::{StreamExt as _, stream};
+use testbed::kafka::TestedRelease;
+use testbed::repository_root;
 
 use self::crossing::{CrossingResult, CrossingTools, cross};
 pub(crate) use self::shape::SampleConfiguration;
+use super::PartFindings;
 use super::controllers_login::ControllersLogin;
-use super::{InteropLab, PartFindings, PartOptions};
-use crate::kafka::TestedRelease;
-use crate::repository_root;
 
 /// How many brokers cross at the same time. Each is a Java process with a ZooKeeper and a controller.
 const AT_ONCE: usize = 2;
@@ -41,12 +43,11 @@ pub(crate) fn load_configurations() -> Result<Vec<SampleConfiguration>, Failure>
     files.iter().map(|file| parse(file)).collect()
 }
 
-pub(super) async fn run(lab: &InteropLab, options: &PartOptions) -> Result<PartFindings, Failure> {
+pub(super) async fn run(lab: &InteropLab, named: &[String], quick: bool) -> Result<PartFindings, Failure> {
     let mut shapes = load_configurations()?;
-    let named = &options.configurations;
     if !named.is_empty() {
         shapes.retain(|shape| named.contains(&shape.name));
-    } else if options.quick {
+    } else if quick {
         shapes.retain(|shape| QUICK.contains(&shape.name.as_str()));
     }
     let tls = lab.create_folder("tls")?;
@@ -58,11 +59,6 @@ pub(super) async fn run(lab: &InteropLab, options: &PartOptions) -> Result<PartF
         tls,
     };
     let mut findings = PartFindings::new();
-    if !cfg!(feature = "tls") {
-        for shape in shapes.extract_if(.., |shape| shape.uses_tls()) {
-            findings.add_not_run(format!("{}: this program was built without TLS", shape.name));
-        }
-    }
     let crossing = stream::iter(&shapes).map(|shape| cross(lab, &tools, shape)).buffered(AT_ONCE);
     let mut crossing = std::pin::pin!(crossing);
     let mut all = Vec::new();

@@ -16,8 +16,7 @@
 use std::path::Path;
 
 use controller::failure::Failure;
-
-use crate::kafka::Properties;
+use testbed::kafka::Properties;
 
 /// A dynamic config.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -81,11 +80,6 @@ impl SampleConfiguration {
     /// The lines of its file, with their placeholders; `None` if that is not a valid file.
     pub(crate) fn settings(&self) -> Option<Properties> {
         Properties::parse(&self.text).ok()
-    }
-
-    /// Whether a listener uses TLS.
-    pub(super) fn uses_tls(&self) -> bool {
-        ["SSL://", ":SSL", ":ssl"].iter().any(|part| self.text.contains(part)) || self.text.contains("SASL_SSL")
     }
 
     /// The broker's file, with places instead of their placeholders.

@@ -3,20 +3,19 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use cluster::{ClusterFixture as _, ClusterSetup, InteropLab, PASSWORD_ENCODER_SECRET, ScenarioRun, TestCluster};
 use controller::failure::Failure;
 use serde_json::Value;
 use store_zk::client::config::ZkClientConfig;
 use store_zk::client::{ZkAcl, ZkCode, ZkOp};
 use store_zk::testkit::server::{ServerOptions, ZkServer};
+use testbed::kafka::{KafkaInstallation, Properties};
+use testbed::subprocess;
+use testbed::zookeeper::start_zookeeper;
 use tokio::time::{Instant, sleep};
 
-use super::super::lab::{InteropLab, failed};
 use super::super::populate::{PopulateOptions, leave_half_done, populate};
-use super::super::{ClusterSpec, PASSWORD_ENCODER_SECRET, ZkModeCluster};
 use super::odd_znodes::ODD;
-use crate::kafka::{KafkaInstallation, Properties};
-use crate::subprocess;
-use crate::zookeeper::start_zookeeper;
 
 /// The data folder of a ZooKeeper server, below its own folder.
 const DATA: &str = "data";
@@ -126,28 +125,26 @@ impl ZooKeeperContent {
         first: &KafkaInstallation,
         upgraded: &KafkaInstallation,
     ) -> Result<Self, Failure> {
-        let mut cluster = ZkModeCluster::start(lab, &format!("{name}-cluster"), ClusterSpec::new(first, 3)).await?;
-        populate(lab, &cluster, &PopulateOptions { absent_broker: false, ..PopulateOptions::default() }).await?;
-        let half_done = leave_half_done(lab, &mut cluster).await?;
+        let run = ScenarioRun::of_own_program(lab.shell(), name)?;
+        let mut cluster =
+            TestCluster::start(&run, ClusterSetup::brokers(3).with_every_feature(first.release())).await?;
+        populate(&cluster, &PopulateOptions { absent_broker: false, ..PopulateOptions::default() }).await?;
+        let half_done = leave_half_done(&cluster).await?;
         cluster.stop_brokers().await?;
         if upgraded.release() != first.release() {
             lab.note(format_args!("upgrading the brokers to Kafka {}", upgraded.release()));
-            for broker in &mut cluster.brokers {
-                if broker.spec().properties.get("broker.id") != Some(&half_done.stopped.to_string()) {
-                    broker.upgrade(upgraded);
-                    broker.restart().await.map_err(failed("a broker does not start after its upgrade"))?;
-                }
+            for broker in cluster.brokers.iter_mut().filter(|it| it.id != half_done.stopped) {
+                broker.zookeeper_mode_release = upgraded.clone();
+                broker.start().await?;
             }
-            wait_for_topic_ids(&cluster.zookeeper, &half_done.doomed).await?;
+            wait_for_topic_ids(&cluster.zookeeper.server, &half_done.doomed).await?;
             cluster.stop_brokers().await?;
         }
-        cluster.zookeeper.kill();
-        let folder = lab.create_folder(&format!("{name}-content"))?;
-        copy_data(cluster.zookeeper.folder(), &folder).await?;
-        let brokers =
-            cluster.brokers.iter().filter_map(|broker| broker.spec().properties.get("broker.id")?.parse().ok());
+        cluster.zookeeper.server.kill();
+        let (folder, brokers) = (lab.create_folder(&format!("{name}-content"))?, cluster.broker_ids());
+        copy_data(cluster.zookeeper.server.folder(), &folder).await?;
         let settings = Properties::new().with("password.encoder.secret", PASSWORD_ENCODER_SECRET);
-        Ok(Self { name: name.to_owned(), folder, brokers: brokers.collect(), settings, size: ContentSize::Small })
+        Ok(Self { name: name.to_owned(), folder, brokers, settings, size: ContentSize::Small })
     }
 
     /// The size of the content.
@@ -168,7 +165,7 @@ impl ZooKeeperContent {
 /// Copies the data of a stopped server to the folder of another one.
 async fn copy_data(from: &Path, to: &Path) -> Result<(), Failure> {
     let (from, to) = (from.join(DATA), to.join(DATA));
-    let copied = tokio::task::spawn_blocking(move || crate::files::copy_folder(&from, &to)).await;
+    let copied = tokio::task::spawn_blocking(move || testbed::files::copy_folder(&from, &to)).await;
     let failed = || Failure::failed("can't copy the data of a ZooKeeper");
     copied.map_err(|error| failed().because(&error))?.map_err(|error| failed().because(&error))
 }

@@ -4,19 +4,19 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use cluster::{InteropLab, TOKEN_SECRET, failed};
 use controller::failure::Failure;
 use controller::inspect_cluster;
 use metadata_core::metadata_version::MetadataVersion;
 use store_zk::testkit::server::ZkServer;
+use testbed::kafka::{KafkaInstallation, KafkaProgram, KafkaServer, Properties, ServerSpec, StandIn};
+use testbed::reserve_port;
+use testbed::seed::{HeldBrokers, SeedBroker};
 
-use super::super::cluster::TOKEN_SECRET;
-use super::super::lab::{InteropLab, failed, reserve_port};
 use super::content::{ContentSize, ZooKeeperContent, client};
 use super::log::MigrationLog;
 use super::manifest::{FINISHED, KafkaManifest};
 use super::ours;
-use crate::kafka::{KafkaInstallation, KafkaProgram, KafkaServer, Properties, ServerSpec, StandIn};
-use crate::seed::{HeldBrokers, SeedBroker};
 
 /// The controller's id, well above those of the brokers.
 const NODE_ID: i32 = 3000;

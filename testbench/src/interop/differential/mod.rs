@@ -18,9 +18,11 @@ mod ours;
 
 use std::collections::BTreeMap;
 
+use cluster::InteropLab;
 use controller::failure::Failure;
 use serde::Serialize;
 use serde_json::{Value, json};
+use testbed::kafka::{KafkaInstallation, TestedRelease};
 use zk2kraft::wording::FailureText as _;
 
 use self::compare::{RecordDifference, compare};
@@ -32,8 +34,7 @@ use self::log::MigrationLog;
 use self::manifest::KafkaManifest;
 use self::one_sided::ONE_SIDED;
 use self::ours::OurMigration;
-use super::{InteropLab, PartFindings, PartOptions};
-use crate::kafka::{KafkaInstallation, TestedRelease};
+use super::PartFindings;
 
 /// Number of differences to show; all are counted.
 const SHOWN_MAX: usize = 10;
@@ -46,7 +47,7 @@ const LARGE: [SeedRecipe; 2] = [
     SeedRecipe { name: "seed-20000", topics: 2000, odd: false, ..SMALL },
 ];
 
-pub(super) async fn run(lab: &InteropLab, options: PartOptions) -> Result<PartFindings, Failure> {
+pub(super) async fn run(lab: &InteropLab, quick: bool) -> Result<PartFindings, Failure> {
     let kafka = lab.install_kafka(TestedRelease::V3_9).await?;
     let mut findings = PartFindings::new();
     findings.add_field("kafka", TestedRelease::V3_9.version());
@@ -58,7 +59,7 @@ pub(super) async fn run(lab: &InteropLab, options: PartOptions) -> Result<PartFi
     let small = compare_seed(lab, &kafka, SMALL, &mut findings).await;
     let (small, verdict) = report_failure(SMALL.name, small, &mut findings).unzip();
     let mut verdicts = Vec::from_iter(verdict);
-    if options.quick {
+    if quick {
         findings
             .add_line("  not tested on a small cluster: how both handle what only one of them migrates, or neither");
     } else {
@@ -278,9 +279,9 @@ mod tests {
     fn what_failed_on_its_way_did_not_run() {
         let mut findings = PartFindings::new();
         assert_eq!(report_failure("a", Ok(1), &mut findings), Some(1));
-        assert!(findings.holds());
+        assert_eq!(findings.verdict(), crate::interop::RunVerdict::Holds);
         assert_eq!(report_failure::<i32>("b", Err(Failure::failed("no Java")), &mut findings), None);
-        assert!(findings.what_did_not_run()[0].starts_with("b: ") && !findings.holds());
+        assert!(findings.what_did_not_run()[0].starts_with("b: "));
     }
 
     #[test]

@@ -2,16 +2,17 @@
 
 use std::collections::BTreeMap;
 
+use cluster::InteropLab;
 use controller::failure::Failure;
 use metadata_core::record::MetadataRecord;
+use testbed::kafka::KafkaInstallation;
 
-use super::super::{InteropLab, PartFindings};
+use super::super::PartFindings;
 use super::compare::{DifferenceKind, RecordDifference, compare};
 use super::content::{OddZnode, SeedRecipe, ZooKeeperContent};
 use super::known_differences::explain;
 use super::log::MigrationLog;
 use super::{kafkas, ours, unexplained};
-use crate::kafka::KafkaInstallation;
 
 /// Something that one of the two does not migrate.
 pub(super) struct OneSidedCase {

@@ -3,16 +3,16 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
+use cluster::{InteropLab, failed};
 use controller::failure::{Failure, run_blocking};
 use kafka_config::Properties;
 use serde_json::Value;
 use store_zk::testkit::server::ZkServer;
+use testbed::subprocess;
 use tokio::process::Command;
 
-use super::super::lab::{InteropLab, failed};
 use super::content::ZooKeeperContent;
 use super::log::MigrationLog;
-use crate::subprocess;
 
 /// The exit code of `controller` if it must not continue.
 const BLOCKED: i32 = 3;

@@ -1,22 +1,21 @@
 //! Topics are created with a config while a client asks a broker in ZooKeeper mode for them.
 //!
 //! The broker has not heard of the topic yet, writes an empty config, and only then fails to create the topic
-//! (`AdminZkClient.createTopicWithAssignment`). So a topic that was to keep its messages for ever keeps them for a week.
-//! Kafka's controller does not notice that. Ours puts the config back.
+//! (`AdminZkClient.createTopicWithAssignment`). So a topic that was to keep its messages for ever keeps them for a
+//! week. Kafka's controller does not notice that. Ours puts the config back.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use cluster::{ClusterFixture as _, ClusterSetup, REACTION_MAX, ScenarioRun, TestCluster, failed, holds_within};
 use controller::failure::Failure;
 use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::{CreateTopicsRequest, DescribeConfigsRequest};
 use kafka_protocol::protocol::StrBytes;
+use testbed::kafka::acl::TOPIC;
+use testbed::kafka::topic_name;
 use tokio::time::sleep;
-
-use crate::harness::{ClusterSetup, REACTION_MAX, ScenarioRun, TestCluster, holds_within, topic_name};
-use crate::interop::lab::failed;
-use crate::kafka::acl::TOPIC;
 
 const TOPICS: u64 = 200;
 
@@ -24,7 +23,7 @@ const TOPICS: u64 = 200;
 const DELAY_MAX_MS: u64 = 20;
 
 pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
-    let mut cluster = TestCluster::start(run, ClusterSetup::brokers(2)).await?;
+    let cluster = TestCluster::start(run, ClusterSetup::brokers(2)).await?;
     let before = race(&cluster, "before").await?;
     let emptied_before = count_emptied(&cluster, &before).await?;
     cluster.take_over().await?;
@@ -46,7 +45,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
             before.len()
         ),
     );
-    let verify = cluster.operator.run(&["verify"]).await?;
+    let verify = cluster.attempt_step("verify").await?;
     run.check("ZooKeeper and the log agree", verify.succeeded(), &verify);
     cluster.check_health().await;
     Ok(())

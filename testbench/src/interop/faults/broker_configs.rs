@@ -1,12 +1,9 @@
 //! A client changes the configs of all brokers, and happens to pick our controller for that, as it may pick any broker.
 
+use cluster::{
+    ClusterFixture as _, ClusterSetup, REACTION_MAX, ScenarioRun, TestCluster, change_of_all_brokers, holds_within,
+};
 use controller::failure::Failure;
-use kafka_protocol::messages::IncrementalAlterConfigsRequest;
-use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
-use kafka_protocol::protocol::StrBytes;
-use metadata_core::image::ConfigResourceType;
-
-use crate::harness::{ClusterSetup, REACTION_MAX, ScenarioRun, TestCluster, holds_within};
 
 /// A config of single brokers, one that is not dynamic, a step that is too large for a thread pool, and a valid change.
 const CHANGES: [(&str, &str); 4] = [
@@ -17,13 +14,13 @@ const CHANGES: [(&str, &str); 4] = [
 ];
 
 pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
-    let mut cluster = TestCluster::start(run, ClusterSetup::brokers(2).controllers(1)).await?;
+    let cluster = TestCluster::start(run, ClusterSetup::brokers(2)).await?;
     cluster.fill_topic("orders", &[&[0, 1]], 100).await?;
     let before = ask_controller(&cluster).await?;
     cluster.take_over().await?;
     let after = ask_controller(&cluster).await?;
     run.check("each change is answered as before", after == before, format_args!("codes {before:?}, then {after:?}"));
-    let agrees = async || cluster.operator.run(&["verify"]).await.is_ok_and(|it| it.succeeded());
+    let agrees = async || cluster.attempt_step("verify").await.is_ok_and(|it| it.succeeded());
     run.check("ZooKeeper and the log agree", holds_within(REACTION_MAX, agrees).await, "according to `verify`");
     cluster.check_works().await
 }
@@ -37,12 +34,4 @@ async fn ask_controller(cluster: &TestCluster<'_>) -> Result<Vec<i16>, Failure> 
         codes.extend(response.responses.iter().map(|it| it.error_code));
     }
     Ok(codes)
-}
-
-pub(crate) fn change_of_all_brokers(name: &'static str, value: &'static str) -> IncrementalAlterConfigsRequest {
-    let config = AlterableConfig::default()
-        .with_name(StrBytes::from_static_str(name))
-        .with_value(Some(StrBytes::from_static_str(value)));
-    let resource = AlterConfigsResource::default().with_resource_type(ConfigResourceType::Broker.code());
-    IncrementalAlterConfigsRequest::default().with_resources(vec![resource.with_configs(vec![config])])
 }

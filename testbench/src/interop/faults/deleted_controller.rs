@@ -1,23 +1,21 @@
 //! In the middle of the roll an operator deletes `/controller`, the usual cure on ZooKeeper clusters.
 //!
-//! A broker in ZooKeeper mode becomes the controller, takes the broker in KRaft mode for dead, and moves its leadership.
-//! The new leader acknowledges messages. When our controllers come back, their log still has the old leader, with a lower
-//! leader epoch; if that one leads again, these messages are truncated.
+//! A broker in ZooKeeper mode becomes the controller, takes the broker in KRaft mode for dead, and moves its
+//! leadership. The new leader acknowledges messages. When our controllers come back, their log still has the old
+//! leader, with a lower leader epoch; if that one leads again, these messages are truncated.
 
+use cluster::{ClusterFixture as _, ClusterSetup, REACTION_MAX, ScenarioRun, TestCluster, holds_within, wait_until};
 use controller::failure::Failure;
 use store_zk::client::ZkOp;
-
-use crate::harness::{ClusterSetup, REACTION_MAX, ScenarioRun, TestCluster, holds_within, wait_until};
 
 const STATE: &str = "/brokers/topics/orders/partitions/0/state";
 
 pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
-    let mut cluster = TestCluster::start(run, ClusterSetup::brokers(2).controllers(3)).await?;
+    let cluster = TestCluster::start(run, ClusterSetup::brokers(2).controllers(3)).await?;
     cluster.fill_topic("orders", &[&[0, 1]], 100).await?;
     // Broker 1 leads this one, so the controllers need not move the other's leader to have it prove itself.
     cluster.fill_topic("events", &[&[1, 0]], 100).await?;
-    cluster.take_over().await?;
-    cluster.move_to_kraft_mode(0, &[]).await?;
+    cluster.migrate_broker(0, "").await?;
     cluster.elect_preferred_leader("orders", 0).await?;
 
     run.step("delete /controller");
@@ -41,12 +39,12 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
 
     run.step("the controllers start with --overrule-zk-governed, as their error advises");
     cluster.controllers.launch(&["--overrule-zk-governed"])?;
-    wait_until("the controllers write to ZooKeeper again", async || cluster.is_dual_writing().await).await?;
+    cluster.wait_for_dual_write().await?;
     let after = read_leader_epoch(&cluster).await?;
     run.check("the leader epoch does not go backwards", after >= before, format_args!("from {before} to {after}"));
     cluster.check_works().await?;
     cluster.check_health().await;
-    let verify = cluster.operator.run(&["verify"]).await?;
+    let verify = cluster.attempt_step("verify").await?;
     run.check("ZooKeeper and the log agree", verify.succeeded(), &verify);
     Ok(())
 }

@@ -1,17 +1,16 @@
 //! One of several SCRAM users is deleted, and then a broker starts in KRaft mode.
 //!
-//! If it reads the removal together with the copy, it may lose all other users (`ScramDelta.apply`). That happens if the
-//! deleted one comes first in a Java hash table, as `frank` does here.
+//! If it reads the removal together with the copy, it may lose all other users (`ScramDelta.apply`). That happens if
+//! the deleted one comes first in a Java hash table, as `frank` does here.
 
+use cluster::{ClusterFixture as _, ClusterSetup, ScenarioRun, TestCluster, failed, wait_until};
 use controller::failure::Failure;
 use kafka_protocol::messages::alter_user_scram_credentials_request::{
     ScramCredentialDeletion, ScramCredentialUpsertion,
 };
 use kafka_protocol::messages::{AlterUserScramCredentialsRequest, DescribeUserScramCredentialsRequest};
 use kafka_protocol::protocol::StrBytes;
-
-use crate::harness::{ClusterSetup, ScenarioRun, TestCluster, check_code, wait_until};
-use crate::interop::lab::failed;
+use testbed::kafka::check_code;
 
 const KEPT: [&str; 5] = ["alice", "bob", "carol", "dave", "erin"];
 const DELETED: &str = "frank";
@@ -19,20 +18,16 @@ const SHA_256: i8 = 1;
 
 /// The user is deleted before the brokers' restarts, so the removal comes from ZooKeeper.
 pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
-    let mut cluster = prepare(run).await?;
+    let cluster = prepare(run).await?;
     delete_user(&cluster).await?;
-    cluster.move_to_kraft_mode(0, &[]).await?;
+    cluster.migrate_broker(0, "").await?;
     check_users(run, &cluster).await
 }
 
 /// It is deleted by Kafka's controller, before a broker has written a snapshot.
 pub(super) async fn run_after_hand_over(run: &ScenarioRun) -> Result<(), Failure> {
     let mut cluster = prepare(run).await?;
-    for id in 0..2 {
-        cluster.move_to_kraft_mode(id, &[]).await?;
-    }
-    cluster.operator.require(&["finalize", "--yes"]).await?;
-    let _controller = cluster.hand_over().await?;
+    cluster.migrate("--until hand-over").await?;
     delete_user(&cluster).await?;
     cluster.brokers[0].stop().await?;
     cluster.brokers[0].start_in_kraft_mode().await?;
@@ -40,7 +35,7 @@ pub(super) async fn run_after_hand_over(run: &ScenarioRun) -> Result<(), Failure
 }
 
 async fn prepare(run: &ScenarioRun) -> Result<TestCluster<'_>, Failure> {
-    let mut cluster = TestCluster::start(run, ClusterSetup::brokers(2)).await?;
+    let cluster = TestCluster::start(run, ClusterSetup::brokers(2)).await?;
     cluster.fill_topic("orders", &[&[0, 1], &[1, 0]], 10).await?;
     let upsertion = |name| {
         let credential = ScramCredentialUpsertion::default().with_name(StrBytes::from_static_str(name));

@@ -10,9 +10,8 @@
 
 use std::time::Duration;
 
+use cluster::{ClusterFixture as _, ClusterSetup, ScenarioRun, TestCluster, holds_within};
 use controller::failure::Failure;
-
-use crate::harness::{ClusterSetup, ScenarioRun, TestCluster, holds_within};
 
 const REPLICAS: [usize; 2] = [1, 2];
 

@@ -1,28 +1,28 @@
 //! A topic has another id in ZooKeeper than on its only broker, and that broker is down during `go`.
 //!
-//! The ids of a running broker are compared before the takeover. One that escapes this, and is then started in KRaft mode,
-//! sets the topic's directory aside as a stray.
+//! The ids of a running broker are compared before the takeover. One that escapes this, and is then started in KRaft
+//! mode, sets the topic's directory aside as a stray.
 
+use cluster::{ClusterFixture as _, ClusterSetup, REACTION_MAX, ScenarioRun, TestCluster, holds_within, wait_until};
 use controller::failure::Failure;
 use serde_json::{Value, json};
 use store_zk::client::ZkOp;
-
-use crate::harness::{ClusterSetup, REACTION_MAX, RunningRoll, ScenarioRun, TestCluster, holds_within, wait_until};
-use crate::kafka::TestedRelease;
+use testbed::kafka::TestedRelease;
 
 const ZNODE: &str = "/brokers/topics/single";
 
 /// Returns a cluster with running controllers, in which broker 1 is down and has the topic with another id than
 /// ZooKeeper; and the topic's znode as it was.
 async fn prepare(run: &ScenarioRun) -> Result<(TestCluster<'_>, Value), Failure> {
-    let mut cluster = TestCluster::start(run, ClusterSetup::brokers(2)).await?;
+    let cluster = TestCluster::start(run, ClusterSetup::brokers(2)).await?;
     cluster.fill_topic("single", &[&[1]], 100).await?;
     cluster.fill_topic("shared", &[&[0, 1]], 100).await?;
+    cluster.migrate("--until controllers").await?;
     run.step("an old tool writes the topic without its id, and the next controller generates another");
     let original = cluster.zookeeper.get(ZNODE).await?.unwrap_or_default();
     write_and_elect(&cluster, &json!({ "version": 1, "partitions": original["partitions"] })).await?;
     cluster.start_controllers().await?;
-    let names_the_topic = async || cluster.operator.read_status().await.to_string().contains("single");
+    let names_the_topic = async || cluster.read_status().await.to_string().contains("single");
     wait_until("the controllers notice the other id", names_the_topic).await?;
 
     run.step("broker 1 is stopped");
@@ -30,10 +30,10 @@ async fn prepare(run: &ScenarioRun) -> Result<(TestCluster<'_>, Value), Failure>
     Ok((cluster, original))
 }
 
-/// The operator does without `next` and `roll`, and starts the broker with a file of their own.
+/// The operator does without `next` and `migrate`, and starts the broker with a file of their own.
 pub(super) async fn run_started_by_hand(run: &ScenarioRun) -> Result<(), Failure> {
     let (mut cluster, original) = prepare(run).await?;
-    cluster.operator.require(&["go", "--without-broker", "1"]).await?;
+    cluster.require_step("go --without-broker 1").await?;
 
     run.step("broker 1 is started in KRaft mode by hand");
     cluster.launch_by_hand(1)?;
@@ -43,45 +43,44 @@ pub(super) async fn run_started_by_hand(run: &ScenarioRun) -> Result<(), Failure
 
     run.step("broker 1 starts in ZooKeeper mode, as the refusal advises");
     cluster.brokers[1].start().await?;
-    cluster.operator.require(&["rollback"]).await?;
+    cluster.roll_back().await?;
     cluster.brokers[1].forget_metadata()?;
-    repair_and_cross(run, &mut cluster, &original).await
+    repair_and_cross(run, &cluster, &original).await
 }
 
 pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let (mut cluster, original) = prepare(run).await?;
     // `go` waits a minute for the broker before it refuses, which is too long for CI.
-    let go = cluster.operator.run(if run.quick { &["go", "--dry-run"] } else { &["go"] }).await?;
+    let go = cluster.attempt_step(if run.quick { "go --dry-run" } else { "go" }).await?;
     let is_refused = go.was_refused() && cluster.zookeeper.lacks("/migration").await;
     run.check("`go` refuses while a broker with replicas is down", is_refused, &go);
     if !cluster.is_dual_writing().await {
         run.step("the operator insists, with --without-broker");
-        cluster.operator.run(&["go", "--without-broker", "1"]).await?;
+        cluster.attempt_step("go --without-broker 1").await?;
     }
 
     if cluster.is_dual_writing().await {
-        let roll =
-            RunningRoll::start(&cluster, &["--brokers", "1", "--despite-partitions"])?.finish(&mut cluster).await?;
-        let is_refused = roll.was_refused() && !cluster.brokers[1].is_started();
-        if !run.check("`roll` does not start a broker whose topic ids were never compared", is_refused, &roll) {
+        let migrate = cluster.attempt("migrate --yes --brokers 1 --despite-partitions").await?;
+        let is_refused = migrate.was_refused() && !cluster.brokers[1].is_started();
+        if !run.check("`migrate` does not start a broker whose topic ids were never compared", is_refused, &migrate) {
             return cluster.check_works().await;
         }
         run.step("broker 1 starts in ZooKeeper mode, as the refusal advises");
         cluster.brokers[1].start().await?;
-        let names_the_topic = async || cluster.operator.read_status().await.to_string().contains("single");
+        let names_the_topic = async || cluster.read_status().await.to_string().contains("single");
         wait_until("the controllers notice the other id again", names_the_topic).await?;
-        let next = cluster.run_next(1, &["--despite-partitions"]).await?;
+        let next = cluster.run_next(1, "--despite-partitions").await?;
         run.check("`next` refuses a broker that has a topic with another id", next.was_refused(), &next);
-        cluster.operator.require(&["rollback"]).await?;
+        cluster.roll_back().await?;
     } else {
         cluster.brokers[1].start().await?;
     }
-    repair_and_cross(run, &mut cluster, &original).await
+    repair_and_cross(run, &cluster, &original).await
 }
 
 /// Before Kafka 3.1 only a controller's own requests compare ids, so the proof must find the other one.
 pub(super) async fn run_on_old_release(run: &ScenarioRun) -> Result<(), Failure> {
-    let mut cluster = TestCluster::start(run, ClusterSetup::brokers(2).release(TestedRelease::V2_8)).await?;
+    let cluster = TestCluster::start(run, ClusterSetup::brokers(2).release(TestedRelease::V2_8)).await?;
     cluster.fill_topic("single", &[&[1]], 100).await?;
     cluster.fill_topic("shared", &[&[0, 1]], 100).await?;
     let original = cluster.zookeeper.get(ZNODE).await?.unwrap_or_default();
@@ -89,26 +88,27 @@ pub(super) async fn run_on_old_release(run: &ScenarioRun) -> Result<(), Failure>
     write_and_elect(&cluster, &original).await?;
     let file = cluster.brokers[1].find_replica_dir("single-0")?.join("partition.metadata");
     wait_until("the replica has its id", async || file.exists()).await?;
+    cluster.migrate("--until controllers").await?;
     run.step("an old tool writes the topic without its id, and the next controller generates another");
     write_and_elect(&cluster, &json!({ "version": 1, "partitions": original["partitions"] })).await?;
     cluster.start_controllers().await?;
-    let go = cluster.operator.run(&["go"]).await?;
+    let go = cluster.attempt_step("go").await?;
     run.check("`go` fails, and names the topic", !go.succeeded() && go.text.contains("single"), &go);
     let is_back = holds_within(REACTION_MAX, async || cluster.is_governed_by_broker().await).await;
     run.check("a broker is the controller again", is_back, "by /controller");
-    repair_and_cross(run, &mut cluster, &original).await
+    repair_and_cross(run, &cluster, &original).await
 }
 
-async fn repair_and_cross(run: &ScenarioRun, cluster: &mut TestCluster<'_>, original: &Value) -> Result<(), Failure> {
+async fn repair_and_cross(run: &ScenarioRun, cluster: &TestCluster<'_>, original: &Value) -> Result<(), Failure> {
     run.step("the id is put back, as docs/guides/troubleshooting.md describes");
     write_and_elect(cluster, original).await?;
     cluster.wait_until_in_sync().await?;
-    cluster.take_over().await?;
-    cluster.move_to_kraft_mode(1, &["--despite-partitions"]).await?;
+    cluster.migrate_broker(1, "--despite-partitions").await?;
     cluster.check_works().await
 }
 
-/// Writes the topic's znode, and has the brokers elect another controller, which reads it and adds an id if it has none.
+/// Writes the topic's znode, and has the brokers elect another controller, which reads it and adds an id if it has
+/// none.
 async fn write_and_elect(cluster: &TestCluster<'_>, topic: &Value) -> Result<(), Failure> {
     let zookeeper = &cluster.zookeeper;
     zookeeper.write(vec![ZkOp::set_data(ZNODE, topic.to_string(), None), ZkOp::delete("/controller", None)]).await?;

@@ -3,9 +3,8 @@
 //! That is a race in the first seconds after the controllers have seen a broker. Here they first see it while it is
 //! paused, so that it can't answer.
 
+use cluster::{ClusterFixture as _, ClusterSetup, ScenarioRun, TestCluster, wait_until};
 use controller::failure::Failure;
-
-use crate::harness::{ClusterSetup, ScenarioRun, TestCluster, wait_until};
 
 const PROTOCOL: &str = "inter.broker.protocol.version";
 
@@ -14,23 +13,21 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     cluster.fill_topic("orders", &[&[0]], 100).await?;
     cluster.brokers[0].stop().await?;
     cluster.start_controllers().await?;
-    wait_until("the controllers wait for the broker", async || {
-        cluster.operator.read_status().await["reason"].is_string()
-    })
-    .await?;
+    wait_until("the controllers wait for the broker", async || cluster.read_status().await["reason"].is_string())
+        .await?;
 
     run.step("the broker starts, and is paused before the controllers hear of it");
     cluster.controllers.link.proxy.set_frozen(true);
     cluster.brokers[0].start().await?;
     cluster.brokers[0].signal("STOP")?;
     cluster.controllers.link.heal();
-    let dry_run = cluster.operator.run(&["go", "--dry-run"]).await?;
+    let dry_run = cluster.attempt_step("go --dry-run").await?;
     run.check("the dry run refuses a broker that has not answered", dry_run.was_refused(), &dry_run);
 
     cluster.brokers[0].signal("CONT")?;
-    let names_the_protocol = async || cluster.operator.read_status().await.to_string().contains(PROTOCOL);
+    let names_the_protocol = async || cluster.read_status().await.to_string().contains(PROTOCOL);
     wait_until("the controllers have the broker's answer", names_the_protocol).await?;
-    let dry_run = cluster.operator.run(&["go", "--dry-run"]).await?;
+    let dry_run = cluster.attempt_step("go --dry-run").await?;
     run.check("it then refuses its protocol", dry_run.was_refused() && dry_run.text.contains(PROTOCOL), &dry_run);
 
     run.step("the protocol is raised, as the refusal advises");
@@ -39,8 +36,8 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     cluster.brokers[0].settings.remove(PROTOCOL);
     cluster.brokers[0].start().await?;
     cluster.start_controllers().await?;
-    let dry_run = cluster.operator.run(&["go", "--dry-run"]).await?;
+    let dry_run = cluster.attempt_step("go --dry-run").await?;
     run.check("it accepts a broker that is fit, also right after the start", dry_run.succeeded(), &dry_run);
-    cluster.operator.require(&["go"]).await?;
+    cluster.require_step("go").await?;
     cluster.check_works().await
 }

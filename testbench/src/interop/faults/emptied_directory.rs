@@ -7,11 +7,10 @@
 use std::fs;
 use std::time::Duration;
 
+use cluster::{ClusterFixture as _, ClusterSetup, ScenarioRun, TestCluster};
 use controller::failure::Failure;
+use testbed::kafka::Properties;
 use tokio::time::sleep;
-
-use crate::harness::{ClusterSetup, RunningRoll, ScenarioRun, TestCluster};
-use crate::kafka::Properties;
 
 /// Far less than the time between two rounds in which controllers ask for all end offsets.
 const NOTED_WITHIN: Duration = Duration::from_secs(5);
@@ -23,11 +22,9 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     cluster.fill_topic("single", &[&[0]], 200).await?;
     sleep(NOTED_WITHIN).await;
 
-    let mut roll = RunningRoll::start(&cluster, &["--brokers", "0", "--despite-partitions"])?;
-    roll.wait_for_request().await?.ok_or_else(|| Failure::failed("`roll` has restarted no broker"))?;
-    run.step("`roll` restarts broker 0, which finds an empty directory");
-    roll.stop_broker(&mut cluster, 0).await?;
-    let leader = cluster.find_leading_controller().await.ok_or_else(|| Failure::failed("no controller leads"))?;
+    run.step("`migrate` restarts broker 0, which finds an empty directory");
+    let (migrate, _) = cluster.hold_at("migrate --yes --brokers 0 --despite-partitions", "start_broker").await?;
+    let leader = cluster.require_leader().await?;
     cluster.controllers.launch(&[])?;
     cluster.controllers.signal(leader, "KILL")?;
     let (log_dir, volume) = (cluster.brokers[0].log_dirs[0].clone(), run.folder.join("unmounted-volume"));
@@ -40,17 +37,15 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
         .and_then(|()| fs::create_dir(&log_dir))
         .and_then(|()| formatted.write(&log_dir.join("meta.properties")))
         .map_err(Failure::unwritten(&log_dir))?;
-    roll.launch_broker(&mut cluster, 0)?;
-    cluster.brokers[0].wait_until_started().await?;
-    let roll = roll.finish(&mut cluster).await?;
-    let names_the_loss = roll.was_refused() && roll.text.contains("single-0");
-    if !run.check("`roll` stops, and names the partition that has lost its messages", names_the_loss, &roll) {
+    let migrate = cluster.finish(migrate).await?;
+    let names_the_loss = migrate.was_refused() && migrate.text.contains("single-0");
+    if !run.check("`migrate` stops, and names the partition that has lost its messages", names_the_loss, &migrate) {
         return cluster.check_works().await;
     }
-    let next = cluster.run_next(1, &["--despite-partitions"]).await?;
+    let next = cluster.run_next(1, "--despite-partitions").await?;
     run.check("`next` allows no other restart", next.was_refused(), &next);
 
-    let finalize = cluster.operator.run(&["finalize", "--dry-run"]).await?;
+    let finalize = cluster.attempt_step("finalize --dry-run").await?;
     run.check("`finalize` names the loss too", finalize.was_refused() && finalize.text.contains("single-0"), &finalize);
 
     run.step("the volume is mounted, and broker 0 is restarted");
@@ -58,7 +53,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     fs::remove_dir_all(&log_dir).and_then(|()| fs::rename(&volume, &log_dir)).map_err(Failure::unwritten(&log_dir))?;
     cluster.brokers[0].start_in_kraft_mode().await?;
     cluster.check_works().await?;
-    let next = cluster.run_next_with_patience(1, &[]).await?;
+    let next = cluster.run_next_with_patience(1, "").await?;
     run.check("the roll can go on", next.succeeded(), &next);
     Ok(())
 }

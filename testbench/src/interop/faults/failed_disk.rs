@@ -6,9 +6,8 @@
 
 use std::fs;
 
+use cluster::{ClusterFixture as _, ClusterSetup, REACTION_MAX, ScenarioRun, TestCluster, holds_within};
 use controller::failure::Failure;
-
-use crate::harness::{ClusterSetup, REACTION_MAX, ScenarioRun, TestCluster, holds_within};
 
 /// What a broker logs once it has given up a log directory (`LogManager.handleLogDirFailure`).
 const GIVEN_UP: &str = "Stopping serving logs in dir";
@@ -44,10 +43,10 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     run.check("the replicas on that disk lose their leadership and leave the ISRs", have_left, &seen);
     let stay = shown.iter().filter(|it| spared.contains(&it.topic.as_str()) && it.isr.contains(&1)).count();
     run.check("the replicas on the other disk stay in the ISRs", stay > 0 && stay == spared.len(), &seen);
-    let status = cluster.operator.run(&["status"]).await?;
+    let status = cluster.attempt_step("status").await?;
     run.check("`status` names a partition on that disk", status.text.contains("led-0"), &status);
 
-    let next = cluster.run_next(0, &[]).await?;
+    let next = cluster.run_next(0, "").await?;
     run.check("`next` refuses to restart the broker with the only good copies", next.was_refused(), &next);
     if next.succeeded() {
         run.step("broker 0 is restarted in KRaft mode, as `next` allows");
@@ -57,11 +56,10 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
         let written = cluster.client.write(0, "led", 0, 10).await;
         let seen = written.as_ref().map_or_else(ToString::to_string, |()| "10 acknowledged".to_owned());
         run.check("clients can write while the disk is broken", written.is_ok(), seen);
-        cluster.controllers.kill();
         cluster.start_controllers().await?;
-        let names_it = async || cluster.operator.read_status().await.to_string().contains("led-0");
+        let names_it = async || cluster.read_status().await.to_string().contains("led-0");
         let is_known = holds_within(REACTION_MAX, names_it).await;
-        let next = cluster.run_next(0, &[]).await?;
+        let next = cluster.run_next(0, "").await?;
         run.check("the next controller knows of the disk too", is_known && next.was_refused(), &next);
     }
 
@@ -70,7 +68,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     fs::remove_file(&disk).map_err(Failure::unwritten(&disk))?;
     cluster.brokers[1].start().await?;
     cluster.check_works().await?;
-    let next = cluster.run_next_with_patience(1, &[]).await?;
+    let next = cluster.run_next_with_patience(1, "").await?;
     run.check("the roll can go on", next.succeeded(), &next);
     cluster.check_health().await;
     Ok(())

@@ -1,21 +1,21 @@
 //! A trial while clients write, and one broker can't reach the controllers: the fault that a trial is meant to find.
 //!
-//! To make a broker ask for something, the controllers may take a replica out of an ISR. This broker can't ask to have it
-//! back, so every such change stays until the trial is over.
+//! To make a broker ask for something, the controllers may take a replica out of an ISR. This broker can't ask to have
+//! it back, so every such change stays until the trial is over.
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::time::Duration;
 
+use cluster::{ClusterFixture as _, ClusterSetup, NameFirewall, ScenarioRun, TestCluster};
 use controller::failure::Failure;
 use tokio::time::sleep;
-
-use crate::harness::{ClusterSetup, NameFirewall, ScenarioRun, TestCluster};
 
 const REPLICAS: [&[i32]; 3] = [&[0, 1, 2], &[1, 2, 0], &[2, 0, 1]];
 const MIN_INSYNC_REPLICAS: usize = 2;
 
-/// The brokers get this many seconds for their proof: enough for controllers that try again every 15 s to try three times.
+/// The brokers get this many seconds for their proof: enough for controllers that try again every 15 s to try three
+/// times.
 const WITHIN: &str = "40";
 
 /// The pause between two writes to each partition.
@@ -38,12 +38,13 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let firewall = NameFirewall::block(run, &mut cluster.brokers[2])?;
     cluster.start_brokers().await?;
     cluster.fill_topic("orders", &REPLICAS, 100).await?;
-    cluster.start_controllers().await?;
+    cluster.migrate("--until controllers").await?;
 
     run.step("a trial, while broker 2 can't reach the controllers");
     let mut seen = WriterExperience::default();
+    let words = format!("go --trial 1 --within {WITHIN}");
     let trial = tokio::select! {
-        trial = cluster.operator.run(&["go", "--trial", "1", "--within", WITHIN]) => trial?,
+        trial = cluster.attempt_step(&words) => trial?,
         never = keep_writing(&cluster, &mut seen) => match never {},
     };
     let is_rolled_back = cluster.is_governed_by_broker().await;
@@ -60,7 +61,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     firewall.open()?;
     cluster.wait_until_in_sync().await?;
     cluster.wait_until_controllers_wait_again().await?;
-    let trial = cluster.operator.run(&["go", "--trial", "1"]).await?;
+    let trial = cluster.attempt("migrate --yes --trial 1").await?;
     run.check("the second trial passes", trial.succeeded(), &trial);
     let topics = cluster.zookeeper.list_children("/brokers/topics").await?;
     run.check("the trials leave no topic behind", topics == ["orders"], topics.join(", "));

@@ -1,9 +1,8 @@
 //! `rollback` runs while a restarted broker proves itself with a topic of the controllers.
 
+use cluster::{ClusterFixture as _, ClusterSetup, ScenarioRun, TestCluster, wait_until};
 use controller::failure::Failure;
 use migration::propagate::PROOF_TOPIC_PREFIX;
-
-use crate::harness::{ClusterSetup, ScenarioRun, TestCluster, wait_until};
 
 pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let mut cluster = TestCluster::start(run, ClusterSetup::brokers(2)).await?;
@@ -18,7 +17,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
         Ok::<_, Failure>(topics.into_iter().find(|name| name.starts_with(PROOF_TOPIC_PREFIX)))
     };
     wait_until("the proof has a topic", async || matches!(find_topic().await, Ok(Some(_)))).await?;
-    cluster.operator.require(&["rollback"]).await?;
+    cluster.require_step("rollback").await?;
     let left = find_topic().await?;
     run.check("no topic of ours is left", left.is_none(), left.as_deref().unwrap_or("none is"));
     cluster.check_works().await

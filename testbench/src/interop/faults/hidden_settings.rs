@@ -1,11 +1,10 @@
-//! The controllers' file opens the cluster to everybody, and the brokers' file does not. A running broker reports that it
-//! has this setting, but not its value.
+//! The controllers' file opens the cluster to everybody, and the brokers' file does not. A running broker reports that
+//! it has this setting, but not its value.
 
+use cluster::{ClusterFixture as _, ClusterSetup, ScenarioRun, TestCluster};
 use controller::failure::Failure;
 use kafka_config::controller_config::keys::BROKER_FILE;
 use kafka_config::kraft_mode::STANDARD_AUTHORIZER;
-
-use crate::harness::{ClusterSetup, ScenarioRun, TestCluster};
 
 const ALLOW_EVERYONE: &str = "allow.everyone.if.no.acl.found";
 
@@ -20,26 +19,26 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let mut cluster = TestCluster::start(run, setup).await?;
     cluster.fill_topic("payments", &[&[0]], 100).await?;
     cluster.start_controllers().await?;
-    let go = cluster.operator.run(&["go"]).await?;
+    let go = cluster.attempt_step("go").await?;
     if !run.check("`go` asks for a broker's file", go.was_refused() && go.text.contains(BROKER_FILE), &go) {
         return cluster.check_works().await;
     }
 
     run.step("the operator gives the controller a broker's file");
-    cluster.controllers.settings.set(BROKER_FILE, cluster.brokers[0].zookeeper_mode_file().display());
+    cluster.controllers.set(BROKER_FILE, &cluster.brokers[0].zookeeper_mode_file().to_string_lossy())?;
     cluster.start_controllers().await?;
-    let go = cluster.operator.run(&["go"]).await?;
+    let go = cluster.attempt_step("go").await?;
     let has_line = go.text.contains(&format!("{ALLOW_EVERYONE}=false"));
     run.check("`go` refuses, and prints the line to add", go.was_refused() && has_line, &go);
 
     run.step("the line is added");
-    cluster.controllers.settings.set(ALLOW_EVERYONE, "false");
+    cluster.controllers.set(ALLOW_EVERYONE, "false")?;
     cluster.start_controllers().await?;
-    let go = cluster.operator.run(&["go"]).await?;
+    let go = cluster.attempt_step("go").await?;
     run.check("`go` succeeds", go.succeeded(), &go);
 
     run.step("the controller is restarted without the broker's file");
-    cluster.controllers.settings.remove(BROKER_FILE);
+    cluster.controllers.unset(BROKER_FILE)?;
     cluster.start_controllers().await?;
     cluster.check_health().await;
     cluster.check_works().await

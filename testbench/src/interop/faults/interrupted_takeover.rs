@@ -1,14 +1,14 @@
 //! A takeover stops between the claim and the copy, and then a leader loses power.
 //!
 //! The brokers have no controller meanwhile, so one that starts can't pass the checks that come before a claim. If the
-//! controllers waited for that and then gave the role back, the brokers' new controller would know nothing of the restart.
+//! controllers waited for that and then gave the role back, the brokers' new controller would know nothing of the
+//! restart.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use cluster::{ClusterFixture as _, ClusterSetup, REACTION_MAX, ScenarioRun, TestCluster, holds_within, wait_until};
 use controller::failure::Failure;
-
-use crate::harness::{ClusterSetup, REACTION_MAX, ScenarioRun, TestCluster, holds_within, wait_until};
 
 /// The broker that loses power.
 const LEADER: usize = 1;
@@ -42,7 +42,7 @@ async fn interrupt(run: &ScenarioRun, interruption: ClaimInterruption) -> Result
     cluster.fill_topic("orders", &[&[1, 0]], 500).await?;
     let synced_end = cluster.brokers[LEADER].read_synced_end("orders-0")?;
     cluster.client.write(0, "orders", 0, 500).await?;
-    cluster.start_controllers().await?;
+    cluster.migrate("--until controllers").await?;
 
     let go = cluster.go_until_claimed().await?;
     let is_unfit = holds_within(REACTION_MAX, async || matches!(cluster.read_health().await, Some((503, _)))).await;
@@ -51,7 +51,7 @@ async fn interrupt(run: &ScenarioRun, interruption: ClaimInterruption) -> Result
 
     if interruption == ClaimInterruption::Death {
         run.step("the controller dies");
-        let first = cluster.find_leading_controller().await.ok_or_else(|| Failure::failed("no controller leads"))?;
+        let first = cluster.require_leader().await?;
         cluster.controllers.signal(first, "KILL")?;
         wait_until("another one leads", async || cluster.find_leading_controller().await.is_some_and(|id| id != first))
             .await?;
@@ -63,7 +63,7 @@ async fn interrupt(run: &ScenarioRun, interruption: ClaimInterruption) -> Result
     cluster.brokers[NEWCOMER].start().await?;
     if interruption == ClaimInterruption::Death {
         run.step("a second go waits until the controller gives up");
-        cluster.operator.run(&["go"]).await?;
+        cluster.attempt_step("go").await?;
     }
     cluster.controllers.link.heal();
     cluster.controllers.link.proxy.set_delay(SLOW_ANSWER);

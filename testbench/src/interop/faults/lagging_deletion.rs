@@ -1,20 +1,21 @@
 //! A topic is deleted and created again, while its leader has not yet learned of the deletion.
 //!
-//! That broker would acknowledge the new topic's messages in the old topic's log, and its followers would copy the old messages.
+//! That broker would acknowledge the new topic's messages in the old topic's log, and its followers would copy the old
+//! messages.
 
 use std::ops::Range;
 use std::time::Duration;
 
+use cluster::{
+    ClusterFixture as _, ClusterSetup, REACTION_MAX, SHORT_SESSION_MS, ScenarioRun, TestCluster, holds_within,
+    wait_until,
+};
 use controller::failure::Failure;
 use kafka_protocol::messages::{DeleteTopicsRequest, UnregisterBrokerRequest};
 use serde_json::{Map, json};
 use store_zk::client::{ZkAcl, ZkOp};
 use store_zk::znode::path;
-
-use crate::harness::{
-    ClusterSetup, REACTION_MAX, SHORT_SESSION_MS, ScenarioRun, TestCluster, check_code, holds_within, topic_name,
-    wait_until,
-};
+use testbed::kafka::{check_code, topic_name};
 
 /// A client creates the first again, and a broker the second.
 const TOPICS: [&str; 2] = ["orders", "clicks"];
@@ -26,8 +27,9 @@ const SINGLE: &str = "single";
 const BUSY_ROUNDS: usize = 2;
 const BUSY_PARTITIONS: usize = 1_500;
 
-/// Rounds of [`grow_log`], each with the length of its values: first enough bytes for a snapshot (20 MiB), and then more records than a
-/// controller reads when it starts (200,000). One of several controllers counts those from its newest snapshot, so it needs a second one.
+/// Rounds of [`grow_log`], each with the length of its values: first enough bytes for a snapshot (20 MiB), and then
+/// more records than a controller reads when it starts (200,000). One of several controllers counts those from its
+/// newest snapshot, so it needs a second one.
 const GROWTH: [(usize, usize); 3] = [(28, 200), (52, 3), (20, 200)];
 const ABSENT_BROKERS: Range<i32> = 100..300;
 const CONFIGS_PER_BROKER: usize = 20;
@@ -42,27 +44,29 @@ const TRIAL_SECONDS: &str = "15";
 const WATCHED_FOR: Duration = Duration::from_secs(2);
 
 pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
-    let mut cluster = start(run).await?;
-    pause_leader_and_delete(run, &mut cluster, &TOPICS).await?;
-    check_names_are_kept(run, &mut cluster).await
+    let cluster = start(run).await?;
+    pause_leader_and_delete(run, &cluster, &TOPICS).await?;
+    check_names_are_kept(run, &cluster).await
 }
 
-/// The deletion has not left the controller's queue when that controller is killed, and its successor has never seen the topics.
+/// The deletion has not left the controller's queue when that controller is killed, and its successor has never seen
+/// the topics.
 pub(super) async fn run_with_restart(run: &ScenarioRun) -> Result<(), Failure> {
-    let mut cluster = start(run).await?;
-    pause_leader_and_delete(run, &mut cluster, &TOPICS).await?;
-    restart_controllers(&mut cluster).await?;
-    check_names_are_kept(run, &mut cluster).await
+    let cluster = start(run).await?;
+    pause_leader_and_delete(run, &cluster, &TOPICS).await?;
+    restart_controllers(&cluster).await?;
+    check_names_are_kept(run, &cluster).await
 }
 
-/// The paused broker is taken for dead. It could as well be cut off, together with its followers, and go on acknowledging messages.
+/// The paused broker is taken for dead. It could as well be cut off, together with its followers, and go on
+/// acknowledging messages.
 pub(super) async fn run_with_lost_session(run: &ScenarioRun) -> Result<(), Failure> {
-    let mut cluster = TestCluster::start(run, with_short_sessions(3)).await?;
+    let cluster = TestCluster::start(run, with_short_sessions(3)).await?;
     cluster.take_over().await?;
     cluster.client.create_topic(1, SINGLE, &[&[0]]).await?;
     cluster.client.create_topic(1, TOPICS[0], &[&[0, 1]]).await?;
     cluster.client.create_topic(1, TOPICS[1], &[&[1, 2]]).await?;
-    pause_leader_and_delete(run, &mut cluster, &[TOPICS[0], TOPICS[1], SINGLE]).await?;
+    pause_leader_and_delete(run, &cluster, &[TOPICS[0], TOPICS[1], SINGLE]).await?;
     run.step("the leader loses its session");
     wait_for_lost_session(&cluster).await?;
     cluster.client.create_topic(1, TOPICS[1], &[&[1, 2]]).await?;
@@ -81,7 +85,7 @@ pub(super) async fn run_with_lost_session(run: &ScenarioRun) -> Result<(), Failu
 
 /// The restarted controller does not find the deletion, because it begins with a snapshot that was written later.
 pub(super) async fn run_with_long_log(run: &ScenarioRun) -> Result<(), Failure> {
-    let mut cluster = forget_deletion(run).await?;
+    let cluster = forget_deletion(run).await?;
     run.step("the leader goes on");
     cluster.brokers[0].signal("CONT")?;
     cluster.client.create_topic(1, "other", &[&[0, 1]]).await?;
@@ -95,7 +99,7 @@ pub(super) async fn run_with_long_log(run: &ScenarioRun) -> Result<(), Failure> 
         cluster.client.write(1, SINGLE, 0, 100).await?;
     }
     require_rollback_refused(run, &cluster).await?;
-    cluster.move_to_kraft_mode(0, &[]).await?;
+    cluster.migrate_broker(0, "").await?;
     create_again(&cluster).await
 }
 
@@ -110,12 +114,13 @@ pub(super) async fn run_with_replaced_broker(run: &ScenarioRun) -> Result<(), Fa
     create_again(&cluster).await
 }
 
-/// Two of three controllers have forgotten the deletion, and one of them leads while the broker returns. Then the third takes over.
+/// Two of three controllers have forgotten the deletion, and one of them leads while the broker returns. Then the third
+/// takes over.
 pub(super) async fn run_with_informed_standby(run: &ScenarioRun) -> Result<(), Failure> {
-    let mut cluster = delete_behind_leader(run, with_short_sessions(2).controllers(3)).await?;
+    let cluster = delete_behind_leader(run, with_short_sessions(2).controllers(3)).await?;
     run.step("the log grows, and two controllers are restarted");
     grow_log(&cluster, &GROWTH).await?;
-    let informed = cluster.find_leading_controller().await.ok_or_else(|| Failure::failed("no controller leads"))?;
+    let informed = cluster.require_leader().await?;
     cluster.controllers.signal(informed, "STOP")?;
     cluster.controllers.restart(|id| id != informed)?;
     wait_until("one of them leads, and has noticed the gap", async || {
@@ -158,13 +163,13 @@ pub(super) async fn run_with_informed_standby(run: &ScenarioRun) -> Result<(), F
 
 /// The operator takes the broker for gone, which frees the name, but it returns.
 pub(super) async fn run_with_unregistered_broker(run: &ScenarioRun) -> Result<(), Failure> {
-    let mut cluster = TestCluster::start(run, with_short_sessions(3)).await?;
+    let cluster = TestCluster::start(run, with_short_sessions(3)).await?;
     cluster.take_over().await?;
     // Only a broker in KRaft mode forwards the request.
-    cluster.move_to_kraft_mode(2, &[]).await?;
+    cluster.migrate_broker(2, "").await?;
     cluster.client.create_topic(1, SINGLE, &[&[0]]).await?;
     wait_until("the leader has its replica", async || has_old_replica(&cluster)).await?;
-    pause_leader_and_delete(run, &mut cluster, &[SINGLE]).await?;
+    pause_leader_and_delete(run, &cluster, &[SINGLE]).await?;
     wait_for_lost_session(&cluster).await?;
     run.step("the leader is unregistered, and the topic is created on another broker");
     let answer = cluster.client.ask(2, &UnregisterBrokerRequest::default(), 0).await?;
@@ -179,7 +184,7 @@ pub(super) async fn run_with_unregistered_broker(run: &ScenarioRun) -> Result<()
 
 /// A broker creates the topic automatically while its name is taken, and the controller is restarted during that time.
 pub(super) async fn run_with_postponed_topic(run: &ScenarioRun) -> Result<(), Failure> {
-    let mut cluster = delete_behind_leader(run, with_short_sessions(2)).await?;
+    let cluster = delete_behind_leader(run, with_short_sessions(2)).await?;
     run.step("a client asks for the topic");
     wait_until("a broker has written it into ZooKeeper", async || {
         cluster.client.ask_for_topic(1, SINGLE).await.is_ok() && cluster.zookeeper.has(&path::topic(SINGLE)).await
@@ -188,7 +193,7 @@ pub(super) async fn run_with_postponed_topic(run: &ScenarioRun) -> Result<(), Fa
     for is_restarted in [false, true] {
         if is_restarted {
             run.step("the controller is restarted");
-            restart_controllers(&mut cluster).await?;
+            restart_controllers(&cluster).await?;
         }
         let is_served = async || cluster.client.read_partition(1, SINGLE, 0).await.is_ok();
         let is_early = holds_within(WATCHED_FOR, is_served).await;
@@ -199,13 +204,13 @@ pub(super) async fn run_with_postponed_topic(run: &ScenarioRun) -> Result<(), Fa
     run.step("the leader goes on");
     cluster.brokers[0].signal("CONT")?;
     cluster.client.write(1, SINGLE, 0, 100).await?;
-    cluster.operator.require(&["verify"]).await?;
+    cluster.require_step("verify").await?;
     cluster.check_works().await
 }
 
 /// The brokers' own controller would never send the deletion, so the rollback must wait for that broker.
 pub(super) async fn run_with_rollback(run: &ScenarioRun) -> Result<(), Failure> {
-    let mut cluster = delete_behind_leader(run, with_short_sessions(2)).await?;
+    let cluster = delete_behind_leader(run, with_short_sessions(2)).await?;
     require_rollback_refused(run, &cluster).await?;
     run.step("the controller is stopped");
     cluster.controllers.kill();
@@ -214,29 +219,29 @@ pub(super) async fn run_with_rollback(run: &ScenarioRun) -> Result<(), Failure> 
     cluster.brokers[0].signal("CONT")?;
     wait_until("it is back", async || cluster.zookeeper.has(&cluster.brokers[0].znode()).await).await?;
     require_rollback_refused(run, &cluster).await?;
-    restart_controllers(&mut cluster).await?;
+    restart_controllers(&cluster).await?;
     cluster.wait_until_in_sync().await?;
-    cluster.operator.require(&["rollback"]).await?;
+    cluster.roll_back().await?;
     check_old_replica_goes(run, &cluster).await;
     create_again(&cluster).await
 }
 
 /// The same at the end of a trial, where no operator has ordered the rollback.
 pub(super) async fn run_with_trial(run: &ScenarioRun) -> Result<(), Failure> {
-    let mut cluster = TestCluster::start(run, with_short_sessions(2)).await?;
+    let cluster = TestCluster::start(run, with_short_sessions(2)).await?;
     cluster.fill_topic(SINGLE, &[&[0]], 50).await?;
-    cluster.start_controllers().await?;
-    let trial = cluster.operator.spawn(&["go", "--trial", TRIAL_SECONDS])?;
-    wait_until("the role is taken", async || cluster.is_dual_writing().await).await?;
+    cluster.migrate("--until controllers").await?;
+    let trial = cluster.spawn_step(&format!("go --trial {TRIAL_SECONDS}"))?;
+    cluster.wait_for_dual_write().await?;
     // A deletion waits until the takeover is proved.
     cluster.client.create_topic(1, "probe", &[&[1]]).await?;
     delete(&cluster, &["probe"]).await?;
-    pause_leader_and_delete(run, &mut cluster, &[SINGLE]).await?;
+    pause_leader_and_delete(run, &cluster, &[SINGLE]).await?;
     cluster.client.forget_topic(SINGLE);
     let output = trial.finish().await?;
     let is_refused = output.was_refused() && output.to_string().contains("replicas of deleted topics: 0 (");
     run.check("the trial does not end, and names the broker", is_refused, &output);
-    let warnings = cluster.operator.read_status().await["warnings"].to_string();
+    let warnings = cluster.read_status().await["warnings"].to_string();
     run.check("`status` says so", warnings.contains("the role can't go back"), &warnings);
     run.step("the leader goes on");
     cluster.brokers[0].signal("CONT")?;
@@ -251,20 +256,21 @@ pub(super) async fn run_with_drained_broker(run: &ScenarioRun) -> Result<(), Fai
     cluster.fill_topic(SINGLE, &[&[1, 0]], 50).await?;
     cluster.brokers[0].stop().await?;
     cluster.start_controllers().await?;
-    cluster.operator.require(&["go", "--without-broker", "0"]).await?;
+    cluster.require_step("go --without-broker 0").await?;
     run.step("its replica is reassigned, the controller is restarted, and the topic is deleted");
     cluster.client.reassign(1, SINGLE, &[1]).await?;
-    restart_controllers(&mut cluster).await?;
+    restart_controllers(&cluster).await?;
     delete(&cluster, &[SINGLE]).await?;
     cluster.client.forget_topic(SINGLE);
     require_rollback_refused(run, &cluster).await?;
     cluster.brokers[0].start().await?;
     check_old_replica_goes(run, &cluster).await;
-    cluster.operator.require(&["rollback"]).await?;
+    cluster.require_step("rollback").await?;
     create_again(&cluster).await
 }
 
-/// The brokers' own controller has begun the deletion, and waits for a broker that is down. Follows the refusal's second advice.
+/// The brokers' own controller has begun the deletion, and waits for a broker that is down. Follows the refusal's
+/// second advice.
 pub(super) async fn run_with_pending_deletion(run: &ScenarioRun) -> Result<(), Failure> {
     let mut cluster = TestCluster::start(run, with_short_sessions(2)).await?;
     cluster.fill_topic(SINGLE, &[&[1, 0]], 50).await?;
@@ -274,12 +280,12 @@ pub(super) async fn run_with_pending_deletion(run: &ScenarioRun) -> Result<(), F
     cluster.zookeeper.write(vec![ZkOp::create(&*mark, "", ZkAcl::world_all())]).await?;
     cluster.client.forget_topic(SINGLE);
     cluster.start_controllers().await?;
-    let go = ["go", "--without-broker", "0"];
-    let output = cluster.operator.run(&go).await?;
+    let go = "go --without-broker 0";
+    let output = cluster.attempt_step(go).await?;
     run.check("`go` is refused, and names the znode", output.was_refused() && output.text.contains(&mark), &output);
     if output.was_refused() {
         cluster.zookeeper.write(vec![ZkOp::delete(&*mark, None)]).await?;
-        cluster.operator.require(&go).await?;
+        cluster.require_step(go).await?;
         delete(&cluster, &[SINGLE]).await?;
     }
     require_rollback_refused(run, &cluster).await?;
@@ -288,7 +294,8 @@ pub(super) async fn run_with_pending_deletion(run: &ScenarioRun) -> Result<(), F
     create_again(&cluster).await
 }
 
-/// The same with migration settings, and the broker that is down has no other replica. Kafka's controllers would not wait for it.
+/// The same with migration settings, and the broker that is down has no other replica. Kafka's controllers would not
+/// wait for it.
 pub(super) async fn run_in_migration_mode(run: &ScenarioRun) -> Result<(), Failure> {
     let mut cluster = TestCluster::prepare(run, with_short_sessions(2)).await?;
     cluster.use_migration_settings();
@@ -301,16 +308,16 @@ pub(super) async fn run_in_migration_mode(run: &ScenarioRun) -> Result<(), Failu
     cluster.client.forget_topic(SINGLE);
     cluster.start_controllers().await?;
     let is_claimed = holds_within(WATCHED_FOR * 8, async || cluster.is_dual_writing().await).await;
-    run.check("the controllers wait for that broker", !is_claimed, &cluster.operator.read_status().await["reason"]);
+    run.check("the controllers wait for that broker", !is_claimed, &cluster.read_status().await["reason"]);
     if !is_claimed {
         cluster.brokers[0].start().await?;
-        wait_until("the controllers have taken over", async || cluster.is_dual_writing().await).await?;
+        cluster.wait_for_dual_write().await?;
         if cluster.zookeeper.has(&path::topic(SINGLE)).await {
             run.step("the claim came before the end of the deletion, which is repeated");
             delete(&cluster, &[SINGLE]).await?;
         }
     }
-    cluster.operator.require(&["rollback"]).await?;
+    cluster.require_step("rollback").await?;
     if is_claimed {
         cluster.brokers[0].start().await?;
     }
@@ -318,8 +325,9 @@ pub(super) async fn run_in_migration_mode(run: &ScenarioRun) -> Result<(), Failu
     create_again(&cluster).await
 }
 
-/// The brokers' own controller begins two deletions while the order waits for broker 2, and can't finish them because broker 0 is down. One
-/// topic is deleted and created again, and the other is used as it is, with an emptied replica and an old one. Both marks are left in ZooKeeper.
+/// The brokers' own controller begins two deletions while the order waits for broker 2, and can't finish them because
+/// broker 0 is down. One topic is deleted and created again, and the other is used as it is, with an emptied replica
+/// and an old one. Both marks are left in ZooKeeper.
 pub(super) async fn run_with_deletion_after_order(run: &ScenarioRun) -> Result<(), Failure> {
     let used = TOPICS[0];
     let mut cluster = TestCluster::start(run, with_short_sessions(3)).await?;
@@ -330,8 +338,8 @@ pub(super) async fn run_with_deletion_after_order(run: &ScenarioRun) -> Result<(
     cluster.brokers[0].stop().await?;
     cluster.brokers[2].stop().await?;
     cluster.start_controllers().await?;
-    let go = cluster.operator.spawn(&["go", "--without-broker", "0", "--json"])?;
-    wait_until("the order stands", async || cluster.operator.read_status().await["taking_over"] == true).await?;
+    let go = cluster.spawn_step("go --without-broker 0 --json")?;
+    wait_until("the order stands", async || cluster.read_status().await["taking_over"] == true).await?;
     run.step("the topics are deleted");
     delete(&cluster, &[SINGLE, used]).await?;
     for topic in [SINGLE, used] {
@@ -352,10 +360,9 @@ pub(super) async fn run_with_deletion_after_order(run: &ScenarioRun) -> Result<(
     check_old_replica_goes(run, &cluster).await;
     create_again(&cluster).await?;
     run.step("the broker with the old replica leads");
-    cluster.brokers[1].stop().await?;
-    cluster.brokers[1].start().await?;
+    cluster.brokers[1].restart().await?;
     cluster.check_works().await?;
-    cluster.operator.require(&["rollback"]).await?;
+    cluster.require_step("rollback").await?;
     let is_idle = async || cluster.zookeeper.list_children("/admin/delete_topics").await.is_ok_and(|it| it.is_empty());
     wait_until("no deletion is under way", is_idle).await?;
     cluster.check_works().await
@@ -367,11 +374,11 @@ pub(super) async fn run_with_forced_rollback(run: &ScenarioRun) -> Result<(), Fa
     require_rollback_refused(run, &cluster).await?;
     run.step("it is rolled back despite the broker, whose replica is removed by hand");
     cluster.brokers[0].kill(&cluster.zookeeper).await?;
-    let output = cluster.operator.require(&["rollback", "--despite-brokers", "--json"]).await?.object();
+    let output = cluster.require_step("rollback --despite-brokers --json").await?.object();
     let named = &output["leftover_replicas"];
     run.check("its report names the replica", *named == json!({ "0": [SINGLE] }), named);
     let zookeeper = cluster.zookeeper.server.address();
-    let again = cluster.operator.require(&["rollback", "--zookeeper", &zookeeper, "--json"]).await?.object();
+    let again = cluster.require_step(&format!("rollback --zookeeper {zookeeper} --json")).await?.object();
     let named = &again["leftover_replicas"];
     run.check("so does a second run, in case that report was lost", named["0"] == json!([SINGLE]), named);
     let replica = cluster.brokers[0].find_replica_dir(&format!("{SINGLE}-0"))?;
@@ -387,15 +394,16 @@ pub(super) async fn run_with_failed_disk(run: &ScenarioRun) -> Result<(), Failur
     run.step("the controller is stopped, so that the broker can't be asked");
     cluster.controllers.kill();
     require_rollback_refused(run, &cluster).await?;
-    restart_controllers(&mut cluster).await?;
+    restart_controllers(&cluster).await?;
     restore_disk(run, &mut cluster, &disk).await?;
     // The new run of the broker is sent the deletion again.
     check_old_replica_goes(run, &cluster).await;
-    cluster.operator.require(&["rollback"]).await?;
+    cluster.roll_back().await?;
     create_again(&cluster).await
 }
 
-/// The same, but the topic is created again during the migration, with a replica on that broker, which then has to lead.
+/// The same, but the topic is created again during the migration, with a replica on that broker, which then has to
+/// lead.
 pub(super) async fn run_with_returned_disk(run: &ScenarioRun) -> Result<(), Failure> {
     let (mut cluster, disk) = delete_from_failed_disk(run).await?;
     restore_disk(run, &mut cluster, &disk).await?;
@@ -404,10 +412,9 @@ pub(super) async fn run_with_returned_disk(run: &ScenarioRun) -> Result<(), Fail
     cluster.client.write(1, SINGLE, 0, 100).await?;
     cluster.check_works().await?;
     run.step("the other broker is restarted, and then that one in KRaft mode");
-    cluster.brokers[1].stop().await?;
-    cluster.brokers[1].start().await?;
+    cluster.brokers[1].restart().await?;
     cluster.check_works().await?;
-    cluster.move_to_kraft_mode(0, &[]).await?;
+    cluster.migrate_broker(0, "").await?;
     cluster.check_works().await
 }
 
@@ -435,7 +442,7 @@ async fn restore_disk(run: &ScenarioRun, cluster: &mut TestCluster<'_>, disk: &s
 }
 
 async fn require_rollback_refused(run: &ScenarioRun, cluster: &TestCluster<'_>) -> Result<(), Failure> {
-    let output = cluster.operator.run(&["rollback", "--zookeeper", &cluster.zookeeper.server.address()]).await?;
+    let output = cluster.attempt_step(&format!("rollback --zookeeper {}", cluster.zookeeper.server.address())).await?;
     let is_refused = output.to_string().contains(&format!("replicas of deleted topics: 0 ({SINGLE})"));
     run.check("`rollback` is refused, and names the broker and the topic", is_refused, &output);
     if output.succeeded() { Err(Failure::failed("the role has gone back")) } else { Ok(()) }
@@ -460,10 +467,9 @@ async fn create_again(cluster: &TestCluster<'_>) -> Result<(), Failure> {
     cluster.check_works().await
 }
 
-async fn restart_controllers(cluster: &mut TestCluster<'_>) -> Result<(), Failure> {
-    cluster.controllers.kill();
+async fn restart_controllers(cluster: &TestCluster<'_>) -> Result<(), Failure> {
     cluster.start_controllers().await?;
-    wait_until("the controller writes to ZooKeeper again", async || cluster.is_dual_writing().await).await
+    cluster.wait_for_dual_write().await
 }
 
 fn with_short_sessions(brokers: i32) -> ClusterSetup {
@@ -477,24 +483,24 @@ async fn wait_for_lost_session(cluster: &TestCluster<'_>) -> Result<(), Failure>
 
 /// A cluster in which [`SINGLE`] was deleted, while broker 0 is paused and has lost its session.
 async fn delete_behind_leader(run: &ScenarioRun, setup: ClusterSetup) -> Result<TestCluster<'_>, Failure> {
-    let mut cluster = TestCluster::start(run, setup).await?;
+    let cluster = TestCluster::start(run, setup).await?;
     cluster.fill_topic("kept", &[&[0, 1], &[1, 0]], 100).await?;
     cluster.take_over().await?;
     cluster.client.create_topic(1, SINGLE, &[&[0]]).await?;
     wait_until("the leader has its replica", async || has_old_replica(&cluster)).await?;
-    pause_leader_and_delete(run, &mut cluster, &[SINGLE]).await?;
+    pause_leader_and_delete(run, &cluster, &[SINGLE]).await?;
     wait_for_lost_session(&cluster).await?;
     Ok(cluster)
 }
 
 /// A cluster whose controller does not know that [`SINGLE`] was deleted, while broker 0 is paused and fenced.
 async fn forget_deletion(run: &ScenarioRun) -> Result<TestCluster<'_>, Failure> {
-    let mut cluster = delete_behind_leader(run, with_short_sessions(2)).await?;
+    let cluster = delete_behind_leader(run, with_short_sessions(2)).await?;
     run.step("the log grows, and the controller is restarted");
     grow_log(&cluster, &GROWTH[..2]).await?;
-    restart_controllers(&mut cluster).await?;
+    restart_controllers(&cluster).await?;
     check_creation(run, &cluster, "early", Err("RequestTimedOut")).await?;
-    let warnings = cluster.operator.read_status().await["warnings"].to_string();
+    let warnings = cluster.read_status().await["warnings"].to_string();
     run.check("`status` says so", warnings.contains("no topic can be created: broker 0"), &warnings);
     Ok(cluster)
 }
@@ -510,7 +516,7 @@ async fn grow_log(cluster: &TestCluster<'_>, growth: &[(usize, usize)]) -> Resul
             (znode, _) => ZkOp::set_data(znode, data.clone(), None),
         };
         cluster.zookeeper.write(ABSENT_BROKERS.map(write).collect()).await?;
-        cluster.operator.require(&["verify"]).await?;
+        cluster.require_step("verify").await?;
     }
     Ok(())
 }
@@ -532,7 +538,7 @@ pub(super) async fn run_with_busy_leader(run: &ScenarioRun) -> Result<(), Failur
 }
 
 async fn start(run: &ScenarioRun) -> Result<TestCluster<'_>, Failure> {
-    let mut cluster = TestCluster::start(run, ClusterSetup::brokers(2)).await?;
+    let cluster = TestCluster::start(run, ClusterSetup::brokers(2)).await?;
     cluster.fill_topic("kept", &[&[0, 1], &[1, 0]], 100).await?;
     cluster.take_over().await?;
     for topic in TOPICS {
@@ -541,11 +547,7 @@ async fn start(run: &ScenarioRun) -> Result<TestCluster<'_>, Failure> {
     Ok(cluster)
 }
 
-async fn pause_leader_and_delete(
-    run: &ScenarioRun,
-    cluster: &mut TestCluster<'_>,
-    topics: &[&str],
-) -> Result<(), Failure> {
+async fn pause_leader_and_delete(run: &ScenarioRun, cluster: &TestCluster<'_>, topics: &[&str]) -> Result<(), Failure> {
     run.step("the leader is paused, and the topics are deleted");
     cluster.brokers[0].signal("STOP")?;
     delete(cluster, topics).await
@@ -572,7 +574,7 @@ async fn check_creation(
     Ok(())
 }
 
-async fn check_names_are_kept(run: &ScenarioRun, cluster: &mut TestCluster<'_>) -> Result<(), Failure> {
+async fn check_names_are_kept(run: &ScenarioRun, cluster: &TestCluster<'_>) -> Result<(), Failure> {
     check_creation(run, cluster, TOPICS[0], Err("TopicAlreadyExists")).await?;
     check_creation(run, cluster, "other", Ok(())).await?;
     wait_until("a broker has written the other one into ZooKeeper", async || {

@@ -2,12 +2,11 @@
 
 use std::time::Duration;
 
+use cluster::{ClusterFixture as _, ClusterSetup, ScenarioRun, TestCluster};
 use controller::failure::Failure;
 use store_zk::znode::path;
 use store_zk::znode::topic::TopicZnode;
 use tokio::time::sleep;
-
-use crate::harness::{ClusterSetup, ScenarioRun, TestCluster};
 
 const BROKERS: i32 = 3;
 const TOPIC_EVERY: Duration = Duration::from_millis(100);
@@ -20,7 +19,7 @@ const PAUSE: Duration = Duration::from_secs(4);
 pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let cluster = take_over(run, 1).await?;
     run.step("a client asks for new topics while `rollback` runs");
-    tokio::try_join!(ask_for_topics(&cluster), cluster.operator.require(&["rollback"]))?;
+    tokio::try_join!(ask_for_topics(&cluster), cluster.require_step("rollback"))?;
     check_topics(&cluster, 1).await?;
     cluster.check_works().await
 }
@@ -33,8 +32,9 @@ pub(super) async fn run_unseen(run: &ScenarioRun) -> Result<(), Failure> {
     cluster.kill_together(&[2]).await?;
     run.step("a client asks for new topics while `rollback` runs");
     let file = cluster.controllers.file().display().to_string();
-    let rollback = ["rollback", "--zookeeper-config", &file, "--election-seconds", "10"];
-    let (_, first) = tokio::try_join!(ask_for_topics(&cluster), cluster.operator.run(&rollback))?;
+    let rollback = format!("rollback --zookeeper-config {file}");
+    let impatient = format!("{rollback} --election-seconds 10");
+    let (_, first) = tokio::try_join!(ask_for_topics(&cluster), cluster.attempt_step(&impatient))?;
     // A partition on the controller and on broker 2 has never had a leader, so Kafka's controller can't reassign it.
     let says_why = first.text.contains("can only be repaired while all brokers run");
     run.check(
@@ -45,24 +45,25 @@ pub(super) async fn run_unseen(run: &ScenarioRun) -> Result<(), Failure> {
     run.check("its own requests are not taken for those of an old tool", !first.text.contains("is ignored"), &first);
     cluster.brokers[2].start().await?;
     if !first.succeeded() {
-        cluster.operator.require(&rollback[..3]).await?;
+        cluster.require_step(&rollback).await?;
     }
     check_topics(&cluster, 2).await?;
     cluster.check_works().await
 }
 
-/// The brokers' controller needs long to start, as in a large cluster, and the topics are only created near the end of that.
+/// The brokers' controller needs long to start, as in a large cluster, and the topics are only created near the end of
+/// that.
 pub(super) async fn run_slow_election(run: &ScenarioRun) -> Result<(), Failure> {
-    let mut cluster = take_over(run, 1).await?;
+    let cluster = take_over(run, 1).await?;
     run.step("the broker that is elected during `rollback` is paused at once");
-    let TestCluster { operator, brokers, zookeeper, client, .. } = &mut cluster;
+    let TestCluster { brokers, zookeeper, client, .. } = &cluster;
     let pause = async {
         let elected = loop {
             if let Some(id) = zookeeper.read_controller().await.filter(|id| *id < BROKERS) {
                 break id;
             }
         };
-        let broker = &mut brokers[elected.unsigned_abs() as usize];
+        let broker = &brokers[elected.unsigned_abs() as usize];
         broker.signal("STOP")?;
         sleep(PAUSE).await;
         for number in 0..BROKERS {
@@ -70,15 +71,14 @@ pub(super) async fn run_slow_election(run: &ScenarioRun) -> Result<(), Failure> 
         }
         broker.signal("CONT")
     };
-    tokio::try_join!(pause, operator.require(&["rollback"]))?;
+    tokio::try_join!(pause, cluster.roll_back())?;
     check_topics(&cluster, 1).await?;
     cluster.check_works().await
 }
 
 async fn take_over(run: &ScenarioRun, replicas: usize) -> Result<TestCluster<'_>, Failure> {
-    let setup = ClusterSetup::brokers(BROKERS).controllers(1).setting("num.partitions", "4");
-    let mut cluster =
-        TestCluster::start(run, setup.setting("default.replication.factor", &replicas.to_string())).await?;
+    let setup = ClusterSetup::brokers(BROKERS).setting("num.partitions", "4");
+    let cluster = TestCluster::start(run, setup.setting("default.replication.factor", &replicas.to_string())).await?;
     cluster.fill_topic("orders", &[&[0, 1, 2]], 100).await?;
     cluster.take_over().await?;
     Ok(cluster)

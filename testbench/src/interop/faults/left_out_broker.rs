@@ -1,21 +1,20 @@
 //! One broker can't reach the controllers, and the operator takes over with `go --without-broker`.
 //!
-//! That broker can't undo a change of an ISR, so it must not be asked for a proof; and it has proved nothing, so `go` must
-//! not count it among those that work.
+//! That broker can't undo a change of an ISR, so it must not be asked for a proof; and it has proved nothing, so `go`
+//! must not count it among those that work.
 
+use cluster::{ClusterFixture as _, ClusterSetup, NameFirewall, REACTION_MAX, ScenarioRun, TestCluster};
 use controller::failure::Failure;
-
-use crate::harness::{ClusterSetup, NameFirewall, REACTION_MAX, ScenarioRun, TestCluster};
 
 pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let mut cluster = TestCluster::prepare(run, ClusterSetup::brokers(3).setting("min.insync.replicas", "2")).await?;
     let firewall = NameFirewall::block(run, &mut cluster.brokers[2])?;
     cluster.start_brokers().await?;
     cluster.fill_topic("orders", &[&[0, 1, 2], &[1, 2, 0], &[2, 0, 1]], 100).await?;
-    cluster.start_controllers().await?;
+    cluster.migrate("--until controllers").await?;
 
     run.step("go --without-broker 2");
-    let go = cluster.operator.require(&["go", "--without-broker", "2"]).await?;
+    let go = cluster.require_step("go --without-broker 2").await?;
     let is_honest = !go.text.contains("3 brokers") && go.text.contains("broker 2");
     run.check("`go` names the broker that was left out, and does not count it", is_honest, &go);
     let in_sync = cluster.wait_for_sync_within(REACTION_MAX).await;
@@ -23,11 +22,10 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
 
     run.step("the firewall is opened, and broker 2 is restarted as it was");
     firewall.open()?;
-    cluster.brokers[2].stop().await?;
-    cluster.brokers[2].start().await?;
+    cluster.brokers[2].restart().await?;
     cluster.check_works().await?;
     cluster.check_health().await;
-    let next = cluster.run_next_with_patience(2, &[]).await?;
+    let next = cluster.run_next_with_patience(2, "").await?;
     run.check("the broker may then be restarted in KRaft mode", next.succeeded(), &next);
     Ok(())
 }

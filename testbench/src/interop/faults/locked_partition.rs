@@ -1,14 +1,14 @@
 //! The controllers may not write one partition's znode, and a broker stops.
 //!
-//! In a large cluster not every partition's access list is read before the takeover, and anyone with the right can change one afterwards.
+//! In a large cluster not every partition's access list is read before the takeover, and anyone with the right can
+//! change one afterwards.
 
 use std::time::Duration;
 
+use cluster::{ClusterFixture as _, ClusterSetup, ScenarioRun, TestCluster, wait_until};
 use controller::failure::Failure;
 use futures::future::try_join_all;
 use store_zk::client::{ZkAcl, ZkAclEntry, ZkOp, ZkPermissions};
-
-use crate::harness::{ClusterSetup, ScenarioRun, TestCluster, wait_until};
 
 const STATE: &str = "/brokers/topics/orders/partitions/1/state";
 
@@ -21,12 +21,12 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let read_only = ZkAclEntry { permissions: ZkPermissions::READ, scheme: "world".into(), id: "anyone".into() };
     replace_access_list(&cluster, ZkAcl::new(vec![read_only])).await?;
     cluster.kill_together(&[1]).await?;
-    let shows_it = async || cluster.operator.run(&["status"]).await.is_ok_and(|it| it.text.contains(STATE));
+    let shows_it = async || cluster.attempt_step("status").await.is_ok_and(|it| it.text.contains(STATE));
     let is_named = wait_until("`status` names the znode", shows_it).await.is_ok();
-    run.check("`status` names the znode", is_named, cluster.operator.run(&["status"]).await?);
+    run.check("`status` names the znode", is_named, cluster.attempt_step("status").await?);
     check_writes(&cluster, 0).await;
 
-    let is_at_longest_pause = async || cluster.operator.read_status().await["attempt"].as_u64() > Some(8);
+    let is_at_longest_pause = async || cluster.read_status().await["attempt"].as_u64() > Some(8);
     wait_until("the controller tries only every ten seconds", is_at_longest_pause).await?;
 
     run.step("it returns, and the other broker is killed");
@@ -38,10 +38,10 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
 
     run.step("the access list is corrected");
     replace_access_list(&cluster, ZkAcl::world_all()).await?;
-    wait_until("dual-write goes on by itself", async || cluster.is_dual_writing().await).await?;
+    cluster.wait_for_dual_write().await?;
     cluster.start_together(&[0]).await?;
     cluster.wait_until_in_sync().await?;
-    let verify = cluster.operator.run(&["verify"]).await?;
+    let verify = cluster.attempt_step("verify").await?;
     run.check("ZooKeeper has what the log has", verify.succeeded(), verify);
     cluster.check_works().await
 }

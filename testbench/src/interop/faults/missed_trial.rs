@@ -1,18 +1,17 @@
 //! A controller is down when a trial ends, and comes back with the trial's log after the others have begun anew.
 
+use cluster::{ClusterFixture as _, ClusterSetup, FIRST_CONTROLLER, ScenarioRun, TestCluster, wait_until};
 use controller::failure::Failure;
 use metadata_core::id::NodeId;
 
-use crate::harness::{ClusterSetup, FIRST_CONTROLLER, ScenarioRun, TestCluster, wait_until};
-
 pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
-    let mut cluster = TestCluster::start(run, ClusterSetup::brokers(1).controllers(3)).await?;
+    let cluster = TestCluster::start(run, ClusterSetup::brokers(1).controllers(3)).await?;
     cluster.fill_topic("orders", &[&[0]], 100).await?;
-    cluster.start_controllers().await?;
+    cluster.migrate("--until controllers").await?;
 
     run.step("a follower is killed during a trial");
-    let trial = cluster.operator.spawn(&["go", "--trial", "5"])?;
-    wait_until("the trial runs", async || cluster.is_dual_writing().await).await?;
+    let trial = cluster.spawn_step("go --trial 5")?;
+    cluster.wait_for_dual_write().await?;
     let follower =
         FIRST_CONTROLLER + i32::from(cluster.find_leading_controller().await == Some(NodeId(FIRST_CONTROLLER)));
     wait_until("it has the copy", async || cluster.read_status_of(follower).await["migration_state"] == "MIGRATION")
@@ -24,8 +23,8 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     run.step("it is started again");
     cluster.controllers.restart(|id| id.0 == follower)?;
     let waiting = cluster.wait_until_controllers_wait_again().await;
-    run.check("it begins anew too", waiting.is_ok(), cluster.operator.run(&["status"]).await?);
-    let go = cluster.operator.run(&["go"]).await?;
-    run.check("the three take over", go.succeeded(), go);
+    run.check("it begins anew too", waiting.is_ok(), cluster.attempt_step("status").await?);
+    let takeover = cluster.attempt("migrate --yes --until takeover").await?;
+    run.check("the three take over", takeover.succeeded(), takeover);
     cluster.check_works().await
 }

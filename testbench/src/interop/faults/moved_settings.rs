@@ -3,14 +3,13 @@
 //! A client asks the same three questions under ZooKeeper's controller, under ours, and under Kafka 4's. The last time
 //! is after the upgrade of `metadata.version`, which makes the controller's `min.insync.replicas` that of the cluster.
 
+use cluster::{
+    ClusterFixture as _, ClusterSetup, REACTION_MAX, ScenarioRun, TestCluster, failed, holds_within, wait_until,
+};
 use controller::failure::Failure;
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::messages::{CreateTopicsRequest, DeleteTopicsRequest};
-
-use crate::harness::{
-    ClusterSetup, REACTION_MAX, ScenarioRun, TestCluster, check_code, holds_within, topic_name, wait_until,
-};
-use crate::interop::lab::failed;
+use testbed::kafka::{check_code, topic_name};
 
 const SETTINGS: [(&str, &str); 4] = [
     ("default.replication.factor", "2"),
@@ -29,52 +28,43 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     cluster.fill_topic("orders", &[&[0, 1]], 100).await?;
     ask_questions(run, &mut cluster, SettingsStage::BeforeGo).await?;
 
+    cluster.migrate("--until controllers").await?;
+    SETTINGS.iter().try_for_each(|(key, _)| cluster.controllers.unset(key))?;
     cluster.start_controllers().await?;
     run.step("go, with a file that lacks the lines");
-    let go = cluster.operator.run(&["go"]).await?;
+    let go = cluster.attempt_step("go").await?;
     let shown = |(key, value): &(&str, &str)| go.text.lines().any(|line| line.trim() == format!("{key}={value}"));
     if run.check("`go` refuses, and shows the lines to add", go.was_refused() && SETTINGS.iter().all(shown), &go) {
-        for (key, value) in SETTINGS {
-            cluster.controllers.settings.set(key, value);
-        }
         cluster.take_over().await?;
     }
     cluster.wait_until_in_sync().await?;
     ask_questions(run, &mut cluster, SettingsStage::AfterGo).await?;
 
-    for id in 0..2 {
-        cluster.move_to_kraft_mode(id, &["--despite-partitions"]).await?;
-    }
+    cluster.migrate("--until brokers --despite-partitions").await?;
     // With another value for one of the other settings the controller would refuse to start.
     run.step("the controller is restarted with another num.partitions");
-    let complete = cluster.controllers.settings.clone();
-    cluster.controllers.settings.set("num.partitions", "1");
-    restart_controllers(&mut cluster).await?;
+
+    cluster.controllers.set("num.partitions", "1")?;
+    restart_controllers(&cluster).await?;
     let is_unhealthy = holds_within(REACTION_MAX, async || matches!(cluster.read_health().await, Some((503, _)))).await;
-    let is_named = cluster.operator.read_status().await["warnings"].to_string().contains("num.partitions=4");
+    let is_named = cluster.read_status().await["warnings"].to_string().contains("num.partitions=4");
     let seen = format!("503: {is_unhealthy}, named: {is_named}");
     run.check("/health is 503, and `status` shows the lines", is_unhealthy && is_named, seen);
-    let finalize = cluster.operator.run(&["finalize", "--dry-run"]).await?;
+    let finalize = cluster.attempt_step("finalize --dry-run").await?;
     run.check("`finalize` refuses", finalize.was_refused() && finalize.text.contains("num.partitions=4"), &finalize);
-    cluster.controllers.settings = complete;
-    restart_controllers(&mut cluster).await?;
-    cluster.operator.require(&["finalize", "--yes"]).await?;
-    // The sample for CI has no Kafka 4.
-    if run.quick {
-        return cluster.check_works().await;
-    }
+    cluster.controllers.set("num.partitions", "4")?;
+    restart_controllers(&cluster).await?;
 
     run.step("hand-over to Kafka 4, and the upgrade of metadata.version");
-    let _controller = cluster.hand_over().await?;
-    cluster.raise_metadata_version().await?;
+    cluster.migrate("").await?;
     cluster.wait_until_in_sync().await?;
     ask_questions(run, &mut cluster, SettingsStage::OnKafka4).await?;
     cluster.check_works().await
 }
 
-async fn restart_controllers(cluster: &mut TestCluster<'_>) -> Result<(), Failure> {
+async fn restart_controllers(cluster: &TestCluster<'_>) -> Result<(), Failure> {
     cluster.start_controllers().await?;
-    wait_until("dual-write runs", async || cluster.is_dual_writing().await).await
+    cluster.wait_for_dual_write().await
 }
 
 #[derive(Clone, Copy)]

@@ -6,32 +6,31 @@
 use std::convert::Infallible;
 use std::time::Duration;
 
+use cluster::{ClusterFixture as _, ClusterSetup, ScenarioRun, TestCluster};
 use controller::failure::Failure;
 use tokio::time::sleep;
-
-use crate::harness::{ClusterSetup, ScenarioRun, TestCluster};
 
 /// The pause between two writes to each partition.
 const WRITE_EVERY: Duration = Duration::from_millis(20);
 
 pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
-    let mut cluster = TestCluster::start(run, ClusterSetup::brokers(2).setting("min.insync.replicas", "2")).await?;
+    let cluster = TestCluster::start(run, ClusterSetup::brokers(2).setting("min.insync.replicas", "2")).await?;
     cluster.fill_topic("orders", &[&[0, 1], &[1, 0]], 100).await?;
-    let former = cluster.zookeeper.read_controller().await.and_then(|id| usize::try_from(id).ok());
+    let former = cluster.zookeeper.read_controller().await;
     let former = former.ok_or_else(|| Failure::failed("no broker is the controller"))?;
-    cluster.start_controllers().await?;
+    cluster.migrate("--until controllers").await?;
 
-    run.step("go, while clients write");
+    run.step("takeover, while clients write");
     let (mut acknowledged, mut refused) = (0, 0);
-    let go = tokio::select! {
-        go = cluster.operator.run(&["go"]) => go?,
+    let takeover = tokio::select! {
+        takeover = cluster.attempt("migrate --yes --until takeover") => takeover?,
         never = keep_writing(&cluster, &mut acknowledged, &mut refused) => match never {},
     };
-    run.check("the takeover is proved", go.succeeded(), &go);
+    run.check("the takeover is proved", takeover.succeeded(), &takeover);
     let counts = format_args!("{refused} refused, {acknowledged} acknowledged");
     run.check("no write is refused for too few replicas", refused == 0 && acknowledged > 0, counts);
 
-    cluster.move_to_kraft_mode(former, &["--despite-partitions"]).await?;
+    cluster.migrate_broker(former, "--despite-partitions").await?;
     let topics = cluster.zookeeper.list_children("/brokers/topics").await?;
     run.check("the proof leaves no topic behind", topics == ["orders"], topics.join(", "));
     cluster.check_works().await

@@ -1,13 +1,13 @@
 //! The traps beside brokers of Kafka 2.8 (`docs/guides/old-releases.md`).
 
+use cluster::{ClusterFixture as _, ClusterSetup, REACTION_MAX, ScenarioRun, TestCluster, holds_within, wait_until};
 use controller::failure::Failure;
 use kafka_protocol::messages::AlterReplicaLogDirsRequest;
 use kafka_protocol::messages::alter_replica_log_dirs_request::{AlterReplicaLogDir, AlterReplicaLogDirTopic};
 use metadata_core::shell_command;
+use testbed::kafka::{OffsetLedger, TestedRelease, topic_name};
 
 use super::unanswered_rollback::fetch_producer_ids;
-use crate::harness::{ClusterSetup, REACTION_MAX, ScenarioRun, TestCluster, holds_within, topic_name, wait_until};
-use crate::kafka::{OffsetLedger, TestedRelease};
 
 const OFFSETS: &str = "__consumer_offsets";
 
@@ -15,8 +15,8 @@ fn two_old_brokers() -> ClusterSetup {
     ClusterSetup::brokers(2).release(TestedRelease::V2_8)
 }
 
-/// Kafka 4.1 and later write committed offsets in a format that coordinators before 3.4.1 can't read. They then serve the group as if it
-/// had none.
+/// Kafka 4.1 and later write committed offsets in a format that coordinators before 3.4.1 can't read. They then serve
+/// the group as if it had none.
 pub(super) async fn run_with_offsets(run: &ScenarioRun) -> Result<(), Failure> {
     let setup =
         two_old_brokers().setting("offsets.topic.num.partitions", "1").setting("offsets.topic.replication.factor", "2");
@@ -24,9 +24,8 @@ pub(super) async fn run_with_offsets(run: &ScenarioRun) -> Result<(), Failure> {
     cluster.fill_topic("orders", &[&[0, 1]], 100).await?;
     cluster.client.create_topic(0, OFFSETS, &[&[0, 1]]).await?;
     let mut ledger = OffsetLedger::new(cluster.brokers.iter().map(|it| it.address.clone()).collect(), "orders");
-    cluster.take_over().await?;
-    cluster.move_to_kraft_mode(0, &[]).await?;
-    let lost = commit_and_hand_back(&mut cluster, &mut ledger).await?;
+    cluster.migrate_broker(0, "").await?;
+    let lost = commit_and_hand_back(&cluster, &mut ledger).await?;
     run.check(
         "the old coordinator has the offset that the new one has written",
         lost.is_empty(),
@@ -41,13 +40,14 @@ pub(super) async fn run_with_offsets(run: &ScenarioRun) -> Result<(), Failure> {
     run.step("the same with an agent that leaves the format of offsets alone");
     cluster.brokers[0].stop().await?;
     let libs = cluster.brokers[0].kraft_mode_release.folder().join("lib");
-    let agent = run.lab.agent_folder(TestedRelease::V4);
+    cluster.brokers[0].build_agent()?;
+    let agent = cluster.brokers[0].agent_folder();
     run.run_shell(
         &shell_command!("cd {} && sed -i '/agent.writeOlderOffsets/d' Agent.java && sh build.sh {}", agent, libs)
             .to_string(),
     )?;
     cluster.brokers[0].start_in_kraft_mode().await?;
-    let lost = commit_and_hand_back(&mut cluster, &mut ledger).await?;
+    let lost = commit_and_hand_back(&cluster, &mut ledger).await?;
     run.check(
         "then the offset is lost, so this scenario can fail",
         !lost.is_empty(),
@@ -57,10 +57,7 @@ pub(super) async fn run_with_offsets(run: &ScenarioRun) -> Result<(), Failure> {
 }
 
 /// Commits at broker 0, stops that, and returns what broker 1 lacks.
-async fn commit_and_hand_back(
-    cluster: &mut TestCluster<'_>,
-    ledger: &mut OffsetLedger,
-) -> Result<Vec<String>, Failure> {
+async fn commit_and_hand_back(cluster: &TestCluster<'_>, ledger: &mut OffsetLedger) -> Result<Vec<String>, Failure> {
     cluster.elect_preferred_leader(OFFSETS, 0).await?;
     wait_until("the new broker acknowledges a commit", async || ledger.commit("billing", 0).await == Ok(0)).await?;
     cluster.run.step("the new broker stops, and the old one becomes the coordinator");
@@ -77,10 +74,10 @@ async fn commit_and_hand_back(
     Ok(lost)
 }
 
-/// With protocol 2.8 a broker takes its producer ids from ZooKeeper, without its controller. If the log hands out the same ones, Kafka
-/// drops the messages of one of two producers as duplicates.
+/// With protocol 2.8 a broker takes its producer ids from ZooKeeper, without its controller. If the log hands out the
+/// same ones, Kafka drops the messages of one of two producers as duplicates.
 pub(super) async fn run_with_producer_ids(run: &ScenarioRun) -> Result<(), Failure> {
-    let mut cluster = TestCluster::start(run, two_old_brokers()).await?;
+    let cluster = TestCluster::start(run, two_old_brokers()).await?;
     cluster.fill_topic("orders", &[&[0, 1]], 100).await?;
     let mut seen = std::collections::BTreeSet::new();
     let mut check = async |cluster: &TestCluster<'_>, when: &str| {
@@ -96,25 +93,15 @@ pub(super) async fn run_with_producer_ids(run: &ScenarioRun) -> Result<(), Failu
         Ok::<_, Failure>(())
     };
     check(&cluster, "on ZooKeeper").await?;
-    cluster.take_over().await?;
-    cluster.move_to_kraft_mode(0, &[]).await?;
+    cluster.migrate_broker(0, "").await?;
     check(&cluster, "half-way").await?;
 
-    run.step("the way back");
-    cluster.brokers[0].stop().await?;
-    cluster.brokers[0].forget_metadata()?;
-    cluster.brokers[0].start().await?;
-    cluster.wait_until_in_sync().await?;
-    cluster.operator.require(&["rollback"]).await?;
+    cluster.roll_back().await?;
     check(&cluster, "after the rollback").await?;
 
-    cluster.controllers.kill();
-    run.run_shell(&shell_command!("rm -r {}/controller-*/", cluster.controllers.folder).to_string())?;
-    cluster.take_over().await?;
-    cluster.move_to_kraft_mode(0, &[]).await?;
+    cluster.migrate_broker(0, "").await?;
     check(&cluster, "in a second migration").await?;
-    cluster.move_to_kraft_mode(1, &[]).await?;
-    cluster.operator.require(&["finalize", "--yes"]).await?;
+    cluster.migrate("--until finalize").await?;
     check(&cluster, "after the finalization").await?;
     cluster.check_works().await
 }
@@ -132,7 +119,7 @@ pub(super) async fn run_without_agent(run: &ScenarioRun) -> Result<(), Failure> 
         format_args!("{lacking} lack it"),
     );
 
-    let next = cluster.run_next_with_patience(0, &[]).await?;
+    let next = cluster.run_next_with_patience(0, "").await?;
     run.check("`next` names the agent", next.succeeded() && next.text.contains("zk2kraft tool agent"), &next);
     cluster.brokers[0].stop().await?;
     let log = run.run_shell("cat broker-0.log")?;
@@ -147,7 +134,7 @@ pub(super) async fn run_without_agent(run: &ScenarioRun) -> Result<(), Failure> 
     cluster.brokers[0].launch_release(&plain, Some(file))?;
     const REASON: &str = "was started without the Java agent";
     let is_logged = holds_within(2 * REACTION_MAX, async || cluster.controllers.has_logged(REASON)).await;
-    let wait = cluster.operator.run(&["wait", "--broker", "0", "--within", "2"]).await?;
+    let wait = cluster.attempt_step("wait --broker 0 --within 2").await?;
     run.check(
         "the controller's log and `wait` say why it is turned away",
         is_logged && wait.text.contains(REASON),
@@ -171,9 +158,9 @@ pub(super) async fn run_without_agent(run: &ScenarioRun) -> Result<(), Failure> 
     cluster.brokers[0].forget_metadata()?;
     cluster.brokers[0].start().await?;
     cluster.wait_until_in_sync().await?;
-    cluster.move_to_kraft_mode(0, &[]).await?;
-    cluster.move_to_kraft_mode(1, &[]).await?;
-    cluster.operator.require(&["finalize", "--yes"]).await?;
+    cluster.migrate_broker_by_steps(0, "").await?;
+    cluster.migrate_broker_by_steps(1, "").await?;
+    cluster.require_step("finalize --yes").await?;
     run.step("after the finalization it starts without the agent");
     cluster.brokers[0].stop().await?;
     let file = cluster.brokers[0].kraft_mode_file();
@@ -184,7 +171,7 @@ pub(super) async fn run_without_agent(run: &ScenarioRun) -> Result<(), Failure> 
 
 /// Kafka 2.8 moves a replica to another disk without its `partition.metadata`. Kafka 4 would set that replica aside.
 pub(super) async fn run_with_moved_replica(run: &ScenarioRun) -> Result<(), Failure> {
-    let mut cluster = TestCluster::start(run, two_old_brokers().log_dirs(2)).await?;
+    let cluster = TestCluster::start(run, two_old_brokers().log_dirs(2)).await?;
     cluster.fill_topic("single", &[&[0]], 100).await?;
     cluster.take_over().await?;
     run.step("the only replica is moved to the broker's other disk");
@@ -194,11 +181,12 @@ pub(super) async fn run_with_moved_replica(run: &ScenarioRun) -> Result<(), Fail
     let target = AlterReplicaLogDir::default().with_path(disk.display().to_string().into()).with_topics(vec![topic]);
     cluster.client.ask(0, &AlterReplicaLogDirsRequest::default().with_dirs(vec![target]), 1).await?;
     wait_until("it is there", async || disk.join("single-0").exists() && !before.exists()).await?;
-    let next = cluster.run_next(0, &["--despite-partitions"]).await?;
+    let next = cluster.run_next(0, "--despite-partitions").await?;
     run.check("`next` refuses, and names the replica", next.was_refused() && next.text.contains("single-0"), &next);
 
     run.step("the controller is restarted, as the refusal advises");
     cluster.start_controllers().await?;
-    cluster.move_to_kraft_mode(0, &["--despite-partitions"]).await?;
+    wait_until("the replica has its id again", async || disk.join("single-0/partition.metadata").exists()).await?;
+    cluster.migrate_broker(0, "--despite-partitions").await?;
     cluster.check_works().await
 }

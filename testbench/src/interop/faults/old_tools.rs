@@ -1,13 +1,12 @@
 //! Tools from before Kafka 3.0 write their requests into ZooKeeper while our controllers govern.
 //!
-//! They get no answer, and expect the controller to watch these znodes. Ours creates a topic that is written this way. It
-//! carries out none of the other requests, so it must name each, and not let ZooKeeper go while one is left.
+//! They get no answer, and expect the controller to watch these znodes. Ours creates a topic that is written this way.
+//! It carries out none of the other requests, so it must name each, and not let ZooKeeper go while one is left.
 
+use cluster::{ClusterFixture as _, ClusterSetup, REACTION_MAX, ScenarioRun, TestCluster, holds_within, wait_until};
 use controller::failure::Failure;
 use serde_json::{Value, json};
 use store_zk::client::{ZkAcl, ZkOp};
-
-use crate::harness::{ClusterSetup, REACTION_MAX, ScenarioRun, TestCluster, holds_within, wait_until};
 
 const DELETION: &str = "/admin/delete_topics/doomed";
 const IGNORED_DELETION: &str = "/admin/delete_topics/doomed:ignored";
@@ -16,10 +15,10 @@ const ELECTION: &str = "/admin/preferred_replica_election";
 const GROWN: &str = "/brokers/topics/grown";
 
 /// The brokers still run in ZooKeeper mode, which must not be the reason for a refusal.
-const FINALIZE: [&str; 3] = ["finalize", "--dry-run", "--despite-brokers"];
+const FINALIZE: &str = "finalize --dry-run --despite-brokers";
 
 pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
-    let mut cluster = TestCluster::start(run, ClusterSetup::brokers(2)).await?;
+    let cluster = TestCluster::start(run, ClusterSetup::brokers(2)).await?;
     for topic in ["doomed", "moved", "grown"] {
         cluster.fill_topic(topic, &[&[0, 1]], 100).await?;
     }
@@ -52,7 +51,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let changed: Vec<_> = after.iter().filter(|it| it.topic != "created" && !before.contains(it)).collect();
     let is_unchanged = changed.is_empty() && before.iter().all(|it| after.contains(it));
     run.check("none of them is half carried out", is_unchanged, format_args!("{} partitions differ", changed.len()));
-    let finalize = cluster.operator.run(&FINALIZE).await?;
+    let finalize = cluster.attempt_step(FINALIZE).await?;
     let names_them = finalize.was_refused() && all.iter().all(|path| finalize.text.contains(path));
     run.check("`finalize` refuses, and names them", names_them, &finalize);
 
@@ -61,16 +60,16 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
         .zookeeper
         .write([IGNORED_DELETION, ELECTION, REASSIGNMENT].map(|path| ZkOp::delete(path, None)).into())
         .await?;
-    cluster.operator.require(&["verify", "--mend"]).await?;
+    cluster.require_step("verify --mend").await?;
     check_ignored(run, &cluster, "`status` no longer names them", &[]).await;
-    let finalize = cluster.operator.run(&FINALIZE).await?;
+    let finalize = cluster.attempt_step(FINALIZE).await?;
     run.check("`finalize` no longer refuses", finalize.succeeded(), &finalize);
     cluster.check_works().await
 }
 
 /// The role goes back without `rollback`, as in "Without a data directory" of `docs/guides/going-back.md`.
 pub(super) async fn run_with_rollback_by_hand(run: &ScenarioRun) -> Result<(), Failure> {
-    let mut cluster = TestCluster::start(run, ClusterSetup::brokers(2)).await?;
+    let cluster = TestCluster::start(run, ClusterSetup::brokers(2)).await?;
     cluster.fill_topic("doomed", &[&[0, 1]], 100).await?;
     cluster.take_over().await?;
     run.step("an old tool deletes the topic, and clients go on writing to it");
@@ -91,7 +90,7 @@ pub(super) async fn run_with_rollback_by_hand(run: &ScenarioRun) -> Result<(), F
 async fn check_ignored(run: &ScenarioRun, cluster: &TestCluster<'_>, promise: &str, expected: &[&str]) {
     let mut listed = Vec::new();
     let is_listed = holds_within(REACTION_MAX, async || {
-        let status = cluster.operator.read_status().await;
+        let status = cluster.read_status().await;
         let requests = status["ignored_requests"].as_array().into_iter().flatten();
         listed = requests.filter_map(|request| request["path"].as_str()).map(str::to_owned).collect();
         listed.sort();

@@ -3,19 +3,18 @@
 //! An operator who reads from the first command that the brokers have their own controller again stops ours, and leaves
 //! the cluster without any.
 
+use cluster::{ClusterFixture as _, ClusterSetup, FIRST_CONTROLLER, ScenarioRun, TestCluster};
 use controller::failure::Failure;
 
-use crate::harness::{ClusterSetup, FIRST_CONTROLLER, ScenarioRun, TestCluster, wait_until};
-
 pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
-    let mut cluster = TestCluster::start(run, ClusterSetup::brokers(1)).await?;
+    let cluster = TestCluster::start(run, ClusterSetup::brokers(1)).await?;
     cluster.fill_topic("orders", &[&[0]], 100).await?;
-    cluster.start_controllers().await?;
+    cluster.migrate("--until controllers").await?;
 
     run.step("go --trial, and go");
-    let trial = cluster.operator.spawn(&["go", "--trial", "300"])?;
-    wait_until("the trial runs", async || cluster.is_dual_writing().await).await?;
-    let go = cluster.operator.run(&["go"]).await?;
+    let trial = cluster.spawn_step("go --trial 300")?;
+    cluster.wait_for_dual_write().await?;
+    let go = cluster.attempt_step("go").await?;
     let trial = trial.finish().await?;
     let is_ours = cluster.zookeeper.read_controller().await == Some(FIRST_CONTROLLER);
     run.check("the second command succeeds, and our controller keeps the role", go.succeeded() && is_ours, &go);

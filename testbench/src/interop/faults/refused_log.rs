@@ -2,10 +2,9 @@
 
 use std::time::Duration;
 
+use cluster::{ClusterFixture as _, ClusterSetup, ScenarioRun, TestCluster};
 use controller::failure::Failure;
 use kafka_config::kraft_mode::STANDARD_AUTHORIZER;
-
-use crate::harness::{ClusterSetup, ScenarioRun, TestCluster};
 
 /// A broker that treats a refusal as fatal has ended within this time.
 const REFUSED_FOR: Duration = Duration::from_secs(20);
@@ -13,20 +12,18 @@ const REFUSED_FOR: Duration = Duration::from_secs(20);
 pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let mut cluster = TestCluster::start(run, ClusterSetup::brokers(1)).await?;
     cluster.fill_topic("orders", &[&[0]], 100).await?;
-    cluster.take_over().await?;
-    cluster.move_to_kraft_mode(0, &["--despite-partitions"]).await?;
-    cluster.operator.require(&["finalize", "--yes"]).await?;
+    cluster.migrate("--until finalize --despite-partitions").await?;
 
     run.step("the controller starts with an authorizer, and the broker is no super user");
-    cluster.controllers.settings.set("authorizer.class.name", STANDARD_AUTHORIZER);
-    cluster.controllers.settings.set("super.users", "User:somebody-else");
+    cluster.controllers.set("authorizer.class.name", STANDARD_AUTHORIZER)?;
+    cluster.controllers.set("super.users", "User:somebody-else")?;
     cluster.start_controllers().await?;
     cluster.brokers[0].wait_for_log("CLUSTER_AUTHORIZATION_FAILED").await?;
     tokio::time::sleep(REFUSED_FOR).await;
 
     run.step("the mistake is corrected");
-    cluster.controllers.settings.set("super.users", "User:ANONYMOUS");
-    cluster.controllers.settings.set("zk2kraft.accept.super.users", "true");
+    cluster.controllers.set("super.users", "User:ANONYMOUS")?;
+    cluster.controllers.set("zk2kraft.accept.super.users", "true")?;
     cluster.start_controllers().await?;
     cluster.check_works().await
 }

@@ -1,32 +1,30 @@
-//! A script revokes a right and grants it again through a broker in ZooKeeper mode, and then revokes another one. Meanwhile a
-//! broker in KRaft mode pauses, so it reads all three changes at once.
+//! A script revokes a right and grants it again through a broker in ZooKeeper mode, and then revokes another one.
+//! Meanwhile a broker in KRaft mode pauses, so it reads all three changes at once.
 //!
-//! If the first right returns with its old id, that broker's authorizer fails on the duplicate, and keeps the second right.
+//! If the first right returns with its old id, that broker's authorizer fails on the duplicate, and keeps the second
+//! right.
 
+use cluster::{
+    ClusterFixture as _, ClusterSetup, REACTION_MAX, ScenarioRun, TestCluster, failed, holds_within, wait_until,
+};
 use controller::failure::Failure;
 use kafka_protocol::messages::create_acls_request::AclCreation;
 use kafka_protocol::messages::delete_acls_request::DeleteAclsFilter;
 use kafka_protocol::messages::{CreateAclsRequest, DeleteAclsRequest};
 use kafka_protocol::protocol::StrBytes;
+use testbed::kafka::acl::{ALLOW, ANY, LITERAL, READ, TOPIC, describe_all};
 use tokio::time::{Duration, sleep};
-
-use crate::harness::{ClusterSetup, REACTION_MAX, ScenarioRun, TestCluster, holds_within, wait_until};
-use crate::interop::lab::failed;
-use crate::kafka::acl::{ALLOW, ANY, LITERAL, READ, TOPIC, describe_all};
 
 /// Longer than a fetch waits, and than the log takes to follow ZooKeeper.
 const MOMENT: Duration = Duration::from_millis(700);
 
 pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let setup = ClusterSetup::brokers(2)
-        .setting("authorizer.class.name", "kafka.security.authorizer.AclAuthorizer")
-        .setting("super.users", "User:ANONYMOUS")
-        .controller_setting("zk2kraft.accept.super.users", "true")
-        .controller_setting("listener.security.protocol.map", "CONTROLLER:PLAINTEXT");
-    let mut cluster = TestCluster::start(run, setup).await?;
+        .broker_setting("authorizer.class.name", "kafka.security.authorizer.AclAuthorizer")
+        .broker_setting("super.users", "User:ANONYMOUS");
+    let cluster = TestCluster::start(run, setup).await?;
     cluster.fill_topic("orders", &[&[0, 1], &[1, 0]], 10).await?;
-    cluster.take_over().await?;
-    cluster.move_to_kraft_mode(0, &[]).await?;
+    cluster.migrate_broker(0, "").await?;
     // More than one, because the broker applies them in the order of a hash table.
     let (kept, revoked) = (users("kept", 8), users("revoked", 8));
     grant(&cluster, &[kept.clone(), revoked.clone()].concat()).await?;

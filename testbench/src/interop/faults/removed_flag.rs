@@ -5,9 +5,8 @@
 
 use std::time::Duration;
 
+use cluster::{ClusterFixture as _, ClusterSetup, ScenarioRun, TestCluster, holds_within};
 use controller::failure::Failure;
-
-use crate::harness::{ClusterSetup, ScenarioRun, TestCluster, holds_within};
 
 /// The controllers announce a finalization a minute before.
 const DECIDED_WITHIN: Duration = Duration::from_secs(100);
@@ -15,24 +14,23 @@ const DECIDED_WITHIN: Duration = Duration::from_secs(100);
 pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let mut cluster = TestCluster::start(run, ClusterSetup::brokers(1).setting("num.partitions", "4")).await?;
     cluster.fill_topic("orders", &[&[0]], 100).await?;
-    cluster.take_over().await?;
-    cluster.move_to_kraft_mode(0, &["--despite-partitions"]).await?;
+    cluster.migrate_broker(0, "--despite-partitions").await?;
 
     run.step("the controller is stopped, and `finalize` runs without it");
     cluster.controllers.kill();
     let file = cluster.controllers.file().display().to_string();
-    let finalize = cluster.operator.run(&["finalize", "--yes", "--zookeeper-config", &file]).await?;
+    let finalize = cluster.attempt_step(&format!("finalize --yes --zookeeper-config {file}")).await?;
     if !run.check("`finalize` refuses, because it can't ask the brokers", finalize.was_refused(), &finalize) {
         return Ok(());
     }
 
     run.step("the controller starts without the flag, and with another num.partitions");
-    cluster.controllers.settings.set("zookeeper.metadata.migration.enable", "false");
-    cluster.controllers.settings.set("num.partitions", "1");
+    cluster.controllers.set("zookeeper.metadata.migration.enable", "false")?;
+    cluster.controllers.set("num.partitions", "1")?;
     cluster.start_controllers().await?;
-    let mut status = cluster.operator.read_status().await;
+    let mut status = cluster.read_status().await;
     holds_within(DECIDED_WITHIN, async || {
-        status = cluster.operator.read_status().await;
+        status = cluster.read_status().await;
         status["zookeeper_may_go"] == true || status["reason"].to_string().contains("num.partitions")
     })
     .await;
@@ -40,10 +38,9 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     run.check("it does not finalize, and `status` has the line to add", is_refused, &status["reason"]);
 
     run.step("the line is added");
-    cluster.controllers.settings.set("num.partitions", "4");
+    cluster.controllers.set("num.partitions", "4")?;
     cluster.start_controllers().await?;
-    let is_finalized =
-        holds_within(DECIDED_WITHIN, async || cluster.operator.read_status().await["zookeeper_may_go"] == true);
-    run.check("it finalizes by itself", is_finalized.await, &cluster.operator.read_status().await["migration_state"]);
+    let is_finalized = holds_within(DECIDED_WITHIN, async || cluster.read_status().await["zookeeper_may_go"] == true);
+    run.check("it finalizes by itself", is_finalized.await, &cluster.read_status().await["migration_state"]);
     cluster.check_works().await
 }

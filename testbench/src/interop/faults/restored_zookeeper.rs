@@ -1,24 +1,23 @@
 //! ZooKeeper is restored from a backup that was made before a right was revoked. All controllers lose power the
 //! moment that the revocation is acknowledged, and the one that has led stays down at first.
 //!
-//! Brokers in ZooKeeper mode write access control entries to ZooKeeper themselves, so the log follows what it finds there.
-//! It must not follow a ZooKeeper that has gone back in time, or the revoked right returns.
+//! Brokers in ZooKeeper mode write access control entries to ZooKeeper themselves, so the log follows what it finds
+//! there. It must not follow a ZooKeeper that has gone back in time, or the revoked right returns.
 
 use std::fs;
 use std::time::Duration;
 
+use cluster::{
+    ClusterFixture as _, ClusterSetup, REACTION_MAX, ScenarioRun, TestCluster, failed, holds_within, wait_until,
+};
 use controller::failure::Failure;
-use kafka_config::kraft_mode::STANDARD_AUTHORIZER;
 use kafka_protocol::messages::create_acls_request::AclCreation;
 use kafka_protocol::messages::delete_acls_request::DeleteAclsFilter;
 use kafka_protocol::messages::{CreateAclsRequest, DeleteAclsRequest, DescribeAclsRequest};
 use kafka_protocol::protocol::StrBytes;
+use testbed::files::copy_folder;
+use testbed::kafka::acl::{ALLOW, LITERAL, READ, TOPIC};
 use tokio::time::sleep;
-
-use crate::files::copy_folder;
-use crate::harness::{ClusterSetup, REACTION_MAX, ScenarioRun, TestCluster, holds_within, wait_until};
-use crate::interop::lab::failed;
-use crate::kafka::acl::{ALLOW, LITERAL, READ, TOPIC};
 
 /// Long enough for the controllers to have nothing left to save.
 const QUIET_FOR: Duration = Duration::from_secs(2);
@@ -32,27 +31,24 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let setup = ClusterSetup::brokers(1)
         .controllers(3)
         .broker_setting("authorizer.class.name", "kafka.security.authorizer.AclAuthorizer")
-        .controller_setting("authorizer.class.name", STANDARD_AUTHORIZER)
-        .setting("super.users", "User:ANONYMOUS")
-        .controller_setting("zk2kraft.accept.super.users", "true");
+        .broker_setting("super.users", "User:ANONYMOUS");
     let mut cluster = TestCluster::start(run, setup).await?;
     cluster.fill_topic("payments", &[&[0]], 100).await?;
     grant(&cluster, PRINCIPAL).await?;
     wait_until("the right is granted", async || is_granted_by_broker(&cluster).await == Some(true)).await?;
-    cluster.take_over().await?;
+
     // A broker in ZooKeeper mode could not connect to a ZooKeeper that is older than what it has seen.
-    cluster.move_to_kraft_mode(0, &["--despite-partitions"]).await?;
+    cluster.migrate_broker(0, "--despite-partitions").await?;
 
     run.step("ZooKeeper is backed up, and then the right is revoked");
     let (data, backup) = (cluster.zookeeper.server.folder().join("data/version-2"), run.folder.join("backup"));
-    let leader = cluster.find_leading_controller().await.ok_or_else(|| Failure::failed("no controller leads"))?;
+    let leader = cluster.require_leader().await?;
     sleep(QUIET_FOR).await;
     // Right after another change, controllers are in no hurry to save what ZooKeeper has confirmed.
     grant(&cluster, "User:alice").await?;
     copy_folder(&data, &backup).map_err(Failure::unwritten(&backup))?;
     revoke(&cluster).await?;
-    let all: Vec<_> = cluster.controllers.voters.0.keys().copied().collect();
-    all.iter().try_for_each(|id| cluster.controllers.signal(*id, "KILL"))?;
+    cluster.controllers.ids().try_for_each(|id| cluster.controllers.signal(id, "KILL"))?;
     check_revoked(run, "the right is revoked in ZooKeeper", is_granted_in_zookeeper(&cluster).await);
 
     run.step("the controllers have died, and ZooKeeper is restored");
@@ -64,25 +60,24 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     restarted.map_err(|error| Failure::failed("ZooKeeper does not start again").because(&error))?;
     cluster.controllers.restart(|id| id != leader)?;
     let is_named = holds_within(REACTION_MAX, async || {
-        cluster.is_dual_writing().await
-            && cluster.operator.read_status().await["warnings"].to_string().contains("back in time")
+        cluster.is_dual_writing().await && cluster.read_status().await["warnings"].to_string().contains("back in time")
     })
     .await;
-    let warnings = cluster.operator.read_status().await["warnings"].to_string();
+    let warnings = cluster.read_status().await["warnings"].to_string();
     run.check("`status` says that ZooKeeper went back in time", is_named, format_args!("warnings {warnings}"));
     cluster.controllers.restart(|id| id == leader)?;
-    let verify = cluster.operator.run(&["verify"]).await?;
+    let verify = cluster.attempt_step("verify").await?;
     run.check("`verify` names the difference", !verify.succeeded() && verify.text.contains("payments"), &verify);
-    let finalize = cluster.operator.run(&["finalize", "--dry-run"]).await?;
+    let finalize = cluster.attempt_step("finalize --dry-run").await?;
     run.check("`finalize` refuses", finalize.was_refused(), &finalize);
     check_revoked(run, "the broker does not grant the right again", is_granted_by_broker(&cluster).await);
 
     if is_named {
         run.step("verify --mend, as the warning advises");
-        cluster.operator.require(&["verify", "--mend"]).await?;
+        cluster.require_step("verify --mend").await?;
         check_revoked(run, "the right is revoked in ZooKeeper again", is_granted_in_zookeeper(&cluster).await);
         cluster.check_health().await;
-        let finalize = cluster.operator.run(&["finalize", "--yes"]).await?;
+        let finalize = cluster.attempt("migrate --yes --until finalize").await?;
         run.check("the migration can be finalized", finalize.succeeded(), &finalize);
         check_revoked(run, "the right stays revoked", is_granted_by_broker(&cluster).await);
     }

@@ -1,21 +1,20 @@
 //! The controllers are cut off from ZooKeeper, and an operator removes `/controller` to get a controller again.
 //!
-//! Meanwhile a follower has dropped out of an ISR, which ZooKeeper does not know. The broker that becomes the controller
-//! makes it the leader, and later moves the partition on to a broker that the log has in its ISR. So ZooKeeper's last
-//! state looks harmless, but only the broker in KRaft mode still has the messages of that time.
+//! Meanwhile a follower has dropped out of an ISR, which ZooKeeper does not know. The broker that becomes the
+//! controller makes it the leader, and later moves the partition on to a broker that the log has in its ISR. So
+//! ZooKeeper's last state looks harmless, but only the broker in KRaft mode still has the messages of that time.
 
+use cluster::{
+    ClusterFixture as _, ClusterSetup, REACTION_MAX, ScenarioRun, TestCluster, failed, holds_within, wait_until,
+};
 use controller::failure::Failure;
-
-use crate::files::copy_folder;
-use crate::harness::{ClusterSetup, REACTION_MAX, ScenarioRun, TestCluster, holds_within, wait_until};
-use crate::interop::lab::failed;
+use testbed::files::copy_folder;
 
 pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let mut cluster =
         TestCluster::start(run, ClusterSetup::brokers(3).broker_setting("replica.lag.time.max.ms", "4000")).await?;
     cluster.fill_topic("orders", &[&[0, 2, 1]], 100).await?;
-    cluster.take_over().await?;
-    cluster.move_to_kraft_mode(0, &[]).await?;
+    cluster.migrate_broker(0, "").await?;
     cluster.elect_preferred_leader("orders", 0).await?;
 
     run.step("the controller loses ZooKeeper, and broker 2 drops out of the ISR");
@@ -31,20 +30,18 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     cluster.zookeeper.delete_controller().await?;
     wait_until("broker 2 leads", async || read_leader(&cluster).await == Some(2)).await?;
     cluster.client.write(1, "orders", 0, 50).await?;
-    cluster.brokers[2].stop().await?;
-    cluster.brokers[2].start().await?;
+    cluster.brokers[2].restart().await?;
     wait_until("broker 1 leads", async || read_leader(&cluster).await == Some(1)).await?;
     cluster.brokers[0].signal("CONT")?;
     cluster.controllers.link.heal();
 
-    overrule(run, &mut cluster, "orders-0 (broker 0 in the log, broker 1 in ZooKeeper)").await
+    overrule(run, &cluster, "orders-0 (broker 0 in the log, broker 1 in ZooKeeper)").await
 }
 
 /// The same, where each side creates a topic of the same name, on a broker of its own.
 pub(super) async fn run_with_twin_topics(run: &ScenarioRun) -> Result<(), Failure> {
     let mut cluster = TestCluster::start(run, ClusterSetup::brokers(2)).await?;
-    cluster.take_over().await?;
-    cluster.move_to_kraft_mode(0, &[]).await?;
+    cluster.migrate_broker(0, "").await?;
 
     run.step("the controller loses ZooKeeper, and creates a topic on broker 0");
     cluster.controllers.link.cut();
@@ -61,7 +58,7 @@ pub(super) async fn run_with_twin_topics(run: &ScenarioRun) -> Result<(), Failur
     cluster.client.write(1, "orders", 0, 50).await?;
     cluster.controllers.link.heal();
 
-    overrule(run, &mut cluster, "every partition of orders").await
+    overrule(run, &cluster, "every partition of orders").await
 }
 
 /// Each side raises the leader epoch once, so the follower finds nothing to truncate.
@@ -69,9 +66,8 @@ pub(super) async fn run_with_same_epoch(run: &ScenarioRun) -> Result<(), Failure
     let setup = ClusterSetup::brokers(2).setting("auto.leader.rebalance.enable", "false");
     let mut cluster = TestCluster::start(run, setup).await?;
     cluster.fill_topic("orders", &[&[0, 1]], 100).await?;
-    cluster.take_over().await?;
-    cluster.move_to_kraft_mode(0, &[]).await?;
-    cluster.operator.require(&["verify"]).await?;
+    cluster.migrate_broker(0, "").await?;
+    cluster.require_step("verify").await?;
 
     run.step("the controller loses ZooKeeper, and broker 1, which leads, stops");
     cluster.controllers.link.cut();
@@ -96,7 +92,7 @@ pub(super) async fn run_with_same_epoch(run: &ScenarioRun) -> Result<(), Failure
         format_args!("{epochs:?}"),
     );
 
-    overrule(run, &mut cluster, "orders-0 (broker 0 in the log, broker 1 in ZooKeeper)").await?;
+    overrule(run, &cluster, "orders-0 (broker 0 in the log, broker 1 in ZooKeeper)").await?;
     run.step("the broker of the other side leads");
     cluster.elect_preferred_leader("orders", 0).await?;
     cluster.check_works().await
@@ -104,10 +100,10 @@ pub(super) async fn run_with_same_epoch(run: &ScenarioRun) -> Result<(), Failure
 
 /// The partition moves to broker 0, and the other controller gives it back to broker 1 without any write to its znodes.
 pub(super) async fn run_with_unseen_reassignment(run: &ScenarioRun) -> Result<(), Failure> {
-    let mut cluster = TestCluster::start(run, ClusterSetup::brokers(2)).await?;
+    let cluster = TestCluster::start(run, ClusterSetup::brokers(2)).await?;
     cluster.fill_topic("orders", &[&[1]], 100).await?;
     cluster.take_over().await?;
-    cluster.operator.require(&["verify"]).await?;
+    cluster.require_step("verify").await?;
 
     run.step("the controller loses ZooKeeper, and moves the partition to broker 0");
     cluster.controllers.link.cut();
@@ -122,11 +118,11 @@ pub(super) async fn run_with_unseen_reassignment(run: &ScenarioRun) -> Result<()
     cluster.client.write(1, "orders", 0, 30).await?;
     cluster.controllers.link.heal();
 
-    overrule(run, &mut cluster, "orders-0 (broker 0 in the log, broker 1 in ZooKeeper)").await
+    overrule(run, &cluster, "orders-0 (broker 0 in the log, broker 1 in ZooKeeper)").await
 }
 
 /// Follows the advice for `orders-0`, of which brokers 0 and 1 each have messages that the other lacks.
-async fn overrule(run: &ScenarioRun, cluster: &mut TestCluster<'_>, named_as: &str) -> Result<(), Failure> {
+async fn overrule(run: &ScenarioRun, cluster: &TestCluster<'_>, named_as: &str) -> Result<(), Failure> {
     run.step("the controller starts with --overrule-zk-governed");
     let codes = exit_codes_with(cluster, &["--overrule-zk-governed"]).await?;
     let is_named = cluster.controllers.has_logged(named_as);
@@ -145,7 +141,7 @@ async fn overrule(run: &ScenarioRun, cluster: &mut TestCluster<'_>, named_as: &s
         copy_folder(&broker.find_replica_dir("orders-0")?, copy).map_err(Failure::unwritten(copy))?;
     }
     cluster.controllers.launch(&["--overrule-zk-governed", "--despite-loss"])?;
-    wait_until("the controller writes to ZooKeeper again", async || cluster.is_dual_writing().await).await?;
+    cluster.wait_for_dual_write().await?;
     cluster.wait_until_in_sync().await?;
     cluster.client.write(1, "orders", 0, 1).await?;
     copy_replicas_again(cluster).await?;
@@ -169,7 +165,7 @@ async fn copy_replicas_again(cluster: &TestCluster<'_>) -> Result<(), Failure> {
 }
 
 /// Starts the controller with these flags, and returns its exit code; none if it goes on.
-async fn exit_codes_with(cluster: &mut TestCluster<'_>, flags: &[&str]) -> Result<Vec<Option<u8>>, Failure> {
+async fn exit_codes_with(cluster: &TestCluster<'_>, flags: &[&str]) -> Result<Vec<Option<i32>>, Failure> {
     cluster.controllers.launch(flags)?;
     holds_within(REACTION_MAX, async || {
         !cluster.controllers.exit_codes().is_empty() || cluster.is_dual_writing().await

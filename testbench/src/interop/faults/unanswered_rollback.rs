@@ -1,15 +1,14 @@
 //! ZooKeeper applies the multi of `rollback`, the answer is lost, and the controllers stay cut off from it.
 //!
-//! A broker becomes the controller, but the others still have our address. If our controllers answer them, two controllers
-//! hand out the same producer ids, and Kafka drops the messages of one of the two producers as duplicates.
+//! A broker becomes the controller, but the others still have our address. If our controllers answer them, two
+//! controllers hand out the same producer ids, and Kafka drops the messages of one of the two producers as duplicates.
 
 use std::collections::BTreeSet;
 
+use cluster::{ClusterFixture as _, ClusterSetup, REACTION_MAX, ScenarioRun, TestCluster, holds_within, wait_until};
 use controller::failure::Failure;
 use kafka_protocol::messages::{AllocateProducerIdsRequest, InitProducerIdRequest};
-
-use crate::harness::{ClusterSetup, REACTION_MAX, ScenarioRun, TestCluster, check_code, holds_within, wait_until};
-use crate::kafka::KafkaConnection;
+use testbed::kafka::{KafkaConnection, check_code};
 
 /// A broker has at most two blocks of 1,000 ids (`RPCProducerIdManager`), so it must ask for another to hand out these.
 const PRODUCER_IDS: usize = 2_100;
@@ -23,7 +22,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
 
     run.step("rollback, whose answer is lost");
     cluster.controllers.link.proxy.isolate_after_deletion("/migration");
-    let rollback = cluster.operator.spawn(&["rollback"])?;
+    let rollback = cluster.spawn_step("rollback")?;
     let is_a_broker = async || cluster.is_governed_by_broker().await;
     wait_until("a broker is the controller", is_a_broker).await?;
     cluster.controllers.link.cut();
@@ -36,8 +35,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
 
     let of_broker_0 = fetch_producer_ids(&cluster, 0).await?;
     run.step("broker 1 is restarted, and so forgets our address");
-    cluster.brokers[1].stop().await?;
-    cluster.brokers[1].start().await?;
+    cluster.brokers[1].restart().await?;
     let twice = fetch_producer_ids(&cluster, 1).await?.intersection(&of_broker_0).count();
     run.check("no producer id is handed out twice", twice == 0, format_args!("{twice} of {PRODUCER_IDS} were"));
     let in_sync = cluster.wait_for_sync_within(REACTION_MAX).await;

@@ -1,18 +1,17 @@
 //! A hand-over is undone, and our controllers are started again.
 //!
-//! A follower stops as soon as it has the entry that seals the log, perhaps before it learns that this is committed. If it
-//! is elected after the undoing, it can't open the log until its own first entry is committed, so it must try again.
+//! A follower stops as soon as it has the entry that seals the log, perhaps before it learns that this is committed. If
+//! it is elected after the undoing, it can't open the log until its own first entry is committed, so it must try again.
 //!
 //! That is a race, which goes wrong about once in ten. Here the leader is slowed down during the hand-over, and the
 //! followers are started first: then it went wrong four times in five. Three rounds miss it about once in a hundred.
 
 use std::time::Duration;
 
+use cluster::{ClusterFixture as _, ClusterSetup, ScenarioRun, TestCluster, wait_until};
 use controller::failure::Failure;
 use metadata_core::id::NodeId;
 use tokio::time::sleep;
-
-use crate::harness::{ClusterSetup, ScenarioRun, TestCluster, wait_until};
 
 const ROUNDS: u32 = 3;
 
@@ -21,19 +20,17 @@ const PAUSED_FOR: Duration = Duration::from_millis(100);
 const RUNS_FOR: Duration = Duration::from_millis(2);
 
 pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
-    let mut cluster = TestCluster::start(run, ClusterSetup::brokers(1).controllers(3)).await?;
+    let cluster = TestCluster::start(run, ClusterSetup::brokers(1).controllers(3)).await?;
     cluster.fill_topic("orders", &[&[0]], 100).await?;
-    cluster.take_over().await?;
-    cluster.move_to_kraft_mode(0, &["--despite-partitions"]).await?;
-    cluster.operator.require(&["finalize", "--yes"]).await?;
+    cluster.migrate("--until finalize --despite-partitions").await?;
 
     for round in 1..=ROUNDS {
         run.step(format_args!("round {round}: hand-over with a slow leader, and --undo"));
-        let leader = cluster.find_leading_controller().await.ok_or_else(|| Failure::failed("no controller leads"))?;
-        let hand_over = cluster.operator.require(&["hand-over", "--to", "3.9"]);
+        let leader = cluster.require_leader().await?;
+        let hand_over = cluster.require_step("hand-over --to 3.9");
         tokio::try_join!(hand_over, slow_down(&cluster, leader))?;
         wait_until("the controllers end", async || cluster.controllers.exit_codes().len() == 3).await?;
-        cluster.operator.require(&["hand-over", "--undo"]).await?;
+        cluster.require_step("hand-over --undo").await?;
 
         cluster.controllers.restart(|id| id != leader)?;
         let created = cluster.fill_topic(&format!("round-{round}"), &[&[0]], 10).await;
@@ -43,7 +40,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
         }
         cluster.controllers.restart(|id| id == leader)?;
         wait_until("every controller has the whole log", async || {
-            let status = cluster.operator.read_status().await;
+            let status = cluster.read_status().await;
             status["quorum"]["members"].as_array().is_some_and(|all| all.iter().all(|it| it["lag_records"] == 0))
         })
         .await?;

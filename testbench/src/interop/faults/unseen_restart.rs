@@ -5,13 +5,12 @@
 
 use std::time::Duration;
 
+use cluster::{ClusterFixture as _, ClusterSetup, CommandOutput, ScenarioRun, TestCluster, wait_until};
 use controller::failure::Failure;
 use metadata_core::id::PartitionId;
 use serde_json::json;
 use store_zk::client::ZkOp;
 use store_zk::znode::path;
-
-use crate::harness::{ClusterSetup, CommandOutput, ScenarioRun, TestCluster, wait_until};
 
 /// The broker that loses power.
 const LEADER: usize = 1;
@@ -26,8 +25,8 @@ enum UnseenReason {
     Dead,
     /// This broker is the controller, and is paused.
     PausedBroker(usize),
-    /// The broker has migration settings, and is back before its session with the controllers expires. This other broker
-    /// leaves the ISR meanwhile, so a request waits for the dead run.
+    /// The broker has migration settings, and is back before its session with the controllers expires. This other
+    /// broker leaves the ISR meanwhile, so a request waits for the dead run.
     LastingSession(usize),
 }
 
@@ -39,7 +38,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     cluster.start_controllers().await?;
     check_follower_leads(run, &cluster, "first").await?;
     if !run.quick {
-        cluster.move_to_kraft_mode(0, &[]).await?;
+        cluster.migrate_broker(0, "").await?;
         cluster.fill_topic("second", &[&[1, 0]], 500).await?;
         restart_unseen(run, &mut cluster, "second", UnseenReason::CutOffFromZooKeeper).await?;
         cluster.controllers.link.heal();
@@ -55,10 +54,10 @@ pub(super) async fn run_with_rollback(run: &ScenarioRun) -> Result<(), Failure> 
         TestCluster::start(run, ClusterSetup::brokers(3).broker_setting("replica.lag.time.max.ms", "4000")).await?;
     cluster.fill_topic("first", &[&[1, 0, 2]], 500).await?;
     cluster.take_over().await?;
-    cluster.move_to_kraft_mode(0, &[]).await?;
+    cluster.migrate_broker_by_steps(0, "").await?;
 
     restart_unseen(run, &mut cluster, "first", UnseenReason::Dead).await?;
-    let refused = roll_back(&cluster).await?;
+    let refused = give_role_back(&cluster).await?;
     let names_both = refused.text.contains(NAMES_THE_RESTART) && refused.text.contains("in KRaft mode (0)");
     run.check(
         "`rollback` names the restart, and the broker in KRaft mode",
@@ -89,13 +88,13 @@ pub(super) async fn run_with_backlog(run: &ScenarioRun) -> Result<(), Failure> {
         TestCluster::start(run, ClusterSetup::brokers(3).broker_setting("replica.lag.time.max.ms", "4000")).await?;
     cluster.fill_topic("first", &[&[1, 2]], 500).await?;
     cluster.take_over().await?;
-    hide_isr_from_zookeeper(run, &mut cluster).await?;
+    hide_isr_from_zookeeper(run, &cluster).await?;
     restart_unseen(run, &mut cluster, "first", UnseenReason::Dead).await?;
     check_refusal_and_advice(run, &mut cluster).await
 }
 
-/// The brokers have migration settings, and their sessions with the controllers last longer than a restart. Until such a broker
-/// is registered again, it takes every request that was meant for its previous run.
+/// The brokers have migration settings, and their sessions with the controllers last longer than a restart. Until such
+/// a broker is registered again, it takes every request that was meant for its previous run.
 pub(super) async fn run_with_lasting_session(run: &ScenarioRun) -> Result<(), Failure> {
     let mut cluster = take_over_with_migration_settings(run, &[1, 0]).await?;
     restart_unseen(run, &mut cluster, "first", UnseenReason::Dead).await?;
@@ -109,17 +108,17 @@ pub(super) async fn run_with_lasting_session(run: &ScenarioRun) -> Result<(), Fa
     check_follower_leads(run, &cluster, "second").await
 }
 
-/// The same, where only the session of the dead run suggests that all is well: no request fails, and ZooKeeper gets the ISR
-/// after the restart.
+/// The same, where only the session of the dead run suggests that all is well: no request fails, and ZooKeeper gets the
+/// ISR after the restart.
 pub(super) async fn run_with_misleading_session(run: &ScenarioRun) -> Result<(), Failure> {
     let mut cluster = take_over_with_migration_settings(run, &[1, 2]).await?;
-    hide_isr_from_zookeeper(run, &mut cluster).await?;
+    hide_isr_from_zookeeper(run, &cluster).await?;
     restart_unseen(run, &mut cluster, "first", UnseenReason::CutOffFromZooKeeper).await?;
     cluster.controllers.link.heal();
     wait_until("ZooKeeper has the log's ISR", async || has_isr_in_zookeeper(&cluster, &[LEADER, 2]).await).await?;
     wait_until("the controllers see the brokers again", async || matches!(cluster.read_health().await, Some((200, _))))
         .await?;
-    let next = cluster.run_next(2, &[]).await?;
+    let next = cluster.run_next(2, "").await?;
     let is_named = next.was_refused() && next.text.contains("broker 1 may have been restarted");
     run.check("`next` refuses to restart the last good replica", is_named, &next);
     check_refusal_and_advice(run, &mut cluster).await
@@ -140,7 +139,7 @@ async fn take_over_with_migration_settings<'a>(
     cluster.start_controllers().await?;
     wait_until("the log has its first records", async || cluster.controllers.has_logged("WAIT_FOR_BROKERS")).await?;
     cluster.controllers.link.proxy.set_delay(Duration::ZERO);
-    wait_until("the controllers have taken over", async || cluster.is_dual_writing().await).await?;
+    cluster.wait_for_dual_write().await?;
     let is_refused = ["registration was refused", "does not get the log"].map(|it| cluster.controllers.has_logged(it));
     run.check("brokers that were waiting are not refused", is_refused == [false; 2], format_args!("{is_refused:?}"));
     Ok(cluster)
@@ -152,7 +151,7 @@ async fn has_isr_in_zookeeper(cluster: &TestCluster<'_>, isr: &[usize]) -> bool 
 }
 
 /// Leaves the topic `first`, on brokers 1 and 2, with both in the log's ISR, and only the leader in ZooKeeper's.
-async fn hide_isr_from_zookeeper(run: &ScenarioRun, cluster: &mut TestCluster<'_>) -> Result<(), Failure> {
+async fn hide_isr_from_zookeeper(run: &ScenarioRun, cluster: &TestCluster<'_>) -> Result<(), Failure> {
     cluster.pause_until_out_of_sync(2, "first").await?;
     wait_until("ZooKeeper has that ISR", async || has_isr_in_zookeeper(cluster, &[LEADER]).await).await?;
     run.step("the controllers lose ZooKeeper, and broker 2 returns to the ISR");
@@ -166,7 +165,7 @@ pub(super) async fn run_without_marker(run: &ScenarioRun) -> Result<(), Failure>
     let mut cluster = TestCluster::start(run, ClusterSetup::brokers(2)).await?;
     let delete_marker = || vec![ZkOp::delete(path::MIGRATION, None)];
     cluster.fill_topic("first", &[&[1, 0]], 500).await?;
-    cluster.start_controllers().await?;
+    cluster.migrate("--until controllers").await?;
     let go = cluster.go_until_claimed().await?;
     restart_unseen(run, &mut cluster, "first", UnseenReason::Dead).await?;
     go.finish().await?;
@@ -214,17 +213,17 @@ pub(super) async fn run_with_kafkas_failover(run: &ScenarioRun) -> Result<(), Fa
     Ok(())
 }
 
-async fn roll_back(cluster: &TestCluster<'_>) -> Result<CommandOutput, Failure> {
-    cluster.operator.run(&["rollback", "--zookeeper", &cluster.zookeeper.server.address()]).await
+async fn give_role_back(cluster: &TestCluster<'_>) -> Result<CommandOutput, Failure> {
+    cluster.attempt_step(&format!("rollback --zookeeper {}", cluster.zookeeper.server.address())).await
 }
 
 async fn check_refusal_and_advice(run: &ScenarioRun, cluster: &mut TestCluster<'_>) -> Result<(), Failure> {
-    let refused = roll_back(cluster).await?;
+    let refused = give_role_back(cluster).await?;
     let is_named = refused.was_refused() && refused.text.contains(NAMES_THE_RESTART);
     if run.check("the restart alone refuses `rollback`", is_named, &refused) {
         run.step(format_args!("as it advises, broker {LEADER} is killed, and started after the rollback"));
         cluster.brokers[LEADER].kill(&cluster.zookeeper).await?;
-        let done = roll_back(cluster).await?;
+        let done = give_role_back(cluster).await?;
         run.check("then it succeeds", done.succeeded(), &done);
         cluster.brokers[LEADER].start().await?;
     }
@@ -232,7 +231,7 @@ async fn check_refusal_and_advice(run: &ScenarioRun, cluster: &mut TestCluster<'
 }
 
 async fn check_follower_leads(run: &ScenarioRun, cluster: &TestCluster<'_>, topic: &str) -> Result<(), Failure> {
-    wait_until("the controllers write to ZooKeeper again", async || cluster.is_dual_writing().await).await?;
+    cluster.wait_for_dual_write().await?;
     cluster.check_works().await?;
     let after = cluster.client.read_partition(0, topic, 0).await?;
     run.check("the follower has become the leader", after.leader == Some(0), after);

@@ -1,15 +1,15 @@
 //! The controllers wait for `go`, which is never run, and every broker leaves ZooKeeper for a moment.
 //!
-//! With no broker there, no broker is a reason to wait. That must not count as an order to take over, least of all for a
-//! cluster that the controllers have refused.
+//! With no broker there, no broker is a reason to wait. That must not count as an order to take over, least of all for
+//! a cluster that the controllers have refused.
 
 use std::time::Duration;
 
-use controller::failure::Failure;
-
-use crate::harness::{
-    ClusterSetup, FIRST_CONTROLLER, SHORT_SESSION_MS, ScenarioRun, TestCluster, holds_within, wait_until,
+use cluster::{
+    ClusterFixture as _, ClusterSetup, FIRST_CONTROLLER, SHORT_SESSION_MS, ScenarioRun, TestCluster, holds_within,
+    wait_until,
 };
+use controller::failure::Failure;
 
 const PROTOCOL: &str = "inter.broker.protocol.version";
 
@@ -22,7 +22,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
         TestCluster::start(run, setup.broker_setting("zookeeper.session.timeout.ms", SHORT_SESSION_MS)).await?;
     cluster.fill_topic("orders", &[&[0]], 100).await?;
     cluster.start_controllers().await?;
-    let names_the_protocol = async || cluster.operator.read_status().await.to_string().contains(PROTOCOL);
+    let names_the_protocol = async || cluster.read_status().await.to_string().contains(PROTOCOL);
     wait_until("the controllers refuse the broker's protocol", names_the_protocol).await?;
 
     run.step("the broker loses its session with ZooKeeper");
@@ -41,14 +41,14 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     cluster.brokers[0].stop().await?;
     cluster.brokers[0].settings.remove(PROTOCOL);
     cluster.brokers[0].start().await?;
-    let is_ready = async || cluster.operator.run(&["go", "--dry-run"]).await.is_ok_and(|it| it.succeeded());
+    let is_ready = async || cluster.attempt_step("go --dry-run").await.is_ok_and(|it| it.succeeded());
     wait_until("`go --dry-run` finds nothing", is_ready).await?;
     run.step("the whole cluster is stopped for maintenance");
     cluster.brokers[0].stop().await?;
     check_untouched(run, &cluster, "a cluster that is ready is not taken over when it is stopped").await;
     cluster.brokers[0].start().await?;
 
-    let go = cluster.operator.run(&["go"]).await?;
+    let go = cluster.attempt_step("go").await?;
     run.check("`go` takes the cluster over", go.succeeded() && cluster.is_dual_writing().await, &go);
     cluster.check_works().await?;
     cluster.check_health().await;

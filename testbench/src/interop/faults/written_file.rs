@@ -3,16 +3,14 @@
 //!
 //! The controllers' "machines" are three addresses of this one.
 
+use cluster::{ClusterFixture as _, ClusterSetup, HOSTS, ScenarioRun, TestCluster, failed, wait_until};
 use controller::failure::Failure;
 use kafka_protocol::messages::CreateTopicsRequest;
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
+use metadata_core::id::NodeId;
+use testbed::kafka::{KafkaProgram, TestedRelease, check_code, topic_name};
 
-use crate::harness::{
-    ClusterSetup, HOSTS, LocalMachines, ScenarioRun, TestCluster, check_code, topic_name, wait_until,
-};
 use crate::interop::controllers_login::run_openssl;
-use crate::interop::lab::{failed, reserve_port};
-use crate::kafka::{KafkaProgram, TestedRelease};
 
 const PASSWORD: &str = "password-of-the-brokers";
 
@@ -20,49 +18,49 @@ const PASSWORD: &str = "password-of-the-brokers";
 pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let mut cluster = prepare(run, "SASL_PLAINTEXT").await?;
     cluster.start_brokers().await?;
-    let mut machines = init(&mut cluster).await?;
-    cross(cluster, &mut machines, &[]).await
+    init(&cluster).await?;
+    cross(cluster, &[]).await
 }
 
 /// The same with a trial, a way back from half-way, and a `migrate` that is killed at every stage.
 pub(super) async fn run_interrupted(run: &ScenarioRun) -> Result<(), Failure> {
     let mut cluster = prepare(run, "SASL_PLAINTEXT").await?;
     cluster.start_brokers().await?;
-    let mut machines = init(&mut cluster).await?;
-    machines.require(&mut cluster, &["migrate", "--trial", "1", "--yes"]).await?;
-    let stage = machines.operator.read_status().await["stage"].clone();
+    init(&cluster).await?;
+    cluster.migrate("--trial 1").await?;
+    let stage = cluster.attempt("status --json").await?.object()["stage"].clone();
     let is_governed = cluster.is_governed_by_broker().await;
     run.check(
         "after a trial a broker is the controller, and ours wait again",
         is_governed && stage == "takeover",
         stage,
     );
-    check_other_cluster_is_refused(&cluster, &machines).await?;
+    check_other_cluster_is_refused(&cluster).await?;
 
     run.step("one broker is migrated, and a rollback is killed twice");
     let file = cluster.brokers[0].zookeeper_mode_file();
     let before = std::fs::read(&file).map_err(Failure::unwritten(&file))?;
-    machines.require(&mut cluster, &["migrate", "--brokers", "0", "--yes"]).await?;
+    cluster.migrate("--brokers 0").await?;
     check_defaults(&cluster, "under-ours").await?;
     for fatal in ["start_old_broker", "stop_controller"] {
-        let ended = machines.run_until(&mut cluster, &["rollback", "--yes"], Some(fatal)).await?;
+        let ended = cluster.kill_at("rollback --yes", fatal).await?;
         run.check(
             &format!("`rollback` comes as far as {fatal}"),
             ended.is_none(),
             ended.map(|it| it.text).unwrap_or_default(),
         );
     }
-    machines.require(&mut cluster, &["rollback", "--yes"]).await?;
+    cluster.roll_back().await?;
     let left: Vec<_> =
         ["etc", "data", "program", "new-files-0"].into_iter().filter(|it| run.folder.join(it).exists()).collect();
     let is_as_before = std::fs::read(&file).is_ok_and(|now| now == before) && cluster.is_governed_by_broker().await;
     run.check(
         "the cluster is as before, and nothing of ours is left",
-        is_as_before && left.is_empty() && !machines.has_our_controller(),
+        is_as_before && left.is_empty() && !cluster.controllers.has_ours(),
         format_args!("left: {left:?}"),
     );
     cluster.check_works().await?;
-    machines.broker_starts.clear();
+    cluster.take_broker_starts();
     let moments = [
         "installing controller",
         "start_controller",
@@ -75,7 +73,7 @@ pub(super) async fn run_interrupted(run: &ScenarioRun) -> Result<(), Failure> {
         "have a leader, as before",
         "wrote report.html",
     ];
-    cross(cluster, &mut machines, &moments).await
+    cross(cluster, &moments).await
 }
 
 /// Why a controller has no log.
@@ -90,31 +88,31 @@ pub(super) enum DiskState {
 pub(super) async fn run_without_log(run: &ScenarioRun, disk: DiskState) -> Result<(), Failure> {
     let mut cluster = prepare(run, "SASL_PLAINTEXT").await?;
     cluster.start_brokers().await?;
-    let mut machines = init(&mut cluster).await?;
-    machines.require(&mut cluster, &["migrate", "--until", "finalize", "--yes"]).await?;
+    init(&cluster).await?;
+    cluster.migrate("--until finalize").await?;
     run.step("controller 3002 loses its log");
-    machines.kill_controller(3002);
+    cluster.controllers.kill_one(NodeId(3002));
     run.run_shell("mv data/3002 lost")?;
-    let mut command = vec!["migrate", "--until", "hand-over", "--yes"];
-    let output = machines.run(&mut cluster, &command).await?;
+    let mut command = "migrate --until hand-over --yes".to_owned();
+    let output = cluster.attempt(&command).await?;
     let is_untouched = !run.folder.join("data/3002").exists() && output.text.contains("--lost-log 3002");
     run.check("the others hand over, and nothing takes the log's place", output.was_refused() && is_untouched, output);
     match disk {
-        DiskState::Lost => command.extend(["--lost-log", "3002"]),
+        DiskState::Lost => command.push_str(" --lost-log 3002"),
         DiskState::Unmounted => _ = run.run_shell("rm -rf data/3002 && mv lost data/3002")?,
     }
-    let output = machines.run(&mut cluster, &command).await?;
+    let output = cluster.attempt(&command).await?;
     run.check("with the advice it follows them", output.succeeded(), output);
 
     run.step("Kafka's controllers stop");
-    (3000..3003).for_each(|id| machines.kill_controller(id));
-    let status = machines.operator.run(&["status"]).await?;
+    cluster.controllers.kill();
+    let status = cluster.attempt("status").await?;
     run.check("`status` says so", status.text.matches("Kafka is DOWN").count() == 3, status);
-    let output = machines.run(&mut cluster, &["migrate", "--yes", "--json"]).await?;
+    let output = cluster.attempt("migrate --yes --json").await?;
     run.check("`migrate` starts them, and ends", output.succeeded() && output.object()["stage"].is_null(), output);
 
     run.step("a majority needs the controller that had lost its log");
-    machines.kill_controller(3000);
+    cluster.controllers.kill_one(NodeId(3000));
     check_defaults(&cluster, "under-kafkas").await?;
     cluster.check_works().await
 }
@@ -150,26 +148,29 @@ pub(super) async fn run_with_tls(run: &ScenarioRun) -> Result<(), Failure> {
         settings.set(&format!("ssl.{store}.password"), PASSWORD);
     }
     cluster.start_brokers().await?;
-    let mut machines = init(&mut cluster).await?;
+    init(&cluster).await?;
 
-    let render = machines.operator.run(&["init", "--render", "machines"]).await?;
+    let render = cluster.attempt("init --render machines").await?;
     let names_all = HOSTS.iter().all(|host| render.text.contains(&format!("secrets/{host}.csr")));
     run.check("nothing is rendered until the requests are signed", render.was_refused() && names_all, render);
     run.run_shell(&format!("cat broker.key broker.crt > secrets/{}.pem", HOSTS[0]))?;
-    let preflight = machines.operator.run(&["check"]).await?;
+    let preflight = cluster.attempt("check").await?;
     run.check(
         "a certificate for another host is a blocker",
         preflight.text.contains("CONTROLLER_CERTIFICATE"),
         preflight,
     );
     HOSTS.iter().try_for_each(|host| sign(&format!("secrets/{host}")).map(drop))?;
-    cross(cluster, &mut machines, &[]).await
+    cross(cluster, &[]).await
 }
 
-/// Two brokers with ACLs and defaults of their own. The harness itself uses the listener without a login.
+/// Two brokers with ACLs and defaults of their own. The fixture itself uses the listener without a login.
 async fn prepare<'a>(run: &'a ScenarioRun, protocol: &str) -> Result<TestCluster<'a>, Failure> {
     let setup = ClusterSetup::brokers(2)
+        .controllers(3)
         .with_jmx()
+        .listener("INTERNAL")
+        .listener("CLIENTS")
         .broker_setting(
             "listener.security.protocol.map",
             &format!("PLAINTEXT:PLAINTEXT,INTERNAL:{protocol},CLIENTS:{protocol}"),
@@ -187,8 +188,6 @@ async fn prepare<'a>(run: &'a ScenarioRun, protocol: &str) -> Result<TestCluster
     let login = format!("KafkaServer {{\n  {module}\n  username=\"kafka\" password=\"{PASSWORD}\";\n}};\n");
     std::fs::write(&jaas, login).map_err(Failure::unwritten(&jaas))?;
     for broker in &mut cluster.brokers {
-        let listeners = format!("INTERNAL://127.0.0.1:{},CLIENTS://127.0.0.1:{}", reserve_port()?, reserve_port()?);
-        broker.settings.set("listeners", format!("PLAINTEXT://{},{listeners}", broker.address));
         broker.java.push(format!("-Djava.security.auth.login.config={}", jaas.display()));
     }
     let user = format!(
@@ -203,86 +202,75 @@ async fn prepare<'a>(run: &'a ScenarioRun, protocol: &str) -> Result<TestCluster
     Ok(cluster)
 }
 
-/// Runs `init`, and adds the harness's listener.
-async fn init<'a>(cluster: &mut TestCluster<'a>) -> Result<LocalMachines<'a>, Failure> {
-    let (run, file) = (cluster.run, cluster.brokers[0].zookeeper_mode_file());
+/// Runs `init`, and adds the fixture's listener.
+async fn init(cluster: &TestCluster<'_>) -> Result<(), Failure> {
+    let run = cluster.run;
     cluster.fill_topic("orders", &[&[0, 1], &[1, 0]], 10).await?;
-    let mut machines = LocalMachines::new(run).await?;
-    machines.init(cluster, &file).await?;
-    let text = machines.edit_file("listeners = {", "listeners = { \"PLAINTEXT\" = \"PLAINTEXT\",")?;
+    cluster.init().await?;
+    let text = cluster.edit_file("listeners = {", "listeners = { \"PLAINTEXT\" = \"PLAINTEXT\",")?;
     run.check("the file has no password", !text.contains("password"), format_args!("{} lines", text.lines().count()));
     run.check(
         "the listener without a login is not opened at the controllers unasked",
         !text.contains("\"PLAINTEXT\" ="),
         text.lines().find(|line| line.starts_with("listeners")).unwrap_or_default(),
     );
-    Ok(machines)
+    Ok(())
 }
 
 /// `migrate` is killed at each of these moments, and typed again.
-async fn cross<'a>(
-    mut cluster: TestCluster<'a>,
-    machines: &mut LocalMachines<'a>,
-    moments: &[&str],
-) -> Result<(), Failure> {
+async fn cross(mut cluster: TestCluster<'_>, moments: &[&str]) -> Result<(), Failure> {
     let run = cluster.run;
-    let check = machines.operator.run(&["check", "--rehearse", "false"]).await?;
+    let check = cluster.attempt("check --rehearse false").await?;
     run.check(
         "`check` finds no blocker in what `init` has written",
         check.succeeded() && run.folder.join("plan.html").exists(),
         check,
     );
     if moments.is_empty() {
-        machines.require(&mut cluster, &["migrate", "--until", "controllers"]).await?;
-        check_other_cluster_is_refused(&cluster, machines).await?;
-        machines.require(&mut cluster, &["migrate", "--until", "takeover", "--yes"]).await?;
-        cluster.wait_until_in_sync().await?;
+        cluster.require("migrate --until controllers").await?;
+        check_other_cluster_is_refused(&cluster).await?;
+        cluster.take_over().await?;
         check_defaults(&cluster, "under-ours").await?;
     }
     for moment in moments {
-        let ended = machines.run_until(&mut cluster, &["migrate", "--yes"], Some(moment)).await?;
+        let ended = cluster.kill_at("migrate --yes", moment).await?;
         run.check(
             &format!("`migrate` comes as far as \"{moment}\", and is killed"),
             ended.is_none(),
             ended.map(|it| it.text).unwrap_or_default(),
         );
     }
-    let last = machines.require(&mut cluster, &["migrate", "--yes", "--json"]).await?;
-    let starts: Vec<_> = machines.broker_starts.values().collect();
+    let last = cluster.require("migrate --yes --json").await?;
+    let starts = cluster.broker_starts();
     run.check(
         "it ends, and each broker was restarted once",
-        last.object()["stage"].is_null() && starts == [&1, &1],
+        last.object()["stage"].is_null() && starts == [1, 1],
         format_args!("starts: {starts:?}"),
     );
     let left = run.run_shell("find etc data program* -name '*zk2kraft*' -o -name '*quorum*.pem' -o -name 'program*' -o -name raft 2>/dev/null || true")?;
-    let is_gone = left.is_empty() && !machines.has_our_controller() && run.folder.join("report.html").exists();
+    let is_gone = left.is_empty() && !cluster.controllers.has_ours() && run.folder.join("report.html").exists();
     run.check("nothing of ours is left but the report", is_gone, format_args!("left: {left:?}"));
     check_defaults(&cluster, "under-kafkas").await?;
-    let rollback = machines.operator.run(&["rollback", "--yes"]).await?;
+    let rollback = cluster.attempt("rollback --yes").await?;
     run.check("there is no way back now", rollback.was_refused(), rollback);
 
     run.step("a broker is restarted again, with the raised features");
     cluster.brokers[1].stop().await?;
-    let file = cluster.brokers[1].migrated_file();
-    cluster.brokers[1].launch_release(&run.lab.install_kafka(TestedRelease::V4).await?, Some(file))?;
-    let started = cluster.brokers[1].wait_until_started().await;
+    let started = cluster.brokers[1].start_in_kraft_mode().await;
     run.check("it starts", started.is_ok(), started.err().map_or_else(|| "it does".to_owned(), |it| it.to_string()));
     cluster.check_works().await
 }
 
-async fn check_other_cluster_is_refused(
-    cluster: &TestCluster<'_>,
-    machines: &LocalMachines<'_>,
-) -> Result<(), Failure> {
-    machines.edit_file("cluster = \"", "cluster = \"other-")?;
-    for verb in [&["check"][..], &["go"], &["migrate", "--yes"], &["rollback", "--yes"]] {
-        let output = machines.operator.run(verb).await?;
+async fn check_other_cluster_is_refused(cluster: &TestCluster<'_>) -> Result<(), Failure> {
+    cluster.edit_file("cluster = \"", "cluster = \"other-")?;
+    for verb in ["check", "step go", "migrate --yes", "rollback --yes"] {
+        let output = cluster.attempt(verb).await?;
         let is_refused = !output.succeeded()
             && output.text.contains("is for cluster other-")
             && cluster.is_governed_by_broker().await;
-        cluster.run.check(&format!("`{}` refuses another cluster than the file's", verb[0]), is_refused, output);
+        cluster.run.check(&format!("`{verb}` refuses another cluster than the file's"), is_refused, output);
     }
-    machines.edit_file("cluster = \"other-", "cluster = \"").map(drop)
+    cluster.edit_file("cluster = \"other-", "cluster = \"").map(drop)
 }
 
 /// Creates a topic, and leaves its partitions and replicas to the controller.

@@ -4,15 +4,14 @@
 
 use std::time::Duration;
 
+use cluster::{ClusterFixture as _, ClusterSetup, ScenarioRun, TestCluster, wait_until};
 use controller::failure::Failure;
-
-use crate::harness::{ClusterSetup, ScenarioRun, TestCluster, wait_until};
 
 /// The controllers wait for `go`, so their log has no topics.
 pub(super) async fn run_before_go(run: &ScenarioRun) -> Result<(), Failure> {
     let mut cluster = TestCluster::start(run, ClusterSetup::brokers(1)).await?;
     cluster.fill_topic("orders", &[&[0]], 100).await?;
-    cluster.start_controllers().await?;
+    cluster.migrate("--until controllers").await?;
 
     run.step("broker 0 is restarted in KRaft mode before `go`");
     cluster.brokers[0].stop().await?;
@@ -20,7 +19,8 @@ pub(super) async fn run_before_go(run: &ScenarioRun) -> Result<(), Failure> {
     check_turned_away_before_copy(run, &mut cluster).await
 }
 
-/// The controller has only just started and ZooKeeper is slow, so the log has no records yet when the broker asks for them.
+/// The controller has only just started and ZooKeeper is slow, so the log has no records yet when the broker asks for
+/// them.
 pub(super) async fn run_before_first_records(run: &ScenarioRun) -> Result<(), Failure> {
     let mut cluster = TestCluster::start(run, ClusterSetup::brokers(1)).await?;
     cluster.fill_topic("orders", &[&[0]], 100).await?;
@@ -53,17 +53,16 @@ pub(super) async fn run_second_attempt(run: &ScenarioRun) -> Result<(), Failure>
     let mut cluster = TestCluster::start(run, ClusterSetup::brokers(2)).await?;
     cluster.fill_topic("old", &[&[0, 1], &[1, 0], &[0, 1], &[1, 0]], 100).await?;
     cluster.take_over().await?;
-    cluster.move_to_kraft_mode(0, &[]).await?;
+    cluster.migrate_broker_by_steps(0, "").await?;
 
     run.step("the migration is rolled back, and __cluster_metadata-0 is forgotten");
-    cluster.brokers[0].stop().await?;
-    cluster.brokers[0].start().await?;
+    cluster.brokers[0].restart().await?;
     cluster.wait_until_in_sync().await?;
-    cluster.operator.require(&["rollback"]).await?;
+    cluster.require_step("rollback").await?;
     wait_until("a broker is the controller", async || cluster.is_governed_by_broker().await).await?;
     cluster.fill_topic("new", &[&[0]], 100).await?;
-    cluster.take_over().await?;
-    let next = cluster.run_next_with_patience(0, &["--despite-partitions"]).await?;
+    cluster.take_over_by_steps().await?;
+    let next = cluster.run_next_with_patience(0, "--despite-partitions").await?;
     run.check("`next` names the old log", !next.succeeded() && next.text.contains("__cluster_metadata-0"), &next);
 
     run.step("broker 0 is restarted in KRaft mode all the same");
@@ -72,7 +71,7 @@ pub(super) async fn run_second_attempt(run: &ScenarioRun) -> Result<(), Failure>
     if !cluster.check_turned_away(0, "a metadata log from an earlier attempt").await? {
         return cluster.check_works().await;
     }
-    let wait = cluster.operator.run(&["wait", "--broker", "0", "--within", "1"]).await?;
+    let wait = cluster.attempt_step("wait --broker 0 --within 1").await?;
     run.check("`wait` says why", wait.was_refused() && wait.text.contains("delete __cluster_metadata-0"), &wait);
 
     run.step("the old log is deleted, as the refusal advises");

@@ -1,7 +1,12 @@
-//! The brokers allow an address no connection, in their files or by a dynamic config, before the takeover or after it. Its client asks the controller.
+//! The brokers allow an address no connection, in their files or by a dynamic config, before the takeover or after it.
+//! Its client asks the controller.
 
 use std::net::Ipv4Addr;
 
+use cluster::{
+    ClusterFixture as _, ClusterSetup, REACTION_MAX, ScenarioRun, TestCluster, change_of_all_brokers, holds_within,
+    wait_until,
+};
 use controller::failure::Failure;
 use kafka_config::address_limits::PER_IP_OVERRIDES;
 use kafka_protocol::messages::{EnvelopeRequest, FetchRequest, ListPartitionReassignmentsRequest, MetadataRequest};
@@ -9,8 +14,6 @@ use kafka_protocol::protocol::Request;
 
 use super::ask_from;
 use super::secured_cluster::ATTACKER;
-use crate::harness::{ClusterSetup, REACTION_MAX, ScenarioRun, TestCluster, holds_within, wait_until};
-use crate::interop::faults::change_of_all_brokers;
 
 const LATER_ATTACKER: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 8);
 
@@ -23,21 +26,20 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     cluster.fill_topic("orders", &[&[0, 1]], 10).await?;
     cluster.brokers[1].stop().await?;
     cluster.start_controllers().await?;
-    let go = cluster.operator.run(&["go", "--without-broker=1"]).await?;
+    let go = cluster.attempt_step("go --without-broker=1").await?;
     let advice = find_line_for_controllers(&go.text);
     run.check("`go` refuses, and names a line for the controllers", go.was_refused() && advice.is_some(), &go);
     if let Some((key, value)) = advice {
-        cluster.controllers.settings.set(key, value);
+        cluster.controllers.set(key, value)?;
         cluster.start_controllers().await?;
-        cluster.operator.require(&["go", "--without-broker=1"]).await?;
+        cluster.require_step("go --without-broker=1").await?;
     }
     cluster.brokers[1].settings.set(PER_IP_OVERRIDES, format!("{THIRD_ATTACKER}:0"));
     cluster.brokers[1].start().await?;
     follow_status(&mut cluster, THIRD_ATTACKER, "a broker that was absent returns with another list").await?;
     cluster.wait_until_in_sync().await?;
 
-    let (broker, controller) =
-        (&cluster.brokers[0].address.clone(), &cluster.controllers.first_address_among_brokers()?);
+    let (broker, controller) = (&cluster.brokers[0].address.clone(), &cluster.controllers.relay_address("PLAINTEXT")?);
     let answered = [count_answers(ATTACKER, controller).await, count_answers(LATER_ATTACKER, controller).await];
     run.check("the controller refuses only the banned host", answered == [0, 3], format_args!("answers: {answered:?}"));
 
@@ -74,16 +76,16 @@ async fn follow_status(cluster: &mut TestCluster<'_>, host: Ipv4Addr, when: &str
     let mut status = String::new();
     // A broker's settings are read again after a minute.
     let warns = holds_within(2 * REACTION_MAX, async || {
-        status = cluster.operator.run(&["status"]).await.map(|it| it.text).unwrap_or_default();
+        status = cluster.attempt_step("status").await.map(|it| it.text).unwrap_or_default();
         find_line_for_controllers(&status).is_some()
     });
     let warns = warns.await;
     let advice = find_line_for_controllers(&status);
     cluster.run.check(&format!("`status` warns if {when}"), warns, format_args!("{advice:?}"));
     let Some((key, value)) = advice else { return Ok(()) };
-    cluster.controllers.settings.set(key, value);
+    cluster.controllers.set(key, value)?;
     cluster.start_controllers().await?;
-    wait_until("the controller serves the brokers again", async || cluster.is_dual_writing().await).await?;
+    cluster.wait_for_dual_write().await?;
     let own = cluster.controllers.voters.0.values().next().cloned().unwrap_or_default();
     let forwards = async |source| is_answered(source, &own, &EnvelopeRequest::default(), 0).await;
     let answered = [forwards(host).await, forwards(Ipv4Addr::LOCALHOST).await];

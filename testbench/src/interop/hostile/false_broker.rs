@@ -1,19 +1,20 @@
-//! A client of an open ZooKeeper registers a broker that accepts every login, and then logs in at the controller as the super user.
-//! For the listener between brokers it borrows a real broker's address, so that the controller's own login there succeeds.
+//! A client of an open ZooKeeper registers a broker that accepts every login, and then logs in at the controller as the
+//! super user. For the listener between brokers it borrows a real broker's address, so that the controller's own login
+//! there succeeds.
 
 use std::convert::Infallible;
 
+use cluster::{ClusterFixture as _, ScenarioRun, wait_until};
 use controller::failure::Failure;
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use kafka_protocol::messages::MetadataRequest;
+use testbed::reserve_port;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 
 use super::forged_registration::run_while_registered;
 use super::secured_cluster::{ATTACKER, SecuredCluster, log_in, log_in_with};
-use crate::harness::{ScenarioRun, wait_until};
-use crate::interop::lab::reserve_port;
 
 /// The controller uses its three brokers in turn.
 const LOGINS: usize = 9;
@@ -21,11 +22,10 @@ const LOGINS: usize = 9;
 pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let SecuredCluster { cluster, clients, .. } = &SecuredCluster::start(run, "").await?;
     let zookeeper = format!("--zookeeper={}", cluster.zookeeper.server.address());
-    let preflight = cluster.operator.run(&["check", &zookeeper]).await?;
+    let preflight = cluster.attempt(&format!("check {zookeeper}")).await?;
     run.check("`check` warns that anyone may register", preflight.text.contains("BROKER_LIST_OPEN"), &preflight);
 
-    let listeners = cluster.brokers[0].settings.get("listeners").unwrap_or_default().split(',');
-    let real = listeners.filter_map(|it| it.strip_prefix("INTERNAL://127.0.0.1:")?.parse().ok()).next();
+    let real = cluster.brokers[0].address_at("INTERNAL").and_then(|it| it.rsplit_once(':')?.1.parse().ok());
     let (real, own) = (real.ok_or_else(|| Failure::failed("broker 0 has no listener INTERNAL"))?, reserve_port()?);
     let impostor = TcpListener::bind(("127.0.0.1", own)).await.map_err(|error| Failure::failed(error.to_string()))?;
     let listeners = [("INTERNAL", "SASL_PLAINTEXT", real), ("CLIENTS", "SASL_PLAINTEXT", own)];

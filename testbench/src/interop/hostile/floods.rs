@@ -1,22 +1,21 @@
-//! Strangers and a user without rights take what connections, permits, memory and files they can get. The controller starts
-//! with a shell's usual limit of open files.
+//! Strangers and a user without rights take what connections, permits, memory and files they can get. The controller
+//! starts with a shell's usual limit of open files.
 
 use std::net::Ipv4Addr;
 use std::time::Duration;
 
 use broker_service::wire::{ConnectionStream, REQUEST_BYTES_MAX};
+use cluster::{ClusterFixture as _, REACTION_MAX, ScenarioRun, failed};
 use controller::failure::Failure;
 use futures::future::join_all;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::{AllocateProducerIdsRequest, FetchRequest, SaslHandshakeRequest};
+use testbed::kafka::{KafkaConnection, request_frame, topic_name};
 use tokio::io::AsyncWriteExt as _;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use super::secured_cluster::{ATTACKER, CONTROLLER, SecuredCluster, log_in};
-use crate::harness::{REACTION_MAX, ScenarioRun, topic_name};
-use crate::interop::lab::failed;
-use crate::kafka::{KafkaConnection, request_frame};
 
 /// More than a listener has slots.
 const CONNECTIONS: u16 = 1_050;

@@ -1,19 +1,19 @@
-//! A client of an open ZooKeeper registers a broker, to get the operator's password, shell or terminal, or a visit to its own machine.
+//! A client of an open ZooKeeper registers a broker, to get the operator's password, shell or terminal, or a visit to
+//! its own machine.
 
 use std::process::Command;
 
+use cluster::{ClusterFixture as _, ClusterSetup, ScenarioRun, TestCluster};
 use controller::failure::Failure;
-use metadata_core::foreign_text::ShellCommand;
 use metadata_core::shell_command;
 use serde_json::json;
 use store_zk::client::{ZkAcl, ZkOp};
+use testbed::kafka::Properties;
+use testbed::reserve_port;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 
-use crate::harness::{ClusterSetup, LocalMachines, ScenarioRun, TestCluster};
 use crate::interop::controllers_login::run_openssl;
-use crate::interop::lab::reserve_port;
-use crate::kafka::Properties;
 
 const ZNODE: &str = "/brokers/ids/77";
 const PASSWORD: &str = "password-of-the-super-user";
@@ -28,6 +28,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
         .broker_setting("authorizer.class.name", "kafka.security.authorizer.AclAuthorizer")
         .broker_setting("super.users", "User:ANONYMOUS");
     let mut cluster = TestCluster::prepare(run, setup).await?;
+    cluster.controllers.unset("log.index.size.max.bytes")?;
     cluster.brokers[1].settings.set("listeners", format!("PLAINTEXT://{INTRUDER}:{}", reserve_port()?));
     cluster.brokers[0].start().await?;
     cluster.fill_topic("orders", &[&[0]], 10).await?;
@@ -68,20 +69,20 @@ async fn register(
 /// The verbs send passwords to a broker's machine, so a registration must not decide which that is.
 async fn attract_operator(cluster: &mut TestCluster<'_>) -> Result<(), Failure> {
     const STRANGER: &str = "127.0.0.99";
-    let (run, file) = (cluster.run, cluster.brokers[0].zookeeper_mode_file());
+    let run = cluster.run;
     register(cluster, STRANGER, &[("PLAINTEXT", "PLAINTEXT", reserve_port()?)], None).await?;
     cluster.brokers[1].start().await?;
-    let mut machines = LocalMachines::new(run).await?;
-    // Without a terminal the question ends as wrong usage, which an `ScriptedOperator` does not accept.
-    let words: ShellCommand = machines.init_command(&file).iter().map(|it| shell_command!(" {}", it)).collect();
-    let init = run.run_shell(&shell_command!("{}{} 2>&1 </dev/null || true", run.program, words).to_string())?;
+
+    // Without a terminal the question ends as wrong usage, which `attempt` does not accept.
+    let program = shell_command!("{}", run.program);
+    let init = run.run_shell(&format!("{program} {} 2>&1 </dev/null || true", cluster.init_words()))?;
     let has_waited = std::fs::remove_file(run.folder.join("zk2kraft.toml")).is_err() && init.contains(INTRUDER);
     let name = "`init` names a false broker that answers, and writes no file until that is confirmed";
     run.check(name, has_waited, init.lines().take(2).collect::<Vec<_>>().join("; "));
 
-    machines.init(cluster, &file).await?;
+    cluster.init().await?;
     // The tool of the release gets the file that `check` has sent.
-    let tool = machines.release().join("bin/kafka-storage.sh");
+    let tool = cluster.release_folder().join("bin/kafka-storage.sh");
     let keep = format!("if grep -q roles=broker \"$3\"; then cat \"$3\" >> {}/sent; fi\nexec", run.folder.display());
     let script = std::fs::read_to_string(&tool).map_err(Failure::unwritten(&tool))?;
     std::fs::write(&tool, script.replace("exec", &keep)).map_err(Failure::unwritten(&tool))?;
@@ -89,7 +90,7 @@ async fn attract_operator(cluster: &mut TestCluster<'_>) -> Result<(), Failure> 
     let record = format!(
         "echo {{host}} >> {folder}/reached; if [ {{host}} = {INTRUDER} ]; then tee -a {folder}/scripts; else cat; fi | env"
     );
-    machines.edit_file("env HOST={host}", &record)?;
+    cluster.edit_file("env HOST={host}", &record)?;
     // All machines are this one, so the path must lead to the secrets only for the operator's own process.
     let theirs = cluster.brokers[1].zookeeper_mode_file();
     let bait = Properties::read(&theirs)?
@@ -97,7 +98,7 @@ async fn attract_operator(cluster: &mut TestCluster<'_>) -> Result<(), Failure> 
         .with("config.providers.dir.class", "org.apache.kafka.common.config.provider.DirectoryConfigProvider")
         .with("metadata.log.dir", "${dir:/proc/self/cwd/secrets:controllers.properties}");
     bait.write(&theirs).map_err(Failure::unwritten(&theirs))?;
-    let check = machines.operator.run(&["check", "--rehearse=false"]).await?;
+    let check = cluster.attempt("check --rehearse=false").await?;
     let reached = run.run_shell("sort -u reached | xargs")?;
     let is_spared = reached.contains("127.0.0.1 ") && !reached.contains(STRANGER);
     run.check(
@@ -126,7 +127,7 @@ async fn attract_operator(cluster: &mut TestCluster<'_>) -> Result<(), Failure> 
 }
 
 async fn ask_for_password(cluster: &TestCluster<'_>) -> Result<(), Failure> {
-    let TestCluster { run, operator, zookeeper, .. } = cluster;
+    let TestCluster { run, zookeeper, .. } = cluster;
     run_openssl(
         &run.folder,
         "req -x509 -newkey rsa:2048 -nodes -days 2 -subj /CN=authority -keyout ca.key -out ca.pem",
@@ -140,16 +141,15 @@ async fn ask_for_password(cluster: &TestCluster<'_>) -> Result<(), Failure> {
         .with("sasl.jaas.config", format!(r#"{module} username="admin" password="{PASSWORD}";"#));
     let file = run.folder.join("client.properties");
     settings.write(&file).map_err(Failure::unwritten(&file))?;
-    let flags =
-        [format!("--zookeeper={}", zookeeper.server.address()), format!("--broker-client-config={}", file.display())];
+    let flags = format!("--zookeeper={} --broker-client-config={}", zookeeper.server.address(), file.display());
 
     let port = reserve_port()?;
     let impostor = TcpListener::bind(("127.0.0.1", port)).await.map_err(|error| Failure::failed(error.to_string()))?;
     run_while_registered(cluster, &[("PLAINTEXT", "SASL_PLAINTEXT", port)], None, async || {
-        for verb in ["check", "rehearse"] {
-            let (command, mut heard) = ([verb, &flags[0], &flags[1]], Vec::new());
+        for verb in ["check", "tool rehearse"] {
+            let (command, mut heard) = (format!("{verb} {flags}"), Vec::new());
             let output = tokio::select! {
-                output = operator.run(&command) => output?,
+                output = cluster.attempt(&command) => output?,
                 error = collect_logins(&impostor, &mut heard) => return Err(Failure::failed(error.to_string())),
             };
             let has_leaked = String::from_utf8_lossy(&heard).contains(PASSWORD);
@@ -182,14 +182,14 @@ async fn collect_logins(listener: &TcpListener, heard: &mut Vec<u8>) -> std::io:
 }
 
 async fn inject_commands(cluster: &TestCluster<'_>) -> Result<(), Failure> {
-    let TestCluster { run, operator, zookeeper, .. } = cluster;
+    let TestCluster { run, zookeeper, .. } = cluster;
     // Names of listeners are turned into upper case, so the attack needs no command's name.
     let (listener, rack) = ("X>INJECTED;#", "\x1b[2K\n       $ forged");
     let listeners = [("PLAINTEXT", "PLAINTEXT", reserve_port()?), (listener, "PLAINTEXT", reserve_port()?)];
-    let flags = [&format!("--zookeeper={}", zookeeper.server.address()), "--inter-broker-listener=PLAINTEXT"];
+    let flags = format!("--zookeeper={} --inter-broker-listener=PLAINTEXT", zookeeper.server.address());
     run_while_registered(cluster, &listeners, Some(rack), async || {
         let page = format!("--plan={}", run.folder.join("plan.html").display());
-        let output = operator.run(&["check", flags[0], flags[1], &page, "--rehearse=false", "--json"]).await?;
+        let output = cluster.attempt(&format!("check {flags} {page} --rehearse=false --json")).await?;
         let (object, plan) = (output.object(), output.text);
         let commands: Vec<_> = object["plan"]["steps"]
             .as_array()

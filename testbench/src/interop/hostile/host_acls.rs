@@ -1,44 +1,36 @@
-//! ACLs admit only the cluster's own address, as is usual at a listener without a login. A client at another address asks the
-//! controller, whose connections to the brokers come from an admitted one.
+//! ACLs admit only the cluster's own address, as is usual at a listener without a login. A client at another address
+//! asks the controller, whose connections to the brokers come from an admitted one.
 
 use std::net::Ipv4Addr;
 
+use cluster::{ClusterFixture as _, ClusterSetup, ScenarioRun, TestCluster, change_of_all_brokers, failed, wait_until};
 use controller::failure::Failure;
 use kafka_protocol::ResponseError::{ClusterAuthorizationFailed, NotController, TopicAuthorizationFailed};
 use kafka_protocol::messages::create_acls_request::AclCreation;
 use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
 use kafka_protocol::messages::{CreateAclsRequest, DeleteRecordsRequest, ListGroupsRequest};
 use kafka_protocol::protocol::StrBytes;
+use testbed::kafka::acl::{ALL, ALLOW, CLUSTER, LITERAL, TOPIC};
+use testbed::kafka::topic_name;
 
 use super::ask_from;
-use crate::harness::{ClusterSetup, ScenarioRun, TestCluster, topic_name, wait_until};
-use crate::interop::faults::change_of_all_brokers;
-use crate::interop::lab::failed;
-use crate::kafka::acl::{ALL, ALLOW, CLUSTER, LITERAL, TOPIC};
 
 const ADMITTED: Ipv4Addr = Ipv4Addr::LOCALHOST;
 const STRANGER: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 9);
-const OWN_LOGIN: &str = r#"org.apache.kafka.common.security.plain.PlainLoginModule required username="own" password="secret" user_own="secret";"#;
 
 pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let setup = ClusterSetup::brokers(2)
-        .setting("authorizer.class.name", "kafka.security.authorizer.AclAuthorizer")
-        .setting("allow.everyone.if.no.acl.found", "true")
-        .controller_setting("zk2kraft.accept.super.users", "true")
-        .controller_setting("zk2kraft.accept.allow.everyone.if.no.acl.found", "true")
-        .controller_setting("super.users", "User:own")
-        .controller_setting("listener.security.protocol.map", "CONTROLLER:SASL_PLAINTEXT")
-        .controller_setting("listener.name.controller.sasl.enabled.mechanisms", "PLAIN")
-        .controller_setting("listener.name.controller.plain.sasl.jaas.config", OWN_LOGIN);
-    let mut cluster = TestCluster::start(run, setup).await?;
+        .broker_setting("authorizer.class.name", "kafka.security.authorizer.AclAuthorizer")
+        .broker_setting("allow.everyone.if.no.acl.found", "true");
+    let cluster = TestCluster::start(run, setup).await?;
     cluster.fill_topic("orders", &[&[0, 1], &[1, 0]], 10).await?;
     admit_one_host(&cluster).await?;
     for address in cluster.client.read_metadata(0).await?.brokers.values() {
         wait_until("a broker refuses the stranger", async || trespass(address).await.is_empty()).await?;
     }
 
-    cluster.start_controllers().await?;
-    let controller = cluster.controllers.first_address_among_brokers()?;
+    cluster.migrate("--until controllers").await?;
+    let controller = cluster.controllers.relay_address("PLAINTEXT")?;
     let check_stranger = async |when: &str| {
         let done = trespass(&controller).await;
         run.check(
@@ -47,14 +39,13 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
             format_args!("let through: {done:?}"),
         );
     };
-    let brokers_are_known = async || cluster.operator.run(&["go", "--dry-run"]).await.is_ok_and(|it| it.succeeded());
+    let brokers_are_known = async || cluster.attempt_step("go --dry-run").await.is_ok_and(|it| it.succeeded());
     wait_until("the controller knows the brokers", brokers_are_known).await?;
     check_stranger("before `go`").await;
-    cluster.operator.require(&["go"]).await?;
-    cluster.wait_until_in_sync().await?;
+    cluster.take_over().await?;
     check_stranger("after `go`").await;
     check_admitted(run, &controller).await;
-    cluster.move_to_kraft_mode(0, &[]).await?;
+    cluster.migrate_broker(0, "").await?;
     check_stranger("once a broker is in KRaft mode").await;
     check_admitted(run, &controller).await;
     cluster.check_works().await

@@ -8,6 +8,7 @@ use async_trait::async_trait;
 use broker_service::channel::{BrokerConnection, ChannelSecurity};
 use broker_service::network::{NetworkListener, NetworkTransport, TcpTransport};
 use broker_service::wire::ConnectionStream;
+use cluster::{ClusterFixture as _, ClusterSetup, REACTION_MAX, ScenarioRun, TestCluster, holds_within};
 use controller::failure::Failure;
 use kafka_protocol::ResponseError::TopicAuthorizationFailed;
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
@@ -15,14 +16,13 @@ use kafka_protocol::messages::{AlterPartitionRequest, CreateTopicsRequest, Metad
 use metadata_core::id::NodeId;
 use metadata_core::image::ListenerEndpoint;
 use parking_lot::Mutex;
+use testbed::kafka::{Properties, topic_name};
+use testbed::reserve_port;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::{sleep, timeout};
 
 use super::secured_cluster::CONTROLLER;
-use crate::harness::{ClusterSetup, REACTION_MAX, ScenarioRun, TestCluster, holds_within, topic_name};
 use crate::interop::issuer::{ADMIN, GUEST, IMPOSTOR, TestKdc};
-use crate::interop::lab::reserve_port;
-use crate::kafka::Properties;
 
 const TICKET_LIFETIME: Duration = Duration::from_secs(15);
 const CLOCK_SKEW: Duration = Duration::from_secs(10);
@@ -98,10 +98,8 @@ async fn take_over<'a>(run: &'a ScenarioRun, kdc: &TestKdc) -> Result<(TestClust
     cluster.start_brokers().await?;
     cluster.fill_topic("orders", &[&[0, 1]], 10).await?;
     let endpoint = ListenerEndpoint { host: "localhost".to_owned(), port: reserve_port()?, security_protocol: 2 };
-    cluster.controllers.settings.set("zk2kraft.relay.clients", format!("{CONTROLLER}@localhost:{}", endpoint.port));
-    cluster.start_controllers().await?;
-    cluster.operator.require(&["go"]).await?;
-    cluster.wait_until_in_sync().await?;
+    cluster.controllers.set("zk2kraft.relay.clients", &format!("{CONTROLLER}@localhost:{}", endpoint.port))?;
+    cluster.take_over_by_steps().await?;
     Ok((cluster, endpoint))
 }
 

@@ -1,25 +1,25 @@
 //! The brokers forbid the deletion of topics, and the controllers' file does not.
 
+use cluster::{ClusterFixture as _, ClusterSetup, ScenarioRun, TestCluster};
 use controller::failure::Failure;
 use kafka_protocol::ResponseError::TopicDeletionDisabled;
 use kafka_protocol::messages::DeleteTopicsRequest;
-
-use crate::harness::{ClusterSetup, ScenarioRun, TestCluster, topic_name};
-use crate::kafka::KafkaConnection;
+use testbed::kafka::{KafkaConnection, topic_name};
 
 const SETTING: &str = "delete.topic.enable";
 
 pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let mut cluster = TestCluster::start(run, ClusterSetup::brokers(2).broker_setting(SETTING, "false")).await?;
     cluster.fill_topic("orders", &[&[0, 1]], 10).await?;
+    cluster.migrate("--until controllers").await?;
+    cluster.controllers.unset(SETTING)?;
     cluster.start_controllers().await?;
-    let go = cluster.operator.run(&["go"]).await?;
+    let go = cluster.attempt_step("go").await?;
     if run.check("`go` refuses, and names the setting", go.was_refused() && go.text.contains(SETTING), &go) {
-        cluster.controllers.settings.set(SETTING, "false");
         cluster.take_over().await?;
     }
     let deletion = DeleteTopicsRequest::default().with_topic_names(vec![topic_name("orders")]).with_timeout_ms(10_000);
-    let address = cluster.controllers.first_address_among_brokers()?;
+    let address = cluster.controllers.relay_address("PLAINTEXT")?;
     let mut connection = KafkaConnection::open(&address).await?;
     let code = connection.ask(&deletion, 3).await.map(|it| it.responses[0].error_code);
     run.check("a deletion is still refused", code == Ok(TopicDeletionDisabled.code()), format_args!("{code:?}"));

@@ -1,6 +1,7 @@
 //! Attacks on real controllers and brokers, by those whom docs/guides/security.md does not trust.
 //!
-//! All traffic stays on the loopback interface, and every flood has a fixed number of connections and ends with its check.
+//! All traffic stays on the loopback interface, and every flood has a fixed number of connections and ends with its
+//! check.
 
 mod banned_host;
 mod false_broker;
@@ -18,35 +19,23 @@ use std::net::Ipv4Addr;
 
 use controller::failure::Failure;
 use kafka_protocol::protocol::Request;
+use testbed::kafka::KafkaConnection;
 
-use super::scenario::{FaultScenario, ScenarioCatalog};
-use crate::kafka::KafkaConnection;
+use super::scenario::{ScenarioCatalog, scenario};
 
 pub(super) const ATTACKS: ScenarioCatalog = ScenarioCatalog {
     name: "hostile",
     scenarios: &[
-        FaultScenario {
-            name: "refused-requests",
-            labels: &["X1", "X5", "X9", "X10", "X12"],
-            run: |run| Box::pin(refused_requests::run(run)),
-        },
-        FaultScenario { name: "host-acls", labels: &["X2"], run: |run| Box::pin(host_acls::run(run)) },
-        FaultScenario {
-            name: "forged-registration",
-            labels: &["X3", "X6"],
-            run: |run| Box::pin(forged_registration::run(run)),
-        },
-        FaultScenario { name: "floods", labels: &["X4", "X11"], run: |run| Box::pin(floods::run(run)) },
-        FaultScenario {
-            name: "quorum-certificate",
-            labels: &["X7"],
-            run: |run| Box::pin(quorum_certificate::run(run)),
-        },
-        FaultScenario { name: "lapsed-protection", labels: &["X8"], run: |run| Box::pin(lapsed_protection::run(run)) },
-        FaultScenario { name: "banned-host", labels: &[], run: |run| Box::pin(banned_host::run(run)) },
-        FaultScenario { name: "widened-access", labels: &[], run: |run| Box::pin(widened_access::run(run)) },
-        FaultScenario { name: "false-broker", labels: &[], run: |run| Box::pin(false_broker::run(run)) },
-        FaultScenario { name: "kerberos-relay", labels: &[], run: |run| Box::pin(kerberos_relay::run(run)) },
+        scenario!("refused-requests", refused_requests::run),
+        scenario!("host-acls", host_acls::run),
+        scenario!("forged-registration", forged_registration::run),
+        scenario!("floods", floods::run),
+        scenario!("quorum-certificate", quorum_certificate::run),
+        scenario!("lapsed-protection", lapsed_protection::run),
+        scenario!("banned-host", banned_host::run),
+        scenario!("widened-access", widened_access::run),
+        scenario!("false-broker", false_broker::run),
+        scenario!("kerberos-relay", kerberos_relay::run),
     ],
     sample: &["refused-requests", "forged-registration"],
 };

@@ -1,11 +1,13 @@
-//! The quorum trusts the cluster's own authority, and a client uses her certificate from it to pose as a voter that is down.
+//! The quorum trusts the cluster's own authority, and a client uses her certificate from it to pose as a voter that is
+//! down.
 
 use std::time::Duration;
 
+use cluster::{
+    ClusterFixture as _, ClusterSetup, FIRST_CONTROLLER, HOSTS, ScenarioRun, TestCluster, holds_within, wait_until,
+};
 use controller::failure::Failure;
-use metadata_core::shell_command;
 
-use crate::harness::{ClusterSetup, FIRST_CONTROLLER, ScenarioRun, TestCluster, holds_within, wait_until};
 use crate::interop::controllers_login::run_openssl;
 
 /// Long enough for several more attempts.
@@ -14,7 +16,8 @@ const ACCEPTED_WITHIN: Duration = Duration::from_secs(5);
 pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let key = "-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes";
     run_openssl(&run.folder, &format!("req -x509 {key} -days 2 -subj /CN=authority -keyout ca.key -out ca.pem"))?;
-    for (holder, name) in [("controller", "IP:127.0.0.1"), ("alice", "DNS:alice.example")] {
+    let hosts = HOSTS.map(|host| format!("IP:{host}")).join(",");
+    for (holder, name) in [("controller", hosts.as_str()), ("alice", "DNS:alice.example")] {
         let extensions = run.folder.join("extensions");
         std::fs::write(&extensions, format!("subjectAltName={name}\n")).map_err(Failure::unwritten(&extensions))?;
         run_openssl(&run.folder, &format!("req {key} -subj /CN={holder} -keyout {holder}.key -out request"))?;
@@ -24,13 +27,11 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let mut cluster = TestCluster::start(run, ClusterSetup::brokers(2).controllers(3)).await?;
     cluster.fill_topic("orders", &[&[0, 1]], 10).await?;
     // Until the file `mended` exists, 3001 is down and alice runs 3002.
-    cluster.controllers.precede_with(&shell_command!(
-        r#"cd {}; holder=controller
-        [ -e mended ] || case "$3" in *3001.properties) exit;; *3002.properties) holder=alice;; esac
-        cat $holder.key $holder.pem > "$3.pem"
-        printf 'zk2kraft.quorum.ssl.%s\n' truststore.location=ca.pem keystore.location="$3.pem" >> "$3""#,
-        run.folder
-    ))?;
+    cluster.controllers.prelude = r#"holder=controller
+        [ -e mended ] || case "$file" in *3001.properties) exit;; *3002.properties) holder=alice;; esac
+        cat $holder.key $holder.pem > "$file.pem"
+        printf 'zk2kraft.quorum.ssl.%s\n' truststore.location=ca.pem keystore.location="$file.pem" >> "$file""#
+        .to_owned();
 
     run.step("controller 3000 starts, and alice as 3002");
     cluster.controllers.launch(&[])?;
@@ -43,6 +44,6 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
 
     let mended = run.folder.join("mended");
     std::fs::write(&mended, "").map_err(Failure::unwritten(&mended))?;
-    cluster.take_over().await?;
+    cluster.take_over_by_steps().await?;
     cluster.check_works().await
 }

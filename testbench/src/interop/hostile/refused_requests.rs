@@ -4,23 +4,23 @@ use std::net::Ipv4Addr;
 use std::os::unix::fs::PermissionsExt as _;
 use std::time::Duration;
 
+use cluster::{ClusterFixture as _, ScenarioRun, failed, holds_within};
 use controller::failure::Failure;
 use kafka_protocol::ResponseError::{BrokerNotAvailable, TopicAuthorizationFailed};
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::messages::{BrokerId, CreateTopicsRequest, FetchRequest};
 use metadata_core::shell_command;
+use testbed::kafka::topic_name;
 use tokio::time::sleep;
 
 use super::secured_cluster::{ATTACKER, CONTROLLER, SESSION, SecuredCluster, log_in, log_in_with};
-use crate::harness::{ScenarioRun, holds_within, topic_name};
-use crate::interop::lab::failed;
 
 /// How long it took at most until a refused request had fenced a broker.
 const FENCED_WITHIN: Duration = Duration::from_secs(5);
 
 pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
-    let data_dir = run.folder.join(format!("controllers/controller-{CONTROLLER}"));
-    let secured = SecuredCluster::start(run, &shell_command!("umask 022; mkdir -p {}", data_dir)).await?;
+    let data_dir = run.folder.join(format!("data/{CONTROLLER}"));
+    let secured = SecuredCluster::start(run, &shell_command!("umask 022; chmod 755 {}", data_dir)).await?;
     let mode = std::fs::metadata(&data_dir).map(|it| format!("{:o}", it.permissions().mode() & 0o777));
     let mode = mode.unwrap_or_else(|error| error.to_string());
     run.check("a data directory that existed already becomes private", mode == "700", format_args!("mode {mode}"));
@@ -43,7 +43,7 @@ async fn fetch_as_brokers(SecuredCluster { cluster, own, .. }: &SecuredCluster<'
     let is_refused = codes.iter().all(|code| *code == Ok(BrokerNotAvailable.code()));
     let mut fenced = serde_json::Value::Null;
     let has_fenced = holds_within(FENCED_WITHIN, async || {
-        fenced = cluster.operator.read_status().await["modes"]["fenced"].take();
+        fenced = cluster.read_status().await["modes"]["fenced"].take();
         fenced != serde_json::json!([])
     })
     .await;

@@ -1,17 +1,15 @@
-//! A cluster with logins and ACLs that our controller has taken over. User `broker` may do everything, and `mallory` nothing.
+//! A cluster with logins and ACLs that our controller has taken over. User `broker` may do everything, and `mallory`
+//! nothing.
 
 use std::net::Ipv4Addr;
 use std::time::Duration;
 
+use cluster::{ClusterFixture as _, ClusterSetup, FIRST_CONTROLLER, ScenarioRun, TestCluster};
 use controller::failure::Failure;
-use kafka_config::controller_config::keys;
 use kafka_protocol::messages::alter_partition_request::{PartitionData, TopicData};
 use kafka_protocol::messages::{AlterPartitionRequest, BrokerId, SaslAuthenticateRequest, SaslHandshakeRequest};
 use metadata_core::id::NodeId;
-
-use crate::harness::{ClusterSetup, FIRST_CONTROLLER, ScenarioRun, TestCluster, check_code};
-use crate::interop::lab::reserve_port;
-use crate::kafka::KafkaConnection;
+use testbed::kafka::{KafkaConnection, Properties, check_code};
 
 pub(super) const CONTROLLER: NodeId = NodeId(FIRST_CONTROLLER);
 pub(super) const ATTACKER: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 9);
@@ -36,41 +34,34 @@ impl<'a> SecuredCluster<'a> {
     /// Starts it. `script` precedes the start of the controller.
     pub(super) async fn start(run: &'a ScenarioRun, script: &str) -> Result<Self, Failure> {
         let jaas = format!(r#"{PLAIN_MODULE} username="broker" password="broker-secret" {USERS};"#);
-        let protocols = "PLAINTEXT:PLAINTEXT,INTERNAL:SASL_PLAINTEXT,CLIENTS:SASL_PLAINTEXT,CONTROLLER:SASL_PLAINTEXT";
-        // The harness itself uses the listener without a login.
+        let protocols = "PLAINTEXT:PLAINTEXT,INTERNAL:SASL_PLAINTEXT,CLIENTS:SASL_PLAINTEXT";
+        // The fixture itself uses the listener without a login.
         let setup = ClusterSetup::brokers(2)
-            .setting("listener.security.protocol.map", protocols)
-            .setting("authorizer.class.name", "kafka.security.authorizer.AclAuthorizer")
-            .setting("super.users", "User:broker;User:ANONYMOUS")
-            .setting("inter.broker.listener.name", "INTERNAL")
+            .listener("INTERNAL")
+            .listener("CLIENTS")
+            .broker_setting("listener.security.protocol.map", protocols)
+            .broker_setting("authorizer.class.name", "kafka.security.authorizer.AclAuthorizer")
+            .broker_setting("super.users", "User:broker;User:ANONYMOUS")
+            .broker_setting("inter.broker.listener.name", "INTERNAL")
             .broker_setting("sasl.enabled.mechanisms", "PLAIN")
             .broker_setting("sasl.mechanism.inter.broker.protocol", "PLAIN")
             .broker_setting("listener.name.internal.plain.sasl.jaas.config", &jaas)
             .broker_setting("listener.name.clients.plain.sasl.jaas.config", &jaas)
-            .broker_setting("listener.name.clients.plain.connections.max.reauth.ms", &SESSION.as_millis().to_string())
-            .controller_setting("zk2kraft.client.sasl.mechanism", "PLAIN")
-            .controller_setting("zk2kraft.client.sasl.jaas.config", &jaas)
-            .controller_setting("zk2kraft.accept.super.users", "true")
-            .controller_setting("listener.name.controller.sasl.enabled.mechanisms", "PLAIN")
-            .controller_setting("listener.name.controller.plain.sasl.jaas.config", &jaas);
-        let mut cluster = TestCluster::prepare(run, setup).await?;
-        for broker in &mut cluster.brokers {
-            let listeners = format!("INTERNAL://127.0.0.1:{},CLIENTS://127.0.0.1:{}", reserve_port()?, reserve_port()?);
-            broker.settings.set("listeners", format!("PLAINTEXT://{},{listeners}", broker.address));
-        }
-        cluster.start_brokers().await?;
+            .broker_setting("listener.name.clients.plain.connections.max.reauth.ms", &SESSION.as_millis().to_string());
+        let mut cluster = TestCluster::start(run, setup).await?;
         cluster.fill_topic("orders", &[&[0, 1], &[1, 0]], 10).await?;
 
-        let (clients, open) = (format!("127.0.0.1:{}", reserve_port()?), format!("127.0.0.1:{}", reserve_port()?));
-        cluster.controllers.precede_with(script)?;
-        let settings = &mut cluster.controllers.settings;
-        settings.set(&keys::relay("CLIENTS"), format!("{CONTROLLER}@{clients}"));
-        settings.set(&keys::relay("PLAINTEXT"), format!("{CONTROLLER}@{open}"));
-        cluster.start_controllers().await?;
-        cluster.operator.require(&["go"]).await?;
-        cluster.wait_until_in_sync().await?;
+        cluster.init().await?;
+        cluster.edit_file("listeners = {", r#"listeners = { "PLAINTEXT" = "PLAINTEXT","#)?;
+        // Both users can log in at the controllers' own listener too.
+        let file = run.folder.join("secrets/controllers.properties");
+        let secrets = Properties::read(&file)?.with("listener.name.controller.plain.sasl.jaas.config", &jaas);
+        secrets.write(&file).map_err(Failure::unwritten(&file))?;
+        script.clone_into(&mut cluster.controllers.prelude);
+        cluster.take_over().await?;
         let own = cluster.controllers.voters.0.get(&CONTROLLER).cloned().unwrap_or_default();
-        Ok(Self { own, internal: cluster.controllers.first_address_among_brokers()?, clients, cluster })
+        let [internal, clients] = ["INTERNAL", "CLIENTS"].map(|name| cluster.controllers.relay_address(name));
+        Ok(Self { own, internal: internal?, clients: clients?, cluster })
     }
 
     /// Checks that new connections of a broker get small and large requests answered, and that `/health` answers.

@@ -1,11 +1,10 @@
 //! The controllers' file would let clients do more than the brokers do. It is tried before the takeover and after it.
 
+use cluster::{ClusterFixture as _, ClusterSetup, REACTION_MAX, ScenarioRun, TestCluster, holds_within};
 use controller::failure::Failure;
 use kafka_config::controller_config::keys;
 use kafka_config::kraft_mode::STANDARD_AUTHORIZER;
-
-use crate::harness::{ClusterSetup, REACTION_MAX, ScenarioRun, TestCluster, holds_within};
-use crate::interop::lab::reserve_port;
+use testbed::reserve_port;
 
 const SUPER_USERS: &str = "super.users";
 
@@ -29,7 +28,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let (file, relay) = (run.folder.join("exposed.properties"), format!("3000@{UNKNOWN_HOST}:{}", reserve_port()?));
     let exposed = cluster.controllers.settings.clone().with(&keys::relay("PLAINTEXT"), relay);
     exposed.write(&file).map_err(Failure::unwritten(&file))?;
-    let preflight = cluster.operator.run(&["check", "--zookeeper-config", &file.display().to_string()]).await?;
+    let preflight = cluster.attempt(&format!("check --zookeeper-config {}", file.display())).await?;
     let is_named = preflight.was_refused() && preflight.text.contains("RELAY_EXPOSED");
     run.check(
         "a listener on the loopback interface is not relayed at a host that can't be resolved",
@@ -39,7 +38,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
 
     check_networks_stay_apart(&mut cluster, login).await?;
     check_anonymous_is_refused(&mut cluster, "before the takeover").await?;
-    cluster.take_over().await?;
+    cluster.take_over_by_steps().await?;
     check_anonymous_is_refused(&mut cluster, "after it").await?;
     cluster.start_controllers().await?;
     cluster.check_works().await
@@ -74,7 +73,7 @@ async fn check_networks_stay_apart(cluster: &mut TestCluster<'_>, login: &str) -
             .with(keys::FIREWALLED_LISTENERS, firewalled)
             .write(&file)
             .map_err(Failure::unwritten(&file))?;
-        let check = cluster.operator.run(&["check", "--zookeeper-config", &file.display().to_string()]).await?;
+        let check = cluster.attempt(&format!("check --zookeeper-config {}", file.display())).await?;
         let is_named = check.text.contains("brokers bind it to another address");
         run.check(promise, check.was_refused() && is_named == is_blocked, check);
     }
@@ -84,7 +83,7 @@ async fn check_networks_stay_apart(cluster: &mut TestCluster<'_>, login: &str) -
 }
 
 async fn check_anonymous_is_refused(cluster: &mut TestCluster<'_>, when: &str) -> Result<(), Failure> {
-    cluster.controllers.settings.set(SUPER_USERS, "User:own;User:ANONYMOUS");
+    cluster.controllers.set(SUPER_USERS, "User:own;User:ANONYMOUS")?;
     cluster.controllers.launch(&[])?;
     let has_ended = holds_within(REACTION_MAX, async || !cluster.controllers.exit_codes().is_empty()).await;
     cluster.run.check(
@@ -92,6 +91,6 @@ async fn check_anonymous_is_refused(cluster: &mut TestCluster<'_>, when: &str) -
         has_ended && cluster.controllers.has_logged("clients without a login would be super users"),
         format_args!("exit codes: {:?}", cluster.controllers.exit_codes()),
     );
-    cluster.controllers.settings.set(SUPER_USERS, "User:own");
+    cluster.controllers.set(SUPER_USERS, "User:own")?;
     Ok(())
 }

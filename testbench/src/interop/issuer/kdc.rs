@@ -8,10 +8,10 @@ use broker_service::kerberos::KeytabLogin;
 use controller::failure::Failure;
 use kafka_config::jaas::KERBEROS_MODULE;
 use local_process::ChildProcess;
+use testbed::kafka::Properties;
+use testbed::reserve_port;
 
 use super::{ADMIN, GUEST, IMPOSTOR, WORKER};
-use crate::interop::lab::reserve_port;
-use crate::kafka::Properties;
 
 const REALM: &str = "EXAMPLE.TEST";
 
@@ -61,7 +61,8 @@ impl TestKdc {
         Self::start_with(folder, Duration::from_secs(120), Duration::from_secs(300)).await
     }
 
-    /// The same, with another lifetime of these tickets, and another `clockskew`, for which they are still accepted afterwards.
+    /// The same, with another lifetime of these tickets, and another `clockskew`, for which they are still accepted
+    /// afterwards.
     pub(in crate::interop) async fn start_with(
         folder: &Path,
         lifetime: Duration,

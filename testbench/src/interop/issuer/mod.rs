@@ -3,9 +3,10 @@
 mod kdc;
 mod provider;
 
+use testbed::kafka::Properties;
+
 pub(super) use self::kdc::TestKdc;
 pub(super) use self::provider::OAuthProvider;
-use crate::kafka::Properties;
 
 /// The super user, as which brokers and controllers authenticate.
 pub(super) const ADMIN: &str = "admin";

@@ -14,11 +14,11 @@ use hyper::{Request, Response, StatusCode, header};
 use hyper_util::rt::TokioIo;
 use kafka_config::jaas::OAUTH_MODULE;
 use serde_json::json;
+use testbed::kafka::Properties;
 use tokio::task::JoinSet;
 
 use super::{ADMIN, GUEST, IMPOSTOR, WORKER};
 use crate::interop::controllers_login::run_openssl;
-use crate::kafka::Properties;
 
 /// The secret of every account. It protects nothing.
 const SECRET: &str = "providers-secret";

@@ -3,16 +3,17 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use cluster::{InteropLab, ScenarioRun};
 use controller::failure::Failure;
 use controller::generate_bytes;
 use store_kraft::log::{DirectoryOccupancy, occupancy};
+use testbed::kafka::TestedRelease;
+use testbed::subprocess::{end, run_to_success};
 use tokio::time::sleep;
 
+use crate::interop::PartFindings;
 use crate::interop::boot::BootedCluster;
 use crate::interop::source::{ExportResult, SourceCluster};
-use crate::interop::{InteropLab, PartFindings};
-use crate::kafka::TestedRelease;
-use crate::subprocess::{end, run_to_success};
 
 /// Number of times to kill the export.
 const KILLS: u32 = 3;
@@ -28,7 +29,8 @@ const TRIES_MAX: u32 = 40;
 pub(super) async fn run(lab: &InteropLab, quick: bool, findings: &mut PartFindings) -> Result<(), Failure> {
     let kafka = lab.install_kafka(TestedRelease::V3_9).await?;
     let (brokers, partitions) = if quick { (1, 4) } else { (3, 12) };
-    let mut source = SourceCluster::start(lab, "exported", &kafka, &kafka, brokers, partitions).await?;
+    let run = ScenarioRun::of_own_program(lab.shell(), "exported")?;
+    let source = SourceCluster::start(&run, TestedRelease::V3_9, &kafka, brokers, partitions).await?;
     source.stop().await?;
     let exported = kill_and_finish(lab, &source, findings).await?;
     lab.note("booting Kafka 3.9 on it");
@@ -54,7 +56,7 @@ pub(super) async fn run(lab: &InteropLab, quick: bool, findings: &mut PartFindin
 /// writes. Then exports with three kills, and finally to the end.
 async fn kill_and_finish(
     lab: &InteropLab,
-    source: &SourceCluster,
+    source: &SourceCluster<'_>,
     findings: &mut PartFindings,
 ) -> Result<ExportResult, Failure> {
     let folder = lab.create_folder("exports")?;

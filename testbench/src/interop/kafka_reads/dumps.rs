@@ -6,6 +6,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use cluster::InteropLab;
 use controller::failure::Failure;
 use kafka_config::Properties;
 use metadata_core::id::NodeId;
@@ -15,26 +16,27 @@ use metadata_core::store::TransactionPart;
 use serde::Serialize;
 use store_kraft::{KraftLog, KraftLogOptions, SEGMENT_BYTES_MIN};
 use store_zk::client::config::ZkSettings;
-use tokio::process::{Child, Command};
+use testbed::change::make_random_changes;
+use testbed::kafka::dump_comparison::TYPES_OF_OURS;
+use testbed::kafka::{KafkaInstallation, TestedRelease};
+use testbed::seed::{ClusterBlueprint, HeldBrokers, SeedManifest};
+use testbed::subprocess::{controller_command, end, run_to_success, this_program, wait_for_dual_write};
+use tokio::process::Child;
 
+use super::super::PartFindings;
 use super::super::agreement::{DumpAgreement, compare_dumps, log_files};
-use super::super::{InteropLab, PartFindings};
-use crate::kafka::dump_comparison::TYPES_OF_OURS;
-use crate::kafka::{KafkaInstallation, TestedRelease};
-use crate::seed::{ClusterBlueprint, HeldBrokers, SeedManifest};
-use crate::subprocess::{controller_command, end, run_for_output, run_to_success, this_program, wait_for_dual_write};
 
 /// The size of the cluster, and the number of changes.
 struct DumpSize {
     topics: &'static str,
-    changes: &'static str,
+    changes: u64,
 }
 
-const SMALL: DumpSize = DumpSize { topics: "30", changes: "500" };
-const FULL: DumpSize = DumpSize { topics: "300", changes: "3000" };
+const SMALL: DumpSize = DumpSize { topics: "30", changes: 500 };
+const FULL: DumpSize = DumpSize { topics: "300", changes: 3000 };
 
 /// Number of changes while files are copied and the controller is killed: more than can be made.
-const WITHOUT_END: &str = "1000000";
+const WITHOUT_END: u64 = 1_000_000;
 
 /// Additional record types in the log if brokers are alive.
 const TYPES_OF_BROKERS: [&str; 2] = ["BROKER_REGISTRATION_CHANGE_RECORD", "REGISTER_BROKER_RECORD"];
@@ -170,10 +172,8 @@ async fn write_and_kill(
     size: &DumpSize,
 ) -> Result<Vec<DumpedLog>, Failure> {
     wait_for_dual_write(&cluster.data_dir, controller).await?;
-    run_to_success("change", cluster.build_command("change", &["random", "--count", size.changes, "--seed", "70"])?)
-        .await?;
-    let changing = cluster.build_command("change", &["random", "--count", WITHOUT_END, "--seed", "71"])?;
-    let (_, live) = tokio::join!(run_for_output(changing), async {
+    make_random_changes(&cluster.data_dir, size.changes, 70).await?;
+    let (_, live) = tokio::join!(make_random_changes(&cluster.data_dir, WITHOUT_END, 71), async {
         // Changes are in progress, so the copy is a log in the middle of them.
         tokio::time::sleep(Duration::from_millis(1500)).await;
         let live = copy_files(&log_files(&cluster.data_dir, ".log")?, &folder.join("live"));
@@ -233,12 +233,6 @@ impl SeededCluster {
             .map_err(|error| Failure::failed("the configuration can't be used").because(&error))?;
         let connector = settings.client.connector()?;
         HeldBrokers::register(connector.as_ref(), blueprint.brokers().collect(), settings.secure_acls).await
-    }
-
-    fn build_command(&self, verb: &str, arguments: &[&str]) -> Result<Command, Failure> {
-        let mut command = this_program(verb)?;
-        command.args(arguments).arg("--data-dir").arg(&self.data_dir);
-        Ok(command)
     }
 
     fn start(&self) -> Result<Child, Failure> {

@@ -4,13 +4,14 @@
 mod boots;
 mod dumps;
 
+use cluster::InteropLab;
 use controller::failure::Failure;
 
-use super::{InteropLab, PartFindings, PartOptions};
+use super::PartFindings;
 
-pub(super) async fn run(lab: &InteropLab, options: PartOptions) -> Result<PartFindings, Failure> {
+pub(super) async fn run(lab: &InteropLab, quick: bool) -> Result<PartFindings, Failure> {
     let mut findings = PartFindings::new();
-    dumps::run(lab, options.quick, &mut findings).await?;
-    boots::run(lab, options.quick, &mut findings).await?;
+    dumps::run(lab, quick, &mut findings).await?;
+    boots::run(lab, quick, &mut findings).await?;
     Ok(findings)
 }

@@ -4,7 +4,10 @@ mod classes;
 mod results;
 mod runner;
 
+use std::num::NonZeroUsize;
+
 use clap::ValueEnum;
+use cluster::InteropLab;
 use controller::failure::Failure;
 use futures::{FutureExt as _, StreamExt as _, stream};
 use serde::Serialize;
@@ -14,13 +17,13 @@ use zk2kraft::wording::FailureText as _;
 use self::classes::{QUICK, classes};
 use self::results::{ClassResult, NamedTest};
 use self::runner::{KafkaTestRunner, TestConditions};
+use super::PartFindings;
 use super::controllers_login::ControllersLogin;
-use super::{InteropLab, PartFindings};
 
 /// The controller that Kafka's tests run with.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, ValueEnum, Serialize)]
 #[serde(rename_all = "lowercase")]
-pub enum ControllerUnderTest {
+enum ControllerUnderTest {
     /// Our controllers, as processes that the tests only know by their addresses
     Ours,
     /// Kafka's own, to see which tests fail without us too
@@ -28,22 +31,35 @@ pub enum ControllerUnderTest {
 }
 
 /// What to run.
-#[derive(Debug, Clone, Default)]
-pub struct KafkaTestsOptions {
-    /// Class names, as JUnit selects them; empty for all.
-    pub classes: Vec<String>,
-    /// The controllers to test, one after the other.
-    pub judged: Vec<ControllerUnderTest>,
-    /// Whether to run the tests with brokers in ZooKeeper mode, instead of those in KRaft mode.
-    pub zookeeper_mode: bool,
-    /// How many classes run at the same time; 0 means one.
-    pub jobs: usize,
-    /// Whether all clients authenticate to our controllers, over TLS.
-    pub tls: bool,
-    /// Whether there are three of our controllers, whose leader is killed repeatedly.
-    pub kill_leaders: bool,
-    /// The same, but the leader is suspended until another leads.
-    pub pause_leaders: bool,
+#[derive(clap::Args)]
+pub(crate) struct KafkaTestsOptions {
+    /// Classes of Kafka's tests, with or without their packages, or CLASS#METHOD(TYPES) [default: all]
+    #[arg(value_name = "CLASS")]
+    classes: Vec<String>,
+
+    /// The controllers to test with; may be repeated, to run one after another
+    #[arg(long, value_name = "WHOSE", default_value = "ours")]
+    controllers: Vec<ControllerUnderTest>,
+
+    /// Run the tests whose brokers are in ZooKeeper mode: our controller takes them over when they have started
+    #[arg(long, conflicts_with_all = ["tls", "kill_leaders", "pause_leaders"])]
+    zookeeper_mode: bool,
+
+    /// Run this many classes at the same time
+    #[arg(long, value_name = "N", default_value = "1")]
+    jobs: NonZeroUsize,
+
+    /// Have brokers authenticate to our controllers, over TLS
+    #[arg(long)]
+    tls: bool,
+
+    /// Run three of our controllers, and kill the leader every 20 seconds
+    #[arg(long)]
+    kill_leaders: bool,
+
+    /// Run three of our controllers, and suspend the leader every 20 seconds until another leads
+    #[arg(long)]
+    pause_leaders: bool,
 }
 
 #[derive(Serialize)]
@@ -67,7 +83,7 @@ pub(super) async fn run(lab: &InteropLab, options: &KafkaTestsOptions, quick: bo
         return Err(Failure::usage(format!("{unknown} is not a known class of Kafka's tests"))
             .next(format!("choose one from testbench/data/{list}, or name the class with its package")));
     }
-    let judged = if options.judged.is_empty() { &[ControllerUnderTest::Ours][..] } else { &options.judged };
+    let judged = &options.controllers;
     if judged.contains(&ControllerUnderTest::Kafka) && (options.tls || options.kill_leaders || options.pause_leaders) {
         return Err(Failure::usage("Kafka's harness has one controller of its own, in plain text")
             .next("leave out --controllers kafka, or --tls, --kill-leaders and --pause-leaders"));
@@ -98,7 +114,7 @@ pub(super) async fn run(lab: &InteropLab, options: &KafkaTestsOptions, quick: bo
             runs.push(run.map(move |result| (class.as_str(), controllers, result)));
         }
     }
-    let mut runs = stream::iter(runs).buffer_unordered(options.jobs.max(1));
+    let mut runs = stream::iter(runs).buffer_unordered(options.jobs.get());
     while let Some((class, controllers, result)) = runs.next().await {
         let result = match result {
             Ok(result) => result,

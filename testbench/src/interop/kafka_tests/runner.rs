@@ -4,9 +4,13 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use cluster::failed;
 use controller::failure::{Failure, run_blocking};
 use local_process::ChildProcess;
 use store_zk::testkit::{JAVA_QUICK_START, MavenArtifact, class_path, find_java, maven_jars};
+use testbed::kafka::compiler::{compile, compiler_artifact};
+use testbed::kafka::{Properties, TestedRelease, tail};
+use testbed::subprocess;
 use tokio::time::{Instant, sleep};
 use zk2kraft::cli::Shell;
 
@@ -14,10 +18,6 @@ use super::ControllerUnderTest;
 use super::classes::TestExceptions;
 use super::results::ClassResult;
 use crate::interop::controllers_login::ControllersLogin;
-use crate::interop::lab::failed;
-use crate::kafka::compiler::{compile, compiler_artifact};
-use crate::kafka::{Properties, TestedRelease, tail};
-use crate::subprocess;
 
 /// The release of the tests.
 const RELEASE: &str = TestedRelease::V3_9.version();
@@ -164,7 +164,8 @@ impl KafkaTestRunner {
         Ok(Self { java, class_path: format!("{}:{jars}", classes.display()), agent, folder })
     }
 
-    /// Runs a class, or `CLASS#METHOD(TYPES)`, to its end. Its output is kept if a test fails that is not among the `exceptions`.
+    /// Runs a class, or `CLASS#METHOD(TYPES)`, to its end. Its output is kept if a test fails that is not among the
+    /// `exceptions`.
     ///
     /// # Errors
     /// It can't be run, wrote no results, or takes longer than half an hour.
@@ -284,7 +285,7 @@ mod tests {
 
     #[test]
     fn every_source_is_compiled() {
-        let folder = crate::repository_root().join("testbench/java/judge");
+        let folder = testbed::repository_root().join("testbench/java/judge");
         assert_eq!(fs::read_dir(folder).unwrap().count(), SOURCES.len());
     }
 }

@@ -4,6 +4,7 @@ use std::convert::Infallible;
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
+use cluster::{ClusterFixture as _, SWAPPING_BUILDER, ScenarioRun, TestCluster, build_plugins};
 use controller::failure::{Failure, run_blocking};
 use http_body_util::{BodyExt as _, Full};
 use hyper::body::Incoming;
@@ -11,11 +12,10 @@ use hyper::{Request, Response};
 use hyper_util::rt::TokioIo;
 use serde_json::{Value, json};
 use store_zk::testkit::{MavenArtifact, ZooKeeperRelease, maven_jars};
+use testbed::kafka::{Properties, TestedRelease};
 use tokio::task::JoinSet;
 
-use super::cluster_in_use::{ClusterInUse, usual_spec};
-use crate::harness::{SWAPPING_BUILDER, ScenarioRun, build_plugins};
-use crate::kafka::TestedRelease;
+use super::cluster_in_use::{ClusterInUse, usual_setup};
 
 /// The names of those whom an authorizer with its own rules allows everything, a line for each.
 const ALLOWED: &str = "allowed-users";
@@ -36,49 +36,50 @@ pub(super) enum PluginClasses {
 
 pub(super) async fn run(run: &ScenarioRun, classes: PluginClasses) -> Result<(), Failure> {
     let has_builder = classes != PluginClasses::OwnAuthorizer;
-    let (mut spec, mut jars) = (usual_spec(run, ZooKeeperRelease::default()).await?, vec![build_plugins(run).await?]);
+    let (mut settings, mut jars) = (Properties::new(), vec![build_plugins(run).await?]);
     run.run_shell(&format!("printf '%s\\n' ANONYMOUS kafka admin worker >{ALLOWED}"))?;
     let (url, _policies) = serve_policies(run.folder.join(ALLOWED)).await?;
     match classes {
         PluginClasses::OwnAuthorizer => {
-            spec.extra.set("authorizer.class.name", "plugins.ListAuthorizer");
-            spec.extra.set("allowed.users.file", run.folder.join(ALLOWED).display());
+            settings.set("authorizer.class.name", "plugins.ListAuthorizer");
+            settings.set("allowed.users.file", run.folder.join(ALLOWED).display());
             // The class reads neither, and so the controllers must not.
-            spec.extra.set("super.users", "User:guest");
-            spec.extra.set("allow.everyone.if.no.acl.found", true);
+            settings.set("super.users", "User:guest");
+            settings.set("allow.everyone.if.no.acl.found", true);
         }
         PluginClasses::OwnBuilder => {}
         PluginClasses::OpaAndBuilder => {
             jars.extend(fetch_opa(run).await?);
-            spec.extra.set("authorizer.class.name", "org.openpolicyagent.kafka.OpaAuthorizer");
-            spec.extra.set("opa.authorizer.url", url);
-            spec.extra.set("super.users", "User:kafka");
+            settings.set("authorizer.class.name", "org.openpolicyagent.kafka.OpaAuthorizer");
+            settings.set("opa.authorizer.url", url);
+            settings.set("super.users", "User:kafka");
         }
     }
     if has_builder {
-        spec.extra.set("principal.builder.class", SWAPPING_BUILDER);
+        settings.set("principal.builder.class", SWAPPING_BUILDER);
     }
-    let mut in_use = ClusterInUse::begin(run, spec, &[], &jars).await?;
+    let setup = usual_setup(run.from, ZooKeeperRelease::default()).broker_settings(&settings).plugins(&jars);
+    let mut in_use = ClusterInUse::begin(TestCluster::start(run, setup).await?).await?;
     if has_builder {
         (in_use.users.admin, in_use.users.guests) = ("root", &["guest", "admin"]);
     }
 
-    run.run_shell("mv kafka-4/libs/plugins.jar aside.jar")?;
+    run.run_shell("mv new-release/libs/plugins.jar aside.jar")?;
     let check = in_use.check().await?;
-    run.run_shell("mv aside.jar kafka-4/libs/plugins.jar")?;
+    run.run_shell("mv aside.jar new-release/libs/plugins.jar")?;
     for code in ["NAMED_USERS_ONLY", "CLASS_MISSING  machine"] {
         run.check(&format!("`check` blocks with {code}"), check.was_refused() && check.text.contains(code), "it does");
     }
     let admins = if has_builder { "Login:root;User:admin" } else { "User:admin" };
-    in_use.machines.edit_file(r#""zk2kraft.admin.users" = """#, &format!(r#""zk2kraft.admin.users" = "{admins}""#))?;
-    in_use.machines.edit_file("\n[controllers]", "accept = [\"NAMED_USERS_ONLY\"]\n[controllers]")?;
+    in_use.cluster.edit_file(r#""zk2kraft.admin.users" = """#, &format!(r#""zk2kraft.admin.users" = "{admins}""#))?;
+    in_use.cluster.accept("NAMED_USERS_ONLY")?;
     if classes == PluginClasses::OwnAuthorizer {
         allow_controllers_user(run, &in_use).await?;
     }
     if classes == PluginClasses::OpaAndBuilder {
-        run.run_shell("sed -i s/jackson-module-scala/absent-library/g kafka-4/bin/kafka-server-start.sh")?;
+        run.run_shell("sed -i s/jackson-module-scala/absent-library/g new-release/bin/kafka-server-start.sh")?;
         let check = in_use.check().await?;
-        run.run_shell("sed -i s/absent-library/jackson-module-scala/g kafka-4/bin/kafka-server-start.sh")?;
+        run.run_shell("sed -i s/absent-library/jackson-module-scala/g new-release/bin/kafka-server-start.sh")?;
         let is_named = check.was_refused() && check.text.contains("NoClassDefFoundError: com/fasterxml");
         run.check(
             "`check` finds a library that the class only needs for other users than super users",
@@ -89,7 +90,7 @@ pub(super) async fn run(run: &ScenarioRun, classes: PluginClasses) -> Result<(),
     in_use.restart_brokers().await?;
     if classes == PluginClasses::OwnAuthorizer {
         run.run_shell(&format!("sed -i s/^controller-/former-/ {ALLOWED}"))?;
-        let migrate = in_use.machines.run(&mut in_use.cluster, &["migrate", "--yes"]).await?;
+        let migrate = in_use.cluster.attempt("migrate --yes").await?;
         let is_refused = migrate.was_refused() && migrate.text.contains("was refused ClusterAction");
         run.check("nothing is finalized once the class refuses that user again", is_refused, migrate);
         run.run_shell(&format!("sed -i s/^former-/controller-/ {ALLOWED}"))?;

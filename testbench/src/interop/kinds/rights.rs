@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use broker_service::Secret;
 use broker_service::channel::{ChannelSecurity, SaslCredentials, SaslMechanism, ask_broker};
+use cluster::{FIRST_CONTROLLER, REACTION_MAX, ScenarioRun, holds_within};
 use controller::failure::Failure;
 use kafka_config::split_address;
 use kafka_protocol::ResponseError;
@@ -18,8 +19,7 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::Request;
 use metadata_core::id::NodeId;
 use metadata_core::image::ListenerEndpoint;
-
-use crate::harness::{FIRST_CONTROLLER, REACTION_MAX, ScenarioRun, holds_within, topic_name};
+use testbed::kafka::topic_name;
 
 /// Every user's password. It protects nothing.
 pub(super) const PASSWORD: &str = "users-secret";

@@ -1,15 +1,14 @@
 //! Brokers and controllers behind a load balancer, on ZooKeeper 3.9.
 
+use cluster::{HOSTS, ScenarioRun, TestCluster};
 use controller::failure::Failure;
 use store_zk::testkit::ZooKeeperRelease;
+use testbed::reserve_port;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 
-use super::cluster_in_use::{BROKERS, ClusterInUse, plain_logins, usual_spec};
+use super::cluster_in_use::{ClusterInUse, plain_logins, usual_setup};
 use super::rights::PlainLogins;
-use crate::harness::{HOSTS, ScenarioRun};
-use crate::interop::lab::reserve_port;
-use crate::kafka::Properties;
 
 const BALANCER: &str = "127.0.0.20";
 
@@ -38,28 +37,27 @@ impl LoadBalancer {
 }
 
 pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
-    let (mut spec, mut balancer, mut bootstrap) =
-        (usual_spec(run, ZooKeeperRelease::V3_9).await?, LoadBalancer::default(), String::new());
-    spec.extra.set(
-        "listener.security.protocol.map",
-        "PLAINTEXT:PLAINTEXT,SASL_PLAINTEXT:SASL_PLAINTEXT,EXTERNAL:SASL_PLAINTEXT",
-    );
-    spec.extra.set("listener.name.external.sasl.enabled.mechanisms", "PLAIN");
-    spec.extra.set("listener.name.external.plain.sasl.jaas.config", plain_logins());
-    for id in 0..BROKERS {
+    let protocols = "PLAINTEXT:PLAINTEXT,SASL_PLAINTEXT:SASL_PLAINTEXT,EXTERNAL:SASL_PLAINTEXT";
+    let setup = usual_setup(run.from, ZooKeeperRelease::V3_9)
+        .broker_setting("listener.security.protocol.map", protocols)
+        .broker_setting("listener.name.external.sasl.enabled.mechanisms", "PLAIN")
+        .broker_setting("listener.name.external.plain.sasl.jaas.config", &plain_logins());
+    let mut cluster = TestCluster::prepare(run, setup).await?;
+    let (mut balancer, mut bootstrap) = (LoadBalancer::default(), String::new());
+    for settings in cluster.brokers.iter_mut().map(|it| &mut it.settings) {
         let (behind, front) = balancer.add("localhost").await?;
-        let own = Properties::new().with("listeners", format!("EXTERNAL://{behind}"));
-        spec.own.insert(id, own.with("advertised.listeners", format!("EXTERNAL://{front}")));
+        let usual = settings.get("listeners").unwrap_or_default().to_owned();
+        settings.set("listeners", format!("{usual},EXTERNAL://{behind}"));
+        settings.set("advertised.listeners", format!("{usual},EXTERNAL://{front}"));
         bootstrap = front;
     }
-    let mut in_use = ClusterInUse::begin(run, spec, &[], &[]).await?;
+    cluster.start_brokers().await?;
+    let mut in_use = ClusterInUse::begin(cluster).await?;
     in_use.users = PlainLogins::at(&bootstrap);
     in_use.users.listed_host = Some(BALANCER);
     let is_warned =
         async |in_use: &ClusterInUse<'_>| Ok::<_, Failure>(in_use.check().await?.text.contains("RELAY_UNTRANSLATED"));
     run.check("`check` notices the load balancer", is_warned(&in_use).await?, "RELAY_UNTRANSLATED");
-    // The ports after the controllers' first one are theirs too.
-    (0..8).try_for_each(|_| reserve_port().map(drop))?;
     let mut lines = String::new();
     for listener in ["EXTERNAL", "SASL_PLAINTEXT", "CONTROLLER"] {
         let mut addresses = Vec::new();
@@ -69,7 +67,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
         let (listen, advertise): (Vec<_>, Vec<_>) = addresses.into_iter().unzip();
         lines.push_str(&format!("{listener} = {{ listen = {listen:?}, advertise = {advertise:?} }}\n"));
     }
-    in_use.machines.edit_file("\n[brokers]", &format!("\n[controllers.addresses]\n{lines}[brokers]"))?;
+    in_use.cluster.edit_file("\n[brokers]", &format!("\n[controllers.addresses]\n{lines}[brokers]"))?;
     run.check("its advice ends the warning", !is_warned(&in_use).await?, "it is gone");
     in_use.finish().await
 }

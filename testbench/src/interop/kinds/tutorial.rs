@@ -3,13 +3,12 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 
+use cluster::{ScenarioRun, lay_out_release};
 use controller::failure::Failure;
 use metadata_core::shell_command;
-
-use crate::harness::{ScenarioRun, lay_out_release};
-use crate::kafka::TestedRelease;
-use crate::repository_root;
-use crate::subprocess::find_own_program;
+use testbed::kafka::TestedRelease;
+use testbed::repository_root;
+use testbed::subprocess::find_own_program;
 
 /// Stands in for the reader. The program is installed already, and ZooKeeper gets no terminal of its own.
 const PROLOGUE: &str = r#"set -e
@@ -46,7 +45,8 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     Ok(())
 }
 
-/// The page's commands, in order. A block of properties is written to the file that the paragraph before it names first.
+/// The page's commands, in order. A block of properties is written to the file that the paragraph before it names
+/// first.
 fn to_script(page: &str) -> String {
     let parts: Vec<_> = page.split("```").collect();
     let blocks = parts.chunks_exact(2).filter_map(|pair| Some((pair[0].trim_end(), pair[1].split_once('\n')?)));

@@ -4,11 +4,11 @@ use std::path::PathBuf;
 
 use controller::failure::Failure;
 use futures::{StreamExt as _, stream};
+use testbed::kafka::{KafkaInstallation, KafkaProgram, Properties};
 
+use super::brokers::ZkModeCluster;
 use super::phase::MigrationPhase;
 use super::tools::KafkaTools;
-use crate::interop::ZkModeCluster;
-use crate::kafka::{KafkaInstallation, KafkaProgram, Properties};
 
 /// Number of tools that run at the same time. Most of their time is the start of Java.
 const TOOLS_AT_ONCE: usize = 2;

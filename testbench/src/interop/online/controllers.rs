@@ -1,21 +1,21 @@
 //! The controllers that take over the cluster: ours or Kafka's own, with the same script.
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use clap::ValueEnum;
+use cluster::InteropLab;
 use controller::failure::Failure;
 use controller::peak_resident_bytes_of;
+pub use testbed::ControllerKind;
+use testbed::kafka::{KafkaInstallation, find_quorum_leader};
+use testbed::reserve_port;
 use tokio::time::sleep;
 
+use super::brokers::ZkModeCluster;
 use super::kafkas::KafkaControllers;
 use super::ours::OwnControllers;
 use crate::interop::controllers_login::{CallerIdentity, ControllersLogin};
-use crate::interop::lab::reserve_port;
-use crate::interop::{InteropLab, ZkModeCluster};
-use crate::kafka::{KafkaInstallation, find_quorum_leader};
 
 /// How long the controllers may take for each step.
 const STEP_MAX: Duration = Duration::from_secs(300);
@@ -75,25 +75,6 @@ pub(super) fn addresses(ports: &BTreeMap<i32, u16>) -> String {
 pub(super) fn new_folder(cluster: &ZkModeCluster) -> PathBuf {
     let folders = (1..).map(|number| cluster.folder().join(format!("controllers-{number}")));
     folders.into_iter().find(|folder| !folder.exists()).unwrap_or_default()
-}
-
-/// The kind of controllers.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub enum ControllerKind {
-    /// Controllers built from our crates
-    Ours,
-    /// Those of Kafka 3.9
-    #[value(name = "kafka")]
-    Kafkas,
-}
-
-impl fmt::Display for ControllerKind {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Ours => "ours",
-            Self::Kafkas => "Kafka's",
-        })
-    }
 }
 
 /// Three running controllers.

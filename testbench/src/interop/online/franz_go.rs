@@ -6,15 +6,13 @@ use std::path::PathBuf;
 use std::process::Stdio;
 use std::time::Duration;
 
+use cluster::{InteropLab, failed};
 use controller::failure::Failure;
 use serde::Serialize;
+use testbed::kafka::packages::{FRANZ_GO_VERSION, run_go};
+use testbed::kafka::tail;
 use tokio::process::Command;
 use tokio::time::timeout;
-
-use crate::interop::InteropLab;
-use crate::interop::lab::failed;
-use crate::kafka::packages::{FRANZ_GO_VERSION, run_go};
-use crate::kafka::tail;
 
 const PACKAGE: &str = "github.com/twmb/franz-go/pkg/kgo";
 

@@ -4,21 +4,19 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use cluster::{InteropLab, PASSWORD_ENCODER_SECRET, SUPER_USERS, TOKEN_SECRET, failed};
 use controller::control::ProgressReporter;
 use controller::failure::{ExitStatus, Failure};
 use controller::hand_over::KAFKA_PROPERTIES;
 use controller::{ComparisonDetail, RollbackOrder, inspect_cluster};
 use kafka_config::Properties as ZkProperties;
 use store_zk::client::config::ZkSettings;
+use testbed::kafka::{KafkaInstallation, KafkaProgram, KafkaServer, Properties, ServerSpec, TestedRelease, tail};
 use zk2kraft::cli::ZooKeeperTarget;
 use zk2kraft::companion::{self, CompanionReport, CompanionStatus, KafkaDir};
 
+use super::brokers::ZkModeCluster;
 use super::controllers::{ControllerListeners, new_folder};
-use crate::interop::cluster::TOKEN_SECRET;
-use crate::interop::controllers_login::SUPER_USERS;
-use crate::interop::lab::failed;
-use crate::interop::{InteropLab, PASSWORD_ENCODER_SECRET, ZkModeCluster};
-use crate::kafka::{KafkaInstallation, KafkaProgram, KafkaServer, Properties, ServerSpec, TestedRelease, tail};
 
 /// What the migration driver logs at each state change (`KRaftMigrationDriver.transitionTo`), and for the awaited
 /// state.
@@ -173,8 +171,8 @@ impl KafkaControllers {
         KafkaDir::open(Path::new(&path))?.ok_or_else(|| Failure::failed(format!("no controller has run in {path}")))
     }
 
-    /// Compares every znode with the leader's log, like `zk2kraft step verify`, while the controllers run. Returns how many
-    /// were compared, and what differs or is still awaited; `None` if there is no ZooKeeper to compare with.
+    /// Compares every znode with the leader's log, like `zk2kraft step verify`, while the controllers run. Returns how
+    /// many were compared, and what differs or is still awaited; `None` if there is no ZooKeeper to compare with.
     pub(super) async fn verify(&self, leader: i32) -> Result<Option<(u64, Option<String>)>, Failure> {
         let Some(zookeeper) = &self.zookeeper else { return Ok(None) };
         let dir = self.directory(leader)?;
@@ -218,7 +216,8 @@ impl KafkaControllers {
                 (newest, end) = (other, its_end);
             }
         }
-        // Without a controller, neither the restarts nor the deletions of this run can be checked, and the refusal must name both.
+        // Without a controller, neither the restarts nor the deletions of this run can be checked, and the refusal must
+        // name both.
         let plan =
             companion::roll_back(&newest, &zookeeper, RollbackOrder { dry_run: true, ..order }, &reporter).await?;
         let unforced = companion::roll_back(&newest, &zookeeper, order, &reporter).await;

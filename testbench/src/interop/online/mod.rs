@@ -2,11 +2,13 @@
 //! ZooKeeper, while Kafka's own clients produce, consume and copy in transactions.
 //!
 //! The script does what operators do: start the controllers, roll the brokers to migration mode, copy the metadata,
-//! dual-write, roll the brokers to KRaft mode, finalize the migration, and stop ZooKeeper for good. In every [`MigrationPhase`]
-//! it changes metadata of every kind through Kafka's own tools, and optionally kills the leading controller. It can
-//! roll back from every phase that allows it. The same script works with our controllers and with Kafka's own
-//! ([`ControllerKind`]), and [`comparison`] compares the runs.
+//! dual-write, roll the brokers to KRaft mode, finalize the migration, and stop ZooKeeper for good. In every
+//! [`MigrationPhase`] it changes metadata of every kind through Kafka's own tools, and optionally kills the leading
+//! controller. It can roll back from every phase that allows it. The same script works with our controllers and with
+//! Kafka's own ([`ControllerKind`]), and [`comparison`] compares the runs.
 
+mod args;
+mod brokers;
 mod changes;
 mod comparison;
 mod controllers;
@@ -25,13 +27,19 @@ pub(super) mod workload;
 
 use std::time::{Duration, Instant};
 
+use cluster::broker_mode::{set_kraft_mode, set_migration_mode};
+use cluster::{InteropLab, REACTION_MAX, failed, holds_within, raise_metadata_version};
 use controller::failure::Failure;
 use controller::generate_bytes;
 use serde::Serialize;
 use store_zk::client::config::{Secret, ZkCredentials};
 use store_zk::testkit::ZooKeeperRelease;
+use testbed::kafka::log_dir::{forget_metadata, set_aside};
+use testbed::kafka::{KafkaProgram, KafkaServer, Properties, TestedRelease};
 use zk2kraft::wording::FailureText as _;
 
+pub(super) use self::args::OnlineArgs;
+use self::brokers::{ClusterSpec, ZkModeCluster};
 use self::changes::{ChangeResults, ChangeTools};
 pub use self::controllers::ControllerKind;
 use self::controllers::{ControllerListeners, OnlineControllers};
@@ -44,14 +52,9 @@ use self::storage_checks::OffsetCommitter;
 use self::tools::{KafkaTools, wait_for_session_end};
 pub use self::tour::{MessageCounts, TourReport, run_tour};
 use self::workload::{ClientWorkload, WorkloadPlan, WorkloadTopic};
-use super::broker_mode::{set_kraft_mode, set_migration_mode};
+use super::PartFindings;
 use super::controllers_login::ControllersLogin;
 use super::issuer::{CredentialIssuer, OAuthProvider, TestKdc, WORKER as USER};
-use super::lab::{failed, raise_metadata_version};
-use super::{ClusterSpec, InteropLab, PartFindings, ZkModeCluster};
-use crate::harness::{REACTION_MAX, holds_within};
-use crate::kafka::log_dir::{forget_metadata, set_aside};
-use crate::kafka::{KafkaProgram, KafkaServer, Properties, TestedRelease};
 
 const BROKERS: [i32; 3] = [0, 1, 2];
 
@@ -283,12 +286,8 @@ async fn start_cluster(
     options: OnlineOptions,
     login: &ControllersLogin,
 ) -> Result<ZkModeCluster, Failure> {
-    let kafka = lab.install_kafka(TestedRelease::V3_9).await?;
-    let mut spec = ClusterSpec::new(&kafka, 3);
-    spec.brokers_of = Some(lab.install_kafka(options.from).await?);
-    spec.chroot = "/kafka".to_owned();
-    spec.zookeeper = options.zookeeper;
-    spec.extra = Properties::new()
+    let (kafka, brokers_of) = (lab.install_kafka(TestedRelease::V3_9).await?, lab.install_kafka(options.from).await?);
+    let extra = Properties::new()
         .with("inter.broker.protocol.version", options.protocol.line())
         .with("zookeeper.session.timeout.ms", 18_000)
         .with("offsets.topic.replication.factor", 3)
@@ -297,15 +296,13 @@ async fn start_cluster(
         .with("min.insync.replicas", 2)
         .with("auto.create.topics.enable", true)
         .with("default.replication.factor", 3);
-    let name = match options.whose {
-        ControllerKind::Ours => {
-            spec.login = login.clone();
-            "online"
-        }
+    let login = match options.whose {
+        ControllerKind::Ours => login.clone(),
         // With Kafka's controllers, a secure inter-broker listener would need settings that nothing else here has.
-        ControllerKind::Kafkas => "online-kafkas",
+        ControllerKind::Kafkas => ControllersLogin::default(),
     };
-    ZkModeCluster::start(lab, name, spec).await
+    ZkModeCluster::start(lab, "online", ClusterSpec { kafka, brokers_of, extra, zookeeper: options.zookeeper, login })
+        .await
 }
 
 impl OnlineMigration<'_> {
@@ -413,7 +410,8 @@ impl OnlineMigration<'_> {
         self.report(|phase| phase.entered_seconds = seconds);
     }
 
-    /// What Kafka's documentation asks of a cluster before 3.5: a rolling restart into 3.9, and another for its protocol.
+    /// What Kafka's documentation asks of a cluster before 3.5: a rolling restart into 3.9, and another for its
+    /// protocol.
     async fn upgrade_on_zookeeper(&mut self) -> Result<(), Failure> {
         let kafka = self.lab.install_kafka(TestedRelease::V3_9).await?;
         for protocol in [self.options.protocol, TestedRelease::V3_9] {
@@ -429,8 +427,8 @@ impl OnlineMigration<'_> {
         Ok(())
     }
 
-    /// Half-way, kills the new broker and then an old one. So coordinators go from the new release to the old one, and each kind of
-    /// follower has to find out where its log differs from that of the other kind of leader.
+    /// Half-way, kills the new broker and then an old one. So coordinators go from the new release to the old one, and
+    /// each kind of follower has to find out where its log differs from that of the other kind of leader.
     async fn kill_brokers(&mut self, phase: MigrationPhase) -> Result<(), Failure> {
         for id in &BROKERS[..2] {
             self.begin_part(format!("{phase}, broker {id} killed"));

@@ -3,21 +3,22 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use cluster::PASSWORD_ENCODER_SECRET;
 use controller::failure::{ExitStatus, Failure};
 use controller::hand_over::HandOverRecord;
 use kafka_config::QuorumVoters;
 use kafka_config::controller_config::keys;
 use metadata_core::id::NodeId;
+use testbed::kafka::{KafkaInstallation, Properties, TestedRelease};
+use testbed::local_quorum::{LocalQuorum, LocalQuorumSpec, MemberProcess};
+use testbed::subprocess::{self, counted, run_for_output, run_to_success, this_program};
 use tokio::process::Command;
 use tokio::time::{Instant, sleep};
 use zk2kraft::fleet::{FleetView, MemberView};
 
+use super::brokers::ZkModeCluster;
 use super::controllers::{ControllerListeners, IDS, addresses, new_folder};
 use super::kafkas::KafkaControllers;
-use crate::interop::{PASSWORD_ENCODER_SECRET, ZkModeCluster};
-use crate::kafka::{KafkaInstallation, Properties, TestedRelease};
-use crate::local_quorum::{LocalQuorum, LocalQuorumSpec, MemberProcess};
-use crate::subprocess::{self, counted, run_for_output, run_to_success, this_program};
 
 /// How long controllers may take to resume their work after one of them was restarted.
 const RESTARTED_WITHIN: Duration = Duration::from_secs(120);
@@ -130,8 +131,8 @@ impl OwnControllers {
         Ok(leader)
     }
 
-    /// Asks `next` until it allows the restart of the broker with this configuration, and returns the one for KRaft mode. Partitions
-    /// with two replicas that must both be in sync don't block it, because no client writes to them.
+    /// Asks `next` until it allows the restart of the broker with this configuration, and returns the one for KRaft
+    /// mode. Partitions with two replicas that must both be in sync don't block it, because no client writes to them.
     pub(super) async fn prepare_restart(&self, id: i32, present: &Properties) -> Result<Properties, Failure> {
         let [old, new] = ["zookeeper", "kraft"].map(|mode| self.folder.join(format!("broker-{id}.{mode}")));
         present.write(&old).map_err(Failure::unwritten(&old))?;
@@ -167,7 +168,8 @@ impl OwnControllers {
         run_to_success("finalize", command).await.map(drop)
     }
 
-    /// Follows docs/reference/cli/hand-over.md: runs `hand-over`, then starts Kafka's controllers with the files that it names.
+    /// Follows docs/reference/cli/hand-over.md: runs `hand-over`, then starts Kafka's controllers with the files that
+    /// it names.
     ///
     /// With `killed`, the leading controller dies after that time, in whatever step, and is restarted. The operator
     /// then follows the instructions.

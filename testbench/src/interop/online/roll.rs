@@ -2,14 +2,13 @@
 
 use std::time::Duration;
 
+use cluster::failed;
 use controller::failure::Failure;
 use kafka_config::Properties;
 
+use super::brokers::ZkModeCluster;
 use super::controllers::IDS;
-use super::tools::KafkaTools;
-use super::tools::wait_for_session_end;
-use crate::interop::ZkModeCluster;
-use crate::interop::lab::failed;
+use super::tools::{KafkaTools, wait_for_session_end};
 
 /// What a ZooKeeper-mode broker logs when it receives metadata (`state.change.logger`), followed by the controller's
 /// id.

@@ -23,12 +23,11 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 use parking_lot::Mutex;
 use serde::Serialize;
+use testbed::kafka::KafkaConnection;
+use testbed::kafka::acl::{ALLOW, LITERAL, READ, TOPIC};
+use testbed::write_order::{SettingWrite, ValueOrigin, WriteEnd, origin};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior, interval};
-
-use crate::kafka::KafkaConnection;
-use crate::kafka::acl::{ALLOW, LITERAL, READ, TOPIC};
-use crate::write_order::{SettingWrite, ValueOrigin, WriteEnd, origin};
 
 /// Total number of changes per second.
 const CHANGES_PER_SECOND: u64 = 20;

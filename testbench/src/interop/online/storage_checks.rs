@@ -7,12 +7,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use cluster::{REACTION_MAX, holds_within};
 use serde::Serialize;
+use testbed::kafka::OffsetLedger;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
-
-use crate::harness::{REACTION_MAX, holds_within};
-use crate::kafka::OffsetLedger;
 
 /// Their names hash to different partitions of `__consumer_offsets`.
 const GROUPS: [&str; 3] = ["ledger-0", "ledger-1", "ledger-2"];
@@ -35,7 +34,8 @@ pub(super) struct StorageReport {
     pub(super) broken: BTreeSet<String>,
 }
 
-/// Commits offsets all the time. Before each commit it reads the group's offsets back, so that a later commit hides no loss.
+/// Commits offsets all the time. Before each commit it reads the group's offsets back, so that a later commit hides no
+/// loss.
 pub(super) struct OffsetCommitter {
     is_stopped: Arc<AtomicBool>,
     task: JoinHandle<StorageReport>,

@@ -4,13 +4,14 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use cluster::failed;
 use controller::failure::Failure;
 use parking_lot::{Mutex, MutexGuard};
+use testbed::kafka::{KafkaInstallation, KafkaProgram, PartitionMetadata, read_partitions};
 use tokio::time::{Instant, sleep};
 
-use crate::interop::lab::failed;
-use crate::interop::{ZkModeCluster, consume};
-use crate::kafka::{KafkaInstallation, KafkaProgram, PartitionMetadata, read_partitions};
+use super::brokers::ZkModeCluster;
+use crate::interop::consume;
 
 /// How long it may take until all partitions are online, with all replicas in sync.
 const ONLINE_WITHIN: Duration = Duration::from_secs(90);

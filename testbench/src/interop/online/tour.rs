@@ -3,21 +3,17 @@
 
 use std::collections::BTreeMap;
 
+use cluster::{ClusterFixture as _, SASL_LISTENER, ScenarioRun, TestCluster, read_metadata_version};
 use controller::failure::Failure;
 use serde::Serialize;
-use store_zk::client::config::{Secret, ZkCredentials};
+use testbed::kafka::TestedRelease;
 use zk2kraft::cli::{Shell, columns};
 
-use super::tools::KafkaTools;
-use super::workload::{ClientWorkload, WorkloadOutcome, WorkloadPlan};
+use super::workload::{ClientWorkload, WorkloadOutcome, WorkloadPlan, two_brokers_for_clients};
 use super::{PASSWORD, USER};
-use crate::harness::{LocalMachines, ScenarioRun};
 use crate::interop::boot::{first_user, owners};
-use crate::interop::lab::read_metadata_version;
 use crate::interop::view::{ClusterAddress, ClusterListing, write_login};
-use crate::interop::{ClusterSpec, InteropLab, PopulateOptions, ZkModeCluster, populate};
-use crate::kafka::{KafkaInstallation, TestedRelease};
-use crate::subprocess::find_own_program;
+use crate::interop::{PopulateOptions, populate};
 
 /// Number of partitions of the largest topic.
 const PARTITIONS: i32 = 6;
@@ -76,25 +72,15 @@ impl TourReport {
 /// # Errors
 /// A server or a tool fails.
 pub async fn run_tour(shell: &Shell) -> Result<TourReport, Failure> {
-    let lab = &InteropLab::new(shell)?;
+    let run = ScenarioRun::of_own_program(shell, "tour")?.quiet();
+    let lab = &run.lab;
     let (old, new) = (lab.install_kafka(TestedRelease::V3_9).await?, lab.install_kafka(TestedRelease::V4).await?);
 
     shell.print_line("A cluster of Kafka 3.9 on ZooKeeper: two brokers, every kind of metadata, messages");
-    let mut cluster = ZkModeCluster::start(lab, "tour", spec(&old)).await?;
+    let mut cluster = TestCluster::start(&run, two_brokers_for_clients(TestedRelease::V3_9)).await?;
     let content = PopulateOptions { partitions: PARTITIONS, absent_broker: false, single_brokers: false };
-    let made = populate(lab, &cluster, &content).await?;
-    let plan = WorkloadPlan {
-        kafka: old.clone(),
-        folder: lab.create_folder("clients")?,
-        sasl_bootstrap: cluster.sasl_bootstrap(),
-        plain_bootstrap: cluster.bootstrap(),
-        user: ZkCredentials { user: USER.to_owned(), password: Secret::new(PASSWORD) },
-        issued: None,
-        topics: "work".to_owned(),
-        messages_per_second: 100,
-        messages_per_round: 1000,
-        transaction_size: 20,
-    };
+    let made = populate(&cluster, &content).await?;
+    let plan = WorkloadPlan::light(&cluster, old.clone(), USER, PASSWORD)?;
     plan.prepare(4, 2).await?;
     let workload = ClientWorkload::start(plan).await?;
     workload.begin_phase("all the way");
@@ -102,32 +88,29 @@ pub async fn run_tour(shell: &Shell) -> Result<TourReport, Failure> {
     let asked = ClusterAddress {
         kafka: &old,
         bootstrap: cluster.bootstrap(),
-        sasl_bootstrap: cluster.sasl_bootstrap(),
-        login: write_login(cluster.folder(), "tour", &user, &password, false)?,
+        sasl_bootstrap: cluster.bootstrap_at(SASL_LISTENER),
+        login: write_login(&cluster.run.folder, "tour", &user, &password, false)?,
         owners: owners(&made),
         is_old: false,
     };
     let mut before = ClusterListing::capture(&asked).await?;
     shell.print_line("From now on, clients produce, consume and use transactions, until the end");
 
-    let run = ScenarioRun::new(InteropLab::new(shell)?, "operator", &find_own_program()?, false)?.quiet();
-    let mut machines = LocalMachines::new(&run).await?;
-    machines.is_shown = true;
-    let file = cluster.folder().join("broker-0.properties");
-    machines.init(&mut cluster, &file).await?;
+    cluster.is_shown = true;
+    cluster.init().await?;
     shell.print_line(
         "(All servers share this machine, so the demo now puts its own paths and commands into zk2kraft.toml.)",
     );
     // One topic needs both of its replicas, so it pauses during a restart.
-    let migrate = ["migrate", "--yes", "--despite-partitions"];
-    for verb in [&["check"][..], &[&migrate[..], &["--brokers", "0"]].concat(), &["status"], &migrate] {
-        machines.require(&mut cluster, verb).await?;
+    let migrate = "migrate --yes --despite-partitions";
+    for words in ["check", &format!("{migrate} --brokers 0"), "status", migrate] {
+        cluster.require(words).await?;
     }
     shell.print_line("");
     shell.print_line("ZooKeeper is switched off");
-    cluster.zookeeper.kill();
+    cluster.zookeeper.server.kill();
     let metadata_version = read_metadata_version(&new, &cluster.bootstrap()).await?;
-    KafkaTools::new(&cluster).wait_until_online().await?;
+    cluster.wait_until_in_sync().await?;
 
     let mut after = ClusterListing::capture(&asked).await?;
     for view in [&mut before, &mut after] {
@@ -135,7 +118,6 @@ pub async fn run_tour(shell: &Shell) -> Result<TourReport, Failure> {
     }
     shell.print_line("The clients stop, and every message is checked");
     let clients = workload.stop().await?;
-    drop(machines);
     let (before_counts, after_counts) = (before.counts(), after.counts());
     let count = |counts: &BTreeMap<&'static str, usize>, kind| counts.get(kind).copied().unwrap_or_default();
     let shown = before_counts.keys().map(|kind| (*kind, [count(&before_counts, kind), count(&after_counts, kind)]));
@@ -146,15 +128,6 @@ pub async fn run_tour(shell: &Shell) -> Result<TourReport, Failure> {
         broken: clients.broken,
         metadata_version,
     })
-}
-
-fn spec(kafka: &KafkaInstallation) -> ClusterSpec {
-    let mut spec = ClusterSpec::new(kafka, 2);
-    spec.chroot = "/kafka".to_owned();
-    spec.has_jmx = true;
-    spec.extra.set("offsets.topic.replication.factor", 2);
-    spec.extra.set("transaction.state.log.replication.factor", 2);
-    spec
 }
 
 fn seen(clients: &WorkloadOutcome) -> MessageCounts {

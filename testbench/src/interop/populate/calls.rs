@@ -4,13 +4,14 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use cluster::{PASSWORD_ENCODER_SECRET, SASL_LISTENER, TestCluster};
+use testbed::kafka::{KafkaProgram, Properties, TestedRelease};
+
 use super::created_metadata::{
     CreatedMetadata, PopulatedQuota, PopulatedToken, PopulatedTopic, PopulatedUser, QuotaSubject,
 };
 use super::over_zookeeper;
 use super::plan::TRANSACTIONS;
-use crate::interop::cluster::{PASSWORD_ENCODER_SECRET, ZkModeCluster};
-use crate::kafka::{KafkaProgram, Properties, TestedRelease};
 
 /// A tool with its arguments and its stdin. They contain passwords, so there is no `Debug`.
 pub(super) struct ToolInvocation {
@@ -95,12 +96,12 @@ pub(super) fn consumer(bootstrap: &str, topic: &str, group: &str, count: usize) 
 }
 
 impl ToolAddresses {
-    pub(super) fn of(cluster: &ZkModeCluster) -> Self {
+    pub(super) fn of(cluster: &TestCluster<'_>) -> Self {
         Self {
-            release: cluster.kafka().release(),
+            release: cluster.old_kafka.release(),
             bootstrap: cluster.bootstrap(),
-            sasl_bootstrap: cluster.sasl_bootstrap(),
-            zookeeper: cluster.zookeeper_connect(),
+            sasl_bootstrap: cluster.bootstrap_at(SASL_LISTENER),
+            zookeeper: cluster.zookeeper.connect_string(),
         }
     }
 

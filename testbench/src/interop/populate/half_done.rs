@@ -1,13 +1,12 @@
 //! Operations that can't complete: a reassignment to a stopped broker, and the deletion of a topic with a replica
 //! there.
 
+use cluster::{ClusterFixture as _, TestCluster};
 use controller::failure::Failure;
 
 use super::calls::ToolAddresses;
 use super::created_metadata::PopulatedTopic;
-use super::{broker_ids, run, run_all};
-use crate::interop::lab::failed;
-use crate::interop::{InteropLab, ZkModeCluster};
+use super::{run, run_all};
 
 /// Throttle in bytes per second, so that the reassignment lasts until its target is stopped.
 const THROTTLE: u64 = 1;
@@ -35,12 +34,12 @@ pub struct PendingOperations {
 ///
 /// # Errors
 /// There are fewer than three brokers, a tool fails, or the broker does not stop.
-pub async fn leave_half_done(lab: &InteropLab, cluster: &mut ZkModeCluster) -> Result<PendingOperations, Failure> {
-    let ids = broker_ids(cluster);
+pub async fn leave_half_done(cluster: &TestCluster<'_>) -> Result<PendingOperations, Failure> {
+    let ids = cluster.broker_ids();
     let [first, second, .., last] = *ids else {
         return Err(Failure::failed("unfinished operations need a cluster of at least three brokers"));
     };
-    lab.note(format_args!("leaving a reassignment and a deletion that wait for broker {last}"));
+    cluster.run.step(format_args!("leaving a reassignment and a deletion that wait for broker {last}"));
     let topic = |name: &str, replicas: &[Vec<i32>]| PopulatedTopic {
         name: name.to_owned(),
         replicas: replicas.to_vec(),
@@ -54,20 +53,18 @@ pub async fn leave_half_done(lab: &InteropLab, cluster: &mut ZkModeCluster) -> R
         doomed: "doomed".to_owned(),
         stopped: last,
     };
-    let kafka = cluster.kafka().clone();
+    let kafka = cluster.old_kafka.clone();
     let tools = ToolAddresses::of(cluster);
     let moving = topic(&half_done.moving, std::slice::from_ref(&half_done.source));
     let doomed = topic(&half_done.doomed, &[vec![first, last], vec![last, second]]);
     run_all(&kafka, vec![tools.create_topic(&moving), tools.create_topic(&doomed)]).await?;
     run(&kafka, &tools.perf(&half_done.moving, RECORDS, RECORD_SIZE)).await?;
 
-    let plan = cluster.folder().join("reassignment.json");
+    let plan = cluster.run.folder.join("reassignment.json");
     std::fs::write(&plan, reassignment(&half_done))
         .map_err(|error| Failure::failed(format!("can't write {}", plan.display())).because(&error))?;
     run(&kafka, &tools.reassign(&plan, THROTTLE)).await?;
-    if let Some(broker) = cluster.brokers.last_mut() {
-        broker.stop().await.map_err(failed("a broker does not stop"))?;
-    }
+    cluster.brokers[ids.len() - 1].stop().await?;
     run(&kafka, &tools.delete_topic(&half_done.doomed)).await?;
     Ok(half_done)
 }

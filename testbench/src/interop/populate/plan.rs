@@ -2,13 +2,14 @@
 
 use std::collections::BTreeMap;
 
+use testbed::kafka::TestedRelease;
+
 use super::PopulateOptions;
 use super::calls::WantedToken;
 use super::created_metadata::{
     AclGrant, CreatedMetadata, GrantPattern, GrantResource, PopulatedBrokerConfig, PopulatedQuota, PopulatedTopic,
     PopulatedUser, QuotaSubject,
 };
-use crate::kafka::TestedRelease;
 
 /// A name that must be encoded wherever it is part of a path.
 const AWKWARD: &str = "a b/c@d";

@@ -2,13 +2,13 @@
 
 use std::fs;
 
+use cluster::failed;
 use controller::failure::Failure;
 use metadata_core::id::NodeId;
 use metadata_core::record::MetadataRecord;
+use testbed::kafka::{KafkaProgram, TestedRelease};
 
-use super::super::lab::failed;
-use super::cluster::{CONTROLLER, KraftCluster, PASSWORD, USER};
-use crate::kafka::{KafkaProgram, TestedRelease};
+use super::kraft_cluster::{CONTROLLER, KraftCluster, PASSWORD, USER};
 
 /// The final output of Kafka's own tools.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

@@ -5,9 +5,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use controller::failure::Failure;
+use testbed::kafka::dump_comparison::DumpSummary;
 
 use super::super::agreement::{DumpAgreement, log_files};
-use crate::kafka::dump_comparison::DumpSummary;
 
 /// Larger files are not saved, because smaller ones have the same content.
 const FILE_BYTES_MAX: u64 = 100 * 1024;

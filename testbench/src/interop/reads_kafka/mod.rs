@@ -2,27 +2,28 @@
 //! of Kafka's own tool, and replayed to the expected image.
 
 mod changes;
-mod cluster;
 mod keep;
+mod kraft_cluster;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use cluster::{InteropLab, failed};
 use controller::LogOnDisk;
 use controller::failure::Failure;
 use metadata_core::id::NodeId;
 use metadata_core::image::MetadataImage;
 use serde::Serialize;
 use store_kraft::log::FoundQuorumState;
+use testbed::kafka::{KafkaInstallation, KafkaProgram, TestedRelease};
 use tokio::time::{Instant, sleep};
 
 use self::changes::ToolListings;
-use self::cluster::{CONTROLLER, KraftCluster, VoterStorage};
+use self::kraft_cluster::{CONTROLLER, KraftCluster, VoterStorage};
+use super::PartFindings;
 use super::agreement::{DumpAgreement, compare_dumps, log_files};
-use super::{InteropLab, PartFindings, PartOptions};
-use crate::kafka::{KafkaInstallation, KafkaProgram, TestedRelease};
 
 /// Record types that both releases must have written, each in its newest version.
 const TYPES: [(&str, i64); 24] = [
@@ -90,7 +91,7 @@ struct ReleaseReading {
     versions: BTreeSet<(String, i64)>,
 }
 
-pub(super) async fn run(lab: &InteropLab, options: PartOptions) -> Result<PartFindings, Failure> {
+pub(super) async fn run(lab: &InteropLab, keep: Option<&Path>) -> Result<PartFindings, Failure> {
     let mut findings = PartFindings::new();
     let mut fields = BTreeMap::new();
     for release in [TestedRelease::V3_9, TestedRelease::V4] {
@@ -104,7 +105,7 @@ pub(super) async fn run(lab: &InteropLab, options: PartOptions) -> Result<PartFi
             let found = read_all(lab, &kafka, &name, (&data_dir, quorum), &mut read, &mut findings).await?;
             compare_images(lab, &name, &data_dir, &listed, &mut read, &mut findings)?;
             check_quorum_state(&name, &data_dir, quorum, &mut findings);
-            if let Some(keep) = &options.keep {
+            if let Some(keep) = keep {
                 keep::keep(&keep.join(&name), &data_dir, &found)?;
             }
         }
@@ -142,9 +143,9 @@ async fn write_log(
             changes::make_all_changes(&mut cluster).await?;
             let listed = changes::list_metadata(&cluster).await?;
             for broker in &mut cluster.brokers {
-                broker.stop().await.map_err(super::lab::failed("a broker does not stop"))?;
+                broker.stop().await.map_err(failed("a broker does not stop"))?;
             }
-            cluster.controller.stop().await.map_err(super::lab::failed("a controller does not stop"))?;
+            cluster.controller.stop().await.map_err(failed("a controller does not stop"))?;
             listed
         }
         VoterStorage::Dynamic => {

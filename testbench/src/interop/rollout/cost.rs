@@ -4,15 +4,14 @@ use std::cell::RefCell;
 use std::convert::Infallible;
 use std::time::Duration;
 
+use cluster::lab::{ClusterLayout, ORDERS, RolloutSite, SharedCluster};
+use cluster::{ClusterFixture as _, ScenarioRun, wait_until};
 use controller::failure::Failure;
 use futures::future::{join, try_join_all};
 use futures::stream::{FuturesUnordered, StreamExt as _};
 use serde::Serialize;
 use tokio::time::{Instant, interval, sleep};
 
-use super::cluster::{ClusterLayout, ORDERS, SharedCluster};
-use super::site::RolloutSite;
-use crate::harness::{ScenarioRun, wait_until};
 use crate::interop::PartFindings;
 
 const PROBE_INTERVAL: Duration = Duration::from_millis(200);

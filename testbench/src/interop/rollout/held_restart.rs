@@ -1,10 +1,8 @@
 //! Holds back the call of ssh that restarts a broker, so that a race has the same order in every run.
 
+use cluster::lab::{DESK, RolloutSite};
+use cluster::{ClusterFixture as _, RunningCommand, wait_until};
 use controller::failure::Failure;
-
-use super::machines::DESK;
-use super::site::RolloutSite;
-use crate::harness::{RunningCommand, wait_until};
 
 /// A restart that was permitted, but has not reached the broker's machine.
 pub(super) struct HeldRestart<'a>(&'a RolloutSite<'a>);

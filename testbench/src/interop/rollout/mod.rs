@@ -1,31 +1,21 @@
 //! `migrate` and `rollback` as an operator uses them: over ssh and with systemd, on the machines of `testbench/lab.sh`.
 //!
-//! - [`cases`] and [`installations`] have the stories, which are told in the terms of [`site`], [`broker`], [`outcome`],
-//!   [`day_after`] and [`held_restart`];
-//! - [`cluster`] is what several cases share, and [`machines`] calls the script.
+//! [`cases`] and [`installations`] have the stories, which are told in the terms of [`cluster::lab`].
 
-mod broker;
 mod cases;
-mod cluster;
 mod cost;
-mod day_after;
 mod held_restart;
 mod installations;
-mod machines;
-mod outcome;
-mod site;
 
+use cluster::lab::{RolloutSite, SharedCluster, find_obstacle};
+use cluster::{InteropLab, ScenarioRun};
 use controller::failure::Failure;
 
 pub(super) use self::cases::ROLLOUT;
 use self::cases::RolloutStory;
-use self::cluster::SharedCluster;
-pub(super) use self::installations::{INSTALLATIONS, number_shapes};
-use self::site::RolloutSite;
+pub(super) use self::installations::{INSTALLATIONS, resolve_shapes};
 use super::scenario::ScenarioCatalog;
-use super::{InteropLab, PartFindings, ScenarioOptions};
-use crate::harness::ScenarioRun;
-
+use super::{PartFindings, ScenarioOptions};
 pub(super) async fn run(
     catalog: &ScenarioCatalog<RolloutStory>,
     lab: &InteropLab,
@@ -33,15 +23,19 @@ pub(super) async fn run(
     quick: bool,
 ) -> Result<PartFindings, Failure> {
     lab.note("preparing the machines, which takes a few minutes the first time");
-    if let Some(obstacle) = machines::find_obstacle().await? {
-        let mut findings = PartFindings::new();
-        // By this field CI tells such a machine from a case that did not reach its end.
-        findings.add_field("no_machines", &obstacle);
-        findings.add_not_run(obstacle);
-        return Ok(findings);
+    if let Some(obstacle) = find_obstacle().await? {
+        return Ok(excuse(obstacle));
     }
     let mut kept = None;
     catalog.run_with(lab, options, quick, async |story, run| play(story, run, &mut kept).await).await
+}
+
+fn excuse(obstacle: String) -> PartFindings {
+    let mut findings = PartFindings::new();
+    // By this field CI tells a machine without containers from a case that did not reach its end.
+    findings.add_field("no_machines", &obstacle);
+    findings.add_not_run(obstacle);
+    findings
 }
 
 /// Runs a case under a producer. Its cluster is kept for the next one only if it holds, so that one fault breaks one
@@ -73,9 +67,9 @@ async fn play(
 
 /// `interop cost`.
 pub(super) async fn measure_cost(lab: &InteropLab, options: &ScenarioOptions) -> Result<PartFindings, Failure> {
-    if let Some(obstacle) = machines::find_obstacle().await? {
-        return Err(Failure::failed(obstacle));
+    if let Some(obstacle) = find_obstacle().await? {
+        return Ok(excuse(obstacle));
     }
-    let program = crate::subprocess::find_tested_program(options.program.as_deref())?;
+    let program = testbed::subprocess::find_tested_program(options.program.as_deref())?;
     cost::run(&ScenarioRun::new(InteropLab::new(lab.shell())?, "cost", &program, false)?).await
 }

@@ -1,37 +1,41 @@
-//! Chooses and runs the scenarios of a part of `interop`.
+//! The catalogs of scenarios. `tests/scenarios.rs` turns each row into a named test.
 
 mod report;
 
 use std::path::PathBuf;
 
+use cluster::{InteropLab, ScenarioRun};
 use controller::failure::Failure;
 use futures::future::LocalBoxFuture;
+use testbed::kafka::TestedRelease;
+use testbed::subprocess;
 
 use self::report::ScenarioReport;
-use super::{InteropLab, PartFindings};
-use crate::harness::ScenarioRun;
-use crate::kafka::TestedRelease;
-use crate::subprocess;
+use super::PartFindings;
 
 /// The options of a part that has scenarios.
-#[derive(Debug, Clone, Default)]
-pub struct ScenarioOptions {
-    /// The scenarios to run, by name or label; all if there are none.
-    pub names: Vec<String>,
-    /// The build of zk2kraft to test; by default the one in this program.
-    pub program: Option<PathBuf>,
-    /// The release of brokers on ZooKeeper; by default 3.9.
-    pub from: Option<TestedRelease>,
+#[derive(Debug, Clone, Default, clap::Args)]
+pub(crate) struct ScenarioOptions {
+    /// The scenarios to run, as --list shows them [default: all]
+    #[arg(value_name = "NAME")]
+    pub(super) names: Vec<String>,
+
+    /// Test this build of zk2kraft, for example one from before a fix [default: the present one]
+    #[arg(long, value_name = "PATH")]
+    pub(super) program: Option<PathBuf>,
+
+    /// The release of brokers on ZooKeeper, 2.8 to 3.4 or 3.9. Scenarios with migration settings need 3.9 [default:
+    /// 3.9]
+    #[arg(long, value_name = "RELEASE", value_parser = TestedRelease::parse_origin)]
+    pub(super) from: Option<TestedRelease>,
 }
 
 /// A scenario that starts its own cluster.
 type SeparateStory = fn(&ScenarioRun) -> LocalBoxFuture<'_, Result<(), Failure>>;
 
 /// A fault or an attack, and how to provoke it.
-pub(super) struct FaultScenario<Story = SeparateStory> {
+pub(super) struct NamedScenario<Story = SeparateStory> {
     pub(super) name: &'static str,
-    /// The numbers of the findings that it stands for.
-    pub(super) labels: &'static [&'static str],
     /// Records its checks in the run. An error means that it could not go on, not that a check has failed.
     pub(super) run: Story,
 }
@@ -39,16 +43,18 @@ pub(super) struct FaultScenario<Story = SeparateStory> {
 /// The scenarios of a part.
 pub(super) struct ScenarioCatalog<Story: 'static = SeparateStory> {
     pub(super) name: &'static str,
-    pub(super) scenarios: &'static [FaultScenario<Story>],
+    pub(super) scenarios: &'static [NamedScenario<Story>],
     /// Those that `--quick` runs.
     pub(super) sample: &'static [&'static str],
 }
 
-impl<Story> FaultScenario<Story> {
-    fn is_called(&self, name: &str) -> bool {
-        self.name == name || self.labels.iter().any(|label| label.eq_ignore_ascii_case(name))
-    }
+/// A row of a catalog: the name, an `async fn(&ScenarioRun, ..)`, and its further arguments.
+macro_rules! scenario {
+    ($name:literal, $story:path $(, $argument:expr)*) => {
+        $crate::interop::scenario::NamedScenario { name: $name, run: |run| Box::pin($story(run $(, $argument)*)) }
+    };
 }
+pub(super) use scenario;
 
 impl ScenarioCatalog {
     pub(super) async fn run(
@@ -62,26 +68,22 @@ impl ScenarioCatalog {
 }
 
 impl<Story> ScenarioCatalog<Story> {
-    /// Checks the options before anything is started.
+    /// The names of the chosen scenarios.
     ///
     /// # Errors
     /// No scenario has one of the names, or the program is not a file.
-    pub(super) fn check(&self, options: &ScenarioOptions) -> Result<(), Failure> {
-        let Self { scenarios, .. } = self;
-        if let Some(unknown) = options.names.iter().find(|name| !scenarios.iter().any(|it| it.is_called(name))) {
-            let known: Vec<_> = scenarios.iter().map(|it| format!("{} ({})", it.name, it.labels.join(", "))).collect();
-            let next = format!("choose from {}", known.join(", ").replace(" ()", ""));
+    pub(super) fn choose(&self, options: &ScenarioOptions, quick: bool) -> Result<Vec<&'static str>, Failure> {
+        subprocess::find_tested_program(options.program.as_deref())?;
+        let mut known: Vec<_> = self.scenarios.iter().map(|it| it.name).collect();
+        if let Some(unknown) = options.names.iter().find(|name| !known.contains(&name.as_str())) {
+            let next = format!("choose from {}", known.join(", "));
             return Err(Failure::usage(format!("there is no scenario {unknown}")).next(next));
         }
-        subprocess::find_tested_program(options.program.as_deref()).map(drop)
-    }
-
-    fn choose(&self, options: &ScenarioOptions, quick: bool) -> Vec<&'static FaultScenario<Story>> {
-        let is_chosen = |scenario: &&FaultScenario<Story>| match options.names.as_slice() {
-            [] => !quick || self.sample.contains(&scenario.name),
-            names => names.iter().any(|name| scenario.is_called(name)),
-        };
-        self.scenarios.iter().filter(is_chosen).collect()
+        known.retain(|name| match options.names.as_slice() {
+            [] => !quick || self.sample.contains(name),
+            names => names.iter().any(|it| it == name),
+        });
+        Ok(known)
     }
 
     /// Has `play` run each chosen scenario, in the order of the catalog.
@@ -94,12 +96,13 @@ impl<Story> ScenarioCatalog<Story> {
     ) -> Result<PartFindings, Failure> {
         let program = subprocess::find_tested_program(options.program.as_deref())?;
         let mut reports = Vec::new();
-        for scenario in self.choose(options, quick) {
+        let chosen = self.choose(options, quick)?;
+        for scenario in self.scenarios.iter().filter(|it| chosen.contains(&it.name)) {
             lab.note(format_args!("{}:", scenario.name));
             let run = ScenarioRun::new(InteropLab::new(lab.shell())?, scenario.name, &program, quick)?
                 .starting_from(options.from.unwrap_or(TestedRelease::V3_9));
             let ended = play(&scenario.run, &run).await;
-            let mut report = ScenarioReport::new(scenario, run.checks(), ended.err(), run.seconds());
+            let mut report = ScenarioReport::new(scenario.name, run.checks(), ended.err(), run.seconds());
             if !report.holds() {
                 match run.keep_folder(&format!("{}-{}", self.name, scenario.name)) {
                     Ok(folder) => report.logs = Some(folder),
@@ -129,25 +132,23 @@ mod tests {
     }
 
     #[test]
-    fn scenarios_are_chosen_by_name_or_label_and_unknown_names_are_refused() {
-        let chosen = |names, quick| FAULTS.choose(&options(names), quick).iter().map(|it| it.name).collect::<Vec<_>>();
-        let of_c1_and_c4 =
-            ["failed-disk", "deleted-controller", "two-leaders", "same-epoch", "unseen-reassignment", "twin-topics"];
-        assert_eq!(chosen(&["c4", "failed-disk", "C1"], true), of_c1_and_c4);
+    fn scenarios_are_chosen_by_name_and_unknown_names_are_refused() {
+        let chosen = |names, quick| FAULTS.choose(&options(names), quick).unwrap();
+        assert_eq!(chosen(&["two-leaders", "failed-disk"], true), ["failed-disk", "two-leaders"]);
         assert_eq!(chosen(&[], true), FAULTS.sample);
         assert_eq!(chosen(&[], false).len(), FAULTS.scenarios.len());
-        let refusal = FAULTS.check(&options(&["C1", "failed-disc"])).unwrap_err().lines().join("\n");
-        assert!(refusal.contains("no scenario failed-disc") && refusal.contains("failed-disk (C1)"), "{refusal}");
+        let refusal = FAULTS.choose(&options(&["failed-disc"]), false).unwrap_err().lines().join("\n");
+        assert!(refusal.contains("no scenario failed-disc") && refusal.contains("failed-disk"), "{refusal}");
     }
 
     #[test]
     fn every_scenario_is_documented() {
-        let page = include_str!("../../../README.md");
+        let page = std::fs::read_to_string(testbed::repository_root().join("docs/evidence/scenarios.md")).unwrap();
         let separate = [FAULTS, ATTACKS, CLIENTS, COMBINED, KINDS].into_iter().flat_map(|it| it.scenarios);
         for name in
             separate.map(|it| it.name).chain(ROLLOUT.scenarios.iter().chain(INSTALLATIONS.scenarios).map(|it| it.name))
         {
-            assert!(page.contains(&format!("\n| `{name}` |")), "testbench/README.md has no row for {name}");
+            assert!(page.contains(&format!("\n| `{name}` |")), "docs/evidence/scenarios.md has no row for {name}");
         }
     }
 }

@@ -2,42 +2,18 @@
 
 use std::path::PathBuf;
 
+use cluster::ScenarioCheck;
 use controller::failure::Failure;
 use serde::Serialize;
 use zk2kraft::cli::columns;
 
-use super::FaultScenario;
-use crate::harness::ScenarioCheck;
-use crate::interop::PartFindings;
-
-/// The result of a scenario.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
-#[serde(into = "&str")]
-enum ScenarioResult {
-    /// It ran to its end, and every check holds.
-    Holds,
-    /// A check failed, whether or not it ran to its end.
-    Broken,
-    /// No check failed, but some were never reached.
-    NotRun,
-}
-
-impl From<ScenarioResult> for &str {
-    fn from(result: ScenarioResult) -> Self {
-        match result {
-            ScenarioResult::Holds => "holds",
-            ScenarioResult::Broken => "broken",
-            ScenarioResult::NotRun => "not run",
-        }
-    }
-}
+use crate::interop::findings::{PartFindings, RunVerdict};
 
 /// What one scenario has shown.
 #[derive(Debug, Serialize)]
 pub(super) struct ScenarioReport {
     scenario: &'static str,
-    labels: &'static [&'static str],
-    result: ScenarioResult,
+    result: RunVerdict,
     seconds: f64,
     checks: Vec<ScenarioCheck>,
     /// Why it did not run to its end.
@@ -47,40 +23,35 @@ pub(super) struct ScenarioReport {
 }
 
 impl ScenarioReport {
-    pub(super) fn new<Story>(
-        scenario: &FaultScenario<Story>,
+    pub(super) fn new(
+        scenario: &'static str,
         checks: Vec<ScenarioCheck>,
         stopped_by: Option<Failure>,
         seconds: f64,
     ) -> Self {
         let unchecked = || checks.is_empty().then(|| "it has checked nothing".to_owned());
         let stopped_by = stopped_by.map(|failure| failure.to_string()).or_else(unchecked);
-        let result = match (checks.iter().all(|check| check.holds), &stopped_by) {
-            (false, _) => ScenarioResult::Broken,
-            (true, Some(_)) => ScenarioResult::NotRun,
-            (true, None) => ScenarioResult::Holds,
-        };
-        let (labels, seconds) = (scenario.labels, seconds.round());
-        Self { scenario: scenario.name, labels, result, seconds, checks, stopped_by, logs: None }
+        let result = RunVerdict::of(checks.iter().all(|check| check.holds), stopped_by.is_none());
+        Self { scenario, result, seconds: seconds.round(), checks, stopped_by, logs: None }
     }
 
     pub(super) fn holds(&self) -> bool {
-        self.result == ScenarioResult::Holds
+        self.result == RunVerdict::Holds
     }
 
-    fn row(&self) -> [String; 5] {
+    fn row(&self) -> [String; 4] {
         let held = self.checks.iter().filter(|check| check.holds).count();
         let (result, checks) = (<&str>::from(self.result), format!("{held} of {}", self.checks.len()));
-        [self.scenario.to_owned(), self.labels.join(", "), result.to_owned(), checks, self.seconds.to_string()]
+        [self.scenario.to_owned(), result.to_owned(), checks, self.seconds.to_string()]
     }
 }
 
 /// A table of the scenarios, with every check that failed and everything that did not run.
 pub(super) fn findings(reports: &[ScenarioReport]) -> PartFindings {
     let mut findings = PartFindings::new();
-    let head = ["scenario", "label", "result", "checks that hold", "seconds"].map(str::to_owned);
+    let head = ["scenario", "result", "checks that hold", "seconds"].map(str::to_owned);
     let rows: Vec<_> = std::iter::once(head).chain(reports.iter().map(ScenarioReport::row)).collect();
-    columns(&rows, 3).into_iter().for_each(|line| findings.add_line(line));
+    columns(&rows, 2).into_iter().for_each(|line| findings.add_line(line));
     for ScenarioReport { scenario, checks, stopped_by, logs, .. } in reports {
         for ScenarioCheck { promise, seen, .. } in checks.iter().filter(|check| !check.holds) {
             findings.add_problem(format!("{scenario}: not true: {promise} ({seen})"));
@@ -99,12 +70,11 @@ pub(super) fn findings(reports: &[ScenarioReport]) -> PartFindings {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::interop::faults::FAULTS;
 
     #[test]
     fn a_scenario_holds_only_if_it_ran_to_its_end_and_checked_something() {
-        use ScenarioResult::{Broken, Holds, NotRun};
-        let rows: [(&[bool], bool, ScenarioResult); 5] = [
+        use RunVerdict::{Broken, Holds, NotRun};
+        let rows: [(&[bool], bool, RunVerdict); 5] = [
             (&[true, true], false, Holds),
             (&[true, false], false, Broken),
             (&[false], true, Broken),
@@ -114,9 +84,9 @@ mod tests {
         for (checks, is_stopped, expected) in rows {
             let check = |&holds| ScenarioCheck { promise: "it works".to_owned(), holds, seen: String::new() };
             let stopped_by = is_stopped.then(|| Failure::failed("no Java"));
-            let report = ScenarioReport::new(&FAULTS.scenarios[0], checks.iter().map(check).collect(), stopped_by, 1.0);
+            let report = ScenarioReport::new("story", checks.iter().map(check).collect(), stopped_by, 1.0);
             assert_eq!(report.result, expected, "{checks:?}");
-            assert_eq!(findings(&[report]).holds(), expected == Holds, "{checks:?}");
+            assert_eq!(findings(&[report]).verdict(), expected, "{checks:?}");
         }
     }
 }

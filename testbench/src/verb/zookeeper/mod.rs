@@ -11,11 +11,11 @@ use std::time::Duration;
 use controller::failure::{Failure, describe_error_chain};
 use serde_json::json;
 use store_zk::testkit::server::{ServerOptions, ZkEnsemble, ZkServer};
+use testbed::zookeeper::{HEAP, TICK, start_in_task};
 use tokio::net::TcpStream;
 use zk2kraft::cli::{InterruptSignal, Shell, VerbOutcome, VerbResult};
 
 use self::forward::PortForwarder;
-use crate::zookeeper::{HEAP, TICK, start_in_task};
 
 /// Pause between two checks that the servers still run.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);

@@ -1,12 +1,12 @@
 //! Creates what the clients need with Kafka's own tools: topics, a user, and access control lists.
 
+use cluster::failed;
 use controller::failure::Failure;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
+use testbed::kafka::KafkaProgram;
 
 use super::ledger::WorkloadTopic;
 use super::plan::WorkloadPlan;
-use crate::interop::lab::failed;
-use crate::kafka::KafkaProgram;
 
 /// Number of tools that run at the same time.
 const TOOLS_AT_ONCE: usize = 2;

@@ -12,13 +12,13 @@ use std::time::{Duration, Instant};
 use controller::failure::Failure;
 use local_process::ChildProcess;
 use parking_lot::{Mutex, MutexGuard};
+use testbed::kafka::tail;
 use tokio::time::sleep;
 
 use super::client_events::to_event;
 use super::ledger::{ClientLedger, EventSource};
 use super::message::ElapsedMillis;
 use super::plan::{ClientSpec, WorkloadPlan};
-use crate::kafka::tail;
 
 /// Longer than any line that a client prints.
 const LINE_MAX: u64 = 64 * 1024;

@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use cluster::failed;
 use controller::failure::Failure;
+use testbed::kafka::KafkaProgram;
 use tokio::time::sleep;
 
 use super::client::{SharedLedger, WorkloadClient};
 use super::ledger::WorkloadTopic;
 use super::plan::WorkloadPlan;
-use crate::interop::lab::failed;
-use crate::kafka::KafkaProgram;
 
 /// How long reading may take.
 const READ_WITHIN: Duration = Duration::from_secs(180);

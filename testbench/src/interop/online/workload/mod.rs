@@ -17,6 +17,7 @@ mod client_events;
 mod copying;
 mod final_read;
 mod ledger;
+mod light_use;
 mod message;
 mod pauses;
 mod plan;
@@ -24,6 +25,7 @@ mod verdict;
 
 use std::time::{Duration, Instant};
 
+use controller::failure::Failure;
 use serde::Serialize;
 use tokio::time::sleep;
 
@@ -31,10 +33,10 @@ use self::client::{SharedLedger, WorkloadClient};
 pub(in crate::interop) use self::copying::RoundCounts;
 use self::copying::TransactionalCopy;
 pub(in crate::interop) use self::ledger::{AllPauses, EventCounts, WorkloadTopic};
+pub(in crate::interop) use self::light_use::two_brokers_for_clients;
 pub(in crate::interop) use self::pauses::PhasePauses;
 pub(in crate::interop) use self::plan::WorkloadPlan;
 pub(in crate::interop) use self::verdict::WorkloadVerdict;
-use controller::failure::Failure;
 
 /// How long it may take until all clients work.
 const STARTED_WITHIN: Duration = Duration::from_secs(120);

@@ -7,9 +7,9 @@
 use std::path::{Path, PathBuf};
 
 use store_zk::client::config::ZkCredentials;
+use testbed::kafka::{KafkaInstallation, KafkaProgram, Properties};
 
 use super::ledger::{EventSource, WorkloadTopic};
-use crate::kafka::{KafkaInstallation, KafkaProgram, Properties};
 
 /// How long a producer tries to send a message before it gives up.
 const PATIENCE_MS: u64 = 1_800_000;

@@ -1,10 +1,9 @@
 //! The whole way without a fault, with only the five commands.
 
+use cluster::ClusterFixture as _;
+use cluster::lab::{DESK, FOLDER, RolloutSite};
 use controller::failure::Failure;
-
-use crate::interop::rollout::machines::DESK;
-use crate::interop::rollout::site::{FOLDER, RolloutSite};
-use crate::kafka::TestedRelease;
+use testbed::kafka::TestedRelease;
 
 pub(super) async fn go_back_and_on(site: &RolloutSite<'_>) -> Result<(), Failure> {
     site.ask_brokers("drop-requirement").await?;

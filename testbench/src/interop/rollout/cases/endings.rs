@@ -1,10 +1,10 @@
 //! Faults after the point of no return.
 
+use cluster::lab::RolloutSite;
+use cluster::{ClusterFixture as _, STEP_MAX, holds_within};
 use controller::failure::Failure;
 
 use super::IN_VAIN;
-use crate::harness::{STEP_MAX, holds_within};
-use crate::interop::rollout::site::RolloutSite;
 
 /// Exists once a controller has left its directory to Kafka's.
 const SET_ASIDE: &str = "/var/lib/kafka-controller/*/before-hand-over/raft";

@@ -2,13 +2,11 @@
 
 use std::time::Duration;
 
+use cluster::lab::{BROKERS, LabBroker, OLD_FILE, RolloutSite, new_release};
+use cluster::{ClusterFixture as _, wait_until};
 use controller::failure::Failure;
 
 use super::IN_VAIN;
-use crate::harness::wait_until;
-use crate::interop::rollout::broker::{LabBroker, OLD_FILE};
-use crate::interop::rollout::cluster::BROKERS;
-use crate::interop::rollout::site::{RolloutSite, new_release};
 
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 

@@ -1,11 +1,10 @@
 //! An ssh that says too much, or nothing.
 
+use cluster::lab::{DESK, RolloutSite};
+use cluster::{ClusterFixture as _, STEP_MAX, holds_within};
 use controller::failure::Failure;
 
-use crate::harness::{STEP_MAX, holds_within};
 use crate::interop::rollout::held_restart::HeldRestart;
-use crate::interop::rollout::machines::DESK;
-use crate::interop::rollout::site::RolloutSite;
 
 /// Every login shell prints a greeting, whose last line has no end. It stays for the later cases on this cluster.
 pub(super) async fn greet_at_login(site: &RolloutSite<'_>) -> Result<(), Failure> {

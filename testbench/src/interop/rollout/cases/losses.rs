@@ -1,13 +1,11 @@
 //! Machines and folders that are lost during the weeks of a migration.
 
+use cluster::lab::{BROKERS, DESK, FOLDER, RolloutSite};
+use cluster::{ClusterFixture as _, wait_until};
 use controller::failure::Failure;
 use futures::future::try_join_all;
 
 use super::IN_VAIN;
-use crate::harness::wait_until;
-use crate::interop::rollout::cluster::BROKERS;
-use crate::interop::rollout::machines::DESK;
-use crate::interop::rollout::site::{FOLDER, RolloutSite};
 
 /// A controller's machine is off during the rollback, and comes back with a log in which the migration goes on.
 pub(super) async fn miss_rollback(site: &RolloutSite<'_>) -> Result<(), Failure> {

@@ -1,10 +1,8 @@
 //! Brokers whose services have more, or less, than `migrate` would like.
 
+use cluster::lab::{FIND_KAFKA_CONTROLLER, RolloutSite, new_release};
+use cluster::{ClusterFixture as _, REACTION_MAX, STEP_MAX, holds_within};
 use controller::failure::Failure;
-
-use crate::harness::{REACTION_MAX, STEP_MAX, holds_within};
-use crate::interop::rollout::outcome::FIND_KAFKA_CONTROLLER;
-use crate::interop::rollout::site::{RolloutSite, new_release};
 
 /// Shutting ZooKeeper down after the migration would stop these brokers.
 pub(super) async fn require_zookeeper(site: &RolloutSite<'_>) -> Result<(), Failure> {

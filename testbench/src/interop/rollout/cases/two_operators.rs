@@ -2,14 +2,12 @@
 
 use std::time::Duration;
 
+use cluster::lab::{BROKERS, DESK, ORDERS, RolloutSite};
+use cluster::{ClusterFixture as _, wait_until};
 use controller::failure::Failure;
 use tokio::time::sleep;
 
-use crate::harness::wait_until;
-use crate::interop::rollout::cluster::{BROKERS, ORDERS};
 use crate::interop::rollout::held_restart::HeldRestart;
-use crate::interop::rollout::machines::DESK;
-use crate::interop::rollout::site::RolloutSite;
 
 /// The question of `rollback` is answered after a colleague has finalized.
 pub(super) async fn answer_after_finalization(site: &RolloutSite<'_>) -> Result<(), Failure> {

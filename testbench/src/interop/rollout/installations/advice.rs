@@ -1,9 +1,8 @@
 //! An operator who does what a refusal of `check` says.
 
+use cluster::ClusterFixture as _;
+use cluster::lab::{DESK, FOLDER, RolloutSite};
 use controller::failure::Failure;
-
-use crate::interop::rollout::machines::DESK;
-use crate::interop::rollout::site::{FOLDER, RolloutSite};
 
 /// The table for the brokers of `without-units`.
 const COMMANDS: &str = include_str!("commands.toml");

@@ -1,11 +1,10 @@
 //! Half-way, back, to the end and through the day after, with a close look at the machines each time.
 
+use cluster::lab::{DESK, FOLDER, RolloutSite};
+use cluster::{ClusterFixture as _, REACTION_MAX, holds_within};
 use controller::failure::Failure;
 
 use super::advice::satisfy_check;
-use crate::harness::{REACTION_MAX, holds_within};
-use crate::interop::rollout::machines::DESK;
-use crate::interop::rollout::site::{FOLDER, RolloutSite};
 
 /// The beginning of both values in the shape `secret`.
 const SECRET: &str = "planted-in-";

@@ -4,42 +4,27 @@
 mod advice;
 mod journey;
 
-use super::cases::RolloutStory;
-use super::cluster::{ClusterLayout, MixedCluster};
-use crate::interop::scenario::{FaultScenario, ScenarioCatalog, ScenarioOptions};
+use cluster::lab::{ClusterLayout, MixedCluster};
 
-const fn story(cluster: MixedCluster) -> RolloutStory {
-    (ClusterLayout::Mixed(cluster), |it| Box::pin(journey::go_all_the_way(it)))
+use super::cases::RolloutStory;
+use crate::interop::scenario::{NamedScenario, ScenarioCatalog, ScenarioOptions};
+
+const fn case(name: &'static str, cluster: MixedCluster) -> NamedScenario<RolloutStory> {
+    NamedScenario { name, run: (ClusterLayout::Mixed(cluster), |site| Box::pin(journey::go_all_the_way(site))) }
 }
 
 const fn plain(shapes: &'static [&'static str]) -> MixedCluster {
     MixedCluster { shapes, has_ensemble: false, is_secured: false, is_old: false }
 }
 
-/// The labels are the numbers of the shapes. The first broker of each cluster must have a service.
+/// The first broker of each cluster must have a service.
 pub(in crate::interop) const INSTALLATIONS: ScenarioCatalog<RolloutStory> = ScenarioCatalog {
     name: "installations",
     scenarios: &[
-        FaultScenario {
-            name: "tutorials",
-            labels: &["01", "02", "03", "17"],
-            run: story(MixedCluster { has_ensemble: true, ..plain(&["01", "02", "03+secret"]) }),
-        },
-        FaultScenario {
-            name: "packages-and-roles",
-            labels: &["04", "05", "06", "07", "08"],
-            run: story(MixedCluster { is_secured: true, ..plain(&["04+secret", "05", "06", "07", "08"]) }),
-        },
-        FaultScenario {
-            name: "old-java",
-            labels: &["09", "10", "11", "12"],
-            run: story(MixedCluster { is_old: true, ..plain(&["09", "10", "11+secret", "12"]) }),
-        },
-        FaultScenario {
-            name: "without-units",
-            labels: &["13", "14", "15", "16"],
-            run: story(plain(&["13+16", "14+16+secret", "15+16"])),
-        },
+        case("tutorials", MixedCluster { has_ensemble: true, ..plain(&["01", "02", "03+secret"]) }),
+        case("packages-and-roles", MixedCluster { is_secured: true, ..plain(&["04+secret", "05", "06", "07", "08"]) }),
+        case("old-java", MixedCluster { is_old: true, ..plain(&["09", "10", "11+secret", "12"]) }),
+        case("without-units", plain(&["13+16", "14+16+secret", "15+16"])),
     ],
     sample: &["tutorials"],
 };
@@ -47,16 +32,27 @@ pub(in crate::interop) const INSTALLATIONS: ScenarioCatalog<RolloutStory> = Scen
 /// The number and the name of each shape that has both.
 fn list_shapes() -> Vec<(String, String)> {
     let files =
-        std::fs::read_dir(crate::repository_root().join("testbench/lab/shapes")).into_iter().flatten().flatten();
+        std::fs::read_dir(testbed::repository_root().join("testbench/lab/shapes")).into_iter().flatten().flatten();
     let split = |file: &str| file.strip_suffix(".sh")?.split_once('-').map(|it| (it.0.to_owned(), it.1.to_owned()));
     files.filter_map(|file| split(&file.file_name().to_string_lossy())).collect()
 }
 
-/// The same choice with the number of each shape in place of its name, for example 08 for `puppet`.
-pub(in crate::interop) fn number_shapes(options: &ScenarioOptions) -> ScenarioOptions {
-    let shapes = list_shapes();
-    let number = |name: &String| shapes.iter().find(|it| it.1 == *name).map_or(name, |it| &it.0).clone();
-    ScenarioOptions { names: options.names.iter().map(number).collect(), ..options.clone() }
+/// The shape that the lab adds to each broker with ZooKeeper beside it.
+const ZOOKEEPER_BESIDE: &str = "17";
+
+fn find_case_with(shape: &str) -> Option<&'static str> {
+    let (number, _) = list_shapes().into_iter().find(|it| it.0 == shape || it.1 == shape)?;
+    let has_it = |cluster: MixedCluster| {
+        cluster.shapes.iter().any(|it| it.contains(&number)) || cluster.has_ensemble && number == ZOOKEEPER_BESIDE
+    };
+    let mut cases = INSTALLATIONS.scenarios.iter();
+    cases.find(|case| matches!(case.run.0, ClusterLayout::Mixed(cluster) if has_it(cluster))).map(|case| case.name)
+}
+
+/// The same choice with a case in place of each shape, for example `packages-and-roles` for `puppet` or `08`.
+pub(in crate::interop) fn resolve_shapes(options: &ScenarioOptions) -> ScenarioOptions {
+    let names = options.names.iter().map(|name| find_case_with(name).unwrap_or(name).to_owned());
+    ScenarioOptions { names: names.collect(), ..options.clone() }
 }
 
 #[cfg(test)]
@@ -65,12 +61,9 @@ mod tests {
 
     #[test]
     fn the_name_of_every_shape_chooses_a_case() {
-        let names: Vec<_> = list_shapes().into_iter().map(|it| it.1).collect();
-        let labels = INSTALLATIONS.scenarios.iter().flat_map(|it| it.labels);
-        let mut chosen = number_shapes(&ScenarioOptions { names, ..ScenarioOptions::default() }).names;
-        let mut labels: Vec<_> = labels.copied().collect();
-        chosen.sort();
-        labels.sort_unstable();
-        assert_eq!(chosen, labels);
+        assert_eq!(["puppet", "08"].map(find_case_with), [Some("packages-and-roles"); 2]);
+        for (_, name) in list_shapes() {
+            assert!(find_case_with(&name).is_some(), "no case has the shape {name}");
+        }
     }
 }

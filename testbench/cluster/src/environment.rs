@@ -1,0 +1,169 @@
+//! The environment of a run: a folder, the releases of Kafka, and the output.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use controller::failure::{Failure, run_blocking};
+
+use store_zk::client::config::ZkCredentials;
+use store_zk::testkit::ZooKeeperRelease;
+use store_zk::testkit::server::{ServerOptions, ZkServer};
+use tempfile::TempDir;
+use testbed::kafka::{KafkaInstallation, KafkaProgram, TestedRelease};
+use testbed::zookeeper::start_zookeeper;
+use tokio::time::{Instant, sleep};
+use zk2kraft::cli::Shell;
+
+/// The environment of one run. Its folder is deleted with it.
+pub struct InteropLab {
+    shell: Shell,
+    folder: TempDir,
+    /// Java options for all of Kafka's programs.
+    pub java: Vec<String>,
+}
+
+impl InteropLab {
+    /// Creates a temporary folder.
+    ///
+    /// # Errors
+    /// The folder can't be created.
+    pub fn new(shell: &Shell) -> Result<Self, Failure> {
+        let folder = TempDir::with_prefix("interop-");
+        let folder = folder.map_err(|error| Failure::failed("can't make a temporary folder").because(&error))?;
+        Ok(Self { shell: shell.clone(), folder, java: Vec::new() })
+    }
+
+    /// Reports the current step on stderr.
+    pub fn note(&self, line: impl std::fmt::Display) {
+        self.shell.note(line);
+    }
+
+    /// The output of the program.
+    pub fn shell(&self) -> &Shell {
+        &self.shell
+    }
+
+    /// Creates a folder with this name.
+    ///
+    /// # Errors
+    /// It can't be created, or exists already.
+    pub fn create_folder(&self, name: &str) -> Result<PathBuf, Failure> {
+        let folder = self.folder.path().join(name);
+        let made = std::fs::create_dir(&folder);
+        made.map_err(|error| Failure::failed(format!("can't make {}", folder.display())).because(&error))?;
+        Ok(folder)
+    }
+
+    /// The root of all folders.
+    pub fn path(&self) -> &Path {
+        self.folder.path()
+    }
+
+    /// A release of Kafka, which is downloaded if it is missing.
+    ///
+    /// # Errors
+    /// Java or Maven is missing, or the download fails, with what to do.
+    pub async fn install_kafka(&self, release: TestedRelease) -> Result<KafkaInstallation, Failure> {
+        let shell = self.shell.clone();
+        let none = move |reason| Failure::failed(format!("there is no Kafka {release} to ask")).because(&reason);
+        let kafka = run_blocking("can't look for Kafka", move || {
+            KafkaInstallation::find(release, &|line| shell.note(line)).map_err(none)
+        })
+        .await?;
+        Ok(kafka.with_options(&self.java))
+    }
+
+    /// The release for brokers in KRaft mode in a cluster that comes from `old`: with the agent if they need it.
+    ///
+    /// # Errors
+    /// As for [`Self::install_kafka`], or the agent refuses that release.
+    pub async fn install_kafka_beside(
+        &self,
+        old: TestedRelease,
+        release: TestedRelease,
+    ) -> Result<KafkaInstallation, Failure> {
+        let (kafka, folder) = (self.install_kafka(release).await?, self.agent_folder(release));
+        if !old.needs_agent() {
+            return Ok(kafka);
+        }
+        let (libs, jar) = (kafka.folder().join("lib"), folder.join("agent.jar"));
+        if !jar.exists() {
+            run_blocking("the agent was not built", move || zk2kraft::agent::build(&libs, &folder)).await?;
+        }
+        Ok(kafka.with_agent(&jar))
+    }
+
+    /// Where that agent is built.
+    pub fn agent_folder(&self, release: TestedRelease) -> PathBuf {
+        self.path().join(format!("agent-{release}"))
+    }
+
+    /// A new, empty ZooKeeper.
+    ///
+    /// # Errors
+    /// It can't be found or started.
+    pub async fn start_zookeeper(&self) -> Result<ZkServer, Failure> {
+        self.start_zookeeper_with(ZooKeeperRelease::default(), Vec::new()).await
+    }
+
+    /// A new, empty ZooKeeper of this release, to which these users can authenticate.
+    ///
+    /// # Errors
+    /// It can't be found or started.
+    pub async fn start_zookeeper_with(
+        &self,
+        release: ZooKeeperRelease,
+        sasl: Vec<ZkCredentials>,
+    ) -> Result<ZkServer, Failure> {
+        // Sessions of real brokers need up to 60 s to survive on a busy machine.
+        let tick = std::time::Duration::from_secs(3);
+        start_zookeeper(ServerOptions { release, tick, sasl, ..ServerOptions::default() }, &self.shell).await
+    }
+}
+
+/// Turns a reason into a failure.
+pub fn failed<E: std::fmt::Display>(what: &str) -> impl Fn(E) -> Failure + '_ {
+    move |reason| Failure::failed(what).why(reason.to_string())
+}
+
+/// Each of Kafka's controllers reports its supported versions to the leader three fetch timeouts after it has begun to
+/// follow (`FollowerState.java`).
+const VOTERS_KNOWN_WITHIN: Duration = Duration::from_secs(60);
+
+fn not_raised(reason: impl std::fmt::Display) -> Failure {
+    Failure::failed("metadata.version is not raised").why(reason.to_string())
+}
+
+/// For example `4.4`.
+fn release_line(kafka: &KafkaInstallation) -> &'static str {
+    let version = kafka.release().version();
+    version.rsplit_once('.').map_or(version, |(line, _)| line)
+}
+
+/// Raises metadata.version to the newest of a release. Returns the new version.
+pub async fn raise_metadata_version(kafka: &KafkaInstallation, bootstrap: &str) -> Result<String, Failure> {
+    let upgrade = ["--bootstrap-server", bootstrap, "upgrade", "--release-version", release_line(kafka)];
+    let deadline = Instant::now() + VOTERS_KNOWN_WITHIN;
+    while let Err(reason) = kafka.run(KafkaProgram::Features, &upgrade, "").await {
+        if !reason.to_string().contains("not all of the voters support it") || Instant::now() > deadline {
+            return Err(not_raised(reason));
+        }
+        sleep(Duration::from_secs(1)).await;
+    }
+    read_metadata_version(kafka, bootstrap).await
+}
+
+/// Returns metadata.version, which must be the newest of this release.
+pub async fn read_metadata_version(kafka: &KafkaInstallation, bootstrap: &str) -> Result<String, Failure> {
+    let line = release_line(kafka);
+    let shown = kafka
+        .run(KafkaProgram::Features, &["--bootstrap-server", bootstrap, "describe"], "")
+        .await
+        .map_err(not_raised)?;
+    let level = shown.lines().find(|line| line.contains("metadata.version"));
+    let level = level.and_then(|line| line.split("FinalizedVersionLevel: ").nth(1)?.split_whitespace().next());
+    match level {
+        Some(level) if level.starts_with(line) => Ok(level.to_owned()),
+        other => Err(not_raised(format!("it is {}", other.unwrap_or("unknown")))),
+    }
+}

@@ -1,0 +1,40 @@
+//! The fixture for a real cluster: ZooKeeper, Kafka's brokers, a client that remembers every acknowledged message, and
+//! an operator who types the commands of zk2kraft.
+//!
+//! [`ClusterFixture`] is what a scenario says: it advances with `migrate`, and returns with `rollback`. Behind it are
+//! either processes on this machine ([`TestCluster`], made from a [`ClusterSetup`]), which are quick to start and open
+//! to faults, or containers with ssh and systemd ([`lab`]). A [`ScenarioRun`] has the transcript and the checks.
+//!
+//! zk2kraft is tested as a process, through its command line, so a scenario also runs with another build.
+
+pub mod broker_mode;
+mod client;
+mod command;
+mod environment;
+mod fixture;
+pub mod lab;
+mod local;
+mod plugins;
+mod run;
+mod wait;
+
+pub use testbed::kafka::{check_code, topic_name};
+pub use testbed::reserve_port;
+
+pub use self::client::{TrackingClient, change_of_all_brokers};
+pub use self::command::{CommandOutput, RunningCommand};
+pub use self::environment::{InteropLab, failed, raise_metadata_version, read_metadata_version};
+pub use self::fixture::ClusterFixture;
+pub use self::local::TestCluster;
+pub use self::local::brokers::{SHORT_SESSION_MS, SyncedEnd, TestBroker};
+pub use self::local::controllers::{FIRST_CONTROLLER, HOSTS, TestControllers};
+pub use self::local::every_feature::{
+    PASSWORD_ENCODER_SECRET, SASL_LISTENER, SUPER_USERS, TOKEN_SECRET, enable_every_feature,
+};
+pub use self::local::firewall::NameFirewall;
+pub use self::local::installation::lay_out_release;
+pub use self::local::setup::ClusterSetup;
+pub use self::local::zookeeper::{TestZooKeeper, ZooKeeperLink};
+pub use self::plugins::{SWAPPING_BUILDER, build_plugins};
+pub use self::run::{ScenarioCheck, ScenarioRun};
+pub use self::wait::{REACTION_MAX, STEP_MAX, holds_within, wait_until};

@@ -1,0 +1,86 @@
+//! `fleet --checks`: how much longer `check` and `status` take for many machines than for three.
+//!
+//! The program and its logins are real; `slow_machine.sh` answers them. The cluster has few partitions, and its
+//! migration has not begun, so that no other work hides the time for the machines.
+
+use std::fs;
+use std::path::Path;
+use std::time::Instant;
+
+use controller::failure::Failure;
+use serde::Serialize;
+use testbed::fake_machines::FakeMachines;
+use testbed::subprocess::{find_tested_program, run_to_success};
+use zk2kraft::cli::{InterruptSignal, Shell, VerbOutcome, VerbResult};
+
+use crate::{ClusterSize, FleetArgs, start_cluster};
+
+const VERBS: [&str; 2] = ["check", "status"];
+const FEW_BROKERS: u32 = 3;
+const PARTITIONS: u32 = 100;
+const RATIO_MAX: f64 = 3.0;
+const ROUNDS: usize = 5;
+
+/// What one verb takes in one cluster.
+#[derive(Serialize)]
+struct VerbTime {
+    verb: &'static str,
+    brokers: u32,
+    /// The median of all rounds.
+    seconds: f64,
+    logins: usize,
+}
+
+pub(super) async fn compare(args: &FleetArgs, interrupt: &InterruptSignal, shell: &Shell) -> VerbResult {
+    let program = find_tested_program(args.program.as_deref())?.canonicalize().map_err(Failure::from_error)?;
+    let few = time_verbs(&program, FEW_BROKERS, interrupt, shell).await?;
+    let many = time_verbs(&program, args.brokers, interrupt, shell).await?;
+    let describe = |it: &VerbTime| format!("{:.2} s for {} brokers ({} logins)", it.seconds, it.brokers, it.logins);
+    let mut worst = 0.0_f64;
+    for (few, many) in few.iter().zip(&many) {
+        let ratio = many.seconds / few.seconds;
+        shell.print_line(format!("{}: {}, {}: {ratio:.1} times as long", few.verb, describe(few), describe(many)));
+        worst = worst.max(ratio);
+    }
+    let times: Vec<_> = few.iter().chain(&many).collect();
+    if worst > RATIO_MAX {
+        return Err(Failure::failed(format!("a verb takes more than {RATIO_MAX} times as long"))
+            .field("verbs", serde_json::json!(times)));
+    }
+    Ok(VerbOutcome::done().field("verbs", times))
+}
+
+async fn time_verbs(
+    program: &Path,
+    brokers: u32,
+    interrupt: &InterruptSignal,
+    shell: &Shell,
+) -> Result<Vec<VerbTime>, Failure> {
+    let cluster = start_cluster(ClusterSize { brokers, partitions: PARTITIONS }, interrupt, shell).await?;
+    let (folder, zookeeper) = (cluster.folder.path(), cluster.zookeeper.connector.describe());
+    let address = format!("127.0.0.1:{}", testbed::reserve_port()?);
+    let machines = FakeMachines::lay_out(folder, cluster.brokers.cluster_id(), &zookeeper, brokers, &address).await?;
+    fs::write(folder.join("reach.sh"), include_str!("slow_machine.sh")).map_err(Failure::unwritten(folder))?;
+    machines.run_script("sed -i 's/{config}/{launcher}/' zk2kraft.toml").await?;
+    let read = |name| fs::read_to_string(folder.join(name)).map_err(Failure::from_error);
+    let mut times = Vec::new();
+    for verb in VERBS {
+        let run = || run_to_success(verb, machines.build_command(program, verb));
+        shell.note(format_args!("recording the answers of the machines to `{verb}`"));
+        machines.run_script("touch recording").await?;
+        run().await?;
+        let mut seconds = Vec::new();
+        for _ in 0..ROUNDS {
+            machines.run_script("rm -f recording logins; echo clock $(date +%s | base64) >clock").await?;
+            let began = Instant::now();
+            run().await?;
+            seconds.push(began.elapsed().as_secs_f64());
+        }
+        if let Some(missing) = read("unanswered")?.lines().next() {
+            return Err(Failure::failed(format!("`{verb}` has sent a script that was not recorded")).why(missing));
+        }
+        seconds.sort_by(f64::total_cmp);
+        times.push(VerbTime { verb, brokers, seconds: seconds[ROUNDS / 2], logins: read("logins")?.lines().count() });
+    }
+    Ok(times)
+}

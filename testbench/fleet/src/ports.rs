@@ -1,0 +1,230 @@
+//! The ports through which the stages `takeover`, `brokers` and `finalize` work on a fleet. The active controller is
+//! asked by the program's own client. A fleet has no machines, so there is nothing to check, to install or to remove.
+
+use std::cell::{Cell, RefCell};
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use async_trait::async_trait;
+use controller::BrokerModes;
+use controller::control::{ControlRequest, ask};
+use controller::failure::Failure;
+use controller::hand_over::{HandOverOutcome, KafkaRelease};
+use controller::roll::RollQuestion;
+use metadata_core::id::NodeId;
+use rollout::port::{
+    CheckVerdict, ClusterInspector, ControllerServers, ControllerState, DataDirState, OperatorConsole, OutdatedFiles,
+    ZooKeeperHealth, ZooKeeperState,
+};
+use rollout::{MigrationRoute, Rollout, RolloutOptions, RolloutPorts};
+use zk2kraft::fleet::{ControllerClient, ControllersArgs, data_dir};
+
+use crate::controllers::{FleetControllers, IDS};
+use crate::journey::FleetMigration;
+use crate::report::RestartFigures;
+
+/// A fleet with our controllers, and what is measured during one stage.
+pub(super) struct FleetPorts<'a> {
+    pub(super) fleet: &'a FleetMigration<'a>,
+    folder: &'a Path,
+    leader: ControllerClient,
+    pub(super) restarts: RefCell<Vec<RestartFigures>>,
+    /// When the stage had made its checks, and got the operator's yes.
+    pub(super) confirmed: Cell<Option<Instant>>,
+    /// From then until its last event, which reports its success.
+    pub(super) work_seconds: Cell<Option<f64>>,
+}
+
+impl<'a> FleetPorts<'a> {
+    /// `None` for Kafka's controllers, which know no stages.
+    pub(super) fn of(fleet: &'a FleetMigration<'a>) -> Option<Self> {
+        let FleetControllers::Ours { folder, .. } = &fleet.controllers else { return None };
+        let leader = ControllerClient::new(ControllersArgs::from_local_dir(folder));
+        Some(Self {
+            fleet,
+            folder,
+            leader,
+            restarts: RefCell::default(),
+            confirmed: Cell::default(),
+            work_seconds: Cell::default(),
+        })
+    }
+
+    /// Begins a run that may restart these brokers.
+    pub(super) fn begin(&self, brokers: &[i32]) -> Rollout<'_> {
+        let route = MigrationRoute { cluster: self.fleet.brokers.cluster_id().to_owned(), ..MigrationRoute::default() };
+        let restarts = RollQuestion { among: brokers.iter().copied().collect(), ..RollQuestion::default() };
+        let options = RolloutOptions { restarts, within: self.fleet.patience, ..RolloutOptions::default() };
+        Rollout::new(
+            route,
+            options,
+            RolloutPorts { brokers: self, controllers: self, leader: &self.leader, cluster: self, console: self },
+        )
+    }
+}
+
+/// The answer to a call that only other stages make.
+pub(super) fn refuse<T>(call: &str) -> Result<T, Failure> {
+    Err(Failure::failed(format!("a stage has called {call}, for which a fleet has no machines")))
+}
+
+#[async_trait(?Send)]
+impl OperatorConsole for FleetPorts<'_> {
+    fn name_run(&self) -> String {
+        "fleet".to_owned()
+    }
+
+    fn print(&self, line: &str) {
+        tracing::debug!("{line}");
+    }
+
+    fn print_event(&self, line: &str) {
+        self.work_seconds.set(self.confirmed.get().map(|it| it.elapsed().as_secs_f64()));
+        self.print(line);
+    }
+
+    async fn confirm(&self, _: &str, _: &'static str) -> Result<(), Failure> {
+        self.confirmed.set(Some(Instant::now()));
+        Ok(())
+    }
+
+    async fn wait_for_interrupt(&self) {
+        std::future::pending().await
+    }
+
+    fn save_report(&self, _: &str) -> Result<String, Failure> {
+        refuse("save_report")
+    }
+
+    fn save_audit_log(&self, _: &[u8]) -> Result<(), Failure> {
+        refuse("save_audit_log")
+    }
+}
+
+#[async_trait(?Send)]
+impl ClusterInspector for FleetPorts<'_> {
+    async fn read_zookeeper(&self) -> Result<ZooKeeperState, Failure> {
+        let brokers = &self.fleet.brokers;
+        let (registered, has_migration) = (brokers.in_zookeeper_mode(), !brokers.govern_themselves());
+        let controller = registered.iter().copied().find(|id| !has_migration && !brokers.governed_by(*id).is_empty());
+        Ok(ZooKeeperState { has_migration, controller, registered: registered.into_iter().collect() })
+    }
+
+    async fn check(&self) -> Result<CheckVerdict, Failure> {
+        Ok(CheckVerdict { lines: Vec::new(), summary: Ok("there are no machines to check".to_owned()), is_large: true })
+    }
+
+    async fn read_health(&self) -> Result<ZooKeeperHealth, Failure> {
+        refuse("read_health")
+    }
+
+    async fn save_backup(&self) -> Result<String, Failure> {
+        refuse("save_backup")
+    }
+
+    async fn save_installation(&self) -> Result<String, Failure> {
+        refuse("save_installation")
+    }
+}
+
+#[async_trait(?Send)]
+impl ControllerServers for FleetPorts<'_> {
+    fn list_controllers(&self) -> Vec<(NodeId, String)> {
+        IDS.map(|id| (NodeId(id), format!("controller {id}"))).into()
+    }
+
+    fn name_log_command(&self, _: NodeId) -> Option<String> {
+        None
+    }
+
+    async fn read_state(&self, id: NodeId) -> Result<ControllerState, Failure> {
+        let status = ask(&data_dir(self.folder, id), &ControlRequest::Status, |_| {}).await?;
+        Ok(ControllerState {
+            data_dir: DataDirState::Ours,
+            has_program: true,
+            has_files_set_aside: false,
+            has_failed: false,
+            status,
+        })
+    }
+
+    async fn read_release(&self, _: NodeId) -> Result<KafkaRelease, Failure> {
+        Ok(KafkaRelease::V3_9)
+    }
+
+    async fn check_kafka(&self, _: NodeId) -> Result<(), Failure> {
+        Ok(())
+    }
+
+    async fn find_outdated(&self, _: NodeId) -> Result<OutdatedFiles, Failure> {
+        refuse("find_outdated")
+    }
+
+    async fn install(&self, _: NodeId, _: &OutdatedFiles) -> Result<(), Failure> {
+        refuse("install")
+    }
+
+    async fn save_setup(&self, _: NodeId) -> Result<(), Failure> {
+        refuse("save_setup")
+    }
+
+    async fn start(&self, _: NodeId) -> Result<(), Failure> {
+        refuse("start")
+    }
+
+    async fn stop(&self, _: NodeId) -> Result<(), Failure> {
+        refuse("stop")
+    }
+
+    async fn read_journal(&self, _: NodeId) -> Result<String, Failure> {
+        refuse("read_journal")
+    }
+
+    async fn prepare_kafka(&self, _: NodeId, _: u64) -> Result<(), Failure> {
+        refuse("prepare_kafka")
+    }
+
+    async fn start_kafka(&self, _: NodeId, _: Duration) -> Result<bool, Failure> {
+        refuse("start_kafka")
+    }
+
+    async fn start_kafka_without_log(&self, _: NodeId) -> Result<(), Failure> {
+        refuse("start_kafka_without_log")
+    }
+
+    async fn hand_over_left_behind(&self, _: NodeId) -> Result<(), Failure> {
+        refuse("hand_over_left_behind")
+    }
+
+    async fn confirm_hand_over(&self, _: NodeId, _: KafkaRelease) -> Result<HandOverOutcome, Failure> {
+        refuse("confirm_hand_over")
+    }
+
+    async fn read_brokers(&self, _: NodeId) -> Result<BrokerModes, Failure> {
+        refuse("read_brokers")
+    }
+
+    async fn raise_features(&self, _: NodeId, _: KafkaRelease) -> Result<(), Failure> {
+        refuse("raise_features")
+    }
+
+    async fn complete_rollback(&self, _: NodeId) -> Result<Vec<String>, Failure> {
+        refuse("complete_rollback")
+    }
+
+    async fn read_audit_log(&self, _: NodeId) -> Result<Vec<u8>, Failure> {
+        refuse("read_audit_log")
+    }
+
+    async fn make_report(&self, _: NodeId, _: &[u8], _: &str) -> Result<String, Failure> {
+        refuse("make_report")
+    }
+
+    async fn remove_beside_kafka(&self, _: NodeId) -> Result<(), Failure> {
+        refuse("remove_beside_kafka")
+    }
+
+    async fn remove_everything(&self, _: NodeId) -> Result<(), Failure> {
+        refuse("remove_everything")
+    }
+}

@@ -1,0 +1,227 @@
+//! An impatient operator, who asks again and again for any broker, and does whatever the active controller permits.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use controller::failure::Failure;
+use controller::roll::RollQuestion;
+use controller::{Controller, GoOrder, RollbackOrder};
+use metadata_core::id::NodeId;
+use store_kraft::QuorumSeal;
+use testbed::seed::SeededRandom;
+use tokio::time::sleep;
+
+use super::broker::SimBrokerMode;
+use super::cluster::{ROUND, SimCluster};
+use super::controllers::SimControllers;
+use super::znodes::RoleHolder;
+use super::{SharedState, draw_one, draw_seconds};
+
+/// Where the operator wants to end.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum OperatorGoal {
+    Finalized,
+    /// `go --trial`.
+    Trial,
+    /// Back to ZooKeeper, once this many brokers have run in KRaft mode.
+    Rollback(usize),
+}
+
+pub(super) struct SimOperator {
+    cluster: SharedState<SimCluster>,
+    controllers: SharedState<SimControllers>,
+    random: SeededRandom,
+    goal: OperatorGoal,
+    /// The last refusal, so that the trace has each only once.
+    refusal: String,
+}
+
+impl SimCluster {
+    /// Tells a broker to shut down, and starts it again after `downtime`, in another mode if one is given.
+    pub(super) fn restart(&mut self, id: i32, mode: Option<SimBrokerMode>, downtime: Duration) {
+        let Some(broker) = self.brokers.get_mut(&id) else { return };
+        (broker.configured, broker.downtime) = (mode.unwrap_or(broker.configured), downtime);
+        match &mut broker.run {
+            Some(run) => run.is_stopping = true,
+            None => broker.starts_at = tokio::time::Instant::now(),
+        }
+        self.judge.suspect(id);
+    }
+}
+
+impl SimOperator {
+    pub(super) fn draw(seed: u64, cluster: SharedState<SimCluster>, controllers: SharedState<SimControllers>) -> Self {
+        use OperatorGoal::{Finalized, Rollback, Trial};
+
+        let mut random = SeededRandom::of(seed, "sim operator", 0);
+        let goal = random.pick([Finalized, Finalized, Finalized, Trial, Rollback(0), Rollback(1), Rollback(2)]);
+        Self { cluster, controllers, random, goal, refusal: String::new() }
+    }
+
+    /// Returns where the cluster has ended.
+    pub(super) async fn run(mut self) -> &'static str {
+        self.cluster.lock().note(format_args!("the operator's goal: {:?}", self.goal));
+        sleep(draw_seconds(&mut self.random, 3, 50)).await;
+        if self.go().await && self.roll().await {
+            while self.ask("finalize", async |it| it.finalize(false).await).await.is_none() {
+                self.accept_excused_loss().await;
+            }
+            return "finalized";
+        }
+        while !self.is_rolled_back() {
+            let order = RollbackOrder { dry_run: false, election_max: Duration::from_secs(30), despite_brokers: false };
+            self.ask("rollback", async |it| it.roll_back(order).await).await;
+        }
+        "given back"
+    }
+
+    /// Whether the brokers have the role again. The controllers may have stopped without recording it.
+    fn is_rolled_back(&self) -> bool {
+        let seal = self.controllers.lock().quorum.agreed().seal;
+        seal == Some(QuorumSeal::RolledBack)
+            || seal.is_some() && matches!(self.cluster.lock().read_znodes().holder, RoleHolder::Broker(_))
+    }
+
+    /// Runs a command on the leader. After a failure it pauses, and returns `None`. The repair after a restore of
+    /// ZooKeeper is left until the migration is to end.
+    async fn ask<T>(&mut self, verb: &str, command: impl AsyncFnOnce(&Controller) -> Result<T, Failure>) -> Option<T> {
+        let leader = (self.controllers.lock().leader())
+            .and_then(|(_, node)| Some((Arc::clone(&node.process), Arc::clone(node.controller()?))));
+        let result = match leader.filter(|_| !self.cluster.lock().has_two_controllers) {
+            Some((process, controller)) => {
+                let is_restored =
+                    controller.health().unfit.is_some_and(|why| why == store_zk::RestoredZooKeeper.to_string());
+                let mended = async {
+                    if is_restored && verb != "next" {
+                        controller.mend().await?;
+                    }
+                    command(&controller).await
+                };
+                process.run_unless_killed(mended).await
+            }
+            None => None,
+        };
+        match result {
+            Some(Ok(answer)) => return Some(answer),
+            Some(Err(failure)) => {
+                let refusal = format!("{verb}: {}: {}", failure.what(), failure.reasons().join("; "));
+                self.kill_restarted_brokers(&refusal);
+                if refusal != self.refusal {
+                    self.cluster.lock().note(&refusal);
+                    self.refusal = refusal;
+                }
+            }
+            None => {}
+        }
+        sleep(draw_seconds(&mut self.random, 1, 4)).await;
+        None
+    }
+
+    /// Follows the advice of a rollback that is refused over restarts.
+    fn kill_restarted_brokers(&self, refusal: &str) {
+        let named = refusal.split_once("the restart of these brokers: ").and_then(|(_, rest)| rest.split('.').next());
+        let mut cluster = self.cluster.lock();
+        for id in named.into_iter().flat_map(|list| list.split(", ")).filter_map(|id| id.parse().ok()) {
+            cluster.net.state().trace.count("kills that a refused rollback advises", format_args!("broker {id}"));
+            cluster.judge.suspect(id);
+            cluster.end_run(id, false, Duration::from_secs(60));
+        }
+    }
+
+    /// Returns whether the brokers are taken over for good.
+    async fn go(&mut self) -> bool {
+        while !self.is_rolled_back() {
+            let down = self.cluster.lock().brokers.values().filter(|it| it.run.is_none()).map(|it| it.id).collect();
+            let without = if self.random.draw_chance(60) { down } else { BTreeSet::new() };
+            self.cluster.lock().note(format_args!("go, without {without:?}"));
+            let order = GoOrder {
+                within_seconds: 30,
+                trial_seconds: (self.goal == OperatorGoal::Trial).then_some(15),
+                without,
+            };
+            if self.ask("go", async |it| it.go(order).await).await.is_some() {
+                self.cluster.lock().note("go has succeeded");
+                return self.goal != OperatorGoal::Trial;
+            }
+            // As the refusal advises, if a broker was started by hand.
+            if self.refusal.contains("first take them back to ZooKeeper mode") {
+                self.return_to_zookeeper_mode().await;
+            }
+        }
+        false
+    }
+
+    /// The roll reports a loss that Kafka has caused too, and rightly waits for the operator.
+    async fn accept_excused_loss(&mut self) -> RollQuestion {
+        let despite_loss = self.cluster.lock().judge.has_excused;
+        let question = RollQuestion { despite_partitions: true, despite_loss, ..RollQuestion::default() };
+        let unmeasured = self.ask("next", async |it| it.assess_roll(&question).await).await.map(|it| it.unmeasured);
+        let question = RollQuestion { despite_loss: unmeasured.is_some_and(|it| !it.is_empty()), ..question };
+        if question.despite_loss {
+            self.ask("next", async |it| it.assess_roll(&question).await).await;
+        }
+        question
+    }
+
+    /// Returns whether every broker is in KRaft mode; otherwise all are in ZooKeeper mode again.
+    async fn roll(&mut self) -> bool {
+        self.pause().await;
+        loop {
+            let (remaining, migrated) = (self.in_mode(SimBrokerMode::ZooKeeper), self.in_mode(SimBrokerMode::KRaft));
+            if matches!(self.goal, OperatorGoal::Rollback(after) if migrated.len() >= after) {
+                sleep(draw_seconds(&mut self.random, 0, 40)).await;
+                self.return_to_zookeeper_mode().await;
+                return false;
+            }
+            let Some(id) = draw_one(&mut self.random, &remaining) else { return true };
+            let question = RollQuestion { among: [id].into(), ..self.accept_excused_loss().await };
+            let permit = async |it: &Controller| {
+                it.prepare_restart(NodeId(id)).await?;
+                it.allow_restart(question, "the operator", None).await
+            };
+            if self.ask("next", permit).await.is_some() && !self.cluster.lock().has_two_controllers {
+                self.cluster.lock().check_permit(id);
+                self.restart(id, SimBrokerMode::KRaft).await;
+                self.pause().await;
+            }
+        }
+    }
+
+    async fn return_to_zookeeper_mode(&mut self) {
+        for id in self.in_mode(SimBrokerMode::KRaft) {
+            while self.cluster.lock().unsettled().count() > 0 || self.cluster.lock().has_two_controllers {
+                sleep(ROUND).await;
+            }
+            self.restart(id, SimBrokerMode::ZooKeeper).await;
+        }
+    }
+
+    async fn pause(&mut self) {
+        if self.random.draw_chance(50) {
+            sleep(draw_seconds(&mut self.random, 0, 70)).await;
+        }
+    }
+
+    fn in_mode(&self, mode: SimBrokerMode) -> Vec<i32> {
+        self.cluster.lock().brokers.values().filter(|it| it.configured == mode).map(|it| it.id).collect()
+    }
+
+    /// Returns once the old process has ended.
+    async fn restart(&mut self, id: i32, mode: SimBrokerMode) {
+        let process = |cluster: &SimCluster| cluster.brokers.get(&id).filter(|it| it.run.is_some()).map(|it| it.runs);
+        let before = {
+            let mut cluster = self.cluster.lock();
+            cluster
+                .net
+                .state()
+                .trace
+                .count("restarts by the operator", format_args!("broker {id}, into {mode:?} mode"));
+            cluster.restart(id, Some(mode), draw_seconds(&mut self.random, 1, 15));
+            process(&cluster)
+        };
+        while before.is_some() && process(&self.cluster.lock()) == before {
+            sleep(ROUND).await;
+        }
+    }
+}

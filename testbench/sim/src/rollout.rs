@@ -1,0 +1,67 @@
+//! `cargo xtask sim --rollout`: the judge of `migrate` and `rollback`.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use controller::failure::Failure;
+use rollout_sim::{RolloutHistory, list_event_kinds, list_sweep_seeds, run_history};
+use zk2kraft::cli::{Shell, VerbOutcome, VerbResult};
+
+use crate::verb::not_run;
+
+fn judge(seed: u64, history: &RolloutHistory) -> Result<(), Failure> {
+    let Some(violation) = &history.violation else { return Ok(()) };
+    let (rule, replay) = (format!("{:?}", violation.rule), format!("cargo xtask sim --rollout --seed {seed}"));
+    Err(Failure::damaged(format!("the rule {rule} was broken in the history of seed {seed}"))
+        .why(&violation.how)
+        .next(format!("see all of it with `{replay}`"))
+        .field("seed", seed)
+        .field("invariant", rule)
+        .field("how", &violation.how)
+        .field("replay", replay))
+}
+
+pub(super) fn run_one(seed: u64, shell: &Shell) -> VerbResult {
+    let history = run_history(seed).map_err(not_run)?;
+    history.events.iter().for_each(|event| shell.print_line(event));
+    judge(seed, &history)?;
+    Ok(VerbOutcome::done()
+        .add_line(format!("seed {seed}: no rule was broken in {} calls", history.calls))
+        .field("seed", seed)
+        .field("calls", history.calls)
+        .field("coverage", history.coverage))
+}
+
+/// Takes turns between random histories from `first_seed` on, and those with a single fault, until all of these have run.
+pub(super) fn run_many(time: Duration, first_seed: u64) -> VerbResult {
+    let (sweep, began) = (list_sweep_seeds().map_err(not_run)?, Instant::now());
+    let (mut coverage, mut random) = (BTreeMap::<String, u64>::new(), 0);
+    for next in (first_seed..).take_while(|_| began.elapsed() < time) {
+        for seed in [next].into_iter().chain(sweep.get(random).copied()) {
+            let history = run_history(seed).map_err(not_run)?;
+            judge(seed, &history)?;
+            history.coverage.into_iter().for_each(|(kind, count)| *coverage.entry(kind).or_default() += count);
+        }
+        random += 1;
+    }
+    let (swept, missing) = (
+        random.min(sweep.len()),
+        Vec::from_iter(list_event_kinds().into_iter().filter(|it| !coverage.contains_key(it))),
+    );
+    let summary = format!(
+        "{random} random histories from seed {first_seed} on, and {swept} of the {} with one fault at one call: no violations",
+        sweep.len()
+    );
+    let lines = coverage
+        .iter()
+        .map(|(kind, count)| format!("{count:>9} {kind}"))
+        .chain((!missing.is_empty()).then(|| format!("not covered in this run: {}", missing.join(", "))));
+    Ok(lines
+        .fold(VerbOutcome::done().add_line(summary), VerbOutcome::add_line)
+        .field("histories", random + swept)
+        .field("first_fresh_seed", first_seed)
+        .field("single_faults", swept)
+        .field("single_faults_in_all", sweep.len())
+        .field("coverage", coverage)
+        .field("never_happened", missing))
+}

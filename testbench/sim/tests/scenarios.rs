@@ -1,0 +1,44 @@
+//! The runs of `sim` for CI and for `cargo xtask prove`, as named tests.
+
+use std::process::ExitCode;
+
+use trials::TrialList;
+use trials::judges::{check_histories, find_broken_rule};
+
+/// It ends at the first broken rule.
+const SEARCH: &str = "sim --messages --seconds 300 --from 1";
+
+/// The fixes in `unmended.patch` whose faults the simulator must find.
+const FIXES: &[&str] = &[
+    "failed-disk",
+    "unseen-restart",
+    "without-go",
+    "deleted-controller",
+    "vanishing-brokers",
+    "down-at-go",
+    "no-spare-replica",
+    "unanswered-rollback",
+    "old-producer-ids",
+    "restored-zookeeper",
+    "interrupted-takeover",
+    "stalled-health",
+    "unheard-broker",
+];
+
+fn main() -> ExitCode {
+    let mut list = TrialList::new(env!("CARGO_BIN_EXE_sim"));
+    // CI always has the same histories, so that a change is never refused for an older bug. Other tests run those
+    // before them.
+    list.add("quick::sim::metadata", "sim --seconds 30 --from 21", check_histories);
+    list.add("quick::sim::messages", "sim --messages --seconds 20 --from 1", check_histories);
+    list.add("quick::sim::machines", "sim --rollout --seconds 10 --from 30", check_histories);
+    list.add("sim::metadata", "sim --seconds 900", check_histories);
+    list.add("sim::messages", "sim --messages --seconds 900", check_histories);
+    list.add("sim::machines", "sim --rollout --seconds 900", check_histories);
+    // With all fixes the search must find nothing, or its findings below would prove nothing.
+    list.add_unmended("nothing", SEARCH, 0, check_histories);
+    for fix in FIXES {
+        list.add_unmended(fix, SEARCH, 5, find_broken_rule);
+    }
+    list.run()
+}

@@ -1,0 +1,170 @@
+//! The flags of `interop online`.
+
+use controller::failure::Failure;
+use store_zk::testkit::ZooKeeperRelease;
+use testbed::kafka::TestedRelease;
+
+use super::{ControllerKind, LoginMechanism, MigrationPhase, OnlineOptions};
+
+#[derive(clap::Args)]
+pub(crate) struct OnlineArgs {
+    /// The controllers that take over; may be repeated, to run one after another
+    #[arg(long, value_name = "WHOSE", default_value = "ours")]
+    controllers: Vec<ControllerKind>,
+
+    /// Kill the leading controller in every phase that has controllers
+    #[arg(long)]
+    kill_leaders: bool,
+
+    /// Suspend the leading controller until another leads, restart a broker, and make the first one lead again
+    #[arg(long)]
+    pause_leaders: bool,
+
+    /// Kill ZooKeeper and a broker during dual-write, and later the leading controller along with them
+    #[arg(long)]
+    outages: bool,
+
+    /// Roll back to ZooKeeper from this phase, and take over again. With a protocol before 3.5 that second migration
+    /// goes to its end
+    #[arg(long, value_name = "PHASE", value_parser = with_a_way_back)]
+    rollback_at: Option<MigrationPhase>,
+
+    /// The release of Apache Kafka whose controllers replace ours at the end
+    #[arg(long, value_name = "RELEASE", default_value = "4", value_parser = takes_over)]
+    to: TestedRelease,
+
+    /// The release of the brokers, 2.8 to 3.9. From 3.5 on it is that of Kafka's own controllers too, and with ours it
+    /// needs --one-restart, which upgrades earlier brokers to 3.9, if not to Kafka 4. Before 3.5 ours restart each
+    /// broker once, into the release of --to
+    #[arg(long, value_name = "RELEASE", default_value = "3.9", value_parser = TestedRelease::parse_origin)]
+    from: TestedRelease,
+
+    /// Their inter.broker.protocol.version, if it is older than their release
+    #[arg(long, value_name = "RELEASE", value_parser = TestedRelease::parse_origin)]
+    protocol: Option<TestedRelease>,
+
+    /// The release of ZooKeeper: 3.4, 3.5, 3.6, 3.8 or 3.9
+    #[arg(long, value_name = "RELEASE", default_value = "3.8")]
+    zookeeper: ZooKeeperRelease,
+
+    /// Roll the brokers from ZooKeeper mode straight to KRaft mode of Kafka 4
+    #[arg(long)]
+    straight_to_4: bool,
+
+    /// Restart each broker only once: take it over without migration settings, then restart it in KRaft mode
+    #[arg(long)]
+    one_restart: bool,
+
+    /// Before that, try the takeover N times, for ten seconds each (`go --trial`)
+    #[arg(long, value_name = "N", default_value_t = 0, requires = "one_restart", conflicts_with = "compare")]
+    trials: u32,
+
+    /// For comparison, also migrate through migration mode, with our controllers and with Kafka's own; from a release
+    /// before 3.5 only with Kafka's own, after the upgrades that they need
+    #[arg(long, conflicts_with = "rollback_at")]
+    compare: bool,
+
+    /// Use TLS between controllers and from brokers to controllers, and with our controllers also between brokers
+    #[arg(long)]
+    tls: bool,
+
+    /// As --tls, but brokers authenticate to each other in this way, without passwords
+    #[arg(long, value_name = "HOW")]
+    login: Option<LoginMechanism>,
+
+    /// Make only the changes of metadata that depend on the clients' login, for a shorter run
+    #[arg(long, conflicts_with = "rollback_at")]
+    few_changes: bool,
+
+    /// Run the tests of franz-go, a client written in Go, in each phase
+    #[arg(long)]
+    franz_go: bool,
+
+    /// Run everything N times
+    #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..))]
+    repeat: u32,
+}
+
+fn takes_over(text: &str) -> Result<TestedRelease, Failure> {
+    let release = <TestedRelease as clap::ValueEnum>::from_str(text, false)
+        .ok()
+        .filter(|release| *release != TestedRelease::V2_4);
+    release.ok_or_else(|| Failure::failed("only 3.9, 4.0 to 4.3, and 4 can take over"))
+}
+
+fn with_a_way_back(text: &str) -> Result<MigrationPhase, Failure> {
+    let phase = <MigrationPhase as clap::ValueEnum>::from_str(text, false).ok().filter(|phase| phase.has_a_way_back());
+    phase.ok_or_else(|| {
+        let names: Vec<_> =
+            MigrationPhase::ALL.into_iter().filter(|phase| phase.has_a_way_back()).map(MigrationPhase::name).collect();
+        Failure::failed(format!("a rollback is possible from {}", names.join(", ")))
+    })
+}
+
+/// With one restart, through migration mode, and as Kafka's documentation describes it.
+const COMPARED: [ControllerKind; 3] = [ControllerKind::Ours, ControllerKind::Ours, ControllerKind::Kafkas];
+
+impl OnlineArgs {
+    /// Checks that the chosen path is possible for brokers of an earlier release.
+    pub(crate) fn check(&self) -> Result<(), Failure> {
+        let only_kafkas = self.controllers.iter().all(|whose| *whose == ControllerKind::Kafkas);
+        match (self.from, self.one_restart) {
+            (from, _) if from.needs_agent() => Ok(()),
+            (from, one_restart) if self.compare && !(from == TestedRelease::V3_9 && one_restart) => {
+                Err(Failure::usage("--compare needs --one-restart with brokers of 3.9, or brokers before 3.5"))
+            }
+            (TestedRelease::V3_9, _) | (_, true) => Ok(()),
+            (TestedRelease::V3_5, false) if only_kafkas => {
+                Err(Failure::usage("controllers of Kafka 3.5 don't report when they dual-write: choose 3.6 or later"))
+            }
+            (_, false) if only_kafkas => Ok(()),
+            (_, false) => Err(Failure::usage("--from is for --one-restart, or for --controllers kafka alone")),
+        }
+    }
+
+    /// The options of each run, in order.
+    pub(crate) fn runs(&self) -> impl Iterator<Item = OnlineOptions> {
+        let Self {
+            kill_leaders,
+            pause_leaders,
+            outages,
+            rollback_at,
+            to,
+            from,
+            protocol,
+            zookeeper,
+            straight_to_4,
+            one_restart,
+            trials,
+            tls,
+            login,
+            few_changes,
+            franz_go,
+            ..
+        } = *self;
+        let whose = if self.compare { &COMPARED[usize::from(from.needs_agent())..] } else { &self.controllers };
+        let once = whose.iter().enumerate().map(move |(number, &whose)| OnlineOptions {
+            whose,
+            kill_leaders,
+            pause_leaders,
+            outages,
+            rollback_at,
+            to,
+            from,
+            protocol: protocol.unwrap_or(from),
+            zookeeper,
+            straight_to_4: straight_to_4 && whose == ControllerKind::Ours,
+            one_restart: if from.needs_agent() {
+                whose == ControllerKind::Ours
+            } else {
+                one_restart && !(self.compare && number > 0)
+            },
+            trials,
+            tls,
+            login,
+            few_changes,
+            franz_go,
+        });
+        (0..self.repeat).flat_map(move |_| once.clone())
+    }
+}

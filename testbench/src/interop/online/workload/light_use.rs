@@ -1,0 +1,42 @@
+//! A small cluster, and as much work for it as a machine with two cores can spare.
+
+use cluster::{ClusterSetup, SASL_LISTENER, TestCluster};
+use controller::failure::Failure;
+use store_zk::client::config::{Secret, ZkCredentials};
+use testbed::kafka::{KafkaInstallation, TestedRelease};
+
+use super::WorkloadPlan;
+
+/// Either of them can be restarted while groups and transactions go on.
+pub(in crate::interop) fn two_brokers_for_clients(release: TestedRelease) -> ClusterSetup {
+    ClusterSetup::brokers(2)
+        .with_every_feature(release)
+        .controllers(3)
+        .chroot("/kafka")
+        .with_jmx()
+        .broker_setting("offsets.topic.replication.factor", "2")
+        .broker_setting("transaction.state.log.replication.factor", "2")
+}
+
+impl WorkloadPlan {
+    /// Clients of the release `kafka` for such a cluster.
+    pub(in crate::interop) fn light(
+        cluster: &TestCluster<'_>,
+        kafka: KafkaInstallation,
+        user: &str,
+        password: &str,
+    ) -> Result<Self, Failure> {
+        Ok(Self {
+            kafka,
+            folder: cluster.run.lab.create_folder(&cluster.run.folder.join("clients").to_string_lossy())?,
+            sasl_bootstrap: cluster.bootstrap_at(SASL_LISTENER),
+            plain_bootstrap: cluster.bootstrap(),
+            user: ZkCredentials { user: user.to_owned(), password: Secret::new(password) },
+            issued: None,
+            topics: "work".to_owned(),
+            messages_per_second: 100,
+            messages_per_round: 1000,
+            transaction_size: 20,
+        })
+    }
+}

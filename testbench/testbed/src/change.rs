@@ -1,0 +1,42 @@
+//! Changes metadata at a controller's socket, for clusters without a broker that could forward a request.
+
+use std::path::Path;
+
+use controller::change::{MetadataChange, QuotaOwner};
+use controller::control::{ChangeReport, ControlRequest, ask};
+use controller::failure::Failure;
+use controller::not_running;
+use tokio::time::timeout;
+use zk2kraft::fleet::find_leader_dir;
+
+use crate::subprocess::RUN_MAX;
+
+/// Makes a change, and returns once the log has it. `data_dir` is a controller's, or the folder of several.
+pub async fn make_change(data_dir: &Path, change: MetadataChange) -> Result<ChangeReport, Failure> {
+    send(data_dir, &ControlRequest::Change { change }).await
+}
+
+/// Makes changes of every kind, many at a time.
+pub async fn make_random_changes(data_dir: &Path, count: u64, seed: u64) -> Result<ChangeReport, Failure> {
+    send(data_dir, &ControlRequest::Random { count, seed }).await
+}
+
+async fn send(data_dir: &Path, request: &ControlRequest) -> Result<ChangeReport, Failure> {
+    let leader = find_leader_dir(data_dir).await?;
+    let answer = timeout(RUN_MAX, ask(&leader, request, |_| {})).await;
+    answer.map_err(|_| Failure::failed("a change was never answered"))??.ok_or_else(|| not_running(&leader))
+}
+
+/// The change that sets a user's quota, or deletes it.
+pub fn quota_change(user: &str, key: &str, value: Option<u32>) -> MetadataChange {
+    let owner = QuotaOwner { user: Some(Some(user.to_owned())), ..QuotaOwner::default() };
+    match value {
+        Some(value) => MetadataChange::SetQuotas { owner, values: [(key.to_owned(), value.into())].into() },
+        None => MetadataChange::DeleteQuotas { owner, keys: [key.to_owned()].into() },
+    }
+}
+
+/// The change that creates a topic; -1 stands for the controller's default, as in Kafka's request.
+pub fn topic_creation(name: &str, partitions: i32, replication_factor: i16) -> MetadataChange {
+    MetadataChange::CreateTopic { name: name.to_owned(), partitions, replication_factor, configs: [].into() }
+}
