@@ -3,15 +3,19 @@
 use std::fmt;
 use std::fs::File;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use controller::failure::{ExitStatus, Failure};
 use serde_json::Value;
-use testbed::subprocess::RUN_MAX;
 use tokio::io::AsyncWriteExt as _;
 use tokio::process::{Child, Command};
 use tokio::time::timeout;
 
 use crate::ScenarioRun;
+
+/// A command that takes longer hangs. One `migrate` restarts up to five brokers, which has taken over ten minutes on a
+/// busy machine.
+pub(crate) const COMMAND_MAX: Duration = Duration::from_secs(30 * 60);
 
 /// The most characters of a command's output that a check shows. The transcript has all of it.
 const SHOWN_MAX: usize = 300;
@@ -78,8 +82,8 @@ impl<'a> RunningCommand<'a> {
     /// It hangs, or it does not understand its command line, which must not pass for a refusal.
     pub async fn finish(mut self) -> Result<CommandOutput, Failure> {
         let Self { run, typed, child, output, .. } = &mut self;
-        let Ok(Ok(status)) = timeout(RUN_MAX, child.wait()).await else {
-            return Err(Failure::failed(format!("`{typed}` did not end within {} s", RUN_MAX.as_secs())));
+        let Ok(Ok(status)) = timeout(COMMAND_MAX, child.wait()).await else {
+            return Err(Failure::failed(format!("`{typed}` did not end within {} s", COMMAND_MAX.as_secs())));
         };
         let text = std::fs::read_to_string(&*output).map_err(|error| Failure::failed("no output").because(&error))?;
         run.transcribe(format_args!("`{typed}` ended, {status}\n{text}"));

@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use controller::failure::Failure;
 use metadata_core::id::NodeId;
-use testbed::subprocess::RUN_MAX;
 use tokio::time::{Instant, sleep};
 
+use crate::command::COMMAND_MAX;
 use crate::{ClusterFixture as _, CommandOutput, RunningCommand, TestCluster};
 
 /// Each command, and the placeholders that it passes on.
@@ -112,7 +112,7 @@ impl<'a> TestCluster<'a> {
         verb: &mut RunningCommand<'a>,
         moment: Option<&str>,
     ) -> Result<bool, Failure> {
-        let deadline = Instant::now() + RUN_MAX;
+        let deadline = Instant::now() + COMMAND_MAX;
         while Instant::now() < deadline {
             let (has_ended, requests) = (verb.has_ended(), self.list_requests());
             if self.is_shown {
@@ -127,7 +127,7 @@ impl<'a> TestCluster<'a> {
             self.serve(requests).await?;
             sleep(POLL).await;
         }
-        Err(Failure::failed(format!("zk2kraft did not end within {} s", RUN_MAX.as_secs())))
+        Err(Failure::failed(format!("zk2kraft did not end within {} s", COMMAND_MAX.as_secs())))
     }
 
     /// Runs a verb until it waits in a `command` such as `start_broker`. Returns it, and the id of that server.
