@@ -21,13 +21,6 @@ pub fn set_migration_mode(properties: &mut Properties, voters: &str) {
     properties.set("broker.id.generation.enable", false);
 }
 
-/// Plain ZooKeeper mode again, after a rollback.
-pub fn unset_migration_mode(properties: &mut Properties) {
-    for key in ["zookeeper.metadata.migration.enable", "controller.quorum.voters", "controller.listener.names"] {
-        properties.remove(key);
-    }
-}
-
 /// KRaft mode, without ZooKeeper.
 pub fn set_kraft_mode(properties: &mut Properties, id: i32) {
     for key in [
