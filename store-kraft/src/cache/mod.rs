@@ -54,8 +54,8 @@ struct CacheThread {
     ended: mpsc::Receiver<()>,
 }
 
-/// Longer than writing the largest image takes on a slow disk. The images in tests are small.
-const WAIT_MAX: Duration = Duration::from_secs(if cfg!(test) { 10 } else { 120 });
+/// Longer than writing the largest image takes on a slow disk.
+const WAIT_MAX: Duration = Duration::from_secs(120);
 
 /// The message for a thread that did not answer.
 fn timeout_message(wait_max: Duration) -> String {
@@ -91,6 +91,10 @@ impl ImageCache {
     /// with the cache if it had to be set aside; the first is `None` if there can't be any cache. `guard` is dropped
     /// when the cache's thread ends.
     pub(crate) fn open(dir: &Path, guard: impl Send + 'static) -> (Option<Self>, Option<String>) {
+        Self::open_with_timeout(dir, guard, WAIT_MAX)
+    }
+
+    fn open_with_timeout(dir: &Path, guard: impl Send + 'static, wait_max: Duration) -> (Option<Self>, Option<String>) {
         let (orders, receiver) = mpsc::channel();
         let (opened, open_result) = mpsc::channel();
         let (running, ended) = mpsc::channel::<()>();
@@ -112,8 +116,8 @@ impl ImageCache {
             Ok(handle) => CacheThread { handle, ended },
             Err(error) => return (None, Some(format!("there is no thread for the cache: {error}"))),
         };
-        match receive(&open_result, WAIT_MAX) {
-            Ok((true, trouble)) => (Some(Self::of(orders, thread, WAIT_MAX)), trouble),
+        match receive(&open_result, wait_max) {
+            Ok((true, trouble)) => (Some(Self::of(orders, thread, wait_max)), trouble),
             Ok((false, trouble)) => (None, trouble),
             Err(trouble) => {
                 tracing::warn!("{trouble}");

@@ -63,10 +63,9 @@ fn many_images_take_no_more_room_than_one() {
     for _ in 0..60 {
         cache.cached_end_offset.store(-1, Ordering::Relaxed);
         cache.store(stored.clone(), MARK);
-        if first.is_none() {
-            assert!(load(&cache).unwrap().is_some());
-            first = Some(files());
-        }
+        // This waits for the write, so that no later wait has to cover several. The image is too new to be returned.
+        assert!(cache.load(Offset(9), |_| Some(MARK)).unwrap().is_none());
+        first.get_or_insert_with(files);
     }
     assert!(load(&cache).unwrap().unwrap().same_metadata(&stored));
     cache.close();
@@ -162,7 +161,7 @@ fn a_garbled_cache_never_yields_a_wrong_image() {
             _ => garbled.truncate(at),
         }
         fs::write(dir.join("db"), garbled).unwrap();
-        let (cache, trouble) = ImageCache::open(&dir, ());
+        let (cache, trouble) = ImageCache::open_with_timeout(&dir, (), Duration::from_secs(10));
         let Some(cache) = cache else {
             let trouble = trouble.unwrap();
             assert!(trouble.contains("did not answer"), "step {step}: {trouble}");
