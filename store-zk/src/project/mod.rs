@@ -19,29 +19,29 @@
 //! Importing a projected tree gives the image in *normal* form: `import(project(image)) == normal(image)`. The
 //! differences:
 //!
-//! - N1: position, feature levels and registrations are not projected.
-//! - N2: log directories are `MIGRATING`; there are no eligible leader replicas.
-//! - N3: access control entries have ids derived from their content, and equal entries are one.
-//! - N4: a quota whose type in ZooKeeper is an integer, and whose value is within 1e-6 of one, has that value.
-//! - N5: a producer id of 0 or less counts as none.
-//! - N6: everything that was reported as unrepresentable is missing.
+//! - position, feature levels and registrations are not projected.
+//! - log directories are `MIGRATING`; there are no eligible leader replicas.
+//! - access control entries have ids derived from their content, and equal entries are one.
+//! - a quota whose type in ZooKeeper is an integer, and whose value is within 1e-6 of one, has that value.
+//! - a producer id of 0 or less counts as none.
+//! - everything that was reported as unrepresentable is missing.
 //!
 //! Projecting an imported tree gives the tree in *canonical* form: `project(import(tree)) == canonical(tree)` for every
 //! tree that a real Kafka cluster wrote. The differences:
 //!
-//! - C1: data has the newest version and a fixed order of keys; unknown keys are removed.
-//! - C2: `controller_epoch` of each partition is the claimed one.
-//! - C3: topics that are being deleted are removed, and so is the request to delete them.
-//! - C4: each listed partition has its znodes; partitions that are not listed are removed.
-//! - C5: each topic has a config node, even if it is empty; config nodes of topics that don't exist are removed.
-//! - C6: config nodes of brokers, users, client ids and IP addresses without properties are removed; a user's node that
+//! - data has the newest version and a fixed order of keys; unknown keys are removed.
+//! - `controller_epoch` of each partition is the claimed one.
+//! - topics that are being deleted are removed, and so is the request to delete them.
+//! - each listed partition has its znodes; partitions that are not listed are removed.
+//! - each topic has a config node, even if it is empty; config nodes of topics that don't exist are removed.
+//! - config nodes of brokers, users, client ids and IP addresses without properties are removed; a user's node that
 //!   is needed for its client ids has an empty config.
-//! - C7: access control resources without entries are removed; words that Kafka doesn't know are `Unknown`.
-//! - C8: passwords are encrypted with parameters derived from their content.
-//! - C9: quotas have the format that brokers write; keys that are not quotas are removed.
-//! - C10: the producer id block belongs to no broker and has 1000 ids, with the same last id.
-//! - C11: all containers exist.
-//! - C12: tokens without data are removed.
+//! - access control resources without entries are removed; words that Kafka doesn't know are `Unknown`.
+//! - passwords are encrypted with parameters derived from their content.
+//! - quotas have the format that brokers write; keys that are not quotas are removed.
+//! - the producer id block belongs to no broker and has 1000 ids, with the same last id.
+//! - all containers exist.
+//! - tokens without data are removed.
 
 mod acls;
 mod configs;
