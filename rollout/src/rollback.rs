@@ -68,7 +68,7 @@ impl Rollout<'_> {
 
     async fn begin_rollback(&self) -> Result<ClusterSurvey, Failure> {
         let survey = self.survey().await;
-        self.show(&survey);
+        self.show_towards(RollDirection::Back, &survey);
         if !survey.controllers.has_majority(|_| true) {
             survey.controllers.require_all_machines()?;
         }

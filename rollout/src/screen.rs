@@ -17,17 +17,30 @@ const INDENT: &str = "        ";
 impl Rollout<'_> {
     /// The lines of the screen.
     pub fn describe(&self, survey: &ClusterSurvey) -> Vec<String> {
-        render_screen(survey, |id| self.controllers.call_locally(|it| it.name_log_command(id)))
+        self.describe_towards(survey.direction(), survey)
+    }
+
+    fn describe_towards(&self, direction: RollDirection, survey: &ClusterSurvey) -> Vec<String> {
+        render_screen(survey, direction, |id| self.controllers.call_locally(|it| it.name_log_command(id)))
     }
 
     pub(crate) fn show(&self, survey: &ClusterSurvey) {
+        self.show_towards(survey.direction(), survey);
+    }
+
+    pub(crate) fn show_towards(&self, direction: RollDirection, survey: &ClusterSurvey) {
         self.console.print("");
-        self.print_lines(&self.describe(survey));
+        self.print_lines(&self.describe_towards(direction, survey));
         self.console.print("");
     }
 }
 
-fn render_screen(survey: &ClusterSurvey, name_log_command: impl Fn(NodeId) -> Option<String>) -> Vec<String> {
+/// For an operator who goes back, no stage is announced as due.
+fn render_screen(
+    survey: &ClusterSurvey,
+    direction: RollDirection,
+    name_log_command: impl Fn(NodeId) -> Option<String>,
+) -> Vec<String> {
     let (ClusterSurvey { route, controllers, .. }, now) = (survey, survey.stage());
     let way_back = match (now, controllers.can_be_undone()) {
         (None, _) => "done",
@@ -43,7 +56,12 @@ fn render_screen(survey: &ClusterSurvey, name_log_command: impl Fn(NodeId) -> Op
         // A rollback does not undo the upgrade.
         let is_done =
             now.is_none_or(|now| stage.name() < now) || stage.name() == StageName::Upgrade && stage.is_done(survey);
-        let mark = if is_done { "done" } else { marks.next().unwrap_or_default() };
+        let mark = match direction {
+            _ if is_done => "done",
+            RollDirection::Forward => marks.next().unwrap_or_default(),
+            RollDirection::Back if stage.name() == StageName::Brokers && controllers.has_taken_over() => "begun",
+            RollDirection::Back => continue,
+        };
         lines.push(
             format!("{mark:<5} {:<width$} {}", stage.name().as_str(), stage.describe(survey, is_done))
                 .trim_end()
@@ -140,9 +158,9 @@ mod tests {
         });
         let roll = RollReport { waiting_for: vec!["broker 2 is not back yet".to_owned()], ..RollReport::default() };
         assert_eq!(
-            render_screen(&ClusterSurvey { roll: Some(Ok(roll)), ..survey }, |id| Some(format!(
-                "journalctl --unit zk2kraft-{id}"
-            ))),
+            render_screen(&ClusterSurvey { roll: Some(Ok(roll)), ..survey }, RollDirection::Forward, |id| Some(
+                format!("journalctl --unit zk2kraft-{id}")
+            )),
             [
                 "cluster id: ZooKeeper -> kafka_2.13-4.4.0    can be undone",
                 "done  controllers  c1 (leads), c2, c3 (DOWN)",
@@ -156,5 +174,15 @@ mod tests {
                 "ZooKeeper is up to date",
             ]
         );
+    }
+
+    #[test]
+    fn the_way_back_shows_what_there_is_to_undo() {
+        let survey = survey("LFF", |status| copy(status, &[1], &[2]));
+        assert_eq!(
+            render_screen(&survey, RollDirection::Back, |_| None)[1..4].join("\n"),
+            "done  controllers  c1 (leads), c2, c3\ndone  takeover\nbegun brokers      ##########..........  1 of 2"
+        );
+        assert!(!render_screen(&survey, RollDirection::Back, |_| None).concat().contains("finalize"));
     }
 }

@@ -56,7 +56,7 @@ pub fn describe_warnings(report: &GoReport) -> impl Iterator<Item = String> {
     let listeners = report
         .without_controller
         .iter()
-        .map(|listener| format!("clients at {listener} won't be able to create or delete topics until a broker runs in KRaft mode: see zk2kraft.relay.* in docs/reference/cli/controller.md"));
+        .map(|listener| format!("clients at {listener} won't be able to create or delete topics until the first broker is restarted, and may fail to until the last one is: see zk2kraft.relay.* in docs/reference/cli/controller.md"));
     let agent = report
         .old_release
         .map(|release| format!("beside {release}, brokers in KRaft mode need a Java agent until the migration is finalized: see docs/guides/old-releases.md"));

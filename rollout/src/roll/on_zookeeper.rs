@@ -170,7 +170,7 @@ pub(crate) fn decide_next_step(
     }
     let describe = |id| match goal == RollGoal::InterimRelease && members.with_old_release.contains(&id) {
         true => format!("broker {id} still runs its old release"),
-        false => format!("broker {id} has not registered in ZooKeeper mode"),
+        false => format!("broker {id} is not back in ZooKeeper mode yet"),
     };
     let mut reasons: Vec<_> = late.into_iter().chain(select(BrokerNeed::Time)).map(describe).collect();
     // Forwards, a broker that does not answer may be one that is due.
@@ -259,7 +259,7 @@ mod tests {
             (back.clone(), ""),
             (ZooKeeperHealth { old_brokers, ..back.clone() }, "broker 1 still runs its old release"),
             (ZooKeeperHealth { answering: [].into(), ..back.clone() }, "broker 1 does not answer"),
-            (ZooKeeperHealth::default(), "broker 1 has not registered in ZooKeeper mode"),
+            (ZooKeeperHealth::default(), "broker 1 is not back in ZooKeeper mode yet"),
             (ZooKeeperHealth { obstacles: vec!["unreadable".to_owned()], ..back }, "unreadable"),
         ] {
             assert_eq!(

@@ -51,6 +51,8 @@ pub(super) struct RollWatch<'a> {
     /// When the last of these was launched; `None` while a switch has not answered.
     launched: Option<Instant>,
     returned: BTreeSet<i32>,
+    /// A turn is timed from here, so that the pace includes the checks between two brokers.
+    last_return: Option<Instant>,
     /// Those of them whose processes were not compared with their old ones yet.
     uncompared: BTreeSet<i32>,
     left_behind: BTreeSet<i32>,
@@ -73,6 +75,7 @@ impl<'a> RollWatch<'a> {
             stopped: now,
             launched: Some(now),
             returned: BTreeSet::new(),
+            last_return: None,
             uncompared: BTreeSet::new(),
             left_behind: BTreeSet::new(),
             pace: RestartPace::default(),
@@ -262,7 +265,7 @@ impl<'a> RollWatch<'a> {
 
     fn announce_return(&mut self, view: &ClusterView) {
         let (BrokerRoll { rollout, goal, .. }, ids) = (self.roll, std::mem::take(&mut self.awaited));
-        self.pace.add(ids.len(), self.stopped.elapsed());
+        self.pace.add(ids.len(), self.last_return.replace(Instant::now()).unwrap_or(self.stopped).elapsed());
         let (left, is_compared) = match (goal, view) {
             (RollGoal::KraftMode, ClusterView::Report(report)) => {
                 (report.remaining.len(), ids.iter().all(|id| report.as_before.contains_key(id)))
