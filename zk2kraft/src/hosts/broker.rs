@@ -1,14 +1,17 @@
 //! A broker's machine.
 
+use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
+use std::rc::Rc;
 use std::time::SystemTime;
 
 use checks::{MachineFacts, MachineFault, MissingFact};
 use controller::PARTITION_DIR;
 use controller::failure::Failure;
+use futures::future::try_join;
 use kafka_config::kraft_mode::{PluginClass, list_appenders, list_login_modules, list_plugins};
-use kafka_config::{BrokerConfig, Properties, list_variables};
+use kafka_config::{BrokerConfig, Properties};
 use launch::{INTERIM_DROP_IN, ServiceUnit};
 use metadata_core::foreign_text::ShellCommand;
 use metadata_core::id::NodeId;
@@ -18,12 +21,11 @@ use tokio::time::Instant;
 
 use super::broker_place::{BrokerPlace, begin_script, locate_drop_in, locate_starter};
 use super::counters::{BrokerCounters, read_metrics};
-use super::inspection::{add_report, describe_failure, load_classes, try_ports, validate_config_command};
-use super::launch::{INTERIM_ENVIRONMENT_FILE, LaunchedRelease, describe_changes};
+use super::inspection::{add_conditions, describe_failure, try_ports};
+use super::launch::INTERIM_ENVIRONMENT_FILE;
 use super::log_listing::read_log_directory;
-use super::old_release::build_agent;
-
-use crate::machine::{ScriptOutput, ShellScript, is_shell_safe};
+use super::release_trial::ReleaseTrial;
+use crate::machine::{ScriptOutput, ShellScript};
 use crate::restart::disks::{BrokerDisks, describe_leftover_log, has_migration_settings};
 use crate::setup::{BrokerMachine, FILE_NAME, MigrationFile};
 
@@ -42,7 +44,9 @@ pub(crate) struct BrokerHost<'a> {
     /// Its service, unless the operator's commands start it.
     pub(super) unit: Option<ServiceUnit>,
     /// Whether it needs the Java agent in KRaft mode.
-    needs_agent: bool,
+    pub(super) needs_agent: bool,
+    /// Its latest trial of the new release.
+    pub(super) trial: RefCell<Option<Rc<ReleaseTrial>>>,
     /// Why it would go down together with ZooKeeper.
     zookeeper_dependency: Option<Failure>,
     /// A second since 1970 that its machine's clock had reached by that moment of ours.
@@ -69,15 +73,19 @@ impl<'a> BrokerHost<'a> {
             found,
             unit: None,
             needs_agent: false,
-
+            trial: RefCell::default(),
             zookeeper_dependency: None,
             clock: (0, Instant::now()),
         };
         let output = broker.found.machine.run(&broker.script().then(shell_command!("read_service"))).await?;
-        broker.clock = (output.text("clock").parse().unwrap_or_default(), Instant::now());
+        broker.read_clock(&output);
         broker.zookeeper_dependency = place.find_zookeeper_dependency(&output);
         broker.unit = broker.read_unit(&output)?;
         Ok(broker)
+    }
+
+    pub(super) fn read_clock(&mut self, output: &ScriptOutput) {
+        self.clock = (output.text("clock").parse().unwrap_or_default(), Instant::now());
     }
 
     /// The same broker, which in KRaft mode is started with the agent or without it.
@@ -146,7 +154,8 @@ impl<'a> BrokerHost<'a> {
     }
 
     /// Looks for whatever would keep the broker from starting with its `new` file, and from reaching these addresses.
-    /// Changes nothing, and sends no password.
+    /// Changes nothing, and sends no password. A later call with the same file repeats everything but the
+    /// [`ReleaseTrial`].
     pub(crate) async fn inspect(
         &self,
         new: Option<&Properties>,
@@ -163,69 +172,23 @@ impl<'a> BrokerHost<'a> {
         for (number, log) in logs.iter().enumerate() {
             script = script.then(shell_command!("list_metadata_log records-{} {}", number, log));
         }
-        let launch = match new {
-            Some(new) => self.derive_launch(LaunchedRelease::New(new)).await,
-            None => Ok(None),
-        };
-        let plan = launch.iter().flatten().next().map(|it| &it.plan);
-        script =
-            script.with("class_path", plan.map_or("", |it| &it.class_path)).then(shell_command!("find_brokers_java"));
-        facts.logging_file = plan.and_then(|it| it.logging_file.clone());
-        let classes = match new {
-            Some(new) => self.list_classes(new, &mut facts).await,
-            None => BTreeSet::new(),
-        };
-        let variables = new.map(list_variables).unwrap_or_default();
-        // Other names can't be exported by a shell.
-        let (variables, odd): (Vec<_>, Vec<_>) = variables.into_iter().partition(|name| is_shell_safe(name, "_"));
-        if let Some(new) = new {
-            script =
-                variables.iter().fold(script, |script, name| script.then(shell_command!("pass_variable {}", name)));
-            script = script
-                .then(validate_config_command(&self.config().without_new_secrets(new)))
-                .then(load_classes(&classes));
-        }
-        if self.needs_agent {
-            script = script.then(build_agent());
-        }
         let runs_on_zookeeper = self.runs_on_zookeeper();
         if runs_on_zookeeper {
-            script = script.then(read_metrics());
+            script = script.then(shell_command!("find_brokers_java")).then(read_metrics());
         }
-        let began = SystemTime::now();
-        let output = match self.found.machine.run(&script).await {
-            Ok(output) => output,
+        let look = async {
+            let began = SystemTime::now();
+            let output = self.found.machine.run(&script).await?;
+            add_conditions(&mut facts, &output, began);
+            Ok(output)
+        };
+        let (output, trial) = match try_join(look, self.try_release_once(new)).await {
+            Ok(both) => both,
             Err(failure) => return (facts.with(describe_failure(&failure)), Vec::new()),
         };
-        add_report(&mut facts, &output, classes, began);
-        let mut unset = variables.iter().filter(|name| output.has(&format!("unset-{name}"))).chain(&odd);
-        if let Some(name) = unset.next() {
-            facts.faults.retain(|it| !matches!(it, MachineFault::ConfigRefused(_)));
-            let what = format!("its new file, because the variable {name} was not found in its process");
-            facts.faults.push(MachineFault::NotChecked(what));
-        }
-        // Without the release's tools nothing can be read, and that has its own finding.
-        let has_tools = output.has("java-version")
-            && !facts
-                .faults
-                .iter()
-                .any(|it| matches!(it, MachineFault::NoRelease | MachineFault::ReleaseDoesNotRun(_)));
-        facts.faults.extend(self.check_agent(&output).filter(|_| self.needs_agent && has_tools));
-        facts.requests = (runs_on_zookeeper && has_tools).then(|| BrokerCounters::of(&output).map(|it| it.requests));
-        match (new.filter(|_| has_tools), launch) {
-            (None, _) => {}
-            (Some(_), Err(failure)) => facts.faults.push(describe_failure(&failure)),
-            (Some(new), Ok(Some(launch))) => {
-                let tried = self.try_launch(&launch, &mut facts.faults).await;
-                facts.changes = describe_changes(self, new, Some(&launch), tried.as_ref());
-            }
-            (Some(new), Ok(None)) => {
-                facts.faults.push(MachineFault::NotChecked(
-                    "its new launch, because commands.start_broker does not use {launcher}".to_owned(),
-                ));
-                facts.changes = describe_changes(self, new, None, None);
-            }
-        }
+        trial.add_to(&mut facts);
+        facts.requests =
+            (runs_on_zookeeper && trial.has_tools()).then(|| BrokerCounters::of(&output).map(|it| it.requests));
         let listed = self.add_log_directories(&mut facts, &output, &logs);
         (facts, listed)
     }
@@ -362,6 +325,7 @@ mod on_files {
     use std::os::unix::fs::PermissionsExt as _;
 
     use super::*;
+    use crate::hosts::inspection::validate_config_command;
     use crate::machine::{RemoteMachine, encode};
 
     /// The variables of a switch that may begin, for a broker without systemd.

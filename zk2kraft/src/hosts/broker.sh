@@ -45,6 +45,33 @@ read_launch() {
     probe_service
 }
 
+# Prints the broker's process, its service and its files.
+list_launch_settings() {
+    echo "$pid $config $kraft_config $environment $starter $release ${agent:+${agent%/*}/agent.jar}"
+    cat "$config" "$kraft_config" "$environment" || true
+    [ -z "$pid" ] || cat "/proc/$pid/cmdline" "/proc/$pid/environ" | tr '\0' '\n'
+    [ -z "$service" ] || { systemctl cat "$service"; systemctl show "$service" --property Requires,Requisite,BindsTo,PartOf; } || true
+}
+
+# Reports a checksum of what a trial of its launch depends on: those settings, each file and each folder of jars that they name, the
+# release, and the installed Javas. Logs and the contents of other folders are left out, because they change all the time.
+fingerprint_launch() {
+    date +%s | emit clock
+    find_broker
+    settings=$(list_launch_settings 2>/dev/null)
+    set -- "$release/bin" "$release/libs" "$release/config" ${named_java:+"$named_java/bin/java"}
+    # Only what exists gets onto a command line, because a password may look like a path.
+    for path in $(echo "$settings" | grep -ao '/[A-Za-z0-9/._+@-]*' | sed 's|^\(.*/\)[^/]*\.jar$|\1|' | sort -u) \
+        /usr/lib/jvm/*/bin/java /usr/lib64/jvm/*/bin/java /usr/java/*/bin/java /usr/local/*/bin/java /opt/*/bin/java /opt/java/*/bin/java; do
+        [ ! -e "$path" ] || set -- "$@" "$path"
+    done
+    {
+        echo "$settings"
+        find -L "$@" -maxdepth 0 -type d -printf '%p %m %U %G\n' -o -type f ! -name '*.log' ! -name '*.out' -printf '%p %i %s %m %C@\n' || true
+        find -L "$@" -maxdepth 1 -type f \( -name '*.jar' -o -path "$release/*/*" \) ! -path "$release/logs/*" -printf '%p %i %s %m %C@\n' || true
+    } 2>/dev/null | sha256sum | emit fingerprint
+}
+
 # Reports the programs of configuration management that run by themselves, and whether the operator's file says that it is generated.
 find_configuration_management() {
     for program in puppet chef-client cinc-client salt-minion cf-agent ansible-pull; do

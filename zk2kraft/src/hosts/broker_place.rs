@@ -110,7 +110,7 @@ impl<'a> BrokerPlace<'a> {
         .next(format!("{step}, run `systemctl daemon-reload`, and have your configuration management leave it alone"))
     }
 
-    async fn call(&self, command: ShellCommand) -> Result<ScriptOutput, Failure> {
+    pub(super) async fn call(&self, command: ShellCommand) -> Result<ScriptOutput, Failure> {
         self.machine.run(&begin_script(self.file, self.id).then(command)).await
     }
 

@@ -20,7 +20,9 @@ use serde_json::Value;
 
 use store_kraft::log::FoundQuorumState;
 
-use super::inspection::{add_report, describe_failure, load_classes, try_ports, validate_config_command};
+use super::inspection::{
+    add_conditions, add_release, describe_failure, load_classes, try_ports, validate_config_command,
+};
 use super::plugin_trial::{PluginTrial, find_broken_plugin};
 use super::units::{controller_unit, kafka_service};
 use crate::fleet::ControllerTarget;
@@ -285,7 +287,8 @@ impl<'a> ControllerHost<'a> {
         let began = SystemTime::now();
         match self.machine.run(&script).await {
             Ok(output) => {
-                add_report(&mut facts, &output, classes, began);
+                add_conditions(&mut facts, &output, began);
+                add_release(&mut facts, &output, classes);
                 facts.faults.extend(output.has("no-systemd").then_some(MachineFault::NoSystemd));
                 let is_missing =
                     |it: &MachineFault| matches!(it, MachineFault::MissingClass(..) | MachineFault::NoRelease);

@@ -48,17 +48,11 @@ fn find_skew(clock: u64, began: SystemTime, ended: SystemTime) -> u64 {
     began.saturating_sub(clock).max(clock.saturating_sub(ended))
 }
 
-/// Adds the output of a script that started at `began` and tried to load `classes`.
-pub(super) fn add_report(
-    facts: &mut MachineFacts,
-    output: &ScriptOutput,
-    classes: BTreeSet<PluginClass>,
-    began: SystemTime,
-) {
+/// Adds the clock, the room and the closed ports that a script has reported, which started at `began`.
+pub(super) fn add_conditions(facts: &mut MachineFacts, output: &ScriptOutput, began: SystemTime) {
     facts.clock_skew_seconds = output.text("clock").parse().ok().map(|it| find_skew(it, began, SystemTime::now()));
     facts.free_mib =
         output.text("free-space").split_whitespace().nth(3).and_then(|kib| kib.parse::<u64>().ok()).map(|it| it / 1024);
-    facts.release = read_release(output);
     facts.available_mib = output.text("available-mib").parse().ok();
     match output.has("closed-ports") {
         true => {
@@ -68,6 +62,11 @@ pub(super) fn add_report(
             facts.faults.push(MachineFault::NotChecked("its connections, because it lacks bash or timeout".to_owned()))
         }
     }
+}
+
+/// Adds what a script has reported of the release, of its Java, and of these `classes`.
+pub(super) fn add_release(facts: &mut MachineFacts, output: &ScriptOutput, classes: BTreeSet<PluginClass>) {
+    facts.release = read_release(output);
     if facts.release.is_none() {
         return facts.faults.push(MachineFault::NoRelease);
     }

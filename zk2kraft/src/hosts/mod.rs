@@ -3,6 +3,7 @@
 //! - [`BrokerPlace`] takes a quick look at a broker's machine, and [`BrokerSwitch`] restarts the broker, in either direction;
 //! - [`BrokerHost`] takes a thorough look. `launch` is how it is started,
 //!   `log_listing` its log directories, `counters` what it knows of its clients, and `old_release` what it needs beside Kafka 2.8 to 3.4;
+//! - `release_trial` is the slow part of that look, and [`TriedBrokers`] keeps it until the broker's turn;
 //! - [`ControllerHost`] installs, starts and removes one of our controllers, and starts Kafka's in its place. `units` has their services;
 //! - `inspection` reads what the scripts report of any machine.
 //!
@@ -19,7 +20,9 @@ mod launch;
 mod log_listing;
 mod old_release;
 mod plugin_trial;
+mod release_trial;
 mod switch;
+mod tried_brokers;
 mod units;
 
 pub(crate) use self::broker::BrokerHost;
@@ -31,4 +34,5 @@ pub(crate) use self::counters::BrokerCounters;
 pub(crate) use self::inspection::describe_failure;
 pub(crate) use self::launch::describe_first_restart;
 pub(crate) use self::switch::BrokerSwitch;
+pub(crate) use self::tried_brokers::TriedBrokers;
 pub(crate) use self::units::{controller_unit, locate_kafka_unit};

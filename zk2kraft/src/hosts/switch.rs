@@ -35,7 +35,10 @@ impl<'a> BrokerSwitch<'a> {
         let (mut launch, mut old_release, mut refusal) = (None, String::new(), None);
         match order.target {
             SwitchTarget::KraftMode { with_agent, .. } => {
-                launch = host.derive_launch(LaunchedRelease::New(&order.new_file.parse()?)).await?;
+                launch = match host.trial.take() {
+                    Some(trial) => trial.launch.clone(),
+                    None => host.derive_launch(LaunchedRelease::New(&order.new_file.parse()?)).await?,
+                };
                 if with_agent {
                     let script = host.script().then(shell_command!("find_brokers_java")).then(build_agent());
                     host.found.machine.run(&script.then(shell_command!("install_agent"))).await?;

@@ -7,11 +7,11 @@ use kafka_config::Properties;
 use kafka_config::kraft_mode::in_kraft_mode;
 use metadata_core::id::NodeId;
 use rollout::broker_file::select_migration_settings;
-use rollout::port::{BrokerServers, BrokerState, KraftConfig, PreparedSwitch, SwitchOrder};
+use rollout::port::{BrokerServers, BrokerState, KraftConfig, PreparedSwitch, SwitchOrder, SwitchTarget};
 
 use super::MachinePorts;
 use crate::hosts::{BrokerHost, BrokerPlace, BrokerSwitch, inspect_canary};
-use crate::restart::prepare_on_machine;
+use crate::restart::prepare::{PreparedConfig, prepare_on_machine};
 
 #[async_trait(?Send)]
 impl BrokerServers for MachinePorts<'_> {
@@ -37,9 +37,12 @@ impl BrokerServers for MachinePorts<'_> {
         baseline: &RestartBaseline,
         despite_differences: bool,
     ) -> Result<KraftConfig, Failure> {
-        let host = BrokerHost::read(&self.setup.file, id).await?.with_agent(baseline.old_release.is_some());
-        let prepared = prepare_on_machine(&self.setup.file, &host, baseline, despite_differences).await?;
-        Ok(KraftConfig { settings: prepared.new, min_in_sync: host.config().min_in_sync(), remarks: prepared.remarks })
+        let file = &self.setup.file;
+        let check = async |host: &BrokerHost<'_>| {
+            let PreparedConfig { new, remarks } = prepare_on_machine(file, host, baseline, despite_differences).await?;
+            Ok(KraftConfig { settings: new, min_in_sync: host.config().min_in_sync(), remarks })
+        };
+        self.tried_brokers.check(file, id, baseline.old_release.is_some(), check).await
     }
 
     async fn derive_migration_settings(&self, id: NodeId) -> Result<Properties, Failure> {
@@ -54,7 +57,11 @@ impl BrokerServers for MachinePorts<'_> {
         id: NodeId,
         order: SwitchOrder,
     ) -> Result<Box<dyn PreparedSwitch + 'a>, Failure> {
-        Ok(Box::new(BrokerSwitch::prepare(BrokerHost::read(&self.setup.file, id).await?, order).await?))
+        let host = match self.tried_brokers.take(id) {
+            Some(tried) if matches!(order.target, SwitchTarget::KraftMode { .. }) => tried,
+            _ => BrokerHost::read(&self.setup.file, id).await?,
+        };
+        Ok(Box::new(BrokerSwitch::prepare(host, order).await?))
     }
 
     async fn tidy_up_after_rollback(&self, id: NodeId) -> Result<(), Failure> {

@@ -62,7 +62,7 @@ impl ClusterInspector for MachinePorts<'_> {
     }
 
     async fn save_installation(&self) -> Result<String, Failure> {
-        crate::installation::save_installation(&self.setup).await
+        crate::installation::save_installation(self.setup).await
     }
 
     async fn save_backup(&self) -> Result<String, Failure> {

@@ -15,12 +15,13 @@ use rollout::{MigrationRoute, Rollout, RolloutOptions, RolloutPorts};
 
 use crate::cli::{InterruptSignal, Shell};
 use crate::fleet::{ControllerClient, ControllersArgs};
-use crate::hosts::OwnProgram;
+use crate::hosts::{OwnProgram, TriedBrokers};
 use crate::setup::MigrationSetup;
 
 /// Servers on machines that a command such as `ssh` reaches, and an operator at a terminal.
 pub(crate) struct MachinePorts<'a> {
-    setup: MigrationSetup,
+    setup: &'a MigrationSetup,
+    tried_brokers: TriedBrokers<'a>,
     leader: ControllerClient,
     /// Read at its first use, because `status` and `rollback` don't need it.
     program: OnceCell<Result<OwnProgram, controller::failure::Failure>>,
@@ -29,10 +30,11 @@ pub(crate) struct MachinePorts<'a> {
 }
 
 impl<'a> MachinePorts<'a> {
-    pub(crate) fn new(setup: MigrationSetup, interrupt: InterruptSignal, shell: &'a Shell) -> Self {
+    pub(crate) fn new(setup: &'a MigrationSetup, interrupt: InterruptSignal, shell: &'a Shell) -> Self {
         Self {
             leader: ControllerClient::new(ControllersArgs::of_file(&setup.file)),
             setup,
+            tried_brokers: TriedBrokers::default(),
             program: OnceCell::new(),
             interrupt,
             shell,

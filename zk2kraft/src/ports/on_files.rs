@@ -114,7 +114,7 @@ async fn run(case: impl AsyncFn(&dyn MachineProbe) -> Result<(), Failure>) -> Re
         start_kafka_controller: command("start kafka new kafka.Kafka {config}"),
     };
     let setup = MigrationSetup { folder: MigrationFolder::at(root), file, missing: [].into() };
-    case(&LocalMachine { root, ports: MachinePorts::new(setup, InterruptSignal::never(), &shell) }).await
+    case(&LocalMachine { root, ports: MachinePorts::new(&setup, InterruptSignal::never(), &shell) }).await
 }
 
 rollout::contract_tests!(run);

@@ -12,4 +12,3 @@ pub(crate) mod prepare;
 
 pub use self::kafka::validate_config_with_kafka;
 pub(crate) use self::kafka::{find_libs, parse_storage_tool_output};
-pub(crate) use self::prepare::prepare_on_machine;

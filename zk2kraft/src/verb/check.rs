@@ -61,7 +61,7 @@ async fn check_before_or_after(mut args: CheckVerbArgs, shell: &Shell) -> VerbRe
         && !args.checks.zookeeper.is_named()
         && let Some(setup) = MigrationSetup::find()?
     {
-        let ports = MachinePorts::new(setup.clone(), InterruptSignal::never(), shell);
+        let ports = MachinePorts::new(&setup, InterruptSignal::never(), shell);
         let rollout = ports.begin(RolloutOptions::default());
         if rollout.survey_controllers().await.can_be_undone() == Some(false) {
             let survey = rollout.survey().await;

@@ -47,7 +47,8 @@ pub(crate) async fn run(args: FinalizeArgs, shell: &Shell) -> VerbResult {
     let interrupt = InterruptSignal::listen()?;
     let setup =
         args.controllers.from_file.as_ref().filter(|_| !args.despite_brokers).map(|_| MigrationSetup::require());
-    let ports = setup.transpose()?.map(|it| MachinePorts::new(it, interrupt.clone(), shell));
+    let setup = setup.transpose()?;
+    let ports = setup.as_ref().map(|it| MachinePorts::new(it, interrupt.clone(), shell));
     let rollout = ports.as_ref().map(|it| it.begin(RolloutOptions::default()));
     let mut report = attempt(&args, !args.yes || rollout.is_some(), &interrupt, shell).await?;
     if let Some(checked) = &report.checked {

@@ -42,7 +42,8 @@ fn parse_stage() -> impl TypedValueParser<Value = StageName> {
 }
 
 pub(crate) async fn run(args: MigrateArgs, shell: &Shell) -> VerbResult {
-    let ports = MachinePorts::new(MigrationSetup::require()?, InterruptSignal::listen()?, shell);
+    let setup = MigrationSetup::require()?;
+    let ports = MachinePorts::new(&setup, InterruptSignal::listen()?, shell);
     let rollout = ports.begin(RolloutOptions {
         is_confirmed: args.yes,
         despite_brokers: args.despite_brokers,
@@ -69,7 +70,8 @@ pub(super) fn conclude(survey: &ClusterSurvey) -> VerbOutcome {
 
 /// Does one stage without a question.
 pub(super) async fn run_stage(stage: StageName, shell: &Shell) -> VerbResult {
-    let ports = MachinePorts::new(MigrationSetup::require()?, InterruptSignal::listen()?, shell);
+    let setup = MigrationSetup::require()?;
+    let ports = MachinePorts::new(&setup, InterruptSignal::listen()?, shell);
     Ok(conclude(
         &ports.begin(RolloutOptions { is_confirmed: true, ..RolloutOptions::default() }).take_step(stage).await?,
     ))

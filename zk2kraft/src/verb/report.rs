@@ -63,7 +63,7 @@ pub(crate) async fn run(mut args: ReportArgs, shell: &Shell) -> VerbResult {
     let is_unnamed = !zookeeper.is_named() && from.is_none() && args.data_dir.is_none();
     let making = async {
         if is_unnamed && let Some(setup) = MigrationSetup::find()? {
-            let ports = MachinePorts::new(setup.clone(), interrupt.clone(), shell);
+            let ports = MachinePorts::new(&setup, interrupt.clone(), shell);
             let rollout = ports.begin(rollout::RolloutOptions::default());
             let survey = rollout.survey_controllers().await;
             if survey.is_in_charge() || survey.is_any_handed_over() {
@@ -159,6 +159,7 @@ pub(super) async fn build_pre_migration_report(
     }
     let (kept, folder) = (backup::read_without_access_lists(zookeeper).await?, backup::create_scratch_folder()?);
     let metadata_version = cluster.facts.controllers.metadata_version;
+    shell.print_line("A rehearsal on a copy in memory, which does not touch the cluster:");
     match rehearse(
         &kept,
         RehearsalStage { settings: zookeeper.settings.clone(), metadata_version, folder: folder.path(), shell },

@@ -15,7 +15,8 @@ pub struct RetireArgs {
 }
 
 pub(crate) async fn run(RetireArgs { broker }: RetireArgs, shell: &Shell) -> VerbResult {
-    let ports = MachinePorts::new(MigrationSetup::require()?, InterruptSignal::never(), shell);
+    let setup = MigrationSetup::require()?;
+    let ports = MachinePorts::new(&setup, InterruptSignal::never(), shell);
     ports.begin(RolloutOptions::default()).retire_broker(NodeId(broker)).await?;
     Ok(VerbOutcome::done()
         .field("broker", broker)

@@ -68,7 +68,8 @@ impl RestartArgs {
 }
 
 pub(crate) async fn run(args: RollArgs, shell: &Shell) -> VerbResult {
-    let ports = MachinePorts::new(MigrationSetup::require()?, InterruptSignal::listen()?, shell);
+    let setup = MigrationSetup::require()?;
+    let ports = MachinePorts::new(&setup, InterruptSignal::listen()?, shell);
     let options = RolloutOptions { is_confirmed: true, ..args.restarts.into_options() };
     let rollout = ports.begin(options.clone());
     if args.dry_run {

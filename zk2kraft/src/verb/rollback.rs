@@ -68,7 +68,8 @@ pub struct RollbackArgs {
 /// Takes the cluster of `zk2kraft.toml` back, with its brokers.
 async fn roll_back_cluster(args: &RollbackArgs, shell: &Shell) -> VerbResult {
     let RollbackArgs { dry_run, despite_brokers, despite_partitions, despite_loss, .. } = *args;
-    let ports = MachinePorts::new(MigrationSetup::require()?, InterruptSignal::listen()?, shell);
+    let setup = MigrationSetup::require()?;
+    let ports = MachinePorts::new(&setup, InterruptSignal::listen()?, shell);
     let rollout = ports.begin(RolloutOptions {
         is_confirmed: args.yes,
         restarts: RollQuestion { despite_partitions, despite_loss, ..RollQuestion::default() },

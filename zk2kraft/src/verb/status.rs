@@ -47,7 +47,7 @@ const LOOK_EVERY: Duration = Duration::from_secs(5);
 /// The stages of the migration in `zk2kraft.toml`.
 async fn show_stages(follows: bool, shell: &Shell) -> VerbResult {
     let (setup, interrupt) = (MigrationSetup::require()?, InterruptSignal::listen()?);
-    let ports = MachinePorts::new(setup, interrupt.clone(), shell);
+    let ports = MachinePorts::new(&setup, interrupt.clone(), shell);
     let (rollout, mut last) = (ports.begin(RolloutOptions::default()), Vec::new());
     let showing = async {
         loop {

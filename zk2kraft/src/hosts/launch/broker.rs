@@ -29,6 +29,7 @@ pub(crate) enum LaunchedRelease<'a> {
 }
 
 /// A launch, and the process from which it was derived.
+#[derive(Clone)]
 pub(crate) struct BrokerLaunch {
     pub(crate) process: JavaProcess,
     pub(crate) plan: LaunchPlan,

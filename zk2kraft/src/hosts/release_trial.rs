@@ -1,0 +1,124 @@
+//! The slow part of the look at a broker's machine: the new release reads the new file, loads its classes, and is
+//! launched. Each of these starts Java.
+
+use std::collections::BTreeSet;
+use std::rc::Rc;
+
+use checks::{MachineFacts, MachineFault};
+use controller::failure::Failure;
+use kafka_config::{Properties, list_variables};
+use metadata_core::shell_command;
+
+use super::BrokerHost;
+use super::inspection::{add_release, describe_failure, load_classes, validate_config_command};
+use super::launch::{BrokerLaunch, LaunchedRelease, describe_changes};
+use super::old_release::build_agent;
+use crate::machine::is_shell_safe;
+
+/// What has come of trying the new release beside a broker.
+pub(super) struct ReleaseTrial {
+    /// The file that was tried, if one could be made.
+    settings: Option<Properties>,
+    with_agent: bool,
+    facts: MachineFacts,
+    has_tools: bool,
+    /// The launch that was tried; `None` if the operator's command has its own.
+    pub(super) launch: Option<BrokerLaunch>,
+}
+
+impl ReleaseTrial {
+    /// Whether the release's tools run. Without them nothing can be read, and that has its own finding.
+    pub(super) fn has_tools(&self) -> bool {
+        self.has_tools
+    }
+
+    pub(super) fn add_to(&self, facts: &mut MachineFacts) {
+        let MachineFacts { release, logging_file, changes, faults, .. } = self.facts.clone();
+        (facts.release, facts.logging_file, facts.changes) = (release, logging_file, changes);
+        facts.faults.extend(faults);
+    }
+}
+
+impl BrokerHost<'_> {
+    /// Tries the new release with the file `new`, unless that has been done.
+    ///
+    /// # Errors
+    /// The machine can't be reached.
+    pub(super) async fn try_release_once(&self, new: Option<&Properties>) -> Result<Rc<ReleaseTrial>, Failure> {
+        let earlier = self.trial.take().filter(|it| it.settings.as_ref() == new && it.with_agent == self.needs_agent);
+        let trial = match earlier {
+            Some(trial) => trial,
+            None => Rc::new(self.try_release(new).await?),
+        };
+        self.trial.replace(Some(Rc::clone(&trial)));
+        Ok(trial)
+    }
+
+    async fn try_release(&self, new: Option<&Properties>) -> Result<ReleaseTrial, Failure> {
+        let mut facts = MachineFacts::new(self.host(), Some(self.id));
+        let launch = match new {
+            Some(new) => self.derive_launch(LaunchedRelease::New(new)).await,
+            None => Ok(None),
+        };
+        let has_tools = self.run_tools(new, launch.iter().flatten().next(), &mut facts).await?;
+        match (new.filter(|_| has_tools), &launch) {
+            (None, _) => {}
+            (Some(_), Err(failure)) => facts.faults.push(describe_failure(failure)),
+            (Some(new), Ok(Some(launch))) => {
+                let tried = self.try_launch(launch, &mut facts.faults).await;
+                facts.changes = describe_changes(self, new, Some(launch), tried.as_ref());
+            }
+            (Some(new), Ok(None)) => {
+                facts.faults.push(MachineFault::NotChecked(
+                    "its new launch, because commands.start_broker does not use {launcher}".to_owned(),
+                ));
+                facts.changes = describe_changes(self, new, None, None);
+            }
+        }
+        let launch = launch.ok().flatten();
+        Ok(ReleaseTrial { settings: new.cloned(), with_agent: self.needs_agent, facts, has_tools, launch })
+    }
+
+    /// Has the release read the file, load its classes and build the agent. Returns whether its tools run.
+    async fn run_tools(
+        &self,
+        new: Option<&Properties>,
+        launch: Option<&BrokerLaunch>,
+        facts: &mut MachineFacts,
+    ) -> Result<bool, Failure> {
+        let mut script = self
+            .script()
+            .with("class_path", launch.map_or("", |it| &it.plan.class_path))
+            .then(shell_command!("inspect_machine \"$log_dir\"; find_brokers_java"));
+        facts.logging_file = launch.and_then(|it| it.plan.logging_file.clone());
+        let classes = match new {
+            Some(new) => self.list_classes(new, facts).await,
+            None => BTreeSet::new(),
+        };
+        let variables = new.map(list_variables).unwrap_or_default();
+        // Other names can't be exported by a shell.
+        let (variables, odd): (Vec<_>, Vec<_>) = variables.into_iter().partition(|name| is_shell_safe(name, "_"));
+        if let Some(new) = new {
+            script =
+                variables.iter().fold(script, |script, name| script.then(shell_command!("pass_variable {}", name)));
+            script = script
+                .then(validate_config_command(&self.config().without_new_secrets(new)))
+                .then(load_classes(&classes));
+        }
+        if self.needs_agent {
+            script = script.then(build_agent());
+        }
+        let output = self.found.machine.run(&script).await?;
+        add_release(facts, &output, classes);
+        let mut unset = variables.iter().filter(|name| output.has(&format!("unset-{name}"))).chain(&odd);
+        if let Some(name) = unset.next() {
+            facts.faults.retain(|it| !matches!(it, MachineFault::ConfigRefused(_)));
+            let what = format!("its new file, because the variable {name} was not found in its process");
+            facts.faults.push(MachineFault::NotChecked(what));
+        }
+        let is_broken = |it: &MachineFault| matches!(it, MachineFault::NoRelease | MachineFault::ReleaseDoesNotRun(_));
+        let has_tools = output.has("java-version") && !facts.faults.iter().any(is_broken);
+        facts.faults.extend(self.check_agent(&output).filter(|_| self.needs_agent && has_tools));
+        Ok(has_tools)
+    }
+}
