@@ -57,8 +57,14 @@ impl MigrationStage for HandOverStage {
         if !is_begun(&survey.controllers) {
             rollout.run_unless_interrupted(rollout.wait_for_brokers(survey)).await?;
         }
-        if !survey.controllers.is_any_handed_over() {
-            rollout.hand_log_over(&survey.controllers).await?;
+        if !survey.controllers.is_any_handed_over()
+            && let Err(failure) = rollout.hand_log_over(&survey.controllers).await
+        {
+            // The leader may have died before its answer, and only the machines show whether it has handed over.
+            if rollout.is_interrupted() || !rollout.survey_controllers().await.is_any_handed_over() {
+                return Err(failure);
+            }
+            rollout.console.print_event(&format!("{}, but the hand-over has begun, and is completed", failure.what()));
         }
         rollout.start_kafka_everywhere(&rollout.survey_controllers().await).await?;
         let controllers = rollout.survey_controllers().await;
