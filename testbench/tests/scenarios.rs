@@ -9,11 +9,12 @@ const ON_ZOOKEEPER: &str =
     "interop kafka-tests --zookeeper-mode DeleteTopicsRequestTest#testValidDeleteTopicRequests(java.lang.String)";
 
 const ONLINE: &[(&str, &str)] = &[
-    ("migration-mode", "--kill-leaders --pause-leaders --outages"),
-    ("one-restart", "--one-restart --kill-leaders"),
-    ("mtls", "--one-restart --straight-to-4 --few-changes --login mtls"),
-    ("kerberos", "--one-restart --straight-to-4 --few-changes --login kerberos"),
-    ("oauth", "--one-restart --straight-to-4 --few-changes --login oauth"),
+    ("migration-mode", "--migration-mode --to 3.9 --kill-leaders --pause-leaders --outages"),
+    ("one-restart", "--kill-leaders"),
+    ("mtls", "--few-changes --login mtls"),
+    ("kerberos", "--few-changes --login kerberos"),
+    ("oauth", "--few-changes --login oauth"),
+    ("compared-with-kafka", "--from 2.8 --few-changes --compare"),
 ];
 
 fn main() -> Result<ExitCode, Failed> {

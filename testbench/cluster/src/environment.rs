@@ -73,31 +73,6 @@ impl InteropLab {
         Ok(kafka.with_options(&self.java))
     }
 
-    /// The release for brokers in KRaft mode in a cluster that comes from `old`: with the agent if they need it.
-    ///
-    /// # Errors
-    /// As for [`Self::install_kafka`], or the agent refuses that release.
-    pub async fn install_kafka_beside(
-        &self,
-        old: TestedRelease,
-        release: TestedRelease,
-    ) -> Result<KafkaInstallation, Failure> {
-        let (kafka, folder) = (self.install_kafka(release).await?, self.agent_folder(release));
-        if !old.needs_agent() {
-            return Ok(kafka);
-        }
-        let (libs, jar) = (kafka.folder().join("lib"), folder.join("agent.jar"));
-        if !jar.exists() {
-            run_blocking("the agent was not built", move || zk2kraft::agent::build(&libs, &folder)).await?;
-        }
-        Ok(kafka.with_agent(&jar))
-    }
-
-    /// Where that agent is built.
-    pub fn agent_folder(&self, release: TestedRelease) -> PathBuf {
-        self.path().join(format!("agent-{release}"))
-    }
-
     /// A new, empty ZooKeeper.
     ///
     /// # Errors

@@ -164,9 +164,9 @@ impl FleetControllers {
                     .max_by_key(|(_, epoch)| *epoch)
             }
             Self::Kafkas(servers) => {
-                let ports: Vec<u16> = servers.values().map(|(_, port)| *port).collect();
+                let addresses: Vec<_> = servers.values().map(|(_, port)| ("localhost", *port)).collect();
                 let plain = ControllersSecurity { channel: Default::default(), protocol: 0 };
-                find_quorum_leader(&ports, &plain).await.map(|id| (id, None))
+                find_quorum_leader(&addresses, &plain).await.map(|id| (id, None))
             }
         }
     }

@@ -1,6 +1,6 @@
-//! The security of the controllers' listener: all clients authenticate with SASL PLAIN, optionally over TLS. With TLS,
-//! brokers use the same security among themselves, or certificates, or an [`CredentialIssuer`], which clients then use
-//! too. Kerberos replaces PLAIN at the controllers' listener as well.
+//! The security of a cluster's servers. At the controllers' listener everyone authenticates with SASL PLAIN, optionally
+//! over TLS. With TLS, brokers use the same among themselves, or certificates, or a [`CredentialIssuer`], which clients
+//! then use too.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -9,10 +9,10 @@ use std::sync::Arc;
 use broker_service::channel::{BrokerFiles, ChannelSecurity, SaslCredentials, SaslMechanism};
 use broker_service::{Secret, wire};
 use cluster::broker_mode::SECURITY_PROTOCOLS;
+use cluster::{ClusterSetup, HOSTS, SUPER_USERS, TestCluster, enable_every_feature};
 use controller::failure::Failure;
-use kafka_config::controller_config::keys;
-use kafka_config::jaas::PLAIN_MODULE;
-use testbed::kafka::{ControllersSecurity, Properties, write_private};
+use kafka_config::jaas::{self, PLAIN_MODULE};
+use testbed::kafka::{ControllersSecurity, Properties, TestedRelease, write_private};
 
 use super::issuer::{ADMIN as USER, CredentialIssuer, GUEST, IMPOSTOR};
 
@@ -20,12 +20,10 @@ use super::issuer::{ADMIN as USER, CredentialIssuer, GUEST, IMPOSTOR};
 const PASSWORD: &str = "controllers-secret";
 
 const PROTOCOL_MAP: &str = "listener.security.protocol.map";
+const USERS_AT_CONTROLLERS: &str = "listener.name.controller.plain.sasl.jaas.config";
 
 /// The name of the inter-broker listener, if it is secured.
-const BETWEEN_BROKERS: &str = "BROKERS";
-
-/// The listeners of a test cluster's brokers for clients, and also for other brokers if nothing is secured.
-const FOR_CLIENTS: [&str; 2] = ["PLAINTEXT", "SASL_PLAINTEXT"];
+pub(super) const BETWEEN_BROKERS: &str = "BROKERS";
 
 const GUESTS_PASSWORD: &str = "guests-secret";
 
@@ -59,7 +57,8 @@ impl ControllersLogin {
         run_openssl(folder, &format!("req -x509 {key} -days 30 -subj /CN=authority -keyout ca.key -out ca.pem"))?;
         run_openssl(folder, &format!("req {key} -subj /CN=localhost -keyout own.key -out own.csr"))?;
         let unwritten = |error| Failure::failed(format!("can't write into {}", folder.display())).because(&error);
-        std::fs::write(folder.join("extensions"), "subjectAltName=DNS:localhost,IP:127.0.0.1\n").map_err(unwritten)?;
+        let names = format!("subjectAltName=DNS:localhost,IP:127.0.0.1,IP:{}\n", HOSTS.join(",IP:"));
+        std::fs::write(folder.join("extensions"), names).map_err(unwritten)?;
         run_openssl(
             folder,
             "x509 -req -in own.csr -CA ca.pem -CAkey ca.key -CAcreateserial -days 30 -extfile extensions -out own.crt",
@@ -67,14 +66,6 @@ impl ControllersLogin {
         let read = |name: &str| std::fs::read_to_string(folder.join(name)).map_err(unwritten);
         let own = format!("{}{}", read("own.key")?, read("own.crt")?);
         write_private(&folder.join("own.pem"), &own).map_err(unwritten)?;
-        let client = Properties::new()
-            .with("sasl.mechanism", wire::PLAIN)
-            .with("sasl.jaas.config", format!("{PLAIN_MODULE} required username=\"{USER}\" password=\"{PASSWORD}\";"))
-            .with("ssl.truststore.type", "PEM")
-            .with("ssl.truststore.location", folder.join("ca.pem").display())
-            .with("ssl.keystore.type", "PEM")
-            .with("ssl.keystore.location", folder.join("own.pem").display());
-        client.write(&folder.join(format!("{USER}.properties"))).map_err(unwritten)?;
         Ok(Self { certificates: Some(folder.to_owned()), ..Self::default() })
     }
 
@@ -102,10 +93,6 @@ impl ControllersLogin {
 
     pub(super) fn issuer(&self) -> Option<&CredentialIssuer> {
         self.issuer.as_deref()
-    }
-
-    fn kdc(&self) -> Option<&CredentialIssuer> {
-        self.issuer().filter(|issuer| matches!(issuer, CredentialIssuer::Kdc(_)))
     }
 
     fn client_file(&self, user: &str) -> PathBuf {
@@ -136,31 +123,24 @@ impl ControllersLogin {
         if self.certificates.is_some() { format!("{protocols},{BETWEEN_BROKERS}:{between}") } else { protocols }
     }
 
-    /// The brokers' listeners, beginning with the inter-broker listener.
-    pub(super) fn brokers_listeners(&self) -> Vec<&'static str> {
-        let between = self.certificates.as_ref().map(|_| BETWEEN_BROKERS);
-        between.into_iter().chain(FOR_CLIENTS).collect()
-    }
-
-    /// Gives a broker a separate inter-broker listener at this port, if it is secured.
-    pub(super) fn set_between_brokers(&self, properties: &mut Properties, port: u16) {
-        let (Some(own), Some(authorities)) = (self.file("own.pem"), self.file("ca.pem")) else { return };
-        let listeners = properties.get("listeners").unwrap_or_default();
-        properties.set("listeners", format!("{listeners},{BETWEEN_BROKERS}://localhost:{port}"));
+    /// Gives the brokers a secured listener for each other, if TLS is used.
+    pub(super) fn secure_brokers(&self, setup: ClusterSetup, release: TestedRelease) -> ClusterSetup {
+        let (Some(own), Some(authorities)) = (self.own(), self.authorities()) else { return setup };
+        let mut properties = enable_every_feature(release);
+        // Brokers know each controller by the name in its certificate.
+        let controllers = HOSTS.map(|host| format!(";User:CN={host}")).concat();
+        properties.set("super.users", format!("{SUPER_USERS}{}", if self.by_certificate { &controllers } else { "" }));
         properties.set("inter.broker.listener.name", BETWEEN_BROKERS);
-        if properties.get(PROTOCOL_MAP).is_none() {
-            // The broker has no settings for controllers yet.
-            let protocols = self.protocols();
-            let known: Vec<_> = protocols.split(',').filter(|entry| !entry.starts_with("CONTROLLER:")).collect();
-            properties.set(PROTOCOL_MAP, known.join(","));
-        }
+        let protocols = self.protocols();
+        let known: Vec<_> = protocols.split(',').filter(|entry| !entry.starts_with("CONTROLLER:")).collect();
+        properties.set(PROTOCOL_MAP, known.join(","));
         let mechanism = self.issuer().map_or(wire::PLAIN, CredentialIssuer::mechanism);
         properties.set("sasl.mechanism.inter.broker.protocol", mechanism);
         if let Some(issuer) = self.issuer() {
             let others = properties.get("sasl.enabled.mechanisms").unwrap_or_default();
             properties.set("sasl.enabled.mechanisms", format!("{others},{mechanism}"));
             for listener in [BETWEEN_BROKERS, "SASL_PLAINTEXT"] {
-                issuer.set_at(listener, properties);
+                issuer.set_at(listener, &mut properties);
             }
         }
         let mut set = |key: &str, value: &str| {
@@ -176,23 +156,41 @@ impl ControllersLogin {
         set("ssl.keystore.location", &own.display().to_string());
         set("ssl.truststore.type", "PEM");
         set("ssl.truststore.location", &authorities.display().to_string());
+        setup.listener(BETWEEN_BROKERS).broker_settings(&properties)
+    }
+
+    /// Does what `init` leaves to the operator of such a cluster, and gives the guest a password at the controllers.
+    ///
+    /// # Errors
+    /// A certificate or a keytab can't be made, or the files of `init` are not as expected.
+    pub(super) fn complete_init(&self, cluster: &TestCluster<'_>) -> Result<(), Failure> {
+        let secrets = cluster.run.folder.join("secrets");
+        let (path, key) = (secrets.join("controllers.properties"), USERS_AT_CONTROLLERS);
+        let mut lines = Properties::read(&path)?;
+        let users = lines.get(key).unwrap_or_default().trim_end_matches(';');
+        lines.set(key, format!("{users} user_{GUEST}=\"{GUESTS_PASSWORD}\";"));
+        lines.write(&path).map_err(Failure::unwritten(&path))?;
+        let Some(folder) = &self.certificates else { return Ok(()) };
+        for host in HOSTS {
+            sign_request(folder, &secrets.join(format!("{host}.csr")))?;
+            if let Some(CredentialIssuer::Kdc(kdc)) = self.issuer() {
+                kdc.add_server(host, &secrets.join(format!("{host}.keytab")))?;
+            }
+        }
+        if let Some(CredentialIssuer::Kdc(kdc)) = self.issuer() {
+            kdc.name_realm_in(cluster)?;
+        }
+        // Kafka's tools use the listener without a login, for which `init` makes no relay beside secured ones.
+        let with_login = r#""SASL_PLAINTEXT" = "SASL_PLAINTEXT""#;
+        cluster.edit_file(with_login, &format!(r#""PLAINTEXT" = "PLAINTEXT", {with_login}"#)).map(drop)
     }
 
     /// The settings of a broker; also those of a controller, except for its certificate.
     pub(super) fn set_in(&self, properties: &mut Properties) {
         properties.set(PROTOCOL_MAP, self.protocols());
-        let mechanism = self.kdc().map_or(wire::PLAIN, CredentialIssuer::mechanism);
-        properties.set("sasl.mechanism.controller.protocol", mechanism);
-        properties.set("listener.name.controller.sasl.enabled.mechanisms", mechanism);
-        match self.kdc() {
-            Some(kdc) => {
-                ["CONTROLLER", BETWEEN_BROKERS, "SASL_PLAINTEXT"].iter().for_each(|it| kdc.set_at(it, properties))
-            }
-            None => properties.set("listener.name.controller.plain.sasl.jaas.config", users()),
-        }
-        if self.by_certificate {
-            properties.set(&format!("listener.name.{}.ssl.client.auth", BETWEEN_BROKERS.to_lowercase()), "required");
-        }
+        properties.set("sasl.mechanism.controller.protocol", wire::PLAIN);
+        properties.set("listener.name.controller.sasl.enabled.mechanisms", wire::PLAIN);
+        properties.set(USERS_AT_CONTROLLERS, users());
         if let Some(authorities) = self.file("ca.pem") {
             properties.set("listener.name.controller.ssl.truststore.type", "PEM");
             properties.set("listener.name.controller.ssl.truststore.location", authorities.display());
@@ -208,36 +206,23 @@ impl ControllersLogin {
         }
     }
 
-    /// The settings of one of ours: those of Kafka's, and what it needs among the brokers.
+    /// The settings for requests to controllers with this identity. Their super user is the one in a controller's
+    /// `file`.
     ///
     /// # Errors
-    /// The file with its login at the brokers can't be read.
-    pub(super) fn set_in_our_controller(&self, properties: &mut Properties) -> Result<(), Failure> {
-        self.set_in_controller(properties);
-        let (Some(own), Some(authorities)) = (self.file("own.pem"), self.file("ca.pem")) else { return Ok(()) };
-        for (store, file) in [("keystore", own), ("truststore", authorities)] {
-            properties.set(&format!("ssl.{store}.type"), "PEM");
-            properties.set(&format!("ssl.{store}.location"), file.display());
-        }
-        properties.set(keys::INTER_BROKER_LISTENER, BETWEEN_BROKERS);
-        for (key, value) in Properties::read(&self.client_file(USER))?.iter() {
-            properties.set(&format!("{}{key}", keys::CLIENT_PREFIX), value);
-        }
-        Ok(())
-    }
-
-    /// The settings for requests to controllers with this identity.
-    ///
-    /// # Errors
-    /// This program was built without TLS.
-    pub(super) fn security(&self, caller: CallerIdentity) -> Result<ControllersSecurity, Failure> {
-        if self.kdc().is_some() { self.by_issuer(caller) } else { self.by_password(caller) }
+    /// That file has no such user.
+    pub(super) fn security(&self, caller: CallerIdentity, file: &Properties) -> Result<ControllersSecurity, Failure> {
+        let module = jaas::parse(file.get(USERS_AT_CONTROLLERS).unwrap_or_default()).map_err(Failure::from_error)?;
+        let [user, password] = ["username", "password"].map(|it| module.options.get(it).map_or("", String::as_str));
+        self.by_password(caller, (user, password))
     }
 
     /// As [`Self::security`], for the listener between brokers; `None` if that has no SASL.
     pub(super) fn among_brokers(&self, caller: CallerIdentity) -> Option<Result<ControllersSecurity, Failure>> {
         let has_sasl = self.certificates.is_some() && !self.by_certificate;
-        has_sasl.then(|| if self.issuer.is_some() { self.by_issuer(caller) } else { self.by_password(caller) })
+        has_sasl.then(|| {
+            if self.issuer.is_some() { self.by_issuer(caller) } else { self.by_password(caller, (USER, PASSWORD)) }
+        })
     }
 
     fn by_issuer(&self, caller: CallerIdentity) -> Result<ControllersSecurity, Failure> {
@@ -245,16 +230,16 @@ impl ControllersLogin {
             CallerIdentity::SuperUser => USER,
             CallerIdentity::WithoutRights => GUEST,
             CallerIdentity::Impostor => IMPOSTOR,
-            CallerIdentity::NotLoggedIn => return self.by_password(caller),
+            CallerIdentity::NotLoggedIn => return self.by_password(caller, (USER, PASSWORD)),
         };
         let channel = broker_service::settings::channel_security(&self.client_file(user))?;
         Ok(ControllersSecurity { channel, protocol: kafka_config::SecurityProtocol { tls: true, sasl: true }.number() })
     }
 
-    fn by_password(&self, caller: CallerIdentity) -> Result<ControllersSecurity, Failure> {
+    fn by_password(&self, caller: CallerIdentity, super_user: (&str, &str)) -> Result<ControllersSecurity, Failure> {
         let user = match caller {
-            CallerIdentity::Impostor => Some((USER, GUESTS_PASSWORD)),
-            CallerIdentity::SuperUser => Some((USER, PASSWORD)),
+            CallerIdentity::Impostor => Some((super_user.0, GUESTS_PASSWORD)),
+            CallerIdentity::SuperUser => Some(super_user),
             CallerIdentity::WithoutRights => Some((GUEST, GUESTS_PASSWORD)),
             CallerIdentity::NotLoggedIn => None,
         };
@@ -276,6 +261,12 @@ impl ControllersLogin {
 fn users() -> String {
     let users = format!("user_{USER}=\"{PASSWORD}\" user_{GUEST}=\"{GUESTS_PASSWORD}\"");
     format!("{PLAIN_MODULE} required username=\"{USER}\" password=\"{PASSWORD}\" {users};")
+}
+
+/// Has the authority in `folder` sign a request that `init` has written, and puts the certificate beside it.
+pub(super) fn sign_request(folder: &Path, request: &Path) -> Result<(), Failure> {
+    let files = format!("-in {} -out {}", request.display(), request.with_extension("crt").display());
+    run_openssl(folder, &format!("x509 -req {files} -CA ca.pem -CAkey ca.key -days 30 -copy_extensions copy")).map(drop)
 }
 
 /// Runs `openssl`, and returns its output.

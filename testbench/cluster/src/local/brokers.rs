@@ -37,6 +37,8 @@ pub struct TestBroker {
     folder: PathBuf,
     /// The settings that were last written into its file.
     written: Properties,
+    /// The release and the file of each of its starts.
+    launches: RefCell<Vec<(KafkaInstallation, Option<PathBuf>)>>,
     server: RefCell<Option<KafkaServer>>,
 }
 
@@ -72,6 +74,7 @@ impl TestBroker {
             starts: Cell::new(0),
             folder: run.folder.clone(),
             written: Properties::new(),
+            launches: RefCell::default(),
             server: RefCell::default(),
         };
         (0..setup.log_dirs).for_each(|_| broker.add_log_dir());
@@ -176,9 +179,28 @@ impl TestBroker {
     /// Starts it with this release, and with a file as it is, or else with its settings.
     pub fn launch_release(&self, kafka: &KafkaInstallation, file: Option<PathBuf>) -> Result<(), Failure> {
         let spec = ServerSpec::new(kafka, format!("broker-{}", self.id), &self.folder, self.settings.clone());
+        self.launches.borrow_mut().push((kafka.clone(), file.clone()));
         let server = KafkaServer::launch(ServerSpec { file, java: self.java.clone(), ..spec });
         self.server.replace(Some(server.map_err(failed("a broker does not start"))?));
         Ok(())
+    }
+
+    /// Starts it with the file of its last start, in whichever mode that was, and waits until it runs. It keeps its
+    /// release unless `upgrade` is another one.
+    pub async fn start_as_before(&mut self, upgrade: Option<&KafkaInstallation>) -> Result<(), Failure> {
+        let (kafka, file) = self.launches.get_mut().last().cloned().ok_or_else(|| not_running(self.id))?;
+        self.launch_release(upgrade.unwrap_or(&kafka), file)?;
+        self.wait_until_started().await
+    }
+
+    /// The release of its last start.
+    pub fn last_release(&self) -> KafkaInstallation {
+        self.launches.borrow().last().map_or(&self.zookeeper_mode_release, |(kafka, _)| kafka).clone()
+    }
+
+    /// How often it was started again, by anyone.
+    pub fn count_restarts(&self) -> usize {
+        self.launches.borrow().len().saturating_sub(1)
     }
 
     /// Waits until its log says that it has started.
@@ -219,6 +241,11 @@ impl TestBroker {
         kill_together([self], zookeeper).await
     }
 
+    /// Kills it, and leaves its znodes until its session expires.
+    pub fn kill_process(&self) {
+        self.server.take();
+    }
+
     /// Takes the present end of one of its replicas, for example of `orders-0`, for the last that was synced.
     pub fn read_synced_end(&self, partition: &str) -> Result<SyncedEnd, Failure> {
         let segment = self.find_replica_dir(partition)?.join("00000000000000000000.log");
@@ -252,7 +279,7 @@ pub(crate) async fn kill_together(
 ) -> Result<(), Failure> {
     let mut paths = Vec::new();
     for broker in brokers {
-        broker.server.take();
+        broker.kill_process();
         paths.extend(zookeeper.get(&broker.znode()).await?.map(|_| broker.znode()));
         paths.extend((zookeeper.read_controller().await == Some(broker.id)).then(|| "/controller".to_owned()));
     }

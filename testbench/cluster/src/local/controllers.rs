@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use std::process::Stdio;
 
 use controller::failure::Failure;
+use futures::future::try_join_all;
 use kafka_config::QuorumVoters;
 use kafka_config::controller_config::keys;
 use local_process::ChildProcess;
@@ -50,11 +51,12 @@ pub struct TestControllers {
     pub voters: QuorumVoters,
     /// What a shell runs before each start of ours. `$file` is the controller's file.
     pub prelude: String,
+    /// The release with which Kafka's are started.
+    pub kafka: KafkaInstallation,
     pub(super) first_port: u16,
     pub(super) has_relay: bool,
     root: PathBuf,
     program: PathBuf,
-    kafka: KafkaInstallation,
     ours: RefCell<BTreeMap<NodeId, ChildProcess>>,
     kafkas: RefCell<BTreeMap<NodeId, KafkaServer>>,
 }
@@ -119,7 +121,12 @@ impl TestControllers {
         self.root.join(format!("etc/zk2kraft-{id}.properties"))
     }
 
-    /// That of the first.
+    /// The file from which Kafka's is started, once it exists.
+    pub fn kafkas_file_of(&self, id: NodeId) -> PathBuf {
+        self.root.join(format!("etc/controller-{id}.properties"))
+    }
+
+    /// The file of the first of ours.
     pub fn file(&self) -> PathBuf {
         self.file_of(NodeId(FIRST_CONTROLLER))
     }
@@ -217,8 +224,19 @@ impl TestControllers {
         Ok(())
     }
 
+    /// Stops some of Kafka's at the same time (SIGTERM), and waits for their end.
+    pub async fn stop_kafkas(&mut self, is_chosen: impl Fn(NodeId) -> bool) -> Result<(), Failure> {
+        let chosen = self.kafkas.get_mut().extract_if(.., |id, _| is_chosen(*id));
+        try_join_all(chosen.map(async |(_, mut server)| server.stop().await)).await.map(drop)
+    }
+
+    /// What one of Kafka's has logged since its last start; `None` if it does not run.
+    pub fn read_kafkas_log(&self, id: NodeId) -> Option<String> {
+        self.kafkas.borrow().get(&id).map(KafkaServer::log)
+    }
+
     fn launch_by_hand(&self, id: NodeId, flags: &[&str]) -> Result<(), Failure> {
-        let kafkas_file = self.root.join(format!("etc/controller-{id}.properties"));
+        let kafkas_file = self.kafkas_file_of(id);
         if kafkas_file.exists() {
             return self.launch_kafkas(id, kafkas_file);
         }
@@ -257,8 +275,11 @@ impl TestControllers {
         self.ours.borrow_mut().remove(&id);
     }
 
-    /// Sends one of ours a signal by name, for example `STOP`.
+    /// Sends one of them a signal by name, for example `STOP`.
     pub fn signal(&self, id: NodeId, signal: &str) -> Result<(), Failure> {
+        if let Some(server) = self.kafkas.borrow().get(&id) {
+            return server.signal(signal);
+        }
         let ours = self.ours.borrow();
         let process = ours.get(&id).ok_or_else(|| Failure::failed(format!("controller {id} does not run")))?;
         process.signal(signal).map_err(failed("a controller gets no signal"))
@@ -290,6 +311,12 @@ impl TestControllers {
 
     fn logs(&self) -> impl Iterator<Item = String> {
         self.ids().filter_map(|id| fs::read_to_string(self.log_file(id)).ok())
+    }
+
+    /// The ids of their processes.
+    pub fn list_pids(&self) -> Vec<u32> {
+        let (ours, kafkas) = (self.ours.borrow(), self.kafkas.borrow());
+        ours.values().map(ChildProcess::pid).chain(kafkas.values().filter_map(KafkaServer::pid)).collect()
     }
 
     /// The resident memory of one of them, in MiB.

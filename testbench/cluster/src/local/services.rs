@@ -107,11 +107,7 @@ impl<'a> TestCluster<'a> {
 
     /// Carries out a verb's commands until it prints `moment`, or waits in the command of that name. Returns `false` if
     /// it ends first.
-    pub(super) async fn serve_until(
-        &self,
-        verb: &mut RunningCommand<'a>,
-        moment: Option<&str>,
-    ) -> Result<bool, Failure> {
+    pub async fn serve_until(&self, verb: &mut RunningCommand<'a>, moment: Option<&str>) -> Result<bool, Failure> {
         let deadline = Instant::now() + COMMAND_MAX;
         while Instant::now() < deadline {
             let (has_ended, requests) = (verb.has_ended(), self.list_requests());

@@ -5,7 +5,9 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use broker_service::kerberos::KeytabLogin;
+use cluster::TestCluster;
 use controller::failure::Failure;
+use kafka_config::controller_config::keys::CLIENT_PREFIX;
 use kafka_config::jaas::KERBEROS_MODULE;
 use local_process::ChildProcess;
 use testbed::kafka::Properties;
@@ -103,6 +105,13 @@ impl TestKdc {
         let principal = format!("kafka/{host}@{REALM}");
         administer(&self.folder, "kadmin.local", &format!("addprinc -randkey +requires_preauth {principal}"))?;
         administer(&self.folder, "kadmin.local", &format!("ktadd -k {} {principal}", keytab.display()))
+    }
+
+    /// Tells the controllers of a cluster, after `init`, where the realm is described.
+    pub(in crate::interop) fn name_realm_in(&self, cluster: &TestCluster<'_>) -> Result<(), Failure> {
+        let path = self.folder.join("krb5.conf");
+        let line = |prefix| format!("\n\"{prefix}java.security.krb5.conf\" = \"{}\"", path.display());
+        cluster.edit_file("\n[settings]", &format!("\n[settings]{}{}", line(""), line(CLIENT_PREFIX))).map(drop)
     }
 
     /// The keytab of a user, for a client that is not Java's.

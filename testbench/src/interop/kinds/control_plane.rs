@@ -6,7 +6,7 @@ use store_zk::testkit::ZooKeeperRelease;
 use testbed::kafka::Properties;
 
 use super::cluster_in_use::{ClusterInUse, usual_setup};
-use crate::interop::controllers_login::{ControllersLogin, run_openssl};
+use crate::interop::controllers_login::{ControllersLogin, sign_request};
 use crate::interop::issuer::TestKdc;
 
 /// The listener has the name that the controllers' own usually has, as in Koperator.
@@ -29,11 +29,7 @@ pub(super) async fn with_mtls(run: &ScenarioRun) -> Result<(), Failure> {
     let setup = set_up_listener(run, ZooKeeperRelease::V3_5, "SSL").broker_settings(&settings);
     let in_use = ClusterInUse::begin(TestCluster::start(run, setup).await?).await?;
     for host in HOSTS {
-        let files = format!("-in secrets/{host}.csr -out secrets/{host}.crt");
-        run_openssl(
-            &run.folder,
-            &format!("x509 -req {files} -CA ca.pem -CAkey ca.key -days 30 -copy_extensions copy"),
-        )?;
+        sign_request(&run.folder, &run.folder.join(format!("secrets/{host}.csr")))?;
     }
     let complete = in_use.cluster.edit_file(r#""CONTROLLER" = "SSL", "#, "")?;
     let check = in_use.check().await?;
@@ -60,9 +56,6 @@ pub(super) async fn with_kerberos(run: &ScenarioRun) -> Result<(), Failure> {
     for host in HOSTS {
         kdc.add_server(host, &run.folder.join(format!("secrets/{host}.keytab")))?;
     }
-    let realm = kdc.login_of("admin").krb5_conf.unwrap_or_default();
-    in_use
-        .cluster
-        .edit_file("\n[settings]", &format!("\n[settings]\n\"java.security.krb5.conf\" = \"{}\"", realm.display()))?;
+    kdc.name_realm_in(&in_use.cluster)?;
     in_use.finish().await
 }

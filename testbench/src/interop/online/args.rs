@@ -29,13 +29,11 @@ pub(crate) struct OnlineArgs {
     #[arg(long, value_name = "PHASE", value_parser = with_a_way_back)]
     rollback_at: Option<MigrationPhase>,
 
-    /// The release of Apache Kafka whose controllers replace ours at the end
+    /// The release that `migrate` goes to. From an earlier one than the newest, all servers are upgraded afterwards
     #[arg(long, value_name = "RELEASE", default_value = "4", value_parser = takes_over)]
     to: TestedRelease,
 
-    /// The release of the brokers, 2.8 to 3.9. From 3.5 on it is that of Kafka's own controllers too, and with ours it
-    /// needs --one-restart, which upgrades earlier brokers to 3.9, if not to Kafka 4. Before 3.5 ours restart each
-    /// broker once, into the release of --to
+    /// The release of the brokers, 2.8 to 3.9. From 3.6 on it is that of Kafka's own controllers too
     #[arg(long, value_name = "RELEASE", default_value = "3.9", value_parser = TestedRelease::parse_origin)]
     from: TestedRelease,
 
@@ -47,21 +45,17 @@ pub(crate) struct OnlineArgs {
     #[arg(long, value_name = "RELEASE", default_value = "3.8")]
     zookeeper: ZooKeeperRelease,
 
-    /// Roll the brokers from ZooKeeper mode straight to KRaft mode of Kafka 4
+    /// Restart each broker twice, as Kafka's own controllers need it: first with migration settings, then in KRaft mode
     #[arg(long)]
-    straight_to_4: bool,
+    migration_mode: bool,
 
-    /// Restart each broker only once: take it over without migration settings, then restart it in KRaft mode
-    #[arg(long)]
-    one_restart: bool,
-
-    /// Before that, try the takeover N times, for ten seconds each (`go --trial`)
-    #[arg(long, value_name = "N", default_value_t = 0, requires = "one_restart", conflicts_with = "compare")]
+    /// Before the takeover, try it N times, for ten seconds each (`migrate --trial`)
+    #[arg(long, value_name = "N", default_value_t = 0, conflicts_with_all = ["migration_mode", "compare"])]
     trials: u32,
 
     /// For comparison, also migrate through migration mode, with our controllers and with Kafka's own; from a release
     /// before 3.5 only with Kafka's own, after the upgrades that they need
-    #[arg(long, conflicts_with = "rollback_at")]
+    #[arg(long, conflicts_with_all = ["rollback_at", "migration_mode"])]
     compare: bool,
 
     /// Use TLS between controllers and from brokers to controllers, and with our controllers also between brokers
@@ -107,19 +101,18 @@ const COMPARED: [ControllerKind; 3] = [ControllerKind::Ours, ControllerKind::Our
 impl OnlineArgs {
     /// Checks that the chosen path is possible for brokers of an earlier release.
     pub(crate) fn check(&self) -> Result<(), Failure> {
-        let only_kafkas = self.controllers.iter().all(|whose| *whose == ControllerKind::Kafkas);
-        match (self.from, self.one_restart) {
-            (from, _) if from.needs_agent() => Ok(()),
-            (from, one_restart) if self.compare && !(from == TestedRelease::V3_9 && one_restart) => {
-                Err(Failure::usage("--compare needs --one-restart with brokers of 3.9, or brokers before 3.5"))
+        let has_kafkas = self.compare || self.controllers.contains(&ControllerKind::Kafkas);
+        let refusal = match self.from {
+            _ if has_kafkas && self.login.is_some() => "--login is only for our controllers",
+            TestedRelease::V3_9 => return Ok(()),
+            _ if self.migration_mode => "--migration-mode needs brokers of 3.9",
+            from if self.compare && !from.needs_agent() => "--compare needs brokers of 3.9, or brokers before 3.5",
+            TestedRelease::V3_5 if has_kafkas => {
+                "controllers of Kafka 3.5 don't report when they dual-write: choose 3.6 or later"
             }
-            (TestedRelease::V3_9, _) | (_, true) => Ok(()),
-            (TestedRelease::V3_5, false) if only_kafkas => {
-                Err(Failure::usage("controllers of Kafka 3.5 don't report when they dual-write: choose 3.6 or later"))
-            }
-            (_, false) if only_kafkas => Ok(()),
-            (_, false) => Err(Failure::usage("--from is for --one-restart, or for --controllers kafka alone")),
-        }
+            _ => return Ok(()),
+        };
+        Err(Failure::usage(refusal))
     }
 
     /// The options of each run, in order.
@@ -133,8 +126,7 @@ impl OnlineArgs {
             from,
             protocol,
             zookeeper,
-            straight_to_4,
-            one_restart,
+            migration_mode,
             trials,
             tls,
             login,
@@ -153,12 +145,7 @@ impl OnlineArgs {
             from,
             protocol: protocol.unwrap_or(from),
             zookeeper,
-            straight_to_4: straight_to_4 && whose == ControllerKind::Ours,
-            one_restart: if from.needs_agent() {
-                whose == ControllerKind::Ours
-            } else {
-                one_restart && !(self.compare && number > 0)
-            },
+            one_restart: whose == ControllerKind::Ours && !migration_mode && !(self.compare && number > 0),
             trials,
             tls,
             login,

@@ -2,11 +2,11 @@
 
 use std::path::PathBuf;
 
+use cluster::{SASL_LISTENER, TestCluster};
 use controller::failure::Failure;
 use futures::{StreamExt as _, stream};
 use testbed::kafka::{KafkaInstallation, KafkaProgram, Properties};
 
-use super::brokers::ZkModeCluster;
 use super::phase::MigrationPhase;
 use super::tools::KafkaTools;
 
@@ -57,20 +57,21 @@ impl ChangeTools {
     /// controller, even a ZooKeeper-mode broker that can't forward the request
     /// (`KRaftMetadataCache.getRandomAliveBroker`).
     pub(super) fn new(
-        cluster: &ZkModeCluster,
+        cluster: &TestCluster<'_>,
+        kafka: &KafkaInstallation,
         user: &str,
         settings: &Properties,
         one_restart: bool,
     ) -> Result<Self, Failure> {
-        let login = cluster.folder().join("changes.login");
+        let login = cluster.run.folder.join("changes.login");
         settings
             .write(&login)
             .map_err(|error| Failure::failed(format!("can't write {}", login.display())).because(&error))?;
         Ok(Self {
-            asked: KafkaTools::new(cluster),
-            kafka: cluster.kafka().clone(),
-            sasl_bootstrap: cluster.sasl_bootstrap(),
-            folder: cluster.folder().to_owned(),
+            asked: KafkaTools::new(cluster, kafka),
+            kafka: kafka.clone(),
+            sasl_bootstrap: cluster.bootstrap_at(SASL_LISTENER),
+            folder: cluster.run.folder.clone(),
             user: user.to_owned(),
             login,
             misdirected_max: if one_restart { 10 } else { 0 },

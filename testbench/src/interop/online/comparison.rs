@@ -27,7 +27,7 @@ pub(super) struct PhaseCost {
 pub(super) struct MigrationCost {
     controllers: String,
     /// Number of restarts of the broker that was restarted most often.
-    restarts: u32,
+    restarts: usize,
     /// Duration of the steps themselves, without the checks that the script makes between them.
     minutes: f64,
     produce_pause_ms: u64,

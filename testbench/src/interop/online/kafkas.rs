@@ -1,181 +1,177 @@
-//! Kafka's own controllers, which are started, finalized and rolled back as Kafka's documentation describes.
+//! The operator who follows Kafka's documentation, with Kafka's own controllers.
 
-use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::fs;
 use std::time::Duration;
 
-use cluster::{InteropLab, PASSWORD_ENCODER_SECRET, SUPER_USERS, TOKEN_SECRET, failed};
+use cluster::broker_mode::{set_kraft_mode, set_migration_mode};
+use cluster::{FIRST_CONTROLLER, PASSWORD_ENCODER_SECRET, SUPER_USERS, TOKEN_SECRET, TestBroker, failed, wait_until};
 use controller::control::ProgressReporter;
 use controller::failure::{ExitStatus, Failure};
-use controller::hand_over::KAFKA_PROPERTIES;
 use controller::{ComparisonDetail, RollbackOrder, inspect_cluster};
-use kafka_config::Properties as ZkProperties;
+use metadata_core::id::NodeId;
 use store_zk::client::config::ZkSettings;
-use testbed::kafka::{KafkaInstallation, KafkaProgram, KafkaServer, Properties, ServerSpec, TestedRelease, tail};
+use testbed::kafka::{KafkaInstallation, KafkaProgram, Properties, TestedRelease};
 use zk2kraft::cli::ZooKeeperTarget;
 use zk2kraft::companion::{self, CompanionReport, CompanionStatus, KafkaDir};
 
-use super::brokers::ZkModeCluster;
-use super::controllers::{ControllerListeners, new_folder};
+use super::{BROKERS, MigrationPhase, OnlineMigration};
 
 /// What the migration driver logs at each state change (`KRaftMigrationDriver.transitionTo`), and for the awaited
 /// state.
 const TRANSITION: &str = "transitioning from";
 const DUAL_WRITE: &str = "to DUAL_WRITE state";
 
-pub(super) struct KafkaControllers {
-    servers: BTreeMap<i32, KafkaServer>,
-    /// The ZooKeeper that they migrate from, if any.
-    zookeeper: Option<Box<ZooKeeperTarget>>,
+/// What a ZooKeeper-mode broker logs when it receives metadata (`state.change.logger`), followed by the controller's
+/// id.
+const UPDATE: &str = "in response to UpdateMetadata request sent by controller ";
+
+/// Whether the last state in a controller's log is dual write.
+pub(super) fn is_in_dual_write(log: &str) -> bool {
+    log.lines().rfind(|line| line.contains(TRANSITION)).is_some_and(|line| line.contains(DUAL_WRITE))
 }
 
-impl KafkaControllers {
-    pub(super) async fn start(
-        lab: &InteropLab,
-        cluster: &ZkModeCluster,
-        listeners: &ControllerListeners,
-    ) -> Result<Self, Failure> {
-        let folder = new_folder(cluster);
-        std::fs::create_dir_all(&folder)
-            .map_err(|error| Failure::failed(format!("can't make {}", folder.display())).because(&error))?;
-        let session = cluster.zookeeper_client()?.connector()?;
-        let cluster_id = inspect_cluster(session.as_ref()).await?.cluster_id;
-        let kafka = cluster.brokers.first().map_or(cluster.brokers_of(), |broker| &broker.spec().kafka);
-        lab.note(format_args!("starting three of Kafka's own controllers, of {}", kafka.release()));
-        let mut servers = BTreeMap::new();
-        for (id, port) in &listeners.ports {
-            let properties = properties(*id, *port, listeners, cluster)
-                .with("log.dirs", folder.join(format!("data-{id}")).display());
-            let config = folder.join(format!("format-{id}.properties"));
-            properties
-                .write(&config)
-                .map_err(|error| Failure::failed(format!("can't write {}", config.display())).because(&error))?;
-            let cluster_id = format!("--cluster-id={cluster_id}");
-            let arguments = ["format", &cluster_id, "--config", &config.display().to_string()];
+/// Whether a line reports metadata from a controller that is a broker.
+fn by_a_broker(line: &str) -> bool {
+    let id = line.split_once(UPDATE).and_then(|(_, rest)| rest.split_whitespace().next());
+    id.and_then(|id| id.parse::<i32>().ok()).is_some_and(|id| id < FIRST_CONTROLLER)
+}
+
+impl OnlineMigration<'_> {
+    pub(super) async fn enter_as_documented(&mut self, phase: MigrationPhase) -> Result<(), Failure> {
+        match phase {
+            MigrationPhase::MigrationMode => {
+                if self.cluster.brokers[0].last_release().release().needs_agent() {
+                    self.upgrade_on_zookeeper().await?;
+                }
+                self.start_kafkas_controllers().await?;
+                for id in BROKERS {
+                    // The controllers wait for the last broker, and copy as soon as it is there.
+                    if self.options.kill_leaders && BROKERS.last() == Some(&id) {
+                        self.survive_killed_leader(phase).await?;
+                        self.begin_part(format!("{phase}, the last broker"));
+                    }
+                    self.restart_with(id, self.add_migration_settings(id), None, false).await?;
+                }
+            }
+            MigrationPhase::Rolling | MigrationPhase::KraftBrokers => {
+                for &id in if phase == MigrationPhase::Rolling { &BROKERS[..1] } else { &BROKERS[1..] } {
+                    let mut settings = self.add_migration_settings(id);
+                    set_kraft_mode(&mut settings, self.cluster.brokers[id].id);
+                    self.restart_with(id, settings, None, false).await?;
+                }
+            }
+            MigrationPhase::Finalized => {
+                for id in Vec::from_iter(self.cluster.controllers.ids()) {
+                    let mut settings = self.describe_controller(id);
+                    for key in ["metadata.migration.enable", "connect", "session.timeout.ms"] {
+                        settings.remove(&format!("zookeeper.{key}"));
+                    }
+                    let file = self.cluster.controllers.kafkas_file_of(id);
+                    settings.write(&file).map_err(Failure::unwritten(&file))?;
+                    self.restart_kafkas_controllers(|it| it == id).await?;
+                }
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// On the way back a broker must lose its copy of the controllers' log. Releases before Kafka 3.7.1 would look
+    /// there for the leader, even in a second migration.
+    async fn restart_with(
+        &mut self,
+        id: usize,
+        settings: Properties,
+        upgrade: Option<&KafkaInstallation>,
+        goes_back: bool,
+    ) -> Result<(), Failure> {
+        let edit = |broker: &mut TestBroker| {
+            let file = broker.zookeeper_mode_file();
+            settings.write(&file).map_err(Failure::unwritten(&file))?;
+            if goes_back { broker.forget_metadata() } else { Ok(()) }
+        };
+        self.restart_broker(id, upgrade, edit).await
+    }
+
+    fn add_migration_settings(&self, id: usize) -> Properties {
+        let mut settings = self.before[id].clone();
+        set_migration_mode(&mut settings, &self.cluster.controllers.voters.to_string());
+        self.login.set_in(&mut settings);
+        settings
+    }
+
+    /// A cluster before 3.5 needs a rolling restart into 3.9, and another for its protocol.
+    async fn upgrade_on_zookeeper(&mut self) -> Result<(), Failure> {
+        let kafka = self.cluster.run.lab.install_kafka(TestedRelease::V3_9).await?;
+        for protocol in [self.options.protocol, TestedRelease::V3_9] {
+            for id in BROKERS {
+                self.before[id].set("inter.broker.protocol.version", protocol.line());
+                self.restart_with(id, self.before[id].clone(), Some(&kafka), false).await?;
+            }
+        }
+        Ok(())
+    }
+
+    fn describe_controller(&self, id: NodeId) -> Properties {
+        let controllers = &self.cluster.controllers;
+        let mut properties = Properties::new()
+            .with("process.roles", "controller")
+            .with("node.id", id)
+            .with("log.dirs", controllers.data_dir(id).display())
+            .with("controller.quorum.voters", &controllers.voters)
+            .with("controller.listener.names", "CONTROLLER")
+            .with("listeners", format!("CONTROLLER://{}", controllers.voters.0[&id]))
+            .with("inter.broker.listener.name", "PLAINTEXT")
+            .with("zookeeper.connect", self.cluster.zookeeper.connect_string())
+            .with("zookeeper.session.timeout.ms", 18_000)
+            .with("zookeeper.metadata.migration.enable", true)
+            .with("password.encoder.secret", PASSWORD_ENCODER_SECRET)
+            .with("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer")
+            .with("super.users", SUPER_USERS)
+            .with("delegation.token.secret.key", TOKEN_SECRET);
+        self.login.set_in_controller(&mut properties);
+        properties
+    }
+
+    /// They have the brokers' release, and new directories.
+    async fn start_kafkas_controllers(&mut self) -> Result<(), Failure> {
+        let connector = self.cluster.zookeeper.client_config()?.connector()?;
+        let cluster_id = format!("--cluster-id={}", inspect_cluster(connector.as_ref()).await?.cluster_id);
+        let kafka = self.cluster.brokers[0].last_release();
+        for id in self.cluster.controllers.ids() {
+            let file = self.cluster.controllers.kafkas_file_of(id);
+            self.controllers_file = self.describe_controller(id);
+            let folder = file.parent().map_or(Ok(()), fs::create_dir_all);
+            folder.and_then(|()| self.controllers_file.write(&file)).map_err(Failure::unwritten(&file))?;
+            let arguments = ["format", &cluster_id, "--config", &file.display().to_string()];
             let formatted = kafka.run(KafkaProgram::Storage, &arguments, "").await;
             formatted.map_err(failed("Kafka does not format a controller's directory"))?;
-            let spec = ServerSpec::new(kafka, format!("controller-{id}"), &folder, properties);
-            servers.insert(*id, KafkaServer::launch(spec).map_err(failed("Kafka's controller does not start"))?);
         }
-        // Start all before waiting, because a single controller waits for a majority.
-        for server in servers.values_mut() {
-            server.wait_until_started().await.map_err(failed("Kafka's controller does not start"))?;
-        }
-        let text = format!(
-            "zookeeper.connect={}\npassword.encoder.secret={PASSWORD_ENCODER_SECRET}\n",
-            cluster.zookeeper_connect()
-        );
-        let settings = ZkSettings::from_properties(&ZkProperties::parse(&text)?, &|_| Ok(String::new()))?;
-        Ok(Self { servers, zookeeper: Some(Box::new(ZooKeeperTarget::new(settings)?)) })
-    }
-
-    /// No controllers have been started yet.
-    pub(super) fn none() -> Self {
-        Self { servers: BTreeMap::new(), zookeeper: None }
-    }
-
-    /// Starts a Kafka controller in place of each of ours that has handed over, with the configuration file in its
-    /// directory.
-    pub(super) async fn take_over(
-        &mut self,
-        kafka: &KafkaInstallation,
-        folder: &Path,
-        directories: &[(i32, PathBuf)],
-    ) -> Result<(), Failure> {
-        for (id, directory) in directories {
-            let properties = Properties::read(&directory.join(KAFKA_PROPERTIES))
-                .map_err(|error| failed("what was written for Kafka's controller can't be read")(error.to_string()))?;
-            let spec = ServerSpec::new(kafka, format!("kafkas-{id}"), folder, properties);
-            self.servers.insert(*id, KafkaServer::launch(spec).map_err(failed("Kafka's controller does not start"))?);
-        }
-        for (id, _) in directories {
-            if let Some(server) = self.servers.get_mut(id) {
-                server.wait_until_started().await.map_err(failed("Kafka's controller does not take over"))?;
-            }
+        self.cluster.controllers.kafka = kafka.clone();
+        self.restart_kafkas_controllers(|_| true).await?;
+        self.wait_for_leader(None).await?;
+        if kafka.release() == TestedRelease::V3_6 {
+            // These don't register, so one that was started late would never be asked whether it is ready.
+            // `zk2kraft status` gives operators the same advice.
+            self.pause_leader(false).await?;
         }
         Ok(())
     }
 
-    pub(super) async fn restart_all(&mut self) -> Result<(), Failure> {
-        // Stop all at the same time, because the last one would wait in vain for a majority.
-        let stopping = self.servers.values_mut().map(KafkaServer::stop);
-        for stopped in futures::future::join_all(stopping).await {
-            stopped.map_err(failed("Kafka's controller does not stop"))?;
-        }
-        let starting = self.servers.values_mut().map(KafkaServer::restart);
-        for started in futures::future::join_all(starting).await {
-            started.map_err(failed("Kafka's controller does not start again"))?;
-        }
-        Ok(())
-    }
-
-    pub(super) async fn upgrade(&mut self, kafka: &KafkaInstallation) -> Result<(), Failure> {
-        for server in self.servers.values_mut().filter(|server| server.spec().kafka.release() != kafka.release()) {
-            server.stop().await.map_err(failed("Kafka's controller does not stop"))?;
-            server.upgrade(kafka);
-            server.restart().await.map_err(failed("Kafka's controller does not start as a newer release"))?;
-        }
-        Ok(())
-    }
-
-    /// Whether controllers of this release register in the log.
-    pub(super) fn register(&self) -> bool {
-        !self.servers.values().any(|server| server.spec().kafka.release() == TestedRelease::V3_6)
-    }
-
-    /// Whether the leader is in dual-write, according to the last state in its log.
-    pub(super) fn dual_write(&self, leader: Option<i32>) -> bool {
-        let log = leader.and_then(|id| self.servers.get(&id)).map(KafkaServer::log).unwrap_or_default();
-        let last = log.lines().rfind(|line| line.contains(TRANSITION));
-        last.is_some_and(|line| line.contains(DUAL_WRITE))
-    }
-
-    pub(super) fn words(&self) -> Vec<String> {
-        self.servers.iter().map(|(id, server)| format!("controller {id}: {}", tail(&server.log(), 3))).collect()
-    }
-
-    pub(super) fn kill(&mut self, id: i32) {
-        if let Some(server) = self.servers.get_mut(&id) {
-            server.kill();
-        }
-    }
-
-    pub(super) fn signal(&self, id: i32, signal: &str) -> Result<(), Failure> {
-        let server = self.servers.get(&id).ok_or_else(|| Failure::failed(format!("there is no controller {id}")))?;
-        server.signal(signal).map_err(failed("a controller takes no signal"))
-    }
-
-    pub(super) async fn start_again(&mut self, id: i32) -> Result<(), Failure> {
-        match self.servers.get_mut(&id) {
-            Some(server) => server.restart().await.map_err(failed("Kafka's controller does not start again")),
-            None => Err(Failure::failed(format!("there is no controller {id}"))),
-        }
-    }
-
-    /// Restarts the controllers one by one without the migration flag and without ZooKeeper.
-    pub(super) async fn finalize(&mut self) -> Result<(), Failure> {
-        for server in self.servers.values_mut() {
-            server.stop().await.map_err(failed("Kafka's controller does not stop"))?;
-            for key in ["zookeeper.metadata.migration.enable", "zookeeper.connect", "zookeeper.session.timeout.ms"] {
-                server.properties_mut().remove(key);
-            }
-            server.restart().await.map_err(failed("Kafka's controller does not start without ZooKeeper"))?;
-        }
-        Ok(())
+    fn open_zookeeper(&self) -> Result<ZooKeeperTarget, Failure> {
+        ZooKeeperTarget::new(ZkSettings::from_properties(&self.controllers_file, &|_| Ok(String::new()))?)
     }
 
     /// The directory of a controller, for reading only.
-    fn directory(&self, id: i32) -> Result<KafkaDir, Failure> {
-        let server = self.servers.get(&id).ok_or_else(|| Failure::failed(format!("there is no controller {id}")))?;
-        let path = server.spec().properties.get("log.dirs").unwrap_or_default().to_owned();
-        KafkaDir::open(Path::new(&path))?.ok_or_else(|| Failure::failed(format!("no controller has run in {path}")))
+    fn open_directory(&self, id: NodeId) -> Result<KafkaDir, Failure> {
+        let path = self.cluster.controllers.data_dir(id);
+        KafkaDir::open(&path)?.ok_or_else(|| Failure::failed(format!("no controller has run in {}", path.display())))
     }
 
     /// Compares every znode with the leader's log, like `zk2kraft step verify`, while the controllers run. Returns how
-    /// many were compared, and what differs or is still awaited; `None` if there is no ZooKeeper to compare with.
-    pub(super) async fn verify(&self, leader: i32) -> Result<Option<(u64, Option<String>)>, Failure> {
-        let Some(zookeeper) = &self.zookeeper else { return Ok(None) };
-        let dir = self.directory(leader)?;
+    /// many were compared, and what differs or is still awaited.
+    pub(super) async fn verify_kafkas_log(&self) -> Result<(u64, Option<String>), Failure> {
+        let (zookeeper, dir) = (&self.open_zookeeper()?, self.open_directory(self.wait_for_leader(None).await?)?);
         let (reporter, _reports) = ProgressReporter::new();
         let showing = ComparisonDetail { differences_max: 20, secrets: false };
         let report = companion::compare(&dir, zookeeper, showing, &reporter).await?;
@@ -189,28 +185,44 @@ impl KafkaControllers {
                 zk2kraft::wording::describe_comparison(&report).join("; ")
             )
         };
-        Ok(Some((report.total.compared, odd.then(told))))
+        Ok((report.total.compared, odd.then(told)))
+    }
+
+    /// Brokers in KRaft mode return to migration mode, the role is given back, and the migration settings are removed.
+    pub(super) async fn roll_back_as_documented(&mut self) -> Result<(), Failure> {
+        for id in BROKERS {
+            if self.cluster.brokers[id].log().contains("KafkaRaftServer") {
+                self.restart_with(id, self.add_migration_settings(id), None, true).await?;
+            }
+        }
+        self.give_role_back().await?;
+        // A broker that is stopped earlier would wait five minutes for permission from a KRaft controller
+        // (`KafkaServer.shutdown`).
+        let has_heard = |it: &TestBroker| it.log().lines().rfind(|line| line.contains(UPDATE)).is_some_and(by_a_broker);
+        let have_heard = async || self.cluster.brokers.iter().all(has_heard);
+        wait_until("every broker hears from a controller that is a broker", have_heard).await?;
+        for id in BROKERS {
+            self.restart_with(id, self.before[id].clone(), None, true).await?;
+        }
+        let folder = &self.cluster.controllers.folder;
+        fs::remove_dir_all(folder).map_err(Failure::unwritten(folder))
     }
 
     /// Stops the controllers, and gives the role back like `zk2kraft rollback`.
-    pub(super) async fn roll_back(mut self) -> Result<(), Failure> {
-        let zookeeper = self.zookeeper.take().ok_or_else(|| Failure::failed("there is no ZooKeeper for a rollback"))?;
-        let first = self.servers.keys().next().copied().unwrap_or_default();
-        let dir = self.directory(first)?;
+    async fn give_role_back(&mut self) -> Result<(), Failure> {
+        let (zookeeper, dir) = (self.open_zookeeper()?, self.open_directory(NodeId(FIRST_CONTROLLER))?);
         let order = RollbackOrder { dry_run: false, election_max: Duration::from_secs(60), despite_brokers: false };
         let (reporter, _reports) = ProgressReporter::new();
         let early = companion::roll_back(&dir, &zookeeper, order, &reporter).await;
         if !early.is_err_and(|failure| failure.exit() == ExitStatus::Blocked) {
             return Err(Failure::damaged("the role was taken from running controllers"));
         }
-        for server in self.servers.values_mut() {
-            server.stop().await.map_err(failed("Kafka's controller does not stop"))?;
-        }
+        self.cluster.controllers.stop_kafkas(|_| true).await?;
         // The controller that was stopped last has the whole log.
         let mut newest = dir;
         let mut end = newest.read(None).await?.end;
-        for id in self.servers.keys() {
-            let other = self.directory(*id)?;
+        for id in self.cluster.controllers.ids() {
+            let other = self.open_directory(id)?;
             let its_end = other.read(None).await?.end;
             if (its_end.epoch, its_end.end_offset) > (end.epoch, end.end_offset) {
                 (newest, end) = (other, its_end);
@@ -237,27 +249,23 @@ impl KafkaControllers {
             _ => Err(Failure::failed("no broker is the controller after the rollback").whys(report.troubles)),
         }
     }
-
-    pub(super) fn pids(&self) -> Vec<u32> {
-        self.servers.values().filter_map(KafkaServer::pid).collect()
-    }
 }
 
-fn properties(id: i32, port: u16, listeners: &ControllerListeners, cluster: &ZkModeCluster) -> Properties {
-    let mut properties = Properties::new()
-        .with("process.roles", "controller")
-        .with("node.id", id)
-        .with("controller.quorum.voters", listeners.voters())
-        .with("controller.listener.names", "CONTROLLER")
-        .with("listeners", format!("CONTROLLER://localhost:{port}"))
-        .with("inter.broker.listener.name", "PLAINTEXT")
-        .with("zookeeper.connect", cluster.zookeeper_connect())
-        .with("zookeeper.session.timeout.ms", 18_000)
-        .with("zookeeper.metadata.migration.enable", true)
-        .with("password.encoder.secret", PASSWORD_ENCODER_SECRET)
-        .with("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer")
-        .with("super.users", SUPER_USERS)
-        .with("delegation.token.secret.key", TOKEN_SECRET);
-    listeners.login.set_in_controller(&mut properties);
-    properties
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn who_governs_is_read_from_what_a_broker_says() {
+        let line = |id: &str| {
+            format!(
+                "[2026-11-27 10:00:00,000] INFO [Broker id=0] Add 3 partitions and deleted 0 partitions from metadata cache \
+                 {UPDATE}{id} epoch 7 with correlation id 2 (state.change.logger)"
+            )
+        };
+        assert!(by_a_broker(&line("1")));
+        for other in ["3001", "", "x"] {
+            assert!(!by_a_broker(&line(other)), "{other}");
+        }
+    }
 }

@@ -13,7 +13,7 @@ pub enum MigrationPhase {
     #[value(name = "zookeeper")]
     #[serde(rename = "zookeeper")]
     ZooKeeper,
-    /// The controllers run, and the brokers are restarted one by one with the migration flag
+    /// The controllers run; in migration mode, the brokers are restarted one by one with its settings
     MigrationMode,
     /// The metadata is copied, and changes are dual-written
     DualWrite,

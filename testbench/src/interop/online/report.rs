@@ -92,7 +92,7 @@ pub(super) struct OnlineReport {
     pub(super) phases: Vec<PhaseReport>,
     seconds: f64,
     /// Number of restarts of the broker that was restarted most often.
-    pub(super) restarts: u32,
+    pub(super) restarts: usize,
     /// Why the run ended prematurely.
     ended_early: Vec<String>,
     /// `None` if the clients could not be evaluated.
@@ -115,7 +115,7 @@ impl OnlineReport {
         settings: Option<ChurnResults>,
         failures: &[Failure],
         took: Duration,
-        restarts: u32,
+        restarts: usize,
     ) -> Self {
         let of_a_partition = |pause: &PhasePauses| pause.longest_of_a_partition_ms;
         for phase in &mut phases {

@@ -5,26 +5,23 @@ use broker_service::KafkaError;
 use controller::failure::Failure;
 use kafka_protocol::messages::{AllocateProducerIdsRequest, BrokerId, UnregisterBrokerRequest};
 
-use super::MigrationPhase;
-use super::controllers::ControllerListeners;
-use crate::interop::controllers_login::CallerIdentity;
+use super::controllers::split_address;
+use super::{MigrationPhase, OnlineMigration};
+use crate::interop::controllers_login::{BETWEEN_BROKERS, CallerIdentity};
 
 /// No broker has this id, so an accepted request does no harm.
 const NO_BROKER: i32 = 999_999;
 
-impl ControllerListeners {
+impl OnlineMigration<'_> {
     /// Requests what only brokers and operators may, as each kind of stranger, and for comparison as a super user: at the
     /// controllers' own listener, and where ours pass for brokers. Returns the answers that are wrong.
     ///
     /// # Errors
     /// There are no certificates for the requests.
-    pub(super) async fn probe_strangers(&self, leader: i32, phase: MigrationPhase) -> Result<Vec<String>, Failure> {
-        let own = self.ports.get(&leader).copied().unwrap_or_default();
-        let among = self
-            .among_brokers
-            .first()
-            .and_then(|(_, ports)| ports.get(&leader))
-            .filter(|_| phase < MigrationPhase::HandedOver);
+    pub(super) async fn probe_strangers(&self, phase: MigrationPhase) -> Result<Vec<String>, Failure> {
+        let (leader, controllers) = (self.wait_for_leader(None).await?, &self.cluster.controllers);
+        let own = split_address(&controllers.voters.0[&leader]);
+        let has_relay = self.options.one_restart && phase < MigrationPhase::HandedOver;
         let mut wrong = Vec::new();
         for caller in [
             CallerIdentity::SuperUser,
@@ -46,11 +43,12 @@ impl ControllerListeners {
                 }
             };
             let request = UnregisterBrokerRequest::default().with_broker_id(BrokerId(NO_BROKER));
-            let answer = self.login.security(caller)?.ask(own, &request, 0).await;
+            let answer = self.login.security(caller, &self.controllers_file)?.ask(own, &request, 0).await;
             judge("the removal of a broker", answer.map(|it| it.error_code), KafkaError::BrokerIdNotRegistered);
-            if let (Some(port), Some(security)) = (among, self.login.among_brokers(caller)) {
+            if let Some(security) = self.login.among_brokers(caller).filter(|_| has_relay) {
+                let port = split_address(&controllers.relay_address(BETWEEN_BROKERS)?).1;
                 let request = AllocateProducerIdsRequest::default().with_broker_id(BrokerId(NO_BROKER));
-                let answer = security?.ask(*port, &request, 0).await;
+                let answer = security?.ask((own.0, port), &request, 0).await;
                 judge("producer ids among the brokers", answer.map(|it| it.error_code), KafkaError::StaleBrokerEpoch);
             }
         }

@@ -4,19 +4,16 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use cluster::failed;
+use cluster::{TestCluster, failed};
 use controller::failure::Failure;
 use parking_lot::{Mutex, MutexGuard};
 use testbed::kafka::{KafkaInstallation, KafkaProgram, PartitionMetadata, read_partitions};
 use tokio::time::{Instant, sleep};
 
-use super::brokers::ZkModeCluster;
 use crate::interop::consume;
 
 /// How long it may take until all partitions are online, with all replicas in sync.
 const ONLINE_WITHIN: Duration = Duration::from_secs(90);
-/// ZooKeeper expires the session of a killed broker within this time.
-const SESSION_ENDS_WITHIN: Duration = Duration::from_secs(60);
 const PAUSE: Duration = Duration::from_millis(200);
 
 /// The state of the partitions, as the brokers report it.
@@ -49,8 +46,8 @@ pub(super) struct KafkaTools {
 }
 
 impl KafkaTools {
-    pub(super) fn new(cluster: &ZkModeCluster) -> Self {
-        Self { kafka: cluster.kafka().clone(), bootstrap: cluster.bootstrap(), sent: Mutex::default() }
+    pub(super) fn new(cluster: &TestCluster<'_>, kafka: &KafkaInstallation) -> Self {
+        Self { kafka: kafka.clone(), bootstrap: cluster.bootstrap(), sent: Mutex::default() }
     }
 
     fn sent(&self) -> MutexGuard<'_, BTreeMap<String, usize>> {
@@ -130,19 +127,6 @@ impl KafkaTools {
         }
         Err(Failure::failed(format!("of {count} messages none is {value:?}")))
     }
-}
-
-/// Waits for the end of a killed broker's ZooKeeper session, before which it can't be restarted.
-pub(super) async fn wait_for_session_end(cluster: &ZkModeCluster, id: i32) -> Result<(), Failure> {
-    let session = cluster.zookeeper_client()?.connector()?.connect().await?;
-    let deadline = Instant::now() + SESSION_ENDS_WITHIN;
-    while session.exists(&format!("/brokers/ids/{id}")).await?.is_some() {
-        if Instant::now() > deadline {
-            return Err(Failure::failed(format!("broker {id} was killed, and stays in /brokers/ids")));
-        }
-        sleep(PAUSE).await;
-    }
-    Ok(session.close().await?)
 }
 
 #[cfg(test)]

@@ -145,6 +145,8 @@ impl MigrationCost {
         for (field, label, ratio) in [
             ("migration_ratio", "`migrate` / rolling restart as Kafka 4", self.migration / new),
             ("turn_ratio", "turn / restart as Kafka 4 (goal: 1.2)", turns / new),
+            // Kafka 4's controllers have a restarted broker wait for the end of its session, so this one is stricter.
+            ("turn_ratio_to_zookeeper", "turn / restart on ZooKeeper", turns / old),
             ("hand_over_ratio", "hand-over / start of controllers (goal: 1.2)", hand_over / start),
         ] {
             findings.add_line(format!("{label:<48}{ratio:7.2}"));

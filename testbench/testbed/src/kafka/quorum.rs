@@ -31,24 +31,24 @@ pub struct ControllersSecurity {
 }
 
 impl ControllersSecurity {
-    /// Sends a request to the controller at a port on the loopback.
+    /// Sends a request to the controller at a host and a port.
     ///
     /// # Errors
     /// As [`ask_broker`].
-    pub async fn ask<R>(&self, port: u16, request: &R, version: i16) -> Result<R::Response, Failure>
+    pub async fn ask<R>(&self, (host, port): (&str, u16), request: &R, version: i16) -> Result<R::Response, Failure>
     where
         R: Request,
         R::Response: Decodable + HeaderVersion,
     {
-        let endpoint = ListenerEndpoint { host: "localhost".into(), port, security_protocol: self.protocol };
+        let endpoint = ListenerEndpoint { host: host.into(), port, security_protocol: self.protocol };
         ask_broker(&endpoint, &self.channel, NodeId::NONE, request, version).await.map_err(Failure::from_error)
     }
 }
 
-/// The leader, as reported by the controller that leads; `None` if no controller at these loopback ports does.
-pub async fn find_quorum_leader(ports: &[u16], security: &ControllersSecurity) -> Option<i32> {
+/// The leader, as reported by the controller that leads; `None` if no controller at these hosts and ports does.
+pub async fn find_quorum_leader(addresses: &[(&str, u16)], security: &ControllersSecurity) -> Option<i32> {
     let mut asked: FuturesUnordered<_> =
-        ports.iter().map(|port| timeout(ANSWER_WITHIN, ask(*port, security))).collect();
+        addresses.iter().map(|address| timeout(ANSWER_WITHIN, ask(*address, security))).collect();
     while let Some(answer) = asked.next().await {
         if let Ok(Ok(Some(leader))) = answer {
             return Some(leader);
@@ -58,12 +58,12 @@ pub async fn find_quorum_leader(ports: &[u16], security: &ControllersSecurity) -
 }
 
 /// The id of this controller if it is the leader: other controllers answer with an error.
-async fn ask(port: u16, security: &ControllersSecurity) -> Result<Option<i32>, Failure> {
+async fn ask(address: (&str, u16), security: &ControllersSecurity) -> Result<Option<i32>, Failure> {
     let topic = TopicData::default()
         .with_topic_name(TopicName(StrBytes::from_static_str(METADATA_TOPIC)))
         .with_partitions(vec![PartitionData::default()]);
     let request = DescribeQuorumRequest::default().with_topics(vec![topic]);
-    let answer = security.ask(port, &request, VERSION).await?;
+    let answer = security.ask(address, &request, VERSION).await?;
     let partition = answer.topics.first().and_then(|topic| topic.partitions.first());
     Ok(partition.filter(|it| it.error_code == 0 && answer.error_code == 0).map(|it| it.leader_id.0))
 }

@@ -57,7 +57,6 @@ pub struct KafkaServer {
     spec: ServerSpec,
     process: Option<ChildProcess>,
     recording: Option<ArchiveRecording>,
-    starts: u32,
     /// Where the log of the current run begins.
     log_start: u64,
 }
@@ -91,7 +90,7 @@ impl KafkaServer {
     /// # Errors
     /// It can't be run, or its files can't be written.
     pub fn launch(spec: ServerSpec) -> Result<Self, Failure> {
-        let mut server = Self { spec, process: None, recording: None, starts: 0, log_start: 0 };
+        let mut server = Self { spec, process: None, recording: None, log_start: 0 };
         server.run()?;
         Ok(server)
     }
@@ -127,7 +126,6 @@ impl KafkaServer {
         self.process =
             Some(process.map_err(|error| Failure::failed(format!("{} can't be run: {error}", spec.kafka.java())))?);
         self.recording = recording;
-        self.starts += 1;
         Ok(())
     }
 
@@ -191,21 +189,6 @@ impl KafkaServer {
     /// The specification that it was started with.
     pub fn spec(&self) -> &ServerSpec {
         &self.spec
-    }
-
-    /// The settings for the next start.
-    pub fn properties_mut(&mut self) -> &mut Properties {
-        &mut self.spec.properties
-    }
-
-    /// Sets the release for the next start.
-    pub fn upgrade(&mut self, kafka: &KafkaInstallation) {
-        self.spec.kafka = kafka.clone();
-    }
-
-    /// The number of restarts.
-    pub fn restarts(&self) -> u32 {
-        self.starts.saturating_sub(1)
     }
 
     /// The process id, while it runs.
