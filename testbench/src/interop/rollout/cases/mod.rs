@@ -48,6 +48,7 @@ pub(in crate::interop) const ROLLOUT: ScenarioCatalog<RolloutStory> = ScenarioCa
         case!("broken-old-launch", Usual, services::break_old_launch),
         case!("removed-drop-in", Usual, services::remove_drop_in),
         case!("full-disk", Usual, files::fill_disk),
+        case!("lost-release", Usual, services::lose_release_during_roll),
         case!("full-disk-back", Usual, files::fill_disk_before_return),
         case!("raised-retention", Usual, files::raise_retention),
         case!("added-disk", Usual, files::add_disk),

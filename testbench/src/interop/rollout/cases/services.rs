@@ -1,7 +1,7 @@
 //! Brokers whose services have more, or less, than `migrate` would like.
 
 use cluster::lab::{FIND_KAFKA_CONTROLLER, RolloutSite, new_release};
-use cluster::{ClusterFixture as _, REACTION_MAX, STEP_MAX, holds_within};
+use cluster::{ClusterFixture as _, REACTION_MAX, STEP_MAX, holds_within, wait_until};
 use controller::failure::Failure;
 
 /// Shutting ZooKeeper down after the migration would stop these brokers.
@@ -140,4 +140,21 @@ pub(super) async fn start_without_agent(site: &RolloutSite<'_>) -> Result<(), Fa
     let status = site.require("status").await?;
     site.run.check("with the agent the complaint is gone", !names_reason(&status.text), status);
     Ok(())
+}
+
+/// A broker's new release has passed its trial, and is gone by the time of its turn.
+pub(super) async fn lose_release_during_roll(site: &RolloutSite<'_>) -> Result<(), Failure> {
+    let (second, libs) = (site.broker(2), format!("{}/libs", new_release()));
+    site.migrate("--until takeover").await?;
+    let (before, mut migrate) = (second.describe().await?, site.spawn("migrate --yes --brokers 1,2")?);
+    wait_until("the roll begins", async || migrate.has_printed("fit for KRaft mode") || migrate.has_ended()).await?;
+    second.run(&format!("mount -t tmpfs empty {libs}")).await?;
+    let is_named = holds_within(STEP_MAX, async || migrate.has_printed("broker 2 can't be restarted")).await;
+    let after = second.describe().await?;
+    site.run.check("`migrate` names broker 2, and does not stop it", is_named && after == before, after);
+    second.run(&format!("umount {libs}")).await?;
+    let output = site.finish(migrate).await?;
+    site.run.check("it goes on once the release is back", output.succeeded(), output);
+    site.check_releases(&[1, 2]).await?;
+    site.roll_back().await.map(drop)
 }
