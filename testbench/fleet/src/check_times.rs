@@ -9,11 +9,13 @@ use std::time::Instant;
 
 use controller::failure::Failure;
 use serde::Serialize;
+use serde_json::Value;
 use testbed::fake_machines::FakeMachines;
+use testbed::seed::PASSWORD_ENCODER_SECRET;
 use testbed::subprocess::{find_tested_program, run_to_success};
 use zk2kraft::cli::{InterruptSignal, Shell, VerbOutcome, VerbResult};
 
-use crate::{ClusterSize, FleetArgs, start_cluster};
+use crate::{ClusterSize, FleetArgs, StandInCluster, start_cluster};
 
 const VERBS: [&str; 2] = ["check", "status"];
 const FEW_BROKERS: u32 = 3;
@@ -58,10 +60,17 @@ async fn time_verbs(
 ) -> Result<Vec<VerbTime>, Failure> {
     let cluster = start_cluster(ClusterSize { brokers, partitions: PARTITIONS }, interrupt, shell).await?;
     let (folder, zookeeper) = (cluster.folder.path(), cluster.zookeeper.connector.describe());
-    let address = format!("127.0.0.1:{}", testbed::reserve_port()?);
-    let machines = FakeMachines::lay_out(folder, cluster.brokers.cluster_id(), &zookeeper, brokers, &address).await?;
+    let machines = FakeMachines::lay_out(folder, cluster.brokers.cluster_id(), &zookeeper, brokers, "").await?;
     fs::write(folder.join("reach.sh"), include_str!("slow_machine.sh")).map_err(Failure::unwritten(folder))?;
-    machines.run_script("sed -i 's/{config}/{launcher}/' zk2kraft.toml").await?;
+    // The generated cluster has ACLs and encrypted passwords. `check` itself listens at the controller's ports.
+    let first_port = testbed::reserve_port()?;
+    let completion = format!(
+        r#"sed -i 's/{{config}}/{{launcher}}/; /^addresses/d; s/^first_port.*/first_port = {first_port}/' zk2kraft.toml
+        echo '"authorizer.class.name" = ""' >>zk2kraft.toml
+        umask 077; mkdir secrets; echo password.encoder.secret={PASSWORD_ENCODER_SECRET} >secrets/controllers.properties"#
+    );
+    machines.run_script(&completion).await?;
+    lay_out_replicas(&cluster).await?;
     let read = |name| fs::read_to_string(folder.join(name)).map_err(Failure::from_error);
     let mut times = Vec::new();
     for verb in VERBS {
@@ -83,4 +92,22 @@ async fn time_verbs(
         times.push(VerbTime { verb, brokers, seconds: seconds[ROUNDS / 2], logins: read("logins")?.lines().count() });
     }
     Ok(times)
+}
+
+/// Gives each broker a folder for each of its replicas, because `check` compares them with ZooKeeper.
+async fn lay_out_replicas(cluster: &StandInCluster) -> Result<(), Failure> {
+    let session = cluster.zookeeper.connector.connect().await?;
+    for name in session.get_children("/brokers/topics").await?.names {
+        let znode = session.get_data(&format!("/brokers/topics/{name}")).await?;
+        let topic: Value = serde_json::from_slice(&znode.data).map_err(Failure::from_error)?;
+        let metadata = format!("version: 0\ntopic_id: {}", topic["topic_id"].as_str().unwrap_or_default());
+        for (partition, replicas) in topic["partitions"].as_object().into_iter().flatten() {
+            for broker in replicas.as_array().into_iter().flatten() {
+                let folder = cluster.folder.path().join(format!("logs-{broker}/{name}-{partition}"));
+                let written = fs::create_dir(&folder).and(fs::write(folder.join("partition.metadata"), &metadata));
+                written.map_err(Failure::unwritten(&folder))?;
+            }
+        }
+    }
+    Ok(())
 }

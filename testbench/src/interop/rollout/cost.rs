@@ -24,6 +24,8 @@ struct MigrationCost {
     restarts_as_kafka_4: Vec<f64>,
     /// From the return of the broker before, so that all of our work in between counts.
     turns: Vec<f64>,
+    /// The part of each turn before the broker is stopped.
+    preparations: Vec<f64>,
     migration: f64,
     without_controller_at_takeover: f64,
     without_controller_at_hand_over: f64,
@@ -75,19 +77,19 @@ async fn time_rolling_restart(site: &RolloutSite<'_>) -> Result<Vec<f64>, Failur
     Ok(list_intervals(&moments))
 }
 
-/// Returns when the first broker's turn began, and when each broker was back.
+/// Returns when the first broker's turn began, and then for each broker when it was stopped and when it was back.
 async fn time_migration(site: &RolloutSite<'_>) -> Result<Vec<Instant>, Failure> {
+    const EVENTS: [&str; 3] = ["are fit for KRaft mode", "is being restarted", "is back after"];
     let (mut migrate, mut moments) = (site.spawn("migrate --yes")?, Vec::new());
     while !migrate.has_ended() {
         for line in migrate.take_new_lines() {
-            moments
-                .extend((line.contains("are fit for KRaft mode") || line.contains("is back after")).then(Instant::now));
+            moments.extend(EVENTS.iter().any(|event| line.contains(event)).then(Instant::now));
             site.run.step(line);
         }
         sleep(OUTPUT_INTERVAL).await;
     }
     let output = migrate.finish().await?;
-    match output.succeeded() && moments.len() == site.brokers().count() + 1 {
+    match output.succeeded() && moments.len() == 2 * site.brokers().count() + 1 {
         true => Ok(moments),
         false => Err(Failure::failed("`migrate` has not taken each broker across").why(output.to_string())),
     }
@@ -111,10 +113,12 @@ async fn measure(site: &RolloutSite<'_>, probe: &ControllerProbe) -> Result<Migr
     let restarts_on_zookeeper = time_rolling_restart(site).await?;
     site.init().await?;
     probe.wait_for_answer().await?;
-    let (began, turns, ended) = (Instant::now(), time_migration(site).await?, Instant::now());
+    let (began, moments, ended) = (Instant::now(), time_migration(site).await?, Instant::now());
+    let turns = Vec::from_iter(moments.iter().copied().step_by(2));
     Ok(MigrationCost {
         restarts_on_zookeeper,
         turns: list_intervals(&turns),
+        preparations: list_intervals(&moments).into_iter().step_by(2).collect(),
         migration: (ended - began).as_secs_f64(),
         without_controller_at_takeover: probe.find_longest_silence(began, turns[0]),
         without_controller_at_hand_over: probe.find_longest_silence(turns[turns.len() - 1], ended),
@@ -134,7 +138,7 @@ impl MigrationCost {
             ("a plain rolling restart as Kafka 4", new),
             ("all of `migrate`", self.migration),
             ("  the brokers' turns", turns),
-            ("    our own share for each broker", (turns - new) / self.turns.len() as f64),
+            ("    our own share for each broker", self.preparations.iter().sum::<f64>() / self.turns.len() as f64),
             ("  the fixed part", self.migration - turns),
             ("without a controller at the takeover", self.without_controller_at_takeover),
             ("without a controller at the hand-over", hand_over),
