@@ -406,6 +406,20 @@ mod on_files {
     }
 
     #[tokio::test]
+    async fn such_a_replica_does_not_outlast_the_migration_either() {
+        let (folder, mut file) = (tempfile::tempdir().unwrap(), crate::setup::example_file());
+        let at = |name: &str| folder.path().join(name).display().to_string();
+        let strays = [migration::propagate::PROOF_TOPIC_PREFIX, "orders"].map(|it| at(&format!("{it}1-0.ID-stray")));
+        strays.iter().for_each(|stray| fs::create_dir(stray).unwrap());
+        fs::write(at("file"), format!("process.roles=broker\nnode.id=1\nlog.dirs={}", at(""))).unwrap();
+        (file.reach, file.commands.start_broker) = ("env".to_owned(), Some("true".to_owned()));
+        (file.brokers.config, file.brokers.hosts) = (at("file"), [(1, "b1".to_owned())].into());
+        (file.brokers.service, file.brokers.directory, file.brokers.agent) = (None, at("own-{id}"), None);
+        BrokerHost::read(&file, NodeId(1)).await.unwrap().tidy_up_after_migration().await.unwrap();
+        assert_eq!(strays.map(|it| fs::exists(it).unwrap()), [false, true]);
+    }
+
+    #[tokio::test]
     async fn a_broker_that_loses_a_topic_id_while_it_stops_keeps_its_old_file() {
         for (stop, replicas, expected) in [("true", "a-0\nb-0", "new"), ("rm", "b-0\na-0", "old"), ("rm", "b-0", "new")]
         {

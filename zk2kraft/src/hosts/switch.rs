@@ -35,8 +35,8 @@ impl<'a> BrokerSwitch<'a> {
         let (mut launch, mut old_release, mut refusal) = (None, String::new(), None);
         match order.target {
             SwitchTarget::KraftMode { with_agent, .. } => {
-                launch = match host.trial.take() {
-                    Some(trial) => trial.launch.clone(),
+                launch = match host.trial.take().and_then(|trial| trial.launch.clone()) {
+                    Some(tried) => Some(tried),
                     None => host.derive_launch(LaunchedRelease::New(&order.new_file.parse()?)).await?,
                 };
                 if with_agent {
