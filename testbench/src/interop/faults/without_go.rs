@@ -17,7 +17,7 @@ const PROTOCOL: &str = "inter.broker.protocol.version";
 const LEFT_ALONE: Duration = Duration::from_secs(8);
 
 pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
-    let setup = ClusterSetup::brokers(1).broker_setting(PROTOCOL, "2.8");
+    let setup = ClusterSetup::brokers(1).broker_setting(PROTOCOL, "2.7");
     let mut cluster =
         TestCluster::start(run, setup.broker_setting("zookeeper.session.timeout.ms", SHORT_SESSION_MS)).await?;
     cluster.fill_topic("orders", &[&[0]], 100).await?;
