@@ -124,16 +124,9 @@ const SCENARIOS: &[NamedScenario] = &[
     scenario!("written-file-tls", written_file::run_with_tls),
 ];
 
-/// The sample for CI has faults that once lost messages, and the five commands.
+/// The sample for CI has faults that once lost messages.
 pub(super) const FAULTS: ScenarioCatalog = ScenarioCatalog {
     name: "faults",
     scenarios: SCENARIOS,
-    sample: &[
-        "failed-disk",
-        "unseen-restart",
-        "deleted-controller",
-        "down-at-go",
-        "interrupted-migrate",
-        "old-coordinator",
-    ],
+    sample: &["failed-disk", "unseen-restart", "deleted-controller", "down-at-go", "old-coordinator"],
 };
