@@ -18,8 +18,6 @@ use zk2kraft::cli::Shell;
 pub struct InteropLab {
     shell: Shell,
     folder: TempDir,
-    /// Java options for all of Kafka's programs.
-    pub java: Vec<String>,
 }
 
 impl InteropLab {
@@ -30,7 +28,7 @@ impl InteropLab {
     pub fn new(shell: &Shell) -> Result<Self, Failure> {
         let folder = TempDir::with_prefix("interop-");
         let folder = folder.map_err(|error| Failure::failed("can't make a temporary folder").because(&error))?;
-        Ok(Self { shell: shell.clone(), folder, java: Vec::new() })
+        Ok(Self { shell: shell.clone(), folder })
     }
 
     /// Reports the current step on stderr.
@@ -66,11 +64,10 @@ impl InteropLab {
     pub async fn install_kafka(&self, release: TestedRelease) -> Result<KafkaInstallation, Failure> {
         let shell = self.shell.clone();
         let none = move |reason| Failure::failed(format!("there is no Kafka {release} to ask")).because(&reason);
-        let kafka = run_blocking("can't look for Kafka", move || {
+        run_blocking("can't look for Kafka", move || {
             KafkaInstallation::find(release, &|line| shell.note(line)).map_err(none)
         })
-        .await?;
-        Ok(kafka.with_options(&self.java))
+        .await
     }
 
     /// A new, empty ZooKeeper.
