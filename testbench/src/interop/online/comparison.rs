@@ -152,7 +152,7 @@ mod tests {
             broken: vec!["x".to_owned(); broken],
             ..PhaseReport::new(name.to_owned())
         };
-        let options = OnlineOptions { whose, ..OnlineOptions::default() };
+        let options = OnlineOptions { whose, one_restart: false, ..OnlineOptions::default() };
         OnlineReport::new(options, phases.iter().map(phase).collect(), None, None, &[], Duration::ZERO, 0)
     }
 
