@@ -2,8 +2,9 @@
 
 use std::time::{Duration, Instant};
 
-use cluster::{STEP_MAX, holds_within, wait_until};
+use cluster::{holds_within, wait_until};
 use controller::failure::Failure;
+use kafka_config::split_address;
 use metadata_core::id::NodeId;
 use testbed::kafka::find_quorum_leader;
 use tokio::net::TcpStream;
@@ -13,6 +14,8 @@ use super::OnlineMigration;
 use super::kafkas::is_in_dual_write;
 use crate::interop::controllers_login::CallerIdentity;
 
+const ELECTION_MAX: Duration = Duration::from_secs(120);
+const DUAL_WRITE_WITHIN: Duration = Duration::from_secs(300);
 /// Maximum number of elections until the former leader leads again. It wins each with a probability of about one half.
 const ELECTIONS_MAX: u32 = 30;
 const POLL: Duration = Duration::from_millis(50);
@@ -26,15 +29,10 @@ pub(super) struct LeaderFailover {
     pub(super) resumed: Duration,
 }
 
-/// The host and the port in `HOST:PORT`.
-pub(super) fn split_address(address: &str) -> (&str, u16) {
-    address.rsplit_once(':').and_then(|(host, port)| Some((host, port.parse().ok()?))).unwrap_or((address, 0))
-}
-
 impl OnlineMigration<'_> {
     /// The leader, as the controllers report it in Kafka's protocol.
     pub(super) async fn find_leader(&self) -> Result<Option<NodeId>, Failure> {
-        let addresses = Vec::from_iter(self.cluster.controllers.voters.0.values().map(|it| split_address(it)));
+        let addresses = Vec::from_iter(self.cluster.controllers.voters.0.values().filter_map(|it| split_address(it)));
         let security = self.login.security(CallerIdentity::SuperUser, &self.controllers_file)?;
         Ok(find_quorum_leader(&addresses, &security).await.map(NodeId))
     }
@@ -42,13 +40,13 @@ impl OnlineMigration<'_> {
     /// Waits until there is a leader, and it is not the `former` one.
     pub(super) async fn wait_for_leader(&self, former: Option<NodeId>) -> Result<NodeId, Failure> {
         let began = Instant::now();
-        while began.elapsed() < STEP_MAX {
+        while began.elapsed() < ELECTION_MAX {
             if let Some(leader) = self.find_leader().await?.filter(|it| Some(*it) != former) {
                 return Ok(leader);
             }
             sleep(POLL).await;
         }
-        Err(Failure::failed(format!("no controller was elected within {} s", STEP_MAX.as_secs())))
+        Err(Failure::failed(format!("no controller was elected within {} s", ELECTION_MAX.as_secs())))
     }
 
     pub(super) async fn wait_for_dual_write(&self) -> Result<(), Failure> {
@@ -60,7 +58,7 @@ impl OnlineMigration<'_> {
                 leader.and_then(|id| controllers.read_kafkas_log(id)).is_some_and(|log| is_in_dual_write(&log))
             }
         };
-        match holds_within(2 * STEP_MAX, is_dual_writing).await {
+        match holds_within(DUAL_WRITE_WITHIN, is_dual_writing).await {
             true => Ok(()),
             false => Err(Failure::failed("the controllers have not come to dual write")),
         }

@@ -4,7 +4,6 @@ use std::time::{Duration, Instant};
 
 use cluster::{
     ClusterFixture as _, REACTION_MAX, TestBroker, failed, holds_within, raise_metadata_version, read_metadata_version,
-    wait_until,
 };
 use controller::failure::Failure;
 use controller::peak_resident_bytes_of;
@@ -14,8 +13,10 @@ use super::changes::ChangeResults;
 use super::report::PhaseReport;
 use super::{BROKERS, ControllerKind, MigrationPhase, OnlineMigration};
 
-/// A broker without heartbeats is fenced after this time, unless it is configured otherwise.
-const BROKER_SESSION: Duration = Duration::from_secs(9);
+/// Our controllers fence a broker without heartbeats after this time, which `init` takes from its ZooKeeper session.
+const BROKER_SESSION: Duration = Duration::from_secs(18);
+/// ZooKeeper expires the session of a killed broker within this time.
+const SESSION_ENDS_WITHIN: Duration = Duration::from_secs(60);
 
 impl OnlineMigration<'_> {
     pub(super) async fn walk(&mut self) -> Result<(), Failure> {
@@ -102,7 +103,10 @@ impl OnlineMigration<'_> {
     /// A broker can't be started while ZooKeeper has its earlier session.
     async fn wait_for_session_end(&self, id: usize) -> Result<(), Failure> {
         let znode = self.cluster.brokers[id].znode();
-        wait_until(&format!("{znode} is gone"), async || self.cluster.zookeeper.lacks(&znode).await).await
+        match holds_within(SESSION_ENDS_WITHIN, async || self.cluster.zookeeper.lacks(&znode).await).await {
+            true => Ok(()),
+            false => Err(Failure::failed(format!("broker {id} is down, and stays in /brokers/ids"))),
+        }
     }
 
     /// Kills a broker, and reports whether its partitions get other leaders.

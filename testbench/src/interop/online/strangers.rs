@@ -3,9 +3,9 @@
 
 use broker_service::KafkaError;
 use controller::failure::Failure;
+use kafka_config::split_address;
 use kafka_protocol::messages::{AllocateProducerIdsRequest, BrokerId, UnregisterBrokerRequest};
 
-use super::controllers::split_address;
 use super::{MigrationPhase, OnlineMigration};
 use crate::interop::controllers_login::{BETWEEN_BROKERS, CallerIdentity};
 
@@ -20,7 +20,8 @@ impl OnlineMigration<'_> {
     /// There are no certificates for the requests.
     pub(super) async fn probe_strangers(&self, phase: MigrationPhase) -> Result<Vec<String>, Failure> {
         let (leader, controllers) = (self.wait_for_leader(None).await?, &self.cluster.controllers);
-        let own = split_address(&controllers.voters.0[&leader]);
+        let unusable = || Failure::failed(format!("an address of controller {leader} has no port"));
+        let own = split_address(&controllers.voters.0[&leader]).ok_or_else(unusable)?;
         let has_relay = self.options.one_restart && phase < MigrationPhase::HandedOver;
         let mut wrong = Vec::new();
         for caller in [
@@ -46,7 +47,7 @@ impl OnlineMigration<'_> {
             let answer = self.login.security(caller, &self.controllers_file)?.ask(own, &request, 0).await;
             judge("the removal of a broker", answer.map(|it| it.error_code), KafkaError::BrokerIdNotRegistered);
             if let Some(security) = self.login.among_brokers(caller).filter(|_| has_relay) {
-                let port = split_address(&controllers.relay_address(BETWEEN_BROKERS)?).1;
+                let port = split_address(&controllers.relay_address(BETWEEN_BROKERS)?).ok_or_else(unusable)?.1;
                 let request = AllocateProducerIdsRequest::default().with_broker_id(BrokerId(NO_BROKER));
                 let answer = security?.ask((own.0, port), &request, 0).await;
                 judge("producer ids among the brokers", answer.map(|it| it.error_code), KafkaError::StaleBrokerEpoch);
