@@ -177,13 +177,14 @@ impl BrokerLink {
     /// Decoding a response takes up to twenty times its size.
     fn limit_for<R: Request>(&self) -> usize {
         use ApiKey::{
-            DescribeLogDirs, Fetch, LeaderAndIsr, Metadata, OffsetForLeaderEpoch, SaslAuthenticate, SaslHandshake,
-            StopReplica,
+            DescribeLogDirs, Fetch, LeaderAndIsr, ListGroups, ListOffsets, Metadata, OffsetFetch, OffsetForLeaderEpoch,
+            SaslAuthenticate, SaslHandshake, StopReplica,
         };
         match ApiKey::try_from(R::KEY) {
-            Ok(DescribeLogDirs | Fetch | LeaderAndIsr | Metadata | OffsetForLeaderEpoch | StopReplica) => {
-                self.partitions_bytes_max
-            }
+            Ok(
+                DescribeLogDirs | Fetch | LeaderAndIsr | ListGroups | ListOffsets | Metadata | OffsetFetch
+                | OffsetForLeaderEpoch | StopReplica,
+            ) => self.partitions_bytes_max,
             Ok(SaslHandshake | SaslAuthenticate) => SASL_RESPONSE_BYTES_MAX,
             _ => SMALL_RESPONSE_BYTES_MAX,
         }

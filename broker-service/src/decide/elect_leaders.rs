@@ -82,6 +82,23 @@ pub(crate) fn rebalance_leaders(fitness: &ClusterFitness<'_>, imbalance_percent:
     changes.map(MetadataRecord::from).take(RECORDS_PER_BATCH_MAX).collect()
 }
 
+/// Makes `broker` the leader of these partitions, as far as it is in sync there, and may lead. There are no more records than fit
+/// into a batch.
+pub fn return_partitions(
+    fitness: &ClusterFitness<'_>,
+    broker: NodeId,
+    partitions: &[TopicPartition],
+) -> Vec<MetadataRecord> {
+    let change = |place: &TopicPartition| {
+        let now = fitness.image.topics().partition(place.topic_id, place.partition)?;
+        let may_lead = now.isr.contains(&broker) && fitness.of_partition(now).may_lead(broker);
+        let (partition_id, topic_id) = (place.partition, place.topic_id);
+        (may_lead && now.leader != Some(broker))
+            .then(|| PartitionChangeRecord { partition_id, topic_id, leader: broker, ..Default::default() }.into())
+    };
+    partitions.iter().filter_map(change).take(RECORDS_PER_BATCH_MAX).collect()
+}
+
 fn elect_partition_leader(
     fitness: &ClusterFitness<'_>,
     wanted: ElectionType,

@@ -80,6 +80,10 @@ impl RegisteredBrokers {
 
 #[async_trait]
 impl RelayTargets for RegisteredBrokers {
+    fn own_id(&self) -> NodeId {
+        self.own.0
+    }
+
     async fn connect(&self) -> Result<UpstreamConnection, ConnectionError> {
         let (id, at) = self
             .pick_broker()

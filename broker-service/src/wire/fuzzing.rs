@@ -59,6 +59,10 @@ struct ScriptedBroker(Mutex<Vec<Box<dyn ConnectionStream>>>);
 
 #[async_trait]
 impl RelayTargets for ScriptedBroker {
+    fn own_id(&self) -> metadata_core::id::NodeId {
+        metadata_core::id::NodeId(3000)
+    }
+
     async fn connect(&self) -> Result<UpstreamConnection, ConnectionError> {
         let stream = self.0.lock().pop();
         Ok(UpstreamConnection {

@@ -1,8 +1,8 @@
 //! A listener that acts as one of the brokers'.
 //!
 //! Brokers without migration settings, and all of their clients, treat a controller as one of the brokers, and send it
-//! any request that brokers get. Requests for a controller are answered here. All others are relayed to a broker, byte
-//! for byte, and so are its responses, except for the list of brokers (`listing.rs`). This includes authentication,
+//! any request that brokers get. Requests for a controller, and those about this node (`scope.rs`), are answered here. All others
+//! are relayed to a broker, byte for byte, and so are its responses, except for the list of brokers (`listing.rs`). This includes authentication,
 //! so a broker checks the credentials, and knows the client. Only certificates and Kerberos tickets, which are issued
 //! for this host, are checked here (`local_login.rs`).
 //!
@@ -12,6 +12,8 @@
 mod listing;
 mod local_login;
 mod login;
+mod own_settings;
+mod scope;
 
 use std::time::Duration;
 
@@ -21,7 +23,6 @@ use kafka_protocol::messages::api_versions_response::ApiVersion;
 use kafka_protocol::messages::metadata_response::MetadataResponseBroker;
 use kafka_protocol::messages::{
     ApiKey, ApiVersionsRequest, ApiVersionsResponse, DescribeLogDirsResponse, MetadataRequest, MetadataResponse,
-    ProduceRequest,
 };
 use kafka_protocol::protocol::{Message as _, Request as _};
 use metadata_core::id::NodeId;
@@ -29,9 +30,11 @@ use metadata_core::image::ConfigResourceType;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::time::{Instant, timeout};
 
-use self::local_login::answer_without_broker;
 pub(super) use self::local_login::serve_without_relaying;
+use self::local_login::{answer_without_broker, asks_for_own_settings, empty_list};
 use self::login::{LoginProgress, SessionEnd};
+use self::own_settings::RedirectedRequest;
+use self::scope::RequestScope;
 use super::ConnectionError;
 use super::api::{
     Request, RequestAudience, RequestDecodeError, Response, advertised_api_versions, asked_by, read_api_versions,
@@ -54,6 +57,9 @@ const SESSION_CHECK_MAX: Duration = Duration::from_secs(10);
 /// The brokers to which requests are relayed.
 #[async_trait]
 pub trait RelayTargets: Send + Sync + 'static {
+    /// The id under which clients know this controller.
+    fn own_id(&self) -> NodeId;
+
     /// Connects to an unfenced broker without sending anything, because the client authenticates itself.
     ///
     /// # Errors
@@ -232,7 +238,9 @@ pub(super) async fn relay<S: AsyncRead + AsyncWrite + Unpin>(
         let known = login.identify(&mut caller, relay_targets) || !sasl;
         let may_relay = asker == Some(RequestAudience::Anybody)
             || !relay_targets.may_authorize_by_host(Some(&caller.principal).filter(|_| known));
-        if route_request(&frame, known) == RequestTarget::Controller {
+        let scope = RequestScope::of_frame(&frame);
+        let is_for_own_settings = known && !may_relay && asks_for_own_settings(&frame, relay_targets);
+        if is_for_own_settings || route_request(&frame, known) == RequestTarget::Controller {
             let (heading, request) = Request::read(frame.clone()).map_err(ConnectionError::new)?;
             if !known {
                 let why = "a client that sends this to a controller must authenticate as a user that it can identify";
@@ -264,9 +272,16 @@ pub(super) async fn relay<S: AsyncRead + AsyncWrite + Unpin>(
                 .await?;
             continue;
         }
-        if frame.first_chunk() == Some(&ProduceRequest::KEY.to_be_bytes()) {
-            // It may not expect a response, and a client that knows the leaders does not send it here.
-            return Err(ConnectionError::new("a controller does not accept messages"));
+        if scope == RequestScope::NodeReplicas {
+            // Produce may not expect a response, and a client that knows the leaders sends none of these here.
+            return Err(ConnectionError::new("a controller has no replicas, and does not accept messages"));
+        }
+        // A client that has not tried to log in is left to the broker, which ends the connection.
+        if (known || login == LoginProgress::Unknown)
+            && let Some(list) = empty_list(&frame)
+        {
+            exchange.send_raw_response(&list).await?;
+            continue;
         }
         if upstream.as_ref().is_some_and(|it| relay_targets.has_better_broker(it.id)) {
             return Ok(());
@@ -303,7 +318,11 @@ pub(super) async fn relay<S: AsyncRead + AsyncWrite + Unpin>(
         };
         let connected = upstream.insert(connected);
         let id = connected.id;
-        let sent = timeout(ACCEPTED_WITHIN, connected.send(&frame)).await.unwrap_or_else(|late| Err(late.into()));
+        let redirected = (scope == RequestScope::Settings)
+            .then(|| RedirectedRequest::of(&frame, relay_targets.own_id(), id))
+            .flatten();
+        let sending = connected.send(redirected.as_ref().map_or(&frame, |it| &it.frame));
+        let sent = timeout(ACCEPTED_WITHIN, sending).await.unwrap_or_else(|late| Err(late.into()));
         sent.map_err(|error| ConnectionError::new(format!("broker {id} did not accept a request: {error}")))?;
         let idle_max = exchange.idle_max;
         let responding = async {
@@ -324,6 +343,11 @@ pub(super) async fn relay<S: AsyncRead + AsyncWrite + Unpin>(
                     login =
                         std::mem::take(&mut login).advance(&request, heading.version, &answer, relay_targets).await?;
                     exchange.send_raw_response(&answer).await
+                }
+                None if let Some(redirected) = &redirected => {
+                    login.note_unread_frame(&frame);
+                    let rename = |response: &Bytes| redirected.rename_response(response);
+                    connected.relay_response(&mut exchange.stream, own_settings::RESPONSE_BYTES_MAX, rename).await
                 }
                 None => {
                     login.note_unread_frame(&frame);

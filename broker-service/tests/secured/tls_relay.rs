@@ -47,6 +47,10 @@ struct OneBroker {
 
 #[async_trait]
 impl RelayTargets for OneBroker {
+    fn own_id(&self) -> NodeId {
+        NodeId(3000)
+    }
+
     async fn connect(&self) -> Result<UpstreamConnection, ConnectionError> {
         Ok(UpstreamConnection {
             id: NodeId(1),

@@ -46,7 +46,8 @@ final class Survey {
             .map(it -> it.tokenInfo().owner().getName()).sorted().toList().toString()));
         ask("groups", this::groups);
         ask("transactions", () -> admin.listTransactions().all().get().forEach(it ->
-            answers.put("transaction " + it.transactionalId() + ": state", it.state().toString())));
+            answers.merge("transaction " + it.transactionalId() + ": state", it.state().toString(), Survey::twice)));
+        ask("every node", this::everyNode);
         ask("messages", this::messages);
         return answers;
     }
@@ -101,9 +102,31 @@ final class Survey {
         });
     }
 
+    private static String twice(String first, String second) {
+        return first + ", and again " + second;
+    }
+
+    /** Monitors ask each node that is listed, and programs take the first one for their settings. */
+    private void everyNode() throws Exception {
+        Set<String> shown = new TreeSet<>();
+        for (Node node : admin.describeCluster().nodes().get()) {
+            var resource = new ConfigResource(ConfigResource.Type.BROKER, node.idString());
+            shown.add("" + (admin.describeConfigs(List.of(resource)).all().get().get(resource).get("num.partitions") != null));
+            if (node.id() >= 3000) {
+                admin.describeLogDirs(List.of(node.id())).allDescriptions().get().get(node.id()).values().forEach(folder ->
+                    folder.replicaInfos().keySet().forEach(it -> put(it, "replica on a controller", node.id())));
+            }
+        }
+        answers.put("cluster: every node shows its settings", shown.toString());
+    }
+
     /** A group without offsets is left out, because any restart of its coordinator may forget it. */
     private void groups() throws Exception {
+        Set<String> listed = new HashSet<>();
         for (var group : admin.listConsumerGroups().all().get()) {
+            if (!listed.add(group.groupId())) {
+                answers.put("cluster: group listed twice", group.groupId());
+            }
             admin.listConsumerGroupOffsets(group.groupId()).partitionsToOffsetAndMetadata().get().forEach((partition, it) ->
                 put(partition, "offset of group " + group.groupId(), it.offset()));
         }

@@ -9,6 +9,8 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::{Encodable, HeaderVersion, Message};
 use tokio::io::{AsyncRead, AsyncWrite};
 
+use super::own_settings::is_only_about;
+use super::scope::RequestScope;
 use super::{RelayTargets, assumed_versions, is_controller_api, leave_to_brokers, merge_api_versions};
 use crate::convert::text;
 use crate::wire::connection::RequestExchange;
@@ -39,6 +41,9 @@ pub(in crate::wire) async fn serve_without_relaying<S: AsyncRead + AsyncWrite + 
                 };
                 exchange.answer(&pending.response_context, &Response::ApiVersions(merge_api_versions(theirs))).await?;
             }
+            Request::DescribeConfigs(request) if is_only_about(request, neighbours.own_id()) => {
+                exchange.serve(&mut caller, pending).await?;
+            }
             request if is_controller_api(request.key()) => {
                 leave_to_brokers(request, &caller.principal, neighbours)?;
                 exchange.serve(&mut caller, pending).await?;
@@ -49,6 +54,12 @@ pub(in crate::wire) async fn serve_without_relaying<S: AsyncRead + AsyncWrite + 
     Ok(())
 }
 
+/// Whether `frame` asks for nothing but this node's settings. A client whose requests are not relayed gets the controller's own.
+pub(super) fn asks_for_own_settings(frame: &Bytes, neighbours: &dyn RelayTargets) -> bool {
+    RequestScope::of_frame(frame) == RequestScope::Settings
+        && matches!(Request::read(frame.clone()), Ok((_, Request::DescribeConfigs(it))) if is_only_about(&it, neighbours.own_id()))
+}
+
 /// The response to a request for a broker, if it is one that needs neither a right nor a broker.
 pub(super) async fn answer_without_broker(frame: &Bytes, neighbours: &dyn RelayTargets) -> Option<BytesMut> {
     match super::listing::read_request_for_brokers(frame) {
@@ -57,9 +68,9 @@ pub(super) async fn answer_without_broker(frame: &Bytes, neighbours: &dyn RelayT
     }
 }
 
-/// The response, if `frame` asks for a list that tools collect from every broker: they would wait for this one until
-/// they give up. A controller has no groups, transactions or replicas.
-fn empty_list(frame: &[u8]) -> Option<BytesMut> {
+/// The response, if `frame` asks for a list that tools collect from every node. A controller has no groups, transactions
+/// or replicas.
+pub(super) fn empty_list(frame: &[u8]) -> Option<BytesMut> {
     fn empty<R: Encodable + HeaderVersion + Message>(
         list: &R,
         version: i16,
@@ -73,7 +84,8 @@ fn empty_list(frame: &[u8]) -> Option<BytesMut> {
         }
         list.encode(&mut answer, version).ok().map(|()| answer)
     }
-    let (key, rest) = frame.split_first_chunk()?;
+    let (key, rest) =
+        frame.split_first_chunk().filter(|_| RequestScope::of_frame(frame) == RequestScope::NodeInventory)?;
     let (version, rest) = rest.split_first_chunk()?;
     let (version, correlation_id) = (i16::from_be_bytes(*version), rest.get(..4)?);
     match ApiKey::try_from(i16::from_be_bytes(*key)).ok()? {

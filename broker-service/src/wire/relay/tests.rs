@@ -5,8 +5,8 @@ use bytes::BytesMut;
 use kafka_protocol::messages::api_versions_response::ApiVersion;
 use kafka_protocol::messages::{
     AlterPartitionRequest, AlterPartitionResponse, ApiVersionsRequest, CreateTopicsRequest, CreateTopicsResponse,
-    FindCoordinatorRequest, RequestHeader, SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest,
-    SaslHandshakeResponse,
+    FindCoordinatorRequest, ProduceRequest, RequestHeader, SaslAuthenticateRequest, SaslAuthenticateResponse,
+    SaslHandshakeRequest, SaslHandshakeResponse,
 };
 use kafka_protocol::protocol::{Decodable as _, Encodable, HeaderVersion};
 use parking_lot::Mutex;
@@ -56,6 +56,10 @@ impl One {
 
 #[async_trait]
 impl RelayTargets for One {
+    fn own_id(&self) -> NodeId {
+        NodeId(3000)
+    }
+
     async fn connect(&self) -> Result<UpstreamConnection, ConnectionError> {
         let stream = TcpStream::connect(("127.0.0.1", self.port))
             .await
@@ -470,5 +474,48 @@ async fn a_session_whose_end_the_broker_has_not_named_lasts_as_long_as_the_broke
         assert_eq!(controller.0.lock().len(), 1, "{case}");
         *has_ended.lock() = true;
         assert_eq!(client.ask(&CreateTopicsRequest::default(), 5).await.is_some(), outlasts_broker, "{case}");
+    }
+}
+
+#[tokio::test]
+async fn no_request_about_this_node_reaches_a_broker() {
+    use kafka_protocol::messages::{
+        AlterReplicaLogDirsRequest, DescribeLogDirsRequest, ListGroupsRequest, ListGroupsResponse,
+        ListTransactionsRequest,
+    };
+    let (mut client, _, relaying) = Client::of(One::at(broker(|_| Some(Vec::new())).await), false);
+    let groups = client.ask(&ListGroupsRequest::default(), 2).await.unwrap();
+    assert_eq!(ListGroupsResponse::decode(&mut Bytes::from(groups), 2).unwrap(), ListGroupsResponse::default());
+    assert!(client.ask(&ListTransactionsRequest::default(), 0).await.is_some());
+    assert!(client.ask(&DescribeLogDirsRequest::default(), 2).await.is_some());
+    assert_eq!(client.ask(&AlterReplicaLogDirsRequest::default(), 1).await, None);
+    assert!(relaying.await.unwrap().unwrap_err().to_string().contains("has no replicas"));
+}
+
+#[test]
+fn a_login_without_a_header_is_not_taken_for_a_request() {
+    assert_eq!(RequestScope::of_frame(b"\0B\0\0"), RequestScope::NodeInventory);
+    assert_eq!(RequestScope::of_frame(b"\0Bob\0password"), RequestScope::Cluster);
+}
+
+#[tokio::test]
+async fn the_controllers_settings_are_a_brokers_under_the_id_that_was_asked_for() {
+    use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
+    use kafka_protocol::messages::describe_configs_response::{DescribeConfigsResourceResult, DescribeConfigsResult};
+    use kafka_protocol::messages::{DescribeConfigsRequest, DescribeConfigsResponse};
+    let response = |id: &str| {
+        let config =
+            |name, value| DescribeConfigsResourceResult::default().with_name(text(name)).with_value(Some(text(value)));
+        let result = DescribeConfigsResult::default().with_resource_type(4).with_resource_name(text(id));
+        let configs = vec![config("broker.id", id), config("num.partitions", "1")];
+        DescribeConfigsResponse::default().with_results(vec![result.with_configs(configs)])
+    };
+    let mut body = BytesMut::new();
+    response("1").encode(&mut body, 1).unwrap();
+    let (mut client, _, _relaying) = Client::of(One::at(broker(move |_| Some(body.to_vec())).await), false);
+    for id in ["3000", "1"] {
+        let resource = DescribeConfigsResource::default().with_resource_type(4).with_resource_name(text(id));
+        let answer = client.ask(&DescribeConfigsRequest::default().with_resources(vec![resource]), 1).await.unwrap();
+        assert_eq!(DescribeConfigsResponse::decode(&mut Bytes::from(answer), 1).unwrap(), response(id));
     }
 }
