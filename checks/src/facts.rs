@@ -22,7 +22,7 @@ use metadata_core::metadata_version::MetadataVersion;
 use store_zk::access_lists::AccessLists;
 use store_zk::import::{ImportProblem, ImportWarning};
 
-use crate::{Code, FindingSubject};
+use crate::{AcceptedFindings, FindingSubject};
 
 /// Everything that is known of a cluster and its controllers.
 #[derive(Debug, Clone, Default)]
@@ -41,8 +41,8 @@ pub struct ClusterFacts {
     pub log_directories: LogDirectoryFacts,
     /// The machines of brokers and controllers; none without `zk2kraft.toml`.
     pub machines: Vec<MachineFacts>,
-    /// The findings that the operator has accepted by name. Only those in [`Code::ACCEPTABLE`] count.
-    pub accepted: BTreeSet<Code>,
+    /// The findings that the operator has accepted.
+    pub accepted: AcceptedFindings,
 }
 
 /// Something that a step must read before a rule can pass.
@@ -230,6 +230,8 @@ pub struct ZooKeeperFacts {
     /// The topics that the brokers' controller has been deleting for longer than that takes; only looked for before a
     /// takeover.
     pub stuck_deletions: BTreeSet<String>,
+    /// The brokers on which such a topic has replicas, as far as that was read.
+    pub replicas_of_deletions: BTreeMap<String, BTreeSet<NodeId>>,
     /// Znodes that are not Kafka's, which means that other programs use this ZooKeeper.
     pub foreign_znodes: Vec<String>,
     /// The names of the znodes beside the cluster's chroot. They may belong to other clusters.
@@ -394,10 +396,30 @@ pub struct LogDirectoryFacts {
     pub unprepared: Vec<(String, String)>,
     /// The paths of replicas that lack `partition.metadata`.
     pub without_topic_id: Vec<String>,
-    /// The paths of replicas that the metadata does not have.
-    pub strays: Vec<String>,
+    /// The replicas that the metadata does not have, each with its broker and its path.
+    pub strays: Vec<(NodeId, String)>,
     /// Their topics, if the metadata has nothing of them at all.
     pub lost_topics: BTreeSet<String>,
+}
+
+impl LogDirectoryFacts {
+    /// Whether the directories and the metadata disagree.
+    pub fn has_differences(&self) -> bool {
+        !(self.problems.is_empty() && self.without_topic_id.is_empty() && self.strays.is_empty())
+    }
+
+    /// Keeps only the differences that a `second` reading of both sides has too. The two sides are read at different times, so a topic
+    /// that comes or goes in between looks like a difference.
+    pub fn keep_confirmed(&mut self, second: &Self) {
+        fn keep_common<T: Ord>(first: &mut Vec<T>, second: &[T]) {
+            let second = BTreeSet::from_iter(second);
+            first.retain(|it| second.contains(it));
+        }
+        keep_common(&mut self.problems, &second.problems);
+        keep_common(&mut self.without_topic_id, &second.without_topic_id);
+        keep_common(&mut self.strays, &second.strays);
+        self.lost_topics = &self.lost_topics & &second.lost_topics;
+    }
 }
 
 /// What the machine of a broker or a controller shows. A value is `None` only if one of the faults explains why.

@@ -18,17 +18,21 @@
 
 mod facts;
 mod finding;
+mod remedies;
 mod rules;
 mod spare_replicas;
+mod throttles;
 
 pub use self::facts::{ControllerFacts, MigrationProcedure, MissingFact};
+pub use self::finding::{Acceptance, AcceptedFindings, InvalidAcceptance};
 #[doc(hidden)]
 pub use self::{
     facts::{
         BrokerFacts, BrokerFile, BrokerMode, ClusterFacts, ControllerRoleHolder, FactSource, LogDirectoryFacts,
         MachineFacts, MachineFault, MarkerState, MigrationTraces, RequestCount, RequestCounts, ZooKeeperFacts,
     },
-    finding::{Code, Finding, FindingGroup, FindingSubject, Severity, group_findings, summarize_subjects},
+    finding::{Code, Finding, FindingGroup, FindingSubject, RemedyFile, Severity, group_findings, summarize_subjects},
     rules::{CheckStage, HOW_TO_RESTORE, OLDEST_VERSIONS, check, check_all, check_part},
     spare_replicas::{MinInSync, without_spare_replica},
+    throttles::list_throttled_topics,
 };

@@ -82,26 +82,24 @@ pub fn read(files: &[PathBuf]) -> Result<Vec<AuditEntry>, Failure> {
 /// A request in words, without any value that could be a secret; `None` if it is not recorded.
 fn describe_request(request: &ControlRequest) -> Option<String> {
     let flag = |is_set: bool, name: &str| if is_set { format!(", {name}") } else { String::new() };
+    let accepting =
+        |accepted: &checks::AcceptedFindings| String::from_iter(accepted.iter().map(|it| format!(", accepting {it}")));
     Some(match request {
         ControlRequest::Go { order } => {
             let without: String = order.without.iter().map(|id| format!(", without broker {id}")).collect();
             format!("take over{}{without}", flag(order.trial_seconds.is_some(), "on trial"))
         }
         ControlRequest::AllowRestart { question, .. } => format!(
-            "restart{}{}{}{}",
+            "restart{}{}",
             flag(question.direction == RollDirection::Back, "back to ZooKeeper mode"),
-            flag(question.despite_partitions, "despite partitions"),
-            flag(question.despite_listeners, "despite listeners"),
-            flag(question.despite_loss, "despite loss")
+            accepting(&question.accepted)
         ),
-        ControlRequest::Finalize { despite_brokers } => {
-            format!("finalize{}", flag(*despite_brokers, "despite brokers"))
-        }
+        ControlRequest::Finalize { accepted } => format!("finalize{}", accepting(accepted)),
         ControlRequest::Rollback { dry_run: false, despite_brokers, .. } => {
             format!("rollback{}", flag(*despite_brokers, "despite brokers"))
         }
-        ControlRequest::HandOver { dry_run: false, release, despite_brokers } => {
-            format!("hand over to Kafka {release}{}", flag(*despite_brokers, "despite brokers"))
+        ControlRequest::HandOver { dry_run: false, release, accepted } => {
+            format!("hand over to Kafka {release}{}", accepting(accepted))
         }
         ControlRequest::SetDirection { direction: RollDirection::Back } => "begin to go back".to_owned(),
         ControlRequest::SetDirection { direction: RollDirection::Forward } => "call off the rollback".to_owned(),
@@ -198,13 +196,13 @@ mod on_files {
         let files = [audit_log_path(dir.path())];
         fs::write(&files[0], r#"{"at_ms":17,"oper"#).unwrap();
         let results = || read(&files).unwrap().into_iter().map(|it| (it.command, it.result)).collect::<Vec<_>>();
-        let command = || "finalize, despite brokers".to_owned();
+        let command = || "finalize, accepting BROKER_NOT_ASKED:1".to_owned();
         let work = async {
             assert_eq!(results(), [(command(), None)]);
             Err::<(), _>(Failure::blocked("not yet"))
         };
         AuditLog::of(dir.path())
-            .record_around(None, &ControlRequest::Finalize { despite_brokers: true }, work)
+            .record_around(None, &ControlRequest::Finalize { accepted: "BROKER_NOT_ASKED:1".parse().unwrap() }, work)
             .await
             .unwrap_err();
         assert_eq!(results(), [(command(), Some("not yet".to_owned()))]);

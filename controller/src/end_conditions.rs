@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use checks::AcceptedFindings;
 use metadata_core::image::MetadataImage;
 use migration::finalization::{FinalizationCheck, FinalizeOptions};
 use parking_lot::Mutex;
@@ -11,7 +12,7 @@ use store_zk::ZkStore;
 
 use crate::failure::NextStep;
 use crate::roll::{LedgerKeeper, RestartTracker};
-use crate::settings::{SettingsCheck, describe_findings};
+use crate::settings::{SettingsCheck, describe_findings, is_skipped};
 
 /// The controllers have the brokers' settings, every restarted broker has shown that it still has its messages, and no setting that a
 /// broker wrote would be lost or keep a broker from starting. No rollback has begun, and no restart is under way.
@@ -21,6 +22,9 @@ pub(crate) struct EndConditions {
     ledger: Arc<LedgerKeeper>,
     brokers: Option<(Arc<SettingsCheck>, Arc<RestartTracker>)>,
     remedies: Mutex<Vec<NextStep>>,
+    /// What the operator who is finalizing accepts. It is kept here because `migration` knows only one switch for all brokers.
+    accepted: Mutex<AcceptedFindings>,
+    turn: tokio::sync::Mutex<()>,
 }
 
 impl EndConditions {
@@ -31,7 +35,35 @@ impl EndConditions {
         ledger: Arc<LedgerKeeper>,
         brokers: Option<(Arc<SettingsCheck>, Arc<RestartTracker>)>,
     ) -> Self {
-        Self { log, store, ledger, brokers, remedies: Mutex::default() }
+        Self {
+            log,
+            store,
+            ledger,
+            brokers,
+            remedies: Mutex::default(),
+            accepted: Mutex::default(),
+            turn: Default::default(),
+        }
+    }
+
+    /// Applies these acceptances to one finalization, and to no other.
+    pub(crate) async fn accept_during<T>(
+        &self,
+        accepted: &AcceptedFindings,
+        finalization: impl Future<Output = T>,
+    ) -> T {
+        /// A dry run is dropped when its client leaves.
+        struct AcceptanceScope<'a>(&'a Mutex<AcceptedFindings>);
+        impl Drop for AcceptanceScope<'_> {
+            fn drop(&mut self) {
+                *self.0.lock() = AcceptedFindings::default();
+            }
+        }
+        let (_turn, scope) = (self.turn.lock().await, AcceptanceScope(&self.accepted));
+        scope.0.lock().clone_from(accepted);
+        let outcome = finalization.await;
+        drop(scope);
+        outcome
     }
 
     /// The remedies for the most recent objections. They are kept here because `migration` knows objections only as texts.
@@ -44,9 +76,10 @@ impl EndConditions {
         let Some((settings, restarts)) = &self.brokers else {
             return (unserved_brokers_objection(&image).filter(|_| !despite_brokers).into_iter().collect(), Vec::new());
         };
-        let mut objections = settings.find_blockers(&*self.log, despite_brokers).await;
-        let mut remedies = Vec::from_iter(settings.suggest_skipping_brokers(&image).filter(|_| !despite_brokers));
-        if let Err(loss) = restarts.compare_end_offsets(&image).await.check(despite_brokers) {
+        let accepted = self.accepted.lock().clone();
+        let mut objections = settings.find_blockers(&*self.log, &accepted).await;
+        let mut remedies = Vec::from_iter(settings.suggest_skipping_brokers(&image, &accepted));
+        if let Err(loss) = restarts.compare_end_offsets(&image).await.check(|id| is_skipped(id, &accepted)) {
             objections.push(loss.to_string());
             remedies.extend_from_slice(loss.remedies());
         }

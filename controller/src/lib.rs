@@ -44,6 +44,7 @@ mod rollback;
 mod settings;
 mod startup;
 mod takeover;
+mod verdict;
 mod zookeeper_store;
 
 pub use self::compare::ComparisonDetail;
@@ -70,6 +71,10 @@ pub use self::rollback::report::{RollbackReport, RollbackStep};
 pub use self::rollback::{RollbackOrder, ShutdownReason};
 pub use self::startup::inspection::{ClusterSummary, inspect_cluster};
 pub use self::takeover::GoOrder;
+pub use self::verdict::{ClientFault, ClientVerdict};
+#[doc(hidden)]
+pub use checks::Code;
+pub use checks::{Acceptance, AcceptedFindings};
 // What the program needs beyond that.
 #[doc(hidden)]
 pub use self::{

@@ -15,8 +15,8 @@ use broker_service::channel::{
     pause_after_refusals,
 };
 use checks::{
-    BrokerMode, CheckStage, ClusterFacts, Code, ControllerFacts, FactSource, Finding, Severity, check, check_part,
-    group_findings,
+    AcceptedFindings, BrokerMode, CheckStage, ClusterFacts, Code, ControllerFacts, FactSource, Finding, Severity,
+    check, check_part, group_findings,
 };
 use futures::future::join_all;
 use kafka_config::cluster_settings::ClusterSettings;
@@ -116,12 +116,12 @@ impl SettingsCheck {
     }
 
     /// Asks every running broker, and returns what keeps a migration from ending: settings that differ between them and
-    /// the controllers, or that could not be compared. With `despite_brokers` no broker needs to answer.
-    pub(crate) async fn find_blockers(&self, log: &dyn QuorumLog, despite_brokers: bool) -> Vec<String> {
+    /// the controllers, or that could not be compared.
+    pub(crate) async fn find_blockers(&self, log: &dyn QuorumLog, accepted: &AcceptedFindings) -> Vec<String> {
         let image = log.image();
         let mut found = self.compare(&image, true).await;
         found.extend(report_if_all_are_down(&image));
-        found.retain(|it| it.severity == Severity::Blocker || (it.code == Code::BrokerNotAsked && !despite_brokers));
+        found.retain(|it| it.severity == Severity::Blocker || is_awaited(it, accepted));
         let mut blockers = [describe_findings(&found), list_controller_differences(log)].concat();
         if found.iter().any(|it| it.code != Code::BrokerNotAsked) {
             blockers.push("after a change of their file, restart the controllers one by one".to_owned());
@@ -183,11 +183,17 @@ impl SettingsCheck {
     }
 
     /// The advice to go on without brokers that could not be asked, if there were any.
-    pub(crate) fn suggest_skipping_brokers(&self, image: &MetadataImage) -> Option<NextStep> {
-        let is_silent = self.last_comparison.lock().differences.iter().any(|it| it.code == Code::BrokerNotAsked);
-        (is_silent || !report_if_all_are_down(image).is_empty()).then(|| {
+    pub(crate) fn suggest_skipping_brokers(
+        &self,
+        image: &MetadataImage,
+        accepted: &AcceptedFindings,
+    ) -> Option<NextStep> {
+        let found = [self.last_comparison.lock().differences.clone(), report_if_all_are_down(image)].concat();
+        let silent =
+            Vec::from_iter(found.iter().filter(|it| is_awaited(it, accepted)).map(|it| it.subject.name_thing()));
+        (!silent.is_empty()).then(|| {
             NextStep::by(
-                OperatorAction::SkipBrokers,
+                OperatorAction::accept_for(Code::BrokerNotAsked, silent),
                 "if brokers can't be made to answer, go on without their settings",
             )
         })
@@ -262,6 +268,15 @@ fn report_if_all_are_down(image: &MetadataImage) -> Vec<Finding> {
     let down = image.cluster().brokers().filter(|_| !is_any_running);
     let cause = "no broker is running, so the controllers' settings can't be compared with theirs";
     down.map(|(id, _)| Finding::new(Code::BrokerNotAsked, id, cause, "start one")).collect()
+}
+
+/// Whether the migration may end although this broker does not answer.
+pub(crate) fn is_skipped(broker: impl std::fmt::Display, accepted: &AcceptedFindings) -> bool {
+    accepted.covers(Code::BrokerNotAsked, broker) || accepted.covers_all(Code::BrokerLeftBehind)
+}
+
+fn is_awaited(finding: &Finding, accepted: &AcceptedFindings) -> bool {
+    finding.code == Code::BrokerNotAsked && !is_skipped(finding.subject.name_thing(), accepted)
 }
 
 fn find_mode(broker: &BrokerRegistration) -> BrokerMode {

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use controller::failure::Failure;
 use controller::roll::RollQuestion;
+use controller::{AcceptedFindings, Code};
 use futures::FutureExt as _;
 use futures::stream::{self, StreamExt as _};
 use metadata_core::id::NodeId;
@@ -14,6 +15,7 @@ use crate::port::timed::{BULK_WORK, TimedPort};
 use crate::port::{
     ActiveController, BrokerServers, CheckVerdict, ClusterInspector, ControllerServers, OperatorConsole,
 };
+use crate::verdict::ShownVerdicts;
 use crate::waits::WaitTracker;
 
 /// How many machines are asked at the same time. Each takes up to four of the 1,024 files that a process may usually
@@ -44,10 +46,6 @@ pub struct RolloutOptions {
     pub restarts: RollQuestion,
     /// How long a broker may take until it is back and everything is in sync.
     pub within: Duration,
-    /// Whether to go on if brokers were started with other settings than their files have.
-    pub despite_differences: bool,
-    /// Forwards, whether running brokers need not answer. Backwards, whether brokers may be left behind.
-    pub despite_brokers: bool,
     /// For a trial of the takeover: how many seconds the controllers stay in charge.
     pub trial_seconds: Option<u64>,
     /// The controllers whose log the operator has declared lost.
@@ -65,8 +63,6 @@ impl Default for RolloutOptions {
             is_confirmed: false,
             restarts: RollQuestion::default(),
             within: Duration::from_secs(1800),
-            despite_differences: false,
-            despite_brokers: false,
             trial_seconds: None,
             lost_logs: Vec::new(),
             cancels_rollback: false,
@@ -103,6 +99,7 @@ pub struct Rollout<'a> {
     /// minutes.
     passed_check: RefCell<Option<CheckVerdict>>,
     restarted: RefCell<Vec<i32>>,
+    pub(crate) verdicts: RefCell<ShownVerdicts>,
 }
 
 impl<'a> Rollout<'a> {
@@ -119,12 +116,22 @@ impl<'a> Rollout<'a> {
             console,
             passed_check: RefCell::default(),
             restarted: RefCell::default(),
+            verdicts: RefCell::default(),
         }
     }
 
     /// The brokers that this run has restarted, in that order.
     pub fn list_restarted(&self) -> Vec<i32> {
         self.restarted.borrow().clone()
+    }
+
+    pub(crate) fn accepted(&self) -> &AcceptedFindings {
+        &self.options.restarts.accepted
+    }
+
+    /// Whether a rollback may go on without this broker.
+    pub(crate) fn may_leave_behind(&self, id: i32) -> bool {
+        self.accepted().covers(Code::BrokerLeftBehind, id)
     }
 
     pub(crate) fn note_restart(&self, id: i32) {

@@ -18,9 +18,10 @@ mod rollback;
 mod screen;
 mod stages;
 mod survey;
+mod verdict;
 mod waits;
 pub mod wording;
 
 pub use self::context::{MigrationRoute, PARALLEL_MACHINES_MAX, Rollout, RolloutOptions, RolloutPorts};
-pub use self::stages::StageName;
+pub use self::stages::{StageName, give_role_back_as_accepted};
 pub use self::survey::{ClusterSurvey, ControllerSurvey};

@@ -10,7 +10,7 @@ use crate::port::DataDirState;
 use crate::port::timed::WORK;
 use crate::stages::list_stages;
 use crate::waits::{POLL_INTERVAL, WaitTracker};
-use crate::wording::{LEAVE_BEHIND, advise_on_absent_broker, refuse_all};
+use crate::wording::{advise_on_absent_broker, advise_on_leaving_behind, refuse_all};
 use crate::{ClusterSurvey, ControllerSurvey, Rollout};
 
 /// Until the controllers run, it is not known what their logs have. ZooKeeper may have been restored from a backup.
@@ -166,7 +166,7 @@ impl Rollout<'_> {
         let (mut left, mut warnings) = (Vec::new(), Vec::new());
         for (id, state) in &survey.brokers {
             match state {
-                Err(_) if self.options.despite_brokers || is_registered(id) && !self.route.uses_migration_mode => {
+                Err(_) if self.may_leave_behind(*id) || is_registered(id) && !self.route.uses_migration_mode => {
                     warnings.push(format!("broker {id} was not seen: run `zk2kraft rollback` again when its machine is back"))
                 }
                 Err(failure) => left.push(
@@ -174,9 +174,9 @@ impl Rollout<'_> {
                         .clone()
                         .while_doing(format!("broker {id} can't be seen"))
                         .next(advise_on_absent_broker(*id))
-                        .next(LEAVE_BEHIND),
+                        .next(advise_on_leaving_behind([id])),
                 ),
-                Ok(state) if state.has_traces() && self.options.despite_brokers && !is_registered(id) => {
+                Ok(state) if state.has_traces() && self.may_leave_behind(*id) && !is_registered(id) => {
                     warnings.push(format!("broker {id} was left behind: run `zk2kraft rollback` again when it is repaired"))
                 }
                 Ok(state) if state.has_traces() => left.push(again(format!("broker {id} is not as it was"))),

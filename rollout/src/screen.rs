@@ -14,6 +14,9 @@ use crate::{ClusterSurvey, Rollout, StageName};
 /// Where the lines below a stage begin.
 const INDENT: &str = "        ";
 
+/// How many of the clients' faults the screen has. The refusal that follows it has more.
+const FAULTS_MAX: usize = 3;
+
 impl Rollout<'_> {
     /// The lines of the screen.
     pub fn describe(&self, survey: &ClusterSurvey) -> Vec<String> {
@@ -70,6 +73,8 @@ fn render_screen(
         if let Some(roll) = survey.roll().filter(|_| stage.name() == StageName::Brokers) {
             lines.extend(roll.permitted.iter().map(|(id, holder)| format!("{INDENT}{holder} restarts broker {id}")));
             lines.extend(roll.waiting_for.iter().map(|reason| format!("{INDENT}{reason}")));
+            let faults = roll.clients.faults.iter().filter(|_| direction == RollDirection::Forward);
+            lines.extend(faults.take(FAULTS_MAX).map(|fault| format!("{INDENT}NOT AS BEFORE: {}", fault.cause)));
         }
     }
     lines.extend(list_warnings(survey).iter().flat_map(|it| labelled_lines("WARNING: ", it)));

@@ -1,19 +1,29 @@
 //! Texts that the stages share with the single steps. Pure.
 
+use std::fmt::Display;
 use std::time::Duration;
 
 use controller::failure::Failure;
-use controller::{BrokerModes, FinalizeChecks, GoReport};
+use controller::{Acceptance, BrokerModes, Code, FinalizeChecks, GoReport};
 
 use crate::broker_file::find_ignored_edits;
 use crate::port::BrokerState;
 
 /// What admin clients notice half-way. The figures are from docs/guides/kafka-4.md.
-pub const ADMIN_CLIENTS: &str = "Until the last broker is restarted, librdkafka and sarama may fail with NOT_CONTROLLER to create or delete topics, \
-                                        or to add partitions: in our tests that hit up to 3 of 100 changes, or 21 if each came from a new client. It is worse at a listener for mTLS. See docs/guides/kafka-4.md.";
+pub const ADMIN_CLIENTS: &str = "Until the last broker is restarted, an admin client may fail with NOT_CONTROLLER to create or delete topics, or to add \
+                                 partitions. Kafka's Java client never did in our tests; expect it of any other library. With kafkajs it hit almost half \
+                                 of such changes. It is worse at a listener for mTLS. Migration mode has no such failures, and takes a second restart: \
+                                 see docs/guides/kafka-4.md.";
 
-/// The way back past a broker that can't be returned.
-pub(crate) const LEAVE_BEHIND: &str = "or leave it behind, with --despite-brokers";
+/// The flag that accepts a finding for each of these things.
+pub fn format_accept_flag(code: Code, things: impl IntoIterator<Item: Display>) -> String {
+    Acceptance::format_flag(&Vec::from_iter(things.into_iter().map(|it| Acceptance::new(code, it))))
+}
+
+/// The way back past brokers that can't be returned.
+pub(crate) fn advise_on_leaving_behind(ids: impl IntoIterator<Item: Display>) -> String {
+    format!("or leave it behind, with {}", format_accept_flag(Code::BrokerLeftBehind, ids))
+}
 
 /// A duration with its two largest units, rounded down: `45 s`, `2 min 30 s`, `2 h 5 min`.
 pub fn format_duration(duration: Duration) -> String {
@@ -84,7 +94,7 @@ pub fn describe_finalization(checked: &FinalizeChecks) -> Vec<String> {
 /// The refusal of a restart during which some partitions could not be written.
 pub fn too_few_replicas(what: &str, reasons: impl IntoIterator<Item = String>) -> Failure {
     Failure::blocked(what).whys(reasons).next(
-        "add a replica with kafka-reassign-partitions, lower min.insync.replicas, or go on with --despite-partitions",
+        "add a replica with kafka-reassign-partitions, lower min.insync.replicas, or accept the pause, with `--accept TOO_FEW_REPLICAS:TOPIC`",
     )
 }
 
@@ -121,7 +131,7 @@ pub(crate) fn advise_on_replaced_file(
 pub(crate) fn find_objection(id: i32, state: &BrokerState) -> Option<Failure> {
     let lack = (!state.losses.is_empty()).then(|| {
         Failure::blocked(format!("in KRaft mode broker {id} lacks {}", state.losses.join(", ")))
-            .next("correct that in its service or its kafka-env.sh, and restart it; or if that is meant, add LAUNCH_DIFFERS to `accept` in zk2kraft.toml")
+            .next(format!("correct that in its service or its kafka-env.sh, and restart it; or if that is meant, add \"LAUNCH_DIFFERS:{id}\" to `accept` in zk2kraft.toml"))
     });
     // Without our copies it is not known which file was edited, so that is only a warning on the screen.
     state.service_fault.clone().or_else(|| find_ignored_edits(state).filter(|_| state.kraft_file.is_some())).or(lack)

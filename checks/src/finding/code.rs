@@ -183,7 +183,7 @@ codes! {
     OldClients = "OLD_CLIENTS", Blocker,
         "within the last day clients have sent requests in versions that Kafka 4 refuses, so they would fail at each restarted broker; see docs/guides/kafka-4.md";
     ClientsUnknown = "CLIENTS_UNKNOWN", Blocker,
-        "a broker's counts of requests can't be read, so it may have clients that Kafka 4 refuses. You may accept that by name; see docs/guides/kafka-4.md";
+        "a broker's counts of requests can't be read, so it may have clients that Kafka 4 refuses; see docs/guides/kafka-4.md";
     TopicNameReserved = "TOPIC_NAME_RESERVED", Blocker,
         "a topic is called `__cluster_metadata`, as KRaft's own log is. Don't move or delete its directories: they have your messages";
     ClassMissing = "CLASS_MISSING", Blocker,
@@ -199,11 +199,38 @@ codes! {
     PortClosed = "PORT_CLOSED", Blocker,
         "a broker's machine can't connect to a controller's, or that can't connect to another, to a broker, or to any server of ZooKeeper";
     LaunchUncertain = "LAUNCH_UNCERTAIN", Blocker,
-        "a command of a broker's service seems to need ZooKeeper, or to write the old file; or configuration management may take out lines that the broker needs. It can be accepted by name";
+        "a command of a broker's service seems to need ZooKeeper, or to write the old file; or configuration management may take out lines that the broker needs";
     LaunchDiffers = "LAUNCH_DIFFERS", Blocker,
-        "with the new release a broker lacks heap, an agent, a port or a log file that it had. It can be accepted by name";
+        "with the new release a broker lacks heap, an agent, a port or a log file that it had";
     OldLaunchFails = "OLD_LAUNCH_FAILS", Blocker,
-        "only for `rollback`: a broker's old release, Java or service no longer starts. It can be accepted by name";
+        "only for `rollback`: a broker's old release, Java or service no longer starts";
+    TooFewReplicas = "TOO_FEW_REPLICAS", Blocker,
+        "a topic has a single replica, or `min.insync.replicas` requires all of them. While one of its brokers restarts, writes with `acks=all` fail, \
+         and readers stop";
+    FileChanged = "FILE_CHANGED", Blocker,
+        "a broker runs with other settings than its file has, so its restart would change more than the release";
+    DynamicProtocolMap = "DYNAMIC_PROTOCOL_MAP", Blocker,
+        "a broker's dynamic `listener.security.protocol.map` lacks the controllers' listener, so it would ignore all \
+         its dynamic configs in KRaft mode";
+    MessagesLost = "MESSAGES_LOST", Blocker,
+        "after a restart: a broker has lost messages of which it had the only in-sync replica, or may have";
+    ListenerChanged = "LISTENER_CHANGED", Blocker,
+        "after a restart: a broker's listener no longer answers as before";
+    TransactionHangs = "TRANSACTION_HANGS", Blocker,
+        "after a restart: a transaction in this topic does not end, so `read_committed` consumers get nothing after it";
+    WritesStopped = "WRITES_STOPPED", Blocker,
+        "after a restart: a topic that was written steadily no longer is";
+    CommitsStopped = "COMMITS_STOPPED", Blocker,
+        "after a restart: a group that committed steadily no longer does, although it has new messages";
+    CoordinatorLoading = "COORDINATOR_LOADING", Blocker,
+        "after a restart: a broker has not loaded its groups or transactions within ten minutes";
+    ErrorFrequent = "ERROR_FREQUENT", Blocker,
+        "after a restart: a broker keeps answering a request with an error, ten times as often as before";
+    ReplicaOutOfSync = "REPLICA_OUT_OF_SYNC", Blocker,
+        "only for `rollback`: a broker's replicas are not in sync, so some partitions may pause while another broker restarts";
+    BrokerLeftBehind = "BROKER_LEFT_BEHIND", Blocker,
+        "for `rollback`: a broker can't be returned, may have been restarted unnoticed, or may still have replicas of deleted topics. With `*`, \
+         `step finalize` leaves behind all brokers on ZooKeeper, which is meant for rehearsals";
     NotGathered = "NOT_GATHERED", Blocker,
         "a step has not read something that its rules need, so they can't pass";
     QuotaLapses = "QUOTA_LAPSES", Warning,
@@ -223,13 +250,10 @@ codes! {
         "no broker can be restarted before all replicas are in sync";
     ReassignmentUnderWay = "REASSIGNMENT_UNDER_WAY", Warning,
         "no broker can be restarted before the reassignment is complete";
-    TooFewReplicas = "TOO_FEW_REPLICAS", Warning,
-        "clients can't write to these topics while one of their brokers restarts: they have a single replica, or \
-         `min.insync.replicas` requires all of them. `migrate` refuses to restart such a broker, so add replicas weeks \
-         before";
-    DynamicProtocolMap = "DYNAMIC_PROTOCOL_MAP", Warning,
-        "a broker's dynamic `listener.security.protocol.map` lacks the controllers' listener, so it would ignore all \
-         its dynamic configs in KRaft mode. It is not restarted until you have added that listener";
+    ThrottleLeft = "THROTTLE_LEFT", Warning,
+        "a replication throttle is left from a reassignment. It does no harm while replicas are in sync, but a restarted broker may never catch up";
+    ConfigRenamed = "CONFIG_RENAMED", Warning,
+        "Kafka 4 ignores a config of a topic or broker, and has others in its place. They are set at the hand-over, so restarted brokers don't apply it until then";
     OldClientsEarlier = "OLD_CLIENTS_EARLIER", Warning,
         "clients have sent requests that Kafka 4 refuses, but not within the last day";
     ZookeeperTool = "ZOOKEEPER_TOOL", Warning,
@@ -260,8 +284,6 @@ codes! {
          use `--broker-client-config`";
     LaunchChanges = "LAUNCH_CHANGES", Warning,
         "something about how a broker is started will change, and is not known to be harmless";
-    FileChanged = "FILE_CHANGED", Warning,
-        "a broker runs with other settings than its file has. It is not restarted without `--despite-differences`";
     ClockSkew = "CLOCK_SKEW", Warning,
         "a machine's clock is off by more than a minute, so certificates and Kerberos tickets may be refused there";
     NotChecked = "NOT_CHECKED", Warning,
@@ -288,14 +310,27 @@ codes! {
 }
 
 impl Code {
-    /// The blockers that an operator may accept by name, because only the operator can know that they do no harm.
-    pub const ACCEPTABLE: [Self; 6] = [
-        Self::OldClients,
-        Self::ClientsUnknown,
-        Self::NamedUsersOnly,
-        Self::LaunchUncertain,
-        Self::LaunchDiffers,
-        Self::OldLaunchFails,
+    /// The findings that an operator may accept, because only the operator can know that they do no harm; each with what it is
+    /// accepted for.
+    pub const ACCEPTABLE: [(Self, &'static str); 18] = [
+        (Self::NamedUsersOnly, "CLASS"),
+        (Self::OldClients, "REQUEST"),
+        (Self::ClientsUnknown, "BROKER"),
+        (Self::LaunchUncertain, "BROKER"),
+        (Self::LaunchDiffers, "BROKER"),
+        (Self::OldLaunchFails, "BROKER"),
+        (Self::TooFewReplicas, "TOPIC"),
+        (Self::FileChanged, "BROKER"),
+        (Self::MessagesLost, "BROKER"),
+        (Self::ListenerChanged, "BROKER"),
+        (Self::TransactionHangs, "TOPIC"),
+        (Self::WritesStopped, "TOPIC"),
+        (Self::CommitsStopped, "GROUP"),
+        (Self::CoordinatorLoading, "BROKER"),
+        (Self::ErrorFrequent, "REQUEST.ERROR"),
+        (Self::ReplicaOutOfSync, "BROKER"),
+        (Self::BrokerLeftBehind, "BROKER"),
+        (Self::BrokerNotAsked, "BROKER"),
     ];
 }
 

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use metadata_core::foreign_text::PrintableText;
 
 use super::subject::{FindingSubject, summarize_subjects};
-use super::{Code, Finding};
+use super::{Acceptance, Code, Finding};
 
 /// Findings with the same code, cause and remedy.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -19,6 +19,10 @@ pub struct FindingGroup<'a> {
     pub cause: &'a str,
     /// What to do; empty if nothing must be done.
     pub remedy: &'a str,
+    /// What accepts all of them; empty if they can't be accepted.
+    pub accept: BTreeSet<&'a Acceptance>,
+    /// Everything that the cause only counts.
+    pub affected: Vec<&'a str>,
 }
 
 impl FindingGroup<'_> {
@@ -27,25 +31,39 @@ impl FindingGroup<'_> {
         PrintableText(summarize_subjects(&self.subjects)).to_string()
     }
 
+    /// The other way on, if there is one.
+    pub fn describe_acceptance(&self) -> Option<String> {
+        (!self.accept.is_empty())
+            .then(|| format!("or accept it, with {}", Acceptance::format_flag(self.accept.iter().copied())))
+    }
+
     /// The group for a terminal: what it concerns, the cause, and the remedy, each on a line.
     pub fn text(&self) -> String {
         let Self { code, cause, remedy, .. } = self;
-        let [cause, remedy] = [cause, remedy].map(|text| text.replace('\n', "\n    "));
-        let remedy = if remedy.is_empty() { String::new() } else { format!("\n    -> {remedy}") };
+        let cause = cause.replace('\n', "\n    ");
+        let ways = [remedy.replace('\n', "\n       ")].into_iter().chain(self.describe_acceptance());
+        let remedy: String = ways.filter(|it| !it.is_empty()).map(|it| format!("\n    -> {it}")).collect();
         format!("{:<7}  {}  {}\n    {cause}{remedy}", code.severity().name(), code.name(), self.describe_subjects())
     }
 }
 
 /// Groups findings. The ones that hurt most come first; of the same code, those that concern most.
 pub fn group_findings(findings: &[Finding]) -> Vec<FindingGroup<'_>> {
-    let mut groups: BTreeMap<_, BTreeSet<&FindingSubject>> = BTreeMap::new();
-    for Finding { code, subject, cause, remedy, .. } in findings {
-        let same = (*code, subject.plural(), cause.as_str(), remedy.as_str());
-        groups.entry(same).or_default().insert(subject);
+    let mut groups = BTreeMap::new();
+    for Finding { code, subject, cause, remedy, accept, affected, .. } in findings {
+        let group = groups.entry((*code, subject.plural(), cause, remedy)).or_insert_with(|| FindingGroup {
+            code: *code,
+            subjects: BTreeSet::new(),
+            cause,
+            remedy,
+            accept: BTreeSet::new(),
+            affected: Vec::new(),
+        });
+        group.subjects.insert(subject);
+        group.accept.extend(accept);
+        group.affected.extend(affected.iter().map(String::as_str));
     }
-    let groups =
-        groups.into_iter().map(|((code, _, cause, remedy), subjects)| FindingGroup { code, subjects, cause, remedy });
-    let mut groups: Vec<_> = groups.collect();
+    let mut groups: Vec<_> = groups.into_values().collect();
     groups.sort_by_key(|group| (group.code, Reverse(group.subjects.len())));
     groups
 }

@@ -1,12 +1,16 @@
 //! Something that stands in the way of a migration, or that an operator should know before it.
 
+mod acceptance;
 mod code;
 mod group;
 mod subject;
 
+use std::sync::Arc;
+
 use metadata_core::foreign_text::PrintableText;
 use serde::Serialize;
 
+pub use self::acceptance::{Acceptance, AcceptedFindings, InvalidAcceptance};
 pub use self::code::{Code, Severity};
 pub use self::group::{FindingGroup, group_findings};
 pub use self::subject::{FindingSubject, summarize_subjects};
@@ -25,6 +29,22 @@ pub struct Finding {
     pub cause: String,
     /// What to do; empty if nothing must be done. The same holds for it.
     pub remedy: String,
+    /// What the operator has to accept to go on in spite of it; empty if it is not a blocker, or must be mended.
+    pub accept: Vec<Acceptance>,
+    /// Everything that the cause only counts, such as the partitions of a broker that is down.
+    pub affected: Vec<String>,
+    /// The files that the remedy names.
+    #[serde(skip)]
+    pub files: Vec<RemedyFile>,
+}
+
+/// A file for one of Kafka's tools, or a script of their commands.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct RemedyFile {
+    /// Its path, relative to the operator's folder.
+    pub path: String,
+    /// Its content, which many findings may share.
+    pub text: Arc<str>,
 }
 
 impl Finding {
@@ -50,6 +70,28 @@ impl Finding {
 
     /// A finding whose texts have several lines. The caller must have escaped what they quote.
     pub(crate) fn with_lines(code: Code, subject: FindingSubject, cause: String, remedy: String) -> Self {
-        Self { severity: code.severity(), code, subject, cause, remedy }
+        let is_acceptable = code.severity() == Severity::Blocker && Code::ACCEPTABLE.iter().any(|(it, _)| *it == code);
+        let accept = is_acceptable.then(|| Acceptance::new(code, subject.name_thing())).into_iter().collect();
+        Self {
+            severity: code.severity(),
+            code,
+            subject,
+            cause,
+            remedy,
+            accept,
+            affected: Vec::new(),
+            files: Vec::new(),
+        }
+    }
+
+    /// The same finding, which is accepted for these things in place of its subject.
+    #[must_use]
+    pub fn accepted_for(self, things: impl IntoIterator<Item: std::fmt::Display>) -> Self {
+        Self { accept: things.into_iter().map(|it| Acceptance::new(self.code, it)).collect(), ..self }
+    }
+
+    /// Whether the operator has accepted all of it.
+    pub fn is_accepted(&self, accepted: &AcceptedFindings) -> bool {
+        !self.accept.is_empty() && self.accept.iter().all(|it| accepted.includes(it))
     }
 }

@@ -49,6 +49,14 @@ impl FindingSubject {
         }
     }
 
+    /// Its name in an acceptance, where a broker goes by its id.
+    pub fn name_thing(&self) -> String {
+        match self {
+            Self::Broker { id, .. } => id.to_string(),
+            other => other.bare().to_owned(),
+        }
+    }
+
     /// The name without the word for its kind.
     fn bare(&self) -> &str {
         match self {

@@ -42,15 +42,10 @@ pub(super) fn log_directories(facts: &ClusterFacts) -> Vec<Finding> {
         let replica = FindingSubject::Directory(it);
         Finding::new(Code::TopicIdMissing, replica, cause, remedy)
     });
-    let strays = judged.strays.into_iter().map(|path| {
-        let cause =
-            "the metadata has no such replica on this broker, which will rename it to NAME.ID-stray in KRaft mode";
-        Finding::new(
-            Code::StrayReplica,
-            FindingSubject::Directory(path),
-            cause,
-            "delete it afterwards if you don't need it",
-        )
+    let strays = judged.strays.into_iter().map(|(id, path)| {
+        let cause = "the metadata has no such replica there, so in KRaft mode the broker renames it to NAME.ID-stray";
+        let replica = FindingSubject::Directory(format!("{path} on broker {id}"));
+        Finding::new(Code::StrayReplica, replica, cause, "delete it afterwards if you don't need it")
     });
     let lost = judged
         .lost_topics

@@ -46,23 +46,26 @@ pub(super) fn old_clients(facts: &ClusterFacts) -> Vec<Finding> {
     let counted: Vec<_> = counts_of(facts).filter_map(|(id, counts)| Some((id, counts.as_ref().ok()?))).collect();
     let Some(shortest) = counted.iter().map(|(_, counts)| counts.uptime).min() else { return Vec::new() };
     let (period, subject) = (describe_period(shortest), || FindingSubject::Other("the clients".to_owned()));
-    let [recent, earlier] = [true, false].map(|is_recent| list_refused(&counted, is_recent));
+    let [mut recent, earlier] = [true, false].map(|is_recent| list_refused(&counted, is_recent));
+    let has_any = !(recent.is_empty() && earlier.is_empty());
+    recent.retain(|(request, _)| !facts.accepted.covers(Code::OldClients, request));
+    let join = |all: &[(&str, String)]| String::from_iter(all.iter().map(|(_, line)| line.as_str()));
     let mut found = Vec::new();
     if !recent.is_empty() {
-        let cause = format!("Kafka 4 refuses these requests, which the brokers have counted for {period}:{recent}");
+        let cause =
+            format!("Kafka 4 refuses these requests, which the brokers have counted for {period}:{}", join(&recent));
         let remedy = format!(
-            "upgrade these clients, or raise the version that they are set to; this ends a day after their last such request, \
-             or with {}; {GO_TO_3_9}",
-            how_to_accept(Code::OldClients)
+            "upgrade these clients, or raise the version that they are set to; this ends a day after their last such request; {GO_TO_3_9}"
         );
-        found.push(Finding::with_lines(Code::OldClients, subject(), cause, remedy));
+        let requests = BTreeSet::from_iter(recent.iter().map(|(request, _)| request));
+        found.push(Finding::with_lines(Code::OldClients, subject(), cause, remedy).accepted_for(requests));
     }
     if !earlier.is_empty() {
-        let cause = format!("Kafka 4 refuses these requests, of which none has come for a day:{earlier}");
+        let cause = format!("Kafka 4 refuses these requests, of which none has come for a day:{}", join(&earlier));
         let remedy = "make sure that these clients are gone, and don't only run less often".to_owned();
         found.push(Finding::with_lines(Code::OldClientsEarlier, subject(), cause, remedy));
     }
-    if found.is_empty() {
+    if !has_any {
         let cause = format!("the brokers have counted requests for {period}, and none that Kafka 4 refuses");
         found.push(Finding::new(
             Code::ClientsCounted,
@@ -76,8 +79,7 @@ pub(super) fn old_clients(facts: &ClusterFacts) -> Vec<Finding> {
 
 pub(super) fn unknown_clients(facts: &ClusterFacts) -> Vec<Finding> {
     let remedy = format!(
-        "look at the metric DeprecatedRequestsPerSec or at your clients' versions yourself, and add {}; {GO_TO_3_9}",
-        how_to_accept(Code::ClientsUnknown)
+        "let it offer JMX on its own machine, or look at the metric DeprecatedRequestsPerSec yourself; {GO_TO_3_9}"
     );
     let finding = |(id, counts): (NodeId, &Result<_, MissingFact>)| {
         let cause = format!("it is not known whether it has clients that Kafka 4 refuses: {}", counts.as_ref().err()?);
@@ -103,19 +105,15 @@ fn counts_of(facts: &ClusterFacts) -> impl Iterator<Item = (NodeId, &Result<Requ
     machines.filter_map(|machine| Some((machine.broker?, machine.requests.as_ref()?)))
 }
 
-fn how_to_accept(code: Code) -> String {
-    format!("accept = [\"{}\"] at the top of zk2kraft.toml", code.name())
-}
-
-/// A line for each refused version that has come within the last day, or for each that has not.
-fn list_refused(counted: &[(NodeId, &RequestCounts)], is_recent: bool) -> String {
+/// The request's name and a line for each refused version that has come within the last day, or for each that has not.
+fn list_refused<'a>(counted: &[(NodeId, &'a RequestCounts)], is_recent: bool) -> Vec<(&'a str, String)> {
     let mut all = BTreeMap::<_, (u64, BTreeSet<_>, BTreeSet<_>)>::new();
     for (id, counts) in counted {
         for ((request, version), RequestCount { count, rate, software }) in &counts.by_version {
             let is_refused = OLDEST_VERSIONS.iter().any(|(name, oldest)| name == request && version < oldest);
             let has_ended = *rate > 0.0 && *rate < RATE_AFTER_A_DAY;
             if is_refused && has_ended != is_recent {
-                let (sum, brokers, senders) = all.entry((request, version)).or_default();
+                let (sum, brokers, senders) = all.entry((request.as_str(), version)).or_default();
                 *sum = sum.saturating_add(*count);
                 brokers.insert(id);
                 senders.extend(software.iter().map(String::as_str));
@@ -129,7 +127,7 @@ fn list_refused(counted: &[(NodeId, &RequestCounts)], is_recent: bool) -> String
         };
         let senders = Some(Vec::from_iter(senders).join(", ")).filter(|it| !it.is_empty());
         let senders = PrintableText(senders.unwrap_or_else(|| "software whose name is not known".to_owned()));
-        format!("\n  {request} version {version}: {sum} at {place}, from {senders}")
+        (request, format!("\n  {request} version {version}: {sum} at {place}, from {senders}"))
     };
     all.into_iter().map(line).collect()
 }
@@ -184,9 +182,11 @@ mod tests {
                     .collect::<Vec<_>>()
             };
             assert_eq!(codes(&facts), [expected], "{requests:?}");
-            facts.accepted = [expected].into();
-            assert_eq!(codes(&facts).is_empty(), Code::ACCEPTABLE.contains(&expected), "{requests:?}");
-            (facts.accepted, facts.controllers.target) = (BTreeSet::new(), TargetRelease::Kafka3_9);
+            facts.accepted = "OLD_CLIENTS:Fetch,CLIENTS_UNKNOWN:2".parse().unwrap();
+            assert_eq!(codes(&facts), [expected], "{requests:?}");
+            facts.accepted = "OLD_CLIENTS:Produce,CLIENTS_UNKNOWN:1".parse().unwrap();
+            assert_eq!(codes(&facts).is_empty(), expected.severity() == crate::Severity::Blocker, "{requests:?}");
+            (facts.accepted, facts.controllers.target) = (Default::default(), TargetRelease::Kafka3_9);
             assert_eq!(codes(&facts), [], "{requests:?}");
         }
     }

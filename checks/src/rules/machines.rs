@@ -87,13 +87,13 @@ fn explain(fault: &MachineFault) -> (Code, String, String) {
         MachineFault::LaunchUncertain { cause, remedy } => (
             Code::LaunchUncertain,
             cause.clone(),
-            format!("{remedy}. Once you know that it does no harm, add LAUNCH_UNCERTAIN to `accept` in zk2kraft.toml"),
+            remedy.clone(),
         ),
         MachineFault::LaunchChanges { cause, remedy } => (Code::LaunchChanges, cause.clone(), remedy.clone()),
         MachineFault::LaunchLacks(what) => (
             Code::LaunchDiffers,
             format!("its new command line lacks {what}"),
-            "undo any edit of the new release's scripts; or if that is meant, add LAUNCH_DIFFERS to `accept` in zk2kraft.toml".to_owned(),
+            "undo any edit of the new release's scripts".to_owned(),
         ),
         MachineFault::NoAgent(why) => (
             Code::AgentUnusable,
@@ -103,7 +103,7 @@ fn explain(fault: &MachineFault) -> (Code, String, String) {
         MachineFault::ChangedFile(what) => (
             Code::FileChanged,
             format!("it was started with other settings than its file has: {what}"),
-            "put the values that it runs with back into the file; or, if the file is right, migrate with --despite-differences".to_owned(),
+            "put the values that it runs with back into the file, unless the file is right".to_owned(),
         ),
         MachineFault::LogDirectory { cause, remedy } => (Code::LogDirectory, cause.clone(), remedy.clone()),
         MachineFault::ClosedPort(address) => (

@@ -1,138 +1,19 @@
-//! Rules for topics, partitions and dynamic configs.
-
-use std::collections::{BTreeMap, BTreeSet};
+//! Rules for the names of topics, and for dynamic configs.
 
 use kafka_config::definitions::ConfigRefusal;
-use kafka_config::is_password_key;
 use kafka_config::kraft_mode::TargetRelease;
 use kafka_config::kraft_mode::changed_defaults::{JMX_REPORTER, METRIC_REPORTERS};
 use kafka_config::kraft_mode::in_metadata::{
     TranslatedConfig, check_for_kafka_4, describe_resource as resource_text, translate_all_configs,
 };
+use kafka_config::{BrokerRelease, is_password_key};
 use metadata_core::id::NodeId;
-use metadata_core::image::{ConfigResourceType, MetadataImage, PartitionRegistration};
+use metadata_core::image::{ConfigResourceType, MetadataImage};
 use metadata_core::log::METADATA_TOPIC;
-use metadata_core::record::ConfigRecord;
+use metadata_core::shell_command;
 
-use crate::{BrokerMode, ClusterFacts, Code, Finding, FindingSubject, without_spare_replica};
-
-/// Partitions with the same problem share a finding.
-pub(super) fn unhealthy_partitions(facts: &ClusterFacts) -> Vec<Finding> {
-    let Some(image) = &facts.image else { return Vec::new() };
-    let mut absent: BTreeMap<NodeId, PartitionCount> = BTreeMap::new();
-    let (mut offline, mut behind, mut moving) =
-        (PartitionCount::default(), PartitionCount::default(), PartitionCount::default());
-    for (key, partition) in image.topics().all_partitions() {
-        let name = || {
-            let topic = image.topics().name(key.topic_id).map_or("", |name| name);
-            format!("{topic}-{}", key.partition)
-        };
-        for id in partition.replicas.iter().filter(|id| !facts.brokers.running.contains(id)) {
-            absent.entry(*id).or_default().add(name);
-        }
-        let PartitionRegistration { replicas, isr, leader, .. } = partition.as_ref();
-        if leader.is_none() {
-            offline.add(name);
-        } else if !replicas.iter().all(|id| isr.contains(id)) {
-            behind.add(name);
-        }
-        if partition.is_being_reassigned() {
-            moving.add(name);
-        }
-    }
-    let absent = absent.into_iter().map(|(id, partitions)| {
-        Finding::new(
-            Code::BrokerAbsent,
-            FindingSubject::of_broker(id, format!("broker {id} ({partitions})")),
-            "not running, but partitions have replicas there",
-            "start the broker, or move its replicas to others with kafka-reassign-partitions.sh",
-        )
-    });
-    let rest = [
-        (Code::PartitionOffline, offline, "no leader", "start the brokers that were in sync last"),
-        (
-            Code::PartitionUnderReplicated,
-            behind,
-            "under-replicated",
-            "wait until all replicas are in sync, because brokers can't be restarted before",
-        ),
-        (
-            Code::ReassignmentUnderWay,
-            moving,
-            "being moved to other brokers",
-            "wait until that is done, because brokers can't be restarted before",
-        ),
-    ];
-    let rest = rest.into_iter().filter_map(|(code, partitions, cause, remedy)| {
-        (partitions.count > 0).then(|| Finding::new(code, FindingSubject::Other(partitions.to_string()), cause, remedy))
-    });
-    absent.chain(rest).collect()
-}
-
-/// Topics that would keep `next` from restarting one of the brokers that are to be restarted, found by the same rule.
-pub(super) fn too_few_replicas(facts: &ClusterFacts) -> Vec<Finding> {
-    let Some(image) = &facts.image else { return Vec::new() };
-    let is_to_restart = |id| facts.brokers.modes.get(id) != Some(&BrokerMode::KRaft);
-    let (mut single, mut strict) = <(TopicsOnBrokers<'_>, TopicsOnBrokers<'_>)>::default();
-    for (topic, _, partition) in without_spare_replica(image, facts.brokers.min_in_sync()) {
-        let group = if partition.replicas.len() == 1 { &mut single } else { &mut strict };
-        let brokers: Vec<_> = partition.replicas.iter().filter(|id| is_to_restart(*id)).collect();
-        if !brokers.is_empty() {
-            group.names.insert(topic);
-            group.brokers.extend(brokers);
-        }
-    }
-    let rows = [
-        (single, "a single replica", "add a replica with kafka-reassign-partitions.sh"),
-        (
-            strict,
-            "min.insync.replicas is not below the number of replicas",
-            "lower min.insync.replicas, or add a replica with kafka-reassign-partitions.sh",
-        ),
-    ];
-    let found = rows.into_iter().flat_map(|(TopicsOnBrokers { names, brokers }, what, remedy)| {
-        let cause = format!(
-            "{what}, so clients can't write while its broker restarts; `migrate` will hold back {} of the brokers",
-            brokers.len()
-        );
-        let remedy = format!("{remedy}; or accept the pause, with `--despite-partitions`");
-        let topics = names.into_iter().map(|name| FindingSubject::Topic(name.to_owned()));
-        topics.map(move |topic| Finding::new(Code::TooFewReplicas, topic, &cause, &remedy))
-    });
-    found.collect()
-}
-
-/// Topics, and the brokers that have them.
-#[derive(Debug, Default)]
-struct TopicsOnBrokers<'a> {
-    names: BTreeSet<&'a str>,
-    brokers: BTreeSet<NodeId>,
-}
-
-/// A number of partitions, with the name of the first.
-#[derive(Debug, Default)]
-struct PartitionCount {
-    first: String,
-    count: usize,
-}
-
-impl PartitionCount {
-    fn add(&mut self, name: impl Fn() -> String) {
-        if self.count == 0 {
-            self.first = name();
-        }
-        self.count += 1;
-    }
-}
-
-impl std::fmt::Display for PartitionCount {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self.count {
-            0 | 1 => f.write_str(&self.first),
-            count => write!(f, "{} and {} more partitions", self.first, count - 1),
-        }
-    }
-}
+use crate::remedies::{KafkaTools, write_script};
+use crate::{ClusterFacts, Code, Finding, FindingSubject};
 
 pub(super) fn dynamic_configs(facts: &ClusterFacts) -> Vec<Finding> {
     let Some(image) = &facts.image else { return Vec::new() };
@@ -158,24 +39,46 @@ fn image_for_kafka_4(facts: &ClusterFacts) -> Option<&MetadataImage> {
 }
 
 pub(super) fn ignored_configs(facts: &ClusterFacts) -> Vec<Finding> {
-    let finding = |TranslatedConfig { original: was, replacements: becomes, change }| {
-        let name = &was.name;
-        let names: Vec<_> = becomes.iter().map(|it: &ConfigRecord| it.name.as_str()).collect();
-        // Afterwards kafka-configs.sh refuses that, because brokers of Kafka 4 don't show the config.
-        let delete = "for a Kafka before 4.2.1, which refuses to change other configs beside it, delete it before the first restart";
-        let (cause, remedy) = match names.as_slice() {
-            // Only the value changes, which is for `refused_configs`.
-            [same] if same == name => return None,
-            [] => (format!("Kafka 4 ignores {name}: {}", change.what), delete.to_owned()),
-            renamed => (
-                format!("Kafka 4 ignores {name}, and has several configs in its place"),
-                format!("before the first restart, set {} to the same value; {delete}", renamed.join(" and ")),
+    let translated = Vec::from_iter(image_for_kafka_4(facts).into_iter().flat_map(translate_all_configs));
+    let tools = KafkaTools::of(facts);
+    let set_replacements = |it: &TranslatedConfig| {
+        let entity =
+            match (ConfigResourceType::from_code(it.original.resource_type), it.original.resource_name.as_str()) {
+                (ConfigResourceType::Broker, "") => shell_command!("--entity-type brokers --entity-default"),
+                (ConfigResourceType::Broker, id) => shell_command!("--entity-type brokers --entity-name {}", id),
+                (_, topic) => shell_command!("--entity-type topics --entity-name {}", topic),
+            };
+        let pairs = it.replacements.iter().map(|it| format!("{}={}", it.name, it.value.as_deref().unwrap_or_default()));
+        tools.alter_configs(&entity, &shell_command!("--add-config {}", Vec::from_iter(pairs).join(",")))
+    };
+    let script =
+        write_script("rename-configs.sh", translated.iter().filter(|it| it.is_renamed()).map(set_replacements));
+    // The new names came with Kafka 3.6 (KIP-937), and older brokers refuse them. Its brokers look like those of 3.5 to us.
+    let knows_new_names = facts.brokers.releases.values().min().is_some_and(|it| *it >= BrokerRelease::V3_7);
+    let finding = |it: &TranslatedConfig| {
+        let (name, kind) = (&it.original.name, ConfigResourceType::from_code(it.original.resource_type));
+        let subject = config_resource_subject(kind, &it.original.resource_name);
+        if !it.is_renamed() {
+            // Afterwards kafka-configs.sh refuses that, because brokers of Kafka 4 don't show the config.
+            let remedy = "for a Kafka before 4.2.1, which refuses to change other configs beside it, delete it before the first restart";
+            // If only the value changes, that is for `refused_configs`.
+            let cause = it.replacements.is_empty().then(|| format!("Kafka 4 ignores {name}: {}", it.change.what))?;
+            return Some(Finding::new(Code::ConfigGone, subject, cause, remedy));
+        }
+        let names = Vec::from_iter(it.replacements.iter().map(|it| it.name.as_str())).join(" and ");
+        let cause = format!(
+            "Kafka 4 ignores {name}. The hand-over sets {names} in its place; until then restarted brokers have no such limit"
+        );
+        let (remedy, files) = match knows_new_names {
+            true => (format!("to keep the limit meanwhile, set them now: `sh {}`", script.path), vec![script.clone()]),
+            false => (
+                "if that matters, don't pause before the hand-over: brokers before 3.6 refuse the new names".to_owned(),
+                Vec::new(),
             ),
         };
-        let subject = config_resource_subject(ConfigResourceType::from_code(was.resource_type), &was.resource_name);
-        Some(Finding::new(Code::ConfigGone, subject, cause, remedy))
+        Some(Finding { files, ..Finding::new(Code::ConfigRenamed, subject, cause, remedy) })
     };
-    image_for_kafka_4(facts).into_iter().flat_map(translate_all_configs).filter_map(finding).collect()
+    translated.iter().filter_map(finding).collect()
 }
 
 /// Brokers in ZooKeeper mode accept these until the last one is restarted.
@@ -238,63 +141,24 @@ fn config_resource_subject(kind: ConfigResourceType, name: &str) -> FindingSubje
 
 #[cfg(test)]
 mod tests {
-    use broker_service::channel::BrokerSettings;
     use metadata_core::id::{Position, TimestampMs, TopicId};
     use metadata_core::image::MetadataDelta;
-    use metadata_core::record::{PartitionRecord, TopicRecord};
+    use metadata_core::record::{ConfigRecord, TopicRecord};
     use metadata_core::uuid::Uuid;
 
     use super::*;
-    use crate::group_findings;
 
     #[test]
-    fn topics_without_a_replica_to_spare_are_told_with_their_number_and_that_of_their_brokers() {
-        let image = |topics: &[&[i32]]| {
-            let mut delta = MetadataDelta::new(&MetadataImage::empty());
-            for (at, replicas) in (1..).zip(topics) {
-                let topic_id = TopicId(Uuid::from_u64_pair(1, at));
-                let replicas = replicas.iter().copied().map(NodeId).collect();
-                delta
-                    .replay(&TopicRecord { name: format!("t{at}"), topic_id, ..TopicRecord::default() }.into())
-                    .unwrap();
-                delta.replay(&PartitionRecord { topic_id, replicas, ..PartitionRecord::default() }.into()).unwrap();
-            }
-            delta.apply(Position::START, TimestampMs(0))
-        };
-        type Row<'a> = (&'a [&'a [i32]], Option<usize>, &'a [(&'a str, &'a str, &'a str)]);
-        let rows: [Row<'_>; 4] = [
-            (&[&[1, 2], &[1, 2, 3]], Some(1), &[]),
-            (&[&[1], &[1, 2], &[1]], None, &[("topic t1, topic t3", "a single replica", "hold back 1 of the brokers")]),
-            (
-                &[&[1, 2], &[2, 3], &[1, 2, 3]],
-                Some(2),
-                &[("topic t1, topic t2", "min.insync.replicas", "hold back 3 of the brokers")],
-            ),
-            (
-                &[&[1], &[2], &[3], &[4], &[5, 6]],
-                Some(2),
-                &[
-                    ("4 topics (t1, t2, t3, ..)", "a single replica", "hold back 4 of the brokers"),
-                    ("topic t5", "min.insync.replicas", "hold back 2 of the brokers"),
-                ],
-            ),
-        ];
-        for (topics, min_in_sync, expected) in rows {
-            let found = {
-                let mut facts = ClusterFacts { image: Some(image(topics)), ..ClusterFacts::default() };
-                let in_file = min_in_sync.map(|it| it.to_string()).unwrap_or_default();
-                facts
-                    .brokers
-                    .settings
-                    .insert(NodeId(1), BrokerSettings::of([("min.insync.replicas", in_file.as_str())]));
-                too_few_replicas(&facts)
-            };
-            let groups = group_findings(&found);
-            assert_eq!(groups.len(), expected.len(), "{topics:?}: {groups:?}");
-            for (group, (whom, why, brokers)) in groups.iter().zip(expected) {
-                assert_eq!(group.describe_subjects(), *whom);
-                assert!(group.cause.starts_with(why) && group.cause.ends_with(brokers), "{}", group.cause);
-            }
+    fn only_brokers_that_know_the_new_names_of_a_config_are_to_get_them_early() {
+        let limit = ("t1", "message.timestamp.difference.max.ms", "9");
+        let mut facts = crate::rules::partitions::tests::facts_with(&[(&[1], &[1])], &[limit]);
+        for (release, count) in [(BrokerRelease::V2_8, 0), (BrokerRelease::V3_7, 1)] {
+            facts.brokers.releases.insert(NodeId(1), release);
+            let Finding { code, files, .. } = ignored_configs(&facts).remove(0);
+            assert_eq!((code, files.len()), (Code::ConfigRenamed, count));
+            assert!(
+                files.iter().all(|it| it.text.contains("timestamp.before.max.ms=9,message.timestamp.after.max.ms=9"))
+            );
         }
     }
 

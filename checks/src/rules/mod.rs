@@ -1,5 +1,6 @@
 //! The table of all rules, with the source of the facts that each needs, and the stages at which each is applied.
 
+mod absent_brokers;
 mod broker_files;
 mod broker_settings;
 mod brokers;
@@ -9,6 +10,7 @@ mod machines;
 mod metadata;
 mod neighbours;
 mod old_releases;
+mod partitions;
 mod plugins;
 mod shared_settings;
 mod zookeeper;
@@ -94,10 +96,12 @@ const RULES: &[(CheckRule, FactSource, &[CheckStage])] = {
         (shared_settings::harmful_differences, Settings, &[Start]),
         (shared_settings::differences, Settings, &[Takeover, InCharge, Restart]),
         (shared_settings::unverified, Settings, &[Takeover]),
-        (metadata::unhealthy_partitions, Metadata, &[Report]),
-        (metadata::too_few_replicas, Metadata, &[Report]),
+        (absent_brokers::absent_brokers, Metadata, &[Report]),
+        (partitions::unhealthy_partitions, Metadata, &[Report]),
+        (partitions::too_few_replicas, Metadata, &[Report]),
+        (partitions::forgotten_throttles, Metadata, &[Report]),
         (metadata::dynamic_configs, Metadata, &[Report]),
-        (metadata::ignored_configs, Metadata, &[HandOver, Report]),
+        (metadata::ignored_configs, Metadata, &[Report]),
         (metadata::refused_configs, Metadata, &[Permit, HandOver, Report]),
         (metadata::reserved_topic, Metadata, &[Permit, Report]),
         (metadata::dynamic_reporters, Metadata, &[Report]),
@@ -149,7 +153,7 @@ fn report_not_gathered(source: FactSource, facts: &ClusterFacts) -> Option<Findi
 }
 
 fn order_findings(mut found: Vec<Finding>, facts: &ClusterFacts) -> Vec<Finding> {
-    found.retain(|it| !(Code::ACCEPTABLE.contains(&it.code) && facts.accepted.contains(&it.code)));
+    found.retain(|it| !it.is_accepted(&facts.accepted));
     found.sort_unstable();
     found.dedup();
     found

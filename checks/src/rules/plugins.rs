@@ -16,14 +16,13 @@ fn subject(class: &str) -> FindingSubject {
 
 pub(super) fn unaccepted_classes(facts: &ClusterFacts) -> Vec<Finding> {
     let controllers = &facts.controllers;
-    if controllers.accepts_named_users {
+    // An acceptance is for one class, whereas the controllers' key, which follows from it, is for all.
+    if controllers.accepts_named_users && !facts.accepted.mentions(Code::NamedUsersOnly) {
         return Vec::new();
     }
     let remedy = format!(
-        "list those who need that, and whom the class allows everything, in {}; then write accept = [\"{}\"] into zk2kraft.toml, or \
-         {}=true into a controller's own file",
+        "list those who need that, and whom the class allows everything, in {}; then accept this finding, or write {}=true into a controller's own file",
         keys::ADMIN_USERS,
-        Code::NamedUsersOnly.name(),
         keys::NAMED_USERS_ONLY
     );
     let of_authorizer = "the controllers can't run this authorizer, so until the hand-over they create and delete topics, and change \
@@ -36,7 +35,9 @@ pub(super) fn unaccepted_classes(facts: &ClusterFacts) -> Vec<Finding> {
         let relays = relays.filter(|_| controllers.procedure == MigrationProcedure::OneRestart);
         let builders = relays.filter_map(|name| Some((settings.foreign_builder_at(&name)?, of_builder)));
         let classes = settings.foreign_authorizer().map(|class| (class, of_authorizer)).into_iter().chain(builders);
-        found.extend(classes.map(|(class, cause)| Finding::new(Code::NamedUsersOnly, subject(class), cause, &remedy)));
+        found.extend(classes.map(|(class, cause)| {
+            Finding::new(Code::NamedUsersOnly, subject(class), cause, &remedy).accepted_for([class])
+        }));
     }
     found
 }

@@ -4,6 +4,7 @@ use metadata_core::id::NodeId;
 use store_zk::import::{ImportConcern, ImportProblem, ImportRemedy};
 use store_zk::znode::path;
 
+use super::absent_brokers::list_absent_of_deletion;
 use crate::{ClusterFacts, Code, ControllerRoleHolder, Finding, FindingSubject, MarkerState, MigrationTraces};
 
 fn registration(name: &str) -> FindingSubject {
@@ -79,12 +80,13 @@ pub(super) fn open_broker_list(facts: &ClusterFacts) -> Vec<Finding> {
     (facts.zookeeper.access_lists.anyone_may_register && has_logins).then(finding).into_iter().collect()
 }
 
+/// A deletion that is known to wait for a broker that is down is in the finding about that broker.
 pub(super) fn stuck_deletions(facts: &ClusterFacts) -> Vec<Finding> {
     let cause =
         "the topic is still being deleted, so a broker that is down, or has a failed disk, may have a replica of it";
-    let remedy = "start or repair that broker; or delete the znode, and delete the topic again after the takeover";
-    let marks =
-        facts.zookeeper.stuck_deletions.iter().map(|topic| FindingSubject::Znode(path::pending_deletion(topic)));
+    let remedy = "start or repair that broker; if it is gone for good, run one with its id and an empty folder as log.dirs until the znode is gone";
+    let stuck = facts.zookeeper.stuck_deletions.iter().filter(|it| list_absent_of_deletion(facts, it).is_empty());
+    let marks = stuck.map(|topic| FindingSubject::Znode(path::pending_deletion(topic)));
     marks.map(|mark| Finding::new(Code::DeletionStuck, mark, cause, remedy)).collect()
 }
 
@@ -125,7 +127,9 @@ pub(super) fn migration_traces(facts: &ClusterFacts) -> Vec<Finding> {
 pub(super) fn uncopied_znodes(ClusterFacts { zookeeper, .. }: &ClusterFacts) -> Vec<Finding> {
     let mut found = Vec::new();
     found.extend(zookeeper.problems.iter().map(describe_problem));
-    found.extend(zookeeper.warnings.iter().map(|warning| {
+    // These have a blocker, and will be gone by the time of the copy.
+    let stuck = Vec::from_iter(zookeeper.stuck_deletions.iter().map(|topic| path::pending_deletion(topic)));
+    found.extend(zookeeper.warnings.iter().filter(|it| !stuck.contains(&it.path)).map(|warning| {
         let code = match warning.concern {
             ImportConcern::NotCopied => Code::NotCopied,
             ImportConcern::Unsupported => Code::Unsupported,

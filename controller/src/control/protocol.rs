@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use checks::AcceptedFindings;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -116,13 +117,13 @@ pub enum ControlRequest {
     },
     /// Finalize the migration.
     Finalize {
-        /// Whether to go on although brokers are left behind.
-        despite_brokers: bool,
+        /// What the operator accepts.
+        accepted: AcceptedFindings,
     },
     /// A dry run of [`Self::Finalize`].
     CheckFinalize {
-        /// Whether to accept that brokers are left behind.
-        despite_brokers: bool,
+        /// What the operator accepts.
+        accepted: AcceptedFindings,
     },
     /// Hand the log over to Apache Kafka's controllers, and stop.
     HandOver {
@@ -130,9 +131,9 @@ pub enum ControlRequest {
         release: KafkaRelease,
         /// Whether to check only if it is possible.
         dry_run: bool,
-        /// Whether to go on although brokers can't be asked for their settings.
+        /// What the operator accepts.
         #[serde(default)]
-        despite_brokers: bool,
+        accepted: AcceptedFindings,
     },
     /// Call off a hand-over that was begun and is not done.
     CallOffHandOver,

@@ -42,7 +42,7 @@ impl ControlHandler for Echo {
                 tokio::time::sleep(super::server::WORKING_INTERVAL * 3 / 2).await;
                 Ok(json!(count))
             }
-            ControlRequest::Finalize { despite_brokers } => Ok(json!(despite_brokers)),
+            ControlRequest::Finalize { accepted } => Ok(json!(accepted.iter().next().is_some())),
             ControlRequest::AddVoter { id, .. } | ControlRequest::RemoveVoter { id } => Ok(json!(id)),
             ControlRequest::Rollback { .. }
             | ControlRequest::HandOver { .. }
@@ -185,7 +185,8 @@ async fn what_changes_something_is_done_to_its_end_whoever_goes() {
     let handler = Arc::new(TwoSteps::default());
     let _server = ControlServer::start(dir.path(), Arc::<TwoSteps>::clone(&handler)).unwrap();
     let mut stream = UnixStream::connect(dir.path().join(SOCKET_FILE)).await.unwrap();
-    let request = ControlRequest::HandOver { release: "4.0".parse().unwrap(), dry_run: false, despite_brokers: false };
+    let request =
+        ControlRequest::HandOver { release: "4.0".parse().unwrap(), dry_run: false, accepted: Default::default() };
     stream.write_all(&to_line(&request).unwrap()).await.unwrap();
     let mut first = [0; 1];
     stream.read_exact(&mut first).await.unwrap();
@@ -224,7 +225,7 @@ fn requests_survive_the_way_and_errors_quote_no_secrets() {
         ControlRequest::Health,
         ControlRequest::Change { change: MetadataChange::DeleteTopic { name: "t".into() } },
         ControlRequest::Random { count: 3, seed: u64::MAX },
-        ControlRequest::Finalize { despite_brokers: true },
+        ControlRequest::Finalize { accepted: "BROKER_NOT_ASKED:1".parse().unwrap() },
         ControlRequest::Verify { differences_max: 100, show_secrets: true },
     ] {
         let line = to_line(&request).unwrap();
@@ -260,11 +261,10 @@ async fn a_server_that_finishes_answers_who_has_asked_and_takes_no_more() {
 async fn the_audit_log_has_who_changed_something_and_neither_questions_nor_dry_runs() {
     let dir = tempfile::tempdir().unwrap();
     let _server = ControlServer::start(dir.path(), Arc::new(Echo)).unwrap();
-    let despite_brokers = false;
     for request in [
         ControlRequest::Status,
-        ControlRequest::CheckFinalize { despite_brokers },
-        ControlRequest::Finalize { despite_brokers },
+        ControlRequest::CheckFinalize { accepted: Default::default() },
+        ControlRequest::Finalize { accepted: Default::default() },
     ] {
         ask::<Value>(dir.path(), &request, |_| {}).await.unwrap();
     }

@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use checks::Acceptance;
 use serde::{Deserialize, Serialize};
 
 /// A next step.
@@ -70,20 +71,28 @@ pub enum OperatorAction {
     RollBack,
     /// Roll it back with the log in this data directory.
     RollBackWith(PathBuf),
-    /// Roll it back although brokers may be harmed.
-    RollBackDespiteBrokers,
     /// Only plan the rollback.
     PlanRollback,
-    /// Restart brokers although a restart has lost messages, or may have.
-    AcceptLoss,
-    /// Finalize or hand over although brokers can't be asked.
-    SkipBrokers,
+    /// Repeat the request, and accept these findings.
+    Accept(Vec<Acceptance>),
     /// Start a controller with [`crate::ControllerOptions::overrule_zk_governed`].
     OverruleZooKeeper,
     /// Start a controller with [`crate::ControllerOptions::unserved_brokers`].
     ServeNoBrokers,
     /// Check a hand-over with a login at the brokers.
     LogInAtBrokers,
+}
+
+impl OperatorAction {
+    pub(crate) fn accept(all: impl IntoIterator<Item = Acceptance>) -> Self {
+        Self::Accept(all.into_iter().collect())
+    }
+
+    /// Accepts a finding for each of these things.
+    #[doc(hidden)]
+    pub fn accept_for(code: checks::Code, things: impl IntoIterator<Item: std::fmt::Display>) -> Self {
+        Self::accept(things.into_iter().map(|it| Acceptance::new(code, it)))
+    }
 }
 
 /// The steps for a ZooKeeper that differs from the log.

@@ -1,9 +1,10 @@
 //! Whether the hand-over to Apache Kafka's controllers is due. The rules for the cluster and the controllers' file are those of `checks`.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use broker_service::decide::authorize::AclAuthorizer;
 use checks::{CheckStage, ClusterFacts, FactSource, Severity, check_part};
+use kafka_config::kraft_mode::in_metadata::translate_all_configs;
 use metadata_core::foreign_text::abbreviate_list;
 use metadata_core::id::NodeId;
 use metadata_core::image::MetadataImage;
@@ -107,6 +108,18 @@ fn check_configs(image: &MetadataImage, release: KafkaRelease, judgement: &mut H
         let list = if finding.severity == Severity::Blocker { &mut judgement.blockers } else { &mut judgement.notes };
         list.push(format!("{}: {}", finding.subject, finding.sentence()));
     }
+    let mut changes = BTreeMap::<_, Vec<_>>::new();
+    for it in translate_all_configs(image)
+        .into_iter()
+        .filter(|it| release.is_4() && (it.is_renamed() || it.change.is_left_out))
+    {
+        let names = Vec::from_iter(it.replacements.iter().map(|it| it.name.as_str())).join(" and ");
+        let change = if names.is_empty() { it.change.what } else { format!("the hand-over sets {names} in its place") };
+        changes.entry((it.change.name, change)).or_default().push(it.change.resource);
+    }
+    judgement.notes.extend(changes.iter().map(|((name, change), owners)| {
+        format!("Kafka 4 ignores {name} of {}: {change}", abbreviate_list(owners, NAMED_MAX, owners.len()))
+    }));
 }
 
 fn check_successor(standing: &HandOverFacts<'_>, judgement: &mut HandOverVerdict) {

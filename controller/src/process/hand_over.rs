@@ -10,8 +10,13 @@ use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use broker_service::decide::ControllerResult;
+use checks::AcceptedFindings;
+use kafka_config::kraft_mode::in_metadata::translate_all_configs;
 use metadata_core::id::NodeId;
+use metadata_core::image::MetadataImage;
 use metadata_core::record::ZkMigrationState;
+use migration::gate::WriteClass;
 use serde::{Deserialize, Serialize};
 use store_kraft::QuorumSeal;
 
@@ -28,12 +33,12 @@ const REPLICATED_WITHIN: Duration = Duration::from_secs(5);
 const COMMITTED_WITHIN: Duration = Duration::from_secs(1);
 
 /// How to hand over.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct HandOverOptions {
     /// Check every condition, but change nothing.
     pub dry_run: bool,
-    /// Go on even if brokers can't be asked for their settings.
-    pub despite_brokers: bool,
+    /// `BROKER_NOT_ASKED` accepts a broker that can't be asked for its settings.
+    pub accepted: AcceptedFindings,
 }
 
 /// The result of a hand-over, or what it would be.
@@ -67,10 +72,29 @@ impl Controller {
         self.hand_over_with_progress(release, options, &reporter).await
     }
 
+    /// Sets the configs that Kafka 4 has in place of one that it ignores. That can't be done while a broker before 3.6 may still
+    /// see them, because it would refuse every other change of such a topic.
+    async fn set_renamed_configs(&self) -> Result<(), Failure> {
+        let list_records = |image: &MetadataImage| -> Vec<_> {
+            let renamed = translate_all_configs(image).into_iter().filter(|it| it.is_renamed());
+            renamed.flat_map(|it| it.replacements).map(Into::into).collect()
+        };
+        // A hand-over that is repeated can't write any more, and need not.
+        if list_records(&self.log.image()).is_empty() {
+            return Ok(());
+        }
+        let decide = |image: &MetadataImage| Ok(ControllerResult { records: list_records(image), answer: () });
+        self.writer.write(WriteClass::Settings, decide).await.map_err(|error| {
+            Failure::failed("the hand-over was not begun, because the configs that Kafka 4 has renamed may not be set")
+                .why(error.to_string())
+                .next("run the same command again")
+        })
+    }
+
     pub(super) async fn hand_over_with_progress(
         &self,
         release: KafkaRelease,
-        HandOverOptions { dry_run, despite_brokers }: HandOverOptions,
+        HandOverOptions { dry_run, accepted }: HandOverOptions,
         reporter: &ProgressReporter,
     ) -> Result<HandOverReport, Failure> {
         if !dry_run {
@@ -86,7 +110,7 @@ impl Controller {
             authorizer: self.rules.admin.authorizer.as_ref(),
         });
         if let Some(settings) = &self.settings_check {
-            blockers.extend(settings.find_blockers(&*self.log, despite_brokers).await);
+            blockers.extend(settings.find_blockers(&*self.log, &accepted).await);
         }
         let silent_max = Duration::from_millis(SILENT_MS);
         let (reachable, away): (Vec<_>, Vec<_>) =
@@ -107,9 +131,10 @@ impl Controller {
             let failure = failure.whys(blockers).next("fix these problems, then run the same command again");
             let unfinished = (image.zk_migration_state() != ZkMigrationState::PostMigration)
                 .then(|| NextStep::by(OperatorAction::Finalize, "finalize the migration first"));
-            let settings = self.settings_check.as_ref().filter(|_| !despite_brokers);
-            let remedies =
-                unfinished.into_iter().chain(settings.and_then(|it| it.suggest_skipping_brokers(&self.log.image())));
+            let settings = self.settings_check.as_ref();
+            let remedies = unfinished
+                .into_iter()
+                .chain(settings.and_then(|it| it.suggest_skipping_brokers(&self.log.image(), &accepted)));
             return Err(remedies.fold(failure, Failure::next).field("notes", notes));
         }
         let report = |end: i64, complete: BTreeSet<NodeId>, left_behind: BTreeSet<NodeId>| HandOverReport {
@@ -122,6 +147,9 @@ impl Controller {
         };
         if dry_run {
             return Ok(report(image.position().end_offset.0, there, left_behind));
+        }
+        if release.is_4() {
+            self.set_renamed_configs().await?;
         }
         // Lets a change that is under way finish.
         let _turn = self.write_locks.turn.lock().await;

@@ -45,13 +45,14 @@ use crate::options::ControllerOptions;
 use crate::report::chronicle::StateChronicle;
 use crate::report::measured_store::MeasuredStore;
 use crate::report::tool_requests::ToolRequests;
-use crate::roll::{LedgerKeeper, RestartTracker};
+use crate::roll::{LeadershipKeeper, LedgerKeeper, RestartTracker};
 use crate::rollback::RollbackContext;
 use crate::rollback::next_migration::find_ended_logs;
 use crate::rollback::seal::RollbackSeal;
 use crate::settings::SettingsCheck;
 use crate::startup::launch::{check_launch, check_options};
 use crate::takeover::TakeoverVerdict;
+use crate::verdict::ClientObserver;
 
 /// Why a data directory was not opened. `of_several`: it belongs to one of several controllers.
 fn explain_open_failure(error: Error, path: &Path, of_several: bool) -> Failure {
@@ -88,6 +89,14 @@ fn check_not_ended(path: &Path, of_several: bool) -> Result<(), Failure> {
     HandOverRecord::check(path)
 }
 
+/// What follows the restarts of brokers.
+struct RollObservers {
+    /// How each broker was before its restart.
+    restarts: Arc<RestartTracker>,
+    leadership: Arc<LeadershipKeeper>,
+    clients: Arc<ClientObserver>,
+}
+
 /// A running controller.
 pub struct Controller {
     log: Arc<dyn QuorumLog>,
@@ -111,8 +120,8 @@ pub struct Controller {
     rollback_context: RollbackContext,
     /// How the takeover of brokers without migration settings ended; `None` if this controller can't take any over.
     takeover: Option<Arc<watch::Sender<Option<TakeoverVerdict>>>>,
-    /// How brokers were before their restart; `None` if this controller serves none.
-    restarts: Option<Arc<RestartTracker>>,
+    /// `None` if this controller serves no brokers.
+    observers: Option<RollObservers>,
     end_conditions: Arc<EndConditions>,
     /// Compares this controller's settings with the brokers'; `None` if it serves none.
     settings_check: Option<Arc<SettingsCheck>>,

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use broker_service::serve::live_zk_mode_brokers;
+use checks::{AcceptedFindings, Code};
 use metadata_core::error::{Error, ErrorKind, WriteOutcome};
 use metadata_core::id::NodeId;
 use metadata_core::image::MetadataImage;
@@ -102,25 +103,35 @@ impl Controller {
         self.gate.status()
     }
 
-    /// Finalizes the migration.
+    /// Finalizes the migration, once clients are known to be served as before the last restart. `BROKER_NOT_ASKED` accepts a broker that does
+    /// not answer, and `BROKER_LEFT_BEHIND:*` that brokers on ZooKeeper will no longer get any metadata.
     ///
     /// # Errors
     /// Blocked, with every reason; or it is unknown whether it happened. A finalization can't be undone.
-    pub async fn finalize(&self, despite_brokers: bool) -> Result<FinalizeReport, Failure> {
+    pub async fn finalize(&self, accepted: &AcceptedFindings) -> Result<FinalizeReport, Failure> {
+        self.check_clients(accepted).await?;
         // No rollback may begin between the check of the end conditions and the write.
         let _ledger = self.ledger.lock().await;
-        self.finalize_with(FinalizeOptions { despite_brokers, dry_run: false }).await
+        self.finalize_with(accepted, false).await
     }
 
     /// Checks everything that [`Self::finalize`] checks, and lets the migration go on.
     ///
     /// # Errors
     /// Blocked, with every reason.
-    pub async fn check_finalize(&self, despite_brokers: bool) -> Result<FinalizeReport, Failure> {
-        self.finalize_with(FinalizeOptions { despite_brokers, dry_run: true }).await
+    pub async fn check_finalize(&self, accepted: &AcceptedFindings) -> Result<FinalizeReport, Failure> {
+        self.check_clients(accepted).await?;
+        self.finalize_with(accepted, true).await
     }
 
-    async fn finalize_with(&self, options: FinalizeOptions) -> Result<FinalizeReport, Failure> {
+    async fn check_clients(&self, accepted: &AcceptedFindings) -> Result<(), Failure> {
+        let Some(observers) = &self.observers else { return Ok(()) };
+        observers.restarts.accept(&self.log.image(), accepted).await;
+        observers.clients.await_verdict(accepted).await.check()
+    }
+
+    async fn finalize_with(&self, accepted: &AcceptedFindings, dry_run: bool) -> Result<FinalizeReport, Failure> {
+        let options = FinalizeOptions { despite_brokers: accepted.covers_all(Code::BrokerLeftBehind), dry_run };
         wait_until_active(&*self.log).await?;
         if !self.is_proved() {
             return Err(Failure::blocked(
@@ -130,17 +141,18 @@ impl Controller {
             .next_by(OperatorAction::TakeOver, "wait until they have, or have their own controller back"));
         }
         let already = self.log.image().zk_migration_state() == ZkMigrationState::PostMigration;
-        let asked = self.handle.finalize(options).await.map_err(|error| {
-            let status = self.watch().borrow().clone();
-            let what = match error.outcome() {
-                WriteOutcome::NotApplied => "the migration is not finalized",
-                WriteOutcome::Unknown => "it is not known whether the migration is finalized",
-            };
-            Failure::from(error)
-                .while_doing(what)
-                .whys(reasons_of(&status))
-                .next_by(OperatorAction::ShowStatus, "wait for DUAL_WRITE")
-        })?;
+        let asked =
+            self.end_conditions.accept_during(accepted, self.handle.finalize(options)).await.map_err(|error| {
+                let status = self.watch().borrow().clone();
+                let what = match error.outcome() {
+                    WriteOutcome::NotApplied => "the migration is not finalized",
+                    WriteOutcome::Unknown => "it is not known whether the migration is finalized",
+                };
+                Failure::from(error)
+                    .while_doing(what)
+                    .whys(reasons_of(&status))
+                    .next_by(OperatorAction::ShowStatus, "wait for DUAL_WRITE")
+            })?;
         match asked {
             FinalizationOutcome::Done(end) => {
                 Ok(FinalizeReport { end_offset: end.end_offset.0, already: already || options.dry_run, checked: None })

@@ -24,7 +24,7 @@ impl ControlHandler for Controller {
             ControlRequest::Health => to_value(self.health()),
             ControlRequest::Go { order } => to_value(self.go(order).await?),
             ControlRequest::CheckGo { without } => to_value(self.check_go(&without).await?),
-            ControlRequest::CheckFinalize { despite_brokers } => to_value(self.check_finalize(despite_brokers).await?),
+            ControlRequest::CheckFinalize { accepted } => to_value(self.check_finalize(&accepted).await?),
             ControlRequest::Roll(question) => to_value(self.assess_roll(&question).await?),
             ControlRequest::AllowRestart { question, by, valid_for } => {
                 to_value(self.allow_restart(question, &by, valid_for).await?)
@@ -43,9 +43,9 @@ impl ControlHandler for Controller {
             ControlRequest::Random { count, seed } => to_value(self.make_random_changes(count, seed, reporter).await?),
             ControlRequest::AddVoter { id, address } => to_value(self.add_voter(NodeId(id), &address).await?),
             ControlRequest::RemoveVoter { id } => to_value(self.remove_voter(NodeId(id)).await?),
-            ControlRequest::Finalize { despite_brokers } => to_value(self.finalize(despite_brokers).await?),
-            ControlRequest::HandOver { release, dry_run, despite_brokers } => {
-                let options = crate::HandOverOptions { dry_run, despite_brokers };
+            ControlRequest::Finalize { accepted } => to_value(self.finalize(&accepted).await?),
+            ControlRequest::HandOver { release, dry_run, accepted } => {
+                let options = crate::HandOverOptions { dry_run, accepted };
                 to_value(self.hand_over_with_progress(release, options, reporter).await?)
             }
             ControlRequest::CallOffHandOver => to_value(self.call_off_hand_over().await?),

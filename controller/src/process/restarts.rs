@@ -7,7 +7,7 @@ use metadata_core::id::NodeId;
 use metadata_core::record::ZkMigrationState;
 use migration::DriverState;
 
-use super::Controller;
+use super::{Controller, RollObservers};
 use crate::failure::{Failure, OperatorAction, refuse, run_blocking};
 use crate::hand_over::KAFKA_PROPERTIES;
 use crate::quorum::{wait_until_active, wait_until_leading};
@@ -63,17 +63,15 @@ impl Controller {
         }
         let ledger = self.ledger.read()?;
         (report.direction, report.permitted) = (ledger.direction(), ledger.holders());
-        let Some(restarts) = &self.restarts else { return Ok(report) };
+        let Some(RollObservers { restarts, leadership, clients }) = &self.observers else { return Ok(report) };
         report.down = report.away.iter().copied().filter(|id| restarts.is_down(NodeId(*id))).collect();
-        if question.despite_listeners {
-            restarts.accept_listeners(&image);
-        }
-        if question.despite_loss {
-            restarts.accept_loss(&image).await;
-        }
-        Ok(report
+        restarts.accept(&image, &question.accepted).await;
+        report = report
             .with_listener_status(restarts.check_listeners(&image).await)
-            .with_message_retention(restarts.compare_end_offsets(&image).await))
+            .with_message_retention(restarts.compare_end_offsets(&image).await);
+        let due = leadership.list_due_brokers().into_iter().filter(|id| !report.worse_at.contains(&id.0));
+        let returns = due.map(|id| format!("broker {id} is getting its partitions back")).collect();
+        Ok(RollReport { clients: clients.judge(&question.accepted), ..report.with_wait_reasons(returns) })
     }
 
     /// What keeps brokers from starting in KRaft mode, one line each.
@@ -97,7 +95,8 @@ impl Controller {
     /// This controller does not lead, or serves no brokers.
     pub async fn prepare_restart(&self, id: NodeId) -> Result<RestartBaseline, Failure> {
         wait_until_active(&*self.log).await?;
-        let restarts = self.restarts.as_ref().ok_or_else(|| Failure::blocked("this controller serves no brokers"))?;
+        let RollObservers { restarts, .. } =
+            self.observers.as_ref().ok_or_else(|| Failure::blocked("this controller serves no brokers"))?;
         let path = self.data_dir.path.join(KAFKA_PROPERTIES);
         let accepted = self.successor.as_ref().map(|it| it.accepted.text()).unwrap_or_default();
         let controller = run_blocking("the controller's configuration was not read", move || {

@@ -45,7 +45,10 @@ impl Controller {
         let _ledger = self.ledger.lock().await;
         if !order.despite_brokers && !self.log.is_sealed() {
             self.ledger.read()?.check_no_permits().map_err(|failure| {
-                failure.next_by(OperatorAction::RollBackDespiteBrokers, "or, if you are sure that it won't be, go on")
+                failure.next_by(
+                    OperatorAction::accept_for(checks::Code::BrokerLeftBehind, ['*']),
+                    "or, if you are sure that it won't be, go on",
+                )
             })?;
         }
         self.rollback_context.run(order).await

@@ -20,6 +20,7 @@ use store_zk::{ControllerZnodeRegistration, ZkStore};
 use tokio::sync::{Mutex, watch};
 
 use super::Controller;
+use super::RollObservers;
 use crate::changes::ChangeRules;
 use crate::directory::data_dir::DataDir;
 use crate::end_conditions::EndConditions;
@@ -31,7 +32,7 @@ use crate::replica_counter::ReplicaCounter;
 use crate::report::chronicle::StateChronicle;
 use crate::report::measured_store::MeasuredStore;
 use crate::report::tool_requests::ToolRequests;
-use crate::roll::{LedgerKeeper, RestartTracker};
+use crate::roll::{LeadershipKeeper, LedgerKeeper, RestartTracker};
 use crate::rollback::{RollbackContext, follow_seal};
 use crate::settings::SettingsCheck;
 use crate::startup::access_lists::AccessListCheck;
@@ -39,6 +40,7 @@ use crate::startup::claim::CheckedStore;
 use crate::startup::secret::{DeferredSecretCheck, SecretCheck, check_secret, secret_of};
 use crate::startup::start::{gather_start_facts, refuse_start};
 use crate::takeover::{StoredOrder, TakeoverContext};
+use crate::verdict::ClientObserver;
 use crate::zookeeper_store::{is_migration_enabled, store_options};
 
 /// Starts a controller on a log that is open. If a check refuses the start, the log is closed.
@@ -61,15 +63,16 @@ pub(super) async fn start_controller(
     // A log that already has a metadata version keeps it.
     options.metadata_version = log.image().features().metadata_version().unwrap_or(options.metadata_version);
     let ledger = Arc::new(LedgerKeeper::new(Arc::clone(&log)));
-    let restarts = options.brokers.as_ref().map(|brokers| {
-        Arc::new(RestartTracker::new(
-            brokers.channel.clone(),
-            brokers.inter_broker_listener.clone(),
-            log.raft_dir(),
-            Arc::clone(&ledger),
-        ))
+    let observers = options.brokers.as_ref().map(|BrokerServiceOptions { channel, inter_broker_listener, .. }| {
+        let followed = || Arc::<dyn QuorumLog>::clone(&log);
+        let leadership = Arc::new(LeadershipKeeper::new(followed(), Arc::clone(&ledger)));
+        let restarts =
+            RestartTracker::new(channel.clone(), inter_broker_listener.clone(), log.raft_dir(), Arc::clone(&ledger));
+        let clients =
+            ClientObserver::new(followed(), Arc::clone(&leadership), channel.clone(), inter_broker_listener.clone());
+        RollObservers { restarts: Arc::new(restarts), leadership, clients: Arc::new(clients) }
     });
-    ControllerBuilder { log, options, data_dir, settings_check, restarts, ledger }.build(secret_check).await
+    ControllerBuilder { log, options, data_dir, settings_check, observers, ledger }.build(secret_check).await
 }
 
 /// Closes the log of a controller whose start is refused.
@@ -101,7 +104,7 @@ struct ControllerBuilder {
     data_dir: DataDir,
     /// These two exist if the controller serves brokers.
     settings_check: Option<Arc<SettingsCheck>>,
-    restarts: Option<Arc<RestartTracker>>,
+    observers: Option<RollObservers>,
     ledger: Arc<LedgerKeeper>,
 }
 
@@ -109,7 +112,7 @@ impl ControllerBuilder {
     async fn build(self, secret_check: SecretCheck) -> Result<Controller, Failure> {
         let store = Arc::new(self.store());
         let measured = Arc::new(MeasuredStore::new(Arc::clone(&store)));
-        let brokers = self.settings_check.clone().zip(self.restarts.clone());
+        let brokers = self.settings_check.clone().zip(self.observers.as_ref().map(|it| Arc::clone(&it.restarts)));
         let end_conditions =
             Arc::new(EndConditions::new(Arc::clone(&self.log), Arc::clone(&store), Arc::clone(&self.ledger), brokers));
         let (builder, deliveries) = self.assemble_migration(&store, &measured, &end_conditions, secret_check);
@@ -127,7 +130,7 @@ impl ControllerBuilder {
         let rollback_context = self.rollback_context(&store, &handle, &turns);
         let mut attended = self.spawn_log_tasks(&rollback_context, &gate)?;
         let writer = self.writer(&gate, &turns, &handle);
-        attended.extend(self.spawn_broker_tasks());
+        attended.extend(self.spawn_broker_tasks(&writer));
         let serving = match &self.options.brokers {
             Some(brokers) => Some(self.serve(brokers, &handle, &writer, deliveries).await?),
             None => None,
@@ -165,7 +168,7 @@ impl ControllerBuilder {
             writer,
             data_dir: self.data_dir,
             connector: self.options.connector,
-            restarts: self.restarts,
+            observers: self.observers,
             end_conditions,
             settings_check: self.settings_check,
             ledger: self.ledger,
@@ -303,11 +306,18 @@ impl ControllerBuilder {
     }
 
     /// Starts the tasks that keep asking the brokers, if any are served.
-    fn spawn_broker_tasks(&self) -> impl Iterator<Item = SupervisedTask> {
+    fn spawn_broker_tasks(&self, writer: &MetadataWriter) -> Vec<SupervisedTask> {
         let log = || Arc::<dyn QuorumLog>::clone(&self.log);
-        let observing = self.restarts.clone().map(|it| self.log.attend("observing the brokers", it.observe(log())));
+        let observing = self.observers.iter().flat_map(|RollObservers { restarts, leadership, clients }| {
+            [
+                self.log.attend("observing the brokers", Arc::clone(restarts).observe(log())),
+                self.log
+                    .attend("returning partitions", Arc::clone(leadership).run(Arc::clone(restarts), writer.clone())),
+                self.log.attend("observing the clients", Arc::clone(clients).run()),
+            ]
+        });
         let comparing = self.settings_check.clone().map(|it| self.log.attend("comparing settings", it.watch(log())));
-        observing.into_iter().chain(comparing)
+        observing.chain(comparing).collect()
     }
 
     /// Brokers and operators share one writer, so that a rollback keeps both from changing anything.

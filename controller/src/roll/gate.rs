@@ -4,13 +4,14 @@
 //! | the brokers | permitted if |
 //! | --- | --- |
 //! | any | there are no more of them than `at_once`, no restart has lost messages or may have, and not several brokers have vanished |
-//! | run | every other broker is back, and every partition can do without them |
+//! | run | every other broker is back, every partition can do without them, and clients are served as before the last restart |
 //! | have left `/brokers/ids` | they are down, and their topic ids were compared. Those that the same operator has stopped count towards `at_once` |
 //!
 //! On the way back a broker that serves no clients may always be restarted. Any other waits until every replica is in sync.
 
 use std::collections::BTreeSet;
 
+use checks::{AcceptedFindings, Code};
 use metadata_core::id::NodeId;
 use metadata_core::image::MetadataImage;
 
@@ -49,20 +50,22 @@ pub fn check_retirement(image: &MetadataImage, id: NodeId, is_in_zookeeper: bool
 }
 
 impl MessageRetention {
-    /// Checks that the migration may end. With `despite_brokers` no broker needs to answer now.
+    /// Checks that the migration may end. A broker that `is_skipped` need not answer now.
     ///
     /// # Errors
     /// Blocked: a restart has lost messages, or may have.
-    pub(crate) fn check(self, despite_brokers: bool) -> Result<(), Failure> {
-        let pending: Vec<_> = self.compared.iter().filter_map(|it| it.pending.clone()).collect();
+    pub(crate) fn check(self, is_skipped: impl Fn(NodeId) -> bool) -> Result<(), Failure> {
+        let awaited = self.compared.iter().filter(|(id, _)| !is_skipped(*id));
+        let (brokers, pending): (Vec<_>, Vec<_>) =
+            awaited.filter_map(|(id, it)| Some((*id, it.pending.clone()?))).unzip();
         RollReport::default().with_message_retention(self).check_nothing_lost()?;
-        if pending.is_empty() || despite_brokers {
+        if pending.is_empty() {
             return Ok(());
         }
         Err(Failure::blocked(RETENTION_UNKNOWN)
             .whys(pending)
             .next_by(OperatorAction::AwaitBroker, "wait until it has")
-            .next_by(OperatorAction::AcceptLoss, "or go on without knowing"))
+            .next_by(OperatorAction::accept_for(Code::BrokerNotAsked, brokers), "or go on without knowing"))
     }
 }
 
@@ -93,13 +96,13 @@ impl RollReport {
                     )
                 }))
                 .next("check with kafka-get-offsets that these partitions are not empty, or shorter than before")
-                .next_by(OperatorAction::AcceptLoss, "then go on"));
+                .next_by(OperatorAction::accept_for(Code::MessagesLost, &self.unmeasured), "then go on"));
         }
         Err(Failure::blocked("a restarted broker has lost messages")
             .whys(self.lost.iter().cloned())
             .next("restart no other broker before you know why: check its log.dirs, and that its disks are mounted")
             .next("if the old directories still exist, stop the broker, put them back, and start it")
-            .next_by(OperatorAction::AcceptLoss, "or accept the loss"))
+            .next_by(OperatorAction::accept_for(Code::MessagesLost, &self.lost_at), "or accept the loss"))
     }
 
     /// Checks that the topic ids of these brokers were compared.
@@ -154,10 +157,10 @@ impl RollReport {
     }
 
     /// Why no broker that serves clients can be restarted into ZooKeeper mode now.
-    pub fn list_obstacles_to_return(&self, despite_partitions: bool) -> Vec<String> {
+    pub fn list_obstacles_to_return(&self, accepted: &AcceptedFindings) -> Vec<String> {
+        let is_accepted = accepted.covers_each(Code::ReplicaOutOfSync, &self.out_of_sync);
         // Whatever goes wrong only in KRaft mode or with the new release may be the very reason for going back.
-        let counts =
-            |it: &&String| !despite_partitions && !self.start_blockers.contains(it) && !self.worse.contains(it);
+        let counts = |it: &&String| !is_accepted && !self.start_blockers.contains(it) && !self.worse.contains(it);
         self.controller_obstacles.iter().chain(self.waiting_for.iter().filter(counts)).cloned().collect()
     }
 
@@ -175,7 +178,7 @@ impl RollReport {
             return Ok(true);
         }
         self.check_nothing_lost()?;
-        let mut reasons = self.list_obstacles_to_return(question.despite_partitions);
+        let mut reasons = self.list_obstacles_to_return(&question.accepted);
         reasons.extend((brokers.len() > 1).then(|| "brokers go back one at a time".to_owned()));
         if reasons.is_empty() {
             return Ok(false);
@@ -200,8 +203,9 @@ impl RollReport {
         if brokers.iter().all(|id| self.away.contains(id)) {
             return brokers.iter().try_for_each(|id| self.check_start(*id));
         }
+        self.clients.check()?;
         if self.together == brokers {
-            return Ok(());
+            return if self.clients.awaited.is_empty() { Ok(()) } else { Err(refused(self.clients.awaited.clone())) };
         }
         let unavailable = self.unavailable.iter().filter(|it| brokers.contains(&it.broker)).map(|it| it.reason());
         Err(refused(self.waiting_for.iter().cloned().chain(unavailable).collect()))
@@ -266,6 +270,20 @@ mod tests {
     }
 
     #[test]
+    fn only_a_broker_that_is_down_gets_a_permit_before_clients_are_known_to_be_served() {
+        let fault = crate::ClientFault { accept: "WRITES_STOPPED:t".parse().unwrap(), cause: "t is silent".to_owned() };
+        let awaited = crate::ClientVerdict { awaited: vec!["t".to_owned()], ..Default::default() };
+        for clients in [awaited, crate::ClientVerdict { faults: vec![fault], ..Default::default() }] {
+            let permits = |down: &[i32]| {
+                RollReport { clients: clients.clone(), ..report(down, down, &[], &[1]) }
+                    .check_permit(&[1], 1, BY)
+                    .is_ok()
+            };
+            assert_eq!([permits(&[]), permits(&[1])], [false, true], "{clients:?}");
+        }
+    }
+
+    #[test]
     fn no_permit_while_it_is_unknown_whether_a_restarted_broker_has_its_messages() {
         let roll = RollReport { unmeasured: vec![3], ..report(&[], &[], &[], &[1]) };
         let refusal = roll.check_permit(&[1], 1, BY).unwrap_err();
@@ -275,23 +293,23 @@ mod tests {
     #[test]
     fn no_finalization_with_messages_missing_a_broker_that_was_never_measured_or_one_that_has_not_answered() {
         let text = |is_so: bool, text: &str| is_so.then(|| text.to_owned());
-        // Lost, not answered, and never measured; the objection without and with --despite-brokers.
+        // Lost, not answered, and never measured; the objection if the broker must answer, and if it need not.
         for (found, expected) in [
             ([false, false, false], [None, None]),
             ([true, false, false], [Some("has lost t-0"); 2]),
             ([false, true, false], [Some("has not shown t-1"), None]),
             ([false, false, true], [Some("broker 3 has partitions"); 2]),
         ] {
-            for (despite_brokers, expected) in [false, true].into_iter().zip(expected) {
+            for (is_skipped, expected) in [false, true].into_iter().zip(expected) {
                 let comparison = EndOffsetComparison {
                     loss: text(found[0], "has lost t-0"),
                     pending: text(found[1], "has not shown t-1"),
                 };
                 let retention = MessageRetention {
-                    compared: vec![comparison],
+                    compared: vec![(NodeId(1), comparison)],
                     unmeasured: found[2].then_some(3).into_iter().collect(),
                 };
-                let objection = retention.check(despite_brokers).err().map(|it| it.to_string());
+                let objection = retention.check(|_| is_skipped).err().map(|it| it.to_string());
                 assert_eq!(objection.is_some(), expected.is_some(), "{found:?}: {objection:?}");
                 assert!(objection.zip(expected).is_none_or(|(text, part)| text.contains(part)), "{found:?}");
             }

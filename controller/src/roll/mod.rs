@@ -4,7 +4,9 @@
 mod downtime;
 mod end_offset_files;
 mod end_offsets;
+mod former_leaders;
 mod gate;
+mod leadership;
 mod ledger;
 mod ledger_keeper;
 mod report;
@@ -14,11 +16,12 @@ mod schedule;
 pub(crate) mod testkit;
 
 pub use self::gate::check_retirement;
+pub(crate) use self::leadership::LeadershipKeeper;
 pub use self::ledger::{
     PermitRenewals, PermitRequest, RollDirection, RollLedger, refuse_concurrent_restart, refuse_way_back,
 };
 pub(crate) use self::ledger_keeper::LedgerKeeper;
-pub use self::report::{RollQuestion, RollReport, RollStage};
+pub use self::report::{RollQuestion, RollReport, RollStage, list_lagging_brokers};
 pub use self::restarts::RestartBaseline;
 pub(crate) use self::restarts::RestartTracker;
 pub use self::schedule::{RestartSchedule, schedule};

@@ -1,8 +1,9 @@
 //! Finds which brokers may be restarted now, from the metadata alone.
 
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 
-use checks::{MinInSync, without_spare_replica};
+use checks::{AcceptedFindings, Code, MinInSync, list_throttled_topics, without_spare_replica};
 use metadata_core::foreign_text::abbreviate_list;
 use metadata_core::id::{NodeId, PartitionId};
 use metadata_core::image::{MetadataImage, TopicPartition};
@@ -11,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use super::RollDirection;
 use super::restarts::{ListenerStatus, MessageRetention};
 use super::schedule::choose_restart_group;
+use crate::ClientVerdict;
 use crate::takeover::proof::undeleted_topics;
 
 /// How many partitions are named for one reason; all are counted.
@@ -46,15 +48,9 @@ pub struct RollQuestion {
     /// How many brokers may be restarted at the same time; 0 means 1.
     #[serde(default)]
     pub at_once: usize,
-    /// Whether to accept that clients can't write to some partitions while a broker is down.
+    /// What the operator accepts. `LISTENER_CHANGED` and `MESSAGES_LOST` accept a restarted broker as it is now, for later questions too.
     #[serde(default)]
-    pub despite_partitions: bool,
-    /// Whether to accept the listeners of restarted brokers as they are.
-    #[serde(default)]
-    pub despite_listeners: bool,
-    /// Whether to accept that restarted brokers have lost messages, or have not shown that they still have them.
-    #[serde(default)]
-    pub despite_loss: bool,
+    pub accepted: AcceptedFindings,
 }
 
 impl RollQuestion {
@@ -112,6 +108,14 @@ pub struct RollReport {
     /// Brokers in KRaft mode that have the only in-sync replica of a partition, and whose end offsets from before the
     /// restart this controller does not know.
     pub unmeasured: Vec<i32>,
+    /// The brokers that `lost` is about.
+    pub lost_at: Vec<i32>,
+    /// The brokers that `worse` is about.
+    pub worse_at: Vec<i32>,
+    /// Brokers that don't serve, or have a replica that is out of sync.
+    pub out_of_sync: Vec<i32>,
+    /// Whether clients are served as before the last restart. No running broker is restarted into KRaft mode until they are.
+    pub clients: ClientVerdict,
 }
 
 /// Partitions that have too few replicas to do without a broker.
@@ -149,7 +153,7 @@ impl RollReport {
         let registered: BTreeSet<NodeId> = brokers().map(|(id, _)| id).collect();
         let not_registered: BTreeSet<NodeId> = alive.difference(&registered).copied().collect();
         let (old, new): (Vec<_>, Vec<_>) = brokers().partition(|(_, broker)| broker.is_migrating_zk_broker);
-        let mut partitions = BlockingPartitions::of(image, question.min_in_sync);
+        let mut partitions = BlockingPartitions::of(image, question);
         // A broker that was down from the beginning was never registered.
         let mut away: BTreeSet<NodeId> = &(&with_replicas - &registered) - &alive;
         let mut waiting_for: Vec<String> =
@@ -179,11 +183,14 @@ impl RollReport {
         let ids = |ids: &BTreeSet<NodeId>| ids.iter().map(|id| id.0).collect::<Vec<_>>();
         let without: BTreeSet<i32> = unavailable.iter().map(|partitions| partitions.broker).collect();
         let mut ready = if waiting_for.is_empty() { ids(&remaining) } else { Vec::new() };
-        ready.retain(|id| question.despite_partitions || !without.contains(id));
+        ready.retain(|id| !without.contains(id));
         let meant: Vec<i32> = ready.iter().copied().filter(|id| question.is_about(*id)).collect();
         let rack = |id: i32| image.cluster().broker(NodeId(id)).and_then(|broker| broker.rack.as_deref());
         let together = choose_restart_group(image, rack, &min_in_sync, &meant, question.at_once);
+        let mut out_of_sync = &list_lagging_brokers(image) | &away;
+        out_of_sync.extend(brokers().filter(|(_, it)| it.fenced || it.in_controlled_shutdown).map(|(id, _)| id));
         Self {
+            out_of_sync: ids(&out_of_sync),
             in_kraft_mode: new.iter().map(|(id, _)| id.0).collect(),
             remaining: ids(&remaining),
             serving: brokers().filter(|(_, broker)| !broker.fenced).map(|(id, _)| id.0).collect(),
@@ -217,16 +224,19 @@ impl RollReport {
 impl RollReport {
     /// Adds how the listeners of restarted brokers answer.
     #[must_use]
-    pub(crate) fn with_listener_status(self, ListenerStatus { worse, renewed, as_before }: ListenerStatus) -> Self {
-        Self { as_before, renewed, worse: worse.clone(), ..self.with_wait_reasons(worse) }
+    pub(crate) fn with_listener_status(
+        self,
+        ListenerStatus { worse, worse_at, renewed, as_before }: ListenerStatus,
+    ) -> Self {
+        Self { as_before, renewed, worse_at, worse: worse.clone(), ..self.with_wait_reasons(worse) }
     }
 
     /// Adds whether restarted brokers still have their messages.
     #[must_use]
     pub(crate) fn with_message_retention(self, MessageRetention { compared, unmeasured }: MessageRetention) -> Self {
-        let lost = compared.iter().filter_map(|it| it.loss.clone()).collect();
-        let reasons = compared.into_iter().flat_map(|it| [it.loss, it.pending]).flatten().collect();
-        Self { lost, unmeasured, ..self.with_wait_reasons(reasons) }
+        let (lost_at, lost) = compared.iter().filter_map(|(id, it)| Some((id.0, it.loss.clone()?))).unzip();
+        let reasons = compared.into_iter().flat_map(|(_, it)| [it.loss, it.pending]).flatten().collect();
+        Self { lost, lost_at, unmeasured, ..self.with_wait_reasons(reasons) }
     }
 
     /// Adds reasons that keep every broker from being restarted: while there are any, none is ready.
@@ -239,6 +249,14 @@ impl RollReport {
         }
         self
     }
+}
+
+/// The brokers with a replica that is out of sync, although its partition has a leader.
+pub fn list_lagging_brokers(image: &MetadataImage) -> BTreeSet<NodeId> {
+    let unsettled =
+        image.topics().tally().unsettled().filter_map(|it| image.topics().partition(it.topic_id, it.partition));
+    let led = unsettled.filter(|it| it.leader.is_some());
+    led.flat_map(|it| it.replicas.iter().copied().filter(|id| !it.isr.contains(id))).collect()
 }
 
 /// Partitions that have something in common: all are counted, and some named.
@@ -267,13 +285,15 @@ struct BlockingPartitions {
     leaderless: PartitionSample,
     moving: PartitionSample,
     behind: PartitionSample,
+    throttled: PartitionSample,
     /// The partitions that can't be written, or perhaps not even read, while a broker is down.
     by_broker: BTreeMap<NodeId, PartitionSample>,
 }
 
 impl BlockingPartitions {
-    fn of(image: &MetadataImage, min_in_sync: Option<usize>) -> Self {
-        let (topics, mut found) = (image.topics(), Self::default());
+    fn of(image: &MetadataImage, question: &RollQuestion) -> Self {
+        let (topics, mut found, throttled) =
+            (image.topics(), Self::default(), LazyCell::new(|| list_throttled_topics(image)));
         for TopicPartition { topic_id, partition: number } in topics.tally().unsettled() {
             let (Some(name), Some(partition)) = (topics.name(topic_id), topics.partition(topic_id, number)) else {
                 continue;
@@ -281,11 +301,15 @@ impl BlockingPartitions {
             let alike = match partition.leader {
                 None => &mut found.leaderless,
                 Some(_) if partition.is_being_reassigned() => &mut found.moving,
+                Some(_) if throttled.contains_key(&**name) => &mut found.throttled,
                 Some(_) => &mut found.behind,
             };
             alike.add(name, number);
         }
-        for (name, number, partition) in without_spare_replica(image, min_in_sync) {
+        let unspared = without_spare_replica(image, question.min_in_sync);
+        for (name, number, partition) in
+            unspared.filter(|(name, ..)| !question.accepted.covers(Code::TooFewReplicas, name))
+        {
             partition.replicas.iter().for_each(|id| found.by_broker.entry(*id).or_default().add(name, number));
         }
         found
@@ -297,6 +321,9 @@ impl BlockingPartitions {
             self.leaderless.line("partitions without a leader"),
             self.moving.line("partitions being reassigned"),
             self.behind.line("under-replicated partitions"),
+            self.throttled.line("under-replicated partitions that a replication throttle slows down").map(|line| {
+                format!("{line} (`kafka-configs.sh` removes it: delete the topic's configs that end in .replication.throttled.replicas)")
+            }),
         ];
         lines.into_iter().flatten()
     }
@@ -453,7 +480,7 @@ mod tests {
             "while broker 1 is down, clients can't write to t-1, because there are too few replicas"
         );
         assert_eq!(roll(&[at_least_in_sync(2)]).ready, [1, 2]);
-        let accepted = RollQuestion { despite_partitions: true, ..RollQuestion::default() };
+        let accepted = RollQuestion { accepted: "TOO_FEW_REPLICAS:t".parse().unwrap(), ..RollQuestion::default() };
         assert_eq!(roll_asked(&[1, 2], &[partition(1, &[1], &[1], &[])], &accepted).ready, [1, 2]);
         let strict = roll(&[at_least_in_sync(3)]);
         assert_eq!((strict.ready.len(), strict.unavailable.len()), (0, 2));

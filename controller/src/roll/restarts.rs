@@ -10,7 +10,7 @@ use broker_service::channel::{
     ChannelError, ChannelSecurity, ListenerAnswer, PartitionName, read_end_offsets, read_start_settings, try_listener,
 };
 use broker_service::network::NetworkTransport;
-use checks::MissingFact;
+use checks::{AcceptedFindings, Code, MissingFact};
 use futures::future::join_all;
 use kafka_config::BrokerRelease;
 use kafka_config::kraft_mode::needed_at_start;
@@ -92,6 +92,8 @@ pub(crate) struct RestartTracker {
 pub(crate) struct ListenerStatus {
     /// What clients can't do any more: a sentence for each listener.
     pub(super) worse: Vec<String>,
+    /// The brokers with such a listener.
+    pub(super) worse_at: Vec<i32>,
     /// Listeners with another certificate than before: a sentence for each.
     pub(super) renewed: Vec<String>,
     /// The listeners that answer as before, by broker.
@@ -102,7 +104,7 @@ pub(crate) struct ListenerStatus {
 #[derive(Default)]
 pub(crate) struct MessageRetention {
     /// The result for each broker that can be compared.
-    pub(super) compared: Vec<EndOffsetComparison>,
+    pub(super) compared: Vec<(NodeId, EndOffsetComparison)>,
     /// Brokers in KRaft mode with such partitions whose end offsets this controller does not know from before.
     pub(super) unmeasured: Vec<i32>,
 }
@@ -269,15 +271,19 @@ impl RestartTracker {
             if comparison == EndOffsetComparison::default() {
                 self.end_offsets.update(id, |known| *known = EndOffsets::default()).await;
             }
-            compared.push(comparison);
+            compared.push((id, comparison));
         }
         MessageRetention { compared, unmeasured }
     }
 
-    /// Accepts the partitions of restarted brokers as they are now.
-    pub(crate) async fn accept_loss(&self, image: &MetadataImage) {
-        let restarted: Vec<_> =
-            image.cluster().brokers().map(|(id, _)| id).filter(|id| self.has_arrived(image, *id)).collect();
+    /// Takes the listeners and the partitions of restarted brokers as they are now, as far as that is accepted.
+    pub(crate) async fn accept(&self, image: &MetadataImage, accepted: &AcceptedFindings) {
+        let is_changed = |id| running_kraft_broker(image, id).is_some() && accepted.covers(Code::ListenerChanged, id);
+        self.lock_listener_baselines().retain(|id, _| !is_changed(*id));
+        let brokers = image.cluster().brokers().map(|(id, _)| id);
+        let restarted = Vec::from_iter(
+            brokers.filter(|id| accepted.covers(Code::MessagesLost, id) && self.has_arrived(image, *id)),
+        );
         for id in restarted {
             self.end_offsets.update(id, |known| *known = EndOffsets::default()).await;
         }
@@ -376,16 +382,13 @@ impl RestartTracker {
             };
             if judged.worse.is_empty() {
                 answering.as_before.insert(id.0, tried.before.into_keys().collect());
+            } else {
+                answering.worse_at.push(id.0);
             }
             answering.worse.extend(judged.worse);
             answering.renewed.extend(judged.renewed);
         }
         answering
-    }
-
-    /// Accepts the listeners of restarted brokers as they are now.
-    pub(crate) fn accept_listeners(&self, image: &MetadataImage) {
-        self.lock_listener_baselines().retain(|id, _| running_kraft_broker(image, *id).is_none());
     }
 }
 

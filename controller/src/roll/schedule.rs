@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use checks::{MinInSync, without_spare_replica};
+use checks::{Code, MinInSync, without_spare_replica};
 use metadata_core::image::MetadataImage;
 use serde::Serialize;
 
@@ -55,12 +55,10 @@ pub fn schedule(
     racks: &BTreeMap<i32, Option<String>>,
     question: &RollQuestion,
 ) -> RestartSchedule {
-    let needed: BTreeSet<i32> = match question.despite_partitions {
-        true => BTreeSet::new(),
-        false => without_spare_replica(image, question.min_in_sync)
-            .flat_map(|(_, _, partition)| partition.replicas.iter().map(|id| id.0))
-            .collect(),
-    };
+    let needed: BTreeSet<i32> = without_spare_replica(image, question.min_in_sync)
+        .filter(|(topic, ..)| !question.accepted.covers(Code::TooFewReplicas, topic))
+        .flat_map(|(_, _, partition)| partition.replicas.iter().map(|id| id.0))
+        .collect();
     let (held_back, mut ready): (Vec<i32>, Vec<i32>) =
         racks.keys().filter(|id| question.is_about(**id)).partition(|id| needed.contains(id));
     let min_in_sync = MinInSync::of(image, question.min_in_sync);
@@ -138,7 +136,8 @@ mod tests {
         let question = |at_once| RollQuestion { at_once, min_in_sync: Some(2), ..RollQuestion::default() };
         let planned = schedule(&image, &racks, &question(9));
         assert_eq!((planned.groups, planned.held_back), (vec![vec![0, 3], vec![1, 4], vec![2, 5]], vec![6]));
-        let one_by_one = schedule(&image, &racks, &RollQuestion { despite_partitions: true, ..question(1) });
+        let one_by_one =
+            schedule(&image, &racks, &RollQuestion { accepted: "TOO_FEW_REPLICAS:*".parse().unwrap(), ..question(1) });
         assert_eq!((one_by_one.groups.len(), one_by_one.held_back.len()), (7, 0));
     }
 }

@@ -6,6 +6,7 @@ pub(crate) mod report;
 pub(crate) mod seal;
 pub(crate) mod unfinished;
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -164,7 +165,11 @@ fn explain_rollback_error(error: Error) -> Failure {
     let (kind, outcome) = (error.kind(), error.outcome());
     let cause = std::error::Error::source(&error);
     let is_restored = cause.is_some_and(<dyn std::error::Error>::is::<RestoredZooKeeper>);
-    let objections = cause.and_then(|it| it.downcast_ref()).map(RollbackObjections::list_reasons);
+    let objections: Option<&RollbackObjections> = cause.and_then(|it| it.downcast_ref());
+    let brokers = BTreeSet::from_iter(objections.into_iter().flat_map(|it| {
+        it.in_kraft_mode.iter().chain(&it.unseen_restarts).chain(it.leftover_replicas.keys()).map(|id| id.0)
+    }));
+    let objections = objections.map(RollbackObjections::list_reasons);
     let failure = Failure::from(error);
     if outcome == WriteOutcome::Unknown {
         return failure.while_doing("it is not known whether the rollback happened").next(
@@ -175,7 +180,10 @@ fn explain_rollback_error(error: Error) -> Failure {
     match kind {
         ErrorKind::Unsupported | ErrorKind::Invalid | ErrorKind::GovernedElsewhere | ErrorKind::ControllerFenced => {
             let steps = match objections {
-                Some(_) => vec![NextStep::by(OperatorAction::RollBackDespiteBrokers, "only in the case that it names")],
+                Some(_) => vec![NextStep::by(
+                    OperatorAction::accept_for(checks::Code::BrokerLeftBehind, brokers),
+                    "only in the case that it names, go on",
+                )],
                 None if is_restored => list_mending_steps().into(),
                 None => Vec::new(),
             };

@@ -117,6 +117,13 @@ pub struct TranslatedConfig {
     pub change: ConfigChange,
 }
 
+impl TranslatedConfig {
+    /// Whether configs with other names take its place.
+    pub fn is_renamed(&self) -> bool {
+        self.replacements.iter().any(|it| it.name != self.original.name)
+    }
+}
+
 /// All configs in the metadata that must be changed for Kafka 4.x.
 pub fn translate_all_configs(image: &MetadataImage) -> Vec<TranslatedConfig> {
     let mut all = Vec::new();

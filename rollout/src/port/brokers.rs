@@ -1,12 +1,14 @@
 //! Where brokers run.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use async_trait::async_trait;
 use controller::failure::Failure;
 use controller::roll::RestartBaseline;
 use kafka_config::Properties;
 use metadata_core::id::NodeId;
+use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use crate::broker_file::ConfigFile;
@@ -82,6 +84,24 @@ pub struct KraftConfig {
     pub min_in_sync: Option<usize>,
     /// What the operator should know, in sentences.
     pub remarks: Vec<String>,
+}
+
+/// The errors with which a broker has answered since its start.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub struct ErrorCounts {
+    /// How long it has run.
+    pub uptime: Duration,
+    /// By a name such as `Produce.INVALID_RECORD`, or `login` for those that have failed.
+    pub by_kind: BTreeMap<String, ErrorCount>,
+}
+
+/// The errors of one kind.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
+pub struct ErrorCount {
+    /// How many there were.
+    pub count: u64,
+    /// Their number per second in about the last minute; 0 if the broker does not say.
+    pub recent_rate: f64,
 }
 
 /// What a broker runs after a switch.
@@ -171,16 +191,14 @@ pub trait BrokerServers {
     /// Looks at a broker's machine, and changes nothing.
     async fn read_state(&self, id: NodeId) -> Result<BrokerState, Failure>;
 
-    /// What the first broker in KRaft mode shows of its clients beside an `other` one, or why that is not known.
-    async fn describe_canary(&self, id: NodeId, other: NodeId) -> Result<Vec<String>, Failure>;
+    /// What a running broker has counted.
+    async fn read_errors(&self, id: NodeId) -> Result<ErrorCounts, Failure>;
+
+    /// What it had counted when its switch to KRaft mode was prepared, if that is known here.
+    fn recall_errors(&self, id: NodeId) -> Option<ErrorCounts>;
 
     /// Converts a broker's settings, and applies every rule for a restart into KRaft mode. Changes nothing.
-    async fn derive_kraft_config(
-        &self,
-        id: NodeId,
-        baseline: &RestartBaseline,
-        despite_differences: bool,
-    ) -> Result<KraftConfig, Failure>;
+    async fn derive_kraft_config(&self, id: NodeId, baseline: &RestartBaseline) -> Result<KraftConfig, Failure>;
 
     /// The settings that a broker needs beside its own for migration mode. Changes nothing.
     async fn derive_migration_settings(&self, id: NodeId) -> Result<Properties, Failure>;

@@ -28,7 +28,9 @@ pub struct ZooKeeperHealth {
     pub old_brokers: BTreeMap<i32, (BrokerRelease, ProtocolVersion)>,
     /// Why a restart could take a partition offline now.
     pub obstacles: Vec<String>,
-    /// The partitions that can't be written during a restart however long we wait.
+    /// The brokers that have a replica which is out of sync, or that have replicas and don't run.
+    pub out_of_sync: BTreeSet<i32>,
+    /// The topics that can't be written during a restart however long we wait, unless that is accepted.
     pub too_few_replicas: Vec<String>,
 }
 

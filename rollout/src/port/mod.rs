@@ -13,7 +13,8 @@ mod quorum;
 pub(crate) mod timed;
 
 pub use self::brokers::{
-    BrokerServers, BrokerState, KraftConfig, PreparedSwitch, SwitchOrder, SwitchOutcome, SwitchTarget, UnusedFile,
+    BrokerServers, BrokerState, ErrorCount, ErrorCounts, KraftConfig, PreparedSwitch, SwitchOrder, SwitchOutcome,
+    SwitchTarget, UnusedFile,
 };
 pub use self::cluster::{CheckVerdict, ClusterInspector, ZooKeeperHealth, ZooKeeperState};
 pub use self::console::OperatorConsole;

@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use controller::failure::Failure;
 use controller::hand_over::KafkaRelease;
 use controller::roll::{RestartBaseline, RollDirection, RollQuestion, RollReport};
-use controller::{FinalizeReport, GoOrder, GoReport, HandOverOptions, HandOverReport, RollbackOrder};
+use controller::{AcceptedFindings, FinalizeReport, GoOrder, GoReport, HandOverOptions, HandOverReport, RollbackOrder};
 use metadata_core::id::NodeId;
 
 /// What came of giving the controller role back.
@@ -58,10 +58,10 @@ pub trait ActiveController {
     async fn add_voter(&self, id: NodeId) -> Result<(), Failure>;
 
     /// Checks the finalization, and writes nothing.
-    async fn check_finalization(&self, despite_brokers: bool) -> Result<FinalizeReport, Failure>;
+    async fn check_finalization(&self, accepted: &AcceptedFindings) -> Result<FinalizeReport, Failure>;
 
     /// Finalizes the migration.
-    async fn finalize(&self, despite_brokers: bool) -> Result<FinalizeReport, Failure>;
+    async fn finalize(&self, accepted: &AcceptedFindings) -> Result<FinalizeReport, Failure>;
 
     /// Has all controllers leave their directories to Kafka's, and stop.
     async fn hand_over(&self, release: KafkaRelease, options: HandOverOptions) -> Result<HandOverReport, Failure>;

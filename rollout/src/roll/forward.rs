@@ -12,7 +12,7 @@ use super::readiness::{NOT_REGISTERED, list_unmet_conditions};
 /// interrupt it waits for them, unless another broker is down, without which they can't get in sync.
 ///
 /// # Errors
-/// One of them is unknown, a restart has lost messages, or several brokers have vanished.
+/// One of them is unknown, a restart has lost messages, several brokers have vanished, or clients are not served as before.
 pub(crate) fn decide_next_step(
     roll: &RollReport,
     question: &RollQuestion,
@@ -43,6 +43,10 @@ pub(crate) fn decide_next_step(
     let remaining = among(&roll.remaining);
     if remaining.is_empty() {
         reasons.extend(among(&roll.not_registered).iter().map(|id| format!("broker {id} {NOT_REGISTERED}")));
+    }
+    roll.clients.check()?;
+    if reasons.is_empty() {
+        reasons.extend(roll.clients.awaited.iter().cloned());
     }
     if !reasons.is_empty() {
         return Ok(RollStep::Wait(reasons.into_iter().collect()));

@@ -103,7 +103,8 @@ impl<'a> BrokerRoll<'a> {
     pub(crate) fn new(rollout: &'a Rollout<'a>, goal: RollGoal, authority: RollAuthority) -> Self {
         let direction = if goal.is_backwards() { RollDirection::Back } else { RollDirection::Forward };
         // The stage accepts what was lost before this run. What its own restarts lose is never accepted.
-        let question = RollQuestion { direction, despite_loss: false, ..rollout.options.restarts.clone() };
+        let accepted = rollout.accepted().without(controller::Code::MessagesLost);
+        let question = RollQuestion { direction, accepted, ..rollout.options.restarts.clone() };
         Self {
             rollout,
             goal,

@@ -5,12 +5,13 @@ use std::collections::BTreeSet;
 
 use controller::failure::Failure;
 use controller::roll::RollReport;
+use controller::{AcceptedFindings, Code};
 
 use super::{RollGoal, RollStep};
 use crate::broker_file::derive_returned_file;
 use crate::port::{BrokerState, ZooKeeperHealth};
 use crate::survey::BrokerStates;
-use crate::wording::{LEAVE_BEHIND, advise_on_absent_broker};
+use crate::wording::{advise_on_absent_broker, advise_on_leaving_behind};
 
 /// Who serves clients in which mode, according to whichever controller is in charge. No file is evidence of that.
 #[derive(Debug, Default)]
@@ -25,10 +26,12 @@ pub(crate) struct ClusterMembers {
     pub(crate) with_open_permit: BTreeSet<i32>,
     /// Why none of them may be stopped now.
     pub(crate) obstacles: Vec<String>,
+    /// The brokers that don't serve, or have a replica that is out of sync.
+    pub(crate) out_of_sync: BTreeSet<i32>,
 }
 
 impl ClusterMembers {
-    pub(crate) fn of_report(report: &RollReport, despite_partitions: bool) -> Self {
+    pub(crate) fn of_report(report: &RollReport, accepted: &AcceptedFindings) -> Self {
         let (in_kraft_mode, fenced_in_kraft_mode) =
             report.in_kraft_mode.iter().partition(|id| report.serving.contains(id));
         Self {
@@ -37,16 +40,20 @@ impl ClusterMembers {
             in_kraft_mode,
             fenced_in_kraft_mode,
             with_old_release: BTreeSet::new(),
-            obstacles: report.list_obstacles_to_return(despite_partitions),
+            obstacles: report.list_obstacles_to_return(accepted),
+            out_of_sync: report.out_of_sync.iter().copied().collect(),
         }
     }
 
-    pub(crate) fn of_health(health: &ZooKeeperHealth, despite_partitions: bool) -> Self {
+    pub(crate) fn of_health(health: &ZooKeeperHealth, accepted: &AcceptedFindings) -> Self {
         let silent = health.registered.difference(&health.answering).map(|id| format!("broker {id} does not answer"));
+        let out_of_sync = &health.out_of_sync | &(&health.registered - &health.answering);
+        let is_accepted = accepted.covers_each(Code::ReplicaOutOfSync, &out_of_sync);
         Self {
             on_zookeeper: health.registered.clone(),
             with_old_release: health.old_brokers.keys().copied().collect(),
-            obstacles: silent.chain(health.obstacles.iter().cloned()).filter(|_| !despite_partitions).collect(),
+            obstacles: silent.chain(health.obstacles.iter().cloned()).filter(|_| !is_accepted).collect(),
+            out_of_sync,
             ..Self::default()
         }
     }
@@ -119,7 +126,7 @@ fn is_beyond_help(goal: RollGoal, id: i32, state: &BrokerState, members: &Cluste
 }
 
 /// What each broker needs. One whose machine can't be seen is left out if it serves on ZooKeeper and is only meant to,
-/// or with `despite_brokers`.
+/// or if it `may_be_left` behind.
 ///
 /// # Errors
 /// Any other machine can't be seen.
@@ -127,22 +134,22 @@ pub(crate) fn list_needs(
     goal: RollGoal,
     machines: &BrokerStates,
     members: &ClusterMembers,
-    despite_brokers: bool,
+    may_be_left: impl Fn(i32) -> bool,
 ) -> Result<Vec<(i32, BrokerNeed)>, Failure> {
     let mut needs = Vec::new();
     for (id, state) in machines {
         match state {
-            Ok(state) if despite_brokers && goal.is_backwards() && is_beyond_help(goal, *id, state, members) => {}
+            Ok(state) if may_be_left(*id) && goal.is_backwards() && is_beyond_help(goal, *id, state, members) => {}
             Ok(state) => needs.push((*id, BrokerNeed::of(goal, *id, state, members))),
             Err(_)
                 if goal == RollGoal::ZooKeeperMode && members.on_zookeeper.contains(id)
-                    || goal.is_backwards() && despite_brokers => {}
+                    || goal.is_backwards() && may_be_left(*id) => {}
             Err(failure) => {
                 let failure = failure
                     .clone()
                     .while_doing(format!("broker {id} can't be seen"))
                     .next(advise_on_absent_broker(*id));
-                return Err(if goal.is_backwards() { failure.next(LEAVE_BEHIND) } else { failure });
+                return Err(if goal.is_backwards() { failure.next(advise_on_leaving_behind([id])) } else { failure });
             }
         }
     }
@@ -234,17 +241,23 @@ mod tests {
     #[test]
     fn a_returned_broker_is_waited_for_even_while_it_seems_to_be_in_sync() {
         let (back, reasons) = (RollReport { remaining: vec![1], ..RollReport::default() }, vec!["a reason".to_owned()]);
-        let lagging = RollReport { waiting_for: reasons.clone(), ..back.clone() };
-        for (report, despite_partitions, count) in [
-            (RollReport { in_kraft_mode: vec![1], serving: vec![1], ..RollReport::default() }, true, 1),
-            (RollReport { away: vec![1], ..back.clone() }, true, 1),
-            (RollReport { controller_obstacles: reasons.clone(), ..back }, true, 1),
-            (lagging.clone(), false, 1),
-            (lagging.clone(), true, 0),
-            (RollReport { start_blockers: reasons, ..lagging }, false, 0),
+        let lagging = RollReport { waiting_for: reasons.clone(), out_of_sync: vec![3], ..back.clone() };
+        for (report, accepted, count) in [
+            (
+                RollReport { in_kraft_mode: vec![1], serving: vec![1], ..RollReport::default() },
+                "REPLICA_OUT_OF_SYNC:*",
+                1,
+            ),
+            (RollReport { away: vec![1], ..back.clone() }, "REPLICA_OUT_OF_SYNC:*", 1),
+            (RollReport { controller_obstacles: reasons.clone(), ..back }, "REPLICA_OUT_OF_SYNC:*", 1),
+            (lagging.clone(), "", 1),
+            (lagging.clone(), "REPLICA_OUT_OF_SYNC:3", 0),
+            (RollReport { out_of_sync: vec![1, 3], ..lagging.clone() }, "REPLICA_OUT_OF_SYNC:3", 1),
+            (RollReport { start_blockers: reasons, ..lagging }, "", 0),
         ] {
             assert_eq!(
-                list_reasons(RollGoal::ZooKeeperMode, &ClusterMembers::of_report(&report, despite_partitions)).len(),
+                list_reasons(RollGoal::ZooKeeperMode, &ClusterMembers::of_report(&report, &accepted.parse().unwrap()))
+                    .len(),
                 count,
                 "{report:?}"
             );
@@ -263,7 +276,8 @@ mod tests {
             (ZooKeeperHealth { obstacles: vec!["unreadable".to_owned()], ..back }, "unreadable"),
         ] {
             assert_eq!(
-                list_reasons(RollGoal::InterimRelease, &ClusterMembers::of_health(&health, false)).join("; "),
+                list_reasons(RollGoal::InterimRelease, &ClusterMembers::of_health(&health, &Default::default()))
+                    .join("; "),
                 expected
             );
         }

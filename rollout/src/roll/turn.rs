@@ -69,7 +69,7 @@ impl<'a> BrokerRoll<'a> {
         let report = self.rollout.assess_roll(&self.question).await?;
         let unavailable: Vec<_> =
             report.unavailable.iter().filter(|it| due.contains(&it.broker)).map(|it| it.reason()).collect();
-        if !self.question.despite_partitions && !unavailable.is_empty() {
+        if !unavailable.is_empty() {
             return Err(too_few_replicas("no broker was restarted, because some can't be spared", unavailable));
         }
         let mut lines: Vec<_> =
@@ -89,13 +89,11 @@ impl<'a> BrokerRoll<'a> {
     }
 
     async fn derive_kraft_config(&self, id: i32) -> Result<(KraftConfig, SwitchTarget), Failure> {
-        let (baseline, despite) = (self.record_baseline(id).await?, self.rollout.options.despite_differences);
+        let baseline = self.record_baseline(id).await?;
         let config = self
             .rollout
             .brokers
-            .call(format!("the check of broker {id}"), WORK, |it| {
-                it.derive_kraft_config(NodeId(id), &baseline, despite)
-            })
+            .call(format!("the check of broker {id}"), WORK, |it| it.derive_kraft_config(NodeId(id), &baseline))
             .await?;
         Ok((
             config,

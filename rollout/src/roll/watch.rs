@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use controller::failure::Failure;
 use controller::roll::{RollReport, RollStage};
+use controller::{AcceptedFindings, Code};
 use tokio::time::Instant;
 
 use super::on_zookeeper::{self, ClusterMembers, list_needs};
@@ -14,8 +15,8 @@ use super::{BrokerRoll, RollAuthority, RollGoal, RollStep, forward, list_unmet_c
 use crate::port::{BrokerState, ZooKeeperHealth};
 use crate::survey::BrokerStates;
 use crate::wording::{
-    LEAVE_BEHIND, advise_on_absent_broker, advise_on_replaced_file, advise_on_retirement, find_objection,
-    format_duration, name_brokers_with_verb, refuse_all,
+    advise_on_absent_broker, advise_on_leaving_behind, advise_on_replaced_file, advise_on_retirement, find_objection,
+    format_accept_flag, format_duration, name_brokers_with_verb, refuse_all,
 };
 
 /// How often the machine of a broker is read while that is not back.
@@ -58,6 +59,8 @@ pub(super) struct RollWatch<'a> {
     left_behind: BTreeSet<i32>,
     pace: RestartPace,
     warnings: BTreeSet<String>,
+    /// The brokers whose listeners don't answer as before.
+    changed_listeners: Vec<i32>,
 }
 
 impl<'a> RollWatch<'a> {
@@ -80,6 +83,7 @@ impl<'a> RollWatch<'a> {
             left_behind: BTreeSet::new(),
             pace: RestartPace::default(),
             warnings: BTreeSet::new(),
+            changed_listeners: Vec::new(),
         }
     }
 
@@ -111,15 +115,15 @@ impl<'a> RollWatch<'a> {
 
     pub(super) async fn look_at_cluster(&mut self) -> Result<ClusterView, Failure> {
         let BrokerRoll { rollout, question, goal, authority, .. } = self.roll;
-        // Forwards the flag accepts only partitions that have too few replicas.
-        let despite_partitions = question.despite_partitions && goal.is_backwards();
+        // Forwards, replicas that are out of sync are always waited for.
+        let accepted = if goal.is_backwards() { &question.accepted } else { &AcceptedFindings::default() };
         if *authority == RollAuthority::OurControllers {
             let report = rollout.assess_roll(question).await?;
-            self.members = ClusterMembers::of_report(&report, despite_partitions);
+            self.members = ClusterMembers::of_report(&report, accepted);
             return Ok(ClusterView::Report(Box::new(report)));
         }
         let health = rollout.read_health().await?;
-        self.members = ClusterMembers::of_health(&health, despite_partitions);
+        self.members = ClusterMembers::of_health(&health, accepted);
         self.calm_looks = if self.members.obstacles.is_empty() { self.calm_looks + 1 } else { 0 };
         if (1..CALM_LOOKS_REQUIRED).contains(&self.calm_looks) {
             self.members.obstacles.push("the replicas have only just come into sync".to_owned());
@@ -147,7 +151,7 @@ impl<'a> RollWatch<'a> {
                         // without it.
                         Err(_) => {
                             self.roll.goal != RollGoal::KraftMode
-                                && (!rollout.options.despite_brokers || self.members.in_kraft_mode.contains(id))
+                                && (!rollout.may_leave_behind(*id) || self.members.in_kraft_mode.contains(id))
                                 && !(self.roll.goal == RollGoal::ZooKeeperMode
                                     && self.members.on_zookeeper.contains(id))
                         }
@@ -176,6 +180,7 @@ impl<'a> RollWatch<'a> {
         let BrokerRoll { rollout, question, goal, .. } = self.roll;
         if let ClusterView::Report(report) = view {
             report.direction.require(question.direction)?;
+            self.changed_listeners.clone_from(&report.worse_at);
             for warning in report.renewed.iter().filter(|it| self.warnings.insert((*it).clone())) {
                 rollout.console.print_event(&format!("WARNING: {warning}"));
             }
@@ -199,11 +204,11 @@ impl<'a> RollWatch<'a> {
             let mut meant = question.clone();
             meant.among.extend(self.awaited.union(&self.returned).filter(|_| self.roll.stops_after_first_broker));
             let step = forward::decide_next_step(report, &meant, &self.awaited, is_interrupted)?;
-            let step = self.inspect_migrated(step).await?;
+            let step = self.inspect_migrated(step, report).await?;
             let starting: Vec<_> = report.away.iter().copied().filter(|id| self.runs_with_kraft_file(*id)).collect();
             return Ok(self.starting.spare(starting, step, Instant::now()));
         }
-        let needs = match list_needs(*goal, &self.machines, &self.members, rollout.options.despite_brokers) {
+        let needs = match list_needs(*goal, &self.machines, &self.members, |id| rollout.may_leave_behind(id)) {
             Ok(needs) => needs,
             Err(_) if is_interrupted => return Ok(RollStep::Stop),
             Err(unseen) => return Ok(RollStep::Wait(vec![unseen.to_string()])),
@@ -221,9 +226,9 @@ impl<'a> RollWatch<'a> {
         Ok(step)
     }
 
-    /// Lets no further broker be stopped, and the roll not succeed, unless those in KRaft mode run as they did. An
+    /// Lets no further broker be stopped, and the roll not succeed, unless those in KRaft mode run and serve as they did. An
     /// earlier look may have seen one while it was starting, so only a new one counts.
-    async fn inspect_migrated(&mut self, step: RollStep) -> Result<RollStep, Failure> {
+    async fn inspect_migrated(&mut self, step: RollStep, report: &RollReport) -> Result<RollStep, Failure> {
         if step != RollStep::Done
             && !matches!(&step, RollStep::Restart(ids) if ids.iter().any(|id| self.members.is_serving(*id)))
         {
@@ -243,7 +248,10 @@ impl<'a> RollWatch<'a> {
             Failure::blocked("the roll has stopped, because a broker in KRaft mode needs your attention"),
             &objections,
         )?;
-        Ok(if unseen.is_empty() { step } else { RollStep::Wait(unseen) })
+        if !unseen.is_empty() {
+            return Ok(RollStep::Wait(unseen));
+        }
+        self.roll.rollout.judge_clients(report, self.last_return).await.map(|()| step)
     }
 
     fn runs_with_kraft_file(&self, id: i32) -> bool {
@@ -271,7 +279,7 @@ impl<'a> RollWatch<'a> {
                 (report.remaining.len(), ids.iter().all(|id| report.as_before.contains_key(id)))
             }
             _ => (
-                list_needs(*goal, &self.machines, &self.members, true)
+                list_needs(*goal, &self.machines, &self.members, |_| true)
                     .iter()
                     .flatten()
                     .filter(|(_, it)| it.takes_a_switch())
@@ -329,8 +337,8 @@ impl<'a> RollWatch<'a> {
         if !goal.is_backwards() || ids.iter().any(|id| self.members.is_serving(*id)) {
             return Err(failure);
         }
-        if !rollout.options.despite_brokers {
-            return Err(failure.next(LEAVE_BEHIND));
+        if !ids.iter().all(|id| rollout.may_leave_behind(*id)) {
+            return Err(failure.next(advise_on_leaving_behind(ids)));
         }
         rollout.console.print_event(&format!("WARNING: {} left behind: {failure}", name_brokers_with_verb(ids)));
         self.awaited.retain(|id| !ids.contains(id));
@@ -367,11 +375,26 @@ impl<'a> RollWatch<'a> {
         let failure = advice
             .fold(Failure::blocked(reasons.join("; ")), Failure::next)
             .next("run the same command again to go on");
-        if self.roll.goal.is_backwards() {
-            failure.next("or go on without all replicas in sync, with --despite-partitions; --despite-brokers leaves behind a broker that can't be returned")
-        } else {
-            failure
+        if !self.roll.goal.is_backwards() {
+            return self.changed_listeners.iter().fold(failure, |failure, id| {
+                failure.next(format!(
+                    "if its listeners are meant to be like that, go on with {}",
+                    format_accept_flag(Code::ListenerChanged, [id])
+                ))
+            });
         }
+        let flag = match &self.members.out_of_sync {
+            ids if ids.is_empty() => format_accept_flag(Code::ReplicaOutOfSync, ['*']),
+            ids => format_accept_flag(Code::ReplicaOutOfSync, ids),
+        };
+        let failure = failure.next(format!("or go on without all replicas in sync, with {flag}"));
+        let absent = self.list_absent().into_iter().map(|id| {
+            format!(
+                "if broker {id} can't be returned, leave it behind, with {}",
+                format_accept_flag(Code::BrokerLeftBehind, [id])
+            )
+        });
+        absent.fold(failure, Failure::next)
     }
 
     pub(super) fn describe_interruption(&self) -> Failure {

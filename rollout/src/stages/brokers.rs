@@ -5,16 +5,14 @@ use std::ops::ControlFlow;
 use async_trait::async_trait;
 use controller::failure::Failure;
 use controller::roll::{RollDirection, RollQuestion};
-use controller::{BrokerModes, counted};
-use metadata_core::id::NodeId;
+use controller::{BrokerModes, Code, counted};
 
 use super::{MigrationStage, StageName, StageResult};
 use crate::broker_file::{ReturnedFile, derive_returned_file};
 use crate::port::BrokerState;
-use crate::port::timed::WORK;
 use crate::roll::on_zookeeper::{BrokerNeed, ClusterMembers, list_needs};
 use crate::roll::{BrokerRoll, RollAuthority, RollGoal};
-use crate::wording::{ADMIN_CLIENTS, find_objection, refuse_all};
+use crate::wording::{ADMIN_CLIENTS, find_objection, format_accept_flag, refuse_all};
 use crate::{ClusterSurvey, Rollout};
 
 const BAR_WIDTH: usize = 20;
@@ -34,6 +32,8 @@ impl MigrationStage for BrokersStage {
                 && it.unmeasured.is_empty()
                 && it.permitted.is_empty()
                 && it.not_registered.is_empty()
+                && it.clients.awaited.is_empty()
+                && it.clients.faults.is_empty()
         });
         survey.controllers.is_finalized() || is_settled && survey.modes.iter().flatten().any(BrokerModes::are_all_back)
     }
@@ -48,6 +48,7 @@ impl MigrationStage for BrokersStage {
                 .whys(report.start_blockers.clone())
                 .next("fix that, then run the same command again"));
         }
+        rollout.judge_surveyed_clients(survey).await?;
         let migrated = survey.seen_brokers().filter(|(id, _)| list_members(survey).in_kraft_mode.contains(id));
         refuse_all(
             Failure::blocked("a broker in KRaft mode needs your attention"),
@@ -67,7 +68,7 @@ impl MigrationStage for BrokersStage {
                 _ if is_limited || rollout.options.is_confirmed => {}
                 (0, _) => roll.stop_after_first_broker(),
                 (1, remaining @ 1..) => {
-                    rollout.print_lines(&rollout.describe_canary(survey).await);
+                    rollout.judge_surveyed_clients(survey).await?;
                     rollout
                         .confirm(
                             &format!("Type yes to restart {}:", counted(remaining, "more broker")),
@@ -100,19 +101,23 @@ impl MigrationStage for BrokersStage {
         if !self.needs_undoing(survey) {
             return Ok(Vec::new());
         }
-        let (members, despite_brokers) = (list_members(survey), rollout.options.despite_brokers);
-        let mut due = list_needs(RollGoal::ZooKeeperMode, &survey.brokers, &members, despite_brokers)?;
+        let members = list_members(survey);
+        let mut due =
+            list_needs(RollGoal::ZooKeeperMode, &survey.brokers, &members, |id| rollout.may_leave_behind(id))?;
         due.retain(|(_, need)| need.takes_a_switch());
-        if due.iter().any(|(_, it)| *it == BrokerNeed::Replacement)
+        let replaced = Vec::from_iter(due.iter().filter(|(_, it)| *it == BrokerNeed::Replacement).map(|(id, _)| *id));
+        if !replaced.iter().all(|id| rollout.may_leave_behind(*id))
             && !survey.has_migration()?
             && members.on_zookeeper.is_empty()
-            && !despite_brokers
         {
             return Err(Failure::blocked(
                 "brokers run in KRaft mode, but ZooKeeper shows neither a migration nor a broker",
             )
             .why("if it was restored from a backup, they may have other controllers, and would lose every newer topic")
-            .next("if you are sure that they have no controllers, go on with --despite-brokers"));
+            .next(format!(
+                "if you are sure that they have no controllers, go on with {}",
+                format_accept_flag(Code::BrokerLeftBehind, replaced)
+            )));
         }
         let (mut lines, mut failures) = (Vec::new(), Vec::new());
         lines.extend((!due.is_empty()).then(|| {
@@ -148,7 +153,7 @@ impl MigrationStage for BrokersStage {
 
     async fn undo(&self, rollout: &Rollout<'_>, survey: &ClusterSurvey) -> Result<(), Failure> {
         let authority = if survey.has_migration()? { RollAuthority::OurControllers } else { RollAuthority::ZooKeeper };
-        if authority == RollAuthority::OurControllers && rollout.options.restarts.despite_loss {
+        if authority == RollAuthority::OurControllers && rollout.accepted().mentions(Code::MessagesLost) {
             rollout
                 .assess_roll(&RollQuestion { direction: RollDirection::Back, ..rollout.options.restarts.clone() })
                 .await?;
@@ -160,7 +165,7 @@ impl MigrationStage for BrokersStage {
 /// Who serves in which mode, as far as a survey shows it.
 fn list_members(survey: &ClusterSurvey) -> ClusterMembers {
     match (survey.roll(), survey.zookeeper()) {
-        (Some(report), _) => ClusterMembers::of_report(report, false),
+        (Some(report), _) => ClusterMembers::of_report(report, &Default::default()),
         (None, zookeeper) => ClusterMembers {
             on_zookeeper: zookeeper.map(|it| it.registered.clone()).unwrap_or_default(),
             ..ClusterMembers::default()
@@ -174,16 +179,4 @@ fn draw_bar(modes: &BrokerModes) -> String {
     let all = modes.in_kraft_mode.len() + modes.remaining.len();
     let filled = (done * BAR_WIDTH).checked_div(all).unwrap_or_default();
     format!("{}{}  {done} of {all}", "#".repeat(filled), ".".repeat(BAR_WIDTH - filled))
-}
-
-impl Rollout<'_> {
-    /// What the first broker in KRaft mode shows of its clients; nothing at any other time.
-    pub async fn describe_canary(&self, survey: &ClusterSurvey) -> Vec<String> {
-        let brokers = survey.roll().map(|it| (it.direction, it.in_kraft_mode.as_slice(), it.remaining.as_slice()));
-        let Some((RollDirection::Forward, [id], [other, ..])) = brokers else { return Vec::new() };
-        let lines = self.brokers.call(format!("the look at the counters of broker {id}"), WORK, |it| {
-            it.describe_canary(NodeId(*id), NodeId(*other))
-        });
-        lines.await.unwrap_or_else(|failure| vec![failure.to_string()])
-    }
 }

@@ -39,17 +39,16 @@ impl MigrationStage for FinalizeStage {
     async fn check(&self, rollout: &Rollout<'_>, survey: &ClusterSurvey) -> Result<Vec<String>, Failure> {
         survey.require_brokers_in_kraft_mode()?;
         rollout.check_kafka(&survey.controllers).await?;
-        let despite_brokers = rollout.options.despite_brokers;
+        rollout.judge_surveyed_clients(survey).await?;
+        let accepted = &rollout.list_accepted_for_ending();
         let report = rollout
             .leader
-            .call("the comparison with ZooKeeper", BULK_WORK, |it| it.check_finalization(despite_brokers))
+            .call("the comparison with ZooKeeper", BULK_WORK, |it| it.check_finalization(accepted))
             .await?;
-        let unasked = "WARNING: with --despite-brokers, the settings and end offsets of a broker that does not answer are not compared";
-        Ok(despite_brokers
-            .then(|| unasked.to_owned())
-            .into_iter()
-            .chain(report.checked.iter().flat_map(describe_finalization))
-            .collect())
+        let unasked =
+            "WARNING: with BROKER_NOT_ASKED accepted, the settings and end offsets of such a broker are not compared";
+        let warning = accepted.mentions(controller::Code::BrokerNotAsked).then(|| unasked.to_owned());
+        Ok(warning.into_iter().chain(report.checked.iter().flat_map(describe_finalization)).collect())
     }
 
     async fn run(&self, rollout: &Rollout<'_>, survey: &ClusterSurvey) -> StageResult {
@@ -62,7 +61,8 @@ impl MigrationStage for FinalizeStage {
             .await?;
         // The question may have been on the screen for an hour. The controllers repeat their own checks.
         rollout.prepare_finalization().await?;
-        rollout.leader.call("the finalization", BULK_WORK, |it| it.finalize(rollout.options.despite_brokers)).await?;
+        let accepted = rollout.list_accepted_for_ending();
+        rollout.leader.call("the finalization", BULK_WORK, |it| it.finalize(&accepted)).await?;
         rollout.console.print_event("finalized: ZooKeeper is no longer written to");
         Ok(ControlFlow::Continue(()))
     }
@@ -82,6 +82,11 @@ impl MigrationStage for FinalizeStage {
 }
 
 impl Rollout<'_> {
+    /// What was accepted for a rollback must not let the migration end without a broker.
+    pub(super) fn list_accepted_for_ending(&self) -> controller::AcceptedFindings {
+        self.accepted().without(controller::Code::BrokerLeftBehind)
+    }
+
     /// The last look at the brokers' machines. Then the old release is locked out of their data, because from the
     /// finalization on ZooKeeper's metadata is outdated.
     ///

@@ -10,8 +10,8 @@ use crate::{ClusterSurvey, Rollout};
 /// Whether a roll with this goal would neither restart a broker nor wait for one.
 pub(super) fn is_rolled(goal: RollGoal, survey: &ClusterSurvey) -> bool {
     let Some(Ok(health)) = &survey.health else { return survey.controllers.has_taken_over() };
-    let members = ClusterMembers::of_health(health, false);
-    list_needs(goal, &survey.brokers, &members, false)
+    let members = ClusterMembers::of_health(health, &Default::default());
+    list_needs(goal, &survey.brokers, &members, |_| false)
         .is_ok_and(|needs| decide_next_step(goal, &needs, &members, &[].into(), false) == RollStep::Done)
 }
 
@@ -22,8 +22,8 @@ pub(super) async fn check_roll(
     survey: &ClusterSurvey,
 ) -> Result<usize, Failure> {
     let health = survey.health.clone().transpose()?.unwrap_or_default();
-    let members = ClusterMembers::of_health(&health, false);
-    let needs = list_needs(goal, &survey.brokers, &members, false)?;
+    let members = ClusterMembers::of_health(&health, &Default::default());
+    let needs = list_needs(goal, &survey.brokers, &members, |_| false)?;
     // The rules would refuse a cluster whose last restart is not over, and only the roll can end that.
     let is_begun =
         survey.seen_brokers().any(|(_, it)| it.is_switching || it.file.is_upgraded() || it.has_original_file);
@@ -33,7 +33,7 @@ pub(super) async fn check_roll(
     {
         rollout.check_cluster().await?;
     }
-    if !health.too_few_replicas.is_empty() && !rollout.options.restarts.despite_partitions {
+    if !health.too_few_replicas.is_empty() {
         return Err(too_few_replicas("no broker was restarted, because some can't be spared", health.too_few_replicas));
     }
     Ok(needs.iter().filter(|(_, need)| need.takes_a_switch()).count())

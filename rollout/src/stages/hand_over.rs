@@ -116,7 +116,7 @@ impl Rollout<'_> {
     async fn check_hand_over(&self, survey: &ControllerSurvey) -> Result<(KafkaRelease, Vec<String>), Failure> {
         let (release, options) = (
             self.check_kafka(survey).await?,
-            HandOverOptions { dry_run: true, despite_brokers: self.options.despite_brokers },
+            HandOverOptions { dry_run: true, accepted: self.list_accepted_for_ending() },
         );
         let report = self.leader.call("the check of the hand-over", WORK, |it| it.hand_over(release, options)).await?;
         Ok((release, report.notes.iter().map(|note| format!("note: {note}")).collect()))
@@ -154,7 +154,7 @@ impl Rollout<'_> {
             "handing over to Kafka {release}; new topics and elections wait until its controllers run"
         ));
         let mut starts = pin!(join_all(machines.iter().map(|it| self.start_kafka(it, HAND_OVER_TIMEOUT))));
-        let options = HandOverOptions { dry_run: false, despite_brokers: self.options.despite_brokers };
+        let options = HandOverOptions { dry_run: false, accepted: self.list_accepted_for_ending() };
         let mut asking =
             pin!(self.leader.call("the hand-over", HAND_OVER_TIMEOUT, |it| it.hand_over(release, options)));
         tokio::select! {

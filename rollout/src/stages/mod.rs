@@ -18,6 +18,7 @@ use async_trait::async_trait;
 use controller::failure::Failure;
 use serde::Serialize;
 
+pub use self::takeover::give_role_back_as_accepted;
 use crate::{ClusterSurvey, MigrationRoute, Rollout};
 
 const STAGES: [&dyn MigrationStage; 8] = [

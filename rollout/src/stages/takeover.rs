@@ -4,8 +4,8 @@ use std::ops::ControlFlow;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use controller::failure::Failure;
-use controller::{GoOrder, RollbackOrder, counted, describe_kept_topics};
+use controller::failure::{Failure, NextStep, OperatorAction};
+use controller::{AcceptedFindings, Code, GoOrder, RollbackOrder, counted, describe_kept_topics};
 use tokio::time::{Instant, sleep};
 
 use super::{MigrationStage, StageName, StageResult, describe_unless_done};
@@ -138,13 +138,12 @@ impl MigrationStage for TakeoverStage {
             rollout.print_lines(&remarks);
             return Ok(());
         }
-        let order = RollbackOrder {
-            dry_run: false,
-            election_max: rollout.options.election_timeout,
-            despite_brokers: rollout.options.despite_brokers,
+        let give_back = async |despite_brokers| {
+            let order =
+                RollbackOrder { dry_run: false, election_max: rollout.options.election_timeout, despite_brokers };
+            rollout.leader.call("the return of the controller role", BULK_WORK, |it| it.give_role_back(order)).await
         };
-        let returned =
-            rollout.leader.call("the return of the controller role", BULK_WORK, |it| it.give_role_back(order)).await?;
+        let returned = give_role_back_as_accepted(rollout.accepted(), give_back).await?;
         rollout.print_lines(&returned.remarks);
         if returned.troubles.is_empty() {
             rollout.console.print_event("the brokers have their own controller again");
@@ -153,6 +152,22 @@ impl MigrationStage for TakeoverStage {
         Err(Failure::failed("the controller role was given back, but the cluster is not healthy")
             .whys(returned.troubles)
             .next("start each broker that is down, then run the same command again"))
+    }
+}
+
+/// Calls `give_back` with [`RollbackOrder::despite_brokers`] only if every broker that is in the way may be left behind, because that
+/// overrides the objections to all of them.
+///
+/// # Errors
+/// Those of `give_back`.
+pub async fn give_role_back_as_accepted<T>(
+    accepted: &AcceptedFindings,
+    give_back: impl AsyncFn(bool) -> Result<T, Failure>,
+) -> Result<T, Failure> {
+    let is_accepted = |step: &NextStep| matches!(&step.action, Some(OperatorAction::Accept(all)) if all.iter().all(|it| accepted.includes(it)));
+    match give_back(accepted.covers_all(Code::BrokerLeftBehind)).await {
+        Err(refusal) if refusal.remedies().iter().any(is_accepted) => give_back(true).await,
+        outcome => outcome,
     }
 }
 
@@ -194,6 +209,30 @@ impl Rollout<'_> {
                 self.options.within,
             )?;
             sleep(2 * POLL_INTERVAL).await;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt as _;
+
+    use super::*;
+
+    #[test]
+    fn the_role_goes_back_over_an_objection_only_if_each_broker_in_it_is_accepted() {
+        let objection = OperatorAction::accept_for(Code::BrokerLeftBehind, [1, 2]);
+        let give_back = async |despite| {
+            if despite { Ok(()) } else { Err(Failure::blocked("no").next_by(objection.clone(), "go on")) }
+        };
+        for (accepted, expected) in [
+            ("", false),
+            ("BROKER_LEFT_BEHIND:1", false),
+            ("BROKER_LEFT_BEHIND:1,BROKER_LEFT_BEHIND:2", true),
+            ("BROKER_LEFT_BEHIND:*", true),
+        ] {
+            let outcome = give_role_back_as_accepted(&accepted.parse().unwrap(), &give_back).now_or_never().unwrap();
+            assert_eq!(outcome.is_ok(), expected, "{accepted}");
         }
     }
 }

@@ -7,9 +7,9 @@ pub(crate) mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use controller::BrokerModes;
 use controller::failure::Failure;
 use controller::roll::{RollDirection, RollQuestion, RollReport};
+use controller::{BrokerModes, Code};
 use futures::future::{OptionFuture, join, join_all, join4};
 use metadata_core::id::NodeId;
 
@@ -163,7 +163,9 @@ impl Rollout<'_> {
         let restarts_first = self.route.has_interim_release || self.route.uses_migration_mode;
         let direction =
             controllers.leader().filter(|it| is_open && has_taken_over && !it.sealed).map(|it| it.direction);
-        let question = direction.map(|direction| RollQuestion { direction, ..RollQuestion::default() });
+        // The controller would remember these two, and a look changes nothing.
+        let accepted = self.accepted().without(Code::MessagesLost).without(Code::ListenerChanged);
+        let question = direction.map(|direction| RollQuestion { direction, accepted, ..RollQuestion::default() });
         let (zookeeper, health, roll, modes) = join4(
             OptionFuture::from(is_open.then(|| self.read_zookeeper())),
             OptionFuture::from((restarts_first && !has_taken_over).then(|| self.read_health())),

@@ -226,6 +226,23 @@ impl TrackingClient {
         written.map_err(|reason| Failure::failed(format!("{topic}-{partition} takes no writes")).because(&reason))
     }
 
+    /// Sets a dynamic config of a topic or a broker.
+    pub async fn set_config(
+        &self,
+        via: i32,
+        kind: ConfigResourceType,
+        owner: &str,
+        name: &str,
+        value: &str,
+    ) -> Result<(), Failure> {
+        let text = |text: &str| StrBytes::from_string(text.to_owned());
+        let config = AlterableConfig::default().with_name(text(name)).with_value(Some(text(value)));
+        let resource = AlterConfigsResource::default().with_resource_type(kind.code()).with_resource_name(text(owner));
+        let request =
+            IncrementalAlterConfigsRequest::default().with_resources(vec![resource.with_configs(vec![config])]);
+        self.ask(via, &request, 0).await?.responses.iter().try_for_each(|it| check_code(it.error_code))
+    }
+
     /// Begins to move the first partition of a topic to these replicas.
     pub async fn reassign(&self, via: i32, topic: &str, replicas: &[i32]) -> Result<(), Failure> {
         let partition =

@@ -3,11 +3,15 @@
 use std::time::Duration;
 
 use controller::failure::Failure;
+use futures::StreamExt as _;
 
 use crate::{CommandOutput, REACTION_MAX, RunningCommand, STEP_MAX, ScenarioRun, TrackingClient, holds_within};
 
 /// How long a new leader may take until consumers get all of its messages: its followers must fetch once.
 const READABLE_WITHIN: Duration = Duration::from_secs(15);
+
+/// Each write opens connections, and a small broker can't accept thousands in time.
+const WRITES_AT_ONCE: usize = 32;
 
 /// A real cluster and its operator. `words` are always what follows `zk2kraft` in a shell.
 #[expect(async_fn_in_trait, reason = "a scenario runs on one thread")]
@@ -129,7 +133,7 @@ pub trait ClusterFixture<'a> {
         // Only brokers write to these.
         partitions.retain(|it| !["__consumer_offsets", "__transaction_state"].contains(&it.topic.as_str()));
         let writes = partitions.iter().map(|it| self.client().write(via, &it.topic, it.partition, 1));
-        let written = futures::future::join_all(writes).await;
+        let written: Vec<_> = futures::stream::iter(writes).buffered(WRITES_AT_ONCE).collect().await;
         let refused: Vec<_> = written.into_iter().filter_map(Result::err).map(|it| it.to_string()).collect();
         let seen = if refused.is_empty() { format!("all {} do", partitions.len()) } else { refused.join("; ") };
         self.run().check("every partition takes writes", refused.is_empty() && !partitions.is_empty(), seen);

@@ -8,7 +8,7 @@ use controller::roll::RestartBaseline;
 use kafka_config::Properties;
 use metadata_core::id::NodeId;
 use rollout::broker_file::ConfigFile;
-use rollout::port::{BrokerServers, BrokerState, KraftConfig, PreparedSwitch, SwitchOrder, SwitchOutcome};
+use rollout::port::{BrokerServers, BrokerState, ErrorCounts, KraftConfig, PreparedSwitch, SwitchOrder, SwitchOutcome};
 use tokio::time::timeout;
 
 use crate::journey::FleetMigration;
@@ -70,7 +70,7 @@ impl BrokerServers for FleetPorts<'_> {
         Ok(BrokerState { file, is_running, ..BrokerState::default() })
     }
 
-    async fn derive_kraft_config(&self, _: NodeId, _: &RestartBaseline, _: bool) -> Result<KraftConfig, Failure> {
+    async fn derive_kraft_config(&self, _: NodeId, _: &RestartBaseline) -> Result<KraftConfig, Failure> {
         Ok(KraftConfig { settings: Properties::parse(KRAFT_FILE)?, ..KraftConfig::default() })
     }
 
@@ -86,8 +86,12 @@ impl BrokerServers for FleetPorts<'_> {
         refuse("unlist_broker")
     }
 
-    async fn describe_canary(&self, _: NodeId, _: NodeId) -> Result<Vec<String>, Failure> {
-        refuse("describe_canary")
+    async fn read_errors(&self, _: NodeId) -> Result<ErrorCounts, Failure> {
+        refuse("read_errors")
+    }
+
+    fn recall_errors(&self, _: NodeId) -> Option<ErrorCounts> {
+        None
     }
 
     async fn derive_migration_settings(&self, _: NodeId) -> Result<Properties, Failure> {

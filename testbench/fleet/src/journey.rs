@@ -263,7 +263,7 @@ impl FleetMigration<'_> {
         self.report.status_seconds = Some(began.elapsed().as_secs_f64());
         let began = Instant::now();
         // It may still have to wait for something, but reports that just as quickly.
-        drop(self.controllers.run_verb("next", &["--despite-unknown-clients"]).await);
+        drop(self.controllers.run_verb("next", &["--accept=CLIENTS_UNKNOWN:*"]).await);
         self.report.next_seconds = Some(began.elapsed().as_secs_f64());
         Ok(())
     }

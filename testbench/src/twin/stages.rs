@@ -25,9 +25,7 @@ impl TwinCluster<'_> {
             TwinStage::HandedOver => "--until hand-over",
             TwinStage::Upgraded => "",
         };
-        // Topics with a single replica can't be written during a restart.
-        let despite = if self.fault.is_none() { "--despite-partitions" } else { "" };
-        self.insist_on(&format!("migrate --yes {goal} {despite}")).await?;
+        self.insist_on(&format!("migrate --yes {goal}")).await?;
         self.stage = next;
         Ok(true)
     }
@@ -38,7 +36,7 @@ impl TwinCluster<'_> {
             TwinStage::TAKEN_OVER => Ok(!self.uses_migration_settings && passes("migrate --dry-run").await?),
             // `migrate` would wait for the broker with the fault, so the controllers are asked.
             TwinStage::DualWrite(moved) if self.fault.as_ref().is_some_and(|it| it.broker != moved - 1) => {
-                let next = self.cluster.attempt_step("next --despite-unknown-clients --json").await?;
+                let next = self.cluster.attempt_step("next --accept=CLIENTS_UNKNOWN:* --json").await?;
                 Ok(next.succeeded() && next.object()["broker"] == moved - 1)
             }
             TwinStage::Finalized => {
@@ -53,7 +51,7 @@ impl TwinCluster<'_> {
     async fn insist_on(&self, words: &str) -> Result<(), Failure> {
         let output = self.cluster.attempt(words).await?;
         if self.has_lost_replicas && !output.succeeded() && output.text.contains("has lost messages") {
-            return self.cluster.require(&format!("{words} --despite-loss")).await.map(drop);
+            return self.cluster.require(&format!("{words} --accept MESSAGES_LOST:*")).await.map(drop);
         }
         output.require_success(words).map(drop)
     }

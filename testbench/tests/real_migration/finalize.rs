@@ -53,18 +53,18 @@ async fn it_is_refused_with_every_reason_then_done_and_zookeeper_is_written_no_m
         .multi(vec![ZkOp::create(stray, r#"{"version":1,"config":{"retention.ms":"7"}}"#, ZkAcl::world_all())])
         .await
         .unwrap();
-    let refused = cluster.ask("finalize", &["--yes", "--despite-brokers"]).await;
+    let refused = cluster.ask("finalize", &["--yes", "--accept=BROKER_LEFT_BEHIND:*"]).await;
     assert_eq!(refused.code, Some(3), "{refused:#?}");
     assert!(reasons(&refused.object).contains(stray), "{refused:#?}");
     session.multi(vec![ZkOp::delete(stray, None)]).await.unwrap();
 
     // Neither a dry run nor a command that can't ask for confirmation ends the migration.
-    let checked = cluster.get("finalize", &["--dry-run", "--despite-brokers"]).await;
+    let checked = cluster.get("finalize", &["--dry-run", "--accept=BROKER_LEFT_BEHIND:*"]).await;
     assert!(checked["checked"]["compared"].as_u64() > Some(50), "{checked:#?}");
-    let unasked = cluster.ask("finalize", &["--despite-brokers"]).await;
+    let unasked = cluster.ask("finalize", &["--accept=BROKER_LEFT_BEHIND:*"]).await;
     assert_eq!((unasked.code, &unasked.object["next"][0]), (Some(2), &"add --yes".into()), "{unasked:#?}");
 
-    let done = cluster.get("finalize", &["--yes", "--despite-brokers"]).await;
+    let done = cluster.get("finalize", &["--yes", "--accept=BROKER_LEFT_BEHIND:*"]).await;
     assert_eq!(done["already"], false);
     let before = written_by(session.as_ref()).await;
     assert!(before.len() > 50, "{} znodes", before.len());
@@ -92,7 +92,7 @@ async fn at_a_terminal_only_a_typed_yes_finalizes() {
     let cluster = Cluster::seeded(33).await;
     let _running = RunningController::start(&cluster).await;
     let finalize = format!(
-        "'{}' step finalize --despite-brokers --data-dir '{}'",
+        "'{}' step finalize '--accept=BROKER_LEFT_BEHIND:*' --data-dir '{}'",
         env!("CARGO_BIN_EXE_testbench"),
         cluster.data_dir()
     );
@@ -117,7 +117,8 @@ async fn without_a_process_it_catches_up_first_and_then_zookeeper_may_be_switche
     cluster.change_at_random(20, 3).await.unwrap();
     running.kill().await;
     let config = cluster.path("kafka.properties");
-    let done = cluster.get("finalize", &["--yes", "--despite-brokers", "--zookeeper-config", &config]).await;
+    let done =
+        cluster.get("finalize", &["--yes", "--accept=BROKER_LEFT_BEHIND:*", "--zookeeper-config", &config]).await;
     assert_eq!(done["already"], false);
     let status = cluster.get("status", &[]).await;
     assert_eq!((&status["migration_state"], &status["zookeeper_may_go"]), (&"POST_MIGRATION".into(), &true.into()));

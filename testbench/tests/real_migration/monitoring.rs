@@ -81,7 +81,7 @@ async fn a_hand_over_waits_until_the_scraper_has_seen_the_finalization_and_can_b
     let address = metrics_address(&cluster);
     let scrape = async || values(&asked(&address, "GET /metrics").await.1)["zk2kraft_metadata_type"];
     assert_eq!(scrape().await, 3.0);
-    cluster.get("finalize", &["--yes", "--despite-brokers"]).await;
+    cluster.get("finalize", &["--yes", "--accept=BROKER_LEFT_BEHIND:*"]).await;
 
     let waiting = async || {
         let mut hand_over = Command::new(env!("CARGO_BIN_EXE_testbench"));

@@ -30,7 +30,7 @@ async fn roll_back(cluster: &Cluster, more: &[&str]) -> FinishedRun {
 async fn roll_back_despite_deletions(cluster: &Cluster) -> FinishedRun {
     let refused = roll_back(cluster, &[]).await;
     assert!(refused.code == Some(3) && refused.stdout.contains("replicas of deleted topics"), "{refused:#?}");
-    roll_back(cluster, &["--despite-brokers"]).await
+    roll_back(cluster, &["--accept=BROKER_LEFT_BEHIND:*"]).await
 }
 
 fn assert_done(ended: &FinishedRun, stage: &str, wrote: bool) {
@@ -296,7 +296,7 @@ async fn live_brokers_that_elect_nobody_are_told_of_and_the_next_run_sees_the_el
     let brokers = cluster.hold_brokers().await;
     let refused = roll_back(&cluster, &[]).await;
     assert_eq!(refused.code, Some(3), "they have registered while there was no controller: {refused:#?}");
-    let ended = roll_back(&cluster, &["--election-seconds", "1", "--despite-brokers"]).await;
+    let ended = roll_back(&cluster, &["--election-seconds", "1", "--accept=BROKER_LEFT_BEHIND:*"]).await;
     assert_eq!(ended.code, Some(1), "{ended:#?}");
     let found = ["rolled_back", "wrote", "elected"].map(|field| &ended.object[field]);
     assert_eq!(found, [&true.into(), &true.into(), &Value::Null], "{ended:#?}");

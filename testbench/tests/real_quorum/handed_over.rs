@@ -34,7 +34,7 @@ async fn finalized(number: u64) -> (Trio, NodeId) {
     let early = trio.of(leader).hand_over(KafkaRelease::V3_9, HandOverOptions::default()).await.unwrap_err();
     assert_eq!(early.exit(), ExitStatus::Blocked);
     assert!(format!("{early:#}").contains("finalize the migration first"), "{early}");
-    trio.of(leader).finalize(true).await.unwrap();
+    trio.of(leader).finalize(&"BROKER_LEFT_BEHIND:*".parse().unwrap()).await.unwrap();
     trio.make(leader, "before").await.unwrap();
     (trio, leader)
 }
@@ -44,7 +44,7 @@ async fn every_controller_has_all_of_the_log_when_it_is_handed_over_and_can_take
     let (trio, leader) = finalized(441).await;
     let looked = trio
         .of(leader)
-        .hand_over(KafkaRelease::V3_9, HandOverOptions { dry_run: true, despite_brokers: false })
+        .hand_over(KafkaRelease::V3_9, HandOverOptions { dry_run: true, ..HandOverOptions::default() })
         .await
         .unwrap();
     assert!(looked.dry_run && looked.left_behind.is_empty());

@@ -118,13 +118,15 @@ async fn a_zookeeper_that_went_back_in_time_is_noticed_by_former_followers_after
     let is_named = |text: &str| text.contains("ZooKeeper went back in time");
     assert!(controller.read_status().await.warnings.iter().any(|warning| is_named(warning)));
     assert!(controller.health().unfit.is_some_and(|reason| is_named(&reason)));
-    assert!(is_named(&controller.check_finalize(true).await.unwrap_err().to_string()));
+    assert!(is_named(
+        &controller.check_finalize(&"BROKER_LEFT_BEHIND:*".parse().unwrap()).await.unwrap_err().to_string()
+    ));
     let order = RollbackOrder { dry_run: false, election_max: Duration::ZERO, despite_brokers: false };
     assert!(is_named(&controller.roll_back(order).await.unwrap_err().to_string()));
 
     controller.mend().await.unwrap();
     assert_eq!(controller.health().unfit, None);
-    controller.finalize(true).await.unwrap();
+    controller.finalize(&"BROKER_LEFT_BEHIND:*".parse().unwrap()).await.unwrap();
     assert_eq!(session.get_children("/controller").await.unwrap().names, [""; 0], "nothing of ours is left there");
 }
 
@@ -139,14 +141,14 @@ async fn the_next_leader_knows_the_direction_and_the_open_permits() {
     trio.stop(first).await;
     let next = trio.of(trio.leader_among(&Vec::from_iter(IDS.into_iter().filter(|id| *id != first))).await);
 
-    let refusal = next.finalize(true).await.unwrap_err();
+    let refusal = next.finalize(&"BROKER_LEFT_BEHIND:*".parse().unwrap()).await.unwrap_err();
     assert!(refusal.to_string().contains("a rollback of this cluster has begun"), "{refusal}");
     let order = RollbackOrder { dry_run: false, election_max: Duration::ZERO, despite_brokers: false };
     assert_eq!(next.roll_back(order).await.unwrap_err().reasons(), [format!("{by} restarts broker 77")]);
 
     next.handle(ControlRequest::ReturnPermits { by }, &reporter).await.unwrap();
     next.set_direction(RollDirection::Forward).await.unwrap();
-    next.finalize(true).await.unwrap();
+    next.finalize(&"BROKER_LEFT_BEHIND:*".parse().unwrap()).await.unwrap();
     assert_eq!(next.set_direction(RollDirection::Back).await.unwrap_err().what(), "there is no way back");
     trio.end().await;
 }

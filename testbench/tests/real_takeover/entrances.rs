@@ -101,6 +101,22 @@ const NOT_CAUSED: &[Code] = &[
     Code::OldLaunchFails,
     // It needs systemd, so `interop rollout required-zookeeper` causes it.
     Code::LaunchUncertain,
+    // Only a restart can cause these. `interop applications` and `faults emptied-directory` have most, and the controller's tables the rest.
+    Code::MessagesLost,
+    Code::ListenerChanged,
+    Code::TransactionHangs,
+    Code::WritesStopped,
+    Code::CommitsStopped,
+    Code::CoordinatorLoading,
+    Code::ErrorFrequent,
+    // Their only entrance is `rollback`.
+    Code::ReplicaOutOfSync,
+    Code::BrokerLeftBehind,
+    // The stand-ins have these two at every entrance, so the test below causes them by leaving out one of `USUAL_FLAGS`.
+    Code::TooFewReplicas,
+    Code::FileChanged,
+    // Only a real broker takes a dynamic map: `interop configurations` has one.
+    Code::DynamicProtocolMap,
 ];
 
 /// The ways to a restart with `zk2kraft.toml`. The last one restarts the broker.
@@ -177,7 +193,7 @@ async fn an_embedded_controller_has_what_the_restart_of_a_broker_needs() {
 }
 
 /// The stand-ins have few replicas, and don't show the settings of their files.
-const USUAL_FLAGS: &str = "--despite-partitions --despite-differences";
+const USUAL_FLAGS: &str = "--accept=TOO_FEW_REPLICAS:* --accept=FILE_CHANGED:*";
 
 /// The entrances that allow a restart, or refuse it without these words.
 async fn find_open_restarts(machines: &ClusterMachines<'_>, entrances: &[&str], words: &str) -> Vec<String> {
@@ -211,9 +227,10 @@ async fn every_blocker_is_refused_at_every_entrance() {
     let _controller = old.controller().await;
     old.cluster.get("go", &[]).await;
     old.brokers.keep_up();
-    let accepting = WITHOUT_MACHINES.map(|entrance| format!("{entrance} --despite-unknown-clients"));
-    let is_ready =
-        async || old.cluster.ask("next", &["--despite-partitions", "--despite-unknown-clients"]).await.code == Some(0);
+    let accepting = WITHOUT_MACHINES.map(|entrance| format!("{entrance} --accept=CLIENTS_UNKNOWN:*"));
+    let is_ready = async || {
+        old.cluster.ask("next", &["--accept=TOO_FEW_REPLICAS:*", "--accept=CLIENTS_UNKNOWN:*"]).await.code == Some(0)
+    };
     until("a broker may be restarted", is_ready).await;
     for &(code, cause, words) in BLOCKERS {
         let (OnMachine(script) | SeenAnywhere(script)) = cause else { continue };
@@ -229,6 +246,12 @@ async fn every_blocker_is_refused_at_every_entrance() {
     assert!(open.is_empty(), "{}", open.join("\n"));
 
     let sound = ClusterMachines::lay_out(&old.cluster).await;
+    for (flag, words) in USUAL_FLAGS.split(' ').zip(["other settings than", "too few replicas"]) {
+        for entrance in &WITH_MACHINES[1..] {
+            let ended = sound.run_verb(&format!("{entrance} {flag}")).await;
+            assert!(ended.code != Some(0) && ended.stdout.contains(words), "{entrance} {flag}: {ended:#?}");
+        }
+    }
     assert!(sound.read_stopped().is_empty() && !old.cluster.file("new").exists());
     for entrance in WITH_MACHINES[..3].iter().copied().chain(accepting.iter().map(String::as_str)) {
         let ended = sound.run_verb(&format!("{entrance} {USUAL_FLAGS}")).await;

@@ -233,6 +233,6 @@ async fn a_broker_that_is_down_blocks_go_unless_it_is_named_and_is_then_not_star
     old.cluster.get("go", &without).await;
     controller.kill().await;
     let _next_leader = old.controller_that(|status| status["driver_state"] == "DUAL_WRITE").await;
-    let refused = old.cluster.ask("next", &["--despite-partitions"]).await;
+    let refused = old.cluster.ask("next", &["--accept=TOO_FEW_REPLICAS:*"]).await;
     assert!(refused.code == Some(3) && refused.stdout.contains("were never compared"), "{refused:#?}");
 }

@@ -12,7 +12,7 @@ async fn a_dry_run_restarts_no_broker_and_a_failed_restart_does_not_hold_up_the_
     old.cluster.get("go", &[]).await;
     old.brokers.keep_up();
     let machines = ClusterMachines::lay_out(&old.cluster).await;
-    let roll = "step roll --despite-partitions --despite-differences --within 60";
+    let roll = "step roll --accept=TOO_FEW_REPLICAS:* --accept=FILE_CHANGED:* --within 60";
 
     let dry = machines.run_verb(&format!("{roll} --dry-run")).await;
     assert_eq!((dry.code, &dry.object["ready"]), (Some(0), &json!(3)), "{dry:#?}");
@@ -20,6 +20,6 @@ async fn a_dry_run_restarts_no_broker_and_a_failed_restart_does_not_hold_up_the_
     let failed = machines.run_verb(roll).await;
     assert!(failed.code == Some(1) && failed.object["reasons"].to_string().contains("has ended with 7"), "{failed:#?}");
     assert_eq!(machines.read_stopped(), "1\n");
-    let next = old.cluster.get("next", &["--despite-partitions", "--despite-unknown-clients"]).await;
+    let next = old.cluster.get("next", &["--accept=TOO_FEW_REPLICAS:*", "--accept=CLIENTS_UNKNOWN:*"]).await;
     assert_eq!(next["permitted"], json!({}));
 }

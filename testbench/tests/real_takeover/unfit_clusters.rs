@@ -325,7 +325,11 @@ impl<'a> ClusterUnderTest<'a> {
     ) -> Vec<String> {
         controller.go(GoOrder::default()).await.unwrap();
         self.old.brokers.keep_up();
-        let question = RollQuestion { among: [1].into(), despite_partitions: true, ..RollQuestion::default() };
+        let question = RollQuestion {
+            among: [1].into(),
+            accepted: "TOO_FEW_REPLICAS:*".parse().unwrap(),
+            ..RollQuestion::default()
+        };
         until("only a blocker can hold a restart back", async || {
             controller.assess_roll(&question).await.is_ok_and(|it| it.waiting_for == it.start_blockers)
         })
@@ -346,9 +350,9 @@ impl<'a> ClusterUnderTest<'a> {
             }
             _ => &[],
         };
-        let accepting = without_machines.iter().map(|it| format!("{it} --despite-unknown-clients"));
+        let accepting = without_machines.iter().map(|it| format!("{it} --accept=CLIENTS_UNKNOWN:*"));
         for entrance in accepting.chain(WITH_MACHINES.map(str::to_owned)) {
-            open.extend(self.report_open_verb(&format!("{entrance} --despite-partitions"), words).await);
+            open.extend(self.report_open_verb(&format!("{entrance} --accept=TOO_FEW_REPLICAS:*"), words).await);
         }
         let has_begun = !self.machines.read_stopped().is_empty() || self.old.cluster.file("new").exists();
         open.extend(has_begun.then(|| "one of them: the restart has begun".to_owned()));

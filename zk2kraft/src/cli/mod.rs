@@ -1,6 +1,7 @@
 //! What all verbs share: how they end, what they print, how they show progress, how they are stopped, and how they find
 //! a ZooKeeper. A verb knows only its own flags.
 
+mod accept;
 mod columns;
 mod confirm;
 mod controller_progress;
@@ -13,6 +14,7 @@ mod progress;
 mod shell;
 mod zookeeper;
 
+pub(crate) use self::accept::AcceptArgs;
 pub use self::columns::columns;
 pub use self::controller_progress::{ShownProgress, show_while};
 pub use self::interrupt::InterruptSignal;

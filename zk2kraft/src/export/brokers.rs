@@ -57,6 +57,8 @@ pub struct CheckedBrokers {
     pub notes: Vec<String>,
     /// Replicas that the metadata does not have: Kafka sets them aside when it starts.
     pub strays: Vec<String>,
+    /// The broker of each of these.
+    pub stray_brokers: Vec<NodeId>,
     /// The topics of these replicas of which the metadata has nothing at all.
     pub lost_topics: BTreeSet<String>,
     /// Replicas whose `partition.metadata` is missing, so that Kafka in KRaft mode would set them aside, and go on with empty ones.
@@ -177,6 +179,7 @@ impl CheckedBrokers {
             }
             let Some(topic_id) = found else {
                 self.strays.push(format!("{path}/{name}"));
+                self.stray_brokers.push(broker);
                 if known.is_none() {
                     self.lost_topics.insert(replica.topic.clone());
                 }

@@ -47,6 +47,8 @@ pub(crate) struct BrokerHost<'a> {
     pub(super) needs_agent: bool,
     /// Its latest trial of the new release.
     pub(super) trial: RefCell<Option<Rc<ReleaseTrial>>>,
+    /// The errors that it had counted on ZooKeeper at its latest inspection.
+    pub(crate) errors: RefCell<Option<rollout::port::ErrorCounts>>,
     /// Why it would go down together with ZooKeeper.
     zookeeper_dependency: Option<Failure>,
     /// A second since 1970 that its machine's clock had reached by that moment of ours.
@@ -74,6 +76,7 @@ impl<'a> BrokerHost<'a> {
             unit: None,
             needs_agent: false,
             trial: RefCell::default(),
+            errors: RefCell::default(),
             zookeeper_dependency: None,
             clock: (0, Instant::now()),
         };
@@ -187,10 +190,23 @@ impl<'a> BrokerHost<'a> {
             Err(failure) => return (facts.with(describe_failure(&failure)), Vec::new()),
         };
         trial.add_to(&mut facts);
-        facts.requests =
-            (runs_on_zookeeper && trial.has_tools()).then(|| BrokerCounters::of(&output).map(|it| it.requests));
+        let counters = (runs_on_zookeeper && trial.has_tools()).then(|| BrokerCounters::of(&output));
+        self.errors.replace(counters.iter().flatten().map(|it| it.errors.clone()).next());
+        facts.requests = counters.map(|it| it.map(|it| it.requests));
         let listed = self.add_log_directories(&mut facts, &output, &logs);
         (facts, listed)
+    }
+
+    /// Its log directories as they are now. One that can't be used is left out.
+    ///
+    /// # Errors
+    /// The machine can't be reached.
+    pub(crate) async fn list_log_directories(&self) -> Result<Vec<BrokerDir>, Failure> {
+        let dirs = self.found.list_log_dirs();
+        let calls =
+            dirs.iter().enumerate().map(|(number, dir)| shell_command!("list_log_directory {} {}", number, dir));
+        let output = self.found.machine.run(&calls.fold(self.script(), ShellScript::then)).await?;
+        Ok(dirs.iter().enumerate().filter_map(|(number, dir)| read_log_directory(&output, number, dir).ok()).collect())
     }
 
     /// Reads the listings of its log directories, and of the places of its metadata `logs`.

@@ -131,7 +131,7 @@ impl<'a> BrokerPlace<'a> {
         let has_lost_drop_in =
             output.has("other-launch") && unused_file.as_ref().is_some_and(|it| !it.file.is_for_kraft_mode());
         let [old, new] = ["old-process", "activity"].map(|it| parse_process(&output.nested(it).unwrap_or_default()));
-        let is_compared = !new.words.is_empty() && !self.file.accepted_codes().contains(&Code::LaunchDiffers);
+        let is_compared = !new.words.is_empty() && !self.file.accept.covers(Code::LaunchDiffers, self.id);
         let old_settings = read("zookeeper-file").and_then(|it| it.parse().ok()).unwrap_or_default();
         let listeners =
             old.words.iter().rev().find_map(|it| it.strip_prefix("listeners=")).or(old_settings.get("listeners"));

@@ -432,9 +432,10 @@ impl<'a> ControllerHost<'a> {
     /// The page of `report` for this directory, with this audit log.
     pub(crate) async fn make_report(&self, audit_log: &[u8], name: &str) -> Result<String, Failure> {
         let report = shell_command!(
-            "page=$(decode {} | \"$program\" report --name={} --data-dir \"$data\" --audit-log /dev/stdin --to -); printf %s \"$page\" | emit page",
+            "page=$(decode {} | \"$program\" report --name={}{} --data-dir \"$data\" --audit-log /dev/stdin --to -); printf %s \"$page\" | emit page",
             encode(audit_log),
-            name
+            name,
+            self.file.accept.iter().map(|it| shell_command!(" --accept {}", it.to_string())).collect::<ShellCommand>()
         );
         Ok(self.machine.run_to_end(&self.script().then(report)).await?.text("page"))
     }

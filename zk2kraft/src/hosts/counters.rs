@@ -6,29 +6,25 @@ use std::time::Duration;
 use checks::{MissingFact, RequestCounts};
 use metadata_core::foreign_text::ShellCommand;
 use metadata_core::shell_command;
+use rollout::port::ErrorCounts;
 
 use crate::machine::ScriptOutput;
 
-const BEANS: [&str; 6] = [
+const BEANS: [&str; 5] = [
     "java.lang:type=Runtime",
     "kafka.network:type=RequestMetrics,name=RequestsPerSec,*",
     "kafka.network:type=RequestMetrics,name=DeprecatedRequestsPerSec,*",
     "kafka.network:type=RequestMetrics,name=ErrorsPerSec,*",
-    "kafka.server:type=ReplicaManager,name=LeaderCount",
     "kafka.server:type=socket-server-metrics,*",
 ];
 
-const ATTRIBUTES: &str = "Uptime,Count,FifteenMinuteRate,Value,failed-authentication-total";
+const ATTRIBUTES: &str = "Uptime,Count,FifteenMinuteRate,OneMinuteRate,failed-authentication-total";
 
 /// What a broker knows of its clients.
 #[derive(Debug, Default, PartialEq)]
 pub(crate) struct BrokerCounters {
     pub(crate) requests: RequestCounts,
-    /// By the names of the request and of the error.
-    pub(crate) errors: BTreeMap<(String, String), u64>,
-    /// `None` without JmxReporter.
-    pub(crate) failed_logins: Option<u64>,
-    pub(crate) led_partitions: u64,
+    pub(crate) errors: ErrorCounts,
 }
 
 /// The call that reports them.
@@ -68,13 +64,14 @@ impl BrokerCounters {
         let request = || Some((tag("request")?, tag("version")?.parse().ok()?));
         // Sums are printed as `3.0` or `1.2E7`.
         let total = || format!("{:.0}", value.parse::<f64>().ok()?).parse::<u64>().ok();
-        let by_version = &mut self.requests.by_version;
+        let error = || Some(format!("{}.{}", tag("request")?, tag("error").filter(|error| error != "NONE")?));
+        let (by_version, errors) = (&mut self.requests.by_version, &mut self.errors.by_kind);
         match (tags.get("name").copied(), attribute) {
-            (None, "Uptime") => self.requests.uptime = Duration::from_millis(total()?),
+            (None, "Uptime") => [self.requests.uptime, self.errors.uptime] = [Duration::from_millis(total()?); 2],
             (None, "failed-authentication-total") => {
-                self.failed_logins = Some(self.failed_logins.unwrap_or(0).saturating_add(total()?));
+                let logins = errors.entry("login".to_owned()).or_default();
+                logins.count = logins.count.saturating_add(total()?);
             }
-            (Some("LeaderCount"), "Value") => self.led_partitions = total()?,
             (Some("RequestsPerSec"), "Count") => by_version.entry(request()?).or_default().count = total()?,
             (Some("RequestsPerSec"), "FifteenMinuteRate") => {
                 by_version.entry(request()?).or_default().rate = value.parse().ok()?;
@@ -85,8 +82,9 @@ impl BrokerCounters {
                 let software = format!("{name} {}", tag("clientSoftwareVersion")?);
                 by_version.entry(request()?).or_default().software.insert(software);
             }
-            (Some("ErrorsPerSec"), "Count") => {
-                self.errors.insert((tag("request")?, tag("error").filter(|error| error != "NONE")?), total()?);
+            (Some("ErrorsPerSec"), "Count") => errors.entry(error()?).or_default().count = total()?,
+            (Some("ErrorsPerSec"), "OneMinuteRate") => {
+                errors.entry(error()?).or_default().recent_rate = value.parse().ok()?
             }
             _ => {}
         }
@@ -109,7 +107,7 @@ kafka.network:type=RequestMetrics,name=DeprecatedRequestsPerSec,request=Fetch,ve
 kafka.network:type=RequestMetrics,name=DeprecatedRequestsPerSec,request=Fetch,version=3,clientSoftwareName=unknown,clientSoftwareVersion=unknown:Count\t7
 kafka.network:type=RequestMetrics,name=ErrorsPerSec,request=Fetch,error=NONE:Count\t9
 kafka.network:type=RequestMetrics,name=ErrorsPerSec,request=Produce,error=INVALID_TIMESTAMP:Count\t3
-kafka.server:type=ReplicaManager,name=LeaderCount:Value\t4
+kafka.network:type=RequestMetrics,name=ErrorsPerSec,request=Produce,error=INVALID_TIMESTAMP:OneMinuteRate\t0.5
 kafka.server:type=socket-server-metrics,listener=A,networkProcessor=0:failed-authentication-total\t2.0
 kafka.server:type=socket-server-metrics,listener=A,networkProcessor=1:failed-authentication-total\t1.0E7";
 
@@ -121,9 +119,14 @@ kafka.server:type=socket-server-metrics,listener=A,networkProcessor=1:failed-aut
                 uptime: Duration::from_secs(61),
                 by_version: [(("Fetch".into(), 3), fetches)].into(),
             },
-            errors: [(("Produce".into(), "INVALID_TIMESTAMP".into()), 3)].into(),
-            failed_logins: Some(10_000_002),
-            led_partitions: 4,
+            errors: ErrorCounts {
+                uptime: Duration::from_secs(61),
+                by_kind: [("Produce.INVALID_TIMESTAMP", 3, 0.5), ("login", 10_000_002, 0.0)]
+                    .map(|(kind, count, recent_rate)| {
+                        (kind.to_owned(), rollout::port::ErrorCount { count, recent_rate })
+                    })
+                    .into(),
+            },
         };
         assert_eq!(BrokerCounters::parse(OUTPUT), Ok(expected));
     }

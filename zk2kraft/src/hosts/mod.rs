@@ -11,7 +11,6 @@
 
 mod broker;
 mod broker_place;
-mod canary;
 mod controller;
 mod counters;
 mod features;
@@ -28,9 +27,7 @@ mod units;
 pub(crate) use self::broker::BrokerHost;
 pub(crate) use self::broker_place::BrokerPlace;
 pub(crate) use self::broker_place::locate_starter;
-pub(crate) use self::canary::inspect_canary;
 pub(crate) use self::controller::{ControllerHost, OwnProgram};
-pub(crate) use self::counters::BrokerCounters;
 pub(crate) use self::inspection::describe_failure;
 pub(crate) use self::launch::describe_first_restart;
 pub(crate) use self::switch::BrokerSwitch;

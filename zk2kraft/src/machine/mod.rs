@@ -63,7 +63,10 @@ impl RemoteMachine {
     /// # Errors
     /// The machine can't be reached, or the script fails or takes longer than two minutes.
     pub(crate) async fn run(&self, script: &ShellScript) -> Result<ScriptOutput, Failure> {
-        let late = |_| self.unreachable(format!("it did not finish within {} s", SCRIPT_TIMEOUT.as_secs()));
+        let late = |_| {
+            Failure::failed(format!("a command on {} has not ended within {} s", self.host, SCRIPT_TIMEOUT.as_secs()))
+                .next("see whether that machine is overloaded, or the connection to it hangs; then run the same command again")
+        };
         timeout(SCRIPT_TIMEOUT, self.pipe_to_shell(script, true)).await.map_err(late)??
     }
 

@@ -77,6 +77,7 @@ impl RunbookFacts {
         let question = RollQuestion {
             at_once: known.choices.at_once,
             min_in_sync: facts.brokers.min_in_sync(),
+            accepted: facts.accepted.clone(),
             ..RollQuestion::default()
         };
         known.partitions = image.topics().partition_count();

@@ -202,7 +202,7 @@ impl RunbookFacts {
     fn restarts(&self) -> Vec<RestartGroup> {
         let restart =
             |brokers: &[i32], remark: &str| RestartGroup { brokers: brokers.to_vec(), remark: remark.to_owned() };
-        let mut restarts = vec![restart(&self.down_brokers, "down, and therefore first")];
+        let mut restarts = vec![restart(&self.down_brokers, "down: start or replace it first, as its finding says")];
         for group in &self.schedule.groups {
             let rack = group.iter().find_map(|id| self.racks.get(id)?.as_ref()).map(|rack| format!("rack {rack}"));
             let places: Vec<_> =
@@ -231,7 +231,7 @@ impl RunbookFacts {
             minutes: minutes(rounds),
             ..RunbookStep::new(
                 &format!(
-                    "Restart each of the {all} brokers in KRaft mode, with the new release{agent}. It stops after the first: look at your clients, and type it again"
+                    "Restart each of the {all} brokers in KRaft mode, with the new release{agent}. Each gets its partitions back, and the next waits until clients are served as before. It stops after the first: look at your clients, and type it again"
                 ),
                 command,
             )

@@ -7,11 +7,16 @@ use kafka_config::Properties;
 use kafka_config::kraft_mode::in_kraft_mode;
 use metadata_core::id::NodeId;
 use rollout::broker_file::select_migration_settings;
-use rollout::port::{BrokerServers, BrokerState, KraftConfig, PreparedSwitch, SwitchOrder, SwitchTarget};
+use rollout::port::{BrokerServers, BrokerState, ErrorCounts, KraftConfig, PreparedSwitch, SwitchOrder, SwitchTarget};
 
 use super::MachinePorts;
-use crate::hosts::{BrokerHost, BrokerPlace, BrokerSwitch, inspect_canary};
+use crate::hosts::{BrokerHost, BrokerPlace, BrokerSwitch};
 use crate::restart::prepare::{PreparedConfig, prepare_on_machine};
+
+/// The file in the operator's folder with the errors that a broker had counted before its restart.
+fn name_baseline(id: NodeId) -> String {
+    format!("baselines/errors-of-broker-{id}.json")
+}
 
 #[async_trait(?Send)]
 impl BrokerServers for MachinePorts<'_> {
@@ -27,19 +32,18 @@ impl BrokerServers for MachinePorts<'_> {
         BrokerPlace::find(&self.setup.file, id)?.read_state().await
     }
 
-    async fn describe_canary(&self, id: NodeId, other: NodeId) -> Result<Vec<String>, Failure> {
-        Ok(inspect_canary(&self.setup.file, id, other).await)
+    async fn read_errors(&self, id: NodeId) -> Result<ErrorCounts, Failure> {
+        Ok(BrokerHost::read(&self.setup.file, id).await?.read_counters().await.map_err(Failure::from_error)?.errors)
     }
 
-    async fn derive_kraft_config(
-        &self,
-        id: NodeId,
-        baseline: &RestartBaseline,
-        despite_differences: bool,
-    ) -> Result<KraftConfig, Failure> {
+    fn recall_errors(&self, id: NodeId) -> Option<ErrorCounts> {
+        serde_json::from_slice(&self.setup.folder.read_nested(&name_baseline(id))?).ok()
+    }
+
+    async fn derive_kraft_config(&self, id: NodeId, baseline: &RestartBaseline) -> Result<KraftConfig, Failure> {
         let file = &self.setup.file;
         let check = async |host: &BrokerHost<'_>| {
-            let PreparedConfig { new, remarks } = prepare_on_machine(file, host, baseline, despite_differences).await?;
+            let PreparedConfig { new, remarks } = prepare_on_machine(file, host, baseline).await?;
             Ok(KraftConfig { settings: new, min_in_sync: host.config().min_in_sync(), remarks })
         };
         self.tried_brokers.check(file, id, baseline.old_release.is_some(), check).await
@@ -61,6 +65,11 @@ impl BrokerServers for MachinePorts<'_> {
             Some(tried) if matches!(order.target, SwitchTarget::KraftMode { .. }) => tried,
             _ => BrokerHost::read(&self.setup.file, id).await?,
         };
+        if let Some(errors) = host.errors.take() {
+            self.setup
+                .folder
+                .write_nested(&name_baseline(id), &serde_json::to_vec(&errors).map_err(Failure::from_error)?)?;
+        }
         Ok(Box::new(BrokerSwitch::prepare(host, order).await?))
     }
 

@@ -5,12 +5,13 @@ use checks::{CheckStage, Code, ControllerRoleHolder, MarkerState, check, group_f
 use chrono::Utc;
 use controller::failure::Failure;
 use controller::inspect_cluster;
+use controller::roll::list_lagging_brokers;
 use rollout::port::{CheckVerdict, ClusterInspector, ZooKeeperHealth, ZooKeeperState};
 
 use super::MachinePorts;
 use crate::backup;
 use crate::export::check_no_migration;
-use crate::preflight::{CheckArgs, CheckSummary};
+use crate::preflight::{CheckArgs, CheckSummary, save_remedies};
 
 /// While one of these is found, a restart could take a partition offline.
 const UNSAFE_TO_RESTART: [Code; 4] =
@@ -39,6 +40,8 @@ impl ClusterInspector for MachinePorts<'_> {
         };
         let unreadable =
             facts.image.is_none().then(|| "the metadata in ZooKeeper can't be read: run `zk2kraft check`".to_owned());
+        let absent =
+            facts.image.iter().flat_map(|it| it.topics().tally().brokers()).filter(|id| !brokers.running.contains(id));
         let old = brokers.releases.iter().filter(|(_, release)| release.needs_agent());
         Ok(ZooKeeperHealth {
             registered: brokers.running.iter().map(|id| id.0).collect(),
@@ -47,6 +50,7 @@ impl ClusterInspector for MachinePorts<'_> {
                 .filter_map(|(id, release)| Some((id.0, (*release, *brokers.protocols.get(id)?))))
                 .collect(),
             obstacles: unreadable.into_iter().chain(describe(&UNSAFE_TO_RESTART)).collect(),
+            out_of_sync: facts.image.iter().flat_map(list_lagging_brokers).chain(absent).map(|id| id.0).collect(),
             too_few_replicas: describe(&[Code::TooFewReplicas]),
         })
     }
@@ -56,7 +60,7 @@ impl ClusterInspector for MachinePorts<'_> {
         let verdict = CheckSummary::of(&examined);
         Ok(CheckVerdict {
             summary: verdict.refuse_blockers().map(|()| verdict.summary.clone()),
-            lines: verdict.lines_without_notes,
+            lines: [verdict.lines, save_remedies(&examined.findings)].concat(),
             is_large: examined.is_large(),
         })
     }

@@ -9,7 +9,8 @@ use controller::failure::Failure;
 use controller::hand_over::KafkaRelease;
 use controller::roll::{RestartBaseline, RollDirection, RollQuestion, RollReport};
 use controller::{
-    FinalizeReport, GoOrder, GoReport, HandOverOptions, HandOverReport, QuorumReport, RollbackOrder, RollbackReport,
+    AcceptedFindings, FinalizeReport, GoOrder, GoReport, HandOverOptions, HandOverReport, QuorumReport, RollbackOrder,
+    RollbackReport,
 };
 use metadata_core::id::NodeId;
 use rollout::port::{ActiveController, RoleReturn};
@@ -77,17 +78,17 @@ impl ActiveController for ControllerClient {
             .map(drop)
     }
 
-    async fn check_finalization(&self, despite_brokers: bool) -> Result<FinalizeReport, Failure> {
-        self.ask(&ControlRequest::CheckFinalize { despite_brokers }).await
+    async fn check_finalization(&self, accepted: &AcceptedFindings) -> Result<FinalizeReport, Failure> {
+        self.ask(&ControlRequest::CheckFinalize { accepted: accepted.clone() }).await
     }
 
-    async fn finalize(&self, despite_brokers: bool) -> Result<FinalizeReport, Failure> {
-        self.ask(&ControlRequest::Finalize { despite_brokers }).await
+    async fn finalize(&self, accepted: &AcceptedFindings) -> Result<FinalizeReport, Failure> {
+        self.ask(&ControlRequest::Finalize { accepted: accepted.clone() }).await
     }
 
     async fn hand_over(&self, release: KafkaRelease, options: HandOverOptions) -> Result<HandOverReport, Failure> {
-        let HandOverOptions { dry_run, despite_brokers } = options;
-        self.ask(&ControlRequest::HandOver { release, dry_run, despite_brokers }).await
+        let HandOverOptions { dry_run, accepted } = options;
+        self.ask(&ControlRequest::HandOver { release, dry_run, accepted }).await
     }
 
     async fn give_role_back(&self, order: RollbackOrder) -> Result<RoleReturn, Failure> {

@@ -41,8 +41,9 @@ impl<'a> MachinePorts<'a> {
         }
     }
 
-    /// Begins a run.
-    pub(crate) fn begin(&self, options: RolloutOptions) -> Rollout<'_> {
+    /// Begins a run, which accepts what the setup does.
+    pub(crate) fn begin(&self, mut options: RolloutOptions) -> Rollout<'_> {
+        options.restarts.accepted.clone_from(&self.setup.file.accept);
         let brokers = &self.setup.file.brokers;
         let route = MigrationRoute {
             cluster: self.setup.file.cluster.clone(),

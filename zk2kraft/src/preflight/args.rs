@@ -15,9 +15,10 @@ use store_zk::access_lists::PARTITIONS_READ_MAX;
 use super::changes::describe_changes;
 use super::gather::list_znodes_outside_chroot;
 use super::machines::add_machines;
+use super::second_reading::confirm_differences;
 use super::{ZooKeeperCluster, gather};
 use crate::backup;
-use crate::cli::{Shell, ZooKeeperArgs, ZooKeeperTarget, read_channel_security, unusable_file};
+use crate::cli::{AcceptArgs, Shell, ZooKeeperArgs, ZooKeeperTarget, read_channel_security, unusable_file};
 use crate::setup::MigrationSetup;
 
 /// What to check.
@@ -36,6 +37,9 @@ pub(crate) struct CheckArgs {
 
     #[command(flatten)]
     way: WayArgs,
+
+    #[command(flatten)]
+    pub(crate) accept: AcceptArgs,
 
     /// The ids that the controllers will have, unless their file has them; no broker may have one of them
     #[arg(long, value_name = "ID,..", value_delimiter = ',', default_values_t = [3000, 3001, 3002])]
@@ -110,6 +114,7 @@ impl CheckArgs {
             from: None,
             broker_config: Vec::new(),
             way: WayArgs::default(),
+            accept: AcceptArgs::default(),
             node_ids: Vec::new(),
             metadata_version,
         })
@@ -131,6 +136,9 @@ impl CheckArgs {
         if let Some(setup) = &self.zookeeper.setup {
             add_machines(setup, &self.way.read_security(&self.zookeeper)?, &mut cluster.facts).await?;
         }
+        if self.from.is_none() {
+            confirm_differences(&zookeeper, self.zookeeper.setup.as_ref().map(|it| &it.file), &mut cluster).await?;
+        }
         let has_file = self.zookeeper.setup.is_some() || self.zookeeper.zookeeper_config.is_some();
         let (findings, deferred) = defer_file_findings(check_all(&cluster.facts), has_file);
         let changes =
@@ -151,7 +159,8 @@ impl CheckArgs {
         controllers.metadata_version =
             self.zookeeper.read_quorum_config()?.metadata_version.unwrap_or(self.metadata_version);
         let security = self.way.read_security(&self.zookeeper)?;
-        let cluster = gather(&zookeeper, &controllers, self.read_broker_configs()?, &security).await?;
+        let mut cluster = gather(&zookeeper, &controllers, self.read_broker_configs()?, &security).await?;
+        cluster.facts.accepted = self.accept.with_file(self.zookeeper.setup.as_ref().map(|it| &it.file));
         Ok((zookeeper, cluster))
     }
 

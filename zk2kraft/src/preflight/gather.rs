@@ -1,6 +1,6 @@
 //! Reads ZooKeeper, and asks the brokers.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error as _;
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,8 +25,9 @@ use metadata_core::store::MetadataStore as _;
 use store_zk::access_lists::AccessLists;
 use store_zk::client::ZkConnector;
 use store_zk::client::config::{PasswordEncoderSettings, ZkSettings};
-use store_zk::import::ImportError;
+use store_zk::import::{ImportError, ImportProblem};
 use store_zk::znode::path;
+use store_zk::znode::topic::TopicZnode;
 use store_zk::{ZkStore, ZkStoreOptions};
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
@@ -175,12 +176,7 @@ async fn ask_for_settings(
     denied.map(Err).ok_or_else(|| ChannelError::transient(reasons.join(", ")))
 }
 
-/// Reads the metadata as the copy would.
-async fn import_metadata(
-    zookeeper: &ZooKeeperTarget,
-    cluster_id: &str,
-    facts: &mut ClusterFacts,
-) -> Result<(), Failure> {
+fn open_store(zookeeper: &ZooKeeperTarget, cluster_id: &str, facts: &ClusterFacts) -> ZkStore {
     let quorum = QuorumIdentity { cluster_id: cluster_id.to_owned(), log_id: String::new() };
     let mut options = ZkStoreOptions::new(quorum, [].into());
     // Such a cluster has no ids yet, and is refused for its protocol or its release. The other findings are still worth
@@ -190,14 +186,67 @@ async fn import_metadata(
     options.check_topic_config = check_topic_config;
     options.delete_topics = zookeeper.settings.delete_topics;
     options.secret = zookeeper.settings.password_encoder.as_ref().map(PasswordEncoderSettings::password_secret);
-    let store = ZkStore::new(Arc::clone(&zookeeper.connector), options);
+    ZkStore::new(Arc::clone(&zookeeper.connector), options)
+}
+
+/// The metadata once more; `None` if it can't be copied.
+pub(super) async fn read_image(
+    zookeeper: &ZooKeeperTarget,
+    cluster_id: &str,
+    facts: &ClusterFacts,
+) -> Result<Option<MetadataImage>, Failure> {
+    Ok(load_image(&open_store(zookeeper, cluster_id, facts), facts).await?.0)
+}
+
+/// Reads the metadata as the copy would.
+async fn import_metadata(
+    zookeeper: &ZooKeeperTarget,
+    cluster_id: &str,
+    facts: &mut ClusterFacts,
+) -> Result<(), Failure> {
+    let store = open_store(zookeeper, cluster_id, facts);
     let is_before_takeover = !matches!(facts.controllers.procedure, MigrationProcedure::Unserved { .. })
         && matches!(facts.zookeeper.traces.role, None | Some(ControllerRoleHolder::Broker(_)));
     if is_before_takeover && zookeeper.settings.delete_topics {
         facts.zookeeper.stuck_deletions = find_stuck_deletions(&store).await.map_err(explain_read_error)?;
+        facts.zookeeper.replicas_of_deletions = read_replicas(zookeeper, &facts.zookeeper.stuck_deletions).await?;
     }
+    (facts.image, facts.zookeeper.problems) = load_image(&store, facts).await?;
+    facts.gathered.extend([FactSource::Deletions, FactSource::Metadata]);
+    facts.zookeeper.warnings = store.last_import().map(|imported| imported.warnings).unwrap_or_default();
+    Ok(())
+}
+
+/// The brokers that have replicas of each topic. One whose znode can't be read is left out.
+async fn read_replicas(
+    zookeeper: &ZooKeeperTarget,
+    topics: &BTreeSet<String>,
+) -> Result<BTreeMap<String, BTreeSet<NodeId>>, Failure> {
+    let mut replicas = BTreeMap::new();
+    if topics.is_empty() {
+        return Ok(replicas);
+    }
+    let session = zookeeper.connector.connect().await?;
+    for topic in topics {
+        if let Some(znode) =
+            session.get_data(&path::topic(topic)).await.ok().and_then(|it| TopicZnode::decode(&it.data).ok())
+        {
+            replicas.insert(topic.clone(), znode.partitions.into_values().flat_map(|it| it.replicas).collect());
+        }
+    }
+    if let Err(error) = session.close().await {
+        tracing::debug!("the session of a look was not closed: {error}");
+    }
+    Ok(replicas)
+}
+
+/// The image, or else the znodes that can't be copied.
+async fn load_image(
+    store: &ZkStore,
+    facts: &ClusterFacts,
+) -> Result<(Option<MetadataImage>, Vec<ImportProblem>), Failure> {
     let mut records = Vec::new();
-    (facts.image, facts.zookeeper.problems) = match store.load(&mut records).await {
+    Ok(match store.load(&mut records).await {
         // Nothing can be loaded without the position in `/migration`, and there is a finding on that already.
         Err(_) if matches!(facts.zookeeper.traces.marker, MarkerState::Unreadable(_)) => (None, Vec::new()),
         Ok(_) => {
@@ -213,10 +262,7 @@ async fn import_metadata(
             Some(unreadable) => (None, unreadable.problems.clone()),
             None => return Err(explain_read_error(error)),
         },
-    };
-    facts.gathered.extend([FactSource::Deletions, FactSource::Metadata]);
-    facts.zookeeper.warnings = store.last_import().map(|imported| imported.warnings).unwrap_or_default();
-    Ok(())
+    })
 }
 
 /// The other users of this ZooKeeper: znodes that are not Kafka's, and groups of consumers before 0.9.

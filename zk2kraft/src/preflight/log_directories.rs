@@ -30,7 +30,7 @@ pub(super) fn check_log_directories(logs: &[BrokerLogs], image: &MetadataImage, 
             .iter()
             .map(|it| it.dir.join(&it.replica).display().to_string())
             .collect(),
-        strays: judged.strays,
+        strays: judged.stray_brokers.into_iter().zip(judged.strays).collect(),
         lost_topics: judged.lost_topics,
         ..LogDirectoryFacts::default()
     }

@@ -86,7 +86,7 @@ pub(super) async fn add_machines(
         facts.log_directories = check_log_directories(&logs, image, &setup.file.cluster);
     }
     facts.gathered.extend([FactSource::Machines, FactSource::NewRelease, FactSource::Requests]);
-    (facts.machines, facts.accepted) = (machines, setup.file.accepted_codes());
+    facts.machines = machines;
     Ok(())
 }
 

@@ -9,6 +9,7 @@ mod gather;
 mod log_directories;
 mod machines;
 mod remaining_steps;
+mod second_reading;
 #[cfg(test)]
 mod tests;
 mod verdict;
@@ -17,4 +18,4 @@ pub(crate) use self::args::{CheckArgs, CheckResults, WayArgs};
 pub(crate) use self::gather::list_znodes_outside_chroot;
 pub use self::gather::{ZooKeeperCluster, gather, gather_from_brokers, gather_without_metadata, read_dynamic_configs};
 pub use self::remaining_steps::check_remaining_steps;
-pub(crate) use self::verdict::{CheckSummary, mention_unasked_brokers, summarize_by_severity};
+pub(crate) use self::verdict::{CheckSummary, mention_unasked_brokers, save_remedies, summarize_by_severity};

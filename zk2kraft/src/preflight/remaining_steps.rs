@@ -1,7 +1,7 @@
 //! What is left to do in a migration that is under way or over. The controllers' log has all of it, so there may be no
 //! ZooKeeper any more.
 
-use checks::{BrokerFile, BrokerMode, CheckStage, ClusterFacts, Code, FactSource, Finding, check};
+use checks::{AcceptedFindings, BrokerFile, BrokerMode, CheckStage, ClusterFacts, Code, FactSource, Finding, check};
 use controller::roll::{RollQuestion, RollReport};
 use metadata_core::image::MetadataImage;
 use metadata_core::record::ZkMigrationState;
@@ -9,13 +9,18 @@ use metadata_core::record::ZkMigrationState;
 use super::log_directories::compare_log_directories;
 
 /// What still matters once the migration is finalized: these concern the resulting cluster, not the migration.
-const CODES_AFTER_FINALIZATION: [Code; 3] =
-    [Code::PartitionOffline, Code::PartitionUnderReplicated, Code::SecretReadable];
+const CODES_AFTER_FINALIZATION: [Code; 4] =
+    [Code::BrokerAbsent, Code::PartitionOffline, Code::PartitionUnderReplicated, Code::SecretReadable];
 
 /// The findings for what remains, in order. The files of brokers that run in KRaft
 /// mode are left out.
-pub fn check_remaining_steps(image: &MetadataImage, cluster_id: &str, files: &[BrokerFile]) -> Vec<Finding> {
-    let mut facts = ClusterFacts { image: Some(image.clone()), ..ClusterFacts::default() };
+pub fn check_remaining_steps(
+    image: &MetadataImage,
+    cluster_id: &str,
+    files: &[BrokerFile],
+    accepted: AcceptedFindings,
+) -> Vec<Finding> {
+    let mut facts = ClusterFacts { accepted, image: Some(image.clone()), ..ClusterFacts::default() };
     facts.controllers.metadata_version = image.metadata_version_or_lowest();
     facts.brokers.running = image.cluster().brokers().filter(|(_, broker)| !broker.fenced).map(|(id, _)| id).collect();
     let is_finalized = image.zk_migration_state() == ZkMigrationState::PostMigration;
@@ -83,18 +88,14 @@ mod tests {
             BrokerFile { name: id.to_owned(), config: kafka_config::BrokerConfig::parse(&file).unwrap() }
         });
         let told = |state| {
-            let found = check_remaining_steps(&image(state), "c", &files);
+            let found = check_remaining_steps(&image(state), "c", &files, AcceptedFindings::default());
             let all =
                 found.iter().filter(|it| it.code != Code::SettingGone || it.cause.starts_with("zookeeper.connect"));
             all.map(|it| (it.code, it.subject.to_string())).collect::<Vec<_>>()
         };
         let under_way = told(ZkMigrationState::Migration);
-        let expected = [
-            (Code::BrokerAbsent, "broker 3 (t3-0)"),
-            (Code::TooFewReplicas, "topic t2"),
-            (Code::TooFewReplicas, "topic t3"),
-            (Code::SettingGone, "broker.id=2"),
-        ];
+        let expected =
+            [(Code::BrokerAbsent, "broker 3"), (Code::TooFewReplicas, "topic t2"), (Code::SettingGone, "broker.id=2")];
         assert_eq!(under_way, expected.map(|(code, thing)| (code, thing.to_owned())));
         assert_eq!(told(ZkMigrationState::PostMigration), []);
     }

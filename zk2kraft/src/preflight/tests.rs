@@ -111,7 +111,13 @@ async fn each_planted_defect_is_named_by_its_code_and_a_healthy_cluster_by_none(
         (Code::BrokerProtocol, vec![("/brokers/ids/78", r#"{"version":4,"jmx_port":-1,"endpoints":[]}"#.to_owned())]),
         (Code::TopicConfigRefused, planted(topic("[0]", still), state(0, "[0]"), config(r#""segment.bytes":"14""#))),
         (Code::ZnodeUnreadable, planted("odd".to_owned(), state(0, "[0]"), config(""))),
-        (Code::NotCopied, vec![("/admin/delete_topics/audit-log", String::new())]),
+        (
+            Code::NotCopied,
+            vec![(
+                "/admin/reassign_partitions",
+                r#"{"version":1,"partitions":[{"topic":"audit-log","partition":0,"replicas":[0]}]}"#.to_owned(),
+            )],
+        ),
         (
             Code::DynamicProtocolMap,
             vec![("/config/brokers/1", config(r#""listener.security.protocol.map":"PLAINTEXT:PLAINTEXT""#))],
@@ -450,7 +456,7 @@ mod on_files {
         let of_1 = cluster.found(&file(1)).await;
         for (code, thing, remedy) in [
             (Code::TopicIdMissing, replica.as_str(), "restart that broker"),
-            (Code::StrayReplica, "nobody-0", "delete it afterwards"),
+            (Code::StrayReplica, "nobody-0 on broker 1", "delete it afterwards"),
             (Code::StrayReplica, "topic nobody", "zk2kraft tool restore"),
         ] {
             let is_meant = |it: &&Finding| {

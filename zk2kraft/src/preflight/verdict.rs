@@ -1,9 +1,12 @@
 //! The findings in words.
 
-use checks::{BrokerFacts, FindingGroup, Severity, group_findings};
+use std::collections::BTreeMap;
+
+use checks::{BrokerFacts, Finding, FindingGroup, Severity, group_findings};
 use controller::failure::Failure;
 
 use super::CheckResults;
+use crate::setup::MigrationFolder;
 use crate::wording::counted;
 
 /// How many groups are shown for a code; `--json` has all findings.
@@ -11,10 +14,10 @@ const SHOWN_MAX: usize = 10;
 
 /// What a check has found.
 pub(crate) struct CheckSummary {
-    /// The findings, each cause once.
+    /// The findings that need a decision, each cause once.
     pub(crate) lines: Vec<String>,
-    /// Those about which something has to be done.
-    pub(crate) lines_without_notes: Vec<String>,
+    /// How many notes those leave out.
+    pub(crate) notes: usize,
     /// The cluster, and how many findings there are.
     pub(crate) summary: String,
     pub(crate) blockers: usize,
@@ -39,6 +42,7 @@ impl CheckSummary {
                 None => summarize_by_severity(&groups),
             }
         );
+        let notes = groups.extract_if(.., |group| group.code.severity() == Severity::Note).count();
         let mut lines = format_finding_groups(&groups);
         if !deferred.is_empty() {
             lines.push(format!(
@@ -46,8 +50,7 @@ impl CheckSummary {
                 deferred.iter().copied().collect::<Vec<_>>().join(", ")
             ));
         }
-        groups.retain(|group| group.code.severity() != Severity::Note);
-        Self { lines, lines_without_notes: format_finding_groups(&groups), summary, blockers }
+        Self { lines, notes, summary, blockers }
     }
 
     /// # Errors
@@ -60,6 +63,13 @@ impl CheckSummary {
             .why(&self.summary)
             .next("fix each blocker, then run the same command again; `zk2kraft check --explain CODE` explains a code"))
     }
+}
+
+/// Writes the files that the remedies name, and returns a line for each that could not be written.
+pub(crate) fn save_remedies(findings: &[Finding]) -> Vec<String> {
+    let files = BTreeMap::from_iter(findings.iter().flat_map(|it| &it.files).map(|it| (&it.path, &it.text)));
+    let save = |path, text: &str| MigrationFolder::open_current()?.write_nested(path, text.as_bytes());
+    files.into_iter().filter_map(|(path, text)| Some(format!("WARNING: {}", save(path, text).err()?))).collect()
 }
 
 /// What a verdict has to add if it does not hold for all brokers.
@@ -88,7 +98,7 @@ fn format_finding_groups(groups: &[FindingGroup<'_>]) -> Vec<String> {
         let more = groups
             .first()
             .filter(|_| more > 0)
-            .map(|group| format!("and {more} more causes of {}: --json has all", group.code.name()));
+            .map(|group| format!("and {more} more causes of {}: the plan has all", group.code.name()));
         groups.iter().take(SHOWN_MAX).flat_map(lines_of).chain(more)
     });
     lines.collect()

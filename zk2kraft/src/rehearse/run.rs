@@ -180,7 +180,9 @@ impl RehearsalRun<'_> {
         self.report.families = FamilyDigest::of(before, &controller.image());
         self.compare_and_end_act("second migration", format!("{records} records"), &controller).await?;
 
-        controller.finalize(true).await?;
+        controller
+            .finalize(&[checks::Acceptance::new(checks::Code::BrokerLeftBehind, '*')].into_iter().collect())
+            .await?;
         let writes = self.zookeeper.multi_count();
         let made = self
             .apply_changes(&controller, RehearsalChanges::new(&controller.image(), &self.alive).list_creations())

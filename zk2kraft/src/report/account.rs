@@ -1,12 +1,13 @@
 //! What was done in a migration, as a controller's directory shows it.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use controller::failure::Failure;
 use controller::hand_over::HandOverRecord;
 use controller::roll::{RollQuestion, RollReport};
 use controller::{LogOnDisk, RollbackSeal};
-use metadata_core::image::MetadataImage;
+use metadata_core::image::{ConfigResource, MetadataImage};
 use metadata_core::record::ZkMigrationState;
 use serde::Serialize;
 
@@ -32,6 +33,10 @@ pub struct MigrationAccount {
     pub is_compared: bool,
     /// Whether the log belongs to Apache Kafka's own controllers.
     pub is_kafkas: bool,
+    /// The level of each feature, `metadata.version` and `kraft.version` included.
+    pub features: BTreeMap<String, String>,
+    /// The cluster's `min.insync.replicas`, if eligible leader replicas are on, so that Kafka ignores the one in files (KIP-966).
+    pub min_in_sync: Option<String>,
     /// Records in the log (exclusive end).
     pub log_end_offset: i64,
     /// The metadata as it was copied, and as it is now; empty if the log does not go back to the copy.
@@ -79,6 +84,13 @@ impl MigrationAccount {
         let copied_at = timeline.copy_end_offset();
         let copied = copied_at.and_then(|at| LogOnDisk::read(data_dir, Some(at)).ok()).map(|log| log.image);
         let families = |copied: MetadataImage| FamilyDigest::of(&copied, &now.image);
+        let levels = now.image.features().finalized().iter().map(|(name, level)| (name.to_string(), level.to_string()));
+        let mut features = BTreeMap::from_iter(levels);
+        features
+            .extend(now.image.features().metadata_version().map(|it| ("metadata.version".to_owned(), it.to_string())));
+        features.extend(timeline.kraft_version.map(|level| ("kraft.version".to_owned(), level.to_string())));
+        let of_cluster = now.image.config(&ConfigResource::broker(None)).and_then(|it| it.get("min.insync.replicas"));
+        let min_in_sync = of_cluster.filter(|_| features.contains_key("eligible.leader.replicas.version")).cloned();
         let mut events = timeline.into_events();
         if let Some(seal) = &seal {
             let rollback = [
@@ -103,6 +115,8 @@ impl MigrationAccount {
             fenced,
             remaining,
             is_kafkas: is_kafkas || HandOverRecord::is_handed_over(data_dir),
+            features,
+            min_in_sync,
             log_end_offset: now.end.end_offset.0,
             families: copied.map(families).unwrap_or_default(),
         };

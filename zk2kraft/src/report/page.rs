@@ -1,5 +1,5 @@
 //! The report as a page that needs nothing else: it runs no script, and fetches nothing. Marks have a shape and a word
-//! besides their colour. For a cluster of any size it fits on two sheets of paper, because each thing is said once.
+//! besides their colour. Each thing is said once, and long lists are folded away.
 
 use checks::{Finding, FindingGroup, FindingSubject, Severity, group_findings, summarize_subjects};
 use chrono::DateTime;
@@ -17,8 +17,8 @@ use crate::wording::counted;
 
 const STYLE: &str = include_str!("style.css");
 
-/// How many groups of findings are shown; the JSON within the page has every single one.
-const GROUPS_MAX: usize = 50;
+/// A longer list of things is folded away.
+const UNFOLDED_MAX: usize = 3;
 
 /// The page.
 pub fn page(report: &MigrationReport) -> String {
@@ -38,6 +38,7 @@ pub fn page(report: &MigrationReport) -> String {
         @if let Some(migration) = begun {
             (account(migration))
             (render_audit_log(report))
+            (render_new_state(migration))
             (render_remaining_work(migration, findings))
             h2 { "The way back" }
             p { (render_inline_code(&way_back(migration))) }
@@ -127,8 +128,16 @@ fn progress(migration: &MigrationAccount) -> String {
         ReportedStage::UnderWay => {
             format!("▶ Under way since{}. {done}{left}.", at(|what| matches!(what, TimelineEventKind::Copied(_))))
         }
+        ReportedStage::Finished
+            if migration.find_last_event_ms(|what| what == TimelineEventKind::FeaturesRaised).is_some() =>
+        {
+            format!(
+                "✔ Finished at{}. The cluster runs nothing but Apache Kafka. {done}{left}.",
+                at(|what| what == TimelineEventKind::FeaturesRaised)
+            )
+        }
         ReportedStage::Finished => format!(
-            "✔ Finished at{}. ZooKeeper is no longer written to, and can be shut down. {done}{left}.",
+            "✔ Finalized at{}. ZooKeeper is no longer written to. {done}{left}.",
             at(|what| what == TimelineEventKind::Finalized)
         ),
         ReportedStage::RollingBack => {
@@ -177,16 +186,44 @@ pub(super) fn table<const N: usize>(head: &[&str; N], rows: &[[String; N]]) -> M
     }
 }
 
+/// What is left after `migrate`, which removes nothing that the operator owns.
+const REMAINING_STEPS: [&str; 4] = [
+    "Put the files in the folder `installation` under your configuration management.",
+    "Remove ZooKeeper, the old release and the brokers' old files once `zk2kraft check` says that they can go.",
+    "Look for folders that end in `-stray` in each broker's `log.dirs`. They are replicas that the metadata did not have, and nothing deletes them.",
+    "Delete the folder `secrets` last.",
+];
+
+/// How the cluster differs for its operators from now on.
+fn render_new_state(migration: &MigrationAccount) -> Markup {
+    let features = Vec::from_iter(migration.features.iter().map(|(name, level)| [format!("`{name}`"), level.clone()]));
+    html! {
+        @if migration.stage == ReportedStage::Finished {
+            h2 { "The features now" }
+            (table(&["Feature", "Level"], &features))
+            h2 { "What no longer counts" }
+            ul {
+                li { "Anything in ZooKeeper, and every tool that is given " code { "--zookeeper" } "." }
+                li { "The files that the brokers had on ZooKeeper. Each reads its file for KRaft mode, and settings such as " code { "num.partitions" } " count in the controllers' files." }
+                @if let Some(count) = &migration.min_in_sync { li {
+                    code { "min.insync.replicas" } " in any file. Kafka takes " (count) " from the cluster's dynamic configs, unless a topic has its own; "
+                    code { "kafka-configs.sh --entity-type brokers --entity-default" } " changes it."
+                } }
+            }
+        }
+    }
+}
+
 fn render_remaining_work(migration: &MigrationAccount, findings: &[Finding]) -> Markup {
     let is_to_hand_over = migration.stage == ReportedStage::Finished && !migration.is_kafkas;
     html! {
         @if matches!(migration.stage, ReportedStage::UnderWay | ReportedStage::Finished) {
             h2 { "What remains" }
             @if is_to_hand_over {
-                p { "Hand the cluster over to Apache Kafka's own controllers, with " code { "hand-over" } "." }
+                p { "Hand the cluster over to Apache Kafka's own controllers, with " code { "zk2kraft migrate" } "." }
             }
             @if migration.stage == ReportedStage::Finished {
-                p { "Remove ZooKeeper and the old release once " code { "zk2kraft check" } " says that they can go, and then the folder " code { "secrets" } "." }
+                ul { @for step in REMAINING_STEPS { li { (render_inline_code(step)) } } }
             }
             @if migration.stage == ReportedStage::UnderWay || !findings.is_empty() { (render_findings(findings)) }
         }
@@ -200,20 +237,31 @@ fn render_findings(findings: &[Finding]) -> Markup {
         Severity::Note => "● note",
     };
     let groups = group_findings(findings);
-    let shown = groups.iter().take(GROUPS_MAX);
     html! {
         @if findings.is_empty() { p { "Nothing." } } @else {
             div.wide { table.stacks.findings {
                 thead { tr { th { "" } th { "What" } th { "What to do" } } }
-                tbody { @for group @ FindingGroup { code, cause, remedy, .. } in shown { tr {
+                tbody { @for group @ FindingGroup { code, cause, remedy, .. } in &groups { tr {
                     td.mark { (mark(code.severity())) " " code { (code.name()) } }
-                    td { strong { (group.describe_subjects()) } ": " (render_inline_code(cause)) }
-                    td { (render_inline_code(remedy)) }
+                    td { strong { (group.describe_subjects()) } ": " (render_inline_code(cause)) (render_whole_list(group)) }
+                    td {
+                        (render_inline_code(remedy))
+                        @if let Some(acceptance) = group.describe_acceptance() { "\n" (render_inline_code(&acceptance)) }
+                    }
                 } } }
             } }
-            @if groups.len() > GROUPS_MAX { p.soft { "and " (groups.len() - GROUPS_MAX) " more, in the JSON." } }
+            @if findings.iter().any(|it| !it.files.is_empty()) {
+                p.soft { code { "zk2kraft check" } " writes the files in " code { "remedies" } ". " code { "admin.properties" } " stands for your own file with a login." }
+            }
         }
     }
+}
+
+/// Everything that a finding only counts.
+fn render_whole_list(FindingGroup { subjects, affected, .. }: &FindingGroup<'_>) -> Markup {
+    let subjects = subjects.iter().filter(|_| subjects.len() > UNFOLDED_MAX).map(ToString::to_string);
+    let all = Vec::from_iter(subjects.chain(affected.iter().map(|it| (*it).to_owned())));
+    html! { @if !all.is_empty() { details open[all.len() <= UNFOLDED_MAX] { summary { "the whole list (" (all.len()) ")" } (all.join(", ")) } } }
 }
 
 fn render_rehearsal(rehearsal: &RehearsalReport) -> Markup {

@@ -9,7 +9,7 @@ use controller::PARTITION_DIR;
 use controller::failure::Failure;
 use metadata_core::id::{KRaftLeaderEpoch, NodeId, Offset, TimestampMs};
 use metadata_core::image::LISTED_CONTROLLER_EPOCH;
-use metadata_core::record::{MetadataRecord, ZkMigrationState};
+use metadata_core::record::{ControlRecord, MetadataRecord, ZkMigrationState};
 use serde::{Serialize, Serializer};
 use store_kraft::log::{DumpItem, LogDump, RecordContent};
 
@@ -39,6 +39,8 @@ pub enum TimelineEventKind {
     Copied(u64),
     /// The migration is over.
     Finalized,
+    /// The features were raised for the first time after that.
+    FeaturesRaised,
     /// A rollback was begun.
     RollbackBegun,
     /// The rollback was finished.
@@ -68,6 +70,7 @@ impl fmt::Display for TimelineEventKind {
                 write!(f, "{records} records were copied from ZooKeeper, and dual-write began")
             }
             Self::Finalized => f.write_str("finalized: ZooKeeper is no longer written to"),
+            Self::FeaturesRaised => f.write_str("the features were raised to those of the new release"),
             Self::RollbackBegun => f.write_str("a rollback was begun"),
             Self::RolledBack => f.write_str("rolled back: the brokers have their controller in ZooKeeper again"),
         }
@@ -124,6 +127,8 @@ pub(super) struct TimelineBuilder {
     copy_end_offset: Option<Offset>,
     /// Whether the migration is over. Later records are ordinary cluster activity.
     is_over: bool,
+    /// The last `kraft.version` that Kafka's controllers have written.
+    pub(super) kraft_version: Option<i16>,
 }
 
 impl TimelineBuilder {
@@ -136,14 +141,19 @@ impl TimelineBuilder {
         for item in LogDump::open(&data_dir.join(PARTITION_DIR)).map_err(Failure::from)? {
             let DumpItem::Batch(batch) = item.map_err(Failure::from)? else { break };
             let header = &batch.header;
-            timeline.note_epoch(header.epoch, header.timestamp, header.base_offset);
-            for record in &batch.records {
-                if let Ok(RecordContent::Metadata(metadata)) = &record.content {
-                    timeline.add_record(&metadata.record, header.timestamp, record.offset);
-                }
+            if !timeline.is_over {
+                timeline.note_epoch(header.epoch, header.timestamp, header.base_offset);
             }
-            if timeline.is_over {
-                break;
+            for record in &batch.records {
+                match &record.content {
+                    Ok(RecordContent::Metadata(metadata)) => {
+                        timeline.add_record(&metadata.record, header.timestamp, record.offset)
+                    }
+                    Ok(RecordContent::Control(ControlRecord::KRaftVersion(it))) => {
+                        timeline.kraft_version = Some(it.kraft_version)
+                    }
+                    _ => {}
+                }
             }
         }
         Ok(timeline)
@@ -175,6 +185,13 @@ impl TimelineBuilder {
     }
 
     fn add_record(&mut self, record: &MetadataRecord, at: TimestampMs, offset: Offset) {
+        if self.is_over {
+            let is_first = self.events.last().is_some_and(|it| it.what == TimelineEventKind::Finalized);
+            if is_first && matches!(record, MetadataRecord::FeatureLevel(_)) {
+                self.add_event(at, offset, TimelineEventKind::FeaturesRaised);
+            }
+            return;
+        }
         match record {
             MetadataRecord::BeginTransaction(_) => (self.open_transaction_records, self.is_copy) = (Some(0), false),
             MetadataRecord::EndTransaction(_) => {

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use broker_service::channel::BrokerSettings;
-use checks::{BrokerFile, ClusterFacts, FactSource};
-use controller::failure::Failure;
+use checks::{BrokerFile, ClusterFacts, Code, FactSource};
+use controller::failure::{Failure, OperatorAction};
 use kafka_config::controller_config::keys;
 use kafka_config::kraft_mode::PROTOCOL_MAP;
 use kafka_config::{BrokerConfig, Properties, differences};
@@ -14,9 +14,10 @@ use store_kraft::log::{BrokerDir, ReplicaDir};
 use crate::wording::counted;
 
 pub(crate) fn config_rejected_failure(id: NodeId, refusals: Vec<String>) -> Failure {
-    Failure::failed(format!("broker {id} would not start: Kafka refuses its new configuration"))
-        .whys(refusals)
-        .next("change that in the broker's current file, then run this again with --despite-differences")
+    Failure::failed(format!("broker {id} would not start: Kafka refuses its new configuration")).whys(refusals).next_by(
+        OperatorAction::accept_for(Code::FileChanged, [id]),
+        "change that in the broker's current file, then run this again",
+    )
 }
 
 /// Refuses a file that is not the one with which the broker was started.
@@ -31,7 +32,10 @@ pub(crate) fn check_started_with_file(
     }
     Err(Failure::failed(format!("broker {id} was started with other settings than this file has"))
         .whys(found.iter().map(ToString::to_string))
-        .next("write the settings that are right into the file, then go on with --despite-differences"))
+        .next_by(
+            OperatorAction::accept_for(Code::FileChanged, [id]),
+            "write the settings that are right into the file, then go on",
+        ))
 }
 
 /// The facts for the restart of a broker with this file and these `dynamic` configs. Of the shared settings only those are
@@ -65,13 +69,16 @@ pub(crate) fn check_disks_ready(id: NodeId, to_prepare: Vec<(String, String)>) -
     refuse_start(id, to_prepare).map_or(Ok(()), |failure| Err(failure.next(or_else)))
 }
 
-/// Refuses a restart that would set aside one of these `replicas`, because it lacks its topic's id, or is about to lose it by a move to
-/// another disk.
-pub(crate) fn check_topic_ids(id: NodeId, dirs: &[BrokerDir], replicas: &BTreeSet<String>) -> Result<(), Failure> {
+/// Those of `replicas` that a restart would set aside, because they lack their topic's id, or are about to lose it by a move to another disk.
+pub(crate) fn find_replicas_without_id(dirs: &[BrokerDir], replicas: &BTreeSet<String>) -> BTreeSet<String> {
     let without_id = dirs.iter().flat_map(|dir| &dir.replicas).filter(|it| it.topic_id.is_none()).map(ReplicaDir::name);
     let moving = dirs.iter().flat_map(|dir| &dir.marked).filter_map(|it| it.strip_suffix("-future")?.rsplit_once('.'));
-    let names: Vec<_> =
-        without_id.chain(moving.map(|(name, _)| name.to_owned())).filter(|it| replicas.contains(it)).collect();
+    without_id.chain(moving.map(|(name, _)| name.to_owned())).filter(|it| replicas.contains(it)).collect()
+}
+
+/// Refuses a restart that would set aside one of these `replicas`.
+pub(crate) fn check_topic_ids(id: NodeId, dirs: &[BrokerDir], replicas: &BTreeSet<String>) -> Result<(), Failure> {
+    let names = find_replicas_without_id(dirs, replicas);
     let Some(first) = names.first() else { return Ok(()) };
     Err(Failure::blocked(format!("in KRaft mode broker {id} would set aside {}, such as {first}", counted(names.len(), "replica")))
         .why("Kafka 2.8 leaves partition.metadata behind when it moves a replica to another disk. It writes the file again when it or the leading controller is restarted")

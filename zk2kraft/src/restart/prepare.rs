@@ -2,9 +2,12 @@
 //! broker's machine or on this one, and applies the rules of [`CheckStage::Restart`] to it.
 
 use std::path::Path;
+use std::time::Duration;
 
-use ::checks::{CheckStage, ClusterFacts, Code, FactSource, MachineFacts, MissingFact, Severity, check};
-use controller::failure::{Failure, refuse};
+use ::checks::{
+    AcceptedFindings, CheckStage, ClusterFacts, Code, FactSource, MachineFacts, MissingFact, Severity, check,
+};
+use controller::failure::{Failure, OperatorAction, refuse};
 use controller::roll::RestartBaseline;
 use kafka_config::controller_config::keys;
 use kafka_config::kraft_mode::{KafkaRelease, TargetRelease, allowed_urls_option, find_refusals, in_kraft_mode};
@@ -12,29 +15,30 @@ use kafka_config::{BrokerConfig, BrokerRelease, Properties};
 use metadata_core::id::NodeId;
 use metadata_core::metadata_version::MetadataVersion;
 use store_kraft::log::BrokerDir;
+use tokio::time::sleep;
 
 use super::checks::{
     check_disks_ready, check_started_with_file, check_topic_ids, config_rejected_failure, describe_settings,
-    refuse_start,
+    find_replicas_without_id, refuse_start,
 };
 use super::disks::{BrokerDisks, leftover_metadata_logs};
 use super::kafka::{read_version, validate_config_with_kafka};
 use crate::hosts::BrokerHost;
 use crate::setup::MigrationFile;
 
-/// The blockers that `--despite-differences` turns into remarks.
+/// The blockers that a change of the controllers' file may mend.
 const DIFFERENCE_CODES: [Code; 4] =
     [Code::SettingDiffers, Code::BrokersDisagree, Code::PluginNotLoaded, Code::ControllerListenerName];
 
+/// A broker writes the id of a new replica within this time.
+const SECOND_READING_DELAY: Duration = Duration::from_secs(3);
+
 /// What an operator adds to the checks, or accepts.
-#[derive(Debug, Clone, Copy, Default)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct RestartOptions<'a> {
     /// The folder on this machine of a Kafka release whose own classes check the new configuration.
     pub(crate) kafka: Option<&'a Path>,
-    /// Go on even if the broker was started with other settings than its file has, or the controllers have others.
-    pub(crate) despite_differences: bool,
-    /// Go on even if it is not known whether the broker has clients that Kafka 4 refuses.
-    pub(crate) despite_unknown_clients: bool,
+    pub(crate) accepted: AcceptedFindings,
 }
 
 /// A note for an operator who starts brokers in KRaft mode without `migrate`.
@@ -60,9 +64,8 @@ pub(crate) async fn prepare_on_machine(
     file: &MigrationFile,
     host: &BrokerHost<'_>,
     before: &RestartBaseline,
-    despite_differences: bool,
 ) -> Result<PreparedConfig, Failure> {
-    let options = RestartOptions { despite_differences, ..RestartOptions::default() };
+    let options = RestartOptions { kafka: None, accepted: file.accept.clone() };
     RestartGate::new(host.id, before, options).pass_on_machine(file, host, host.config()).await
 }
 
@@ -109,9 +112,14 @@ impl<'a> RestartGate<'a> {
         }
         self.facts.machines.push(machine);
         self.facts.gathered.extend([FactSource::Machines, FactSource::NewRelease, FactSource::Requests]);
-        (self.facts.controllers.target, self.facts.accepted) = (file.target_release(), file.accepted_codes());
+        self.facts.controllers.target = file.target_release();
         self.apply_rules()?;
-        check_topic_ids(self.id, &dirs, &self.before.replicas_to_check)?;
+        // A topic that is being created or deleted lacks its id for a moment.
+        let doubted = find_replicas_without_id(&dirs, &self.before.replicas_to_check);
+        if !doubted.is_empty() {
+            sleep(SECOND_READING_DELAY).await;
+            check_topic_ids(self.id, &host.list_log_directories().await?, &doubted)?;
+        }
         Ok(PreparedConfig { new, remarks: self.remarks })
     }
 
@@ -156,7 +164,9 @@ impl<'a> RestartGate<'a> {
     fn convert(&mut self, old: &BrokerConfig) -> Result<Properties, Failure> {
         let (id, before) = (self.id, self.before);
         match &before.started_with {
-            Ok(running) if !self.options.despite_differences => check_started_with_file(id, old, running)?,
+            Ok(running) if !self.options.accepted.covers(Code::FileChanged, id) => {
+                check_started_with_file(id, old, running)?
+            }
             Ok(_) => {}
             Err(why) => {
                 self.remarks.push(format!("it is not known whether broker {id} was started with this file: {why}"))
@@ -246,7 +256,7 @@ impl<'a> RestartGate<'a> {
 
     fn apply_rules(&mut self) -> Result<(), Failure> {
         let (id, is_machine_known) = (self.id, self.facts.gathered.contains(&FactSource::Machines));
-        self.facts.accepted.extend(self.options.despite_unknown_clients.then_some(Code::ClientsUnknown));
+        self.facts.accepted.clone_from(&self.options.accepted);
         let (mut differences, mut blockers) = (Vec::new(), Vec::new());
         for finding in check(CheckStage::Restart, &self.facts) {
             match finding.code {
@@ -255,23 +265,19 @@ impl<'a> RestartGate<'a> {
                     self.remarks.push(format!("not checked: {}", finding.subject))
                 }
                 code if DIFFERENCE_CODES.contains(&code) => differences.push(finding),
-                code if code.severity() == Severity::Blocker || code == Code::DynamicProtocolMap => {
-                    blockers.push(finding)
-                }
+                // If no counts were read at all, the finding has no broker.
+                Code::ClientsUnknown if self.options.accepted.covers(Code::ClientsUnknown, id) => {}
+                Code::ClientsUnknown => blockers.push(finding.accepted_for([id])),
+                code if code.severity() == Severity::Blocker => blockers.push(finding),
                 _ => {}
             }
         }
-        match refuse(&differences, &format!("the controllers have other settings than the file of broker {id}")) {
-            Err(differs) if self.options.despite_differences => self.remarks.extend_from_slice(differs.reasons()),
-            compared => compared.map_err(|failure| {
-                failure
-                    .next("restart the controllers one by one, and run this again; or go on with --despite-differences")
-            })?,
-        }
+        refuse(&differences, &format!("the controllers have other settings than the file of broker {id}"))
+            .map_err(|failure| failure.next("restart the controllers one by one, and run this again"))?;
         refuse(&blockers, &format!("broker {id} can't be restarted with the new release")).map_err(|failure| {
-            match !is_machine_known && blockers.iter().any(|it| it.code == Code::ClientsUnknown) {
-                true => failure.next("or look at the metric DeprecatedRequestsPerSec or at your clients' versions yourself, and go on with --despite-unknown-clients"),
-                false => failure,
+            match Vec::from_iter(blockers.iter().flat_map(|it| it.accept.clone())) {
+                all if all.is_empty() => failure,
+                all => failure.next_by(OperatorAction::Accept(all), "or, once you know that it does no harm, go on"),
             }
         })
     }
@@ -307,7 +313,7 @@ mod on_files {
             let old = BrokerConfig::parse(&format!("log.dirs={dirs}")).unwrap();
             let metadata_level = Some(version.parse::<MetadataVersion>().unwrap().level());
             let baseline = RestartBaseline { metadata_level, ..make_baseline("", &[]) };
-            let options = RestartOptions { despite_unknown_clients: true, ..RestartOptions::default() };
+            let options = RestartOptions { kafka: None, accepted: "CLIENTS_UNKNOWN:1".parse().unwrap() };
             let failure = RestartGate::new(NodeId(1), &baseline, options).pass_with_file(&old).await.err();
             let names_them = failure.map(|it| format!("{it:#}").contains("several log.dirs"));
             assert_eq!(names_them, is_refused.then_some(true), "{dirs}, {version}");
@@ -316,16 +322,19 @@ mod on_files {
 
     #[test]
     fn unknown_clients_hold_back_only_a_restart_into_kafka_4_and_can_be_accepted() {
-        for (lines, despite_unknown_clients, passes) in
-            [("", false, false), ("", true, true), ("zk2kraft.target.release=3.9", false, true)]
-        {
-            let options = RestartOptions { despite_unknown_clients, ..RestartOptions::default() };
+        for (lines, accepted, passes) in [
+            ("", "CLIENTS_UNKNOWN:2", false),
+            ("", "CLIENTS_UNKNOWN:1", true),
+            ("zk2kraft.target.release=3.9", "", true),
+        ] {
+            let options = RestartOptions { kafka: None, accepted: accepted.parse().unwrap() };
             match RestartGate::new(NodeId(1), &make_baseline(lines, &[]), options).pass_without_file() {
                 Ok(remarks) => {
                     assert!(passes && remarks.contains(&"not checked: the new release".to_owned()), "{remarks:?}")
                 }
                 Err(failure) => {
-                    assert!(!passes && format!("{failure:#}").contains("--despite-unknown-clients"), "{failure:#}")
+                    let advice = crate::wording::FailureText::steps(&failure).concat();
+                    assert!(!passes && advice.contains("--accept CLIENTS_UNKNOWN:1"), "{advice}")
                 }
             }
         }
@@ -339,7 +348,7 @@ mod on_files {
             ("/absent/a", &["t-0"], false),
         ] {
             let old = BrokerConfig::parse(&format!("log.dirs={dirs}")).unwrap();
-            let options = RestartOptions { despite_unknown_clients: true, ..RestartOptions::default() };
+            let options = RestartOptions { kafka: None, accepted: "CLIENTS_UNKNOWN:1".parse().unwrap() };
             let failure =
                 RestartGate::new(NodeId(1), &make_baseline("", replicas), options).pass_with_file(&old).await.err();
             let refusal =

@@ -66,7 +66,7 @@ impl MigrationFile {
         if is_translated(&QUORUM) {
             placed.set(keys::PEER_LISTENER, self.bound_address(QUORUM, id));
         }
-        if self.accepted_codes().contains(&Code::NamedUsersOnly) {
+        if self.accept.mentions(Code::NamedUsersOnly) {
             placed.set(keys::NAMED_USERS_ONLY, true);
         }
         let quorum =

@@ -281,6 +281,11 @@ impl MigrationFolder {
         write_private(&path, bytes).map_err(Failure::unwritten(&path))
     }
 
+    /// What [`Self::write_nested`] has written, if it can be read.
+    pub(crate) fn read_nested(&self, name: &str) -> Option<Vec<u8>> {
+        fs::read(self.path.join(name)).ok()
+    }
+
     /// Keeps the lines of the controllers' audit logs that are not kept yet.
     pub(crate) fn append_audit_log(&self, lines: &[u8]) -> Result<(), Failure> {
         const NAME: &str = "audit.jsonl";

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use checks::Code;
+use checks::AcceptedFindings;
 use controller::failure::Failure;
 use kafka_config::controller_config::keys;
 use kafka_config::kraft_mode::TargetRelease;
@@ -32,9 +32,9 @@ pub(crate) struct MigrationFile {
     pub(crate) zookeeper: String,
     /// What runs a command as root on the machine `{host}`.
     pub(crate) reach: String,
-    /// The codes of the blockers that the operator accepts.
+    /// The findings that the operator accepts: those in the file, and those of `--accept`.
     #[serde(default)]
-    pub(crate) accept: Vec<String>,
+    pub(crate) accept: AcceptedFindings,
     pub(crate) controllers: ControllersSection,
     pub(crate) brokers: BrokersSection,
     #[serde(default)]
@@ -349,12 +349,6 @@ impl MigrationFile {
                 )));
             }
         }
-        if self.accepted_codes().len() < self.accept.len() {
-            return Err(ConfigError::new(format!(
-                "accept: it can only name {}, each once",
-                Code::ACCEPTABLE.map(Code::name).join(", ")
-            )));
-        }
         if !self.reach.contains("{host}") {
             return Err(ConfigError::new("reach: it must contain {host}, as in \"ssh {host} sudo\""));
         }
@@ -383,10 +377,6 @@ impl MigrationFile {
             ))),
             None => Ok(()),
         }
-    }
-
-    pub(crate) fn accepted_codes(&self) -> BTreeSet<Code> {
-        Code::ACCEPTABLE.into_iter().filter(|code| self.accept.iter().any(|it| it == code.name())).collect()
     }
 
     /// The release that the controllers' file names. They refuse an invalid value.
@@ -522,7 +512,7 @@ pub(crate) mod tests {
             cluster: "id".into(),
             zookeeper: "zk:2181/kafka".into(),
             reach: "ssh {host} sudo".into(),
-            accept: Vec::new(),
+            accept: AcceptedFindings::default(),
             controllers: ControllersSection::with_defaults(
                 ["a", "b", "c"].map(str::to_owned).into(),
                 3000,
@@ -582,7 +572,7 @@ pub(crate) mod tests {
                 "[commands]\nstop_broker = \"a\"\nstart_broker = \"ln {release}\"\nstart_old_broker = \"c\"\n[settings]",
                 "{launcher}",
             ),
-            ("[controllers]", "accept = [\"BROKER_ABSENT\"]\n[controllers]", "accept: it can only name OLD_CLIENTS"),
+            ("[controllers]", "accept = [\"BROKER_ABSENT\"]\n[controllers]", "BROKER_ABSENT can't be accepted"),
             ("9090", "65533", "controllers.first_port"),
             ("first_id", "frist_id", "line 13: unknown field `frist_id`"),
             ("\"INTERNAL\" = ", "\"OTHER\" = ", "it lacks INTERNAL"),

@@ -11,7 +11,7 @@ use metadata_core::id::NodeId;
 
 use super::recovery::locate_copies;
 use super::{FILE_NAME, MigrationFile, MigrationFolder};
-use crate::cli::{ZooKeeperArgs, ZooKeeperTarget};
+use crate::cli::{AcceptArgs, ZooKeeperArgs, ZooKeeperTarget};
 
 /// All that the operator has of a migration.
 #[derive(Debug, Clone)]
@@ -39,6 +39,12 @@ impl MigrationSetup {
             Failure::usage(format!("there is no {FILE_NAME} in this folder"))
                 .next("change into the folder that has it, or run `zk2kraft init`")
         })
+    }
+
+    /// The same, with more that is accepted for this command.
+    pub(crate) fn accepting(mut self, flags: &AcceptArgs) -> Self {
+        self.file.accept = flags.with_file(Some(&self.file));
+        self
     }
 
     /// The flags that name its ZooKeeper.

@@ -11,9 +11,10 @@ use super::report::{NightArgs, build_pre_migration_report};
 use crate::cli::{InterruptSignal, Shell, VerbOutcome, VerbResult};
 use crate::installation::report_remains;
 use crate::ports::MachinePorts;
-use crate::preflight::{CheckArgs, CheckSummary};
+use crate::preflight::{CheckArgs, CheckSummary, save_remedies};
 use crate::report::page;
 use crate::setup::MigrationSetup;
+use crate::wording::counted;
 
 /// Where the plan is written beside `zk2kraft.toml`.
 const PLAN: &str = "plan.html";
@@ -45,7 +46,9 @@ fn explain_code(asked: &str) -> VerbResult {
     };
     let (name, severity, meaning) = (code.name(), code.severity().name(), code.meaning());
     let outcome = VerbOutcome::done().field("code", name).field("severity", severity).field("meaning", meaning);
-    Ok(outcome.add_line(format!("{name}, a {severity}: {meaning}")))
+    let thing = Code::ACCEPTABLE.iter().find(|(it, _)| it == code).map(|(_, thing)| thing);
+    let acceptance = thing.map(|thing| format!(". `--accept {name}:{thing}` accepts it")).unwrap_or_default();
+    Ok(outcome.add_line(format!("{name}, a {severity}: {meaning}{acceptance}")))
 }
 
 pub(crate) async fn run(args: CheckVerbArgs, shell: &Shell) -> VerbResult {
@@ -59,7 +62,7 @@ pub(crate) async fn run(args: CheckVerbArgs, shell: &Shell) -> VerbResult {
 async fn check_before_or_after(mut args: CheckVerbArgs, shell: &Shell) -> VerbResult {
     if args.checks.from.is_none()
         && !args.checks.zookeeper.is_named()
-        && let Some(setup) = MigrationSetup::find()?
+        && let Some(setup) = MigrationSetup::find()?.map(|it| it.accepting(&args.checks.accept))
     {
         let ports = MachinePorts::new(&setup, InterruptSignal::never(), shell);
         let rollout = ports.begin(RolloutOptions::default());
@@ -85,7 +88,16 @@ async fn check(args: &CheckVerbArgs, shell: &Shell) -> VerbResult {
         .transpose()?;
     let examined = args.checks.examine(shell).await?;
     let (verdict, cluster) = (CheckSummary::of(&examined), &examined.cluster);
-    examined.changes.iter().chain(&verdict.lines).for_each(|line| shell.print_line(line));
+    examined
+        .changes
+        .iter()
+        .chain(&verdict.lines)
+        .chain(&save_remedies(&examined.findings))
+        .for_each(|line| shell.print_line(line));
+    if verdict.notes > 0 {
+        let place = if output.is_some() { "see the plan" } else { "--plan FILE writes a page with all findings" };
+        shell.print_line(format_args!("{} with nothing to decide: {place}", counted(verdict.notes, "note")));
+    }
     let mut outcome = VerbOutcome::done()
         .field("cluster_id", &cluster.summary.cluster_id)
         .field("partitions", cluster.facts.image.as_ref().map(|image| image.topics().partition_count()))

@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use checks::{AcceptedFindings, Code};
 use controller::audit::{AuditLog, operator};
 use controller::control::ControlRequest;
 use controller::failure::Failure;
@@ -12,7 +13,7 @@ use rollout::RolloutOptions;
 use rollout::wording::describe_finalization;
 
 use super::directory;
-use crate::cli::{InterruptSignal, Shell, VerbOutcome, VerbResult, ZooKeeperArgs, confirm};
+use crate::cli::{AcceptArgs, InterruptSignal, Shell, VerbOutcome, VerbResult, ZooKeeperArgs, confirm};
 use crate::fleet::{ControllersArgs, RequestOutcome};
 use crate::follow::{FollowEnd, FollowGoal, follow};
 use crate::ports::MachinePorts;
@@ -27,12 +28,8 @@ pub struct FinalizeArgs {
     #[command(flatten)]
     zookeeper: ZooKeeperArgs,
 
-    /// Finalize even if some brokers will no longer get any metadata
-    ///
-    /// Meant for rehearsals on a copy of the ZooKeeper. On a cluster in use, add it only if a run without it has named
-    /// nothing but a running broker that does not answer.
-    #[arg(long)]
-    despite_brokers: bool,
+    #[command(flatten)]
+    accept: AcceptArgs,
 
     /// Check everything, show what would be done, and let the migration go on
     #[arg(long)]
@@ -43,10 +40,17 @@ pub struct FinalizeArgs {
     yes: bool,
 }
 
+impl FinalizeArgs {
+    fn list_accepted(&self) -> AcceptedFindings {
+        self.accept.with_file(self.controllers.from_file.as_deref())
+    }
+}
+
 pub(crate) async fn run(args: FinalizeArgs, shell: &Shell) -> VerbResult {
     let interrupt = InterruptSignal::listen()?;
-    let setup =
-        args.controllers.from_file.as_ref().filter(|_| !args.despite_brokers).map(|_| MigrationSetup::require());
+    let leaves_brokers = args.list_accepted().covers_all(Code::BrokerLeftBehind);
+    let setup = args.controllers.from_file.as_ref().filter(|_| !leaves_brokers);
+    let setup = setup.map(|_| MigrationSetup::require().map(|it| it.accepting(&args.accept)));
     let setup = setup.transpose()?;
     let ports = setup.as_ref().map(|it| MachinePorts::new(it, interrupt.clone(), shell));
     let rollout = ports.as_ref().map(|it| it.begin(RolloutOptions::default()));
@@ -57,7 +61,7 @@ pub(crate) async fn run(args: FinalizeArgs, shell: &Shell) -> VerbResult {
         }
         let mut lines = describe_finalization(checked);
         lines.extend(
-            args.despite_brokers
+            leaves_brokers
                 .then(|| "WARNING: brokers that are not in KRaft mode will no longer get any metadata".to_owned()),
         );
         if args.dry_run {
@@ -91,12 +95,9 @@ async fn attempt(
     interrupt: &InterruptSignal,
     shell: &Shell,
 ) -> Result<FinalizeReport, Failure> {
-    let FinalizeArgs { despite_brokers, .. } = *args;
-    let request = if dry_run {
-        ControlRequest::CheckFinalize { despite_brokers }
-    } else {
-        ControlRequest::Finalize { despite_brokers }
-    };
+    let accepted = args.list_accepted();
+    let request =
+        if dry_run { ControlRequest::CheckFinalize { accepted } } else { ControlRequest::Finalize { accepted } };
     let leader = interrupt.run_unless_requested(args.controllers.find_leader()).await?;
     // Ctrl-C does not stop the controller, so its answer is awaited.
     match leader.ask_if_running(&request, |_| {}).await? {
@@ -157,7 +158,7 @@ async fn finalize_standalone(
             FollowEnd::Interrupted | FollowEnd::RolledBack | FollowEnd::HandedOver => {
                 Err(Failure::failed("interrupted").why("nothing was finalized"))
             }
-            FollowEnd::Reached | FollowEnd::Finalized => controller.finalize(args.despite_brokers).await,
+            FollowEnd::Reached | FollowEnd::Finalized => controller.finalize(&args.list_accepted()).await,
         }
     };
     let finalized = finalized.await;
@@ -197,7 +198,7 @@ mod tests {
         let args = FinalizeArgs {
             controllers: ControllersArgs::from_local_dir(&data_dir),
             zookeeper: ZooKeeperArgs::default(),
-            despite_brokers: true,
+            accept: AcceptArgs::default(),
             dry_run: false,
             yes: true,
         };

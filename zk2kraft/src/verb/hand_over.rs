@@ -13,7 +13,7 @@ use controller::hand_over::{
 use controller::{HandOverReport, describe_holder};
 
 use super::directory;
-use crate::cli::{Shell, VerbOutcome, VerbResult, read_channel_security};
+use crate::cli::{AcceptArgs, Shell, VerbOutcome, VerbResult, read_channel_security};
 use crate::fleet::{ControllersArgs, find_leader_dir, members_in};
 
 #[derive(clap::Args)]
@@ -29,9 +29,8 @@ pub struct HandOverArgs {
     #[arg(long)]
     dry_run: bool,
 
-    /// Go on even if the controllers' settings can't be compared, because no broker runs or one does not answer
-    #[arg(long, requires = "to")]
-    despite_brokers: bool,
+    #[command(flatten)]
+    accept: AcceptArgs,
 
     /// Wait at most this many seconds for Kafka's controllers to take over, then check that every partition has its
     /// leader
@@ -76,7 +75,11 @@ pub(crate) async fn run(args: HandOverArgs, shell: &Shell) -> VerbResult {
     if HandOverRecord::is_handed_over(&leader) {
         before.check()?;
     }
-    let request = ControlRequest::HandOver { release, dry_run: args.dry_run, despite_brokers: args.despite_brokers };
+    let request = ControlRequest::HandOver {
+        release,
+        dry_run: args.dry_run,
+        accepted: args.accept.with_file(args.controllers.from_file.as_deref()),
+    };
     let report =
         ask::<HandOverReport>(&leader, &request, make_scrape_wait_notifier(shell)).await?.ok_or_else(|| {
             Failure::failed("no controller answers")
@@ -109,7 +112,11 @@ async fn hand_over_remotely(args: &HandOverArgs, shell: &Shell) -> VerbResult {
         return Err(Failure::usage("--wait, --undo and --left-behind work on a controller's files")
             .next("run this on the machine of a controller, with its directory as --data-dir"));
     };
-    let request = ControlRequest::HandOver { release, dry_run: args.dry_run, despite_brokers: args.despite_brokers };
+    let request = ControlRequest::HandOver {
+        release,
+        dry_run: args.dry_run,
+        accepted: args.accept.with_file(args.controllers.from_file.as_deref()),
+    };
     let outcome = conclude(
         &args.controllers.find_leader().await?.ask_with_progress(&request, make_scrape_wait_notifier(shell)).await?,
     );

@@ -108,7 +108,7 @@ async fn describe_cluster(args: InitArgs, folder: &MigrationFolder, shell: &Shel
         cluster: String::new(),
         zookeeper: args.zookeeper.unwrap_or_else(|| zookeeper.to_owned()),
         reach: args.reach,
-        accept: Vec::new(),
+        accept: Default::default(),
         controllers: ControllersSection::with_defaults(
             args.controllers,
             FIRST_ID,

@@ -25,9 +25,6 @@ pub struct MigrateArgs {
     yes: bool,
     #[command(flatten)]
     restarts: RestartArgs,
-    /// Finalize and hand over even if the controllers can't ask a running broker for its settings and end offsets. One that is down is still waited for
-    #[arg(long)]
-    despite_brokers: bool,
     /// Let this controller fetch the log from the others, because its machine or its disk was replaced
     #[arg(long, value_name = "ID")]
     lost_log: Vec<i32>,
@@ -42,11 +39,10 @@ fn parse_stage() -> impl TypedValueParser<Value = StageName> {
 }
 
 pub(crate) async fn run(args: MigrateArgs, shell: &Shell) -> VerbResult {
-    let setup = MigrationSetup::require()?;
+    let setup = MigrationSetup::require()?.accepting(&args.restarts.accept);
     let ports = MachinePorts::new(&setup, InterruptSignal::listen()?, shell);
     let rollout = ports.begin(RolloutOptions {
         is_confirmed: args.yes,
-        despite_brokers: args.despite_brokers,
         trial_seconds: args.trial,
         lost_logs: args.lost_log.into_iter().map(NodeId).collect(),
         cancels_rollback: args.cancel_rollback,
@@ -56,9 +52,7 @@ pub(crate) async fn run(args: MigrateArgs, shell: &Shell) -> VerbResult {
         rollout.check_stage(None).await?;
         return Ok(VerbOutcome::done().add_line("this was a dry run: nothing was changed").field("dry_run", true));
     }
-    let survey = rollout.migrate(args.until).await?;
-    rollout.describe_canary(&survey).await.iter().for_each(|line| shell.print_line(line));
-    Ok(conclude(&survey))
+    Ok(conclude(&rollout.migrate(args.until).await?))
 }
 
 pub(super) fn conclude(survey: &ClusterSurvey) -> VerbOutcome {

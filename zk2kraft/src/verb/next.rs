@@ -2,19 +2,22 @@
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
+use checks::Code;
 use controller::audit::operator;
 use controller::control::ControlRequest;
-use controller::failure::Failure;
+use controller::failure::{Failure, OperatorAction};
 use controller::roll::{RestartBaseline, RollQuestion, RollReport, RollStage, refuse_concurrent_restart};
 use kafka_config::{BrokerConfig, Properties};
 use metadata_core::id::NodeId;
 use rollout::roll::{NOT_REGISTERED, no_such_broker};
 use rollout::wording::too_few_replicas;
+use tokio::time::{Instant, sleep};
 
 use super::output::OutputTarget;
-use crate::cli::{Shell, VerbOutcome, VerbResult, fields_of};
-use crate::fleet::ControllersArgs;
+use crate::cli::{AcceptArgs, Shell, VerbOutcome, VerbResult, fields_of};
+use crate::fleet::{ControllerTarget, ControllersArgs};
 use crate::hosts::BrokerHost;
 use crate::restart::disks::BrokerDisks;
 use crate::restart::prepare::{PreparedConfig, RestartGate, RestartOptions, describe_need_of_agent};
@@ -33,39 +36,44 @@ pub struct NextArgs {
     /// The folder of the Kafka release that the broker will run: have its own classes check the new configuration
     #[arg(long, value_name = "DIR", requires = "broker_config")]
     kafka: Option<PathBuf>,
-    /// Go on even if clients can't write to some partitions while the broker is down
-    #[arg(long)]
-    despite_partitions: bool,
-    /// Go on even if the broker was started with other settings than its file has, or than the controllers have
-    #[arg(long)]
-    despite_differences: bool,
-    /// Go on even if it is not known whether the broker has clients that Kafka 4 refuses
-    #[arg(long)]
-    despite_unknown_clients: bool,
-    /// Go on even if the listeners of a restarted broker no longer answer as before
-    #[arg(long)]
-    despite_listeners: bool,
-    /// Go on even if a restarted broker has lost messages of which it had the only in-sync replica, or may have
-    #[arg(long)]
-    despite_loss: bool,
+    #[command(flatten)]
+    accept: AcceptArgs,
 }
 
-pub(crate) async fn run(args: NextArgs, shell: &Shell) -> VerbResult {
+/// The verdict on the clients takes 90 s if something has stopped.
+const VERDICT_TIMEOUT: Duration = Duration::from_secs(180);
+const VERDICT_POLL: Duration = Duration::from_millis(500);
+
+/// The report, once it waits for more than the verdict on the clients, or for nothing.
+async fn await_verdict(leader: &ControllerTarget, question: &RollQuestion) -> Result<RollReport, Failure> {
+    let deadline = Instant::now() + VERDICT_TIMEOUT;
+    loop {
+        let roll: RollReport = leader.ask(&ControlRequest::Roll(question.clone())).await?;
+        let is_due = roll.waiting_for.is_empty() && roll.permitted.is_empty() && roll.clients.faults.is_empty();
+        if !is_due || roll.clients.awaited.is_empty() || Instant::now() > deadline {
+            return Ok(roll);
+        }
+        sleep(VERDICT_POLL).await;
+    }
+}
+
+pub(crate) async fn run(mut args: NextArgs, shell: &Shell) -> VerbResult {
+    let accepted = args.accept.with_file(args.controllers.from_file.as_deref());
+    args.controllers.from_file.iter_mut().for_each(|file| file.accept.clone_from(&accepted));
     let leader = args.controllers.find_leader().await?;
     let asked_for = args.broker_config.as_deref().map(read).transpose()?;
     let min_in_sync = asked_for.as_ref().and_then(|(_, config)| config.min_in_sync());
     let question = RollQuestion {
         min_in_sync,
         among: asked_for.iter().map(|(id, _)| id.0).collect(),
-        despite_partitions: args.despite_partitions,
-        despite_listeners: args.despite_listeners,
-        despite_loss: args.despite_loss,
+        accepted,
         ..RollQuestion::default()
     };
-    let roll: RollReport = leader.ask(&ControlRequest::Roll(question.clone())).await?;
+    let roll = await_verdict(&leader, &question).await?;
     let choice = choose(&roll, asked_for.as_ref().map(|(id, _)| *id))?;
     if matches!(choice, NextChoice::Restart(_)) {
         check_no_other_restarts(&roll, &operator())?;
+        roll.clients.check()?;
     }
     let (broker, message) = match choice {
         NextChoice::Restart(id) => (Some(id), format!("broker {id} can be restarted into KRaft mode now")),
@@ -97,11 +105,8 @@ async fn pass_gate(
     given: Option<&BrokerConfig>,
     before: &RestartBaseline,
 ) -> Result<(Option<Properties>, Vec<String>), Failure> {
-    let options = RestartOptions {
-        kafka: args.kafka.as_deref(),
-        despite_differences: args.despite_differences,
-        despite_unknown_clients: args.despite_unknown_clients,
-    };
+    let accepted = args.accept.with_file(args.controllers.from_file.as_deref());
+    let options = RestartOptions { kafka: args.kafka.as_deref(), accepted };
     let gate = RestartGate::new(id, before, options);
     let PreparedConfig { new, mut remarks } = match (&args.controllers.from_file, given) {
         (Some(file), _) => {
@@ -161,9 +166,12 @@ fn choose(roll: &RollReport, asked_for: Option<NodeId>) -> Result<NextChoice, Fa
         let failure = blocked()
             .whys(roll.waiting_for.clone())
             .next("`step wait` returns when the last broker is back and everything is in sync");
-        let failure = match roll.worse.as_slice() {
+        let failure = match roll.worse_at.as_slice() {
             [] => failure,
-            _ => failure.next("if the listeners are meant to be like that, go on with --despite-listeners"),
+            ids => failure.next_by(
+                OperatorAction::accept_for(Code::ListenerChanged, ids),
+                "if the listeners are meant to be like that, go on",
+            ),
         };
         return Err(if roll.away.is_empty() {
             failure

@@ -16,7 +16,7 @@ use crate::companion::KafkaDir;
 use crate::fleet::{find_leader_dir, members_in};
 use crate::plan::{OperatorChoices, Runbook, RunbookFacts};
 use crate::ports::MachinePorts;
-use crate::preflight::{CheckArgs, CheckResults, check_remaining_steps, summarize_by_severity};
+use crate::preflight::{CheckArgs, CheckResults, check_remaining_steps, save_remedies, summarize_by_severity};
 use crate::rehearse::{RehearsalContext as RehearsalStage, rehearse};
 use crate::report::{MigrationAccount, MigrationReport, ReportedStage, page};
 use crate::setup::MigrationSetup;
@@ -62,7 +62,7 @@ pub(crate) async fn run(mut args: ReportArgs, shell: &Shell) -> VerbResult {
     let CheckArgs { zookeeper, from, .. } = &args.examined;
     let is_unnamed = !zookeeper.is_named() && from.is_none() && args.data_dir.is_none();
     let making = async {
-        if is_unnamed && let Some(setup) = MigrationSetup::find()? {
+        if is_unnamed && let Some(setup) = MigrationSetup::find()?.map(|it| it.accepting(&args.examined.accept)) {
             let ports = MachinePorts::new(&setup, interrupt.clone(), shell);
             let rollout = ports.begin(rollout::RolloutOptions::default());
             let survey = rollout.survey_controllers().await;
@@ -100,7 +100,12 @@ async fn write_report(args: ReportArgs, shell: &Shell) -> VerbResult {
     match log {
         Some(DirectoryContent { account, image, cluster_id }) if account.stage != ReportedStage::Prepared => {
             if matches!(account.stage, ReportedStage::UnderWay | ReportedStage::Finished) {
-                report.findings = check_remaining_steps(&image, &cluster_id, &args.examined.read_broker_configs()?);
+                report.findings = check_remaining_steps(
+                    &image,
+                    &cluster_id,
+                    &args.examined.read_broker_configs()?,
+                    args.examined.accept.with_file(None),
+                );
             }
             report.zookeeper = args.examined.open_zookeeper(shell)?.map(|zookeeper| zookeeper.connector.describe());
             report.cluster_id = cluster_id;
@@ -111,6 +116,7 @@ async fn write_report(args: ReportArgs, shell: &Shell) -> VerbResult {
         }
         prepared => {
             let examined = args.examined.examine(shell).await?;
+            save_remedies(&examined.findings).iter().for_each(|line| shell.note(line));
             report = build_pre_migration_report(&args.examined, &args.night, &examined, args.data_dir.is_none(), shell)
                 .await?;
             report.migration = prepared.map(|it| it.account);

@@ -6,7 +6,7 @@ use controller::roll::RollQuestion;
 use rollout::{RolloutOptions, StageName};
 
 use super::migrate::conclude;
-use crate::cli::{InterruptSignal, Shell, VerbOutcome, VerbResult};
+use crate::cli::{AcceptArgs, InterruptSignal, Shell, VerbOutcome, VerbResult};
 use crate::ports::MachinePorts;
 use crate::setup::MigrationSetup;
 
@@ -31,44 +31,23 @@ pub(super) struct RestartArgs {
     /// How long a broker may take, in seconds, until it is back and everything is in sync
     #[arg(long, value_name = "SECONDS", default_value_t = 1800)]
     within: u64,
-    /// Go on even if clients can't write to some partitions while a broker is down
-    #[arg(long)]
-    despite_partitions: bool,
-    /// Go on even if brokers were started with other settings than their files have, or than the controllers have
-    #[arg(long)]
-    despite_differences: bool,
-    /// Go on even if the listeners of restarted brokers no longer answer as before
-    #[arg(long)]
-    despite_listeners: bool,
-    /// Go on even if a broker that was restarted earlier has lost messages of which it had the only in-sync replica,
-    /// or may have
-    #[arg(long)]
-    despite_loss: bool,
+    #[command(flatten)]
+    pub(super) accept: AcceptArgs,
 }
 
 impl RestartArgs {
     pub(super) fn into_options(self) -> RolloutOptions {
-        let Self { brokers, at_once, within, despite_partitions, despite_differences, despite_listeners, despite_loss } =
-            self;
         let restarts = RollQuestion {
-            among: brokers.into_iter().collect(),
-            at_once,
-            despite_partitions,
-            despite_listeners,
-            despite_loss,
+            among: self.brokers.into_iter().collect(),
+            at_once: self.at_once,
             ..RollQuestion::default()
         };
-        RolloutOptions {
-            restarts,
-            within: Duration::from_secs(within),
-            despite_differences,
-            ..RolloutOptions::default()
-        }
+        RolloutOptions { restarts, within: Duration::from_secs(self.within), ..RolloutOptions::default() }
     }
 }
 
 pub(crate) async fn run(args: RollArgs, shell: &Shell) -> VerbResult {
-    let setup = MigrationSetup::require()?;
+    let setup = MigrationSetup::require()?.accepting(&args.restarts.accept);
     let ports = MachinePorts::new(&setup, InterruptSignal::listen()?, shell);
     let options = RolloutOptions { is_confirmed: true, ..args.restarts.into_options() };
     let rollout = ports.begin(options.clone());

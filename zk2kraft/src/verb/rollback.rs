@@ -8,15 +8,15 @@ use controller::audit::{AuditLog, operator};
 use controller::control::{ControlRequest, ProgressReporter};
 use controller::failure::Failure;
 use controller::{
-    ControllerOptions, DataDir, PortInterceptor, RollQuestion, RollbackOrder, RollbackReport,
-    check_nothing_to_roll_back, inspect_cluster, roll_back_on_disk,
+    ControllerOptions, DataDir, PortInterceptor, RollbackOrder, RollbackReport, check_nothing_to_roll_back,
+    inspect_cluster, roll_back_on_disk,
 };
 use metadata_core::rollback::RollbackStage;
 use metadata_core::shell_command;
-use rollout::RolloutOptions;
+use rollout::{RolloutOptions, give_role_back_as_accepted};
 
 use super::directory;
-use crate::cli::{InterruptSignal, Shell, VerbOutcome, VerbResult, ZooKeeperArgs};
+use crate::cli::{AcceptArgs, InterruptSignal, Shell, VerbOutcome, VerbResult, ZooKeeperArgs};
 use crate::companion;
 use crate::fleet::{ControllerTarget, ControllersArgs, RequestOutcome};
 use crate::ports::MachinePorts;
@@ -48,15 +48,8 @@ pub struct RollbackArgs {
     #[arg(long, default_value_t = ELECTION_SECONDS, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(0..=3600))]
     election_seconds: u64,
 
-    /// Roll back even if brokers run in KRaft mode, may have been restarted unnoticed, or may still have replicas of deleted topics
-    #[arg(long)]
-    despite_brokers: bool,
-    /// Restart a broker even if replicas are out of sync, so that some partitions may pause
-    #[arg(long, conflicts_with = "data_dir")]
-    despite_partitions: bool,
-    /// Go on even if a broker that has returned has lost messages of which it had the only in-sync replica
-    #[arg(long, conflicts_with = "data_dir")]
-    despite_loss: bool,
+    #[command(flatten)]
+    accept: AcceptArgs,
     /// How long a broker may take, in seconds, until it is back and everything is in sync
     #[arg(long, value_name = "SECONDS", default_value_t = 1800, conflicts_with = "data_dir")]
     within: u64,
@@ -67,14 +60,11 @@ pub struct RollbackArgs {
 
 /// Takes the cluster of `zk2kraft.toml` back, with its brokers.
 async fn roll_back_cluster(args: &RollbackArgs, shell: &Shell) -> VerbResult {
-    let RollbackArgs { dry_run, despite_brokers, despite_partitions, despite_loss, .. } = *args;
-    let setup = MigrationSetup::require()?;
+    let (dry_run, setup) = (args.dry_run, MigrationSetup::require()?.accepting(&args.accept));
     let ports = MachinePorts::new(&setup, InterruptSignal::listen()?, shell);
     let rollout = ports.begin(RolloutOptions {
         is_confirmed: args.yes,
-        restarts: RollQuestion { despite_partitions, despite_loss, ..RollQuestion::default() },
         within: Duration::from_secs(args.within),
-        despite_brokers,
         election_timeout: Duration::from_secs(args.election_seconds),
         ..RolloutOptions::default()
     });
@@ -97,16 +87,28 @@ pub(crate) async fn run(
     if args.controllers.from_file.is_some() {
         return roll_back_cluster(&args, shell).await;
     }
-    let RollbackArgs { dry_run, election_seconds, despite_brokers, .. } = args;
+    let attempt =
+        async |despite_brokers| roll_back_controllers(&args, despite_brokers, interceptor.clone(), shell).await;
+    give_role_back_as_accepted(&args.accept.with_file(None), attempt).await
+}
+
+/// Only gives the controller role back, and leaves the brokers to the operator.
+async fn roll_back_controllers(
+    args: &RollbackArgs,
+    despite_brokers: bool,
+    interceptor: Option<Arc<dyn PortInterceptor>>,
+    shell: &Shell,
+) -> VerbResult {
+    let RollbackArgs { dry_run, election_seconds, .. } = *args;
+    let order = RollbackOrder { dry_run, election_max: Duration::from_secs(election_seconds), despite_brokers };
     if let Some(dir) = directory::open_kafka_directory(&args.controllers)? {
         let zookeeper = args.zookeeper.open(shell)?;
-        let order = RollbackOrder { dry_run, election_max: Duration::from_secs(election_seconds), despite_brokers };
         let (reporter, _reports) = ProgressReporter::new();
         let report = companion::roll_back(&dir, &zookeeper, order, &reporter).await?;
         return conclude(
             &report,
             KAFKA_RETRY_HINT,
-            &format_recheck_command(&args.controllers.data_dir, &args, &report),
+            &format_recheck_command(&args.controllers.data_dir, args, &report),
             shell,
         );
     }
@@ -114,13 +116,15 @@ pub(crate) async fn run(
     let request = ControlRequest::Rollback { dry_run, election_seconds, despite_brokers };
     let report = match leader.ask_if_running(&request, |_| {}).await? {
         RequestOutcome::Answer(report) => report,
-        RequestOutcome::NotRunning(path) => roll_back_standalone(path, &request, &args, interceptor, shell).await?,
+        RequestOutcome::NotRunning(path) => {
+            roll_back_standalone(path, &request, order, args, interceptor, shell).await?
+        }
     };
     let look_again = match &leader {
-        ControllerTarget::Local(path) => format_recheck_command(path, &args, &report),
+        ControllerTarget::Local(path) => format_recheck_command(path, args, &report),
         ControllerTarget::Remote { host, .. } => {
             let path = Path::new(report.data_dir.as_deref().unwrap_or("DIR"));
-            format!("on {host}, {}", format_recheck_command(path, &args, &report))
+            format!("on {host}, {}", format_recheck_command(path, args, &report))
         }
     };
     conclude(&report, RETRY_HINT, &look_again, shell)
@@ -144,6 +148,7 @@ fn format_recheck_command(path: &Path, args: &RollbackArgs, report: &RollbackRep
 async fn roll_back_standalone(
     path: &Path,
     request: &ControlRequest,
+    order: RollbackOrder,
     args: &RollbackArgs,
     interceptor: Option<Arc<dyn PortInterceptor>>,
     shell: &Shell,
@@ -156,8 +161,6 @@ async fn roll_back_standalone(
         return check_nothing_to_roll_back(&options, &seen.cluster_id, path).await;
     };
     directory::check_same_cluster(&data_dir, &seen)?;
-    let election_max = Duration::from_secs(args.election_seconds);
-    let order = RollbackOrder { dry_run: args.dry_run, election_max, despite_brokers: args.despite_brokers };
     AuditLog::of(path).record_around(Some(operator()), request, roll_back_on_disk(options, data_dir, order)).await
 }
 
@@ -219,13 +222,11 @@ mod tests {
             ..RollbackReport::default()
         };
         let args = RollbackArgs {
-            despite_loss: false,
+            accept: AcceptArgs::default(),
             controllers: ControllersArgs::from_local_dir(Path::new("/my dir")),
             zookeeper: ZooKeeperArgs::default(),
             dry_run: false,
             election_seconds: 30,
-            despite_brokers: false,
-            despite_partitions: false,
             within: 1,
             yes: false,
         };

@@ -56,10 +56,12 @@ async fn show_stages(follows: bool, shell: &Shell) -> VerbResult {
             let outcome = VerbOutcome::done()
                 .fields(survey.controllers.newest_status().map(fields_of).unwrap_or_default())
                 .field("stage", survey.stage())
+                .field("clients", survey.roll().map(|it| &it.clients))
                 .field("can_be_undone", survey.controllers.can_be_undone());
             if !follows || survey.stage().is_none() {
-                lines.iter().chain(&rollout.describe_canary(&survey).await).for_each(|line| shell.print_line(line));
-                return match controller {
+                lines.iter().for_each(|line| shell.print_line(line));
+                let clients = rollout.judge_surveyed_clients(&survey).await;
+                return match controller.and(clients) {
                     Ok(()) => Ok(outcome),
                     Err(failure) => Err(failure.fields(outcome.into_fields().unwrap_or_default())),
                 };

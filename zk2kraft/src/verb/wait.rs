@@ -2,13 +2,14 @@
 
 use std::time::Duration;
 
+use checks::Code;
 use controller::control::ControlRequest;
-use controller::failure::{ExitStatus, Failure};
+use controller::failure::{ExitStatus, Failure, OperatorAction};
 use controller::roll::{RollQuestion, RollReport};
 use rollout::roll::list_unmet_conditions;
 use tokio::time::{Instant, sleep};
 
-use crate::cli::{Shell, VerbOutcome, VerbResult};
+use crate::cli::{AcceptArgs, Shell, VerbOutcome, VerbResult};
 use crate::fleet::ControllersArgs;
 
 /// The pause between two looks is at least `PAUSE`, and `PAUSE_TIMES` times as long as the last look, because the
@@ -26,23 +27,32 @@ pub struct WaitArgs {
     /// How long to wait, in seconds
     #[arg(long, value_name = "SECONDS", default_value_t = 600)]
     within: u64,
+    #[command(flatten)]
+    accept: AcceptArgs,
 }
 
 pub(crate) async fn run(args: WaitArgs, shell: &Shell) -> VerbResult {
-    let WaitArgs { controllers, broker, within } = args;
+    let WaitArgs { controllers, broker, within, accept } = args;
+    // What this very restart has lost is never accepted.
+    let accepted = accept.with_file(controllers.from_file.as_deref()).without(Code::MessagesLost);
+    let question = RollQuestion { accepted, ..RollQuestion::default() };
     let mut told = String::new();
     let deadline = Instant::now() + Duration::from_secs(within);
     loop {
         let looked = Instant::now();
         // There may be no leader for a moment, during an election.
         let seen = match controllers.find_leader().await {
-            Ok(leader) => leader.ask::<RollReport>(&ControlRequest::Roll(RollQuestion::default())).await,
+            Ok(leader) => leader.ask::<RollReport>(&ControlRequest::Roll(question.clone())).await,
             Err(failure) => Err(failure),
         };
         let over = Instant::now() >= deadline;
         match seen {
             Ok(roll) => {
-                let reasons = list_unmet_conditions(&roll, broker)?;
+                let mut reasons = list_unmet_conditions(&roll, broker)?;
+                roll.clients.check()?;
+                if reasons.is_empty() {
+                    reasons.clone_from(&roll.clients.awaited);
+                }
                 if reasons.is_empty() {
                     let back = format!("broker {broker} is back in KRaft mode, and everything is in sync");
                     let back = match roll.as_before.get(&broker).map(|listeners| listeners.join(", ")) {
@@ -56,7 +66,9 @@ pub(crate) async fn run(args: WaitArgs, shell: &Shell) -> VerbResult {
                     let outcome = roll
                         .renewed
                         .iter()
+                        .chain(&roll.clients.remarks)
                         .fold(VerbOutcome::done(), VerbOutcome::add_line)
+                        .add_line(format!("clients: {}", roll.clients.summarize()))
                         .add_line(back)
                         .field("broker", broker)
                         .field("remaining", roll.remaining);
@@ -70,9 +82,10 @@ pub(crate) async fn run(args: WaitArgs, shell: &Shell) -> VerbResult {
                     return Err(if roll.worse.is_empty() {
                         failure
                     } else {
-                        failure
-                            .next("restart no other broker before clients can use those listeners again")
-                            .next("if they are meant to be like that, run `step next --despite-listeners`")
+                        failure.next("restart no other broker before clients can use those listeners again").next_by(
+                            OperatorAction::accept_for(Code::ListenerChanged, &roll.worse_at),
+                            "if they are meant to be like that, go on",
+                        )
                     });
                 }
             }

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use checks::Acceptance;
 use controller::failure::{NextStep, OperatorAction};
 use metadata_core::foreign_text::ShellArgument as _;
 
@@ -11,6 +12,8 @@ enum ActionUsage {
     Run(String),
     /// With this flag, at any of these verbs.
     Add(&'static str, &'static [&'static str]),
+    /// With this flag, at whichever verb was refused.
+    Repeat(String),
 }
 
 fn find_usage(action: &OperatorAction) -> ActionUsage {
@@ -34,14 +37,8 @@ fn find_usage(action: &OperatorAction) -> ActionUsage {
         OperatorAction::CancelRollback => run("migrate --cancel-rollback"),
         OperatorAction::RollBack => run("rollback"),
         OperatorAction::RollBackWith(path) => run_on("rollback --data-dir", path),
-        OperatorAction::RollBackDespiteBrokers => ActionUsage::Add("--despite-brokers", &["rollback"]),
         OperatorAction::PlanRollback => ActionUsage::Add("--dry-run", &["rollback"]),
-        OperatorAction::AcceptLoss => {
-            ActionUsage::Add("--despite-loss", &["migrate", "rollback", "step roll", "step next"])
-        }
-        OperatorAction::SkipBrokers => {
-            ActionUsage::Add("--despite-brokers", &["migrate", "step finalize", "step hand-over"])
-        }
+        OperatorAction::Accept(all) => ActionUsage::Repeat(Acceptance::format_flag(all)),
         OperatorAction::OverruleZooKeeper => ActionUsage::Add("--overrule-zk-governed", &["step controller"]),
         OperatorAction::ServeNoBrokers => ActionUsage::Add("--unserved-brokers", &["step controller"]),
         OperatorAction::LogInAtBrokers => ActionUsage::Add("--broker-client-config FILE", &["step hand-over"]),
@@ -53,6 +50,7 @@ pub fn describe_remedy(remedy: &NextStep) -> String {
     match remedy.action.as_ref().map(find_usage) {
         None => remedy.text.clone(),
         Some(ActionUsage::Run(arguments)) => format!("{}: `zk2kraft {arguments}`", remedy.text),
+        Some(ActionUsage::Repeat(flag)) => format!("{}, with {flag}", remedy.text),
         Some(ActionUsage::Add(flag, verbs)) => format!("{}: add {flag} to `{}`", remedy.text, verbs.join("` or `")),
     }
 }
@@ -71,8 +69,8 @@ mod tests {
         #[rustfmt::skip]
         let actions = [
             ShowStatus, ShowStatusOf(path()), DumpLog(path()), TakeOver, TakeOverWithoutBroker, AwaitBroker, Verify, Mend, Finalize, HandOver,
-            CallOffHandOver, TakeBack(path()), HandOverLeftBehind(path()), RollBack, RollBackWith(path()), PlanRollback, AcceptLoss,
-            RollBackDespiteBrokers, SkipBrokers, OverruleZooKeeper, ServeNoBrokers, LogInAtBrokers,
+            CallOffHandOver, TakeBack(path()), HandOverLeftBehind(path()), RollBack, RollBackWith(path()), PlanRollback, 
+            OperatorAction::accept_for(checks::Code::MessagesLost, [1, 2]), OverruleZooKeeper, ServeNoBrokers, LogInAtBrokers,
         ];
         let required = |verb: &str| match verb {
             "step controller" => " FILE",
@@ -82,6 +80,11 @@ mod tests {
         for action in actions {
             let lines = match find_usage(&action) {
                 ActionUsage::Run(arguments) => vec![arguments],
+                ActionUsage::Repeat(flag) => {
+                    ["migrate", "rollback", "step roll", "step next", "step finalize", "step hand-over"]
+                        .map(|verb| format!("{verb}{} {}", required(verb), flag.trim_matches('`')))
+                        .into()
+                }
                 ActionUsage::Add(flag, verbs) => {
                     verbs.iter().map(|verb| format!("{verb}{} {flag}", required(verb))).collect()
                 }

@@ -10,7 +10,7 @@ use crate::end_state::EndState;
 impl ClusterLife {
     /// Finalizes. The seed's brokers have no processes, so they are left behind.
     pub(super) async fn finalize(&self) -> Result<Value, Failure> {
-        self.cluster.ask("finalize", &["--yes", "--despite-brokers"]).await
+        self.cluster.ask("finalize", &["--yes", "--accept=BROKER_LEFT_BEHIND:*"]).await
     }
 
     /// Finalizes, whether or not a killed controller has already done so, and makes one more change.

@@ -36,6 +36,9 @@ pub fn lay_out_release(kafka: &KafkaInstallation, release: &Path) -> Result<(), 
         ("storage", KafkaProgram::Storage),
         ("features", KafkaProgram::Features),
         ("topics", KafkaProgram::Topics),
+        ("configs", KafkaProgram::Configs),
+        ("reassign-partitions", KafkaProgram::Reassign),
+        ("leader-election", KafkaProgram::LeaderElection),
         ("console-producer", KafkaProgram::ConsoleProducer),
         ("console-consumer", KafkaProgram::ConsoleConsumer),
     ] {
@@ -86,10 +89,14 @@ impl TestCluster<'_> {
         for (key, value) in controllers.settings.iter().filter(|(key, it)| first.settings.get(key) != Some(it)) {
             self.set_in_file(&format!("\"{key}\""), value.into())?;
         }
-        if self.setup.has_jmx { Ok(()) } else { self.accept("CLIENTS_UNKNOWN") }
+        // Most scenarios have too few brokers for a replica to spare.
+        if !self.setup.demands_spare_replicas {
+            self.accept("TOO_FEW_REPLICAS:*")?;
+        }
+        if self.setup.has_jmx { Ok(()) } else { self.accept("CLIENTS_UNKNOWN:*") }
     }
 
-    /// Accepts a blocker in `zk2kraft.toml`.
+    /// Accepts a finding such as `OLD_CLIENTS:Fetch` in `zk2kraft.toml`.
     pub fn accept(&self, code: &str) -> Result<(), Failure> {
         let edit = |text: &str| match text.contains("accept = [") {
             true => text.replace("accept = [", &format!("accept = [\"{code}\", ")),

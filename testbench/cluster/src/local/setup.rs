@@ -14,6 +14,7 @@ pub struct ClusterSetup {
     pub(super) controllers: usize,
     pub(super) log_dirs: usize,
     pub(super) has_jmx: bool,
+    pub(super) demands_spare_replicas: bool,
     pub(super) uses_migration_mode: bool,
     pub(super) release: Option<TestedRelease>,
     pub(super) target: Option<TestedRelease>,
@@ -49,6 +50,11 @@ impl ClusterSetup {
     /// Brokers whose counts of requests `check` can read.
     pub fn with_jmx(self) -> Self {
         Self { has_jmx: true, ..self }
+    }
+
+    /// An operator who does not accept `TOO_FEW_REPLICAS` for every topic.
+    pub fn demanding_spare_replicas(self) -> Self {
+        Self { demands_spare_replicas: true, ..self }
     }
 
     /// Brokers of this release, whichever the run has.

@@ -71,7 +71,7 @@ impl<'a> TestCluster<'a> {
             std::fs::remove_file(&new).map_err(Failure::unwritten(&new))?;
         }
         let files = shell_command!("--broker-config {} --write {}", old, new);
-        self.attempt_step(&format!("next {files} --despite-unknown-clients {flags}")).await
+        self.attempt_step(&format!("next {files} --accept=CLIENTS_UNKNOWN:* {flags}")).await
     }
 
     /// As [`Self::run_next`], repeated while it refuses, because the controllers need a moment to see a change.

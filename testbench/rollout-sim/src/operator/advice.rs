@@ -86,7 +86,7 @@ pub(super) fn find_command(
     let dead = BROKER_IDS
         .into_iter()
         .find(|id| world.brokers[id].is_dead && text.contains(&format!("`zk2kraft step retire --broker {id}`")));
-    let is_stuck = text.contains("--despite-brokers")
+    let is_stuck = text.contains("BROKER_LEFT_BEHIND")
         && BROKER_IDS.iter().any(|id| world.brokers[id].is_dead && text.contains(&format!("broker {id}")));
     let lost = CONTROLLER_IDS.into_iter().find(|id| text.contains(&format!("--lost-log {id}")));
     Some(match (dead, lost) {

@@ -6,6 +6,7 @@ use std::cell::RefCell;
 use std::time::Duration;
 
 use controller::failure::Failure;
+use controller::{Acceptance, Code};
 use metadata_core::id::NodeId;
 use rollout::{Rollout, RolloutOptions, RolloutPorts, StageName};
 use tokio::time::{Instant, sleep, sleep_until};
@@ -131,7 +132,10 @@ impl SimOperator<'_> {
                     .collect()
             }
             TypedCommand::RollbackDespiteBrokers => {
-                (options.despite_brokers, options.restarts.despite_partitions) = (true, true);
+                options.restarts.accepted = [Code::BrokerLeftBehind, Code::ReplicaOutOfSync]
+                    .map(|it| Acceptance::new(it, '*'))
+                    .into_iter()
+                    .collect();
                 self.world.borrow_mut().accepts_pauses = true;
             }
             TypedCommand::Trial => options.trial_seconds = Some(1),

@@ -5,7 +5,7 @@ use controller::failure::Failure;
 use controller::roll::RestartBaseline;
 use kafka_config::Properties;
 use metadata_core::id::NodeId;
-use rollout::port::{BrokerServers, BrokerState, KraftConfig, PreparedSwitch, SwitchOrder, SwitchOutcome};
+use rollout::port::{BrokerServers, BrokerState, ErrorCounts, KraftConfig, PreparedSwitch, SwitchOrder, SwitchOutcome};
 use tokio::time::{Instant, sleep};
 
 use super::{CallFault, SimPorts};
@@ -52,11 +52,15 @@ impl BrokerServers for SimPorts<'_> {
         self.call("read_state", |world| Ok(world.reach_broker(id.0)?.read_state())).await
     }
 
-    async fn describe_canary(&self, id: NodeId, _: NodeId) -> Result<Vec<String>, Failure> {
-        self.call("describe_canary", |world| world.reach_broker(id.0).map(|_| Vec::new())).await
+    async fn read_errors(&self, id: NodeId) -> Result<ErrorCounts, Failure> {
+        self.call("read_errors", |world| world.reach_broker(id.0).map(|_| ErrorCounts::default())).await
     }
 
-    async fn derive_kraft_config(&self, id: NodeId, _: &RestartBaseline, _: bool) -> Result<KraftConfig, Failure> {
+    fn recall_errors(&self, _: NodeId) -> Option<ErrorCounts> {
+        Some(ErrorCounts::default())
+    }
+
+    async fn derive_kraft_config(&self, id: NodeId, _: &RestartBaseline) -> Result<KraftConfig, Failure> {
         self.call("derive_kraft_config", |world| {
             let old = world.reach_broker(id.0)?.state.file.parse()?;
             let kept = old.iter().filter(|(key, _)| !key.starts_with("zookeeper."));

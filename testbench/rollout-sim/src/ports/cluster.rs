@@ -43,6 +43,12 @@ impl ClusterInspector for SimPorts<'_> {
                 answering: serving.map(|(id, _)| *id).collect(),
                 old_brokers: old.map(|(id, _)| (*id, (BrokerRelease::V2_8, ProtocolVersion(2, 8)))).collect(),
                 obstacles: world.describe_absent(),
+                out_of_sync: world
+                    .brokers
+                    .iter()
+                    .filter(|(_, it)| it.has_replicas && it.process.is_none())
+                    .map(|(id, _)| *id)
+                    .collect(),
                 too_few_replicas: Vec::new(),
             })
         })

@@ -8,7 +8,9 @@ use controller::hand_over::KafkaRelease;
 use controller::roll::{
     PermitRequest, RestartBaseline, RollDirection, RollQuestion, RollReport, check_retirement, refuse_way_back,
 };
-use controller::{BrokerModes, FinalizeReport, GoOrder, GoReport, HandOverOptions, HandOverReport, RollbackOrder};
+use controller::{
+    AcceptedFindings, BrokerModes, FinalizeReport, GoOrder, GoReport, HandOverOptions, HandOverReport, RollbackOrder,
+};
 use metadata_core::id::NodeId;
 use rollout::port::{ActiveController, RoleReturn};
 use tokio::time::Instant;
@@ -155,11 +157,11 @@ impl ActiveController for SimPorts<'_> {
         .await
     }
 
-    async fn check_finalization(&self, _: bool) -> Result<FinalizeReport, Failure> {
+    async fn check_finalization(&self, _: &AcceptedFindings) -> Result<FinalizeReport, Failure> {
         self.call("check_finalization", check_finalization).await
     }
 
-    async fn finalize(&self, _: bool) -> Result<FinalizeReport, Failure> {
+    async fn finalize(&self, _: &AcceptedFindings) -> Result<FinalizeReport, Failure> {
         self.call("finalize", |world| check_finalization(world).inspect(|_| world.quorum.phase = LogPhase::Finalized))
             .await
     }

@@ -53,7 +53,7 @@ pub(crate) struct SimWorld {
     pub(crate) brokers: BTreeMap<i32, SimBroker>,
     pub(crate) quorum: SimQuorum,
     pub(crate) random: fastrand::Rng,
-    /// Whether an operator has typed `--despite-partitions`.
+    /// Whether an operator has accepted `REPLICA_OUT_OF_SYNC`.
     pub(crate) accepts_pauses: bool,
     /// How many calls were made, and what happens to those with certain numbers.
     pub(crate) calls: u64,

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use controller::failure::Failure;
 use controller::roll::RollQuestion;
+use controller::{Acceptance, Code};
 use controller::{Controller, GoOrder, RollbackOrder};
 use metadata_core::id::NodeId;
 use store_kraft::QuorumSeal;
@@ -64,7 +65,7 @@ impl SimOperator {
         self.cluster.lock().note(format_args!("the operator's goal: {:?}", self.goal));
         sleep(draw_seconds(&mut self.random, 3, 50)).await;
         if self.go().await && self.roll().await {
-            while self.ask("finalize", async |it| it.finalize(false).await).await.is_none() {
+            while self.ask("finalize", async |it| it.finalize(&Default::default()).await).await.is_none() {
                 self.accept_excused_loss().await;
             }
             return "finalized";
@@ -154,11 +155,15 @@ impl SimOperator {
 
     /// The roll reports a loss that Kafka has caused too, and rightly waits for the operator.
     async fn accept_excused_loss(&mut self) -> RollQuestion {
-        let despite_loss = self.cluster.lock().judge.has_excused;
-        let question = RollQuestion { despite_partitions: true, despite_loss, ..RollQuestion::default() };
+        let accepting = |is_lost: bool| {
+            let codes = [Code::TooFewReplicas].into_iter().chain(is_lost.then_some(Code::MessagesLost));
+            RollQuestion { accepted: codes.map(|code| Acceptance::new(code, '*')).collect(), ..RollQuestion::default() }
+        };
+        let question = accepting(self.cluster.lock().judge.has_excused);
         let unmeasured = self.ask("next", async |it| it.assess_roll(&question).await).await.map(|it| it.unmeasured);
-        let question = RollQuestion { despite_loss: unmeasured.is_some_and(|it| !it.is_empty()), ..question };
-        if question.despite_loss {
+        let is_unmeasured = unmeasured.is_some_and(|it| !it.is_empty());
+        let question = accepting(is_unmeasured);
+        if is_unmeasured {
             self.ask("next", async |it| it.assess_roll(&question).await).await;
         }
         question

@@ -83,7 +83,7 @@ pub(super) async fn run(run: &ScenarioRun, brokers: u8, stops: &[i32]) -> Result
     let programs = ClientPrograms::install(&cluster).await?;
     for restarted in 1..=stops.last().copied().unwrap_or_default() {
         // The clients' topics have a single replica.
-        cluster.migrate_broker(restarted - 1, "--despite-partitions").await?;
+        cluster.migrate_broker(restarted - 1, "").await?;
         if stops.contains(&restarted) {
             check_all_clients(&cluster, &programs, restarted, &ANNOUNCED).await?;
         }

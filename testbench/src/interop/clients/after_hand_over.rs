@@ -13,7 +13,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     cluster.take_over().await?;
     cluster.brokers[1].kraft_mode_release = run.lab.install_kafka(TestedRelease::V3_9).await?;
     for id in 0..2 {
-        cluster.migrate_broker_by_steps(id, "--despite-partitions").await?;
+        cluster.migrate_broker_by_steps(id, "--accept=TOO_FEW_REPLICAS:*").await?;
     }
     run.step("broker 1 leaves for good, as Kafka 3.9");
     cluster.brokers.remove(1).stop().await?;

@@ -183,10 +183,16 @@ async fn check_new_leader(cluster: &TestCluster<'_>) -> Result<(), Failure> {
         }
         Err("no controller has named the setting")
     };
-    let question = RollQuestion { among: [1].into(), despite_partitions: true, ..RollQuestion::default() };
+    let question = RollQuestion {
+        among: [1].into(),
+        accepted: "TOO_FEW_REPLICAS:*".parse().map_err(Failure::from_error)?,
+        ..RollQuestion::default()
+    };
     let (permit, finalization) = tokio::join!(
         ask_until_answered(ControlRequest::AllowRestart { question, by: "an operator".to_owned(), valid_for: None }),
-        ask_until_answered(ControlRequest::CheckFinalize { despite_brokers: true }),
+        ask_until_answered(ControlRequest::CheckFinalize {
+            accepted: "BROKER_LEFT_BEHIND:*".parse().map_err(Failure::from_error)?
+        }),
     );
     for (promise, answer) in [("a new leader allows no restart either", permit), ("nor the finalization", finalization)]
     {

@@ -54,14 +54,12 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let is_refused = migrate.was_refused() && migrate.text.contains("OLD_CLIENTS") && !cluster.controllers.has_ours();
     run.check("`migrate` refuses before it starts a controller", is_refused, migrate);
 
-    let refusing = cluster.edit_file("\n[controllers]", "accept = [\"OLD_CLIENTS\"]\n[controllers]")?;
-    cluster.migrate("--until takeover").await?;
+    cluster.migrate("--until takeover --accept OLD_CLIENTS:*").await?;
     check_clients(run, &programs, "after the takeover", &vec![String::new(); CLIENTS.len()]).await?;
-    let accepting = cluster.edit_file("accept = [\"OLD_CLIENTS\"]\n", "\n")?;
     let restart = cluster.attempt("migrate --yes").await?;
     let is_refused = restart.text.contains("Kafka 4 refuses") && cluster.broker_starts().is_empty();
     run.check("each restart looks for them again", is_refused, restart);
-    cluster.edit_file(&refusing, &accepting)?;
+    cluster.accept("OLD_CLIENTS:*")?;
 
     for (stage, when) in [("brokers", "with brokers of Kafka 4"), ("finish", "at the end")] {
         cluster.migrate(&format!("--until {stage}")).await?;

@@ -342,7 +342,7 @@ impl ControllerProcess {
         let mut next = self.build_command("next")?;
         next.arg("--broker-config").arg(asked.file).arg("--write").arg(asked.new);
         // There is only one broker.
-        next.arg("--kafka").arg(kafka.folder()).arg("--despite-partitions").args(&asked.flags);
+        next.arg("--kafka").arg(kafka.folder()).arg("--accept=TOO_FEW_REPLICAS:*").args(&asked.flags);
         Ok(next)
     }
 
@@ -350,7 +350,11 @@ impl ControllerProcess {
     async fn is_the_same_on_stdout(&self, asked: &NextArguments<'_>, kafka: &KafkaInstallation) -> Result<(), Failure> {
         let mut next = Command::new(find_own_program()?);
         next.args(["step", "next"]).arg("--data-dir").arg(&self.data_dir).arg("--broker-config").arg(asked.file);
-        next.args(["--write", "-"]).arg("--kafka").arg(kafka.folder()).arg("--despite-partitions").args(&asked.flags);
+        next.args(["--write", "-"])
+            .arg("--kafka")
+            .arg(kafka.folder())
+            .arg("--accept=TOO_FEW_REPLICAS:*")
+            .args(&asked.flags);
         let ended = next.output().await.map_err(|error| Failure::failed("can't run `next`").because(&error))?;
         if !ended.status.success() {
             return Err(Failure::failed("`next --write -` fails").why(String::from_utf8_lossy(&ended.stderr).trim()));
@@ -391,7 +395,7 @@ impl ControllerProcess {
             configure_clients(tools, address, file).await?;
         }
         let new = file.with_extension("kraft");
-        let mut asked = NextArguments { file, new: &new, flags: vec!["--despite-unknown-clients"] };
+        let mut asked = NextArguments { file, new: &new, flags: vec!["--accept=CLIENTS_UNKNOWN:*"] };
         add(file, &changed.later)?;
         let added: Vec<&String> = changed.later.iter().chain(&changed.on_command_line).collect();
         if !added.is_empty() {
@@ -405,7 +409,7 @@ impl ControllerProcess {
                 return Err(Failure::failed("`next` does not name every difference").why(object.to_string()));
             }
             add(file, &changed.on_command_line)?;
-            asked.flags.push("--despite-differences");
+            asked.flags.push("--accept=FILE_CHANGED:*");
             if added.iter().any(|setting| setting.starts_with("log.dirs=")) {
                 let object = self.expect_refusal(&asked, tools, "would not start").await?;
                 let step = object["next"][0].as_str().and_then(|step| step.split_once("user: ")).unwrap_or_default().1;

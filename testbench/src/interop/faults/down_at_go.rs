@@ -60,7 +60,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     }
 
     if cluster.is_dual_writing().await {
-        let migrate = cluster.attempt("migrate --yes --brokers 1 --despite-partitions").await?;
+        let migrate = cluster.attempt("migrate --yes --brokers 1").await?;
         let is_refused = migrate.was_refused() && !cluster.brokers[1].is_started();
         if !run.check("`migrate` does not start a broker whose topic ids were never compared", is_refused, &migrate) {
             return cluster.check_works().await;
@@ -69,7 +69,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
         cluster.brokers[1].start().await?;
         let names_the_topic = async || cluster.read_status().await.to_string().contains("single");
         wait_until("the controllers notice the other id again", names_the_topic).await?;
-        let next = cluster.run_next(1, "--despite-partitions").await?;
+        let next = cluster.run_next(1, "--accept=TOO_FEW_REPLICAS:*").await?;
         run.check("`next` refuses a broker that has a topic with another id", next.was_refused(), &next);
         cluster.roll_back().await?;
     } else {
@@ -103,7 +103,7 @@ async fn repair_and_cross(run: &ScenarioRun, cluster: &TestCluster<'_>, original
     run.step("the id is put back, as docs/guides/troubleshooting.md describes");
     write_and_elect(cluster, original).await?;
     cluster.wait_until_in_sync().await?;
-    cluster.migrate_broker(1, "--despite-partitions").await?;
+    cluster.migrate_broker(1, "").await?;
     cluster.check_works().await
 }
 

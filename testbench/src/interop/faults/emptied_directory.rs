@@ -23,7 +23,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     sleep(NOTED_WITHIN).await;
 
     run.step("`migrate` restarts broker 0, which finds an empty directory");
-    let (migrate, _) = cluster.hold_at("migrate --yes --brokers 0 --despite-partitions", "start_broker").await?;
+    let (migrate, _) = cluster.hold_at("migrate --yes --brokers 0", "start_broker").await?;
     let leader = cluster.require_leader().await?;
     cluster.controllers.launch(&[])?;
     cluster.controllers.signal(leader, "KILL")?;
@@ -42,7 +42,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     if !run.check("`migrate` stops, and names the partition that has lost its messages", names_the_loss, &migrate) {
         return cluster.check_works().await;
     }
-    let next = cluster.run_next(1, "--despite-partitions").await?;
+    let next = cluster.run_next(1, "--accept=TOO_FEW_REPLICAS:*").await?;
     run.check("`next` allows no other restart", next.was_refused(), &next);
 
     let finalize = cluster.attempt_step("finalize --dry-run").await?;

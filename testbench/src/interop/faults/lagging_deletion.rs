@@ -269,8 +269,8 @@ pub(super) async fn run_with_drained_broker(run: &ScenarioRun) -> Result<(), Fai
     create_again(&cluster).await
 }
 
-/// The brokers' own controller has begun the deletion, and waits for a broker that is down. Follows the refusal's
-/// second advice.
+/// The brokers' own controller has begun the deletion, and waits for a broker that is down. The operator withdraws the mark, and
+/// has another controller elected, because the first one no longer shows the topic.
 pub(super) async fn run_with_pending_deletion(run: &ScenarioRun) -> Result<(), Failure> {
     let mut cluster = TestCluster::start(run, with_short_sessions(2)).await?;
     cluster.fill_topic(SINGLE, &[&[1, 0]], 50).await?;
@@ -284,7 +284,8 @@ pub(super) async fn run_with_pending_deletion(run: &ScenarioRun) -> Result<(), F
     let output = cluster.attempt_step(go).await?;
     run.check("`go` is refused, and names the znode", output.was_refused() && output.text.contains(&mark), &output);
     if output.was_refused() {
-        cluster.zookeeper.write(vec![ZkOp::delete(&*mark, None)]).await?;
+        cluster.zookeeper.write(vec![ZkOp::delete(&*mark, None), ZkOp::delete(path::CONTROLLER, None)]).await?;
+        wait_until("the topic is back", async || cluster.client.read_partition(1, SINGLE, 0).await.is_ok()).await?;
         cluster.require_step(go).await?;
         delete(&cluster, &[SINGLE]).await?;
     }
@@ -374,7 +375,7 @@ pub(super) async fn run_with_forced_rollback(run: &ScenarioRun) -> Result<(), Fa
     require_rollback_refused(run, &cluster).await?;
     run.step("it is rolled back despite the broker, whose replica is removed by hand");
     cluster.brokers[0].kill(&cluster.zookeeper).await?;
-    let output = cluster.require_step("rollback --despite-brokers --json").await?.object();
+    let output = cluster.require_step("rollback --accept=BROKER_LEFT_BEHIND:* --json").await?.object();
     let named = &output["leftover_replicas"];
     run.check("its report names the replica", *named == json!({ "0": [SINGLE] }), named);
     let zookeeper = cluster.zookeeper.server.address();

@@ -40,7 +40,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     cluster.wait_until_in_sync().await?;
     ask_questions(run, &mut cluster, SettingsStage::AfterGo).await?;
 
-    cluster.migrate("--until brokers --despite-partitions").await?;
+    cluster.migrate("--until brokers").await?;
     // With another value for one of the other settings the controller would refuse to start.
     run.step("the controller is restarted with another num.partitions");
 

@@ -30,7 +30,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let counts = format_args!("{refused} refused, {acknowledged} acknowledged");
     run.check("no write is refused for too few replicas", refused == 0 && acknowledged > 0, counts);
 
-    cluster.migrate_broker(former, "--despite-partitions").await?;
+    cluster.migrate_broker(former, "").await?;
     let topics = cluster.zookeeper.list_children("/brokers/topics").await?;
     run.check("the proof leaves no topic behind", topics == ["orders"], topics.join(", "));
     cluster.check_works().await

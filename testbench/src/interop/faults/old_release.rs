@@ -181,12 +181,12 @@ pub(super) async fn run_with_moved_replica(run: &ScenarioRun) -> Result<(), Fail
     let target = AlterReplicaLogDir::default().with_path(disk.display().to_string().into()).with_topics(vec![topic]);
     cluster.client.ask(0, &AlterReplicaLogDirsRequest::default().with_dirs(vec![target]), 1).await?;
     wait_until("it is there", async || disk.join("single-0").exists() && !before.exists()).await?;
-    let next = cluster.run_next(0, "--despite-partitions").await?;
+    let next = cluster.run_next(0, "--accept=TOO_FEW_REPLICAS:*").await?;
     run.check("`next` refuses, and names the replica", next.was_refused() && next.text.contains("single-0"), &next);
 
     run.step("the controller is restarted, as the refusal advises");
     cluster.start_controllers().await?;
     wait_until("the replica has its id again", async || disk.join("single-0/partition.metadata").exists()).await?;
-    cluster.migrate_broker(0, "--despite-partitions").await?;
+    cluster.migrate_broker(0, "").await?;
     cluster.check_works().await
 }

@@ -15,7 +15,7 @@ const ELECTION: &str = "/admin/preferred_replica_election";
 const GROWN: &str = "/brokers/topics/grown";
 
 /// The brokers still run in ZooKeeper mode, which must not be the reason for a refusal.
-const FINALIZE: &str = "finalize --dry-run --despite-brokers";
+const FINALIZE: &str = "finalize --dry-run --accept=BROKER_LEFT_BEHIND:*";
 
 pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let cluster = TestCluster::start(run, ClusterSetup::brokers(2)).await?;

@@ -12,7 +12,7 @@ const REFUSED_FOR: Duration = Duration::from_secs(20);
 pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let mut cluster = TestCluster::start(run, ClusterSetup::brokers(1)).await?;
     cluster.fill_topic("orders", &[&[0]], 100).await?;
-    cluster.migrate("--until finalize --despite-partitions").await?;
+    cluster.migrate("--until finalize").await?;
 
     run.step("the controller starts with an authorizer, and the broker is no super user");
     cluster.controllers.set("authorizer.class.name", STANDARD_AUTHORIZER)?;

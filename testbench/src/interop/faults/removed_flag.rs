@@ -14,7 +14,7 @@ const DECIDED_WITHIN: Duration = Duration::from_secs(100);
 pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let mut cluster = TestCluster::start(run, ClusterSetup::brokers(1).setting("num.partitions", "4")).await?;
     cluster.fill_topic("orders", &[&[0]], 100).await?;
-    cluster.migrate_broker(0, "--despite-partitions").await?;
+    cluster.migrate_broker(0, "").await?;
 
     run.step("the controller is stopped, and `finalize` runs without it");
     cluster.controllers.kill();

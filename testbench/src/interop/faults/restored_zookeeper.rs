@@ -38,7 +38,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     wait_until("the right is granted", async || is_granted_by_broker(&cluster).await == Some(true)).await?;
 
     // A broker in ZooKeeper mode could not connect to a ZooKeeper that is older than what it has seen.
-    cluster.migrate_broker(0, "--despite-partitions").await?;
+    cluster.migrate_broker(0, "").await?;
 
     run.step("ZooKeeper is backed up, and then the right is revoked");
     let (data, backup) = (cluster.zookeeper.server.folder().join("data/version-2"), run.folder.join("backup"));

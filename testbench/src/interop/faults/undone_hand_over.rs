@@ -22,7 +22,7 @@ const RUNS_FOR: Duration = Duration::from_millis(2);
 pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let cluster = TestCluster::start(run, ClusterSetup::brokers(1).controllers(3)).await?;
     cluster.fill_topic("orders", &[&[0]], 100).await?;
-    cluster.migrate("--until finalize --despite-partitions").await?;
+    cluster.migrate("--until finalize").await?;
 
     for round in 1..=ROUNDS {
         run.step(format_args!("round {round}: hand-over with a slow leader, and --undo"));

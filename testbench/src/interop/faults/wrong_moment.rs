@@ -62,7 +62,7 @@ pub(super) async fn run_second_attempt(run: &ScenarioRun) -> Result<(), Failure>
     wait_until("a broker is the controller", async || cluster.is_governed_by_broker().await).await?;
     cluster.fill_topic("new", &[&[0]], 100).await?;
     cluster.take_over_by_steps().await?;
-    let next = cluster.run_next_with_patience(0, "--despite-partitions").await?;
+    let next = cluster.run_next_with_patience(0, "--accept=TOO_FEW_REPLICAS:*").await?;
     run.check("`next` names the old log", !next.succeeded() && next.text.contains("__cluster_metadata-0"), &next);
 
     run.step("broker 0 is restarted in KRaft mode all the same");

@@ -72,7 +72,7 @@ pub(super) async fn run(run: &ScenarioRun, classes: PluginClasses) -> Result<(),
     }
     let admins = if has_builder { "Login:root;User:admin" } else { "User:admin" };
     in_use.cluster.edit_file(r#""zk2kraft.admin.users" = """#, &format!(r#""zk2kraft.admin.users" = "{admins}""#))?;
-    in_use.cluster.accept("NAMED_USERS_ONLY")?;
+    in_use.cluster.accept("NAMED_USERS_ONLY:*")?;
     if classes == PluginClasses::OwnAuthorizer {
         allow_controllers_user(run, &in_use).await?;
     }

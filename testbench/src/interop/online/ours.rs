@@ -12,7 +12,7 @@ use tokio::time::sleep;
 use super::{MigrationPhase, OnlineMigration};
 
 /// Partitions with two replicas that must both be in sync don't block a restart, because no client writes to them.
-const MIGRATE: &str = "migrate --yes --despite-partitions";
+const MIGRATE: &str = "migrate --yes";
 
 const TRIAL_SECONDS: u32 = 10;
 const POLL: Duration = Duration::from_millis(20);

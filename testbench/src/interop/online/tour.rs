@@ -102,7 +102,7 @@ pub async fn run_tour(shell: &Shell) -> Result<TourReport, Failure> {
         "(All servers share this machine, so the demo now puts its own paths and commands into zk2kraft.toml.)",
     );
     // One topic needs both of its replicas, so it pauses during a restart.
-    let migrate = "migrate --yes --despite-partitions";
+    let migrate = "migrate --yes";
     for words in ["check", &format!("{migrate} --brokers 0"), "status", migrate] {
         cluster.require(words).await?;
     }

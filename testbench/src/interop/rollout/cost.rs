@@ -22,10 +22,12 @@ const OUTPUT_INTERVAL: Duration = Duration::from_millis(50);
 struct MigrationCost {
     restarts_on_zookeeper: Vec<f64>,
     restarts_as_kafka_4: Vec<f64>,
-    /// From the return of the broker before, so that all of our work in between counts.
+    /// From the verdict on the broker before, so that all of our work in between counts, until it leads its partitions again.
     turns: Vec<f64>,
-    /// The part of each turn before the broker is stopped.
+    /// The part of each turn before the broker is stopped. For the first that includes the rest of the baseline.
     preparations: Vec<f64>,
+    /// From then until its clients are found to be served as before.
+    verdicts: Vec<f64>,
     migration: f64,
     without_controller_at_takeover: f64,
     without_controller_at_hand_over: f64,
@@ -77,9 +79,9 @@ async fn time_rolling_restart(site: &RolloutSite<'_>) -> Result<Vec<f64>, Failur
     Ok(list_intervals(&moments))
 }
 
-/// Returns when the first broker's turn began, and then for each broker when it was stopped and when it was back.
+/// Returns when the first broker's turn began, and then for each broker when it was stopped, when it was back, and when it was judged.
 async fn time_migration(site: &RolloutSite<'_>) -> Result<Vec<Instant>, Failure> {
-    const EVENTS: [&str; 3] = ["are fit for KRaft mode", "is being restarted", "is back after"];
+    const EVENTS: [&str; 4] = ["are fit for KRaft mode", "is being restarted", "is back after", "; judged in"];
     let (mut migrate, mut moments) = (site.spawn("migrate --yes")?, Vec::new());
     while !migrate.has_ended() {
         for line in migrate.take_new_lines() {
@@ -89,7 +91,7 @@ async fn time_migration(site: &RolloutSite<'_>) -> Result<Vec<Instant>, Failure>
         sleep(OUTPUT_INTERVAL).await;
     }
     let output = migrate.finish().await?;
-    match output.succeeded() && moments.len() == 2 * site.brokers().count() + 1 {
+    match output.succeeded() && moments.len() == 3 * site.brokers().count() + 1 {
         true => Ok(moments),
         false => Err(Failure::failed("`migrate` has not taken each broker across").why(output.to_string())),
     }
@@ -114,14 +116,15 @@ async fn measure(site: &RolloutSite<'_>, probe: &ControllerProbe) -> Result<Migr
     site.init().await?;
     probe.wait_for_answer().await?;
     let (began, moments, ended) = (Instant::now(), time_migration(site).await?, Instant::now());
-    let turns = Vec::from_iter(moments.iter().copied().step_by(2));
+    let parts = list_intervals(&moments);
     Ok(MigrationCost {
         restarts_on_zookeeper,
-        turns: list_intervals(&turns),
-        preparations: list_intervals(&moments).into_iter().step_by(2).collect(),
+        turns: parts.chunks(3).map(|it| it[0] + it[1]).collect(),
+        preparations: parts.chunks(3).map(|it| it[0]).collect(),
+        verdicts: parts.chunks(3).map(|it| it[2]).collect(),
         migration: (ended - began).as_secs_f64(),
-        without_controller_at_takeover: probe.find_longest_silence(began, turns[0]),
-        without_controller_at_hand_over: probe.find_longest_silence(turns[turns.len() - 1], ended),
+        without_controller_at_takeover: probe.find_longest_silence(began, moments[0]),
+        without_controller_at_hand_over: probe.find_longest_silence(moments[moments.len() - 1], ended),
         restarts_as_kafka_4: time_rolling_restart(site).await?,
         start_of_kafkas_controllers: time_start_of_controllers(site, probe).await?,
     })
@@ -129,8 +132,9 @@ async fn measure(site: &RolloutSite<'_>, probe: &ControllerProbe) -> Result<Migr
 
 impl MigrationCost {
     fn report(&self) -> PartFindings {
-        let [old, new, turns] =
-            [&self.restarts_on_zookeeper, &self.restarts_as_kafka_4, &self.turns].map(|it| it.iter().sum::<f64>());
+        let [old, new, turns, verdicts] =
+            [&self.restarts_on_zookeeper, &self.restarts_as_kafka_4, &self.turns, &self.verdicts]
+                .map(|it| it.iter().sum::<f64>());
         let (hand_over, start) = (self.without_controller_at_hand_over, self.start_of_kafkas_controllers);
         let mut findings = PartFindings::new();
         for (label, seconds) in [
@@ -139,7 +143,8 @@ impl MigrationCost {
             ("all of `migrate`", self.migration),
             ("  the brokers' turns", turns),
             ("    our own share for each broker", self.preparations.iter().sum::<f64>() / self.turns.len() as f64),
-            ("  the fixed part", self.migration - turns),
+            ("  the verdicts on the clients", verdicts),
+            ("  the fixed part", self.migration - turns - verdicts),
             ("without a controller at the takeover", self.without_controller_at_takeover),
             ("without a controller at the hand-over", hand_over),
             ("a start of Kafka's controllers alone", start),

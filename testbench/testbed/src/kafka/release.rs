@@ -51,6 +51,9 @@ pub enum TestedRelease {
     /// See [`Self::V4_0`].
     #[value(name = "4.1")]
     V4_1,
+    /// The one release whose transactions hang beside older brokers (KAFKA-20322).
+    #[value(skip)]
+    V4_2_0,
     /// See [`Self::V4_0`].
     #[value(name = "4.2")]
     V4_2,
@@ -167,6 +170,7 @@ impl TestedRelease {
             Self::V3_9 => "3.9.2",
             Self::V4_0 => "4.0.2",
             Self::V4_1 => "4.1.2",
+            Self::V4_2_0 => "4.2.0",
             Self::V4_2 => "4.2.2",
             Self::V4_3 => "4.3.2",
             Self::V4 => "4.4.0",
@@ -191,6 +195,8 @@ impl TestedRelease {
         use TestedRelease::*;
         Some(match (program, self) {
             (KafkaProgram::Server, _) => "kafka.Kafka",
+            (KafkaProgram::Configs, V4_2_0) => "kafka.admin.ConfigCommand",
+            (_, V4_2_0) => return V4.main_class(program),
             (KafkaProgram::Storage, V3_5 | V3_6 | V3_7 | V3_8 | V3_9 | V4) => "kafka.tools.StorageTool",
             (_, V2_8 | V3_0 | V3_1 | V3_2 | V3_3 | V3_4 | V3_5 | V3_6 | V3_7 | V3_8 | V4_0 | V4_1 | V4_2 | V4_3) => {
                 return None;

@@ -9,7 +9,6 @@ use metadata_core::shell_command;
 
 use super::trial::{TrialOutcome, try_launch};
 use crate::hosts::BrokerHost;
-use crate::setup::FILE_NAME;
 
 impl BrokerHost<'_> {
     /// Returns why the broker would not start, if so.
@@ -21,7 +20,7 @@ impl BrokerHost<'_> {
         old: &JavaProcess,
         is_upgraded: bool,
     ) -> Result<Option<Failure>, Failure> {
-        if self.file.accepted_codes().contains(&Code::OldLaunchFails) {
+        if self.file.accept.covers(Code::OldLaunchFails, self.id) {
             return Ok(None);
         }
         let unit = self.unit.as_ref().filter(|_| !is_upgraded);
@@ -49,8 +48,8 @@ impl BrokerHost<'_> {
                 .why(why)
                 .next(format!("on {} put its old release, its Java and its service back as they were, then run the same command again", self.host()))
                 .next(format!(
-                    "if you are sure that it starts, add {} to `accept` in {FILE_NAME}",
-                    Code::OldLaunchFails.name()
+                    "if you are sure that it starts, go on with {}",
+                    rollout::wording::format_accept_flag(Code::OldLaunchFails, [self.id])
                 )),
         ))
     }

@@ -75,7 +75,7 @@ fn no_rule_has_anything_against_what_is_drafted_and_no_secret_is_among_the_setti
         file.brokers.inter_broker_listener = draft.inter_broker_listener();
         file.brokers.listeners = draft.listeners.iter().map(|(name, it)| (name.clone(), it.to_string())).collect();
         file.set_settings(&draft.settings);
-        file.accept = vec![Code::NamedUsersOnly.name().to_owned()];
+        file.accept = "NAMED_USERS_ONLY:*".parse().unwrap();
         assert!(!file.text().contains(PASSWORD) && !draft.secrets.text().contains("other-secret"), "{}", file.text());
 
         let folder = tempfile::tempdir().unwrap();

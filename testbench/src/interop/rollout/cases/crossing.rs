@@ -33,7 +33,7 @@ pub(super) async fn go_by_interim_release(site: &RolloutSite<'_>) -> Result<(), 
     site.init().await?;
     edit(&format!(r#"s|^agent = .*|interim_release = "/opt/kafka_2.13-{}"|"#, TestedRelease::V3_9)).await?;
     site.check_refusal("check", "may take them out").await?;
-    edit(r#"/^accept = /d; 1i accept = ["LAUNCH_UNCERTAIN"]"#).await?;
+    edit(r#"/^accept = /d; 1i accept = ["LAUNCH_UNCERTAIN:*"]"#).await?;
     let check = site.require("check").await?;
     site.run.check("`check` shows the added lines", check.text.contains("+ inter.broker.protocol.version="), check);
 

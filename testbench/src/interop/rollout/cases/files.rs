@@ -72,7 +72,7 @@ pub(super) async fn add_disk(site: &RolloutSite<'_>) -> Result<(), Failure> {
     client.write(1, "single", 0, 500).await?;
     broker.run("ls /var/lib/kafka2/single-0").await?;
 
-    site.require("rollback --yes --despite-partitions").await?;
+    site.require("rollback --yes --accept 'REPLICA_OUT_OF_SYNC:*'").await?;
     site.check_is_on_zookeeper().await?;
     // A single replica would hold back the restarts of later cases.
     client.reassign(1, "single", &BROKERS).await?;

@@ -36,7 +36,7 @@ pub(super) async fn leave_broker_behind(site: &RolloutSite<'_>) -> Result<(), Fa
     machines.power_off(&["broker1"]).await?;
     let is_gone = async || client.read_metadata(2).await.is_ok_and(|it| !it.brokers.contains_key(&1));
     wait_until("its session has ended", is_gone).await?;
-    let output = site.attempt("rollback --yes --despite-brokers").await?;
+    let output = site.attempt("rollback --yes --accept BROKER_LEFT_BEHIND:1").await?;
     let is_governed = client.read_metadata(2).await?.controller.is_some_and(|id| BROKERS.contains(&id));
     site.run.check(
         "the others go back, and the broker is named",

@@ -100,7 +100,7 @@ pub(super) async fn remove_drop_in(site: &RolloutSite<'_>) -> Result<(), Failure
     let names_log = async || site.attempt("status").await.is_ok_and(|it| it.text.contains("__cluster_metadata-0"));
     let is_named = holds_within(STEP_MAX, names_log).await;
     site.run.check("`status` names the outdated log", is_named, site.attempt("status").await?);
-    site.migrate("--brokers 1 --despite-partitions").await?;
+    site.migrate("--brokers 1 --accept TOO_FEW_REPLICAS:meanwhile").await?;
     site.check_releases(&[1]).await?;
     client.reassign(2, "meanwhile", &[1, 2, 3]).await?;
     site.cluster.wait_until_in_sync().await?;

@@ -1,0 +1,190 @@
+//! The operator's consent to a named finding for a named thing, written as `CODE:THING`.
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::str::FromStr;
+
+use metadata_core::foreign_text::{PrintableText, ShellArgument as _};
+use serde::{Deserialize, Serialize};
+
+use super::Code;
+
+/// How many acceptances a flag spells out.
+const SPELLED_MAX: usize = 8;
+
+/// A finding that the operator accepts for one thing, such as `TOO_FEW_REPLICAS:orders`. A thing that ends in `*` stands for all
+/// that begin like it.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(try_from = "String", into = "String")]
+pub struct Acceptance {
+    code: Code,
+    thing: String,
+}
+
+/// Why a text is not an [`Acceptance`]. The message has the right form.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct InvalidAcceptance(String);
+
+impl Acceptance {
+    /// The acceptance of `code` for a broker's id, a topic's name or the like.
+    #[doc(hidden)]
+    pub fn new(code: Code, thing: impl fmt::Display) -> Self {
+        Self { code, thing: thing.to_string() }
+    }
+
+    /// The flag that accepts all these, ready for a shell. A long list is cut short, with a hint.
+    pub fn format_flag<'a>(all: impl IntoIterator<Item = &'a Self>) -> String {
+        let all = Vec::from_iter(BTreeSet::from_iter(all).into_iter().map(ToString::to_string));
+        let (spelled, hint) = match all.len() {
+            ..=SPELLED_MAX => (all.join(","), String::new()),
+            count => (all[0].clone(), format!(", and likewise for {} more; a name may end in *", count - 1)),
+        };
+        format!("`--accept {}`{hint}", PrintableText(spelled.quoted()))
+    }
+}
+
+impl fmt::Display for Acceptance {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}:{}", self.code.name(), self.thing)
+    }
+}
+
+impl FromStr for Acceptance {
+    type Err = InvalidAcceptance;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let (name, thing) = text.split_once(':').unwrap_or((text, ""));
+        let Some((code, kind)) = Code::ACCEPTABLE.into_iter().find(|(code, _)| code.name() == name) else {
+            let names = Code::ACCEPTABLE.map(|(code, _)| code.name()).join(", ");
+            return Err(InvalidAcceptance(format!("{name} can't be accepted; these can: {names}")));
+        };
+        match thing {
+            "" => Err(InvalidAcceptance(format!(
+                "name what it is accepted for, as in {name}:{kind}, or {name}:* for all"
+            ))),
+            _ => Ok(Self::new(code, thing)),
+        }
+    }
+}
+
+impl TryFrom<String> for Acceptance {
+    type Error = InvalidAcceptance;
+
+    fn try_from(text: String) -> Result<Self, Self::Error> {
+        text.parse()
+    }
+}
+
+impl From<Acceptance> for String {
+    fn from(acceptance: Acceptance) -> Self {
+        acceptance.to_string()
+    }
+}
+
+/// All that the operator has accepted. The default is nothing. As text, the acceptances have commas between them.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AcceptedFindings(BTreeSet<Acceptance>);
+
+impl AcceptedFindings {
+    /// Whether this is among them, by name or by a `*`.
+    pub fn includes(&self, Acceptance { code, thing }: &Acceptance) -> bool {
+        self.0.iter().filter(|it| it.code == *code).any(|it| match it.thing.strip_suffix('*') {
+            Some(prefix) => thing.starts_with(prefix),
+            None => it.thing == *thing,
+        })
+    }
+
+    /// [`Self::includes`] by code and thing.
+    #[doc(hidden)]
+    pub fn covers(&self, code: Code, thing: impl fmt::Display) -> bool {
+        self.mentions(code) && self.includes(&Acceptance::new(code, thing))
+    }
+
+    /// Whether `code` is accepted for everything, or else there are things, and it is accepted for each of them.
+    #[doc(hidden)]
+    pub fn covers_each(&self, code: Code, things: impl IntoIterator<Item: fmt::Display>) -> bool {
+        let mut things = things.into_iter().peekable();
+        self.covers_all(code) || things.peek().is_some() && things.all(|it| self.covers(code, it))
+    }
+
+    /// Whether `code` is accepted for everything.
+    #[doc(hidden)]
+    pub fn covers_all(&self, code: Code) -> bool {
+        self.0.contains(&Acceptance::new(code, '*'))
+    }
+
+    /// Whether `code` is accepted for anything.
+    #[doc(hidden)]
+    pub fn mentions(&self, code: Code) -> bool {
+        self.0.iter().any(|it| it.code == code)
+    }
+
+    /// All but those of `code`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn without(&self, code: Code) -> Self {
+        self.iter().filter(|it| it.code != code).cloned().collect()
+    }
+
+    /// The acceptances, in order.
+    pub fn iter(&self) -> impl Iterator<Item = &Acceptance> {
+        self.0.iter()
+    }
+}
+
+impl FromIterator<Acceptance> for AcceptedFindings {
+    fn from_iter<I: IntoIterator<Item = Acceptance>>(all: I) -> Self {
+        Self(all.into_iter().collect())
+    }
+}
+
+impl Extend<Acceptance> for AcceptedFindings {
+    fn extend<I: IntoIterator<Item = Acceptance>>(&mut self, more: I) {
+        self.0.extend(more);
+    }
+}
+
+impl FromStr for AcceptedFindings {
+    type Err = InvalidAcceptance;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        text.split_terminator(',').map(str::parse).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_acceptance_holds_for_its_own_code_and_thing_alone() {
+        let accepted: AcceptedFindings = "TOO_FEW_REPLICAS:tmp-*,TOO_FEW_REPLICAS:a,FILE_CHANGED:1".parse().unwrap();
+        for (code, thing, expected) in [
+            (Code::TooFewReplicas, "a", true),
+            (Code::TooFewReplicas, "ab", false),
+            (Code::TooFewReplicas, "tmp-7", true),
+            (Code::TooFewReplicas, "1", false),
+            (Code::FileChanged, "1", true),
+            (Code::FileChanged, "10", false),
+            (Code::MessagesLost, "1", false),
+        ] {
+            assert_eq!(accepted.covers(code, thing), expected, "{code:?} {thing}");
+        }
+        let each = |ids: &[i32]| accepted.covers_each(Code::FileChanged, ids);
+        assert_eq!([each(&[1]), each(&[1, 2]), each(&[])], [true, false, false]);
+    }
+
+    #[test]
+    fn a_text_without_a_thing_or_with_a_code_that_must_be_mended_is_refused() {
+        for (text, words) in [("FILE_CHANGED", "FILE_CHANGED:BROKER"), ("BROKER_ABSENT:4", "can't be accepted")] {
+            assert!(text.parse::<Acceptance>().unwrap_err().to_string().contains(words), "{text}");
+        }
+    }
+
+    #[test]
+    fn the_flag_is_one_word_of_a_shell() {
+        let all = ["a b", "c"].map(|group| Acceptance::new(Code::CommitsStopped, group));
+        assert_eq!(Acceptance::format_flag(&all), "`--accept 'COMMITS_STOPPED:a b,COMMITS_STOPPED:c'`");
+    }
+}

@@ -1,0 +1,116 @@
+//! Whole commands of Kafka's tools for one cluster, and the files that they read.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use metadata_core::foreign_text::ShellCommand;
+use metadata_core::id::{NodeId, PartitionId};
+use metadata_core::image::{MetadataImage, PartitionRegistration};
+use metadata_core::shell_command;
+
+use crate::{ClusterFacts, RemedyFile};
+
+/// The folder for the files, beside `zk2kraft.toml`.
+const FOLDER: &str = "remedies";
+
+/// How Kafka's tools reach a cluster.
+pub(crate) struct KafkaTools {
+    bootstrap: String,
+    needs_login: bool,
+}
+
+impl KafkaTools {
+    /// Takes a listener without a login, if there is one.
+    pub(crate) fn of(facts: &ClusterFacts) -> Self {
+        let listeners = facts.zookeeper.registrations.values().flat_map(|it| it.endpoints.values());
+        let chosen =
+            listeners.map(|it| (it.security_protocol != "PLAINTEXT", it)).min_by_key(|(is_secured, _)| *is_secured);
+        Self {
+            bootstrap: chosen.map_or_else(|| "HOST:PORT".to_owned(), |(_, listener)| listener.to_string()),
+            needs_login: chosen.is_some_and(|(is_secured, _)| is_secured),
+        }
+    }
+
+    fn begin(&self, tool: &str, login_flag: &str) -> ShellCommand {
+        let mut command = shell_command!("{} --bootstrap-server {}", tool, self.bootstrap);
+        if self.needs_login {
+            command += shell_command!(" {} admin.properties", login_flag);
+        }
+        command
+    }
+
+    /// With `--additional` it replaces a move that is stuck, and is not refused beside others.
+    pub(crate) fn reassign(&self, file: &RemedyFile) -> ShellCommand {
+        let tool = self.begin("kafka-reassign-partitions.sh", "--command-config");
+        shell_command!("{} --execute --additional --reassignment-json-file {}", tool, file.path)
+    }
+
+    pub(crate) fn elect_out_of_sync(&self, file: &RemedyFile) -> ShellCommand {
+        let tool = self.begin("kafka-leader-election.sh", "--admin.config");
+        shell_command!("{} --election-type unclean --path-to-json-file {}", tool, file.path)
+    }
+
+    /// `entity` is such as `--entity-type topics --entity-name orders`, and `change` such as `--delete-config retention.ms`.
+    pub(crate) fn alter_configs(&self, entity: &ShellCommand, change: &ShellCommand) -> ShellCommand {
+        shell_command!("{} --alter {} {}", self.begin("kafka-configs.sh", "--command-config"), entity, change)
+    }
+}
+
+fn name_file(name: &str, text: String) -> RemedyFile {
+    RemedyFile { path: format!("{FOLDER}/{name}"), text: text.into() }
+}
+
+/// A script that stops at the first of these commands that fails.
+pub(crate) fn write_script(name: &str, commands: impl IntoIterator<Item = ShellCommand>) -> RemedyFile {
+    name_file(name, commands.into_iter().fold("set -e\n".to_owned(), |text, it| format!("{text}{it}\n")))
+}
+
+/// A partition, and the replicas that it is to have.
+pub(crate) type PlannedPartition<'a> = (&'a str, PartitionId, Vec<NodeId>);
+
+/// The file for a reassignment. The tool for elections reads it too.
+pub(crate) fn write_partitions(name: &str, partitions: &[PlannedPartition<'_>]) -> RemedyFile {
+    let row = |(topic, partition, replicas): &PlannedPartition<'_>| {
+        let replicas = Vec::from_iter(replicas.iter().map(|id| id.0));
+        serde_json::json!({"topic": topic, "partition": partition.0, "replicas": replicas}).to_string()
+    };
+    let rows = Vec::from_iter(partitions.iter().map(row)).join(",\n  ");
+    name_file(name, format!("{{\"version\": 1, \"partitions\": [\n  {rows}\n]}}\n"))
+}
+
+/// Chooses running brokers for new replicas: another rack if there is one, and then the broker with the fewest replicas.
+pub(crate) struct ReplicaPlanner<'a> {
+    /// The rack of each running broker, and how many replicas it has with those that were planned.
+    brokers: BTreeMap<NodeId, (Option<&'a str>, usize)>,
+}
+
+impl<'a> ReplicaPlanner<'a> {
+    pub(crate) fn of(facts: &'a ClusterFacts, image: &MetadataImage) -> Self {
+        let rack = |id| facts.zookeeper.registrations.get(id).and_then(|it| it.rack.as_deref());
+        let mut brokers = BTreeMap::from_iter(facts.brokers.running.iter().map(|id| (*id, (rack(id), 0))));
+        for id in image.topics().all_partitions().flat_map(|(_, partition)| &partition.replicas) {
+            brokers.entry(*id).and_modify(|(_, count)| *count += 1);
+        }
+        Self { brokers }
+    }
+
+    /// The partition's replicas on running brokers, and new ones until there are as many as it is meant to have, and `at_least` this
+    /// many. There are fewer if the brokers run out.
+    pub(crate) fn plan(&mut self, partition: &PartitionRegistration, at_least: usize) -> Vec<NodeId> {
+        let mut replicas =
+            Vec::from_iter(partition.replicas.iter().copied().filter(|id| !partition.removing_replicas.contains(id)));
+        let wanted = replicas.len().max(at_least);
+        replicas.retain(|id| self.brokers.contains_key(id));
+        while replicas.len() < wanted {
+            let racks: BTreeSet<_> = replicas.iter().filter_map(|id| self.brokers.get(id)?.0).collect();
+            // A broker that the partition was to leave has its messages already.
+            let weigh = |id: &NodeId, (rack, count): &(Option<&str>, usize)| {
+                (rack.is_some_and(|it| racks.contains(it)), !partition.isr.contains(id), *count)
+            };
+            let others = self.brokers.iter_mut().filter(|(id, _)| !replicas.contains(id));
+            let Some((id, (_, count))) = others.min_by_key(|(id, broker)| weigh(id, broker)) else { break };
+            *count += 1;
+            replicas.push(*id);
+        }
+        replicas
+    }
+}

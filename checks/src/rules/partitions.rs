@@ -1,0 +1,206 @@
+//! Rules for what a restart would do to partitions. Those with a replica on a broker that is down are left to `absent_brokers`.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use metadata_core::foreign_text::abbreviate_list;
+use metadata_core::id::PartitionId;
+use metadata_core::image::{MetadataImage, PartitionRegistration};
+use metadata_core::shell_command;
+
+use super::absent_brokers::list_absent;
+use crate::remedies::{KafkaTools, ReplicaPlanner, write_partitions, write_script};
+use crate::{
+    BrokerMode, ClusterFacts, Code, Finding, FindingSubject, MinInSync, list_throttled_topics, without_spare_replica,
+};
+
+/// How many partitions the subject of a finding names.
+const NAMED_MAX: usize = 3;
+
+/// Every partition, with its topic's name and its number.
+pub(super) fn list_named_partitions(
+    image: &MetadataImage,
+) -> impl Iterator<Item = (&Arc<str>, PartitionId, &PartitionRegistration)> {
+    let topics = image.topics();
+    topics.iter_by_name().flat_map(|(name, id)| topics.partitions(id).map(move |(number, it)| (name, number, &**it)))
+}
+
+/// Partitions with the same problem share a finding.
+pub(super) fn unhealthy_partitions(facts: &ClusterFacts) -> Vec<Finding> {
+    const OFFLINE: (Code, &str, &str) = (
+        Code::PartitionOffline,
+        "no leader, although their brokers run",
+        "look for a failed disk in the logs of the brokers that were in sync last",
+    );
+    const MOVING: (Code, &str, &str) = (
+        Code::ReassignmentUnderWay,
+        "being moved to other brokers",
+        "wait until that is done, because brokers can't be restarted before",
+    );
+    const BEHIND: (Code, &str, &str) = (
+        Code::PartitionUnderReplicated,
+        "under-replicated",
+        "wait until all replicas are in sync, because brokers can't be restarted before",
+    );
+    let mut found = BTreeMap::<_, Vec<_>>::new();
+    for (topic, number, partition) in facts.image.iter().flat_map(list_named_partitions) {
+        let problem = match partition.leader {
+            _ if list_absent(facts, partition).next().is_some() => continue,
+            None => OFFLINE,
+            Some(_) if partition.is_being_reassigned() => MOVING,
+            Some(_) if partition.replicas.iter().any(|id| !partition.isr.contains(id)) => BEHIND,
+            Some(_) => continue,
+        };
+        found.entry(problem).or_default().push(format!("{topic}-{number}"));
+    }
+    let finding = |((code, cause, remedy), affected): ((Code, &str, &str), Vec<String>)| {
+        let subject = FindingSubject::Other(abbreviate_list(&affected, NAMED_MAX, affected.len()));
+        Finding { affected, ..Finding::new(code, subject, cause, remedy) }
+    };
+    found.into_iter().map(finding).collect()
+}
+
+/// Topics that would keep `migrate` from restarting a broker, found by the same rule.
+pub(super) fn too_few_replicas(facts: &ClusterFacts) -> Vec<Finding> {
+    let Some(image) = &facts.image else { return Vec::new() };
+    let (mut planner, min_in_sync) =
+        (ReplicaPlanner::of(facts, image), MinInSync::of(image, facts.brokers.min_in_sync()));
+    let is_to_restart = |id| facts.brokers.modes.get(id) != Some(&BrokerMode::KRaft);
+    // For each topic whether it has a single replica, and whether there are enough brokers for one to spare.
+    let (mut topics, mut planned) = (BTreeMap::new(), Vec::new());
+    for (topic, number, partition) in without_spare_replica(image, facts.brokers.min_in_sync()) {
+        if !partition.replicas.iter().any(is_to_restart)
+            || list_absent(facts, partition).next().is_some()
+            || facts.accepted.covers(Code::TooFewReplicas, topic)
+        {
+            continue;
+        }
+        let wanted = min_in_sync.of_topic(&topic.into()) + 1;
+        let has_room = wanted <= facts.brokers.running.len();
+        planned.extend(has_room.then(|| (topic, number, planner.plan(partition, wanted))));
+        topics.insert(topic, (partition.replicas.len() == 1, has_room));
+    }
+    let (tools, file) = (KafkaTools::of(facts), write_partitions("more-replicas.json", &planned));
+    let lowered = facts.brokers.running.len().saturating_sub(1);
+    let lower = |topic: &str| {
+        tools.alter_configs(
+            &shell_command!("--entity-type topics --entity-name {}", topic),
+            &shell_command!("--add-config {}", format!("min.insync.replicas={lowered}")),
+        )
+    };
+    let finding = |(topic, (is_single, has_room)): (&str, (bool, bool))| {
+        let reason = if is_single { "a single replica" } else { "min.insync.replicas requires all replicas" };
+        let effect = match topic {
+            "__consumer_offsets" => "its groups can neither commit nor rebalance",
+            "__transaction_state" => "its transactions stop",
+            _ if is_single => "clients can neither write nor read",
+            // From Kafka 3.7 on the high watermark stands still below min.insync.replicas (KIP-966).
+            _ => {
+                "writes with acks=all fail, and under the new release consumers get no new messages, even if they were written with acks=1"
+            }
+        };
+        let (remedy, files) = match (has_room, lowered) {
+            (true, _) => (format!("add replicas: `{}`", tools.reassign(&file)), vec![file.clone()]),
+            (false, 0) => ("add a broker".to_owned(), Vec::new()),
+            (false, _) => (format!("add a broker, or require fewer replicas: `{}`", lower(topic)), Vec::new()),
+        };
+        let cause = format!("{reason}, so while one of its brokers restarts, {effect}");
+        Finding { files, ..Finding::new(Code::TooFewReplicas, FindingSubject::Topic(topic.to_owned()), cause, remedy) }
+    };
+    topics.into_iter().map(finding).collect()
+}
+
+/// `kafka-reassign-partitions.sh` removes its throttles only if it is run again with `--verify`.
+pub(super) fn forgotten_throttles(facts: &ClusterFacts) -> Vec<Finding> {
+    let Some(image) = &facts.image else { return Vec::new() };
+    let (mut throttled, topics, tools) = (list_throttled_topics(image), image.topics(), KafkaTools::of(facts));
+    throttled.retain(|name, _| {
+        topics.id(name).is_some_and(|id| topics.partitions(id).all(|(_, it)| !it.is_being_reassigned()))
+    });
+    let remove = |(topic, configs): (&&str, &Vec<&str>)| {
+        tools.alter_configs(
+            &shell_command!("--entity-type topics --entity-name {}", topic),
+            &shell_command!("--delete-config {}", configs.join(",")),
+        )
+    };
+    let script = write_script("remove-throttles.sh", throttled.iter().map(remove));
+    let cause = "it has a replication throttle, and no reassignment. A restarted broker catches up no faster than that, so `migrate` may wait for ever";
+    let remedy = format!("remove it: `sh {}`", script.path);
+    let finding = |topic: &str| Finding {
+        files: vec![script.clone()],
+        ..Finding::new(Code::ThrottleLeft, FindingSubject::Topic(topic.to_owned()), cause, &remedy)
+    };
+    throttled.into_keys().map(finding).collect()
+}
+
+#[cfg(test)]
+pub(super) mod tests {
+    use metadata_core::id::{NodeId, Position, TimestampMs, TopicId};
+    use metadata_core::image::{ConfigResourceType, MetadataDelta};
+    use metadata_core::record::{ConfigRecord, PartitionRecord, TopicRecord};
+    use metadata_core::uuid::Uuid;
+
+    use super::*;
+    use crate::group_findings;
+
+    /// Brokers 1 to 3 run. The topics t1 and so on have a partition each, with these replicas and this ISR. A config is for the broker
+    /// or topic with that name.
+    pub(in crate::rules) fn facts_with(topics: &[(&[i32], &[i32])], configs: &[(&str, &str, &str)]) -> ClusterFacts {
+        let (mut delta, ids) =
+            (MetadataDelta::new(&MetadataImage::empty()), |ids: &[i32]| ids.iter().copied().map(NodeId).collect());
+        for (at, (replicas, isr)) in (1..).zip(topics) {
+            let (topic_id, leader) =
+                (TopicId(Uuid::from_u64_pair(1, at)), isr.first().copied().map_or(NodeId::NONE, NodeId));
+            delta.replay(&TopicRecord { name: format!("t{at}"), topic_id, ..TopicRecord::default() }.into()).unwrap();
+            let partition =
+                PartitionRecord { topic_id, replicas: ids(replicas), isr: ids(isr), leader, ..Default::default() };
+            delta.replay(&partition.into()).unwrap();
+        }
+        for (resource, name, value) in
+            configs.iter().map(|(a, b, c)| ((*a).to_owned(), (*b).to_owned(), Some((*c).to_owned())))
+        {
+            let kind = if resource.starts_with('t') { ConfigResourceType::Topic } else { ConfigResourceType::Broker };
+            let config =
+                ConfigRecord { resource_type: kind.code(), resource_name: resource, name, value, ..Default::default() };
+            delta.replay(&config.into()).unwrap();
+        }
+        let mut facts =
+            ClusterFacts { image: Some(delta.apply(Position::START, TimestampMs(0))), ..ClusterFacts::default() };
+        facts.brokers.running = [1, 2, 3].map(NodeId).into();
+        facts
+    }
+
+    #[test]
+    fn a_topic_without_a_replica_to_spare_gets_another_one_if_there_is_a_broker_for_it() {
+        let rows: [(&[i32], &str, &[&str]); 4] = [
+            (&[1, 2], "1", &[]),
+            (&[1], "1", &["neither write nor read", "more-replicas.json", "--accept TOO_FEW_REPLICAS:t1"]),
+            (&[1, 2], "2", &["consumers get no new messages", "more-replicas.json"]),
+            (&[1, 2, 3], "3", &["--entity-name t1 --add-config min.insync.replicas=2"]),
+        ];
+        for (replicas, min_in_sync, words) in rows {
+            let mut facts = facts_with(&[(replicas, replicas)], &[("t1", "min.insync.replicas", min_in_sync)]);
+            let text: String = group_findings(&too_few_replicas(&facts)).iter().map(|it| it.text()).collect();
+            assert!(
+                text.is_empty() == words.is_empty() && words.iter().all(|it| text.contains(it)),
+                "{replicas:?}: {text}"
+            );
+            facts.accepted = "TOO_FEW_REPLICAS:t1".parse().unwrap();
+            assert_eq!(too_few_replicas(&facts), []);
+        }
+    }
+
+    #[test]
+    fn a_throttle_counts_only_with_a_rate_on_the_same_side() {
+        let replicas = ("t1", "follower.replication.throttled.replicas", "*");
+        for (rate, count) in [("follower.replication.throttled.rate", 1), ("leader.replication.throttled.rate", 0)] {
+            let found = forgotten_throttles(&facts_with(&[(&[1, 2], &[1, 2])], &[replicas, ("2", rate, "10")]));
+            assert_eq!(found.len(), count, "{rate}");
+            assert!(
+                found.iter().all(|it| it.files[0]
+                    .text
+                    .ends_with("t1 --delete-config follower.replication.throttled.replicas\n"))
+            );
+        }
+    }
+}

@@ -1,0 +1,147 @@
+//! Which partitions each restarted broker led, until it has them back. Pure.
+//!
+//! A broker that leads nothing serves no producer, so it shows nothing about the new release. Kafka's own rebalancing may be switched
+//! off, takes up to five minutes, and knows only preferred leaders.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use metadata_core::id::{BrokerEpoch, NodeId};
+use metadata_core::image::{MetadataImage, PartitionRegistration, TopicPartition};
+use tokio::time::Instant;
+
+use super::report::list_lagging_brokers;
+use crate::verdict::RestartPeriods;
+
+/// A controller that does not lead may miss the return, if the partitions move on at once. It must not repeat it days later.
+const RETURNED_WITHIN: Duration = Duration::from_secs(120);
+
+/// What one broker is to get back.
+struct OwedPartitions {
+    partitions: Vec<TopicPartition>,
+    /// Its epoch when it got its permit, if it was serving.
+    epoch: Option<BrokerEpoch>,
+    /// Since when it is back, and in sync.
+    due_since: Option<Instant>,
+}
+
+/// The restarts that are under way, from the permit until the broker leads again.
+#[derive(Default)]
+pub(super) struct FormerLeaders {
+    owed: BTreeMap<NodeId, OwedPartitions>,
+    /// The image at the last update. A broker may have begun to stop by the time its permit is seen.
+    previous: Option<MetadataImage>,
+    pub(super) periods: RestartPeriods,
+}
+
+fn find_serving_epoch(image: &MetadataImage, id: NodeId) -> Option<BrokerEpoch> {
+    image.cluster().broker(id).filter(|it| !it.fenced && !it.in_controlled_shutdown).map(|it| it.epoch)
+}
+
+impl OwedPartitions {
+    /// A broker that is down leads nothing, so it gets the partitions that prefer it.
+    fn of(image: &MetadataImage, id: NodeId) -> Self {
+        let epoch = find_serving_epoch(image, id);
+        let leader =
+            |it: &PartitionRegistration| if epoch.is_some() { it.leader } else { it.replicas.first().copied() };
+        let led = image.topics().all_partitions().filter(|(_, it)| leader(it) == Some(id));
+        Self { partitions: led.map(|(place, _)| place).collect(), epoch, due_since: None }
+    }
+
+    fn is_any_missing(&self, image: &MetadataImage, id: NodeId) -> bool {
+        let mut present = self.partitions.iter().filter_map(|it| image.topics().partition(it.topic_id, it.partition));
+        present.any(|it| it.replicas.contains(&id) && it.leader != Some(id))
+    }
+}
+
+impl FormerLeaders {
+    /// Takes the open permits, and an image that is no older than they are.
+    pub(super) fn update(&mut self, permitted: &BTreeSet<NodeId>, image: &MetadataImage, now: Instant) {
+        let previous = self.previous.replace(image.clone());
+        for id in permitted {
+            self.owed
+                .entry(*id)
+                .or_insert_with(|| OwedPartitions::of(previous.as_ref().unwrap_or(image), *id))
+                .due_since = None;
+        }
+        let lagging = if self.owed.len() > permitted.len() { list_lagging_brokers(image) } else { BTreeSet::new() };
+        self.owed.retain(|id, owed| match find_serving_epoch(image, *id) {
+            _ if permitted.contains(id) => true,
+            // The permit was not used.
+            epoch @ Some(_) if epoch == owed.epoch => false,
+            Some(_) if !lagging.contains(id) => {
+                now - *owed.due_since.get_or_insert(now) < RETURNED_WITHIN && owed.is_any_missing(image, *id)
+            }
+            _ => {
+                owed.due_since = None;
+                image.cluster().broker(*id).is_some()
+            }
+        });
+        self.periods.note(!self.owed.is_empty(), now);
+    }
+
+    /// The brokers that can lead their partitions again.
+    pub(super) fn list_due(&self) -> impl Iterator<Item = (NodeId, &[TopicPartition])> {
+        self.owed.iter().filter(|(_, it)| it.due_since.is_some()).map(|(id, it)| (*id, it.partitions.as_slice()))
+    }
+
+    /// Keeps a broker's claim from expiring.
+    pub(super) fn postpone(&mut self, id: NodeId) {
+        self.owed.entry(id).and_modify(|it| it.due_since = None);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use metadata_core::record::{MetadataRecord, RegisterBrokerRecord};
+
+    use super::super::testkit::{image, partition};
+    use super::*;
+
+    /// Broker 1 in this epoch, and the ISRs of two partitions, of which it is preferred for the first.
+    fn cluster(epoch: i64, fenced: bool, isrs: [&[i32]; 2]) -> MetadataImage {
+        let broker = |id, epoch, fenced| -> MetadataRecord {
+            RegisterBrokerRecord {
+                broker_id: NodeId(id),
+                broker_epoch: BrokerEpoch(epoch),
+                fenced,
+                ..Default::default()
+            }
+            .into()
+        };
+        image([
+            broker(1, epoch, fenced),
+            broker(2, 1, false),
+            partition(0, &[1, 2], isrs[0]),
+            partition(1, &[2, 1], isrs[1]),
+        ])
+    }
+
+    /// The numbers of the partitions that are due after these updates, each with or without a permit for broker 1.
+    fn list_due_after(updates: &[(bool, MetadataImage)]) -> (Vec<i32>, bool) {
+        let mut former = FormerLeaders::default();
+        for (is_permitted, image) in updates {
+            former.update(&is_permitted.then_some(NodeId(1)).into_iter().collect(), image, Instant::now());
+        }
+        (former.list_due().flat_map(|(_, all)| all).map(|it| it.partition.0).collect(), former.periods.is_under_way())
+    }
+
+    #[test]
+    fn a_broker_gets_back_what_it_led_once_it_is_in_sync() {
+        let (before, down) = (cluster(1, false, [&[2, 1], &[1, 2]]), cluster(1, true, [&[2], &[2]]));
+        let steps = [
+            ((false, before.clone()), (vec![], false)),
+            ((true, down.clone()), (vec![], true)),
+            ((false, cluster(2, false, [&[2], &[2, 1]])), (vec![], true)),
+            ((false, cluster(2, false, [&[2, 1], &[2, 1]])), (vec![1], true)),
+            ((false, cluster(2, false, [&[2, 1], &[1, 2]])), (vec![], false)),
+        ];
+        let (updates, expected): (Vec<_>, Vec<_>) = steps.into_iter().unzip();
+        for (at, expected) in expected.into_iter().enumerate() {
+            assert_eq!(list_due_after(&updates[..=at]), expected, "step {at}");
+        }
+        assert_eq!(list_due_after(&[(true, down), updates[3].clone()]), (vec![0], true), "it was down before");
+        let unused = [(true, before), (false, cluster(1, false, [&[2, 1], &[2, 1]]))];
+        assert_eq!(list_due_after(&unused), (vec![], false), "it was not restarted");
+    }
+}

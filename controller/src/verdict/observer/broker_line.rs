@@ -1,0 +1,204 @@
+//! The lasting connection to one broker, so that a look costs no login.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use broker_service::channel::{BrokerConnection, ChannelError, ChannelSecurity, PartitionName};
+use kafka_protocol::ResponseError;
+use metadata_core::foreign_text::{abbreviate_list, excerpt};
+use metadata_core::id::{BrokerEpoch, NodeId};
+use metadata_core::image::{BrokerRegistration, ListenerEndpoint};
+use tokio::time::{Instant, timeout};
+
+use crate::verdict::groups::CommittedOffsets;
+use crate::verdict::requests::{self, ListedOffsets, OffsetKind, PartitionsByTopic};
+use crate::verdict::topics::PartitionOffsets;
+use crate::verdict::watch::ClusterActivity;
+
+const ANSWERED_WITHIN: Duration = Duration::from_secs(10);
+
+/// The pause after repeated failures. It is longer after a refusal, because logins with wrong credentials may lock an account.
+const RETRIED_AFTER: Duration = Duration::from_secs(10);
+const RETRIED_AFTER_REFUSAL: Duration = Duration::from_secs(300);
+
+/// The most groups that are watched at one broker. Each takes a request.
+const GROUPS_MAX: usize = 100;
+
+/// A broker logs every denial, so the same is not asked again for this long.
+const DENIED_FOR: Duration = Duration::from_secs(3600);
+
+/// The topics and groups that the controllers' user may not describe.
+#[derive(Default)]
+pub(super) struct DeniedNames {
+    topics: BTreeSet<Arc<str>>,
+    groups: BTreeSet<String>,
+    since: Option<Instant>,
+}
+
+impl DeniedNames {
+    pub(super) fn forget_old(&mut self, now: Instant) {
+        if now - *self.since.get_or_insert(now) > DENIED_FOR {
+            *self = Self::default();
+        }
+    }
+
+    pub(super) fn has_topic(&self, name: &str) -> bool {
+        self.topics.contains(name)
+    }
+
+    pub(super) fn describe(&self) -> impl Iterator<Item = String> {
+        let topics = ("topic", abbreviate_list(&self.topics, 3, self.topics.len()));
+        let groups = ("group", abbreviate_list(self.groups.iter().map(|it| excerpt(it)), 3, self.groups.len()));
+        let named = [topics, groups].into_iter().filter(|(_, names)| !names.is_empty());
+        named.map(|(kind, names)| {
+            format!("{kind} {names}, because the controllers' user lacks the right Describe there")
+        })
+    }
+}
+
+/// What one broker has said in one look.
+#[derive(Default)]
+pub(super) struct BrokerActivity {
+    high_watermarks: ListedOffsets,
+    last_stable: ListedOffsets,
+    /// `None` if it has not listed them.
+    groups: Option<BTreeMap<String, Option<CommittedOffsets>>>,
+    denied_groups: Vec<String>,
+    is_loading: bool,
+}
+
+impl BrokerActivity {
+    pub(super) fn add_to(self, id: NodeId, seen: &mut ClusterActivity, denied: &mut DeniedNames) {
+        for (name, (high_watermark, _)) in self.high_watermarks.offsets {
+            if let Some((last_stable, _)) = self.last_stable.offsets.get(&name).copied() {
+                seen.topics.entry(name.0).or_default().push((name.1, PartitionOffsets { high_watermark, last_stable }));
+            }
+        }
+        denied.topics.extend(self.high_watermarks.denied);
+        denied.groups.extend(self.denied_groups);
+        seen.has_all_groups &= self.groups.is_some();
+        let groups = self.groups.unwrap_or_default();
+        let beyond = format!("the groups beyond {GROUPS_MAX} for each broker");
+        if groups.len() > GROUPS_MAX && !seen.unseen.contains(&beyond) {
+            seen.unseen.push(beyond);
+        }
+        seen.groups.extend(groups);
+        seen.loading.extend(self.is_loading.then_some(id));
+    }
+}
+
+/// One run of one broker.
+pub(super) struct BrokerLine {
+    pub(super) epoch: BrokerEpoch,
+    is_in_kraft_mode: bool,
+    endpoint: ListenerEndpoint,
+    security: ChannelSecurity,
+    /// It is taken out for each use, and put back only after an answer.
+    connection: Option<BrokerConnection>,
+    was_loading: bool,
+    /// The last failure, if there was no answer since; and whether it was not the first.
+    failure: Option<(ChannelError, Instant, bool)>,
+}
+
+async fn limit_time<T>(asking: impl Future<Output = Result<T, ChannelError>>) -> Result<T, ChannelError> {
+    let late = || ChannelError::transient(format!("no answer within {} s", ANSWERED_WITHIN.as_secs()));
+    timeout(ANSWERED_WITHIN, asking).await.unwrap_or_else(|_| Err(late()))
+}
+
+impl BrokerLine {
+    pub(super) fn new(broker: &BrokerRegistration, endpoint: &ListenerEndpoint, security: &ChannelSecurity) -> Self {
+        Self {
+            epoch: broker.epoch,
+            is_in_kraft_mode: !broker.is_migrating_zk_broker,
+            endpoint: endpoint.clone(),
+            security: security.clone(),
+            connection: None,
+            was_loading: false,
+            failure: None,
+        }
+    }
+
+    /// A single failure is ordinary, because a broker closes a connection whose login has expired.
+    pub(super) fn find_lasting_failure(&self) -> Option<String> {
+        self.failure.as_ref().filter(|(.., is_lasting)| *is_lasting).map(|(error, ..)| error.to_string())
+    }
+
+    /// `None` if it has not answered. Transactions are asked about only if a verdict `is_due`, because the broker goes through all of them.
+    pub(super) async fn read_activity(
+        &mut self,
+        mut partitions: PartitionsByTopic,
+        denied: &DeniedNames,
+        is_due: bool,
+    ) -> Option<BrokerActivity> {
+        match &self.failure {
+            Some((ChannelError::Refused(_), at, _)) if at.elapsed() < RETRIED_AFTER_REFUSAL => return None,
+            Some((_, at, true)) if at.elapsed() < RETRIED_AFTER => return None,
+            _ => {}
+        }
+        partitions.retain(|name, _| !denied.has_topic(name));
+        match limit_time(self.ask_for_activity(&partitions, denied, is_due)).await {
+            Ok(activity) => {
+                (self.failure, self.was_loading) = (None, activity.is_loading);
+                Some(activity)
+            }
+            Err(error) => {
+                let is_lasting = self.failure.is_some() || matches!(error, ChannelError::Refused(_));
+                self.failure = Some((error, Instant::now(), is_lasting));
+                None
+            }
+        }
+    }
+
+    async fn ask_for_activity(
+        &mut self,
+        partitions: &PartitionsByTopic,
+        denied: &DeniedNames,
+        is_due: bool,
+    ) -> Result<BrokerActivity, ChannelError> {
+        let mut broker = match self.connection.take() {
+            Some(broker) => broker,
+            None => BrokerConnection::open(&self.endpoint, &self.security, NodeId::NONE).await?,
+        };
+        let mut activity = BrokerActivity {
+            high_watermarks: requests::list_offsets(&mut broker, partitions, OffsetKind::HighWatermark).await?,
+            last_stable: requests::list_offsets(&mut broker, partitions, OffsetKind::LastStable).await?,
+            ..BrokerActivity::default()
+        };
+        match requests::list_groups(&mut broker).await? {
+            Err(code) => activity.is_loading = code == ResponseError::CoordinatorLoadInProgress.code(),
+            Ok(names) => {
+                let groups = activity.groups.insert(names.iter().map(|name| (name.clone(), None)).collect());
+                for name in names.into_iter().filter(|it| !denied.groups.contains(it)).take(GROUPS_MAX) {
+                    match requests::fetch_offsets(&mut broker, &name).await? {
+                        Err(code) if code == ResponseError::GroupAuthorizationFailed.code() => {
+                            activity.denied_groups.push(name)
+                        }
+                        committed => drop(groups.insert(name, committed.ok())),
+                    }
+                }
+            }
+        }
+        if self.is_in_kraft_mode && (is_due || self.was_loading) {
+            activity.is_loading |= requests::is_loading_transactions(&mut broker).await?;
+        }
+        self.connection = Some(broker);
+        Ok(activity)
+    }
+
+    /// Nothing, unless the last look has succeeded.
+    pub(super) async fn list_offsets(&mut self, partitions: &PartitionsByTopic, kind: OffsetKind) -> ListedOffsets {
+        let Some(mut broker) = self.connection.take() else { return ListedOffsets::default() };
+        let listed = limit_time(requests::list_offsets(&mut broker, partitions, kind)).await;
+        self.connection = listed.is_ok().then_some(broker);
+        listed.unwrap_or_default()
+    }
+
+    /// `None` if it does not say.
+    pub(super) async fn list_partitions_in_transactions(&mut self, began_before: i64) -> Option<Vec<PartitionName>> {
+        let mut broker = self.connection.take()?;
+        let listed = limit_time(requests::list_partitions_in_transactions(&mut broker, began_before)).await;
+        self.connection = listed.is_ok().then_some(broker);
+        listed.ok().flatten()
+    }
+}

@@ -1,0 +1,151 @@
+//! The requests by which a controller sees what clients do. None of them returns a message.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use broker_service::channel::{BrokerConnection, ChannelError, PartitionName};
+use kafka_protocol::ResponseError;
+use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
+use kafka_protocol::messages::{
+    ApiVersionsRequest, DescribeTransactionsRequest, GroupId, ListGroupsRequest, ListOffsetsRequest,
+    ListTransactionsRequest, OffsetFetchRequest, TopicName,
+};
+use kafka_protocol::protocol::{Request as _, StrBytes};
+use metadata_core::id::PartitionId;
+
+use super::groups::CommittedOffsets;
+
+/// Every broker from 2.8 to 4.x supports these versions. The requests about transactions came with 3.0.
+const LIST_OFFSETS: i16 = 6;
+const LIST_GROUPS: i16 = 4;
+const OFFSET_FETCH: i16 = 7;
+
+/// How many transactions one request describes.
+const DESCRIBED_MAX: usize = 100;
+
+/// The partitions of one leader, by topic.
+pub(super) type PartitionsByTopic = BTreeMap<Arc<str>, Vec<PartitionId>>;
+
+/// Which offset of a partition is asked for.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum OffsetKind {
+    HighWatermark,
+    LastStable,
+    LogStart,
+    /// That of the first message with this timestamp or a later one, in milliseconds since 1970.
+    FirstSince(i64),
+}
+
+/// A leader's answer for some partitions. One with another error than a missing right is left out.
+#[derive(Debug, Default)]
+pub(super) struct ListedOffsets {
+    /// Each offset, with its message's timestamp if one was asked for.
+    pub(super) offsets: BTreeMap<PartitionName, (i64, i64)>,
+    /// The topics that the controllers' user may not describe.
+    pub(super) denied: Vec<Arc<str>>,
+}
+
+fn text(text: &str) -> StrBytes {
+    StrBytes::from_string(text.to_owned())
+}
+
+pub(super) async fn list_offsets(
+    broker: &mut BrokerConnection,
+    partitions: &PartitionsByTopic,
+    kind: OffsetKind,
+) -> Result<ListedOffsets, ChannelError> {
+    let (timestamp, isolation_level) = match kind {
+        OffsetKind::HighWatermark => (-1, 0),
+        OffsetKind::LastStable => (-1, 1),
+        OffsetKind::LogStart => (-2, 0),
+        OffsetKind::FirstSince(timestamp) => (timestamp, 0),
+    };
+    let partition =
+        |it: &PartitionId| ListOffsetsPartition::default().with_partition_index(it.0).with_timestamp(timestamp);
+    let topics = partitions.iter().map(|(name, numbers)| {
+        ListOffsetsTopic::default()
+            .with_name(TopicName(text(name)))
+            .with_partitions(numbers.iter().map(partition).collect())
+    });
+    let request = ListOffsetsRequest::default().with_replica_id((-1).into()).with_isolation_level(isolation_level);
+    let mut listed = ListedOffsets::default();
+    for topic in broker.ask(&request.with_topics(topics.collect()), LIST_OFFSETS).await?.topics {
+        let Some((name, _)) = partitions.get_key_value(topic.name.as_str()) else { continue };
+        if topic.partitions.iter().any(|it| it.error_code == ResponseError::TopicAuthorizationFailed.code()) {
+            listed.denied.push(Arc::clone(name));
+        }
+        let known = topic.partitions.iter().filter(|it| it.error_code == 0 && it.offset >= 0);
+        listed
+            .offsets
+            .extend(known.map(|it| ((Arc::clone(name), PartitionId(it.partition_index)), (it.offset, it.timestamp))));
+    }
+    Ok(listed)
+}
+
+/// The groups of a coordinator, those with members first; or Kafka's code for why the list is incomplete.
+pub(super) async fn list_groups(broker: &mut BrokerConnection) -> Result<Result<Vec<String>, i16>, ChannelError> {
+    let mut listed = broker.ask(&ListGroupsRequest::default(), LIST_GROUPS).await?;
+    listed
+        .groups
+        .sort_by(|a, b| (*a.group_state == *"Empty", &a.group_id).cmp(&(*b.group_state == *"Empty", &b.group_id)));
+    Ok(if listed.error_code == 0 {
+        Ok(listed.groups.iter().map(|it| it.group_id.to_string()).collect())
+    } else {
+        Err(listed.error_code)
+    })
+}
+
+/// A group's offsets, or Kafka's code for why they are not known.
+pub(super) async fn fetch_offsets(
+    broker: &mut BrokerConnection,
+    group: &str,
+) -> Result<Result<CommittedOffsets, i16>, ChannelError> {
+    let request = OffsetFetchRequest::default().with_group_id(GroupId(text(group))).with_topics(None);
+    let fetched = broker.ask(&request, OFFSET_FETCH).await?;
+    let offsets = fetched.topics.iter().flat_map(|topic| {
+        let name: Arc<str> = topic.name.as_str().into();
+        let known = topic.partitions.iter().filter(|it| it.error_code == 0 && it.committed_offset >= 0);
+        known.map(move |it| ((Arc::clone(&name), PartitionId(it.partition_index)), it.committed_offset))
+    });
+    Ok(if fetched.error_code == 0 { Ok(offsets.collect()) } else { Err(fetched.error_code) })
+}
+
+fn list_ongoing() -> ListTransactionsRequest {
+    ListTransactionsRequest::default().with_state_filters(vec![text("Ongoing")])
+}
+
+pub(super) async fn is_loading_transactions(broker: &mut BrokerConnection) -> Result<bool, ChannelError> {
+    Ok(broker.ask(&list_ongoing(), 0).await?.error_code == ResponseError::CoordinatorLoadInProgress.code())
+}
+
+/// The partitions of the coordinator's ongoing transactions that began before this time, in milliseconds since 1970; `None` if it
+/// can't list them.
+pub(super) async fn list_partitions_in_transactions(
+    broker: &mut BrokerConnection,
+    began_before: i64,
+) -> Result<Option<Vec<PartitionName>>, ChannelError> {
+    // Kafka 2.8 would log an error for a request that it lacks, and close the connection.
+    if !broker
+        .ask(&ApiVersionsRequest::default(), 0)
+        .await?
+        .api_keys
+        .iter()
+        .any(|it| it.api_key == ListTransactionsRequest::KEY)
+    {
+        return Ok(None);
+    }
+    let listed = broker.ask(&list_ongoing(), 0).await?;
+    if listed.error_code != 0 {
+        return Ok(None);
+    }
+    let mut partitions = Vec::new();
+    for some in listed.transaction_states.chunks(DESCRIBED_MAX) {
+        let ids = some.iter().map(|it| it.transactional_id.clone()).collect();
+        let described = broker.ask(&DescribeTransactionsRequest::default().with_transactional_ids(ids), 0).await?;
+        let is_ongoing = described.transaction_states.iter().filter(|it| *it.transaction_state == *"Ongoing");
+        for topic in is_ongoing.filter(|it| it.transaction_start_time_ms < began_before).flat_map(|it| &it.topics) {
+            partitions.extend(topic.partitions.iter().map(|it| (topic.topic.as_str().into(), PartitionId(*it))));
+        }
+    }
+    Ok(Some(partitions))
+}

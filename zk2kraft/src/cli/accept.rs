@@ -1,0 +1,21 @@
+//! The one flag with which an operator goes on in spite of a finding.
+
+use checks::{Acceptance, AcceptedFindings};
+
+use crate::setup::MigrationFile;
+
+/// `--accept`.
+#[derive(Debug, Clone, Default, clap::Args)]
+pub(crate) struct AcceptArgs {
+    /// Go on in spite of this finding for this thing, as in TOO_FEW_REPLICAS:orders; each refusal says what to write. To accept it for every
+    /// command, add the same to `accept` in zk2kraft.toml
+    #[arg(long, value_name = "CODE:THING,..", value_delimiter = ',')]
+    accept: Vec<Acceptance>,
+}
+
+impl AcceptArgs {
+    /// These, and what the file accepts.
+    pub(crate) fn with_file(&self, file: Option<&MigrationFile>) -> AcceptedFindings {
+        file.iter().flat_map(|it| it.accept.iter()).chain(&self.accept).cloned().collect()
+    }
+}

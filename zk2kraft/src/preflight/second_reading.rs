@@ -1,0 +1,53 @@
+//! The metadata is read before the brokers' disks, so a topic that is created in between looks like one that ZooKeeper has lost. A
+//! difference between the two counts only if both, read once more, show it again.
+
+use checks::ClusterFacts;
+use controller::failure::Failure;
+use futures::stream::{self, StreamExt as _, TryStreamExt as _};
+use rollout::PARALLEL_MACHINES_MAX;
+use store_kraft::log::BrokerDir;
+
+use super::ZooKeeperCluster;
+use super::gather::read_image;
+use super::log_directories::{check_log_directories, compare_log_directories};
+use crate::cli::ZooKeeperTarget;
+use crate::export::BrokerLogs;
+use crate::hosts::BrokerHost;
+use crate::setup::MigrationFile;
+
+/// Without a `file` the log directories are on this machine.
+///
+/// # Errors
+/// ZooKeeper can't be read, or a machine that has just answered.
+pub(super) async fn confirm_differences(
+    zookeeper: &ZooKeeperTarget,
+    file: Option<&MigrationFile>,
+    ZooKeeperCluster { summary, facts }: &mut ZooKeeperCluster,
+) -> Result<(), Failure> {
+    if !facts.log_directories.has_differences() {
+        return Ok(());
+    }
+    let Some(image) = read_image(zookeeper, &summary.cluster_id, facts).await? else { return Ok(()) };
+    let second = match file {
+        Some(file) => check_log_directories(&list_on_machines(file, facts).await?, &image, &summary.cluster_id),
+        None => compare_log_directories(&image, &summary.cluster_id, &facts.brokers.files),
+    };
+    facts.log_directories.keep_confirmed(&second);
+    Ok(())
+}
+
+async fn list_on_machines(file: &MigrationFile, facts: &ClusterFacts) -> Result<Vec<BrokerLogs>, Failure> {
+    let list = async |id| -> Result<_, Failure> {
+        let dirs = BrokerHost::read(file, id).await?.list_log_directories().await?;
+        // The machine's own findings name a leftover log.
+        Ok(BrokerLogs { id, dirs: dirs.into_iter().map(|dir| BrokerDir { has_metadata_log: false, ..dir }).collect() })
+    };
+    let seen = facts
+        .machines
+        .iter()
+        .filter_map(|it| it.broker)
+        .filter(|id| facts.brokers.files.iter().any(|it| it.config.id() == Some(*id)));
+    let mut logs: Vec<BrokerLogs> = stream::iter(seen.map(list)).buffered(PARALLEL_MACHINES_MAX).try_collect().await?;
+    logs.retain(|it| !it.dirs.is_empty());
+    Ok(logs)
+}
