@@ -4,6 +4,7 @@
 //! Their clusters come from the crate [`cluster`]. Everything that is started here ends when its value is dropped.
 
 mod agreement;
+mod applications;
 mod boot;
 mod capture;
 mod clients;

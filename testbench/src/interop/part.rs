@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use cluster::InteropLab;
 use controller::failure::Failure;
 
+use super::applications::APPLICATIONS;
 use super::clients::CLIENTS;
 use super::combined::COMBINED;
 use super::faults::FAULTS;
@@ -17,6 +18,8 @@ use super::{PartFindings, ScenarioOptions, configurations, differential, kafka_r
 
 #[derive(clap::Parser)]
 pub(crate) enum InteropPart {
+    /// Migrate clusters with applications on them, or with years of neglect, and see what the verdict and the advice are worth
+    Applications(ScenarioOptions),
     /// Have old and new clients use a cluster on its way to Kafka 4, and compare with what `check` has predicted
     Clients(ScenarioOptions),
     /// Turn stopped brokers into nodes with both roles, and start Kafka 4 on them with the variables of a container
@@ -61,6 +64,7 @@ pub(crate) enum InteropPart {
 impl InteropPart {
     pub(crate) fn name(&self) -> &'static str {
         match self {
+            Self::Applications(_) => "applications",
             Self::Clients(_) => "clients",
             Self::Combined(_) => "combined",
             Self::Configurations { .. } => "configurations",
@@ -85,6 +89,7 @@ impl InteropPart {
     /// The part's options are wrong.
     pub(crate) fn list_scenarios(&self, quick: bool) -> Result<Vec<&'static str>, Failure> {
         match self {
+            Self::Applications(options) => APPLICATIONS.choose(options, quick),
             Self::Clients(options) => CLIENTS.choose(options, quick),
             Self::Combined(options) => COMBINED.choose(options, quick),
             Self::Faults(options) => FAULTS.choose(options, quick),
@@ -100,6 +105,7 @@ impl InteropPart {
     /// An error means that the part could not go on, not that a check has failed.
     pub(crate) async fn run(&self, lab: &InteropLab, quick: bool) -> Result<PartFindings, Failure> {
         match self {
+            Self::Applications(options) => APPLICATIONS.run(lab, options, quick).await,
             Self::Clients(options) => CLIENTS.run(lab, options, quick).await,
             Self::Combined(options) => COMBINED.run(lab, options, quick).await,
             Self::Configurations { names } => configurations::run(lab, names, quick).await,

@@ -53,6 +53,7 @@ struct CaptureArgs {
 const QUICK: &[&str] = &["configurations", "differential", "faults", "hostile", "kafka-reads", "kafka-tests"];
 
 const ALL: &[&str] = &[
+    "applications",
     "clients",
     "combined",
     "configurations",

@@ -1,0 +1,227 @@
+//! A cluster with years of debris. The operator does what `check` says, word for word, and nothing else.
+
+use std::fs;
+use std::time::Duration;
+
+use cluster::{
+    ClusterFixture as _, ClusterSetup, CommandOutput, ScenarioRun, TestCluster, lay_out_release, wait_until,
+};
+use controller::failure::Failure;
+use kafka_protocol::messages::DeleteTopicsRequest;
+use metadata_core::image::ConfigResourceType::{Broker, Topic};
+use store_zk::client::{ZkAcl, ZkOp};
+use store_zk::znode::path;
+use testbed::kafka::{TestedRelease, topic_name};
+use tokio::time::sleep;
+
+const CHECK: &str = "check --rehearse=false";
+const GONE: usize = 3;
+const DAY: Duration = Duration::from_secs(86_400);
+
+async fn delete_topic(cluster: &TestCluster<'_>, name: &str) -> Result<(), Failure> {
+    let deletion = DeleteTopicsRequest::default().with_topic_names(vec![topic_name(name)]);
+    cluster.client.forget_topic(name);
+    cluster.client.ask_controller(0, &deletion, 4).await.map(drop)
+}
+
+async fn throttle(cluster: &TestCluster<'_>, topic: &str, bytes_per_second: &str) -> Result<(), Failure> {
+    for side in ["leader", "follower"] {
+        cluster.client.set_config(0, Topic, topic, &format!("{side}.replication.throttled.replicas"), "*").await?;
+        for id in [0, 1] {
+            let rate = format!("{side}.replication.throttled.rate");
+            cluster.client.set_config(id, Broker, &id.to_string(), &rate, bytes_per_second).await?;
+        }
+    }
+    Ok(())
+}
+
+/// Runs a command of ours with Kafka's tools on the PATH.
+async fn run_tool(cluster: &TestCluster<'_>, command: &str) -> Result<(), Failure> {
+    let (run, tools) = (cluster.run, cluster.run.folder.join("tools"));
+    if !tools.exists() {
+        lay_out_release(&run.lab.install_kafka(TestedRelease::V3_9).await?, &tools)?;
+    }
+    run.step(command);
+    let mut shell = tokio::process::Command::new("sh");
+    shell.args(["-c", &format!("PATH=tools/bin:$PATH; {command}")]);
+    super::programs::RunningApplication::start(run, "tool", &mut shell)?.finish().await.map(|it| run.transcribe(it))
+}
+
+async fn neglect(cluster: &TestCluster<'_>) -> Result<(), Failure> {
+    let client = &cluster.client;
+    for (topic, replicas) in
+        [("orders", &[0, 1, 2][..]), ("legacy", &[3, 1]), ("single", &[2]), ("moving", &[0, 1]), ("strict", &[0, 1, 2])]
+    {
+        cluster.fill_topic(topic, &[replicas], 20).await?;
+    }
+    client.create_topic(0, "orphan", &[&[3]]).await?;
+    client.create_topic(0, "doomed", &[&[3, 0]]).await?;
+    client.create_topic(0, "outdated", &[&[3, 2]]).await?;
+    client.set_config(0, Topic, "strict", "min.insync.replicas", "3").await?;
+    client.set_config(0, Topic, "orders", "message.timestamp.difference.max.ms", &DAY.as_millis().to_string()).await?;
+    throttle(cluster, "orders", "10000").await?;
+    // Brokers follow a reference in a dynamic config with the providers that are set beside it.
+    let providers = r#"{"version":1,"config":{"config.providers":"file","config.providers.file.class":"org.apache.kafka.common.config.provider.FileConfigProvider"}}"#;
+    cluster
+        .zookeeper
+        .write(vec![ZkOp::create(path::broker_config("<default>"), providers, ZkAcl::world_all())])
+        .await?;
+
+    cluster.run.step("broker 3 is lost while broker 2 is down, and then a deletion and a move get stuck");
+    cluster.brokers[2].stop().await?;
+    cluster.brokers[GONE].stop().await?;
+    let marked = async || {
+        _ = delete_topic(cluster, "doomed").await;
+        cluster.zookeeper.list_children("/admin/delete_topics").await.is_ok_and(|it| !it.is_empty())
+    };
+    wait_until("the controller has taken the deletion", marked).await?;
+    // Kafka refuses a move to a broker that is down, unless it comes through ZooKeeper.
+    let stuck = r#"{"version":1,"partitions":[{"topic":"moving","partition":0,"replicas":[0,3]}]}"#;
+    cluster.zookeeper.write(vec![ZkOp::create("/admin/reassign_partitions", stuck, ZkAcl::world_all())]).await
+}
+
+/// The codes of the blockers and warnings, in order.
+fn list_codes(check: &CommandOutput) -> Vec<&str> {
+    let headings =
+        check.text.lines().filter_map(|line| line.strip_prefix("blocker  ").or(line.strip_prefix("warning  ")));
+    headings.filter_map(|it| it.split(' ').next()).collect()
+}
+
+/// Does what each line of a remedy says.
+async fn follow(cluster: &mut TestCluster<'_>, check: &CommandOutput) -> Result<(), Failure> {
+    let mut done = Vec::new();
+    for line in check.text.lines().map(str::trim) {
+        let command = line.split('`').nth(1).filter(|it| it.starts_with("kafka-") || it.starts_with("sh "));
+        if let Some(command) = command.filter(|it| !done.contains(it)) {
+            done.push(command);
+            run_tool(cluster, command).await?;
+        } else if line.contains("start a broker with broker.id=3 and an empty folder") {
+            cluster.run.step(line);
+            fs::remove_dir_all(&cluster.brokers[GONE].log_dirs[0]).map_err(Failure::from_error)?;
+            cluster.brokers[GONE].start().await?;
+        } else if line.contains("stop that broker once its folder has no partition") {
+            let folder = &cluster.brokers[GONE].log_dirs[0];
+            let is_partition =
+                |name: String| name.rsplit_once('-').is_some_and(|(_, number)| number.parse::<u32>().is_ok());
+            let is_empty = async || {
+                !fs::read_dir(folder)
+                    .into_iter()
+                    .flatten()
+                    .flatten()
+                    .any(|it| is_partition(it.file_name().display().to_string()))
+            };
+            wait_until("its folder has no partition", is_empty).await?;
+            cluster.run.step(line);
+            cluster.brokers[GONE].stop().await?;
+        }
+    }
+    Ok(())
+}
+
+pub(super) async fn run(run: &ScenarioRun, release: TestedRelease) -> Result<(), Failure> {
+    let setup = ClusterSetup::brokers(4).release(release).demanding_spare_replicas();
+    let mut cluster = TestCluster::start(run, setup.setting("auto.leader.rebalance.enable", "false")).await?;
+    neglect(&cluster).await?;
+    cluster.brokers[2].start().await?;
+    let has_caught_up = async || cluster.client.read_partition(0, "strict", 0).await.is_ok_and(|it| it.isr.len() == 3);
+    wait_until("broker 2 is in sync", has_caught_up).await?;
+    cluster.init().await?;
+
+    let first = cluster.attempt(CHECK).await?;
+    first.text.lines().for_each(|line| run.step(line));
+    let mut codes = list_codes(&first);
+    codes.retain(|it| *it != "NOT_CHECKED");
+    let expected =
+        ["BROKER_ABSENT", "TOO_FEW_REPLICAS", "TOO_FEW_REPLICAS", "THROTTLE_LEFT", "CONFIG_RENAMED", "NOT_COPIED"];
+    run.check("each cause has one finding", first.was_refused() && codes == expected, format_args!("{codes:?}"));
+    run.check("it says that readers stop", first.text.contains("consumers get no new messages"), "see above");
+    follow(&mut cluster, &first).await?;
+    cluster.brokers.truncate(GONE);
+    cluster.wait_until_in_sync().await?;
+
+    let second = cluster.attempt(CHECK).await?;
+    let is_clean =
+        list_codes(&second).iter().all(|it| *it == "NOT_CHECKED" || *it == "CONFIG_RENAMED" && release.needs_agent());
+    if !run.check("the second `check` passes", second.succeeded() && is_clean, &second) {
+        return Ok(());
+    }
+    cluster.migrate("").await?;
+    let refusal = cluster.client.try_write_aged(0, "orders", 0, 1, 3 * DAY).await.err();
+    let is_limited = refusal.as_ref().is_some_and(|it| it.what().contains("InvalidTimestamp"));
+    run.check("Kafka 4 keeps the limit on timestamps", is_limited, format_args!("{refusal:?}"));
+    let report = fs::read_to_string(run.folder.join("report.html")).unwrap_or_default();
+    let missing = Vec::from_iter(
+        ["✔ Finished", "kraft.version", "transaction.version", "in any file", "-stray"]
+            .into_iter()
+            .filter(|it| !report.contains(it)),
+    );
+    run.check(
+        "the report has the features, what no longer counts, and what remains",
+        missing.is_empty(),
+        format_args!("it lacks {missing:?}"),
+    );
+    cluster.check_works().await
+}
+
+/// The operator has ignored the warning.
+pub(super) async fn run_with_throttle(run: &ScenarioRun) -> Result<(), Failure> {
+    let cluster = TestCluster::start(run, ClusterSetup::brokers(2)).await?;
+    cluster.fill_topic("orders", &[&[1, 0]], 20).await?;
+    throttle(&cluster, "orders", "100").await?;
+    cluster.init().await?;
+    let writing = async {
+        loop {
+            _ = cluster.client.try_write(1, "orders", 0, 50).await;
+            sleep(Duration::from_millis(100)).await;
+        }
+    };
+    let story = async {
+        let migrate = cluster.attempt("migrate --yes --within 30").await?;
+        let is_named = migrate.was_refused() && migrate.text.contains("a replication throttle slows down: orders-0");
+        run.check("the wait names the throttle", is_named, &migrate);
+        run_tool(&cluster, "sh remedies/remove-throttles.sh").await?;
+        cluster.migrate("--until brokers").await
+    };
+    tokio::select! {
+        ended = story => ended?,
+        () = writing => {}
+    }
+    cluster.check_works().await
+}
+
+/// The metadata and the disks are read at different times.
+pub(super) async fn run_with_changing_topics(run: &ScenarioRun) -> Result<(), Failure> {
+    let cluster = TestCluster::start(run, ClusterSetup::brokers(2)).await?;
+    cluster.fill_topic("orders", &[&[0, 1], &[1, 0]], 20).await?;
+    let stray = cluster.brokers[1].log_dirs[0].join("forgotten-0");
+    fs::create_dir(&stray).map_err(Failure::unwritten(&stray))?;
+    cluster.init().await?;
+    let changing = async {
+        for number in 0.. {
+            cluster.client.create_topic(0, &format!("passing-{number}"), &[&[0, 1]]).await?;
+            if number >= 3 {
+                delete_topic(&cluster, &format!("passing-{}", number - 3)).await?;
+            }
+            sleep(Duration::from_millis(200)).await;
+        }
+        Ok(())
+    };
+    let story = async {
+        for round in 1..=3 {
+            let check = cluster.attempt(CHECK).await?;
+            let strays = Vec::from_iter(check.text.lines().filter(|it| it.contains("STRAY_REPLICA")));
+            let is_true =
+                strays.iter().any(|it| it.ends_with("forgotten-0 on broker 1")) && !strays.concat().contains("passing");
+            run.check(
+                &format!("`check` {round} passes, and names only the true stray"),
+                check.succeeded() && is_true,
+                &check,
+            );
+        }
+        Ok(())
+    };
+    tokio::select! {
+        ended = story => ended,
+        ended = changing => ended,
+    }
+}
