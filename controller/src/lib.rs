@@ -29,6 +29,7 @@ mod end_conditions;
 pub mod failure;
 pub mod hand_over;
 mod interceptor;
+mod inventory;
 #[doc(hidden)]
 pub mod monitoring;
 mod options;
@@ -52,6 +53,8 @@ pub use self::control::{ChangeReport, ProgressReporter, RequestProgress};
 pub use self::directory::data_dir::{DataDir, DirectoryHold};
 pub use self::directory::on_disk::LogOnDisk;
 pub use self::interceptor::PortInterceptor;
+#[doc(hidden)]
+pub use self::inventory::ClusterInventory;
 pub use self::options::{BrokerServiceOptions, ControllerOptions};
 pub use self::process::{Controller, GoReport, HandOverOptions, HandOverReport, MonitoringServer, roll_back_on_disk};
 pub use self::quorum::{MemberReport, QuorumReport};

@@ -21,8 +21,6 @@ pub mod address_limits;
 mod broker_config;
 mod broker_release;
 pub mod cluster_settings;
-#[doc(hidden)]
-pub mod container;
 pub mod controller_config;
 #[doc(hidden)]
 pub mod definitions;

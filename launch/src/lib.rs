@@ -3,13 +3,14 @@
 //! There are endless ways to start a broker, and all end in one [`JavaProcess`]. [`LaunchPlan::derive`] compares that
 //! process with what its service supplies. Whatever scripts have added in between goes into a file of variables, so
 //! that Kafka's own start script arrives at the same command line. [`list_losses`] compares the result with the old
-//! process.
+//! process. [`ContainerLaunch`] does the same for a broker that gets another image.
 //!
 //! Command lines and variables may contain passwords, so no type that holds them implements `Debug`, and findings name
 //! an option only through [`redact_option`]. `docs/design/launch.md` has the rules and their reasons.
 
 mod class_path;
 mod comparison;
+mod container;
 mod controller;
 mod drop_in;
 mod environment;
@@ -21,6 +22,10 @@ mod script_variables;
 mod unit;
 
 pub use self::comparison::{list_losses, list_lost_options};
+pub use self::container::{
+    CONTAINER_FOLDER, ContainerLaunch, ContainerTarget, CopiedPaths, is_within, list_named_paths,
+    remove_temporary_lines,
+};
 pub use self::controller::{ControllerLaunch, MetricsExporter, size_controller_heap};
 pub use self::environment::{find_old_release, list_mentions};
 pub use self::plan::{BrokerService, JavaRuntime, LaunchConcern, LaunchFinding, LaunchPlan, LaunchTarget};

@@ -152,8 +152,14 @@ pub(super) mod tests {
             let (topic_id, leader) =
                 (TopicId(Uuid::from_u64_pair(1, at)), isr.first().copied().map_or(NodeId::NONE, NodeId));
             delta.replay(&TopicRecord { name: format!("t{at}"), topic_id, ..TopicRecord::default() }.into()).unwrap();
-            let partition =
-                PartitionRecord { topic_id, replicas: ids(replicas), isr: ids(isr), leader, ..Default::default() };
+            let partition = PartitionRecord {
+                topic_id,
+                partition_id: PartitionId(0),
+                replicas: ids(replicas),
+                isr: ids(isr),
+                leader,
+                ..Default::default()
+            };
             delta.replay(&partition.into()).unwrap();
         }
         for (resource, name, value) in

@@ -218,8 +218,8 @@ blocker  SETTING_DIFFERS  broker 1, broker 2
       num.partitions: 4 on the brokers, 1 on the controllers
     -> for every controller, in its file or as \"KEY\" = \"VALUE\" under [settings] in zk2kraft.toml, copy delegation.token.secret.key from a \
        broker's file, and add at the end:
-      log.retention.hours=1
-      num.partitions=4";
+         log.retention.hours=1
+         num.partitions=4";
         assert_eq!(texts(&[broker; 2], ""), [expected]);
         assert_eq!(texts(&[broker; 2], broker), [""; 0]);
     }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use controller::failure::Failure;
-use controller::roll::RestartBaseline;
+use controller::roll::{RestartBaseline, RollDirection};
 use kafka_config::Properties;
 use metadata_core::id::NodeId;
 use serde::{Deserialize, Serialize};
@@ -203,6 +203,12 @@ pub trait BrokerServers {
     /// The settings that a broker needs beside its own for migration mode. Changes nothing.
     async fn derive_migration_settings(&self, id: NodeId) -> Result<Properties, Failure>;
 
+    /// The only broker that can change its mode now, if the servers dictate an order, as a StatefulSet does. One that has the new mode
+    /// already can always be started again.
+    async fn find_next_in_line(&self, _: RollDirection) -> Result<Option<NodeId>, Failure> {
+        Ok(None)
+    }
+
     /// Does what takes long and needs no permit, such as building the agent. The broker and its next start stay as they
     /// are.
     async fn prepare_switch<'a>(
@@ -214,6 +220,12 @@ pub trait BrokerServers {
     /// Removes all our copies and files beside a broker that is back on ZooKeeper. Refused while it [is
     /// switched](BrokerState::is_switched).
     async fn tidy_up_after_rollback(&self, id: NodeId) -> Result<(), Failure>;
+
+    /// Refuses while the operator's source for all servers, such as a chart, would start brokers on ZooKeeper again. What applies to one
+    /// machine is in [`BrokerState::service_fault`].
+    async fn check_source(&self) -> Result<(), Failure> {
+        Ok(())
+    }
 
     /// Has the old release refuse the data of a broker in KRaft mode, in case that is ever started by mistake. A switch
     /// to ZooKeeper mode undoes this.

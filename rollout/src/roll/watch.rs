@@ -12,6 +12,7 @@ use super::on_zookeeper::{self, ClusterMembers, list_needs};
 use super::pace::RestartPace;
 use super::starting::StartingBrokers;
 use super::{BrokerRoll, RollAuthority, RollGoal, RollStep, forward, list_unmet_conditions};
+use crate::port::timed::LOOK;
 use crate::port::{BrokerState, ZooKeeperHealth};
 use crate::survey::BrokerStates;
 use crate::wording::{
@@ -204,6 +205,7 @@ impl<'a> RollWatch<'a> {
             let mut meant = question.clone();
             meant.among.extend(self.awaited.union(&self.returned).filter(|_| self.roll.stops_after_first_broker));
             let step = forward::decide_next_step(report, &meant, &self.awaited, is_interrupted)?;
+            let step = self.keep_order(step, |id| report.ready.contains(&id)).await?;
             let step = self.inspect_migrated(step, report).await?;
             let starting: Vec<_> = report.away.iter().copied().filter(|id| self.runs_with_kraft_file(*id)).collect();
             return Ok(self.starting.spare(starting, step, Instant::now()));
@@ -214,6 +216,8 @@ impl<'a> RollWatch<'a> {
             Err(unseen) => return Ok(RollStep::Wait(vec![unseen.to_string()])),
         };
         let step = on_zookeeper::decide_next_step(*goal, &needs, &self.members, &self.awaited, is_interrupted);
+        let is_calm = self.members.obstacles.is_empty() && self.awaited.is_empty();
+        let step = self.keep_order(step, |id| is_calm || !self.members.is_serving(id)).await?;
         // A loss keeps no broker down, and does not matter to a rollback that restarts none.
         let matters = match &step {
             RollStep::Restart(ids) => ids.iter().any(|id| self.members.is_serving(*id)),
@@ -224,6 +228,33 @@ impl<'a> RollWatch<'a> {
             report.check_nothing_lost()?;
         }
         Ok(step)
+    }
+
+    /// Takes the broker that is next in line in place of the chosen ones, if the servers have an order, and it `may_stop`.
+    async fn keep_order(&self, step: RollStep, may_stop: impl Fn(i32) -> bool) -> Result<RollStep, Failure> {
+        let (RollStep::Restart(ids), BrokerRoll { rollout, question, goal, .. }) = (&step, self.roll) else {
+            return Ok(step);
+        };
+        let next = match rollout
+            .brokers
+            .call("the look at the order of the brokers", LOOK, |it| it.find_next_in_line(question.direction))
+            .await
+        {
+            Ok(Some(next)) => next.0,
+            Ok(None) => return Ok(step),
+            Err(failure) => return Ok(RollStep::Wait(vec![failure.to_string()])),
+        };
+        let has_arrived = |state: &BrokerState| {
+            if goal.is_backwards() { !state.is_switched() } else { state.file.is_for_kraft_mode() }
+        };
+        let is_repeated = |id: &i32| matches!(self.machines.get(id), Some(Ok(state)) if has_arrived(state));
+        let order = format!("a StatefulSet changes its pods in their order, and broker {next} is next");
+        match ids.iter().copied().find(|id| *id == next || is_repeated(id)) {
+            Some(id) => Ok(RollStep::Restart([id].into())),
+            None if !question.is_about(next) => Err(Failure::blocked(order).next(format!("add {next} to --brokers"))),
+            None if may_stop(next) => Ok(RollStep::Restart([next].into())),
+            None => Ok(RollStep::Wait(vec![format!("{order}, which can't be spared now")])),
+        }
     }
 
     /// Lets no further broker be stopped, and the roll not succeed, unless those in KRaft mode run and serve as they did. An

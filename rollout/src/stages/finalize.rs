@@ -38,6 +38,7 @@ impl MigrationStage for FinalizeStage {
     /// first.
     async fn check(&self, rollout: &Rollout<'_>, survey: &ClusterSurvey) -> Result<Vec<String>, Failure> {
         survey.require_brokers_in_kraft_mode()?;
+        rollout.check_source().await?;
         rollout.check_kafka(&survey.controllers).await?;
         rollout.judge_surveyed_clients(survey).await?;
         let accepted = &rollout.list_accepted_for_ending();
@@ -82,6 +83,10 @@ impl MigrationStage for FinalizeStage {
 }
 
 impl Rollout<'_> {
+    async fn check_source(&self) -> Result<(), Failure> {
+        self.brokers.call("the look at your manifests", WORK, |it| it.check_source()).await
+    }
+
     /// What was accepted for a rollback must not let the migration end without a broker.
     pub(super) fn list_accepted_for_ending(&self) -> controller::AcceptedFindings {
         self.accepted().without(controller::Code::BrokerLeftBehind)
@@ -96,6 +101,7 @@ impl Rollout<'_> {
         let survey = self.survey().await;
         survey.direction().require(controller::RollDirection::Forward)?;
         survey.require_brokers_in_kraft_mode()?;
+        self.check_source().await?;
         let lock_out = async |id| {
             self.brokers
                 .call(format!("the marking of the log directories of broker {id}"), WORK, |it| {

@@ -112,8 +112,9 @@ const NOT_CAUSED: &[Code] = &[
     // Their only entrance is `rollback`.
     Code::ReplicaOutOfSync,
     Code::BrokerLeftBehind,
-    // The stand-ins have these two at every entrance, so the test below causes them by leaving out one of `USUAL_FLAGS`.
+    // `interop faults no-spare-replica` has this one.
     Code::TooFewReplicas,
+    // The stand-ins have this one at every entrance, so the test below causes it by leaving out `USUAL_FLAGS`.
     Code::FileChanged,
     // Only a real broker takes a dynamic map: `interop configurations` has one.
     Code::DynamicProtocolMap,
@@ -246,11 +247,9 @@ async fn every_blocker_is_refused_at_every_entrance() {
     assert!(open.is_empty(), "{}", open.join("\n"));
 
     let sound = ClusterMachines::lay_out(&old.cluster).await;
-    for (flag, words) in USUAL_FLAGS.split(' ').zip(["other settings than", "too few replicas"]) {
-        for entrance in &WITH_MACHINES[1..] {
-            let ended = sound.run_verb(&format!("{entrance} {flag}")).await;
-            assert!(ended.code != Some(0) && ended.stdout.contains(words), "{entrance} {flag}: {ended:#?}");
-        }
+    for entrance in &WITH_MACHINES[1..] {
+        let ended = sound.run_verb(entrance).await;
+        assert!(ended.code != Some(0) && ended.stdout.contains("other settings than"), "{entrance}: {ended:#?}");
     }
     assert!(sound.read_stopped().is_empty() && !old.cluster.file("new").exists());
     for entrance in WITH_MACHINES[..3].iter().copied().chain(accepting.iter().map(String::as_str)) {

@@ -14,6 +14,7 @@ use store_zk::client::ZkConnector;
 use store_zk::client::config::{ConnectString, ZkSettings};
 
 use super::shell::Shell;
+use crate::machine::ContainerTunnel;
 use crate::setup::MigrationSetup;
 
 /// Where the ZooKeeper is.
@@ -30,6 +31,10 @@ pub struct ZooKeeperArgs {
     /// `zk2kraft.toml`, if it stands in for these flags.
     #[arg(skip)]
     pub(crate) setup: Option<Box<MigrationSetup>>,
+
+    /// The way to ZooKeeper and to the brokers, if that is through a container.
+    #[arg(skip)]
+    pub(crate) tunnel: Option<ContainerTunnel>,
 }
 
 /// A ZooKeeper that a verb works with.
@@ -132,7 +137,7 @@ impl ZooKeeperArgs {
         for note in &settings.notes {
             shell.note(format_args!("note: {note}"));
         }
-        ZooKeeperTarget::new(settings).map(Some)
+        self.connect(settings).map(Some)
     }
 
     /// The same, for a verb that needs one.
@@ -145,7 +150,24 @@ impl ZooKeeperArgs {
 
     /// The same without notes.
     pub(crate) fn open_quietly(&self) -> Result<ZooKeeperTarget, Failure> {
-        ZooKeeperTarget::new(self.read_settings()?.ok_or_else(missing_zookeeper_failure)?)
+        self.connect(self.read_settings()?.ok_or_else(missing_zookeeper_failure)?)
+    }
+
+    /// A ZooKeeper with TLS is reached directly, because its certificate does not name the loopback interface.
+    fn connect(&self, mut settings: ZkSettings) -> Result<ZooKeeperTarget, Failure> {
+        let Some(tunnel) = self.tunnel.as_ref().filter(|_| settings.client.tls.is_none()) else {
+            return ZooKeeperTarget::new(settings);
+        };
+        let client = &mut settings.client;
+        let forwarded = client.connect.servers().iter().map(|it| Ok(tunnel.forward(&it.host, it.port)?.to_string()));
+        let servers: Vec<_> = forwarded.collect::<std::io::Result<_>>().map_err(Failure::from_error)?;
+        client.connect = format!("{}{}", servers.join(","), client.connect.chroot()).parse()?;
+        ZooKeeperTarget::new(settings)
+    }
+
+    /// The same connections to brokers, through the tunnel if there is one.
+    pub(crate) fn route(&self, security: ChannelSecurity) -> ChannelSecurity {
+        self.tunnel.iter().fold(security, |security, tunnel| security.over(Arc::new(tunnel.clone())))
     }
 }
 
@@ -198,7 +220,7 @@ mod tests {
         ZooKeeperArgs {
             zookeeper: zookeeper.map(|connect| connect.parse().unwrap()),
             zookeeper_config: config.map(Path::to_path_buf),
-            setup: None,
+            ..ZooKeeperArgs::default()
         }
     }
 

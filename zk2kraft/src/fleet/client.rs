@@ -17,7 +17,7 @@ use tokio::process::{Child, Command};
 use tokio::time::timeout;
 
 use super::{STATUS_TIMEOUT, find_leader_dir};
-use crate::machine::{LOGINS, is_shell_safe};
+use crate::machine::{LOGINS, expand_reach, is_shell_safe};
 use crate::setup::MigrationFile;
 use crate::wording::FailureText as _;
 
@@ -211,7 +211,7 @@ impl ControllerTarget {
     fn remote(reach: &str, host: &str, program: &str, dir: &str) -> Self {
         Self::Remote {
             host: host.to_owned(),
-            command: format!("{} {program} tool connect --data-dir {dir}", reach.replace("{host}", host)),
+            command: format!("{} {program} tool connect --data-dir {dir}", expand_reach(reach, host)),
         }
     }
 

@@ -26,9 +26,10 @@ use super::inspection::{
 use super::plugin_trial::{PluginTrial, find_broken_plugin};
 use super::units::{controller_unit, kafka_service};
 use crate::fleet::ControllerTarget;
+use crate::kubernetes::{START_COMMAND, STOP_COMMAND};
 use crate::machine::{RemoteMachine, ScriptOutput, ShellScript, checksum, encode, read_release};
 use crate::restart::parse_storage_tool_output;
-use crate::setup::{CommandPlaceholders, FILE_NAME, MigrationFile};
+use crate::setup::{CommandPlaceholders, CommandsSection, FILE_NAME, MigrationFile};
 use crate::wording::failure_of_object;
 
 const FUNCTIONS: &str = concat!(include_str!("launch/trial.sh"), include_str!("controller.sh"));
@@ -89,16 +90,31 @@ impl<'a> ControllerHost<'a> {
             .collect()
     }
 
+    /// A machine that stands in for that of controller `id`.
+    pub(crate) fn on(file: &'a MigrationFile, id: NodeId, machine: RemoteMachine) -> Self {
+        Self { file, id, machine }
+    }
+
     pub(crate) fn host(&self) -> &str {
         &self.machine.host
     }
 
     fn uses_systemd(&self) -> bool {
-        self.file.commands.start_controller.is_none()
+        self.file.commands.start_controller.is_none() && self.file.statefulset.is_none()
     }
 
     pub(super) fn script(&self) -> ShellScript {
-        let (Self { file, id, .. }, commands) = (self, &self.file.commands);
+        let Self { file, id, .. } = self;
+        let commands = match file.statefulset {
+            None => file.commands.clone(),
+            // The pod starts Kafka's controller by itself.
+            Some(_) => CommandsSection {
+                start_controller: Some(START_COMMAND.to_owned()),
+                stop_controller: Some(STOP_COMMAND.to_owned()),
+                start_kafka_controller: Some(":".to_owned()),
+                ..CommandsSection::default()
+            },
+        };
         let (service, kafka_service) = (controller_unit(file, *id).0, kafka_service(*id));
         let (own_file, kafka_file) = (file.controllers.own_file(*id), file.controllers.kafka_file(*id));
         let command = |own: &Option<String>, config, usual: String| {
@@ -199,7 +215,7 @@ impl<'a> ControllerHost<'a> {
     /// Writes files that only root can read or change.
     pub(crate) async fn write_private(&self, files: BTreeMap<String, String>) -> Result<(), Failure> {
         let put = |script: ShellScript, (path, text)| {
-            script.then(shell_command!("put {} \"$(id -un)\" 600 {}", path, encode(text)))
+            script.then(shell_command!("put {} \"$(id -u)\" 600 {}", path, encode(text)))
         };
         self.machine.run(&files.into_iter().fold(self.script(), put)).await.map(drop)
     }

@@ -21,9 +21,11 @@ read_state() {
 }
 
 # Whether a process has the path $1 on its command line, and an argument like $2. The path is not an argument of grep, which would find itself.
+# No zero byte reaches grep, because that of BusyBox reads no further.
 is_running() {
-    # shellcheck disable=SC2062 # These are the files, and the pattern is the input.
-    echo "$1" | grep -laFf - /proc/[0-9]*/cmdline 2>/dev/null | xargs -r grep -lsaz "$2" | grep -q .
+    tail -n +1 /proc/[0-9]*/cmdline 2>/dev/null | tr '\0' '\t' | while IFS= read -r line || [ -n "$line" ]; do
+        case $line in *"$1"*) printf '%s\n' "$line" ;; esac
+    done | tr '\t' '\n' | grep -qa "$2"
 }
 
 read_journal() { if [ -n "$service" ]; then journalctl --unit "$1" --lines 12 --output cat --no-pager | emit journal; fi; }
@@ -63,12 +65,12 @@ stop_all_listeners() {
 inspect_services() {
     if [ -n "$service" ] && [ ! -d /run/systemd/system ]; then emit no-systemd </dev/null; fi
     # Until it is created, another user without rights stands for it.
-    id "$user" >/dev/null 2>&1 || user=nobody
+    is_user "$user" || user=nobody
 }
 
 prepare_machine() {
     stop_all_listeners
-    id "$user" >/dev/null 2>&1 || useradd --system --no-create-home --shell /usr/sbin/nologin "$user"
+    is_user "$user" || useradd --system --no-create-home --shell /usr/sbin/nologin "$user"
     make_folder "$(dirname "$data")"
     [ -d "$data" ] || install -d -o "$user" -m 700 "$data"
 }
@@ -128,7 +130,7 @@ start_kafka_without_log() {
 # Runs Kafka's controller alone, on the loopback interface and on a temporary directory. $1 is its encoded file, and $2 the name of its
 # listener. It registers with a request to itself, which needs the same right as those of brokers, and leaves its address in the log.
 try_kafka_controller() {
-    id "$user" >/dev/null 2>&1 || user=nobody
+    is_user "$user" || user=nobody
     find_java
     folder=$(mktemp -d)
     trap '[ ! -s "$folder/pid" ] || run_as "$user" sh -c "kill -9 \$(cat $folder/pid)" 2>/dev/null || true; wait; rm -rf "$folder"' EXIT
@@ -150,7 +152,7 @@ try_kafka_controller() {
         exec "$1/kafka-server-start.sh" "$0/properties"' "$folder" "$release/bin" &
     left=120
     while [ $left -gt 0 ] && kill -0 $! 2>/dev/null && ! grep -qs 'ClusterAuthorizationException\|java\.lang\.[A-Za-z]*Error' "$folder/output"; do
-        if grep -qsaF 127.0.0.1 "$folder"/data/__cluster_metadata-0/*.log; then
+        if cat "$folder"/data/__cluster_metadata-0/*.log 2>/dev/null | tr -d '\0' | grep -qaF 127.0.0.1; then
             emit registered </dev/null
             return
         fi

@@ -28,7 +28,7 @@ pub(crate) struct BrokerCounters {
 }
 
 /// The call that reports them.
-pub(super) fn read_metrics() -> ShellCommand {
+pub(crate) fn read_metrics() -> ShellCommand {
     let beans: ShellCommand = BEANS.iter().map(|bean| shell_command!(" --object-name {}", bean)).collect();
     shell_command!("read_metrics --attributes {}{}", ATTRIBUTES, beans)
 }
@@ -36,7 +36,7 @@ pub(super) fn read_metrics() -> ShellCommand {
 impl BrokerCounters {
     /// # Errors
     /// Why they were not read.
-    pub(super) fn of(output: &ScriptOutput) -> Result<Self, MissingFact> {
+    pub(crate) fn of(output: &ScriptOutput) -> Result<Self, MissingFact> {
         match output.has("metrics") {
             true => Self::parse(&output.text("metrics")),
             false => Err(MissingFact::new("its Java process offers no JMX on its machine")),

@@ -15,12 +15,12 @@ use crate::restart::parse_storage_tool_output;
 use crate::wording::FailureText as _;
 
 /// The command that makes the Kafka release validate a configuration, as `$user`.
-pub(super) fn validate_config_command(config: &Properties) -> ShellCommand {
+pub(crate) fn validate_config_command(config: &Properties) -> ShellCommand {
     shell_command!("run_kafka_tool \"$user\" kafka-storage.sh {} 'info --config'", encode(config.text()))
 }
 
 /// The command that makes Java load each of these classes, as `$user`.
-pub(super) fn load_classes(classes: &BTreeSet<PluginClass>) -> ShellCommand {
+pub(crate) fn load_classes(classes: &BTreeSet<PluginClass>) -> ShellCommand {
     let load = |(number, it): (usize, &PluginClass)| {
         shell_command!("; load_class class-{} \"$user\" {} {}", number, it.class_path, it.name)
     };
@@ -36,7 +36,7 @@ fn find_load_error(java_output: &str) -> Option<String> {
         .then(|| last.trim().trim_start_matches("Caused by: ").to_owned())
 }
 
-pub(super) fn try_ports(addresses: &[String]) -> ShellCommand {
+pub(crate) fn try_ports(addresses: &[String]) -> ShellCommand {
     let arguments = addresses.iter().map(|address| shell_command!(" {}", address.replace(['[', ']'], "")));
     shell_command!("try_ports{}", arguments.collect::<ShellCommand>())
 }
@@ -49,7 +49,7 @@ fn find_skew(clock: u64, began: SystemTime, ended: SystemTime) -> u64 {
 }
 
 /// Adds the clock, the room and the closed ports that a script has reported, which started at `began`.
-pub(super) fn add_conditions(facts: &mut MachineFacts, output: &ScriptOutput, began: SystemTime) {
+pub(crate) fn add_conditions(facts: &mut MachineFacts, output: &ScriptOutput, began: SystemTime) {
     facts.clock_skew_seconds = output.text("clock").parse().ok().map(|it| find_skew(it, began, SystemTime::now()));
     facts.free_mib =
         output.text("free-space").split_whitespace().nth(3).and_then(|kib| kib.parse::<u64>().ok()).map(|it| it / 1024);
@@ -65,7 +65,7 @@ pub(super) fn add_conditions(facts: &mut MachineFacts, output: &ScriptOutput, be
 }
 
 /// Adds what a script has reported of the release, of its Java, and of these `classes`.
-pub(super) fn add_release(facts: &mut MachineFacts, output: &ScriptOutput, classes: BTreeSet<PluginClass>) {
+pub(crate) fn add_release(facts: &mut MachineFacts, output: &ScriptOutput, classes: BTreeSet<PluginClass>) {
     facts.release = read_release(output);
     if facts.release.is_none() {
         return facts.faults.push(MachineFault::NoRelease);
@@ -84,7 +84,7 @@ pub(super) fn add_release(facts: &mut MachineFacts, output: &ScriptOutput, class
 }
 
 /// Adds a fault for each of the classes in [`load_classes`] that Java has not loaded.
-pub(super) fn add_unloaded_classes(
+pub(crate) fn add_unloaded_classes(
     faults: &mut Vec<MachineFault>,
     output: &ScriptOutput,
     classes: BTreeSet<PluginClass>,

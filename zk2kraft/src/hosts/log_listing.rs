@@ -13,7 +13,7 @@ use crate::machine::ScriptOutput;
 ///
 /// # Errors
 /// Why its `meta.properties` can't be used.
-pub(super) fn read_log_directory(output: &ScriptOutput, number: usize, path: &Path) -> Result<BrokerDir, ConfigError> {
+pub(crate) fn read_log_directory(output: &ScriptOutput, number: usize, path: &Path) -> Result<BrokerDir, ConfigError> {
     let parse = |bytes| {
         MetaProperties::of(&Properties::from_latin1(bytes).map_err(ConfigError::new)?).map_err(ConfigError::new)
     };

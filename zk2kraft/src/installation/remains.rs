@@ -56,7 +56,8 @@ async fn list_other_znodes(setup: &MigrationSetup, shell: &Shell) -> Result<Vec<
 /// # Errors
 /// A broker's machine can't be read.
 pub(crate) async fn report_remains(setup: &MigrationSetup, shell: &Shell) -> VerbResult {
-    let inspections = setup.file.brokers.hosts.iter().map(|(id, host)| inspect_machine(&setup.file, NodeId(*id), host));
+    let machines = setup.file.brokers.hosts.iter().filter(|_| setup.file.statefulset.is_none());
+    let inspections = machines.map(|(id, host)| inspect_machine(&setup.file, NodeId(*id), host));
     let found: Vec<_> = stream::iter(inspections).buffered(PARALLEL_MACHINES_MAX).try_collect().await?;
     let [mut of_zookeeper, of_release] =
         [0, 1].map(|at| BTreeSet::from_iter(found.iter().flat_map(|it| it[at].clone())));
@@ -89,6 +90,14 @@ pub(crate) async fn report_remains(setup: &MigrationSetup, shell: &Shell) -> Ver
             "one broker at a time: stop it, move these files elsewhere, change those lines, run `systemctl daemon-reload`, and start it. Never delete a folder in log.dirs. Until then leave the link to that release alone",
         ),
     ];
+    let lines = match setup.file.statefulset {
+        // A pod has nothing of the old image but its init containers, and other pods are not seen.
+        Some(_) if of_zookeeper.is_empty() => {
+            vec![vec![format!("ZooKeeper can go unless other pods use it: the brokers don't, {seen}")]]
+        }
+        Some(_) => lines[..1].to_vec(),
+        None => lines.to_vec(),
+    };
     let outcome =
         VerbOutcome::done().field("holds_on_zookeeper", of_zookeeper).field("holds_on_old_release", of_release);
     Ok(lines.concat().into_iter().fold(outcome, VerbOutcome::add_line))

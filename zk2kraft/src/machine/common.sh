@@ -57,11 +57,16 @@ inspect_machine() {
     df -Pk "$place" | tail -n 1 | emit free-space
 }
 
+# In a container a user may have no name.
+is_own_user() { [ "$1" = "$(id -u)" ] || [ "$(id -u "$1" 2>/dev/null)" = "$(id -u)" ] || { [ "$1" = UNKNOWN ] && ! id -un >/dev/null 2>&1; }; }
+
+is_user() { is_own_user "$1" || id "$1" >/dev/null 2>&1; }
+
 # Runs a command as the user $1.
 run_as() {
     as_user=$1
     shift
-    if [ "$(id -u)" = "$(id -u "$as_user")" ]; then "$@"; else runuser -u "$as_user" -- "$@"; fi
+    if is_own_user "$as_user"; then "$@"; else runuser -u "$as_user" -- "$@"; fi
 }
 
 # Reports the first MiB of the file $3 under the name $2, if the user $1 can read it.

@@ -5,6 +5,7 @@
 
 mod login;
 mod script;
+mod tunnel;
 
 use std::io;
 use std::path::Path;
@@ -18,6 +19,8 @@ use tokio::time::timeout;
 
 pub(crate) use self::login::LOGINS;
 pub(crate) use self::script::{ScriptOutput, ShellScript, checksum, encode, read_release};
+
+pub(crate) use self::tunnel::ContainerTunnel;
 
 /// A login with ssh can be slow, and so can the start of Java.
 const SCRIPT_TIMEOUT: Duration = Duration::from_secs(120);
@@ -40,7 +43,17 @@ pub(crate) fn detached_shell(command: &str) -> Command {
     shell
 }
 
-/// A machine on which we are root.
+/// The pod that has this name in DNS.
+pub(crate) fn name_pod(host: &str) -> &str {
+    host.split('.').next().unwrap_or(host)
+}
+
+/// The command `reach` for one machine.
+pub(crate) fn expand_reach(reach: &str, host: &str) -> String {
+    reach.replace("{host}", host).replace("{pod}", name_pod(host))
+}
+
+/// A machine on which we are root, or a container.
 #[derive(Debug, Clone)]
 pub(crate) struct RemoteMachine {
     pub(crate) host: String,
@@ -55,7 +68,11 @@ impl RemoteMachine {
         if !is_shell_safe(host, "._-@:") {
             return Err(Failure::usage(format!("{host:?} is not the name of a machine")).next("correct it"));
         }
-        Ok(Self { host: host.to_owned(), reach: reach.replace("{host}", host) })
+        Ok(Self { host: host.to_owned(), reach: expand_reach(reach, host) })
+    }
+
+    fn is_container(&self) -> bool {
+        ["kubectl ", "docker "].iter().any(|it| self.reach.starts_with(it))
     }
 
     /// Runs a script that may be stopped at any point.
@@ -109,6 +126,8 @@ impl RemoteMachine {
                 let failure =
                     Failure::failed(format!("a command on {} has failed", self.host)).whys(error_lines(&output));
                 Ok(Err(match parsed.text("user").as_str() {
+                    // In a container root is neither needed nor to be had.
+                    _ if self.is_container() => failure,
                     "root" => failure,
                     user => failure.next(format!(
                         "it ran as the user {user}: have `reach` run commands as root, for example with sudo"
@@ -126,8 +145,11 @@ impl RemoteMachine {
     /// The machine can't be reached, or the file can't be read or written.
     pub(crate) async fn upload(&self, from: &Path, to: &str) -> Result<(), Failure> {
         let failed = || Failure::failed(format!("{} was not copied to {}:{to}", from.display(), self.host));
+        // ssh would split a quoted command again. And containerd ends the input of a command that closes its output, as dd does.
+        let copy =
+            if self.is_container() { format!("sh -c 'cat >{to} && true'") } else { format!("dd of={to} bs=1048576") };
         let copying = log_in(|| async {
-            let mut shell = detached_shell(&format!("{} dd of={to} bs=1048576", self.reach));
+            let mut shell = detached_shell(&format!("{} {copy}", self.reach));
             shell.stdin(std::fs::File::open(from)?).kill_on_drop(true).output().await
         });
         let late = |_| {

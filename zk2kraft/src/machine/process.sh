@@ -5,7 +5,9 @@
 
 # Prints the id and the file of each of Kafka's servers on this machine.
 list_servers() {
-    processes=$(ps -eww -o pid= -o args=)
+    # Many images have no `ps`.
+    processes=$(ps -eww -o pid= -o args= 2>/dev/null ||
+        for process in /proc/[0-9]*; do echo "${process#/proc/} $(tr '\0\n' '  ' <"$process/cmdline")"; done 2>/dev/null)
     echo "$processes" | awk '$2 ~ /java$/ { for (i = 3; i < NF; i++) if ($i == "kafka.Kafka") { print $1, $(i + 1); next } }'
 }
 

@@ -59,7 +59,7 @@ impl ShellScript {
     /// nothing.
     pub(crate) fn text(&self) -> String {
         format!(
-            "{COMMON}\n{}\n{{\necho; echo {BEGIN}; id -un | emit user\n{}\n}} </dev/null\n",
+            "{COMMON}\n{}\n{{\necho; echo {BEGIN}; id -un 2>/dev/null | emit user\n{}\n}} </dev/null\n",
             self.functions,
             self.lines.join("\n")
         )

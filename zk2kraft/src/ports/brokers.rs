@@ -13,11 +13,6 @@ use super::MachinePorts;
 use crate::hosts::{BrokerHost, BrokerPlace, BrokerSwitch};
 use crate::restart::prepare::{PreparedConfig, prepare_on_machine};
 
-/// The file in the operator's folder with the errors that a broker had counted before its restart.
-fn name_baseline(id: NodeId) -> String {
-    format!("baselines/errors-of-broker-{id}.json")
-}
-
 #[async_trait(?Send)]
 impl BrokerServers for MachinePorts<'_> {
     fn list_brokers(&self) -> Vec<NodeId> {
@@ -37,7 +32,7 @@ impl BrokerServers for MachinePorts<'_> {
     }
 
     fn recall_errors(&self, id: NodeId) -> Option<ErrorCounts> {
-        serde_json::from_slice(&self.setup.folder.read_nested(&name_baseline(id))?).ok()
+        self.setup.recall_errors(id)
     }
 
     async fn derive_kraft_config(&self, id: NodeId, baseline: &RestartBaseline) -> Result<KraftConfig, Failure> {
@@ -65,11 +60,7 @@ impl BrokerServers for MachinePorts<'_> {
             Some(tried) if matches!(order.target, SwitchTarget::KraftMode { .. }) => tried,
             _ => BrokerHost::read(&self.setup.file, id).await?,
         };
-        if let Some(errors) = host.errors.take() {
-            self.setup
-                .folder
-                .write_nested(&name_baseline(id), &serde_json::to_vec(&errors).map_err(Failure::from_error)?)?;
-        }
+        self.setup.save_errors(id, host.errors.take())?;
         Ok(Box::new(BrokerSwitch::prepare(host, order).await?))
     }
 

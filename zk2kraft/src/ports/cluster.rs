@@ -66,7 +66,10 @@ impl ClusterInspector for MachinePorts<'_> {
     }
 
     async fn save_installation(&self) -> Result<String, Failure> {
-        crate::installation::save_installation(self.setup).await
+        match &self.pods {
+            Some(pods) => pods.save_installation().await,
+            None => crate::installation::save_installation(self.setup).await,
+        }
     }
 
     async fn save_backup(&self) -> Result<String, Failure> {

@@ -1,4 +1,4 @@
-//! Controllers under systemd, or under the operator's commands.
+//! Controllers under systemd, under the operator's commands, or in pods. A pod is a machine that has to be created first.
 
 use std::time::Duration;
 
@@ -6,14 +6,17 @@ use async_trait::async_trait;
 use controller::failure::Failure;
 use controller::hand_over::{HandOverOutcome, KafkaRelease};
 use controller::{BrokerModes, RollbackReport, StatusReport};
+use futures::future::OptionFuture;
 use metadata_core::foreign_text::ShellCommand;
 use metadata_core::id::NodeId;
 use metadata_core::shell_command;
-use rollout::port::{ControllerServers, ControllerState, OutdatedFiles};
+use rollout::port::{ControllerServers, ControllerState, DataDirState, OutdatedFiles};
 use serde::de::DeserializeOwned;
 
 use super::MachinePorts;
 use crate::hosts::{ControllerHost, OwnProgram};
+use crate::kubernetes::ControllerPods;
+use crate::machine::name_pod;
 
 /// How long Kafka's controllers may take to read the log, and to elect a leader.
 const KAFKA_LEADER_TIMEOUT_SECONDS: &str = "300";
@@ -24,6 +27,19 @@ impl MachinePorts<'_> {
             .into_iter()
             .find(|it| it.id == id)
             .ok_or_else(|| Failure::usage(format!("there is no controller {id}")))
+    }
+
+    /// Whether the controllers are to have pods, and those don't exist.
+    async fn lacks_pods(&self) -> Result<bool, Failure> {
+        match ControllerPods::of(self.setup) {
+            Some(pods) => Ok(!pods.exists().await?),
+            None => Ok(false),
+        }
+    }
+
+    /// The controllers' pods, if this is the last of them. What they share goes with that one.
+    fn find_pods_at_last(&self, id: NodeId) -> Option<ControllerPods<'_>> {
+        ControllerPods::of(self.setup).filter(|_| self.setup.file.controllers.members().all(|(other, _)| other <= id))
     }
 
     fn read_program(&self) -> Result<&OwnProgram, Failure> {
@@ -43,22 +59,52 @@ impl MachinePorts<'_> {
 #[async_trait(?Send)]
 impl ControllerServers for MachinePorts<'_> {
     fn list_controllers(&self) -> Vec<(NodeId, String)> {
-        self.setup.file.controllers.members().map(|(id, host)| (id, host.to_owned())).collect()
+        self.setup
+            .file
+            .controllers
+            .members()
+            .map(|(id, host)| (id, if self.pods.is_some() { name_pod(host) } else { host }.to_owned()))
+            .collect()
     }
 
     fn name_log_command(&self, id: NodeId) -> Option<String> {
+        if let Some(pods) = ControllerPods::of(self.setup) {
+            return Some(pods.name_log_command(self.find_host(id).ok()?.host()));
+        }
         self.setup.file.commands.start_controller.is_none().then(|| format!("journalctl --unit zk2kraft-{id}"))
     }
 
     async fn read_state(&self, id: NodeId) -> Result<ControllerState, Failure> {
-        self.find_host(id)?.read_state().await
+        match (self.find_host(id)?.read_state().await, ControllerPods::of(self.setup)) {
+            (Ok(state), Some(pods)) if !state.has_program => {
+                Ok(ControllerState { has_program: pods.has_traces().await?, ..state })
+            }
+            (Err(_), Some(pods)) if !pods.exists().await? => Ok(ControllerState {
+                data_dir: DataDirState::Absent,
+                has_program: false,
+                has_files_set_aside: false,
+                has_failed: false,
+                status: None,
+            }),
+            (state, _) => state,
+        }
     }
 
     async fn find_outdated(&self, id: NodeId) -> Result<OutdatedFiles, Failure> {
+        if self.lacks_pods().await? {
+            return Ok(OutdatedFiles { paths: vec!["its pod".to_owned()], ..OutdatedFiles::default() });
+        }
         self.find_host(id)?.find_outdated(self.setup.collect_files_for(id)?, self.read_program()?).await
     }
 
     async fn install(&self, id: NodeId, outdated: &OutdatedFiles) -> Result<(), Failure> {
+        let mut outdated = outdated.clone();
+        if let Some(pods) = ControllerPods::of(self.setup) {
+            let turn = self.creating.lock().await;
+            pods.create().await?;
+            drop(turn);
+            outdated = self.find_outdated(id).await?;
+        }
         self.find_host(id)?.install(self.setup.collect_files_for(id)?, self.read_program()?, &outdated.paths).await
     }
 
@@ -71,11 +117,16 @@ impl ControllerServers for MachinePorts<'_> {
     }
 
     async fn stop(&self, id: NodeId) -> Result<(), Failure> {
-        self.find_host(id)?.stop().await
+        // They may be being created for another controller.
+        drop(self.creating.lock().await);
+        if self.lacks_pods().await? { Ok(()) } else { self.find_host(id)?.stop().await }
     }
 
     async fn read_journal(&self, id: NodeId) -> Result<String, Failure> {
-        self.find_host(id)?.read_journal().await
+        match (self.find_host(id)?, ControllerPods::of(self.setup)) {
+            (host, Some(pods)) => pods.read_journal(host.host()).await,
+            (host, None) => host.read_journal().await,
+        }
     }
 
     async fn read_release(&self, id: NodeId) -> Result<KafkaRelease, Failure> {
@@ -109,7 +160,12 @@ impl ControllerServers for MachinePorts<'_> {
             KAFKA_LEADER_TIMEOUT_SECONDS
         );
         self.run_verb(id, shell_command!("step hand-over {}", flags)).await.map_err(|failure| {
-            failure.next("on a controller's machine `journalctl --unit 'kafka-controller-*'` has Kafka's log")
+            match self.setup.file.statefulset.as_ref().and_then(|_| self.name_log_command(id)) {
+                Some(command) => failure.next(format!("`{command}` has Kafka's log")),
+                None => {
+                    failure.next("on a controller's machine `journalctl --unit 'kafka-controller-*'` has Kafka's log")
+                }
+            }
         })
     }
 
@@ -128,7 +184,7 @@ impl ControllerServers for MachinePorts<'_> {
     }
 
     async fn read_audit_log(&self, id: NodeId) -> Result<Vec<u8>, Failure> {
-        self.find_host(id)?.read_audit_log().await
+        if self.lacks_pods().await? { Ok(Vec::new()) } else { self.find_host(id)?.read_audit_log().await }
     }
 
     async fn make_report(&self, id: NodeId, audit_log: &[u8], name: &str) -> Result<String, Failure> {
@@ -136,10 +192,19 @@ impl ControllerServers for MachinePorts<'_> {
     }
 
     async fn remove_beside_kafka(&self, id: NodeId) -> Result<(), Failure> {
-        self.find_host(id)?.remove_ours_beside_kafka(&self.setup.paths_for(id)).await
+        if !OptionFuture::from(ControllerPods::of(self.setup).as_ref().map(ControllerPods::is_final))
+            .await
+            .unwrap_or(Ok(false))?
+        {
+            self.find_host(id)?.remove_ours_beside_kafka(&self.setup.paths_for(id)).await?;
+        }
+        OptionFuture::from(self.find_pods_at_last(id).as_ref().map(ControllerPods::make_final)).await.unwrap_or(Ok(()))
     }
 
     async fn remove_everything(&self, id: NodeId) -> Result<(), Failure> {
-        self.find_host(id)?.remove_everything(&self.setup.paths_for(id)).await
+        if !self.lacks_pods().await? {
+            self.find_host(id)?.remove_everything(&self.setup.paths_for(id)).await?;
+        }
+        OptionFuture::from(self.find_pods_at_last(id).as_ref().map(ControllerPods::remove)).await.unwrap_or(Ok(()))
     }
 }

@@ -11,17 +11,23 @@ mod on_files;
 
 use std::cell::OnceCell;
 
+use rollout::port::BrokerServers;
 use rollout::{MigrationRoute, Rollout, RolloutOptions, RolloutPorts};
 
 use crate::cli::{InterruptSignal, Shell};
 use crate::fleet::{ControllerClient, ControllersArgs};
 use crate::hosts::{OwnProgram, TriedBrokers};
+use crate::kubernetes::BrokerPods;
 use crate::setup::MigrationSetup;
 
-/// Servers on machines that a command such as `ssh` reaches, and an operator at a terminal.
+/// Servers on machines that a command such as `ssh` reaches, or in pods, and an operator at a terminal.
 pub(crate) struct MachinePorts<'a> {
     setup: &'a MigrationSetup,
     tried_brokers: TriedBrokers<'a>,
+    /// The port for the brokers, if they are in a StatefulSet.
+    pods: Option<BrokerPods<'a>>,
+    /// Held while the controllers' pods are created.
+    creating: tokio::sync::Mutex<()>,
     leader: ControllerClient,
     /// Read at its first use, because `status` and `rollback` don't need it.
     program: OnceCell<Result<OwnProgram, controller::failure::Failure>>,
@@ -34,6 +40,8 @@ impl<'a> MachinePorts<'a> {
         Self {
             leader: ControllerClient::new(ControllersArgs::of_file(&setup.file)),
             setup,
+            pods: BrokerPods::of(setup),
+            creating: Default::default(),
             tried_brokers: TriedBrokers::default(),
             program: OnceCell::new(),
             interrupt,
@@ -45,16 +53,23 @@ impl<'a> MachinePorts<'a> {
     pub(crate) fn begin(&self, mut options: RolloutOptions) -> Rollout<'_> {
         options.restarts.accepted.clone_from(&self.setup.file.accept);
         let brokers = &self.setup.file.brokers;
+        let release = self.setup.file.statefulset.as_ref().map_or(&brokers.release, |it| &it.image);
         let route = MigrationRoute {
             cluster: self.setup.file.cluster.clone(),
-            release: brokers.release.rsplit('/').next().unwrap_or_default().to_owned(),
+            release: release.rsplit('/').next().unwrap_or_default().to_owned(),
             has_interim_release: brokers.interim_release.is_some(),
             uses_migration_mode: brokers.migration_mode,
         };
         Rollout::new(
             route,
             options,
-            RolloutPorts { brokers: self, controllers: self, leader: &self.leader, cluster: self, console: self },
+            RolloutPorts {
+                brokers: self.pods.as_ref().map_or(self as &dyn BrokerServers, |it| it),
+                controllers: self,
+                leader: &self.leader,
+                cluster: self,
+                console: self,
+            },
         )
     }
 }

@@ -81,6 +81,7 @@ impl WayArgs {
             }
             (client, _) => read_channel_security(client.as_deref()),
         }
+        .map(|it| file.route(it))
     }
 
     /// What is known of the controllers from their file, which may be unfinished or absent, and from these flags.
@@ -137,7 +138,7 @@ impl CheckArgs {
             add_machines(setup, &self.way.read_security(&self.zookeeper)?, &mut cluster.facts).await?;
         }
         if self.from.is_none() {
-            confirm_differences(&zookeeper, self.zookeeper.setup.as_ref().map(|it| &it.file), &mut cluster).await?;
+            confirm_differences(&zookeeper, self.zookeeper.setup.as_deref(), &mut cluster).await?;
         }
         let has_file = self.zookeeper.setup.is_some() || self.zookeeper.zookeeper_config.is_some();
         let (findings, deferred) = defer_file_findings(check_all(&cluster.facts), has_file);

@@ -20,6 +20,16 @@ pub(crate) fn describe_changes(file: &MigrationFile, machines: &[MachineFacts]) 
         lines.extend(changes.iter().map(|it| format!("  {it}")).chain([String::new()]));
     }
     let controllers = &file.controllers;
+    if let Some(section) = &file.statefulset {
+        let (name, count) = (section.name_controllers(), controllers.hosts.len());
+        lines.push("what will change for the controllers:".to_owned());
+        lines.push(format!("  new StatefulSet, Service, PodDisruptionBudget and Secret {name}"));
+        lines.push(format!(
+            "  {count} pods of {}, each with {} of memory and a volume of {}",
+            section.image, section.memory, section.storage
+        ));
+        return [lines, vec![String::new()]].concat();
+    }
     lines.push(format!("what will change for the controllers on {}:", controllers.hosts.join(", ")));
     lines.push(format!(
         "  new {} and {}/ID, for the user {}",

@@ -29,7 +29,6 @@ use store_zk::import::{ImportError, ImportProblem};
 use store_zk::znode::path;
 use store_zk::znode::topic::TopicZnode;
 use store_zk::{ZkStore, ZkStoreOptions};
-use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
@@ -47,7 +46,7 @@ pub struct ZooKeeperCluster {
 }
 
 /// How long to wait for a connection to a listener.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
 fn explain_read_error(error: Error) -> Failure {
     let step = match error.kind() {
@@ -73,7 +72,7 @@ pub async fn gather(
     let importing = import_metadata(zookeeper, &summary.cluster_id, &mut facts);
     (facts.zookeeper.access_lists, ()) = tokio::try_join!(read_access_lists(zookeeper), importing)?;
     let registrations = &facts.zookeeper.registrations;
-    facts.brokers.unreachable = find_unreachable(registrations).await;
+    facts.brokers.unreachable = find_unreachable(registrations, security).await;
     if let Some(image) = &facts.image {
         facts.log_directories = compare_log_directories(image, &summary.cluster_id, &files);
         let maps = registrations.keys().filter_map(|id| Some((*id, needed_at_start(image, *id).remove(PROTOCOL_MAP)?)));
@@ -317,12 +316,16 @@ async fn ask_releases(brokers: &BTreeMap<NodeId, BrokerPresence>) -> Vec<(NodeId
 }
 
 /// The listeners that can't be connected to.
-async fn find_unreachable(brokers: &BTreeMap<NodeId, BrokerPresence>) -> Vec<(NodeId, String, String)> {
+async fn find_unreachable(
+    brokers: &BTreeMap<NodeId, BrokerPresence>,
+    security: &ChannelSecurity,
+) -> Vec<(NodeId, String, String)> {
     let mut trying = JoinSet::new();
     for (id, listener) in brokers.iter().flat_map(|(id, broker)| broker.endpoints.values().map(move |it| (*id, it))) {
-        let address = listener.to_string();
+        let (address, network) = (listener.to_string(), security.network());
+        let (host, port) = (listener.host.clone().unwrap_or_default(), listener.port.try_into().unwrap_or_default());
         trying.spawn(async move {
-            let why = match timeout(CONNECT_TIMEOUT, TcpStream::connect(&address)).await {
+            let why = match timeout(CONNECT_TIMEOUT, network.connect(&host, port)).await {
                 Ok(Ok(_)) => return None,
                 Ok(Err(error)) => error.to_string(),
                 Err(_) => format!("no answer within {} s", CONNECT_TIMEOUT.as_secs()),

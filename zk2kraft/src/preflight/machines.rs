@@ -1,14 +1,15 @@
 //! Looks at the machines of `zk2kraft.toml`. Only a copy of this program is brought to the controllers' machines, to
 //! try their ports, and it is deleted as soon as it runs.
 
+use std::collections::BTreeMap;
+
 use broker_service::channel::{ChannelSecurity, read_start_settings};
 use checks::{BrokerFile, ClusterFacts, FactSource, MachineFacts, MachineFault};
 use controller::failure::Failure;
 use futures::future::join_all;
 use futures::stream::{self, StreamExt as _};
 use kafka_config::kraft_mode::{in_kraft_mode, needed_at_start};
-use kafka_config::{Properties, SecurityProtocol, differences};
-use metadata_core::brokers::BrokerPresence;
+use kafka_config::{BrokerConfig, BrokerRelease, ConfigError, Properties, SecurityProtocol, differences};
 use metadata_core::id::NodeId;
 use metadata_core::image::ListenerEndpoint;
 use rollout::PARALLEL_MACHINES_MAX;
@@ -17,7 +18,11 @@ use rollout::broker_file::select_migration_settings;
 use super::log_directories::check_log_directories;
 use crate::export::BrokerLogs;
 use crate::hosts::{BrokerHost, ControllerHost, OwnProgram, describe_failure, describe_first_restart};
+use crate::kubernetes::BrokerPods;
 use crate::setup::{FILE_NAME, MigrationSetup, QUORUM};
+
+/// A broker's machine, and its file and its log directories if those were read.
+pub(crate) type InspectedBroker = (MachineFacts, Option<(BrokerFile, BrokerLogs)>);
 
 /// Adds the facts of every machine, with the brokers' files and log directories. `security` is for the connections to
 /// brokers.
@@ -29,6 +34,32 @@ pub(super) async fn add_machines(
     security: &ChannelSecurity,
     facts: &mut ClusterFacts,
 ) -> Result<(), Failure> {
+    let (mut machines, brokers) = match BrokerPods::of(setup) {
+        Some(pods) => pods.inspect_all(security, facts).await?,
+        None => inspect_all(setup, security, facts).await?,
+    };
+    facts.brokers.interim_release.clone_from(&setup.file.brokers.interim_release);
+    let mut logs = Vec::new();
+    for (machine, found) in brokers {
+        machines.push(machine);
+        if let Some((file, dirs)) = found {
+            facts.brokers.files.push(file);
+            logs.extend(Some(dirs).filter(|it| !it.dirs.is_empty()));
+        }
+    }
+    if let Some(image) = &facts.image {
+        facts.log_directories = check_log_directories(&logs, image, &setup.file.cluster);
+    }
+    facts.gathered.extend([FactSource::Machines, FactSource::NewRelease, FactSource::Requests]);
+    facts.machines = machines;
+    Ok(())
+}
+
+async fn inspect_all(
+    setup: &MigrationSetup,
+    security: &ChannelSecurity,
+    facts: &ClusterFacts,
+) -> Result<(Vec<MachineFacts>, Vec<InspectedBroker>), Failure> {
     let (hosts, program) = (ControllerHost::list_all(&setup.file)?, OwnProgram::read()?);
     let listen = async |host: &ControllerHost<'_>| match host.read_state().await?.status {
         Some(_) => Ok(()),
@@ -67,36 +98,52 @@ pub(super) async fn add_machines(
     };
     let controller = hosts.first().and_then(|host| kafkas_file(host.id));
     let context = BrokerInspection { setup, facts, security, controller: controller.as_ref(), addresses: &for_brokers };
-    let brokers = stream::iter(facts.zookeeper.registrations.iter().map(|(id, broker)| context.inspect(*id, broker)))
+    let brokers = stream::iter(facts.zookeeper.registrations.keys().map(|id| context.inspect(*id)))
         .buffered(PARALLEL_MACHINES_MAX);
-    let (mut machines, brokers) =
+    let (machines, brokers) =
         tokio::join!(join_all(hosts.iter().zip(&listeners).map(inspect)), brokers.collect::<Vec<_>>());
     join_all(listening().map(ControllerHost::stop_listening)).await.into_iter().collect::<Result<(), _>>()?;
-
-    facts.brokers.interim_release.clone_from(&setup.file.brokers.interim_release);
-    let mut logs = Vec::new();
-    for (machine, found) in brokers {
-        machines.push(machine);
-        if let Some((file, dirs)) = found {
-            facts.brokers.files.push(file);
-            logs.extend(Some(dirs).filter(|it| !it.dirs.is_empty()));
-        }
-    }
-    if let Some(image) = &facts.image {
-        facts.log_directories = check_log_directories(&logs, image, &setup.file.cluster);
-    }
-    facts.gathered.extend([FactSource::Machines, FactSource::NewRelease, FactSource::Requests]);
-    facts.machines = machines;
-    Ok(())
+    Ok((machines, brokers))
 }
 
 /// Keeps ZooKeeper's closed ports only if all are closed: a server may be down.
-fn ignore_partial_zk_outage(mut machine: MachineFacts, servers: &[String]) -> MachineFacts {
+pub(crate) fn ignore_partial_zk_outage(mut machine: MachineFacts, servers: &[String]) -> MachineFacts {
     let closed: Vec<_> = servers.iter().cloned().map(MachineFault::ClosedPort).collect();
     if !closed.iter().all(|it| machine.faults.contains(it)) {
         machine.faults.retain(|it| !closed.contains(it));
     }
     machine
+}
+
+/// A broker's settings for KRaft mode, beside controllers with the file `controller`.
+pub(crate) fn convert_settings(
+    id: NodeId,
+    old: &BrokerConfig,
+    dynamic: &BTreeMap<String, String>,
+    controller: &Properties,
+    old_release: Option<BrokerRelease>,
+) -> Result<Properties, ConfigError> {
+    let mut new = in_kraft_mode(id, &old.clone().with_settings(dynamic), controller)?;
+    old_release.into_iter().for_each(|release| old.keep_behaviour_of(release, &mut new));
+    Ok(new)
+}
+
+/// Where a broker runs with other settings than its `file` has. One that does not answer at this `listener` has its own finding.
+pub(crate) async fn find_changed_settings(
+    id: NodeId,
+    file: &BrokerConfig,
+    listener: &str,
+    facts: &ClusterFacts,
+    security: &ChannelSecurity,
+) -> Vec<MachineFault> {
+    let registered = facts.zookeeper.registrations.get(&id).filter(|_| facts.brokers.settings.contains_key(&id));
+    let endpoint = registered.and_then(|it| it.endpoints.get(listener)).and_then(|it| {
+        let security_protocol = it.security_protocol.parse::<SecurityProtocol>().ok()?.number();
+        Some(ListenerEndpoint { host: it.host.clone()?, port: it.port.try_into().ok()?, security_protocol })
+    });
+    let Some(endpoint) = endpoint else { return Vec::new() };
+    let running = read_start_settings(&endpoint, id, security).await;
+    running.iter().flat_map(|it| differences(file, it)).map(|it| MachineFault::ChangedFile(it.to_string())).collect()
 }
 
 /// What the look at each broker's machine needs.
@@ -111,8 +158,7 @@ struct BrokerInspection<'a> {
 }
 
 impl BrokerInspection<'_> {
-    async fn inspect(&self, id: NodeId, broker: &BrokerPresence) -> (MachineFacts, Option<(BrokerFile, BrokerLogs)>) {
-        let listener = broker.endpoints.get(&self.setup.file.brokers.inter_broker_listener);
+    async fn inspect(&self, id: NodeId) -> InspectedBroker {
         let host = match BrokerHost::read(&self.setup.file, id).await {
             Ok(host) => host,
             Err(failure) => {
@@ -124,12 +170,7 @@ impl BrokerInspection<'_> {
         let interim = self.setup.file.brokers.interim_release.as_ref().filter(|_| old_release.is_some());
         let host = host.with_agent(old_release.is_some() && interim.is_none());
         let dynamic = self.facts.image.as_ref().map(|image| needed_at_start(image, id)).unwrap_or_default();
-        let mut new = self
-            .controller
-            .map(|controller| in_kraft_mode(id, &host.config().clone().with_settings(&dynamic), controller));
-        if let (Some(Ok(new)), Some(release)) = (&mut new, old_release) {
-            host.config().keep_behaviour_of(release, new);
-        }
+        let new = self.controller.map(|it| convert_settings(id, host.config(), &dynamic, it, old_release));
         let (mut machine, mut dirs) = host.inspect(new.as_ref().and_then(|it| it.as_ref().ok()), self.addresses).await;
         if let Some(Ok(new)) = new.as_ref().filter(|_| self.setup.file.brokers.migration_mode) {
             let added = select_migration_settings(id, host.config().written(), new);
@@ -160,18 +201,8 @@ impl BrokerInspection<'_> {
                 remedy: format!("write the path in brokers.config of {FILE_NAME} as `ps` shows it there"),
             });
         }
-        let endpoint = listener.and_then(|it| {
-            let security_protocol = it.security_protocol.parse::<SecurityProtocol>().ok()?.number();
-            Some(ListenerEndpoint { host: it.host.clone()?, port: it.port.try_into().ok()?, security_protocol })
-        });
-        // A broker that does not answer has its own finding.
-        if let Some(endpoint) = endpoint.filter(|_| self.facts.brokers.settings.contains_key(&id))
-            && let Ok(running) = read_start_settings(&endpoint, id, self.security).await
-        {
-            machine.faults.extend(
-                differences(host.config(), &running).iter().map(|it| MachineFault::ChangedFile(it.to_string())),
-            );
-        }
+        let listener = &self.setup.file.brokers.inter_broker_listener;
+        machine.faults.extend(find_changed_settings(id, host.config(), listener, self.facts, self.security).await);
         // The machine's own findings name a leftover log, with its remedy.
         dirs.iter_mut().for_each(|dir| dir.has_metadata_log = false);
         // ZooKeeper may have generated the id.

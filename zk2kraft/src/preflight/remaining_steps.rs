@@ -97,6 +97,6 @@ mod tests {
         let expected =
             [(Code::BrokerAbsent, "broker 3"), (Code::TooFewReplicas, "topic t2"), (Code::SettingGone, "broker.id=2")];
         assert_eq!(under_way, expected.map(|(code, thing)| (code, thing.to_owned())));
-        assert_eq!(told(ZkMigrationState::PostMigration), []);
+        assert_eq!(told(ZkMigrationState::PostMigration), under_way[..1]);
     }
 }

@@ -13,32 +13,36 @@ use super::log_directories::{check_log_directories, compare_log_directories};
 use crate::cli::ZooKeeperTarget;
 use crate::export::BrokerLogs;
 use crate::hosts::BrokerHost;
-use crate::setup::MigrationFile;
+use crate::kubernetes::BrokerPods;
+use crate::setup::MigrationSetup;
 
-/// Without a `file` the log directories are on this machine.
+/// Without a `setup` the log directories are on this machine.
 ///
 /// # Errors
 /// ZooKeeper can't be read, or a machine that has just answered.
 pub(super) async fn confirm_differences(
     zookeeper: &ZooKeeperTarget,
-    file: Option<&MigrationFile>,
+    setup: Option<&MigrationSetup>,
     ZooKeeperCluster { summary, facts }: &mut ZooKeeperCluster,
 ) -> Result<(), Failure> {
     if !facts.log_directories.has_differences() {
         return Ok(());
     }
     let Some(image) = read_image(zookeeper, &summary.cluster_id, facts).await? else { return Ok(()) };
-    let second = match file {
-        Some(file) => check_log_directories(&list_on_machines(file, facts).await?, &image, &summary.cluster_id),
+    let second = match setup {
+        Some(setup) => check_log_directories(&list_on_machines(setup, facts).await?, &image, &summary.cluster_id),
         None => compare_log_directories(&image, &summary.cluster_id, &facts.brokers.files),
     };
     facts.log_directories.keep_confirmed(&second);
     Ok(())
 }
 
-async fn list_on_machines(file: &MigrationFile, facts: &ClusterFacts) -> Result<Vec<BrokerLogs>, Failure> {
+async fn list_on_machines(setup: &MigrationSetup, facts: &ClusterFacts) -> Result<Vec<BrokerLogs>, Failure> {
     let list = async |id| -> Result<_, Failure> {
-        let dirs = BrokerHost::read(file, id).await?.list_log_directories().await?;
+        let dirs = match BrokerPods::of(setup) {
+            Some(pods) => pods.list_log_directories(id).await?,
+            None => BrokerHost::read(&setup.file, id).await?.list_log_directories().await?,
+        };
         // The machine's own findings name a leftover log.
         Ok(BrokerLogs { id, dirs: dirs.into_iter().map(|dir| BrokerDir { has_metadata_log: false, ..dir }).collect() })
     };

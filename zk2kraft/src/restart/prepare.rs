@@ -7,6 +7,7 @@ use std::time::Duration;
 use ::checks::{
     AcceptedFindings, CheckStage, ClusterFacts, Code, FactSource, MachineFacts, MissingFact, Severity, check,
 };
+use async_trait::async_trait;
 use controller::failure::{Failure, OperatorAction, refuse};
 use controller::roll::RestartBaseline;
 use kafka_config::controller_config::keys;
@@ -56,6 +57,40 @@ pub(crate) struct PreparedConfig {
     pub(crate) remarks: Vec<String>,
 }
 
+/// What the gate sees of a broker where it runs: on a machine, or in a pod.
+#[async_trait(?Send)]
+pub(crate) trait BrokerInspector {
+    /// Whatever would keep it from starting with its `new` file, and from reaching these addresses; and its log directories.
+    async fn inspect(&self, new: Option<&Properties>, addresses: &[String]) -> (MachineFacts, Vec<BrokerDir>);
+
+    /// Its log directories as they are now.
+    async fn list_log_directories(&self) -> Result<Vec<BrokerDir>, Failure>;
+
+    fn runs_on_zookeeper(&self) -> bool;
+
+    /// Where its file is, for messages.
+    fn config_location(&self) -> String;
+}
+
+#[async_trait(?Send)]
+impl BrokerInspector for BrokerHost<'_> {
+    async fn inspect(&self, new: Option<&Properties>, addresses: &[String]) -> (MachineFacts, Vec<BrokerDir>) {
+        self.inspect(new, addresses).await
+    }
+
+    async fn list_log_directories(&self) -> Result<Vec<BrokerDir>, Failure> {
+        self.list_log_directories().await
+    }
+
+    fn runs_on_zookeeper(&self) -> bool {
+        self.runs_on_zookeeper()
+    }
+
+    fn config_location(&self) -> String {
+        self.config_location()
+    }
+}
+
 /// Looks at a broker's machine, and returns the configuration for KRaft mode that follows from its file there.
 ///
 /// # Errors
@@ -90,7 +125,7 @@ impl<'a> RestartGate<'a> {
     pub(crate) async fn pass_on_machine(
         mut self,
         file: &MigrationFile,
-        host: &BrokerHost<'_>,
+        host: &dyn BrokerInspector,
         old: &BrokerConfig,
     ) -> Result<PreparedConfig, Failure> {
         let new = match old.get("process.roles") {

@@ -12,7 +12,7 @@ use super::addresses::{METRICS, QUORUM};
 use super::migration_file::{ControllerPort, MigrationFile};
 
 /// In a setting, this and a name stand for the controller's copy of that file in the folder of secrets.
-pub(super) const SECRETS: &str = "{secrets}/";
+pub(crate) const SECRETS: &str = "{secrets}/";
 
 pub(super) const QUORUM_AUTHORITY: &str = "quorum-ca.pem";
 

@@ -286,6 +286,12 @@ impl MigrationFolder {
         fs::read(self.path.join(name)).ok()
     }
 
+    /// Removes such a file if it is there, and its folder if that is empty then.
+    pub(crate) fn remove_nested(&self, name: &str) {
+        let path = self.path.join(name);
+        _ = fs::remove_file(&path).map(|()| path.parent().map(fs::remove_dir));
+    }
+
     /// Keeps the lines of the controllers' audit logs that are not kept yet.
     pub(crate) fn append_audit_log(&self, lines: &[u8]) -> Result<(), Failure> {
         const NAME: &str = "audit.jsonl";

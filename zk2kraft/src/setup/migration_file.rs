@@ -12,6 +12,7 @@ use serde::Deserialize;
 use toml::Value;
 
 use super::addresses::ListenerAddresses;
+use crate::kubernetes::StatefulSetSection;
 use crate::machine::is_shell_safe;
 
 /// The default start of a controller's port range.
@@ -39,6 +40,8 @@ pub(crate) struct MigrationFile {
     pub(crate) brokers: BrokersSection,
     #[serde(default)]
     pub(crate) commands: CommandsSection,
+    /// If the brokers are its pods. Then the controllers get pods too.
+    pub(crate) statefulset: Option<StatefulSetSection>,
     /// More lines for each controller's file.
     #[serde(default)]
     pub(crate) settings: BTreeMap<String, Value>,
@@ -349,7 +352,7 @@ impl MigrationFile {
                 )));
             }
         }
-        if !self.reach.contains("{host}") {
+        if !self.reach.contains("{host}") && !self.reach.contains("{pod}") {
             return Err(ConfigError::new("reach: it must contain {host}, as in \"ssh {host} sudo\""));
         }
         if usize::from(controllers.port(ControllerPort::Clients)) + brokers.listeners.len() > usize::from(u16::MAX) {
@@ -435,6 +438,18 @@ impl MigrationFile {
                            # `interim_release`, the folder of Kafka 3.9 for one more restart: see docs/guides/old-releases.md.\n";
         let for_old_releases = line(about_agent, "agent", &brokers.agent)
             + &line(about_agent, "interim_release", &brokers.interim_release);
+        let listen_host = line("", "listen_host", &controllers.listen_host);
+        let statefulset = self.statefulset.as_ref().map_or_else(String::new, |it| {
+            let StatefulSetSection { context, namespace, name, container, image, memory, storage, .. } = it;
+            let names = [("context", context), ("namespace", namespace), ("name", name), ("container", container), ("image", image)];
+            let [names, sizes] = [&names[..], &[("memory", memory), ("storage", storage)]]
+                .map(|all| String::from_iter(all.iter().map(|(key, value)| format!("{key} = {}\n", quoted(value)))));
+            format!(
+                "\n[statefulset]\n{names}# For each controller.\n{sizes}{}# `finalize` needs a command that prints your own manifests, as in source = \"helm template kafka ./chart\".\n{}",
+                line("", "storage_class", &it.storage_class),
+                line("", "source", &it.source)
+            )
+        });
         let settings: String =
             self.settings().map(|(key, value)| format!("{} = {}\n", quoted(key), quoted(&value))).collect();
         format!(
@@ -453,7 +468,7 @@ hosts = [{}]
 first_id = {}
 # This port is for each other. The next are for metrics, for brokers on ZooKeeper, for brokers in KRaft mode, and for each listener of clients.
 first_port = {}
-listener = {}
+{listen_host}listener = {}
 protocol = {}
 directory = {}
 data_directory = {}
@@ -473,7 +488,7 @@ listeners = {{ {} }}
 
 # Each broker's machine, as `reach` finds it. Passwords are sent there, so all of these must be yours.
 [brokers.hosts]
-{machines}
+{machines}{statefulset}
 # Each controller gets these too. {{host}} stands for its machine, and {{secrets}}/NAME for its copy of that file.
 [settings]
 {settings}",
@@ -531,6 +546,7 @@ pub(crate) mod tests {
                 ..BrokersSection::default()
             },
             commands: CommandsSection::default(),
+            statefulset: None,
             settings: [("num.partitions".to_owned(), "4".into())].into(),
         }
     }

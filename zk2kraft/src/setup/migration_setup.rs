@@ -8,10 +8,12 @@ use controller::inspect_cluster;
 use kafka_config::Properties;
 use kafka_config::controller_config::ControllerConfig;
 use metadata_core::id::NodeId;
+use rollout::port::ErrorCounts;
 
 use super::recovery::locate_copies;
 use super::{FILE_NAME, MigrationFile, MigrationFolder};
 use crate::cli::{AcceptArgs, ZooKeeperArgs, ZooKeeperTarget};
+use crate::machine::{ContainerTunnel, RemoteMachine};
 
 /// All that the operator has of a migration.
 #[derive(Debug, Clone)]
@@ -20,6 +22,18 @@ pub(crate) struct MigrationSetup {
     pub(crate) file: MigrationFile,
     /// The files that only the operator can supply, each with what to do.
     pub(crate) missing: BTreeMap<String, String>,
+}
+
+fn name_baseline(id: NodeId) -> String {
+    format!("baselines/errors-of-broker-{id}.json")
+}
+
+impl MigrationFile {
+    /// The way to ZooKeeper and to the brokers, if they are in pods.
+    pub(crate) fn open_tunnel(&self) -> Result<Option<ContainerTunnel>, Failure> {
+        let pods = self.brokers.hosts.values().map(|pod| RemoteMachine::new(&self.reach, pod));
+        self.statefulset.as_ref().map(|_| pods.collect::<Result<Vec<_>, _>>().map(ContainerTunnel::through)).transpose()
+    }
 }
 
 impl MigrationSetup {
@@ -52,7 +66,8 @@ impl MigrationSetup {
     /// # Errors
     /// That ZooKeeper can't be reached, or has another cluster.
     pub(crate) async fn zookeeper_args(&self) -> Result<ZooKeeperArgs, Failure> {
-        let args = ZooKeeperArgs::in_file(self.folder.write_local_file(&self.file, &self.missing)?);
+        let path = self.folder.write_local_file(&self.file, &self.missing)?;
+        let args = ZooKeeperArgs { tunnel: self.file.open_tunnel()?, ..ZooKeeperArgs::in_file(path) };
         let found = inspect_cluster(args.open_quietly()?.connector.as_ref()).await?;
         if found.cluster_id != self.file.cluster {
             return Err(self
@@ -66,6 +81,17 @@ impl MigrationSetup {
     /// As [`Self::zookeeper_args`].
     pub(crate) async fn open_zookeeper(&self) -> Result<ZooKeeperTarget, Failure> {
         self.zookeeper_args().await?.open_quietly()
+    }
+
+    /// Keeps the errors that a broker had counted before its restart, if they are known.
+    pub(crate) fn save_errors(&self, id: NodeId, errors: Option<ErrorCounts>) -> Result<(), Failure> {
+        let Some(errors) = errors else { return Ok(()) };
+        self.folder.write_nested(&name_baseline(id), &serde_json::to_vec(&errors).map_err(Failure::from_error)?)
+    }
+
+    /// What [`Self::save_errors`] has kept.
+    pub(crate) fn recall_errors(&self, id: NodeId) -> Option<ErrorCounts> {
+        serde_json::from_slice(&self.folder.read_nested(&name_baseline(id))?).ok()
     }
 
     fn member(&self, id: NodeId) -> (NodeId, &str) {

@@ -18,6 +18,7 @@ mod recovery;
 
 pub(crate) use self::addresses::QUORUM;
 pub(crate) use self::broker_machine::BrokerMachine;
+pub(crate) use self::controller_file::SECRETS;
 pub(crate) use self::draft::ControllerDraft;
 pub(crate) use self::folder::{FILE_NAME, MigrationFolder};
 #[cfg(test)]
@@ -28,3 +29,10 @@ pub(crate) use self::migration_file::{
 };
 pub(crate) use self::migration_setup::MigrationSetup;
 pub(crate) use self::recovery::SavedSetup;
+
+/// This many random hexadecimal digits.
+pub(crate) fn generate_digits(count: usize) -> Result<String, controller::failure::Failure> {
+    let mut bytes = vec![0; count / 2];
+    controller::generate_bytes(&mut bytes)?;
+    Ok(bytes.iter().map(|byte| format!("{byte:02x}")).collect())
+}

@@ -4,13 +4,14 @@ use clap::Command;
 
 use crate::program::VERB_GROUPS;
 
-const EXAMPLES: [&str; 29] = [
+const EXAMPLES: [&str; 30] = [
     "init --broker b1 --controllers c1,c2,c3 --kafka /opt/kafka_2.13-4.4.0",
     "check --zookeeper zk1:2181/kafka",
     "migrate --until brokers",
     "status --follow",
     "rollback --dry-run",
     "report --name payments --to report.html",
+    "compose kafka --image apache/kafka:4.4.0",
     "export --zookeeper zk1:2181/kafka --data-dir DIR --controller one:9093",
     "step start-controllers",
     "step controller zk2kraft-3000.properties",
@@ -71,9 +72,9 @@ mod tests {
     use crate::program::{all_verbs, command_line};
 
     #[test]
-    fn nine_verbs_are_shown_and_every_verb_has_an_example_that_can_be_typed() {
+    fn ten_verbs_are_shown_and_every_verb_has_an_example_that_can_be_typed() {
         let command = command_line::<ProgramVerb>("zk2kraft");
-        assert_eq!(command.get_subcommands().count(), 9);
+        assert_eq!(command.get_subcommands().count(), 10);
         let verbs: Vec<_> = all_verbs(&command).map(|(words, _)| words).collect();
         assert_eq!(examples().map(|(words, _)| words).collect::<Vec<_>>(), verbs);
         examples().for_each(|(_, example)| assert_command_line_parses(&example));

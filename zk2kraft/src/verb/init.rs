@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use checks::ClusterFacts;
 use controller::failure::Failure;
-use controller::{create_private_dir, describe_controllers, generate_bytes, read_client_security};
+use controller::{create_private_dir, describe_controllers, read_client_security};
 use futures::stream::{self, StreamExt as _};
 use kafka_config::controller_config::{QuorumConfig, keys};
 use kafka_config::kraft_mode::TargetRelease;
@@ -17,11 +17,12 @@ use crate::cli::{
     InterruptSignal, Shell, VerbOutcome, VerbResult, ZooKeeperArgs, ZooKeeperTarget, confirm, unusable_file,
 };
 use crate::hosts::{BrokerHost, controller_unit};
+use crate::kubernetes::FoundStatefulSet;
 use crate::machine::RemoteMachine;
 use crate::preflight::{ZooKeeperCluster, gather_from_brokers, read_dynamic_configs};
 use crate::setup::{
     BROKER_DIRECTORY, BrokerMachine, BrokersSection, CommandsSection, ControllerDraft, ControllersSection, FILE_NAME,
-    FIRST_PORT, MigrationFile, MigrationFolder, MigrationSetup, SavedSetup,
+    FIRST_PORT, MigrationFile, MigrationFolder, MigrationSetup, SavedSetup, generate_digits,
 };
 use crate::wording::counted;
 
@@ -35,16 +36,24 @@ const AGENT_FOLDER: &str = "/opt/zk2kraft-agent";
 #[derive(clap::Args)]
 pub struct InitArgs {
     /// The machine of any one running broker, whose configuration is read
-    #[arg(long, value_name = "HOST", required_unless_present = "render")]
+    #[arg(long, value_name = "HOST", required_unless_present_any = ["render", "statefulset"])]
     broker: Option<String>,
 
     /// The machines of the controllers, usually three, by the names that brokers and clients reach them at
-    #[arg(long, value_name = "HOST,..", value_delimiter = ',', required_unless_present = "render")]
+    #[arg(long, value_name = "HOST,..", value_delimiter = ',', required_unless_present_any = ["render", "statefulset"])]
     controllers: Vec<String>,
 
     /// The folder on all machines with the release of Kafka that the cluster will run
-    #[arg(long, value_name = "DIR", required_unless_present = "render")]
+    #[arg(long, value_name = "DIR", required_unless_present_any = ["render", "statefulset"])]
     kafka: Option<String>,
+
+    /// In place of those three: the brokers' StatefulSet, which is reached with kubectl
+    #[arg(long, value_name = "NAMESPACE/NAME", requires = "image", conflicts_with_all = ["broker", "controllers", "kafka", "java", "reach", "broker_config", "migration_mode", "render"])]
+    statefulset: Option<String>,
+
+    /// With --statefulset: the image of Kafka 4 that brokers and controllers will run
+    #[arg(long, value_name = "IMAGE", requires = "statefulset")]
+    image: Option<String>,
 
     /// The folder on all machines with the Java for that release; by default one is looked for on each
     #[arg(long, value_name = "DIR")]
@@ -88,7 +97,16 @@ pub(crate) async fn run(args: InitArgs, shell: &Shell) -> VerbResult {
     }
 }
 
-async fn describe_cluster(args: InitArgs, folder: &MigrationFolder, shell: &Shell) -> VerbResult {
+async fn describe_cluster(mut args: InitArgs, folder: &MigrationFolder, shell: &Shell) -> VerbResult {
+    let pods = match args.statefulset.as_ref().zip(args.image.take()) {
+        Some((name, image)) => Some(FoundStatefulSet::read(name, image).await?),
+        None => None,
+    };
+    if let Some(FoundStatefulSet { section, pods, .. }) = &pods {
+        (args.reach, args.controllers) = (section.render_reach(), section.list_controller_hosts());
+        // The image will show the true folder. The operator has named these pods, so there is nothing to confirm.
+        (args.broker, args.kafka, args.yes) = (pods.values().next().cloned(), Some("/".to_owned()), true);
+    }
     let (host, release) = (args.broker.unwrap_or_default(), args.kafka.unwrap_or_default());
     let machine = BrokerMachine::read(RemoteMachine::new(&args.reach, &host)?, args.broker_config.as_deref()).await?;
     // With its own keys the folder is not lost: the operator wants a new file.
@@ -118,7 +136,7 @@ async fn describe_cluster(args: InitArgs, folder: &MigrationFolder, shell: &Shel
         ),
         brokers: BrokersSection {
             config: machine.config_path.clone(),
-            service: machine.find_service().await?,
+            service: if pods.is_some() { None } else { machine.find_service().await? },
             directory: BROKER_DIRECTORY.to_owned(),
             java: args.java.map(|it| it.trim_end_matches('/').to_owned()),
             release: release.trim_end_matches('/').to_owned(),
@@ -129,13 +147,18 @@ async fn describe_cluster(args: InitArgs, folder: &MigrationFolder, shell: &Shel
             ..BrokersSection::default()
         },
         commands: CommandsSection::default(),
+        statefulset: None,
         settings: BTreeMap::new(),
+    };
+    let target = match &pods {
+        Some(pods) => Some(pods.complete(&mut file).await?),
+        None => machine.find_release(&file.brokers.release).await,
     };
     file.validate().map_err(|why| {
         Failure::usage(format!("no {FILE_NAME} can be written from these flags")).because(&why).next("correct them")
     })?;
     copy_authorities(&machine, &mut draft, folder, is_for_zookeeper).await?;
-    match machine.find_release(&file.brokers.release).await {
+    match target {
         None => draft.notes.push(format!("{host} has no release of Kafka 3.9 or 4 in {release} yet")),
         Some(target @ TargetRelease::Kafka3_9) => draft.settings.set(keys::TARGET_RELEASE, target),
         Some(TargetRelease::Kafka4) => {}
@@ -168,9 +191,11 @@ async fn describe_cluster(args: InitArgs, folder: &MigrationFolder, shell: &Shel
         ));
     }
     file.cluster = summary.cluster_id;
-    file.brokers.hosts = find_machines(&facts, &file.brokers.inter_broker_listener);
-    confirm_machines(&file.brokers.hosts, args.yes, shell).await?;
-    draft.notes.extend(find_installations(&mut file).await);
+    if pods.is_none() {
+        file.brokers.hosts = find_machines(&facts, &file.brokers.inter_broker_listener);
+        confirm_machines(&file.brokers.hosts, args.yes, shell).await?;
+        draft.notes.extend(find_installations(&mut file).await);
+    }
     avoid_brokers(&mut file.controllers, &facts, &host);
     let missing = save(&draft, &mut file, folder)?;
     folder.create(&file.text())?;
@@ -315,7 +340,8 @@ fn open_zookeeper(
             .whys(list_missing(&for_zookeeper))
             .next("add these files, then run the same command again"));
     }
-    ZooKeeperArgs::in_file(folder.write_local_file(file, missing)?).open(shell)
+    ZooKeeperArgs { tunnel: file.open_tunnel()?, ..ZooKeeperArgs::in_file(folder.write_local_file(file, missing)?) }
+        .open(shell)
 }
 
 async fn ask_brokers(
@@ -328,6 +354,7 @@ async fn ask_brokers(
         (ZooKeeperArgs::in_file(path.clone()).read_quorum_config()?, |error| unusable_file(&path, &error));
     let (controllers, security) =
         (describe_controllers(&quorum).map_err(unusable)?, read_client_security(&quorum).map_err(unusable)?);
+    let security = ZooKeeperArgs { tunnel: file.open_tunnel()?, ..ZooKeeperArgs::default() }.route(security);
     gather_from_brokers(zookeeper, &controllers, &security).await
 }
 
@@ -363,12 +390,6 @@ fn avoid_brokers(controllers: &mut ControllersSection, facts: &ClusterFacts, rea
     if controllers.hosts.iter().any(|host| hosts.contains(host.as_str())) {
         controllers.first_port = FIRST_PORT_BESIDE_BROKER;
     }
-}
-
-fn generate_digits(count: usize) -> Result<String, Failure> {
-    let mut bytes = vec![0; count / 2];
-    generate_bytes(&mut bytes)?;
-    Ok(bytes.iter().map(|byte| format!("{byte:02x}")).collect())
 }
 
 fn list_missing(missing: &BTreeMap<String, String>) -> impl Iterator<Item = String> {

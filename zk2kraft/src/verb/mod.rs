@@ -3,6 +3,7 @@
 mod agent;
 mod backup;
 mod check;
+mod compose;
 mod connect;
 mod controller;
 mod defaults;
@@ -57,6 +58,8 @@ pub enum ProgramVerb {
     Rollback(rollback::RollbackArgs),
     /// Write a short report for those who approve the migration: what was found, rehearsed and done
     Report(Box<report::ReportArgs>),
+    /// Turn the brokers of a compose file into nodes of Kafka 4, during a short stop
+    Compose(compose::ComposeArgs),
     /// Turn a stopped ZooKeeper-mode cluster into directories that Kafka 3.9 and 4.x start from
     Export(export::ExportArgs),
     /// Do a single step of the migration, for your own scripts and playbooks
@@ -172,6 +175,7 @@ impl ProgramVerb {
             Self::Status(args) => on_tokio(status::run(args, shell)),
             Self::Rollback(args) => on_tokio(rollback::run(args, interceptor, shell)),
             Self::Report(args) => on_tokio(report::run(*args, shell)),
+            Self::Compose(args) => on_tokio(compose::run(args, shell)),
             Self::Export(args) => on_tokio(export::run(args, shell)),
             Self::Step(step) => step.run(interceptor, shell),
             Self::Tool(tool) => tool.run(shell),

@@ -42,7 +42,8 @@ pub struct ConnectString {
 
 impl ConnectString {
     /// The servers, at least one.
-    pub(crate) fn servers(&self) -> &[ServerAddress] {
+    #[doc(hidden)]
+    pub fn servers(&self) -> &[ServerAddress] {
         &self.servers
     }
 

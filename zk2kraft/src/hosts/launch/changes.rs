@@ -9,7 +9,7 @@ use metadata_core::image::ConfigResourceType;
 use super::BrokerLaunch;
 use crate::hosts::BrokerHost;
 
-fn compare_settings(old: &Properties, new: &Properties) -> Vec<String> {
+pub(crate) fn describe_settings_changes(old: &Properties, new: &Properties) -> Vec<String> {
     let list = |sign, these: &Properties, others: &Properties| -> Vec<_> {
         let render = |(key, value)| match key {
             "broker.id" | "node.id" => format!("  {sign} {key}=ID"),
@@ -46,8 +46,11 @@ fn compare_command_lines(launch: &BrokerLaunch, tried: &JavaProcess) -> Vec<Stri
 /// The same for a restart on ZooKeeper, for which the operator's file gets the `added` settings.
 pub(crate) fn describe_first_restart(host: &BrokerHost<'_>, purpose: &str, added: &Properties) -> Vec<String> {
     let path = host.file.brokers.config.replace("{id}", "ID");
-    [vec![format!("first a restart {purpose}, for which {path} gets")], compare_settings(&Properties::new(), added)]
-        .concat()
+    [
+        vec![format!("first a restart {purpose}, for which {path} gets")],
+        describe_settings_changes(&Properties::new(), added),
+    ]
+    .concat()
 }
 
 /// `tried` is the command line of the trial.
@@ -61,7 +64,7 @@ pub(crate) fn describe_changes(
     let is_extended = brokers.migration_mode || brokers.interim_release.is_some();
     let rest = if is_extended { "" } else { ", which stays as it is" };
     let mut lines = vec![format!("new {}, from {}{rest}", brokers.kraft_config_of(id), brokers.config_of(id))];
-    lines.extend(compare_settings(host.config().written(), new));
+    lines.extend(describe_settings_changes(host.config().written(), new));
     let overrides = Vec::from_iter(host.found.process.iter().flat_map(|it| &it.overrides).map(|(key, _)| key.as_str()));
     lines.extend((!overrides.is_empty()).then(|| format!("    and what --override has set: {}", overrides.join(", "))));
     if let Some(launch) = launch {
@@ -96,7 +99,7 @@ mod tests {
         let old = Properties::parse("broker.id=1\nnum.io.threads=1\nlog.dirs=/a\nplugin.token=a").unwrap();
         let new = Properties::parse("num.io.threads=2\nlog.dirs=/a\nlistener.name.c.plain.sasl.jaas.config=b").unwrap();
         assert_eq!(
-            compare_settings(&old, &new).concat(),
+            describe_settings_changes(&old, &new).concat(),
             "  - broker.id=ID  + listener.name.c.plain.sasl.jaas.config=...  - num.io.threads=1  + num.io.threads=2  - plugin.token=..."
         );
     }

@@ -13,5 +13,6 @@ mod way_back;
 
 pub(super) use self::broker::{BrokerLaunch, INTERIM_ENVIRONMENT_FILE, LaunchedRelease};
 pub(super) use self::changes::describe_changes;
-pub(crate) use self::changes::describe_first_restart;
-pub(super) use self::process::{parse_java, parse_process};
+pub(crate) use self::changes::{describe_first_restart, describe_settings_changes};
+pub(super) use self::process::parse_java;
+pub(crate) use self::process::parse_process;

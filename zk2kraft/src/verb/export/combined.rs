@@ -6,11 +6,9 @@ use std::path::PathBuf;
 use controller::failure::Failure;
 use controller::{LogOnDisk, PARTITION_DIR};
 use kafka_config::QuorumVoters;
-use kafka_config::container::{ContainerImage, EnvironmentChanges};
 use kafka_config::kraft_mode::{format_redacted_lines, needed_at_start, propose_voters};
 use metadata_core::id::NodeId;
 use metadata_core::image::MetadataImage;
-use serde_json::json;
 use store_kraft::log::{BrokerDir, MetaPropertiesVersion, is_metadata_log_used};
 
 use super::ExportArgs;
@@ -158,33 +156,14 @@ pub(super) fn describe_nodes(
     quorum: &CombinedQuorum,
     mut outcome: VerbOutcome,
 ) -> VerbOutcome {
-    let (mut proposed, mut environments) = (BTreeMap::new(), BTreeMap::new());
+    let mut proposed = BTreeMap::new();
     let mut lines = Vec::new();
     for (id, config) in &plan.brokers.configs {
         let config = config.clone().with_settings(&needed_at_start(&plan.prepared.image, *id));
         let new = config.as_combined_node(*id, &quorum.voters);
-        let Some((image, environment)) = args.env.zip(plan.brokers.environments.get(id)) else {
-            lines.push(format!("configuration of node {id}:"));
-            lines.extend(format_redacted_lines(&new).iter().map(|line| format!("  {line}")));
-            proposed.insert(format!("node {id}"), format_redacted_lines(&new));
-            continue;
-        };
-        let EnvironmentChanges { remove, set, unspellable } = environment.list_changes(&new, image, &plan.cluster_id);
-        lines.push(format!("node {id}: remove these variables"));
-        lines.extend(remove.iter().map(|name| format!("  {name}")));
-        lines.push(format!("node {id}: set these variables"));
-        lines.extend(set.iter().map(|(name, value)| format!("  {name}={value}")));
-        lines.extend(
-            unspellable
-                .iter()
-                .map(|key| format!("node {id}: that image has no variable for {key}, so mount a file with it")),
-        );
-        if environment.is_bitnamis() != (image == ContainerImage::Bitnami) {
-            lines.push(format!(
-                "node {id}: that image has other variables for users and certificates, and may run as another user, who must own the volume"
-            ));
-        }
-        environments.insert(id.0, json!({"remove": remove, "set": set, "unspellable": unspellable}));
+        lines.push(format!("configuration of node {id}:"));
+        lines.extend(format_redacted_lines(&new).iter().map(|line| format!("  {line}")));
+        proposed.insert(format!("node {id}"), format_redacted_lines(&new));
     }
     let count = quorum.voters.0.len();
     if count > 1 {
@@ -202,5 +181,5 @@ pub(super) fn describe_nodes(
         false => "next: start all nodes with Kafka 4. Until then the same command with --undo reverts this".to_owned(),
     });
     outcome = lines.into_iter().fold(outcome, VerbOutcome::add_line);
-    outcome.field("voters", quorum.voters.to_string()).field("proposed", proposed).field("environments", environments)
+    outcome.field("voters", quorum.voters.to_string()).field("proposed", proposed)
 }

@@ -11,7 +11,6 @@ use std::path::{Path, PathBuf};
 
 use controller::create_private_dir;
 use controller::failure::{Failure, run_blocking};
-use kafka_config::container::ContainerImage;
 use kafka_config::{ConfigError, QuorumVoters, parse_host_port};
 use metadata_core::id::NodeId;
 use metadata_core::metadata_version::MetadataVersion;
@@ -38,14 +37,6 @@ pub struct ExportArgs {
     /// Make the brokers controllers too, on their own log directories; name all of them at once
     #[arg(long, requires = "brokers", conflicts_with_all = ["data_dir", "node_id", "controller", "convert_brokers", "make_topic_ids"])]
     combined: bool,
-
-    /// With --combined: print the variables to change for the container image that you will run: apache, confluent or bitnami
-    #[arg(long, value_name = "IMAGE", requires_all = ["combined", "broker_env"], conflicts_with_all = ["data_dir", "convert_brokers"])]
-    env: Option<ContainerImage>,
-
-    /// For --env: a file with what `env` prints in a broker's container
-    #[arg(long, value_name = "ID=FILE", value_parser = path_of_broker, requires = "env", group = "brokers")]
-    broker_env: Vec<(NodeId, PathBuf)>,
 
     /// With --combined: revert the conversion, unless Kafka has started in KRaft mode since
     #[arg(long, requires = "combined", conflicts_with_all = ["dry_run", "data_dir", "convert_brokers"])]

@@ -5,7 +5,6 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::PathBuf;
 
 use controller::failure::Failure;
-use kafka_config::container::ContainerEnvironment;
 use kafka_config::{BrokerConfig, ConfigError};
 use metadata_core::id::NodeId;
 use nix::unistd::geteuid;
@@ -18,12 +17,11 @@ pub(super) struct NamedBrokers {
     /// Each broker's directories, in the order in which they were named.
     pub(super) logs: Vec<BrokerLogs>,
     pub(super) configs: Vec<(NodeId, BrokerConfig)>,
-    pub(super) environments: BTreeMap<NodeId, ContainerEnvironment>,
 }
 
 impl NamedBrokers {
     pub(super) fn read(args: &ExportArgs) -> Result<Self, Failure> {
-        let (mut configs, mut environments) = (Vec::new(), BTreeMap::new());
+        let mut configs = Vec::new();
         for file in &args.broker_config {
             let unusable = |error| Failure::failed("a broker's configuration can't be used").because(&error);
             let config = BrokerConfig::read(file).map_err(unusable)?;
@@ -32,29 +30,6 @@ impl NamedBrokers {
                     .next("add broker.id: it is in meta.properties of the broker's log directories")
             })?;
             configs.push((id, config));
-        }
-        for (id, file) in &args.broker_env {
-            let unusable = || {
-                Failure::failed(format!("{} does not have the variables of broker {id}", file.display()))
-                    .next("write what `env` prints in its container into that file, and make it readable")
-            };
-            let environment = ContainerEnvironment::parse(
-                &std::fs::read_to_string(file).map_err(|error| unusable().because(&error))?,
-            );
-            let config = environment.to_config();
-            if config.get("zookeeper.connect").is_none() {
-                return Err(unusable()
-                    .why("none is for zookeeper.connect; if the broker has a file instead, use --broker-config"));
-            }
-            if let Some(other) = config.id().filter(|it| it != id) {
-                return Err(Failure::usage(format!(
-                    "{} has the variables of broker {other}, not of broker {id}",
-                    file.display()
-                ))
-                .next(format!("use --broker-env {other}={}", file.display())));
-            }
-            configs.push((*id, config));
-            environments.insert(*id, environment);
         }
         // A volume may be mounted elsewhere than in the broker's container.
         let is_elsewhere = |id: &NodeId| args.combined && args.broker_dir.iter().any(|(it, _)| it == id);
@@ -66,7 +41,7 @@ impl NamedBrokers {
             logs.iter().find(|it| args.combined && !configs.iter().any(|(id, _)| *id == it.id))
         {
             return Err(Failure::usage(format!("the settings of broker {id} are not known"))
-                .next("name them with --broker-env or --broker-config"));
+                .next("name them with --broker-config"));
         }
         for (id, config) in configs.iter().filter(|_| args.combined) {
             let named = logs.iter().find(|it| it.id == *id).map_or(0, |it| it.dirs.len());
@@ -78,7 +53,7 @@ impl NamedBrokers {
                 .next("give --broker-dir once for each, in the order of log.dirs"));
             }
         }
-        Ok(Self { logs, configs, environments })
+        Ok(Self { logs, configs })
     }
 
     /// Kafka could not read the files that another user writes there.

@@ -104,7 +104,7 @@ pub(super) fn report(args: &ExportArgs, plan: &ExportPlan) -> VerbOutcome {
     let advice = advice_of_all(plan.brokers.configs.iter().map(|(_, config)| config));
     lines.extend(format_section(
         "settings that are no longer accepted",
-        &mut advice.iter().filter(|_| args.env.is_none()).map(SettingAdvice::to_string),
+        &mut advice.iter().map(SettingAdvice::to_string),
     ));
     if plan.brokers.configs.iter().any(|(_, config)| config.adds_login()) {
         lines.extend(format_section("before you use the configurations", &mut std::iter::once(format!(

@@ -10,18 +10,19 @@ fn two_old_brokers() -> (Stage, Vec<String>) {
     let stage = Stage::new();
     let topic = ZkOp::set_data("/brokers/topics/t", r#"{"version":1,"partitions":{"0":[1,2]}}"#, None);
     stage.zookeeper.foreign(vec![topic]).unwrap();
-    let mut flags = ["--combined", "--env", "apache"].map(str::to_owned).to_vec();
+    let mut flags = vec!["--combined".to_owned()];
     for id in [1, 2] {
-        let [volume, variables] = ["", ".env"].map(|ending| stage.logs().with_file_name(format!("{id}{ending}")));
+        let [volume, file] = ["", ".properties"].map(|ending| stage.logs().with_file_name(format!("{id}{ending}")));
         fs::create_dir_all(volume.join("t-0")).unwrap();
         fs::write(volume.join(".lock"), "").unwrap();
         fs::write(volume.join("meta.properties"), format!("version=0\nbroker.id={id}\n")).unwrap();
-        fs::write(&variables, format!("KAFKA_ZOOKEEPER_CONNECT=z\nKAFKA_ADVERTISED_LISTENERS=PLAINTEXT://k{id}:9092"))
-            .unwrap();
-        flags.extend([
-            format!("--broker-dir={id}={}", volume.display()),
-            format!("--broker-env={id}={}", variables.display()),
-        ]);
+        fs::write(
+            &file,
+            format!("broker.id={id}\nlog.dirs=/data\nzookeeper.connect=z\nadvertised.listeners=PLAINTEXT://k{id}:9092"),
+        )
+        .unwrap();
+        flags
+            .extend([format!("--broker-dir={id}={}", volume.display()), format!("--broker-config={}", file.display())]);
     }
     (stage, flags)
 }
@@ -74,9 +75,9 @@ async fn it_can_be_undone_until_kafka_has_started() {
         write(&args, &plan, &Shell::new("export", true)).map(|()| report(&args, &plan).into_fields().unwrap())
     };
     let done = export().await.unwrap();
-    assert_eq!(done["environments"]["2"]["set"]["KAFKA_CONTROLLER_QUORUM_VOTERS"], "1@k1:9093,2@k2:9093");
+    assert_eq!(done["voters"], "1@k1:9093,2@k2:9093");
     assert!(done["files"].as_array().unwrap().iter().all(|it| Path::new(it.as_str().unwrap()).is_file()));
-    for (count, expected) in [(5, "broker 2 has replicas"), (6, "settings of broker 2")] {
+    for (count, expected) in [(3, "broker 2 has replicas"), (4, "settings of broker 2")] {
         let refusal = undo(&arguments(&flags[..count])).unwrap_err().to_string();
         assert!(refusal.contains(expected), "{refusal}");
     }
@@ -98,8 +99,8 @@ async fn it_can_be_undone_until_kafka_has_started() {
 async fn what_could_cost_a_replica_is_refused() {
     type Mistake = fn(&Path, &mut Vec<String>);
     let mistakes: [(&str, Mistake); 5] = [
-        ("broker 2 has replicas", |_, flags| flags.truncate(5)),
-        ("settings of broker 2 are not known", |_, flags| flags.truncate(6)),
+        ("broker 2 has replicas", |_, flags| flags.truncate(3)),
+        ("settings of broker 2 are not known", |_, flags| flags.truncate(4)),
         ("nothing of topic lost", |volume, _| fs::create_dir(volume.join("lost-0")).unwrap()),
         ("was never used", |volume, _| fs::remove_dir_all(volume).and_then(|()| fs::create_dir(volume)).unwrap()),
         ("names 3", |_, flags| flags.push("--quorum-voters=3@k:1".to_owned())),

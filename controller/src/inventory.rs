@@ -1,0 +1,224 @@
+//! What brokers show of their cluster, to be compared across a stop: settings, topics, rights and end offsets.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use broker_service::channel::{ChannelError, ChannelSecurity, ask_broker};
+use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
+use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
+use kafka_protocol::messages::{DescribeAclsRequest, DescribeConfigsRequest, ListOffsetsRequest, MetadataRequest};
+use kafka_protocol::protocol::StrBytes;
+use metadata_core::id::NodeId;
+use metadata_core::image::{ConfigResourceType, ListenerEndpoint};
+use serde::{Deserialize, Serialize};
+
+/// Every broker from Kafka 2.0 to 4.x supports these versions.
+const METADATA: i16 = 4;
+const DESCRIBE_CONFIGS: i16 = 1;
+const DESCRIBE_ACLS: i16 = 1;
+const LIST_OFFSETS: i16 = 2;
+
+/// Kafka's numbers for a default value, for a config of a topic, and for "any" in a filter.
+const DEFAULT_SOURCE: i8 = 5;
+const TOPIC_SOURCE: i8 = 1;
+const ANY: i8 = 1;
+
+/// Parts of the names of settings that KRaft mode or another image must spell differently. The rights show whether there is an authorizer.
+const RESPELLED: [&str; 7] = [
+    "listeners",
+    "protocol.map",
+    "authorizer.class.name",
+    "metric.reporters",
+    ".location",
+    "broker.id",
+    "log.segment.bytes",
+];
+
+/// A cluster as its brokers show it. Brokers hide their secrets, so it has none.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ClusterInventory {
+    /// The configs of each broker and each topic, by a name such as `broker 1`. The value is `None` for a default or a secret.
+    configs: BTreeMap<String, BTreeMap<String, Option<String>>>,
+    /// Each partition's replicas, and its end offset if its leader has said it.
+    partitions: BTreeMap<String, (Vec<i32>, Option<i64>)>,
+    /// Every entry, or Kafka's code for why none is shown, as without an authorizer.
+    rights: BTreeSet<String>,
+}
+
+impl ClusterInventory {
+    /// Asks each of these brokers.
+    ///
+    /// # Errors
+    /// One can't be reached, or does not show its settings.
+    pub async fn take(
+        brokers: &BTreeMap<NodeId, ListenerEndpoint>,
+        security: &ChannelSecurity,
+    ) -> Result<Self, ChannelError> {
+        let mut inventory = Self::default();
+        for (id, at) in brokers {
+            let metadata =
+                ask_broker(at, security, NodeId::NONE, &MetadataRequest::default().with_topics(None), METADATA).await?;
+            let topics =
+                Vec::from_iter(metadata.topics.iter().filter_map(|it| Some((it.name.clone()?, &it.partitions))));
+            let led = topics.iter().map(|(name, partitions)| {
+                let own = partitions.iter().filter(|it| it.leader_id.0 == id.0);
+                let latest = own.map(|it| {
+                    ListOffsetsPartition::default().with_partition_index(it.partition_index).with_timestamp(-1)
+                });
+                ListOffsetsTopic::default().with_name(name.clone()).with_partitions(latest.collect())
+            });
+            let request = ListOffsetsRequest::default().with_replica_id((-1).into()).with_topics(led.collect());
+            for (name, partition) in
+                topics.iter().flat_map(|(name, partitions)| partitions.iter().map(move |it| (name, it)))
+            {
+                let entry =
+                    inventory.partitions.entry(format!("{}-{}", name.as_str(), partition.partition_index)).or_default();
+                entry.0 = partition.replica_nodes.iter().map(|it| it.0).collect();
+            }
+            for topic in ask_broker(at, security, NodeId::NONE, &request, LIST_OFFSETS).await?.topics {
+                for partition in topic.partitions.iter().filter(|it| it.error_code == 0) {
+                    let name = format!("{}-{}", topic.name.as_str(), partition.partition_index);
+                    inventory.partitions.entry(name).or_default().1 = Some(partition.offset);
+                }
+            }
+            let of_topics = topics.iter().map(|(name, _)| (ConfigResourceType::Topic, name.to_string()));
+            inventory
+                .add_configs(at, security, of_topics.chain([(ConfigResourceType::Broker, id.to_string())]))
+                .await?;
+            inventory.add_rights(at, security).await?;
+        }
+        Ok(inventory)
+    }
+
+    async fn add_configs(
+        &mut self,
+        at: &ListenerEndpoint,
+        security: &ChannelSecurity,
+        resources: impl Iterator<Item = (ConfigResourceType, String)>,
+    ) -> Result<(), ChannelError> {
+        let resources = resources.map(|(kind, name)| {
+            let resource =
+                DescribeConfigsResource::default().with_resource_type(kind.code()).with_configuration_keys(None);
+            resource.with_resource_name(StrBytes::from_string(name))
+        });
+        let request = DescribeConfigsRequest::default().with_resources(resources.collect());
+        for result in ask_broker(at, security, NodeId::NONE, &request, DESCRIBE_CONFIGS).await?.results {
+            let is_topic = result.resource_type == ConfigResourceType::Topic.code();
+            let name = format!("{} {}", if is_topic { "topic" } else { "broker" }, result.resource_name);
+            if result.error_code != 0 {
+                return Err(broker_service::channel::SettingsDenied::new(format!(
+                    "the configs of {name} are not shown: error {}",
+                    result.error_code
+                ))
+                .into());
+            }
+            let is_set = |source| if is_topic { source == TOPIC_SOURCE } else { source != DEFAULT_SOURCE };
+            let configs = result.configs.iter().map(|it| {
+                (
+                    it.name.to_string(),
+                    it.value.as_ref().filter(|_| is_set(it.config_source)).map(|it| it.replace(' ', "")),
+                )
+            });
+            self.configs.insert(name, configs.collect());
+        }
+        Ok(())
+    }
+
+    async fn add_rights(&mut self, at: &ListenerEndpoint, security: &ChannelSecurity) -> Result<(), ChannelError> {
+        let any = DescribeAclsRequest::default()
+            .with_resource_type_filter(ANY)
+            .with_pattern_type_filter(ANY)
+            .with_operation(ANY);
+        let any = any
+            .with_permission_type(ANY)
+            .with_resource_name_filter(None)
+            .with_principal_filter(None)
+            .with_host_filter(None);
+        let described = ask_broker(at, security, NodeId::NONE, &any, DESCRIBE_ACLS).await?;
+        let refusal = kafka_protocol::ResponseError::try_from_code(described.error_code);
+        self.rights.extend(refusal.map(|error| format!("the answer {error} to a question for rights")));
+        for resource in &described.resources {
+            let kind = [resource.resource_type, resource.pattern_type];
+            self.rights.extend(resource.acls.iter().map(|it| {
+                let numbers = [kind, [it.operation, it.permission_type]].concat();
+                format!("a right of {} at {} for {} {numbers:?}", it.principal, it.host, resource.resource_name)
+            }));
+        }
+        Ok(())
+    }
+
+    /// What `now` lacks or has differently, in sentences. A config that the new release does not know is no difference.
+    pub fn list_differences(&self, now: &Self) -> Vec<String> {
+        let mut found = Vec::new();
+        for (name, (replicas, end)) in &self.partitions {
+            found.extend(match (now.partitions.get(name), end) {
+                (None, _) => Some(format!("{name} is missing")),
+                (Some((other, _)), _) if other != replicas => {
+                    Some(format!("{name} has the replicas {other:?}, and had {replicas:?}"))
+                }
+                (Some((_, None)), Some(_)) => Some(format!("no leader says where {name} ends")),
+                (Some((_, Some(other))), Some(end)) if other < end => {
+                    Some(format!("{name} ends at {other}, and ended at {end}"))
+                }
+                _ => None,
+            });
+        }
+        for (owner, configs) in &self.configs {
+            let set = configs
+                .iter()
+                .filter_map(|(key, value)| Some((key, value.as_ref()?, now.configs.get(owner)?.get(key)?)));
+            let changed =
+                set.filter(|(key, old, new)| new.as_ref() != Some(old) && !RESPELLED.iter().any(|it| key.contains(it)));
+            found.extend(changed.map(|(key, old, new)| {
+                format!("{owner} has {key}={}, and had {old}", new.as_deref().unwrap_or("its default"))
+            }));
+        }
+        found.extend(self.rights.difference(&now.rights).map(|it| format!("gone: {it}")));
+        found.extend(now.rights.difference(&self.rights).map(|it| format!("new: {it}")));
+        found
+    }
+
+    /// How much it has, in a few words.
+    pub fn summarize(&self) -> String {
+        let settings = self.configs.values().flat_map(BTreeMap::values).flatten().count();
+        let ends = self.partitions.values().filter(|(_, end)| end.is_some()).count();
+        let rights = self.rights.iter().filter(|it| it.starts_with("a right")).count();
+        format!(
+            "{}, {}, and the ends of {ends} of {}",
+            crate::counted(settings, "setting"),
+            crate::counted(rights, "right"),
+            crate::counted(self.partitions.len(), "partition")
+        )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn make(end: Option<i64>, retention: Option<&str>, right: &str) -> ClusterInventory {
+        let configs = [
+            ("log.retention.hours".to_owned(), retention.map(str::to_owned)),
+            ("listeners".to_owned(), Some(format!("{end:?}"))),
+        ];
+        ClusterInventory {
+            configs: [("broker 1".to_owned(), configs.into())].into(),
+            partitions: [("t-0".to_owned(), (vec![1], end))].into(),
+            rights: [right.to_owned()].into(),
+        }
+    }
+
+    #[test]
+    fn whatever_is_lost_or_unknown_is_a_difference_and_new_messages_are_not() {
+        let before = make(Some(5), Some("-1"), "a");
+        for (now, expected) in [
+            (make(Some(9), Some("-1"), "a"), ""),
+            (make(Some(0), Some("-1"), "a"), "t-0 ends at 0, and ended at 5"),
+            (make(None, Some("-1"), "a"), "no leader says where t-0 ends"),
+            (make(Some(5), None, "a"), "broker 1 has log.retention.hours=its default, and had -1"),
+            (make(Some(5), Some("-1"), "b"), "gone: a; new: b"),
+            (ClusterInventory::default(), "t-0 is missing; gone: a"),
+        ] {
+            assert_eq!(before.list_differences(&now).join("; "), expected);
+        }
+    }
+}

@@ -1,0 +1,307 @@
+//! The launch of a broker in another image.
+//!
+//! The new image's entry point is not used, because what that makes of variables can only be guessed. The broker gets a whole file, and a
+//! script that calls Kafka's own. Nothing of the old image is left then, so the files there that the broker names are copied.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use crate::script_variables::{derive_variables, is_for_script};
+use crate::{JavaProcess, JavaRuntime, LaunchTarget, ProcessContext, file_name, parent, quote};
+
+/// Where a broker's container has its new files.
+pub const CONTAINER_FOLDER: &str = "/etc/kafka-broker";
+
+/// Ends each line of a start script that only a migration needs.
+const TEMPORARY: &str = " # until the end of the migration";
+
+/// What a script has in place of an address that the next container will not have.
+const OWN_ADDRESS: &str = "$(hostname -i | cut -d ' ' -f 1)";
+
+const LOG_DIR: &str = "/tmp/logs";
+const PATH_SEPARATORS: [char; 11] = ['=', ':', ',', ';', '"', '\'', '{', '}', ' ', '\t', '\n'];
+
+/// The absolute paths in a setting, an option or a file.
+pub fn list_named_paths(text: &str) -> impl Iterator<Item = &str> {
+    text.split(PATH_SEPARATORS).filter(|it| it.starts_with('/') && !it.trim_start_matches('/').is_empty())
+}
+
+/// Whether a path is one of these folders, or lies in one.
+pub fn is_within(path: &str, folders: &[String]) -> bool {
+    !path.contains("/../") && folders.iter().any(|folder| Path::new(path).starts_with(folder))
+}
+
+/// The files that are copied from the old container: the name of each copy, by the old path.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct CopiedPaths(pub BTreeMap<String, String>);
+
+impl CopiedPaths {
+    /// Gives a file a name among those of the broker `owner`. A Secret allows only some characters in its keys.
+    pub fn add(&mut self, owner: &str, path: &str) -> String {
+        let name = file_name(path).replace(|it: char| !it.is_ascii_alphanumeric() && !"._-".contains(it), "_");
+        let name = format!("{owner}.{}-{name}", self.0.len() + 1);
+        self.0.entry(path.to_owned()).or_insert(name).clone()
+    }
+
+    /// A text that names the copies in place of the old files.
+    pub fn redirect(&self, text: &str) -> String {
+        let redirect = |part: &str| {
+            let path = part.trim_end_matches(PATH_SEPARATORS);
+            self.0
+                .get(path)
+                .map_or_else(|| part.to_owned(), |it| format!("{CONTAINER_FOLDER}/{it}{}", &part[path.len()..]))
+        };
+        text.split_inclusive(PATH_SEPARATORS).map(redirect).collect()
+    }
+}
+
+/// What a broker's next container is like.
+#[derive(Clone, Copy)]
+pub struct ContainerTarget<'a> {
+    /// The beginning of the names of its files in [`CONTAINER_FOLDER`].
+    pub name: &'a str,
+    /// The folder of the release in the new image.
+    pub release: &'a str,
+    /// The major version of the Java there.
+    pub java_version: u32,
+    /// Where volumes are mounted.
+    pub mounts: &'a [String],
+    /// The variables that the container's definition sets, with their values as they are written there.
+    pub supplied: &'a BTreeMap<String, String>,
+    /// The IP addresses of the present container.
+    pub addresses: &'a [String],
+    /// Its host name, if the next one gets another.
+    pub passing_name: Option<&'a str>,
+    /// Options for Java that it gets beside its own.
+    pub added_options: &'a [String],
+    /// The beginnings of options that it loses.
+    pub dropped_options: &'a [String],
+}
+
+impl ContainerTarget<'_> {
+    /// A text as one word for bash, with the next container's name and address in place of the present ones.
+    fn quote(&self, text: &str) -> String {
+        let is_separator = |it: char| "=:/, ".contains(it);
+        let renew = |part: &str| {
+            let host = part.trim_end_matches(is_separator);
+            let renewed = match host {
+                _ if self.addresses.iter().any(|it| it == host) => OWN_ADDRESS,
+                _ if self.passing_name == Some(host) => "${HOSTNAME}",
+                _ => {
+                    return part
+                        .chars()
+                        .flat_map(|it| "\"$`\\".contains(it).then_some('\\').into_iter().chain([it]))
+                        .collect();
+                }
+            };
+            format!("{renewed}{}", &part[host.len()..])
+        };
+        format!("\"{}\"", text.split_inclusive(is_separator).map(renew).collect::<String>())
+    }
+
+    /// Arguments for those of these settings that name the present container.
+    fn render_overrides(&self, listeners: &[(&str, &str)]) -> String {
+        let quoted = listeners.iter().map(|(key, value)| self.quote(&format!("{key}={value}")));
+        quoted
+            .filter(|it| it.contains(OWN_ADDRESS) || it.contains("${HOSTNAME}"))
+            .map(|it| format!(" --override {it}"))
+            .collect()
+    }
+}
+
+impl JavaProcess {
+    /// The same with absolute paths for its logging and its JAAS file, because the new image has another working directory.
+    #[must_use]
+    pub fn with_absolute_paths(mut self) -> Self {
+        let resolve = |word: &String| {
+            let option = ["-Dlog4j.configuration=file:", "-Djava.security.auth.login.config="]
+                .into_iter()
+                .find(|it| word.starts_with(it));
+            option
+                .filter(|it| !word[it.len()..].starts_with('='))
+                .map_or_else(|| word.clone(), |it| it.to_owned() + &self.resolve(&word[it.len()..]))
+        };
+        self.words = self.words.iter().map(resolve).collect();
+        self
+    }
+
+    /// The entries of its class path, as they are written.
+    pub fn list_written_class_path(&self) -> Vec<String> {
+        let given =
+            self.words.windows(2).rev().find(|it| ["-cp", "-classpath", "--class-path"].contains(&it[0].as_str()));
+        let entries =
+            given.map_or(self.context.variable("CLASSPATH"), |it| &it[1]).split(':').filter(|it| !it.is_empty());
+        entries.map(|it| self.resolve(it).replace("/bin/../", "/")).collect()
+    }
+
+    /// The same with the folder of each jar in place of the jar, which is much shorter.
+    pub fn abbreviate_class_path(&self) -> String {
+        let shorten = |it: String| if it.ends_with(".jar") { format!("{}/*", parent(&it)) } else { it };
+        let mut entries = Vec::from_iter(self.list_written_class_path().into_iter().map(shorten));
+        entries.dedup();
+        entries.join(":")
+    }
+}
+
+/// A script with which a broker starts the new release, and runs as before.
+#[derive(Clone)]
+pub struct ContainerLaunch {
+    /// The variables for Kafka's script. An empty one leaves the choice to that.
+    pub variables: BTreeMap<String, String>,
+    exports: Vec<String>,
+    start: String,
+    /// The old release's command line, with the copy of the old file.
+    fallback: String,
+}
+
+impl ContainerLaunch {
+    /// `listeners` are the new file's settings that may name the container.
+    pub fn derive(
+        process: &JavaProcess,
+        copies: &CopiedPaths,
+        listeners: &[(&str, &str)],
+        target: &ContainerTarget<'_>,
+    ) -> Self {
+        let java = JavaRuntime { version: target.java_version, ..JavaRuntime::default() };
+        let ContainerTarget { name, release, added_options, dropped_options, mounts, .. } = *target;
+        let on_machine = LaunchTarget { release, java, added_options, dropped_options, ..LaunchTarget::default() };
+        let mut variables = derive_variables(process, &ProcessContext::default(), &on_machine);
+        variables.retain(|name, _| is_for_script(name));
+        variables.values_mut().for_each(|value| *value = copies.redirect(value));
+        let mounted = process.list_written_class_path().into_iter().filter(|it| is_within(it, mounts));
+        variables.insert("CLASSPATH".to_owned(), Vec::from_iter(mounted).join(":"));
+        if !variables.get("LOG_DIR").is_some_and(|it| is_within(it, mounts)) {
+            variables.insert("LOG_DIR".to_owned(), LOG_DIR.to_owned());
+        }
+        // What the container's definition sets stays its business, so that a later change there counts. The process's own variable does
+        // not show that, because an entry point may have added to it, as Bitnami's adds the JAAS file to KAFKA_OPTS.
+        let render = |(name, value): (&String, &String)| match value.as_str() {
+            _ if target.supplied.get(name).is_some_and(|it| it.split_whitespace().eq(value.split_whitespace())) => None,
+            "" => target.supplied.contains_key(name).then(|| format!("unset {name}")),
+            _ => Some(format!("export {name}={}", target.quote(value))),
+        };
+        let options = process.options().into_iter().map(|it| format!(" {}", target.quote(&copies.redirect(it))));
+        Self {
+            exports: variables.iter().filter_map(render).collect(),
+            start: format!(
+                "{release}/bin/kafka-server-start.sh {CONTAINER_FOLDER}/{name}.properties{}",
+                target.render_overrides(listeners)
+            ),
+            fallback: format!(
+                "mkdir -p {}; exec {}{} -cp {} kafka.Kafka {CONTAINER_FOLDER}/{name}.zookeeper{}",
+                quote(process.find_option("-Dkafka.logs.dir=").unwrap_or(LOG_DIR)),
+                quote(process.words.first().map_or("java", String::as_str)),
+                String::from_iter(options),
+                quote(&process.abbreviate_class_path()),
+                target.render_overrides(listeners),
+            ),
+            variables,
+        }
+    }
+
+    fn render_around(&self, before: &[String], between: &[String]) -> String {
+        let temporary = |lines: &[String]| Vec::from_iter(lines.iter().map(|it| format!("{it}{TEMPORARY}")));
+        let heading =
+            vec!["# Starts the broker with the options that it had before its migration to KRaft.".to_owned()];
+        let start = vec![format!("exec {}\n", self.start)];
+        [heading, temporary(before), self.exports.clone(), temporary(between), start].concat().join("\n")
+    }
+
+    /// The script for a broker that has no way back.
+    pub fn render(&self) -> String {
+        self.render_around(&[], &[])
+    }
+
+    /// The script while the broker may still return to ZooKeeper, by `rollback` or because a chart is applied again.
+    ///
+    /// If the image is the old one, so that no file is like `new_jar`, it starts the broker as it was. And it deletes the copy of the
+    /// `metadata_log` whenever Kafka has ended, because nothing of ours runs between that and the start of the old release.
+    pub fn render_for_migration(&self, name: &str, new_jar: &str, metadata_log: &str, agent: Option<&str>) -> String {
+        let fallback = format!("compgen -G {} >/dev/null || {{ {}; }}", quote(new_jar), self.fallback);
+        let agent = agent.map(|jar| format!("export KAFKA_OPTS=\"-javaagent:{CONTAINER_FOLDER}/{jar} $KAFKA_OPTS\""));
+        let run = [
+            format!("{} & trap 'kill $!' TERM", self.start),
+            "while wait $!; status=$?; kill -0 $! 2>/dev/null; do :; done".to_owned(),
+            format!("[ ! -e {CONTAINER_FOLDER}/{name}.zookeeper ] || rm -rf {}; exit $status", quote(metadata_log)),
+        ];
+        self.render_around(&[fallback], &Vec::from_iter(agent.into_iter().chain(run)))
+    }
+}
+
+/// A start script without the lines that only the migration has needed. An operator's edits stay.
+pub fn remove_temporary_lines(script: &str) -> String {
+    script.split_inclusive('\n').filter(|line| !line.trim_end().ends_with(TEMPORARY)).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const WORDS: &str = "java -Xmx4G -XX:+UseConcMarkSweepGC -Djava.rmi.server.hostname=10.0.0.7 -Dkafka.logs.dir=/opt/old/logs \
+        -Dlog4j.configuration=file:bin/../config/log4j.properties -cp bin/../libs/a.jar:bin/../libs/b.jar:/plugins/c.jar kafka.Kafka file";
+
+    fn derive(supplied: &[(&str, &str)]) -> ContainerLaunch {
+        let mut process = JavaProcess::of_command_line(&(Vec::from_iter(WORDS.split_whitespace()).join("\0") + "\0"));
+        process.context =
+            ProcessContext::parse("KAFKA_HEAP_OPTS=-Xmx4G\0PATH=/old\0KAFKA_CFG_X=1", "Directory: /opt/old");
+        let mut copies = CopiedPaths::default();
+        copies.add("k-0", "/opt/old/bin/../config/log4j.properties");
+        let target = ContainerTarget {
+            name: "k-0",
+            release: "/opt/kafka",
+            java_version: 21,
+            mounts: &["/plugins".to_owned()],
+            supplied: &supplied.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect(),
+            addresses: &["10.0.0.7".to_owned()],
+            passing_name: Some("ab12"),
+            added_options: &[],
+            dropped_options: &[],
+        };
+        let listeners = [("listeners", "A://10.0.0.70:1"), ("advertised.listeners", "A://10.0.0.7:1,B://ab12:2")];
+        ContainerLaunch::derive(&process.with_absolute_paths(), &copies, &listeners, &target)
+    }
+
+    #[test]
+    fn the_script_has_the_options_and_nothing_of_the_old_image_or_the_old_container() {
+        let script = derive(&[]).render();
+        for kept in [
+            "KAFKA_HEAP_OPTS=\"-Xmx4G\"",
+            "file:/etc/kafka-broker/k-0.1-log4j.properties",
+            "CLASSPATH=\"/plugins/c.jar\"",
+            "hostname=$(hostname -i",
+            "k-0.properties --override \"advertised.listeners=A://$(hostname -i | cut -d ' ' -f 1):1,B://${HOSTNAME}:2\"\n",
+        ] {
+            assert!(script.contains(kept), "{kept}: {script}");
+        }
+        for gone in ["/opt/old", "ConcMarkSweep", "10.0.0.7", "KAFKA_CFG", "export PATH"] {
+            assert!(!script.contains(gone), "{gone}: {script}");
+        }
+        assert!(!derive(&[("KAFKA_HEAP_OPTS", "-Xmx4G")]).render().contains("HEAP"));
+        assert!(derive(&[("KAFKA_HEAP_OPTS", "what the entry point has changed")]).render().contains("-Xmx4G"));
+    }
+
+    #[test]
+    fn the_script_of_the_migration_becomes_the_plain_one() {
+        let launch = derive(&[]);
+        let script =
+            launch.render_for_migration("k-0", "/opt/kafka/libs/kafka-clients-4.*", "/data/log", Some("agent.jar"));
+        assert!(
+            script.contains("-cp '/opt/old/libs/*:/plugins/*' kafka.Kafka /etc/kafka-broker/k-0.zookeeper"),
+            "{script}"
+        );
+        assert_eq!(remove_temporary_lines(&script), launch.render());
+    }
+
+    #[test]
+    fn only_whole_paths_are_redirected() {
+        let mut copies = CopiedPaths::default();
+        assert_eq!(
+            [copies.add("k", "/a/b c+"), copies.add("k", "/a/key"), copies.add("k", "/a/key")],
+            ["k.1-b_c_", "k.2-key", "k.2-key"]
+        );
+        assert_eq!(
+            copies.redirect("x=\"/a/key\" /a/key2 ${file:/a/key:y}"),
+            "x=\"/etc/kafka-broker/k.2-key\" /a/key2 ${file:/etc/kafka-broker/k.2-key:y}"
+        );
+    }
+}

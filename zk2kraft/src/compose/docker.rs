@@ -1,0 +1,131 @@
+//! The command `docker`, in the folder with the compose file.
+
+use std::collections::BTreeSet;
+use std::process::{Output, Stdio};
+
+use controller::failure::Failure;
+use serde_json::Value;
+
+use crate::containers::{ContainerDefinition, list_called_programs};
+use crate::machine::RemoteMachine;
+
+/// Ctrl-C does not reach it.
+pub(super) async fn attempt_docker(arguments: &[&str]) -> Result<Output, Failure> {
+    let running = tokio::process::Command::new("setsid").arg("docker").args(arguments).stdin(Stdio::null()).output();
+    running.await.map_err(|error| Failure::failed("docker can't be run").because(&error))
+}
+
+/// Returns its output.
+pub(super) async fn run_docker(arguments: &[&str]) -> Result<String, Failure> {
+    match attempt_docker(arguments).await? {
+        output if output.status.success() => Ok(String::from_utf8_lossy(&output.stdout).trim().to_owned()),
+        output => Err(Failure::failed(format!("`docker {}` has failed", arguments.join(" ")))
+            .why(format!("{:.600}", String::from_utf8_lossy(&output.stderr).trim()))
+            .next("fix that, then run the same command again, in the folder with the compose file")),
+    }
+}
+
+pub(super) async fn read_json(arguments: &[&str]) -> Result<Value, Failure> {
+    serde_json::from_str(&run_docker(arguments).await?)
+        .map_err(|error| Failure::failed("the output of docker can't be read").because(&error))
+}
+
+pub(super) fn reach_service(service: &str) -> Result<RemoteMachine, Failure> {
+    RemoteMachine::new("docker compose exec -T {host}", service)
+}
+
+/// A service's running container.
+pub(super) struct ServiceContainer {
+    pub(super) id: String,
+    pub(super) definition: ContainerDefinition,
+    /// Whether it has the host's network, where the names of services mean nothing.
+    pub(super) is_on_host: bool,
+}
+
+impl ServiceContainer {
+    /// `declared` is the service in `docker compose config`. An anonymous volume is not in there with a source, and is lost by `down`.
+    pub(super) async fn read(service: &str, declared: &Value) -> Result<Self, Failure> {
+        let id = run_docker(&["compose", "ps", "--quiet", service]).await?;
+        if id.lines().count() != 1 {
+            return Err(Failure::failed(format!(
+                "the service {service} has {} containers that run",
+                id.lines().count()
+            ))
+            .next("start it as it is; each broker needs a service of its own"));
+        }
+        let list = |key: &str| declared[key].as_array().into_iter().flatten();
+        let target = |it: &Value| Some(it["target"].as_str()?.to_owned());
+        let files = list("secrets").chain(list("configs")).filter_map(target).chain(["/run/secrets".to_owned()]);
+        let lasting_mounts =
+            Vec::from_iter(list("volumes").filter(|it| it["source"].is_string()).filter_map(target).chain(files));
+        let test =
+            Vec::from_iter(declared["healthcheck"]["test"].as_array().into_iter().flatten().filter_map(Value::as_str));
+        let variables = declared["environment"].as_object().into_iter().flatten();
+        let definition = ContainerDefinition {
+            mounts: lasting_mounts.clone(),
+            lasting_mounts,
+            variables: variables.map(|(name, it)| (name.clone(), it.as_str().unwrap_or_default().to_owned())).collect(),
+            programs: BTreeSet::from_iter(match test.as_slice() {
+                ["CMD-SHELL", script] => list_called_programs(&["sh", "-c", script]),
+                words => list_called_programs(words.get(1..).unwrap_or_default()),
+            }),
+            keeps_name: declared["hostname"].is_string() || declared["network_mode"] == "host",
+        };
+        Ok(Self { id, definition, is_on_host: declared["network_mode"] == "host" })
+    }
+
+    /// The ports on the host that Docker has chosen, and will choose anew for the next container.
+    pub(super) async fn list_passing_ports(&self) -> Result<BTreeSet<String>, Failure> {
+        let inspected = read_json(&["inspect", "--format={{json .}}", &self.id]).await?;
+        let collect = |bindings: &Value| {
+            let all = bindings.as_object().into_iter().flat_map(|it| it.values()).filter_map(Value::as_array).flatten();
+            BTreeSet::from_iter(all.filter_map(|it| it["HostPort"].as_str()).map(str::to_owned))
+        };
+        Ok(&collect(&inspected["NetworkSettings"]["Ports"]) - &collect(&inspected["HostConfig"]["PortBindings"]))
+    }
+
+    /// The name or the folder of the volume that has a path, and the rest of that path.
+    pub(super) async fn locate(&self, path: &std::path::Path) -> Result<(String, String), Failure> {
+        let mounts = read_json(&["inspect", "--format={{json .Mounts}}", &self.id]).await?;
+        let split = |it: &Value| {
+            let rest = path.strip_prefix(it["Destination"].as_str()?).ok()?.display().to_string();
+            Some((it["Name"].as_str().or(it["Source"].as_str())?.to_owned(), rest))
+        };
+        let found = mounts.as_array().into_iter().flatten().filter_map(split).min_by_key(|(_, rest)| rest.len());
+        found.ok_or_else(|| Failure::failed(format!("{} is on no volume", path.display())))
+    }
+}
+
+/// A container of the new image that waits. It is removed when this is dropped, and after ten minutes at the latest.
+pub(super) struct TrialContainer(String);
+
+impl TrialContainer {
+    /// It can read the volumes of the container `beside`.
+    pub(super) async fn start(image: &str, beside: &str, user: &str) -> Result<Self, Failure> {
+        let volumes = format!("--volumes-from={beside}:ro");
+        run_docker(&[
+            "run",
+            "--detach",
+            "--rm",
+            "--network=none",
+            "--user",
+            user,
+            &volumes,
+            "--entrypoint=sleep",
+            image,
+            "600",
+        ])
+        .await
+        .map(Self)
+    }
+
+    pub(super) fn reach(&self) -> Result<RemoteMachine, Failure> {
+        RemoteMachine::new("docker exec --interactive {host}", &self.0)
+    }
+}
+
+impl Drop for TrialContainer {
+    fn drop(&mut self) {
+        _ = std::process::Command::new("docker").args(["rm", "--force", &self.0]).output();
+    }
+}

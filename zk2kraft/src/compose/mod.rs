@@ -1,0 +1,20 @@
+//! Brokers in a compose file become nodes with both roles, during a short stop (`docs/guides/containers.md`).
+//!
+//! `preparation` does all that can be done while they run, and writes the folder `kraft`. `conversion` stops them, has `export --combined`
+//! change their volumes, and compares the result. `node` derives a node's settings, and is pure.
+
+mod conversion;
+mod docker;
+mod node;
+mod preparation;
+
+pub(crate) use self::conversion::SavedConversion;
+pub(crate) use self::preparation::{ConversionRequest, prepare_conversion};
+
+/// The folder with a folder for each service. Only the operator can enter it, and a container gets only its own.
+const FOLDER: &str = "kraft";
+
+/// The folder in that for what only the conversion needs.
+const WORK_FOLDER: &str = "kraft/conversion";
+
+const OVERRIDE_FILE: &str = "compose.override.yaml";

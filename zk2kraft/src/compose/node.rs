@@ -1,0 +1,93 @@
+//! The settings of a node with both roles, beyond what `export` proposes. Pure.
+
+use broker_service::channel::{BrokerSettings, key_at};
+use kafka_config::cluster_settings::SUPER_USERS;
+use kafka_config::jaas::{self, LoginModule};
+use kafka_config::kraft_mode::PROTOCOL_MAP;
+use kafka_config::{BrokerConfig, Properties, QuorumVoters, SecurityProtocol};
+use metadata_core::id::NodeId;
+
+/// The user and the password with which the nodes log in at each other's controllers.
+pub(super) struct QuorumLogin {
+    pub(super) user: String,
+    pub(super) password: String,
+}
+
+/// The controllers' listener has TLS if the one between brokers has, and a login if any listener has one, or there is an authorizer.
+pub(super) fn derive_node(id: NodeId, broker: &BrokerConfig, voters: &QuorumVoters, login: &QuorumLogin) -> Properties {
+    let (settings, own) = (BrokerSettings::of(broker.all()), broker.controllers_listener());
+    let (between, listeners) = (settings.inter_broker_listener(), broker.listeners());
+    let has_login = listeners
+        .iter()
+        .filter_map(|it| it.split_once("://"))
+        .any(|(name, _)| settings.has_login_at(&name.to_uppercase()));
+    let protocol = SecurityProtocol {
+        tls: settings.protocol_of(&between).is_some_and(|it| it.tls),
+        sasl: has_login || broker.get("authorizer.class.name").is_some(),
+    };
+    // Without any setting of the broker this has Kafka's default, and an entry for the controllers that is replaced here.
+    let unsecured = BrokerConfig::from(Properties::new()).as_combined_node(id, voters);
+    let known = broker
+        .get(PROTOCOL_MAP)
+        .or(unsecured.get(PROTOCOL_MAP).and_then(|it| Some(it.rsplit_once(',')?.0)))
+        .unwrap_or_default();
+    let others = known.split(',').filter(|it| !it.trim().starts_with(&format!("{own}:")));
+    let map = format!("{},{own}:{protocol}", Vec::from_iter(others).join(","));
+    let mut node = broker.clone().with_settings(&[(PROTOCOL_MAP.to_owned(), map)].into()).as_combined_node(id, voters);
+    let prefix = key_at(&between, "ssl.");
+    for (key, value) in broker.written().iter().filter(|_| protocol.tls) {
+        key.strip_prefix(&prefix).into_iter().for_each(|rest| node.set(&key_at(own, &format!("ssl.{rest}")), value));
+    }
+    if protocol.sasl {
+        let QuorumLogin { user, password } = login;
+        let options =
+            [("username", user), ("password", password), (&format!("{}{user}", jaas::USER_OPTION_PREFIX), password)];
+        node.set("sasl.mechanism.controller.protocol", "PLAIN");
+        node.set(&key_at(own, "sasl.enabled.mechanisms"), "PLAIN");
+        node.set(
+            &key_at(own, "plain.sasl.jaas.config"),
+            LoginModule::new(jaas::PLAIN_MODULE, options.map(|(key, it)| (key, it.as_str()))).text(),
+        );
+        if broker.get("authorizer.class.name").is_some() {
+            node.set(
+                SUPER_USERS,
+                format!("{}User:{user}", node.get(SUPER_USERS).map(|it| format!("{it};")).unwrap_or_default()),
+            );
+        }
+    }
+    node
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_controllers_listener_is_no_weaker_than_the_brokers() {
+        let login = QuorumLogin { user: "n".into(), password: "p".into() };
+        for (settings, protocol, line) in [
+            ("listeners=PLAINTEXT://:1", "PLAINTEXT", "CONTROLLER://k\\:9093"),
+            ("listeners=PLAINTEXT://:1,SASL_PLAINTEXT://:2", "SASL_PLAINTEXT", "user_n"),
+            (
+                "listeners=PLAINTEXT://:1\nauthorizer.class.name=a.B\nsuper.users=User:a",
+                "SASL_PLAINTEXT",
+                "User\\:a;User\\:n",
+            ),
+            (
+                "listeners=IN://:1\ninter.broker.listener.name=IN\nlistener.security.protocol.map=IN:SSL\nlistener.name.in.ssl.keystore.location=/k",
+                "SSL",
+                "listener.name.controller.ssl.keystore.location=/k",
+            ),
+        ] {
+            let node = derive_node(
+                NodeId(1),
+                &Properties::parse(settings).unwrap().into(),
+                &"1@k:9093".parse().unwrap(),
+                &login,
+            );
+            let text = node.text().replace("\\:", ":");
+            assert!(node.get(PROTOCOL_MAP).unwrap().ends_with(&format!(",CONTROLLER:{protocol}")), "{text}");
+            assert!(text.contains(&line.replace("\\:", ":")) && !text.contains("CHANGE-THIS"), "{text}");
+        }
+    }
+}

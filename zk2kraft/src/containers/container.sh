@@ -1,0 +1,97 @@
+# The variables come from the Rust code, and from the other parts of the same script.
+# shellcheck shell=sh disable=SC2034,SC2154
+
+# For a container. It follows broker.sh. It runs as the container's user, perhaps with BusyBox, and on a root that can't be written.
+
+user=$(id -u)
+
+describe_container() {
+    emit words <"/proc/$pid/cmdline"
+    { cat "/proc/$pid/environ" 2>/dev/null || true; } | emit environ
+    { echo "Directory: $(readlink "/proc/$pid/cwd")" && cat "/proc/$pid/status"; } | emit status
+    emit name </proc/sys/kernel/hostname
+    awk -v name="$(cat /proc/sys/kernel/hostname)" '{ for (i = 2; i <= NF; i++) if ($i == name) print $1 }' /etc/hosts | emit addresses
+    cat /proc/net/tcp /proc/net/tcp6 2>/dev/null | awk '$4 == "0A" { sub(/.*:/, "", $2); print $2 }' | emit ports
+}
+
+# Reports the file of the broker that runs, if one does.
+read_running_file() {
+    server=$(list_servers | head -n 1)
+    [ -z "$server" ] || (cd "/proc/${server%% *}/cwd" 2>/dev/null || true; emit file <"${server#* }")
+}
+
+# Reports the file $2 under the name $1, or only `large-$1` if that is a jar or has more than 100 KiB.
+read_named_file() {
+    case $2 in /proc/* | /sys/* | /dev/* | *.log) return ;; esac
+    [ -f "$2" ] || return 0
+    if [ "$2" = "${2%.jar}" ] && [ "$(wc -c <"$2")" -le 102400 ]; then emit "$1" <"$2"; else emit "large-$1" </dev/null; fi
+}
+
+# A second Java counts towards the container's limit, and the kernel would kill the larger one.
+has_spare_memory() {
+    limit=$(cat /sys/fs/cgroup/memory.max /sys/fs/cgroup/memory/memory.limit_in_bytes 2>/dev/null | head -n 1)
+    used=$(cat /sys/fs/cgroup/memory.stat /sys/fs/cgroup/memory/memory.stat 2>/dev/null | awk '$1 == "anon" || $1 == "total_rss" { print $2 }')
+    case $limit in '' | max) return ;; esac
+    [ $((limit - ${used:-0})) -gt 209715200 ]
+}
+
+# As in broker.sh, but with the broker's own Java and its jars, $class_path, because the new release is in another image.
+read_metrics() {
+    has_spare_memory || { emit no-memory </dev/null && return; }
+    address=$(cat /tmp/hsperfdata_*/"$pid" 2>/dev/null | tr -c '!-~' '\n' | grep -o 'service:jmx:rmi://[0-9.]*/stub/.*' | head -n 1)
+    port=$(list_words | sed -n 's/^-Dcom.sun.management.jmxremote.port=//p' | tail -n 1)
+    address=${address:-${port:+service:jmx:rmi:///jndi/rmi://localhost:$port/jmxrmi}}
+    [ -n "$address" ] || return 0
+    for tool in org.apache.kafka.tools.JmxTool kafka.tools.JmxTool; do
+        said=$(run_jmx_tool "$@")
+        case $said in *'Could not find or load main class'*) ;; *) break ;; esac
+    done
+    # The tool of old releases fails at a pattern. Without any name it reads all beans, for the attributes that $1 and $2 choose.
+    case $said in *NullPointerException*) said=$(run_jmx_tool "$1" "$2") ;; esac
+    echo "$said" | emit metrics
+}
+
+run_jmx_tool() {
+    JAVA_TOOL_OPTIONS='' timeout 60 "$(list_words | head -n 1)" -Duser.language=en -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -Xmx64m \
+        -cp "$class_path" "$tool" --jmx-url "$address" --one-time true --report-format tsv "$@" 2>&1 || true
+}
+
+# Edits the meta.properties of the log directories $2 and so on with the script $1 of sed. Kafka reads that file only at its start.
+edit_meta_properties() {
+    script=$1
+    shift
+    for directory; do
+        file=$directory/meta.properties
+        ! sed "$script" "$file" | cmp -s - "$file" || continue
+        cp -p "$file" "$file.new" && sed "$script" "$file" >"$file.new" && sync "$file.new" && mv "$file.new" "$file"
+    done
+}
+
+# Deletes the empty replicas of the controllers' own topics, $proof_prefix, that were set aside in these log directories. Reports the others.
+tidy_up_strays() {
+    for directory; do
+        for replica in "$directory"/*-stray; do
+            case $replica in
+            "$directory/$proof_prefix"*) [ -n "$(find "$replica" -name '*.log' -size +0c)" ] || rm -r "$replica" ;;
+            esac
+            [ ! -d "$replica" ] || echo "$replica"
+        done
+    done | emit strays
+}
+
+# Sets $release to the folder of Kafka in the image, and reports what is there.
+inspect_image() {
+    script=$(command -v kafka-server-start.sh) || script=
+    for release in "${script%/bin/*}" "${KAFKA_HOME:-}" /opt/kafka /opt/*/kafka /kafka ''; do
+        [ ! -x "$release/bin/kafka-server-start.sh" ] || [ ! -d "$release/libs" ] || break
+    done
+    echo "$release" | emit release
+    inspect_machine /tmp
+    find_java
+}
+
+# Reports those of its arguments that are neither a path nor a program here.
+list_missing() { for name; do [ -e "$name" ] || command -v "$name" >/dev/null || echo "$name"; done | emit missing; }
+
+# Reports what Java says if it does not start with these options.
+try_options() { said=$("$java_home/bin/java" "$@" -Xms8m -Xmx64m -version 2>&1) || echo "$said" | head -n 2 | emit refused-options; }

@@ -1,0 +1,139 @@
+//! `kubectl`, which brings the operator's own login.
+
+use std::process::{Command, Stdio};
+use std::time::Duration;
+
+use controller::failure::Failure;
+use serde_json::{Value, json};
+use tokio::io::AsyncWriteExt as _;
+use tokio::time::timeout;
+
+use super::{list, text};
+
+/// The longest call waits five minutes for pods.
+const CALL_TIMEOUT: Duration = Duration::from_secs(330);
+
+/// One namespace of one cluster.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Kubectl<'a> {
+    /// Empty for the current one.
+    pub(super) context: &'a str,
+    pub(super) namespace: &'a str,
+}
+
+impl Kubectl<'_> {
+    pub(super) fn list_flags(&self) -> Vec<String> {
+        let context = (!self.context.is_empty()).then(|| format!("--context={}", self.context));
+        context.into_iter().chain([format!("--namespace={}", self.namespace)]).collect()
+    }
+
+    /// Ctrl-C does not reach it.
+    pub(super) fn begin(&self, arguments: &[&str]) -> Command {
+        let mut command = Command::new("setsid");
+        command.arg("kubectl").args(self.list_flags()).args(arguments);
+        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+        command
+    }
+
+    /// Returns its output. Objects go in as `input`, because other users can see a command line.
+    ///
+    /// # Errors
+    /// It fails or hangs. A change may have been made all the same.
+    pub(super) async fn run(&self, arguments: &[&str], input: &[u8]) -> Result<String, Failure> {
+        let failed = || Failure::failed(format!("`kubectl {}` has failed", arguments.join(" ")));
+        let running = async {
+            let mut child = tokio::process::Command::from(self.begin(arguments)).kill_on_drop(true).spawn()?;
+            if let Some(mut stdin) = child.stdin.take() {
+                // It may have ended without reading it.
+                drop(stdin.write_all(input).await);
+            }
+            child.wait_with_output().await
+        };
+        let output = timeout(CALL_TIMEOUT, running).await.map_err(|_| failed().why("it has not ended in time"))?;
+        match output.map_err(|error| failed().because(&error))? {
+            output if output.status.success() => Ok(String::from_utf8_lossy(&output.stdout).into_owned()),
+            output => Err(failed().why(format!("{:.600}", String::from_utf8_lossy(&output.stderr).trim())).next(
+                "docs/guides/kubernetes.md has the rights that you need; fix that, then run the same command again",
+            )),
+        }
+    }
+
+    /// The objects that a call prints, one after the other or as a list.
+    pub(super) async fn read(&self, arguments: &[&str], input: &[u8]) -> Result<Vec<Value>, Failure> {
+        let printed = self.run(&[arguments, &["--output=json"]].concat(), input).await?;
+        let objects: Result<Vec<Value>, _> = serde_json::Deserializer::from_str(&printed).into_iter().collect();
+        let objects =
+            objects.map_err(|error| Failure::failed("the output of kubectl can't be read").because(&error))?;
+        let unpack = |it: Value| if it["items"].is_array() { list(&it["items"]).cloned().collect() } else { vec![it] };
+        Ok(objects.into_iter().flat_map(unpack).collect())
+    }
+
+    /// Those of these objects that exist.
+    pub(super) async fn get(&self, names: &[&str]) -> Result<Vec<Value>, Failure> {
+        self.read(&[&["get", "--ignore-not-found"], names].concat(), b"").await
+    }
+
+    /// Replaces an object that was read, unless it has changed since. Creates any other, unless it exists.
+    pub(super) async fn write(&self, object: &Value) -> Result<(), Failure> {
+        let verb = if object["metadata"]["resourceVersion"].is_null() { "create" } else { "replace" };
+        self.run(&[verb, "--filename=-"], object.to_string().as_bytes()).await.map(drop)
+    }
+
+    /// Makes objects of ours as they are given, whether they exist or not.
+    pub(super) async fn apply(&self, objects: &[Value]) -> Result<(), Failure> {
+        let all = json!({"apiVersion": "v1", "kind": "List", "items": objects}).to_string();
+        self.run(&["apply", "--server-side", "--force-conflicts", "--filename=-"], all.as_bytes()).await.map(drop)
+    }
+
+    /// Deletes this very pod, and not the one that may have replaced it.
+    pub(super) async fn delete_pod(&self, pod: &Value) -> Result<(), Failure> {
+        let path = format!("--raw=/api/v1/namespaces/{}/pods/{}", self.namespace, text(&pod["metadata"]["name"]));
+        let options =
+            json!({"apiVersion": "v1", "kind": "DeleteOptions", "preconditions": {"uid": pod["metadata"]["uid"]}});
+        match self.run(&["delete", &path, "--filename=-"], options.to_string().as_bytes()).await {
+            Err(failure) if ["(Conflict)", "(NotFound)"].iter().any(|it| failure.to_string().contains(it)) => Ok(()),
+            outcome => outcome.map(drop),
+        }
+    }
+
+    /// Waits until a pod exists, and its containers run.
+    ///
+    /// # Errors
+    /// They don't within five minutes, or its image can't be had: with its latest events.
+    pub(super) async fn wait_for_pod(&self, name: &str) -> Result<Value, Failure> {
+        for _ in 0..300 {
+            let pod = self.get(&["pod", name]).await?.pop().unwrap_or_default();
+            let states = Vec::from_iter(list(&pod["status"]["containerStatuses"]).map(|it| &it["state"]));
+            if !states.is_empty()
+                && states.iter().all(|it| it["running"].is_object())
+                && pod["metadata"]["deletionTimestamp"].is_null()
+            {
+                return Ok(pod);
+            }
+            if states.iter().any(|it| is_hopeless(it)) {
+                break;
+            }
+            tokio::time::sleep(Duration::from_secs(1)).await;
+        }
+        let events =
+            self.get(&["events", &format!("--field-selector=involvedObject.name={name},type=Warning")]).await?;
+        Err(Failure::failed(format!("the pod {name} does not start"))
+            .whys(events.iter().rev().take(3).map(|it| text(&it["message"]).to_owned()))
+            .next(
+                "fix that, in zk2kraft.toml if it is about the image or the volumes, then run the same command again",
+            ))
+    }
+
+    /// Objects as YAML.
+    pub(super) async fn render(&self, objects: &[Value]) -> Result<String, Failure> {
+        let all = String::from_iter(objects.iter().map(Value::to_string));
+        self.run(&["create", "--dry-run=client", "--validate=false", "--output=yaml", "--filename=-"], all.as_bytes())
+            .await
+    }
+}
+
+/// Whether a container in this state needs a person.
+pub(super) fn is_hopeless(state: &Value) -> bool {
+    ["CrashLoopBackOff", "ImagePullBackOff", "InvalidImageName", "CreateContainerConfigError"]
+        .contains(&text(&state["waiting"]["reason"]))
+}

@@ -1,0 +1,149 @@
+//! Who else writes the brokers' StatefulSet, and whether that would bring ZooKeeper back. Pure.
+
+use checks::MachineFault;
+use controller::failure::Failure;
+use serde_json::Value;
+
+use super::manifests::list_handlers;
+use super::pod_line::PodLaunch;
+use super::{StatefulSetSection, list, text};
+
+/// The beginning of a label or an annotation, and how to pause the program that has set it.
+const RECONCILERS: [(&str, &str, &str); 4] = [
+    ("argocd.argoproj.io/", "Argo CD", "turn off its automated sync"),
+    ("kustomize.toolkit.fluxcd.io/", "Flux", "suspend its Kustomization"),
+    ("helm.toolkit.fluxcd.io/", "Flux", "suspend its HelmRelease"),
+    ("objectset.rio.cattle.io/", "Fleet", "pause its GitRepo"),
+];
+
+fn is_marked(set: &Value, beginning: &str) -> bool {
+    let keys = |kind| set["metadata"][kind].as_object().into_iter().flat_map(|it| it.keys());
+    keys("labels").chain(keys("annotations")).any(|key| key.starts_with(beginning))
+}
+
+/// # Errors
+/// Blocked: an operator owns it, or its pods are not numbered from 0.
+pub(super) fn refuse_unfit(set: &Value) -> Result<(), Failure> {
+    let name = text(&set["metadata"]["name"]);
+    if let Some(owner) = list(&set["metadata"]["ownerReferences"]).next() {
+        return Err(Failure::blocked(format!(
+            "the StatefulSet {name} belongs to the {} {}",
+            text(&owner["kind"]),
+            text(&owner["name"])
+        ))
+        .why("its operator would undo every change at once")
+        .next("use that operator's own migration; Strimzi up to 0.45 and Confluent for Kubernetes have one"));
+    }
+    match set["spec"]["ordinals"]["start"].as_u64() {
+        Some(start @ 1..) => Err(Failure::blocked(format!("the pods of {name} are numbered from {start}"))
+            .why("only a StatefulSet whose pods are numbered from 0 can be migrated")
+            .next("use the single steps, as in docs/guides/ansible.md")),
+        _ => Ok(()),
+    }
+}
+
+impl StatefulSetSection {
+    /// What may undo the migration of a broker, or keep its pod from starting without ZooKeeper.
+    pub(super) fn find_risks(&self, set: &Value) -> Vec<MachineFault> {
+        let reconcilers = RECONCILERS.iter().filter(|(mark, ..)| is_marked(set, mark)).map(|(_, name, pause)| {
+            MachineFault::LaunchUncertain {
+                cause: format!("{name} manages its StatefulSet, and may put the old template back at any time"),
+                remedy: format!("{pause} until your manifests have the new state"),
+            }
+        });
+        let helm = is_marked(set, "meta.helm.sh/").then(|| MachineFault::LaunchChanges {
+            cause: "Helm manages its StatefulSet, and `helm upgrade` would return migrated brokers to ZooKeeper"
+                .to_owned(),
+            remedy: "don't upgrade that release until your chart has the new state; `finalize` asks for that"
+                .to_owned(),
+        });
+        let spec = &set["spec"]["template"]["spec"];
+        let commands = list(&spec["initContainers"])
+            .flat_map(|it| [&it["command"], &it["args"]])
+            .chain(list_handlers(self.find_container(spec)));
+        let names_zookeeper =
+            |it: &Value| ["zookeeper", "2181"].iter().any(|word| it.to_string().to_lowercase().contains(word));
+        let waits = commands.into_iter().any(names_zookeeper).then(|| MachineFault::LaunchUncertain {
+            cause:
+                "an init container or a probe of its pod names ZooKeeper, so the pod may not start once that is gone"
+                    .to_owned(),
+            remedy: "if it waits for ZooKeeper, take that out of the StatefulSet first".to_owned(),
+        });
+        reconcilers.chain(helm).chain(waits).collect()
+    }
+
+    /// Why the operator's rendered manifests would not keep the brokers in KRaft mode, if they would not.
+    pub(super) fn find_old_state(&self, rendered: &[Value]) -> Option<String> {
+        let Some(set) = rendered.iter().find(|it| it["kind"] == "StatefulSet" && it["metadata"]["name"] == *self.name)
+        else {
+            return Some(format!("they have no StatefulSet {}", self.name));
+        };
+        let template = &set["spec"]["template"];
+        let all = String::from_iter(
+            rendered.iter().filter(|it| it["kind"] == "ConfigMap").chain([template]).map(Value::to_string),
+        );
+        let has_setting = |key: &str| all.to_lowercase().replace('_', ".").contains(key);
+        match self.classify(template) {
+            PodLaunch::Kraft => None,
+            _ if self.find_container(&template["spec"])["image"] != *self.image => {
+                Some(format!("their container {} does not have the image {}", self.container, self.image))
+            }
+            _ if has_setting("zookeeper.connect") => Some("they still set zookeeper.connect".to_owned()),
+            _ if !has_setting("process.roles") || !has_setting(&self.name_controllers()) => {
+                Some(format!("they don't set process.roles, or don't name the controllers {}", self.name_controllers()))
+            }
+            _ => None,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::super::manifests::tests::example;
+    use super::*;
+
+    #[test]
+    fn manifests_pass_only_if_they_start_the_new_image_in_kraft_mode() {
+        let (section, own) = example();
+        let with_settings = |image: &str, settings: &str| {
+            let mut template = own.clone();
+            template["spec"]["containers"][1]["image"] = json!(image);
+            template["spec"]["containers"][1]["env"] = json!([{"name": settings}]);
+            template
+        };
+        for (template, expected) in [
+            (section.derive_kraft_template(&own, [1, 1]), None),
+            (with_settings("new", "KAFKA_PROCESS_ROLES k-controller-0"), None),
+            (with_settings("old", "KAFKA_PROCESS_ROLES k-controller-0"), Some("does not have the image")),
+            (with_settings("new", "KAFKA_PROCESS_ROLES k-controller-0 KAFKA_CFG_ZOOKEEPER_CONNECT"), Some("still set")),
+            (with_settings("new", "KAFKA_PROCESS_ROLES their-own-controllers"), Some("don't name the controllers")),
+        ] {
+            let found = section.find_old_state(&[
+                json!({"kind": "StatefulSet", "metadata": {"name": "k"}, "spec": {"template": template}}),
+            ]);
+            assert!(
+                found.is_some() == expected.is_some()
+                    && found.iter().zip(expected).all(|(it, words)| it.contains(words)),
+                "{found:?}"
+            );
+        }
+        assert!(section.find_old_state(&[]).is_some());
+    }
+
+    #[test]
+    fn an_operator_is_refused_and_other_managers_are_named() {
+        let (section, own) = example();
+        let set = |metadata: Value| json!({"metadata": metadata, "spec": {"template": own}});
+        assert!(refuse_unfit(&set(json!({"ownerReferences": [{"kind": "Kafka", "name": "a"}]}))).is_err());
+        assert!(refuse_unfit(&set(json!({}))).is_ok() && section.find_risks(&set(json!({}))).is_empty());
+        let marks =
+            json!({"labels": {"helm.toolkit.fluxcd.io/name": "a"}, "annotations": {"meta.helm.sh/release-name": "a"}});
+        let risks = section.find_risks(&set(marks));
+        assert!(
+            matches!(risks[..], [MachineFault::LaunchUncertain { .. }, MachineFault::LaunchChanges { .. }]),
+            "{risks:?}"
+        );
+    }
+}

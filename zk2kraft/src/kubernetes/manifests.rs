@@ -1,0 +1,341 @@
+//! The objects that a migration reads and makes. Pure.
+
+use kafka_config::kraft_mode::TargetRelease;
+use launch::CONTAINER_FOLDER;
+use serde_json::{Value, json};
+
+use super::pod_line::PodLaunch;
+use super::{StatefulSetSection, list, text};
+use crate::containers::{ContainerDefinition, list_called_programs};
+use crate::setup::{ControllerPort, ControllersSection, MigrationFile};
+
+/// The volume with the brokers' new files.
+const FILES_VOLUME: &str = "kraft-files";
+const TMP_VOLUME: &str = "kraft-tmp";
+const POD_VARIABLE: &str = "BROKER_POD";
+
+/// Marks what is ours, for as long as it is.
+pub(super) const TEMPORARY: &str = "zk2kraft/temporary";
+
+/// A container's probes and hooks.
+const HANDLERS: [&str; 5] =
+    ["/livenessProbe", "/readinessProbe", "/startupProbe", "/lifecycle/postStart", "/lifecycle/preStop"];
+
+fn render_command() -> Value {
+    json!(["bash", format!("{CONTAINER_FOLDER}/$({POD_VARIABLE}).sh")])
+}
+
+fn push(list: &mut Value, entry: Value) {
+    match list.as_array_mut() {
+        Some(entries) => entries.push(entry),
+        None => *list = json!([entry]),
+    }
+}
+
+fn select(object: &Value, keys: &[&str]) -> Value {
+    keys.iter().filter(|key| !object[**key].is_null()).map(|key| (*key, object[*key].clone())).collect()
+}
+
+/// The commands of a container's probes and hooks.
+pub(super) fn list_handlers(container: &Value) -> impl Iterator<Item = &Value> {
+    HANDLERS.iter().filter_map(|it| container.pointer(it)?.pointer("/exec/command"))
+}
+
+impl StatefulSetSection {
+    /// The broker's container in the `spec` of a pod.
+    pub(super) fn find_container<'a>(&self, spec: &'a Value) -> &'a Value {
+        list(&spec["containers"]).find(|it| it["name"] == *self.container).unwrap_or(&Value::Null)
+    }
+
+    pub(super) fn classify(&self, template: &Value) -> PodLaunch {
+        let container = self.find_container(&template["spec"]);
+        match list(&template["spec"]["volumes"]).any(|it| it["name"] == FILES_VOLUME) {
+            false => PodLaunch::Own,
+            true if container["image"] == *self.image && container["command"] == render_command() => PodLaunch::Kraft,
+            true => PodLaunch::Mixed,
+        }
+    }
+
+    /// Claims are among the volumes of a pod, and not among those of a template. So whatever is not an `emptyDir` lasts.
+    pub(super) fn describe_container(&self, spec: &Value) -> ContainerDefinition {
+        let container = self.find_container(spec);
+        let is_empty = |name: &Value| {
+            list(&spec["volumes"])
+                .any(|it| it["name"] == *name && !(it["emptyDir"].is_null() && it["ephemeral"].is_null()))
+        };
+        let paths = |is_meant: &dyn Fn(&Value) -> bool| {
+            list(&container["volumeMounts"])
+                .filter(|it| is_meant(&it["name"]))
+                .map(|it| text(&it["mountPath"]).to_owned())
+                .collect()
+        };
+        ContainerDefinition {
+            mounts: paths(&|_| true),
+            lasting_mounts: paths(&|name| !is_empty(name)),
+            variables: list(&container["env"])
+                .map(|it| (text(&it["name"]).to_owned(), text(&it["value"]).to_owned()))
+                .collect(),
+            programs: list_handlers(container)
+                .flat_map(|it| list_called_programs(&Vec::from_iter(list(it).map(text))))
+                .collect(),
+            keeps_name: spec["hostNetwork"] != true,
+        }
+    }
+
+    /// The operator's template with the new image, our script, and the user who owns the data.
+    pub(super) fn derive_kraft_template(&self, own: &Value, [user, group]: [u32; 2]) -> Value {
+        let (mut template, mut container) = (own.clone(), self.find_container(&own["spec"]).clone());
+        let spec = &mut template["spec"];
+        container.as_object_mut().map(|it| it.remove("args"));
+        (container["image"], container["command"]) = (json!(self.image), render_command());
+        push(
+            &mut container["env"],
+            json!({"name": POD_VARIABLE, "valueFrom": {"fieldRef": {"fieldPath": "metadata.name"}}}),
+        );
+        if container["securityContext"]["runAsUser"].is_null() && spec["securityContext"]["runAsUser"].is_null() {
+            (container["securityContext"]["runAsUser"], container["securityContext"]["runAsGroup"]) =
+                (json!(user), json!(group));
+        }
+        // Without a group the files belong to root.
+        let mode = if spec["securityContext"]["fsGroup"].is_null() { 0o444 } else { 0o440 };
+        push(
+            &mut spec["volumes"],
+            json!({"name": FILES_VOLUME, "secret": {"secretName": self.name_secret(), "defaultMode": mode}}),
+        );
+        push(
+            &mut container["volumeMounts"],
+            json!({"name": FILES_VOLUME, "mountPath": CONTAINER_FOLDER, "readOnly": true}),
+        );
+        if container["securityContext"]["readOnlyRootFilesystem"] == true
+            && !list(&container["volumeMounts"]).any(|it| it["mountPath"] == "/tmp")
+        {
+            push(&mut spec["volumes"], json!({"name": TMP_VOLUME, "emptyDir": {}}));
+            push(&mut container["volumeMounts"], json!({"name": TMP_VOLUME, "mountPath": "/tmp"}));
+        }
+        self.replace_container(spec, &container);
+        template
+    }
+
+    /// A `mixed` template without what is ours. Whatever the operator's manifests have changed since `old` stays.
+    pub(super) fn remove_kraft_parts(&self, mixed: &Value, old: &Value) -> Value {
+        let (mut template, old) = (mixed.clone(), self.find_container(&old["spec"]));
+        let mut container = self.find_container(&mixed["spec"]).clone();
+        let restored: [(bool, &[&str]); 3] = [
+            (container["image"] == *self.image, &["image"]),
+            (container["command"] == render_command(), &["command", "args"]),
+            (old["securityContext"]["runAsUser"].is_null(), &["securityContext"]),
+        ];
+        for key in restored.iter().filter(|(is_ours, _)| *is_ours).flat_map(|(_, keys)| *keys) {
+            container[key] = old[key].clone();
+        }
+        let without_ours = |entries: &Value| -> Value {
+            list(entries)
+                .filter(|it| ![FILES_VOLUME, TMP_VOLUME, POD_VARIABLE].contains(&text(&it["name"])))
+                .cloned()
+                .collect()
+        };
+        (container["env"], container["volumeMounts"]) =
+            (without_ours(&container["env"]), without_ours(&container["volumeMounts"]));
+        container
+            .as_object_mut()
+            .into_iter()
+            .for_each(|it| it.retain(|_, value| !value.is_null() && *value != json!([])));
+        template["spec"]["volumes"] = without_ours(&mixed["spec"]["volumes"]);
+        self.replace_container(&mut template["spec"], &container);
+        template
+    }
+
+    fn replace_container(&self, spec: &mut Value, container: &Value) {
+        spec["containers"] = list(&spec["containers"])
+            .map(|it| if it["name"] == *self.container { container } else { it })
+            .cloned()
+            .collect();
+    }
+
+    /// The labels by which a NetworkPolicy can admit the controllers.
+    fn label_controllers(&self) -> Value {
+        json!({"app.kubernetes.io/name": self.name_controllers()})
+    }
+
+    fn select_controllers(&self) -> Value {
+        json!({"app.kubernetes.io/name": self.name_controllers(), "app.kubernetes.io/component": "controller"})
+    }
+
+    /// A pod of the new image without rights, on the nodes that the brokers may use.
+    fn derive_plain_spec(&self, brokers: &Value, controllers: &ControllersSection, command: &str) -> Value {
+        let mut spec = select(
+            brokers,
+            &[
+                "imagePullSecrets",
+                "nodeSelector",
+                "tolerations",
+                "priorityClassName",
+                "serviceAccountName",
+                "securityContext",
+            ],
+        );
+        let (user, security) = (controllers.user.parse::<u32>().unwrap_or_default(), &mut spec["securityContext"]);
+        (security["runAsUser"], security["runAsNonRoot"], security["fsGroupChangePolicy"]) =
+            (json!(user), json!(true), json!("OnRootMismatch"));
+        for (key, default) in [("fsGroup", json!(user)), ("seccompProfile", json!({"type": "RuntimeDefault"}))] {
+            security[key] = Some(security[key].take()).filter(|it| !it.is_null()).unwrap_or(default);
+        }
+        (spec["automountServiceAccountToken"], spec["enableServiceLinks"]) = (json!(false), json!(false));
+        spec["volumes"] = json!([{"name": TMP_VOLUME, "emptyDir": {}}]);
+        spec["containers"] = json!([{
+            "name": self.container,
+            "image": self.image,
+            "command": ["bash", "-c", command],
+            "securityContext": {"allowPrivilegeEscalation": false, "readOnlyRootFilesystem": true, "capabilities": {"drop": ["ALL"]}},
+            "resources": {"requests": {"cpu": "100m", "memory": self.memory}, "limits": {"memory": self.memory}},
+            "volumeMounts": [{"name": TMP_VOLUME, "mountPath": "/tmp"}],
+        }]);
+        spec
+    }
+
+    /// A pod that waits. It has the brokers' files, such as mounted jars, and none of their data.
+    pub(super) fn derive_trial_pod(&self, name: &str, brokers: &Value, controllers: &ControllersSection) -> Value {
+        let mut spec = self.derive_plain_spec(brokers, controllers, "trap exit TERM; sleep 3600 & wait");
+        let is_shared = |it: &&Value| {
+            ["configMap", "secret", "projected", "image"].iter().any(|kind| !it[kind].is_null())
+                && it["name"] != FILES_VOLUME
+        };
+        let volumes = Vec::from_iter(list(&brokers["volumes"]).filter(is_shared).cloned());
+        let is_kept =
+            |it: &&Value| volumes.iter().any(|volume| volume["name"] == it["name"]) && it["subPathExpr"].is_null();
+        let mounts = list(&self.find_container(brokers)["volumeMounts"]).filter(is_kept).cloned();
+        let own = json!({"name": "kraft-trial", "mountPath": controllers.data_directory});
+        mounts.chain([own]).for_each(|it| push(&mut spec["containers"][0]["volumeMounts"], it));
+        volumes
+            .into_iter()
+            .chain([json!({"name": "kraft-trial", "emptyDir": {}})])
+            .for_each(|it| push(&mut spec["volumes"], it));
+        spec["restartPolicy"] = json!("Never");
+        let mut labels = self.label_controllers();
+        labels[TEMPORARY] = json!(self.name);
+        json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name, "labels": labels}, "spec": spec})
+    }
+
+    /// The controllers' Service, PodDisruptionBudget and StatefulSet. With a `supervisor` their files are on their volumes, and otherwise in
+    /// a Secret.
+    pub(super) fn derive_controllers(
+        &self,
+        file: &MigrationFile,
+        brokers: &Value,
+        supervisor: Option<&str>,
+    ) -> [Value; 3] {
+        let (name, labels, controllers) = (self.name_controllers(), self.select_controllers(), &file.controllers);
+        let ControllersSection { first_id, directory, data_directory, .. } = controllers;
+        // Without a file Log4j 2 writes to the standard output.
+        let logging =
+            if file.target_release() == TargetRelease::Kafka4 { " KAFKA_LOG4J_OPTS=-Dlog4j2.level=INFO" } else { "" };
+        let start = format!(
+            "id=$(({first_id} + ${{HOSTNAME##*-}}))\nstart_kafka() {{ LOG_DIR=/tmp KAFKA_HEAP_OPTS=-XX:MaxRAMPercentage=66 EXTRA_ARGS='-name kafkaServer'{logging} \
+             exec {}/bin/kafka-server-start.sh {directory}/controller-$id.properties; }}\n",
+            file.brokers.release
+        );
+        let rest = supervisor.map_or("start_kafka\n".to_owned(), |it| {
+            format!("files={directory} data={data_directory}/$id program={}\n{it}", controllers.program)
+        });
+        let mut spec = self.derive_plain_spec(brokers, controllers, &(start + &rest));
+        let apart = json!({"weight": 100, "podAffinityTerm": {"topologyKey": "kubernetes.io/hostname", "labelSelector": {"matchLabels": labels}}});
+        spec["affinity"] = json!({"podAntiAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": [apart]}});
+        push(&mut spec["containers"][0]["volumeMounts"], json!({"name": "data", "mountPath": data_directory}));
+        if supervisor.is_some() {
+            push(
+                &mut spec["containers"][0]["volumeMounts"],
+                json!({"name": "data", "mountPath": directory, "subPath": "files"}),
+            );
+        } else {
+            push(&mut spec["volumes"], json!({"name": "files", "secret": {"secretName": name, "defaultMode": 0o440}}));
+            push(
+                &mut spec["containers"][0]["volumeMounts"],
+                json!({"name": "files", "mountPath": directory, "readOnly": true}),
+            );
+            spec["containers"][0]["readinessProbe"] =
+                json!({"tcpSocket": {"port": controllers.port(ControllerPort::Own)}, "periodSeconds": 5});
+        }
+        let mut claim = json!({"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": self.storage}}});
+        self.storage_class.iter().for_each(|class| claim["storageClassName"] = json!(class));
+        let object = |version: &str, kind: &str, spec: Value| json!({"apiVersion": version, "kind": kind, "metadata": {"name": name, "labels": labels}, "spec": spec});
+        [
+            // No controller gets ready before it has found the others.
+            object("v1", "Service", json!({"clusterIP": "None", "publishNotReadyAddresses": true, "selector": labels})),
+            object(
+                "policy/v1",
+                "PodDisruptionBudget",
+                json!({"maxUnavailable": 1, "selector": {"matchLabels": labels}}),
+            ),
+            object(
+                "apps/v1",
+                "StatefulSet",
+                json!({
+                    "replicas": controllers.hosts.len(),
+                    "serviceName": name,
+                    "podManagementPolicy": "Parallel",
+                    "selector": {"matchLabels": labels},
+                    "template": {"metadata": {"labels": labels}, "spec": spec},
+                    "volumeClaimTemplates": [{"metadata": {"name": "data"}, "spec": claim}],
+                }),
+            ),
+        ]
+    }
+}
+
+/// An object as it would stand in a manifest.
+pub(super) fn remove_server_fields(object: &Value) -> Value {
+    let mut plain = select(object, &["apiVersion", "kind", "spec"]);
+    plain["metadata"] = select(&object["metadata"], &["name", "labels"]);
+    plain
+}
+
+#[cfg(test)]
+pub(super) mod tests {
+    use super::*;
+
+    pub(in crate::kubernetes) fn example() -> (StatefulSetSection, Value) {
+        let section = StatefulSetSection {
+            name: "k".into(),
+            container: "kafka".into(),
+            image: "new".into(),
+            ..Default::default()
+        };
+        let mounts = json!([{"name": "data", "mountPath": "/data"}, {"name": "made", "mountPath": "/made"}, {"name": "tls", "mountPath": "/tls"}]);
+        let kafka = json!({"name": "kafka", "image": "old", "args": ["run"], "volumeMounts": mounts, "securityContext": {"readOnlyRootFilesystem": true}});
+        let volumes = json!([{"name": "made", "emptyDir": {}}, {"name": "tls", "secret": {}}]);
+        (section, json!({"spec": {"containers": [{"name": "exporter", "image": "other"}, kafka], "volumes": volumes}}))
+    }
+
+    #[test]
+    fn only_the_brokers_container_changes_and_any_revert_of_that_is_noticed() {
+        let (section, own) = example();
+        let kraft = section.derive_kraft_template(&own, [0, 5]);
+        let container = &kraft["spec"]["containers"][1];
+        assert_eq!(kraft["spec"]["containers"][0], own["spec"]["containers"][0]);
+        assert!(container["args"].is_null() && container["securityContext"]["runAsGroup"] == 5);
+        assert_eq!([&own, &kraft].map(|it| section.classify(it)), [PodLaunch::Own, PodLaunch::Kraft]);
+        for (key, old) in [("image", json!("old")), ("command", json!(["theirs"]))] {
+            let mut mixed = kraft.clone();
+            mixed["spec"]["containers"][1][key] = old;
+            assert_eq!(section.classify(&mixed), PodLaunch::Mixed, "{key}");
+        }
+        assert_eq!(section.remove_kraft_parts(&kraft, &own), own);
+        let [mut upgraded, mut expected] = [kraft.clone(), own.clone()];
+        for template in [&mut upgraded, &mut expected] {
+            template["spec"]["containers"][1]["image"] = json!("patched");
+        }
+        assert_eq!(section.remove_kraft_parts(&upgraded, &own), expected);
+        let definition = section.describe_container(&kraft["spec"]);
+        assert_eq!(definition.lasting_mounts, ["/data", "/tls", CONTAINER_FOLDER]);
+        assert!(definition.mounts.contains(&"/tmp".to_owned()));
+    }
+
+    #[test]
+    fn what_stays_does_not_name_us_and_the_trial_has_no_data() {
+        let ((section, own), file) = (example(), crate::setup::example_file());
+        assert!(!json!(section.derive_controllers(&file, &own["spec"], None)).to_string().contains("zk2kraft"));
+        assert!(!section.derive_kraft_template(&own, [1, 1]).to_string().contains("zk2kraft"));
+        let trial = section.derive_trial_pod("t", &own["spec"], &file.controllers);
+        assert_eq!(section.describe_container(&trial["spec"]).mounts, ["/tmp", "/tls", "/var/lib/kafka-controller"]);
+    }
+}

@@ -1,0 +1,160 @@
+//! One look at the brokers' StatefulSet, its revisions, its pods, and the Secret with their new files.
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use controller::failure::Failure;
+use serde_json::{Value, json};
+
+use super::pod_line::{PodLaunch, PodLine};
+use super::{StatefulSetSection, list, text};
+use crate::machine::encode;
+
+/// The keys in the Secret for what the StatefulSet had before.
+pub(super) const OLD_TEMPLATE: &str = "old-template.json";
+pub(super) const OLD_STRATEGY: &str = "old-strategy.json";
+
+/// The Secret, which need not exist yet.
+#[derive(Clone)]
+pub(super) struct FilesSecret(pub(super) Value);
+
+impl FilesSecret {
+    pub(super) fn read(&self, key: &str) -> Option<Vec<u8>> {
+        STANDARD.decode(self.0["data"][key].as_str()?).ok()
+    }
+
+    pub(super) fn read_json(&self, key: &str) -> Option<Value> {
+        serde_json::from_slice(&self.read(key)?).ok()
+    }
+
+    pub(super) fn set(&mut self, key: &str, bytes: impl AsRef<[u8]>) {
+        self.0["data"][key] = json!(encode(bytes));
+    }
+
+    pub(super) fn retain(&mut self, is_kept: impl Fn(&str) -> bool) {
+        self.0["data"].as_object_mut().into_iter().for_each(|data| data.retain(|key, _| is_kept(key)));
+    }
+
+    pub(super) fn exists(&self) -> bool {
+        !self.0["metadata"]["resourceVersion"].is_null()
+    }
+}
+
+/// It has no `Debug`, because of the Secret.
+pub(super) struct SetSnapshot<'a> {
+    section: &'a StatefulSetSection,
+    pub(super) set: Value,
+    pub(super) secret: FilesSecret,
+    /// Its pods and its revisions.
+    parts: Vec<Value>,
+}
+
+impl<'a> SetSnapshot<'a> {
+    /// # Errors
+    /// The API server can't be asked, or there is no such StatefulSet.
+    pub(super) async fn take(section: &'a StatefulSetSection) -> Result<Self, Failure> {
+        let (kubectl, name) = (section.kubectl(), section.name_secret());
+        let mut found = kubectl.get(&[&format!("statefulset/{}", section.name), &format!("secret/{name}")]).await?;
+        let mut take = |kind: &str| found.extract_if(.., |it| it["kind"] == kind).next();
+        let set = take("StatefulSet").ok_or_else(|| {
+            Failure::failed(format!("the namespace {} has no StatefulSet {}", section.namespace, section.name))
+                .next("check that name, and your context")
+        })?;
+        let secret =
+            take("Secret").unwrap_or_else(|| json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": name}}));
+        let labels = set["spec"]["selector"]["matchLabels"].as_object().into_iter().flatten();
+        let selector = Vec::from_iter(labels.map(|(key, value)| format!("{key}={}", text(value)))).join(",");
+        let parts = kubectl.get(&["pods,controllerrevisions", &format!("--selector={selector}")]).await?;
+        Ok(Self { section, set, secret: FilesSecret(secret), parts })
+    }
+
+    pub(super) fn template(&self) -> &Value {
+        &self.set["spec"]["template"]
+    }
+
+    /// The operator's template, as it is or as it was.
+    pub(super) fn find_own_template(&self) -> Result<Value, Failure> {
+        match (self.section.classify(self.template()), self.secret.read_json(OLD_TEMPLATE)) {
+            (PodLaunch::Own, _) => Ok(self.template().clone()),
+            (PodLaunch::Kraft, Some(old)) => Ok(old),
+            (PodLaunch::Mixed, Some(old)) => Ok(self.section.remove_kraft_parts(self.template(), &old)),
+            (_, None) => {
+                Err(Failure::failed(format!("the Secret {} has lost the old template", self.section.name_secret()))
+                    .next("replace the StatefulSet with your own manifest, with `kubectl replace`"))
+            }
+        }
+    }
+
+    /// The objection to going on, if the operator's manifests were applied over ours. They may have changed more than the image.
+    pub(super) fn find_mixture(&self) -> Option<Failure> {
+        let line = self.read_line();
+        (line.template == PodLaunch::Mixed || line.pods.contains(&PodLaunch::Mixed)).then(|| {
+            Failure::blocked(format!("the StatefulSet {} has parts of your manifests and parts of ours", self.section.name))
+                .why("they were applied during the migration, or statefulset.image in zk2kraft.toml is not the image that it has")
+                .next("`zk2kraft rollback` takes ours out, and keeps your changes; then begin again")
+        })
+    }
+
+    /// The names of its pods, by ordinal.
+    pub(super) fn name_pods(&self) -> Vec<String> {
+        (0..self.set["spec"]["replicas"].as_u64().unwrap_or(1))
+            .map(|it| format!("{}-{it}", self.section.name))
+            .collect()
+    }
+
+    fn find_part(&self, kind: &str, name: &str) -> Option<&Value> {
+        self.parts.iter().find(|it| it["kind"] == kind && it["metadata"]["name"] == name)
+    }
+
+    pub(super) fn find_pod(&self, name: &str) -> Option<&Value> {
+        self.find_part("Pod", name)
+    }
+
+    pub(super) fn is_terminating(&self, name: &str) -> bool {
+        self.find_pod(name).is_some_and(|it| !it["metadata"]["deletionTimestamp"].is_null())
+    }
+
+    /// The status of the broker's container in a pod that is not being deleted.
+    pub(super) fn find_status(&self, name: &str) -> &Value {
+        let statuses =
+            self.find_pod(name).filter(|_| !self.is_terminating(name)).map(|it| &it["status"]["containerStatuses"]);
+        statuses.into_iter().flat_map(list).find(|it| it["name"] == *self.section.container).unwrap_or(&Value::Null)
+    }
+
+    pub(super) fn is_running(&self, name: &str) -> bool {
+        self.find_status(name)["state"]["running"].is_object()
+    }
+
+    fn find_revision(&self, name: &str) -> Option<&Value> {
+        self.find_pod(name)
+            .filter(|_| !self.is_terminating(name))
+            .map(|it| &it["metadata"]["labels"]["controller-revision-hash"])
+    }
+
+    /// A pod's own image may have been rewritten at its admission, so its revision counts.
+    fn classify_revision(&self, name: &Value) -> Option<PodLaunch> {
+        Some(self.section.classify(&self.find_part("ControllerRevision", text(name))?["data"]["spec"]["template"]))
+    }
+
+    /// A pod that is missing counts as the one that will take its place.
+    pub(super) fn read_line(&self) -> PodLine {
+        let template = self.section.classify(self.template());
+        let current = self.classify_revision(&self.set["status"]["currentRevision"]).unwrap_or(template);
+        let partition = self.set["spec"]["updateStrategy"]["rollingUpdate"]["partition"].as_u64().unwrap_or_default();
+        let classify = |(ordinal, name): (u64, String)| {
+            let present = self.find_revision(&name).and_then(|it| self.classify_revision(it));
+            present.unwrap_or(if ordinal >= partition { template } else { current })
+        };
+        PodLine { pods: (0..).zip(self.name_pods()).map(classify).collect(), template, current }
+    }
+
+    pub(super) fn find_launch(&self, name: &str) -> Option<PodLaunch> {
+        self.name_pods().iter().zip(self.read_line().pods).find(|(it, _)| *it == name).map(|(_, launch)| launch)
+    }
+
+    /// The pods that have the operator's launch, but not from the revision that the field of the status names.
+    pub(super) fn list_pods_beside(&self, field: &str) -> Vec<String> {
+        let is_beside =
+            |it: &Value| *it != self.set["status"][field] && self.classify_revision(it) == Some(PodLaunch::Own);
+        self.name_pods().into_iter().filter(|name| self.find_revision(name).is_some_and(is_beside)).collect()
+    }
+}

@@ -1,0 +1,160 @@
+//! Connections from inside a container, for an operator whose machine can't reach the cluster's own network.
+//!
+//! Every image of Kafka has bash, because Kafka's scripts need it, and bash can open a connection. So nothing is installed for this.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::process::Stdio;
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use broker_service::network::{NetworkListener, NetworkTransport};
+use broker_service::wire::ConnectionStream;
+use metadata_core::shell_command;
+use parking_lot::Mutex;
+use tokio::io::{AsyncReadExt as _, copy, copy_bidirectional, duplex, split};
+use tokio::net::TcpListener;
+
+use super::RemoteMachine;
+
+/// Prints a line as soon as the connection is open, and ends when either side closes it. It copies with `dd`, because the `cat` of BusyBox
+/// locks its output while it waits for more input, so that the last answer can't be read.
+const RELAY: &str = r#"exec 3<>"/dev/tcp/$0/$1" || exit; echo; dd bs=65536 <&0 >&3 2>/dev/null & dd bs=65536 <&3 2>/dev/null & wait -n; kill $(jobs -p)"#;
+
+const BUFFER_BYTES: usize = 256 * 1024;
+
+/// The address on the loopback interface for each host and port that is forwarded.
+static FORWARDED: Mutex<BTreeMap<(String, u16), SocketAddr>> = Mutex::new(BTreeMap::new());
+
+/// The containers from which connections are made. The first that runs is taken.
+#[derive(Debug, Clone)]
+pub(crate) struct ContainerTunnel {
+    containers: Arc<[RemoteMachine]>,
+}
+
+impl ContainerTunnel {
+    pub(crate) fn through(containers: impl IntoIterator<Item = RemoteMachine>) -> Self {
+        Self { containers: containers.into_iter().collect() }
+    }
+
+    /// An address on the loopback interface that leads to this one, for a client that opens its own connections. It is served by a thread of
+    /// its own, because it must outlast the caller's runtime.
+    ///
+    /// # Errors
+    /// No port or thread can be had.
+    pub(crate) fn forward(&self, host: &str, port: u16) -> io::Result<SocketAddr> {
+        let (mut forwarded, tunnel, host) = (FORWARDED.lock(), self.clone(), host.to_owned());
+        if let Some(address) = forwarded.get(&(host.clone(), port)) {
+            return Ok(*address);
+        }
+        let listener = std::net::TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
+        let (address, key) = (listener.local_addr()?, (host.clone(), port));
+        let serve = move || {
+            tokio::runtime::Builder::new_current_thread()
+                .enable_all()
+                .build()?
+                .block_on(tunnel.serve(listener, host, port))
+        };
+        std::thread::Builder::new().spawn(serve)?;
+        forwarded.insert(key, address);
+        Ok(address)
+    }
+
+    async fn serve(self, listener: std::net::TcpListener, host: String, port: u16) -> io::Result<()> {
+        listener.set_nonblocking(true)?;
+        let listener = TcpListener::from_std(listener)?;
+        loop {
+            let ((mut local, _), tunnel, host) = (listener.accept().await?, self.clone(), host.clone());
+            tokio::spawn(async move {
+                local.set_nodelay(true)?;
+                let opened = tunnel.connect(&host, port).await;
+                let mut remote = opened
+                    .inspect_err(|error| tracing::warn!(host, port, %error, "no connection from inside the cluster"))?;
+                copy_bidirectional(&mut local, &mut remote).await
+            });
+        }
+    }
+}
+
+async fn connect_from(container: &RemoteMachine, host: &str, port: u16) -> io::Result<Box<dyn ConnectionStream>> {
+    let relay = shell_command!("bash -c {} {} {}", RELAY, host, port.to_string());
+    let mut command = super::detached_shell(&format!("exec {} {relay}", container.reach));
+    let mut child =
+        command.kill_on_drop(true).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
+    let (Some(mut input), Some(mut output)) = (child.stdin.take(), child.stdout.take()) else {
+        return Err(io::Error::other("the command has no pipes"));
+    };
+    if output.read_u8().await.is_err() {
+        let said = String::from_utf8_lossy(&child.wait_with_output().await?.stderr)
+            .lines()
+            .next()
+            .unwrap_or_default()
+            .to_owned();
+        let kind = if said.contains("connect: Connection refused") {
+            io::ErrorKind::ConnectionRefused
+        } else {
+            io::ErrorKind::Other
+        };
+        return Err(io::Error::new(kind, format!("from {}: {said}", container.host)));
+    }
+    let (near, far) = duplex(BUFFER_BYTES);
+    tokio::spawn(async move {
+        let (mut requests, mut answers) = split(far);
+        tokio::select! {
+            _ = copy(&mut requests, &mut input) => {}
+            _ = copy(&mut output, &mut answers) => {}
+        }
+        // The relay ends with its input. A client that is killed may leave it behind.
+        drop((input, requests, answers));
+        _ = tokio::time::timeout(super::SCRIPT_TIMEOUT, child.wait()).await;
+    });
+    Ok(Box::new(near))
+}
+
+#[async_trait]
+impl NetworkTransport for ContainerTunnel {
+    async fn connect(&self, host: &str, port: u16) -> io::Result<Box<dyn ConnectionStream>> {
+        let mut failure = io::Error::other("there is no container to connect from");
+        for container in self.containers.iter() {
+            match connect_from(container, host, port).await {
+                // If bash has said it, the container runs, and the next would fare no better.
+                Err(error) if !error.to_string().contains(&format!(": {host}: ")) => failure = error,
+                outcome => return outcome,
+            }
+        }
+        Err(failure)
+    }
+
+    async fn listen(&self, _: &str) -> io::Result<Box<dyn NetworkListener>> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::AsyncWriteExt as _;
+    use tokio::net::TcpStream;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn bytes_and_the_end_pass_through_the_first_container_that_runs() {
+        let tunnel = ContainerTunnel::through(["false", "env"].map(|reach| RemoteMachine::new(reach, "k").unwrap()));
+        let server = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let port = server.local_addr().unwrap().port();
+        let mut client = TcpStream::connect(tunnel.forward("127.0.0.1", port).unwrap()).await.unwrap();
+        client.write_all(b"\0\xff").await.unwrap();
+        let (mut served, _) = server.accept().await.unwrap();
+        assert_eq!(served.read_u16().await.unwrap(), 0xff);
+        served.write_all(b"\n\0").await.unwrap();
+        drop((served, server));
+        let mut answer = Vec::new();
+        client.read_to_end(&mut answer).await.unwrap();
+        assert_eq!(answer, b"\n\0");
+        assert_eq!(
+            tunnel.connect("127.0.0.1", 1).await.err().map(|it| it.kind()),
+            Some(io::ErrorKind::ConnectionRefused)
+        );
+    }
+}
