@@ -113,9 +113,9 @@ add_needs() {
     fi >&2
 }
 
-# Unpacks a version of Kafka for all machines: the real one if LAB_RELEASES is set, or else a stand-in with Maven's jars.
+# Unpacks a version of Kafka for all machines, or into the folder $2: the real one if LAB_RELEASES is set, or else a stand-in with Maven's jars.
 add_release() {
-    local home=$lab/base/opt/kafka_2.13-$1 jars=("$target/kafka-$1"/lib/*.jar) log4j name
+    local home=${2:-$lab/base/opt/kafka_2.13-$1} jars=("$target/kafka-$1"/lib/*.jar) log4j name
     rm -rf "$home"
     if [[ ${LAB_RELEASES-} ]]; then
         cp -rH --preserve=mode,timestamps "$LAB_RELEASES/kafka_2.13-$1" "$home"
@@ -432,6 +432,7 @@ usage() {
 case ${1-} in
 up | run | count | down) "$@" ;;
 install) install_program "${2:?name the program}" ;;
+unpack) add_release "$2" "$3" ;;
 bootstrap | probe | start-cluster | start-broker | forward | enter | boot | power-on | power-off | replace | save-journals)
     "${1//-/_}" "${@:2}"
     ;;

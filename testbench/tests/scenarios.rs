@@ -34,6 +34,7 @@ fn main() -> Result<ExitCode, Failed> {
     }
     list.add_sharing("interop::rollout", "interop rollout")?;
     list.add_sharing("interop::installations", "interop installations")?;
+    list.add_sharing("interop::containers", "interop containers")?;
     list.add("interop::cost", "interop cost", check_part);
     list.add_unmended("old-producer-ids", "interop faults old-producer-ids", 1, find_broken_check);
     // The brokers of the first history have migration settings and ZooKeeper 3.4, and those of the second a control

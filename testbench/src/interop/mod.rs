@@ -10,6 +10,7 @@ mod capture;
 mod clients;
 mod combined;
 mod configurations;
+mod containers;
 mod controllers_login;
 mod differential;
 pub(crate) mod faults;

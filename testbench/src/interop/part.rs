@@ -8,6 +8,7 @@ use controller::failure::Failure;
 use super::applications::APPLICATIONS;
 use super::clients::CLIENTS;
 use super::combined::COMBINED;
+use super::containers::CONTAINERS;
 use super::faults::FAULTS;
 use super::hostile::ATTACKS;
 use super::kafka_tests::{self, KafkaTestsOptions};
@@ -22,8 +23,10 @@ pub(crate) enum InteropPart {
     Applications(ScenarioOptions),
     /// Have old and new clients use a cluster on its way to Kafka 4, and compare with what `check` has predicted
     Clients(ScenarioOptions),
-    /// Turn stopped brokers into nodes with both roles, and start Kafka 4 on them with the variables of a container
+    /// Turn stopped brokers into nodes with both roles, and start Kafka 4 on them
     Combined(ScenarioOptions),
+    /// Migrate brokers in compose and in StatefulSets, in real Docker and Kubernetes; needs root
+    Containers(ScenarioOptions),
     /// Start brokers in KRaft mode with configurations that are in use, and try their listeners
     Configurations {
         /// The configurations to run, files in testbench/configurations without their ending [default: all]
@@ -68,6 +71,7 @@ impl InteropPart {
             Self::Clients(_) => "clients",
             Self::Combined(_) => "combined",
             Self::Configurations { .. } => "configurations",
+            Self::Containers(_) => "containers",
             Self::Differential => "differential",
             Self::Faults(_) => "faults",
             Self::Hostile(_) => "hostile",
@@ -92,6 +96,7 @@ impl InteropPart {
             Self::Applications(options) => APPLICATIONS.choose(options, quick),
             Self::Clients(options) => CLIENTS.choose(options, quick),
             Self::Combined(options) => COMBINED.choose(options, quick),
+            Self::Containers(options) => CONTAINERS.choose(options, quick),
             Self::Faults(options) => FAULTS.choose(options, quick),
             Self::Hostile(options) => ATTACKS.choose(options, quick),
             Self::Installations(options) => INSTALLATIONS.choose(&resolve_shapes(options), quick),
@@ -109,6 +114,7 @@ impl InteropPart {
             Self::Clients(options) => CLIENTS.run(lab, options, quick).await,
             Self::Combined(options) => COMBINED.run(lab, options, quick).await,
             Self::Configurations { names } => configurations::run(lab, names, quick).await,
+            Self::Containers(options) => super::containers::run(lab, options, quick).await,
             Self::Cost(options) => rollout::measure_cost(lab, options).await,
             Self::Differential => differential::run(lab, quick).await,
             Self::Faults(options) => FAULTS.run(lab, options, quick).await,

@@ -39,14 +39,18 @@ fn find_target_folder() -> PathBuf {
 
 /// A call of the script.
 pub(super) fn lab_command(arguments: &[&str]) -> Command {
-    let mut command = Command::new(repository_root().join("testbench/lab.sh"));
+    call_script("lab.sh", arguments)
+}
+
+fn call_script(script: &str, arguments: &[&str]) -> Command {
+    let mut command = Command::new(repository_root().join("testbench").join(script));
     command.args(arguments).env("CARGO_TARGET_DIR", find_target_folder()).stdin(Stdio::null()).kill_on_drop(true);
     command
 }
 
-/// Why no machine can be started here, if that is so.
-pub async fn find_obstacle() -> Result<Option<String>, Failure> {
-    match lab_command(&["probe"]).output().await {
+/// Why the lab of `script`, which is `lab.sh` or `containers.sh`, can't be started here, if that is so.
+pub async fn find_obstacle(script: &str) -> Result<Option<String>, Failure> {
+    match call_script(script, &["probe"]).output().await {
         Ok(output) if output.status.code() == Some(UNAVAILABLE) => {
             Ok(Some(String::from_utf8_lossy(&output.stderr).lines().last().unwrap_or_default().to_owned()))
         }

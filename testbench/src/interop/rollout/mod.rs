@@ -23,14 +23,14 @@ pub(super) async fn run(
     quick: bool,
 ) -> Result<PartFindings, Failure> {
     lab.note("preparing the machines, which takes a few minutes the first time");
-    if let Some(obstacle) = find_obstacle().await? {
+    if let Some(obstacle) = find_obstacle("lab.sh").await? {
         return Ok(excuse(obstacle));
     }
     let mut kept = None;
     catalog.run_with(lab, options, quick, async |story, run| play(story, run, &mut kept).await).await
 }
 
-fn excuse(obstacle: String) -> PartFindings {
+pub(super) fn excuse(obstacle: String) -> PartFindings {
     let mut findings = PartFindings::new();
     // By this field CI tells a machine without containers from a case that did not reach its end.
     findings.add_field("no_machines", &obstacle);
@@ -67,7 +67,7 @@ async fn play(
 
 /// `interop cost`.
 pub(super) async fn measure_cost(lab: &InteropLab, options: &ScenarioOptions) -> Result<PartFindings, Failure> {
-    if let Some(obstacle) = find_obstacle().await? {
+    if let Some(obstacle) = find_obstacle("lab.sh").await? {
         return Ok(excuse(obstacle));
     }
     let program = testbed::subprocess::find_tested_program(options.program.as_deref())?;

@@ -120,8 +120,10 @@ mod tests {
     use zk2kraft::wording::FailureText as _;
 
     use super::*;
+    use crate::interop::applications::APPLICATIONS;
     use crate::interop::clients::CLIENTS;
     use crate::interop::combined::COMBINED;
+    use crate::interop::containers::CONTAINERS;
     use crate::interop::faults::FAULTS;
     use crate::interop::hostile::ATTACKS;
     use crate::interop::kinds::KINDS;
@@ -144,7 +146,9 @@ mod tests {
     #[test]
     fn every_scenario_is_documented() {
         let page = std::fs::read_to_string(testbed::repository_root().join("docs/evidence/scenarios.md")).unwrap();
-        let separate = [FAULTS, ATTACKS, CLIENTS, COMBINED, KINDS].into_iter().flat_map(|it| it.scenarios);
+        let separate = [APPLICATIONS, FAULTS, ATTACKS, CLIENTS, COMBINED, CONTAINERS, KINDS]
+            .into_iter()
+            .flat_map(|it| it.scenarios);
         for name in
             separate.map(|it| it.name).chain(ROLLOUT.scenarios.iter().chain(INSTALLATIONS.scenarios).map(|it| it.name))
         {

@@ -114,8 +114,6 @@ pub enum KafkaProgram {
     Quorum,
     /// `kafka-cluster`, which unregisters brokers and controllers
     Cluster,
-    /// Turns a container's environment variables into the server's file, and formats its directories
-    DockerWrapper,
     /// Prints the documentation of topics' configs
     TopicConfigs,
     /// Prints the documentation of brokers' configs
@@ -201,15 +199,9 @@ impl TestedRelease {
             (_, V2_8 | V3_0 | V3_1 | V3_2 | V3_3 | V3_4 | V3_5 | V3_6 | V3_7 | V3_8 | V4_0 | V4_1 | V4_2 | V4_3) => {
                 return None;
             }
-            (
-                KafkaProgram::Storage
-                | KafkaProgram::Features
-                | KafkaProgram::Quorum
-                | KafkaProgram::Cluster
-                | KafkaProgram::DockerWrapper,
-                V2_4,
-            ) => return None,
-            (KafkaProgram::DockerWrapper, V3_9 | V4) => "kafka.docker.KafkaDockerWrapper",
+            (KafkaProgram::Storage | KafkaProgram::Features | KafkaProgram::Quorum | KafkaProgram::Cluster, V2_4) => {
+                return None;
+            }
             (KafkaProgram::DumpLog, V2_4 | V3_9) => "kafka.tools.DumpLogSegments",
             (KafkaProgram::DumpLog, V4) => "org.apache.kafka.tools.DumpLogSegments",
             (KafkaProgram::Topics, V2_4) => "kafka.admin.TopicCommand",

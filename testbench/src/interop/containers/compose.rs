@@ -1,0 +1,93 @@
+//! The commands of `docs/guides/containers.md`, word for word, but for the names of the services and of the image.
+
+use cluster::ScenarioRun;
+use controller::failure::Failure;
+
+use super::lab::{ContainerLab, NEW_IMAGE};
+
+const MESSAGES: usize = 100;
+
+/// Runs one of Kafka's tools in a new container.
+const TOOL: &str = "docker compose run --rm --no-deps -T --entrypoint";
+
+fn read_commands(services: &[&str]) -> Result<Vec<String>, Failure> {
+    let page = std::fs::read_to_string(testbed::repository_root().join("docs/guides/containers.md"))
+        .map_err(Failure::from_error)?;
+    let blocks = page.split("```text\n").skip(1).filter_map(|it| it.split("```").next());
+    let adapt = |line: &str| match line.split_once(" kafka --image ") {
+        Some((verb, _)) => format!("{verb} {} --image {NEW_IMAGE} --yes", services.join(" ")),
+        None => line.to_owned(),
+    };
+    Ok(blocks.flat_map(str::lines).map(adapt).collect())
+}
+
+async fn count_messages(lab: &ContainerLab<'_>, when: &str) -> Result<(), Failure> {
+    let flags = format!(
+        "--bootstrap-server kafka1:9092 --topic orders --from-beginning --max-messages {MESSAGES} --timeout-ms 120000"
+    );
+    let count = lab
+        .read(&format!("{TOOL} kafka-console-consumer.sh zookeeper {flags} 2>consumer.log | sort -u | wc -l"))
+        .await?;
+    lab.run.check(
+        &format!("{when} all messages can be read"),
+        count == MESSAGES.to_string(),
+        format_args!("{count} of {MESSAGES}"),
+    );
+    Ok(())
+}
+
+async fn start_cluster(lab: &ContainerLab<'_>, file: &str, services: &[&str]) -> Result<(), Failure> {
+    lab.require(&format!("cp $FILES/compose/{file}.yaml compose.yaml; tail -n +2 $FILES/compose/zookeeper.yaml | sed -i '/^services:/r /dev/stdin' compose.yaml")).await?;
+    lab.require("docker compose up --detach").await?;
+    let topic = format!(
+        "--bootstrap-server kafka1:9092 --topic orders --create --if-not-exists --partitions 4 --replication-factor {}",
+        services.len()
+    );
+    lab.wait_for(&format!("{TOOL} kafka-topics.sh zookeeper {topic} --config max.message.bytes=7777")).await?;
+    lab.require(&format!("{TOOL} kafka-verifiable-producer.sh zookeeper --bootstrap-server kafka1:9092 --topic orders --max-messages {MESSAGES}")).await?;
+    let right = "kafka.admin.AclCommand --bootstrap-server kafka1:9092 --add --allow-principal User:alice --operation Read --topic private";
+    if file == "one" {
+        lab.require(&format!("{TOOL} kafka-run-class.sh zookeeper {right}")).await?;
+    }
+    count_messages(lab, "on ZooKeeper").await
+}
+
+pub(super) async fn run(run: &ScenarioRun, file: &str, services: &[&str]) -> Result<(), Failure> {
+    let (lab, commands) = (ContainerLab::start(run, "").await?, read_commands(services)?);
+    let [convert, start, verify] = commands.as_slice() else {
+        return Err(Failure::failed("the guide does not have its three commands"));
+    };
+    start_cluster(&lab, file, services).await?;
+    if services.len() > 1 {
+        lab.check_refusal(&convert.replace(" kafka2", ""), "broker 2 runs").await?;
+        lab.require(convert).await?;
+        lab.require("zk2kraft compose --undo").await?;
+        lab.require(start).await?;
+        count_messages(&lab, "after --undo").await?;
+    }
+    lab.require(convert).await?;
+    lab.require(start).await?;
+    let verified = lab.attempt(verify).await?;
+    run.check("the cluster is as before", verified.succeeded() && verified.text.contains("as before: "), &verified);
+    lab.check_refusal("zk2kraft compose --undo", "has been written to").await?;
+
+    run.step("the features are raised, ZooKeeper goes, and all containers are replaced");
+    let upgrade = verified.text.lines().find_map(|it| it.strip_prefix("next: ")).unwrap_or("false");
+    lab.wait_for(upgrade).await?;
+    lab.require(&format!("docker compose down --timeout 30 && docker compose up --detach {}", services.join(" ")))
+        .await?;
+    count_messages(&lab, "in new containers").await?;
+    let exposed = lab.read("find kraft -maxdepth 0 -perm /077").await?;
+    run.check("no other user can enter the folder with the passwords", exposed.is_empty(), exposed);
+
+    run.step("a setting is lost");
+    lab.require("sed -i /^log.retention.hours/d kraft/kafka1/kafka1.properties && docker compose restart kafka1")
+        .await?;
+    let changed = lab.attempt(verify).await?;
+    run.check(
+        "`--verify` names it",
+        !changed.succeeded() && changed.text.contains("log.retention.hours=its default"),
+        changed,
+    );
+    Ok(())
+}

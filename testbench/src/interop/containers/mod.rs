@@ -1,0 +1,32 @@
+//! Brokers in real Docker and real Kubernetes, from `testbench/containers.sh`. The operator reaches them only with `docker` and `kubectl`.
+
+mod compose;
+mod lab;
+mod stateful_set;
+
+use cluster::InteropLab;
+use cluster::lab::find_obstacle;
+use controller::failure::Failure;
+
+use self::stateful_set::ChartKind::{Secured, Variables};
+use super::scenario::{ScenarioCatalog, scenario};
+use super::{PartFindings, ScenarioOptions};
+
+pub(super) const CONTAINERS: ScenarioCatalog = ScenarioCatalog {
+    name: "containers",
+    scenarios: &[
+        scenario!("compose-of-one", compose::run, "one", &["kafka1"]),
+        scenario!("compose-of-two", compose::run, "two", &["kafka1", "kafka2"]),
+        scenario!("helm-release", stateful_set::run, Variables),
+        scenario!("secured-from-2.8", stateful_set::run, Secured),
+    ],
+    sample: &["compose-of-one"],
+};
+
+pub(super) async fn run(lab: &InteropLab, options: &ScenarioOptions, quick: bool) -> Result<PartFindings, Failure> {
+    lab.note("preparing Docker and Kubernetes, which takes a few minutes the first time");
+    match find_obstacle("containers.sh").await? {
+        Some(obstacle) => Ok(super::rollout::excuse(obstacle)),
+        None => CONTAINERS.run(lab, options, quick).await,
+    }
+}
