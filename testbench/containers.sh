@@ -126,7 +126,7 @@ down() {
     # A pid namespace ends with its first process, and its mounts, bridges and firewall rules go with it.
     [[ ! -s $lab/pid ]] || kill -KILL "$(<"$lab/pid")" || true
     while read -r group; do [[ ! -d $group ]] || eventually find "$group" -type d -delete; done <"$lab/groups"
-    rm -rf --one-file-system "$lab"/{pid,groups,bin} "$root"/{var/lib/kubelet,var/log/pods,volumes}
+    rm -rf --one-file-system "${lab:?}"/{pid,groups,bin} "$root"/{var/lib/kubelet,var/log/pods,volumes}
 }
 
 probe() {

@@ -109,6 +109,12 @@ async fn pass_gate(
     let options = RestartOptions { kafka: args.kafka.as_deref(), accepted };
     let gate = RestartGate::new(id, before, options);
     let PreparedConfig { new, mut remarks } = match (&args.controllers.from_file, given) {
+        (Some(file), None) if file.statefulset.is_some() => {
+            return Ok((
+                None,
+                vec!["its pod was not inspected: `zk2kraft migrate` does that, and restarts it".to_owned()],
+            ));
+        }
         (Some(file), _) => {
             let or_else = "or name the controllers with --data-dir, and check the broker's machine yourself";
             let host = BrokerHost::read(file, id).await.map_err(|failure| failure.next(or_else))?;
