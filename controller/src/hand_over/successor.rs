@@ -13,7 +13,7 @@ use checks::MissingFact;
 use kafka_config::cluster_settings::{ACCEPT_PREFIX, SettingOwner, role_of};
 pub(super) use kafka_config::controller_config::keys::VOTERS;
 use kafka_config::controller_config::{ControllerConfig, QuorumConfig, keys};
-use kafka_config::kraft_mode::PROTOCOL_MAP;
+use kafka_config::kraft_mode::{PROTOCOL_MAP, VoterListener};
 use kafka_config::{ConfigError, Properties, QuorumVoters, SecurityProtocol, split_address};
 use metadata_core::id::NodeId;
 
@@ -177,15 +177,12 @@ fn convert_file(config: &ControllerConfig, protocol: SecurityProtocol) -> Proper
     };
     let data_dir = std::path::absolute(&config.data_dir).unwrap_or_else(|_| config.data_dir.clone());
     let mut file = select(&quorum.as_broker_config().without_zookeeper(), is_kept);
-    let advertised = quorum.voters.as_ref().and_then(|voters| voters.0.get(&config.node_id));
-    if let (Some(bound), Some(advertised)) = (&config.listener, advertised) {
-        if quorum.bound_addresses.len() > 1 {
-            file.set(keys::LISTENERS, format!("{name}://{bound}"));
-        }
-        // With `kraft.version` 1 each of Kafka's controllers replaces its address among the voters by this one.
-        if bound != advertised {
-            file.set(ADVERTISED_LISTENERS, format!("{name}://{advertised}"));
-        }
+    let voter_address = quorum.voters.as_ref().and_then(|voters| voters.0.get(&config.node_id));
+    if let (Some(bound), Some(voter_address)) = (&config.listener, voter_address) {
+        // Ours also listens as a broker.
+        file.remove(keys::LISTENERS);
+        file.remove(ADVERTISED_LISTENERS);
+        VoterListener { name, bound, voter_address }.add_to(&mut file);
     }
     file.with(VOTERS, quorum.voters.clone().unwrap_or_default())
         .with(keys::LISTENER_NAMES, name)

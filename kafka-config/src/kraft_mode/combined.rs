@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use metadata_core::id::NodeId;
 
-use super::QuorumAddresses;
 use super::old_releases::derive_listeners;
+use super::{QuorumAddresses, VoterListener};
 use crate::controller_config::keys::{BROKER_SESSION, METADATA_LOG_DIR};
 use crate::{BrokerConfig, Properties, QuorumVoters, split_address};
 
@@ -20,24 +20,23 @@ impl BrokerConfig {
         let mut node = self.as_broker(id, &quorum);
         // The metadata log is in the first of `log.dirs`. Otherwise Kafka would start an empty one there, and treat all replicas as strays.
         node.remove(METADATA_LOG_DIR);
-        let (mut listeners, advertised) = self.find_listeners();
+        let (listeners, advertised) = self.find_listeners();
         advertised.iter().for_each(|it| node.set("advertised.listeners", it));
+        node.set("listeners", &listeners);
         if let Some(address) = voters.0.get(&id)
             && let Some((_, port)) = split_address(address)
         {
-            let name = self.controllers_listener();
             // Kafka advertises `listeners` only while nothing else is named, and refuses to advertise 0.0.0.0.
             let of_broker =
                 advertised.filter(|it| !it.is_empty()).unwrap_or_else(|| listeners.replace("://0.0.0.0:", "://:"));
-            // With `kraft.version` 1 the log keeps the address that each voter advertises (KIP-853). By default that has the
-            // machine's name, which changes with each new container.
-            node.set("advertised.listeners", format!("{of_broker},{name}://{address}"));
-            listeners = format!("{listeners},{name}://:{port}");
+            node.set("advertised.listeners", of_broker);
+            VoterListener { name: self.controllers_listener(), bound: &format!(":{port}"), voter_address: address }
+                .add_to(&mut node);
             node.set("process.roles", "broker,controller");
             node.set(BROKER_SESSION, self.kraft_session().as_millis());
             self.add_controllers_user(&mut node);
         }
-        node.with("listeners", listeners)
+        node
     }
 
     /// `listeners` and `advertised.listeners`. Before Kafka 3.0 a host and a port could stand for each.

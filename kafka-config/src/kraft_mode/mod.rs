@@ -5,6 +5,7 @@
 //! - [`BrokerConfig::as_broker`] and [`BrokerConfig::as_controller`]: whole configurations, for a cluster that is
 //!   stopped while it is converted to KRaft; the next two build on them;
 //! - [`BrokerConfig::as_combined_node`]: the same for a broker that becomes a controller too;
+//! - [`VoterListener`]: the addresses in the file of any controller of Kafka's;
 //! - [`in_kraft_mode`]: a broker's configuration when controllers are running already and theirs shows how to reach
 //!   them;
 //! - [`BrokerConfig::keep_behaviour_of`]: the lines that stand in for what only old releases do;
@@ -23,6 +24,7 @@ mod plugins;
 mod release;
 pub mod removed;
 mod startable;
+mod voter;
 mod with_controllers;
 
 use std::path::PathBuf;
@@ -36,6 +38,7 @@ pub use self::plugins::{PluginClass, list_appenders, list_login_modules, list_pl
 pub use self::release::{KafkaRelease, TargetRelease};
 use self::removed::advice;
 pub use self::startable::find_refusals;
+pub use self::voter::VoterListener;
 pub use self::with_controllers::in_kraft_mode;
 use crate::cluster_settings::{SUPER_USERS, SettingOwner, role_of};
 use crate::definitions::{ConfigDefs, ConfigType};

@@ -1,0 +1,28 @@
+//! The addresses of one of Kafka's controllers, whether it is a broker too or not.
+
+use crate::Properties;
+
+/// The listener at which a controller is a voter.
+#[derive(Debug, Clone, Copy)]
+pub struct VoterListener<'a> {
+    /// Its name, such as `CONTROLLER`.
+    pub name: &'a str,
+    /// Where it listens, as `HOST:PORT`. The host may be empty.
+    pub bound: &'a str,
+    /// Its address in `controller.quorum.voters`.
+    pub voter_address: &'a str,
+}
+
+impl VoterListener<'_> {
+    /// Adds it to the listeners that a node has.
+    ///
+    /// With `kraft.version` 1 the log keeps the address that each voter advertises, and `controller.quorum.voters` no longer counts (KIP-853).
+    /// By default that address has the machine's name, which changes with each new container.
+    pub fn add_to(self, node: &mut Properties) {
+        let advertised = (self.bound != self.voter_address).then_some(("advertised.listeners", self.voter_address));
+        for (key, address) in [("listeners", self.bound)].into_iter().chain(advertised) {
+            let others = node.get(key).map(|it| format!("{it},")).unwrap_or_default();
+            node.set(key, format!("{others}{}://{address}", self.name));
+        }
+    }
+}
