@@ -1,6 +1,6 @@
 //! Elections on request (KIP-460, `ReplicationControlManager.electLeaders`).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use metadata_core::id::{NodeId, PartitionId};
 use metadata_core::image::{PartitionRegistration, TopicPartition};
@@ -60,12 +60,16 @@ pub fn elect_leaders(
 
 /// Restores preferred leaders without a request. During the migration a broker gets its partitions back only if others
 /// lead more than `imbalance_percent` of them, as under ZooKeeper's controller
-/// (`KafkaController.checkAndTriggerAutoLeaderRebalance`). KRaft has no such threshold.
-pub(crate) fn rebalance_leaders(fitness: &ClusterFitness<'_>, imbalance_percent: i32) -> Vec<MetadataRecord> {
+/// (`KafkaController.checkAndTriggerAutoLeaderRebalance`). KRaft has no such threshold. The `unreachable` brokers get none.
+pub(crate) fn rebalance_leaders(
+    fitness: &ClusterFitness<'_>,
+    imbalance_percent: i32,
+    unreachable: &BTreeSet<NodeId>,
+) -> Vec<MetadataRecord> {
     let has_threshold = fitness.image.zk_migration_state() == ZkMigrationState::Migration;
     let mut by_preferred: BTreeMap<NodeId, (i64, Vec<_>)> = BTreeMap::new();
     for (place, now) in fitness.image.topics().all_partitions() {
-        let Some(preferred) = now.replicas.first().copied() else { continue };
+        let Some(preferred) = now.replicas.first().copied().filter(|it| !unreachable.contains(it)) else { continue };
         let (count, led_by_others) = by_preferred.entry(preferred).or_default();
         *count += 1;
         if now.leader != Some(preferred) {

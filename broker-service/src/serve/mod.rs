@@ -111,6 +111,8 @@ pub struct ServeOptions {
     /// The brokers whose topic ids were never compared with the log's. While they have replicas, they are not registered
     /// in KRaft mode.
     pub uncompared: CurrentBrokers,
+    /// The brokers whose listeners don't answer as before their restart. Rebalancing gives them no partition.
+    pub unreachable: CurrentBrokers,
     /// The oldest release among the brokers on ZooKeeper. It decides whether those in KRaft mode need the Java agent.
     pub oldest_release: OldestRelease,
 }
@@ -236,7 +238,7 @@ impl BrokerService {
         tokio::select! {
             _ = brokers => {}
             () = self.admin.sweep_expired_tokens() => {}
-            () = self.partitions.balance(admin.leader_balance_every, admin.leader_imbalance_percent) => {}
+            () = self.partitions.balance(admin.leader_balance_every, admin.leader_imbalance_percent, &self.options.unreachable) => {}
             () = self.partitions.follow_disks(&self.options.deliveries) => {}
             () = self.trigger_discovery() => {}
             () = self.keep_listed() => {}

@@ -23,6 +23,7 @@ use migration::gate::WriteClass;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
+use super::CurrentBrokers;
 use crate::channel::{DeliveryMonitor, DeliveryState};
 use crate::convert::{broker, brokers, from_kafka, node};
 use crate::decide::alter_partition::{self, IsrChangeResults, alter_partitions};
@@ -196,14 +197,14 @@ impl PartitionService {
     }
 
     /// Periodically restores preferred leaders where possible, while this controller leads. Runs until it is dropped.
-    pub(super) async fn balance(&self, every: Option<Duration>, imbalance_percent: i32) {
+    pub(super) async fn balance(&self, every: Option<Duration>, imbalance_percent: i32, unreachable: &CurrentBrokers) {
         let Some(every) = every else { return std::future::pending().await };
         loop {
             tokio::time::sleep(every).await;
             let decide = |image: &_| {
                 let there = live_zk_mode_brokers(&self.migration, image);
                 let fitness = ClusterFitness { image, in_zookeeper: Some(&there) };
-                let records = rebalance_leaders(&fitness, imbalance_percent);
+                let records = rebalance_leaders(&fitness, imbalance_percent, &unreachable());
                 let answer = records.len();
                 Ok(ControllerResult { records, answer })
             };

@@ -115,6 +115,7 @@ impl TestController {
             deliveries: DeliveryMonitor::default(),
             left_out: Arc::new(Default::default),
             uncompared: Arc::new(Default::default),
+            unreachable: Arc::new(Default::default),
             oldest_release: Default::default(),
         };
         let writer = MetadataWriter::new(Arc::<KraftLog>::clone(&log), gate.clone(), WriteLocks::default());

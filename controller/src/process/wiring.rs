@@ -346,6 +346,7 @@ impl ControllerBuilder {
         deliveries: DeliveryMonitor,
     ) -> Result<(BrokerServer, SupervisedTask), Failure> {
         let (ordered, compared) = (Arc::clone(&self.log), Arc::clone(&self.log));
+        let leadership = self.observers.as_ref().map(|it| Arc::clone(&it.leadership));
         let options = ServeOptions {
             node_id: self.data_dir.node_id,
             cluster_id: self.data_dir.cluster_id.clone(),
@@ -362,6 +363,9 @@ impl ControllerBuilder {
                 StoredOrder::of(&*ordered).map(|it| it.exempt_from_proof(&ordered.image())).unwrap_or_default()
             }),
             uncompared: Arc::new(move || StoredOrder::uncompared_brokers(&*compared).into_iter().map(NodeId).collect()),
+            unreachable: Arc::new(move || {
+                leadership.as_ref().map(|it| it.list_unreachable_brokers()).unwrap_or_default()
+            }),
             oldest_release: self.oldest_release(),
         };
         let log = Arc::<dyn QuorumLog>::clone(&self.log);

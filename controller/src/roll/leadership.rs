@@ -30,11 +30,12 @@ pub(crate) struct LeadershipKeeper {
     log: Arc<dyn MetadataLog>,
     ledger: Arc<LedgerKeeper>,
     former: Mutex<FormerLeaders>,
+    unreachable: Mutex<BTreeSet<NodeId>>,
 }
 
 impl LeadershipKeeper {
     pub(crate) fn new(log: Arc<dyn MetadataLog>, ledger: Arc<LedgerKeeper>) -> Self {
-        Self { log, ledger, former: Mutex::default() }
+        Self { log, ledger, former: Mutex::default(), unreachable: Mutex::default() }
     }
 
     /// The permits are read under the lock, because older ones would seem to have ended unused.
@@ -55,6 +56,11 @@ impl LeadershipKeeper {
         self.update().list_due().map(|(id, _)| id).collect()
     }
 
+    /// Those of these whose listeners don't answer as before, so that clients could not reach their partitions.
+    pub(crate) fn list_unreachable_brokers(&self) -> BTreeSet<NodeId> {
+        self.unreachable.lock().clone()
+    }
+
     /// When brokers were being restarted.
     pub(crate) fn read_periods(&self) -> RestartPeriods {
         self.update().periods.clone()
@@ -64,13 +70,13 @@ impl LeadershipKeeper {
     pub(crate) async fn run(self: Arc<Self>, restarts: Arc<RestartTracker>, writer: MetadataWriter) {
         loop {
             let due = Vec::from_iter(self.update().list_due().map(|(id, partitions)| (id, partitions.to_vec())));
-            let mut pause = UPDATED_EVERY;
+            let (mut pause, mut withheld) = (UPDATED_EVERY, BTreeSet::new());
             if !due.is_empty() && self.log.wait_for_leadership(None).await.is_ok_and(|it| it.active) {
-                // Clients could not reach the partitions of such a broker.
                 let unreachable = restarts.check_listeners(&self.log.image()).await.worse_at;
                 for (id, partitions) in due {
                     if unreachable.contains(&id.0) {
                         self.former.lock().postpone(id);
+                        withheld.insert(id);
                         pause = RETRIED_AFTER;
                         continue;
                     }
@@ -89,6 +95,7 @@ impl LeadershipKeeper {
                     }
                 }
             }
+            *self.unreachable.lock() = withheld;
             sleep(pause).await;
         }
     }

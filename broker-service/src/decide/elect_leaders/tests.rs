@@ -59,7 +59,9 @@ fn during_the_migration_leaders_are_restored_only_above_the_threshold() {
         (ZkMigrationState::PostMigration, 100, 2),
     ] {
         let image = image(state, records.clone());
-        let changes = rebalance_leaders(&ClusterFitness { image: &image, in_zookeeper: None }, percent);
-        assert_eq!(changes.len(), restored, "{state} {percent}");
+        let fitness = ClusterFitness { image: &image, in_zookeeper: None };
+        assert_eq!(rebalance_leaders(&fitness, percent, &[].into()).len(), restored, "{state} {percent}");
+        let without_2 = rebalance_leaders(&fitness, percent, &[NodeId(2)].into());
+        assert_eq!(without_2.len(), restored.saturating_sub(1), "{state} {percent}");
     }
 }
