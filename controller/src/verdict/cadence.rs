@@ -10,7 +10,7 @@ use super::RestartPeriods;
 pub(super) const PAUSE_MAX: Duration = Duration::from_secs(15);
 
 /// How often it must have been seen to move.
-const MOVES_MIN: u32 = 8;
+pub(super) const MOVES_MIN: u32 = 8;
 
 /// For how long it must have gone without a pause, unless it has had none since the watch began.
 pub(super) const STEADY_AFTER: Duration = Duration::from_secs(3600);
@@ -19,7 +19,7 @@ pub(super) const STEADY_AFTER: Duration = Duration::from_secs(3600);
 pub(super) const PATIENCE: Duration = Duration::from_secs(90);
 
 /// How much longer the verdict waits for an offset that no broker reports.
-const UNSEEN_AFTER: Duration = Duration::from_secs(45);
+pub(super) const UNSEEN_AFTER: Duration = Duration::from_secs(45);
 
 /// How an offset fares after the last restart, from the best to the worst.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -62,6 +62,11 @@ impl Cadence {
         Self { moved_at: now, moved_before: now, seen_at: now, moves: 0, steady_from }
     }
 
+    /// That of one of the offsets whose sum this is, which is first seen to move `now`.
+    pub(super) fn start_part(&self, now: Instant) -> Self {
+        Self::new(now, self.steady_from)
+    }
+
     /// A pause that a restart explains does not make it irregular, because the next restart would not be judged by it then.
     pub(super) fn note(&mut self, has_moved: bool, now: Instant, restarts: &RestartPeriods) {
         if has_moved {
@@ -96,6 +101,11 @@ impl Cadence {
     /// Whether it is steady, and in use now.
     pub(super) fn is_active(&self) -> bool {
         self.is_steady() && self.pause() <= PAUSE_MAX
+    }
+
+    /// Whether it moves, but with pauses that are too long for it to be missed.
+    pub(super) fn is_slow(&self) -> bool {
+        self.moves > 0 && !self.is_steady() && !self.is_undecided()
     }
 
     /// Whether a few more looks may show it to be steady.

@@ -18,6 +18,8 @@ pub(super) struct GroupWatch {
     committed: CommittedOffsets,
     /// The high watermark, at the group's last commit, of each partition that it was seen to read.
     ends: BTreeMap<PartitionName, i64>,
+    /// The commits to each of these, and its high watermark at the last one. A group may lose only the partitions of one broker.
+    partitions: BTreeMap<PartitionName, (Cadence, i64)>,
     /// How many offsets it has committed since its last long pause, and how many were written meanwhile.
     consumed: i64,
     produced: i64,
@@ -25,7 +27,8 @@ pub(super) struct GroupWatch {
 
 impl GroupWatch {
     pub(super) fn new(committed: CommittedOffsets, now: Instant, steady_from: Instant) -> Self {
-        Self { commits: Cadence::new(now, steady_from), committed, ends: BTreeMap::new(), consumed: 0, produced: 0 }
+        let (ends, partitions) = Default::default();
+        Self { commits: Cadence::new(now, steady_from), committed, ends, partitions, consumed: 0, produced: 0 }
     }
 
     /// `committed` is empty if the group has vanished. `find_end` returns a partition's high watermark.
@@ -36,9 +39,16 @@ impl GroupWatch {
         now: Instant,
         restarts: &RestartPeriods,
     ) {
-        let moved =
-            Vec::from_iter(committed.into_iter().filter(|(name, offset)| self.committed.get(name) != Some(offset)));
+        let mut moved = committed;
+        moved.retain(|name, offset| self.committed.get(name) != Some(offset));
         self.commits.note(!moved.is_empty(), now, restarts);
+        for name in moved.keys() {
+            self.partitions.entry(name.clone()).or_insert_with(|| (self.commits.start_part(now), 0));
+        }
+        self.partitions.retain(|name, (commits, end)| {
+            commits.note(moved.contains_key(name), now, restarts);
+            !moved.contains_key(name) || find_end(name).inspect(|now| *end = *now).is_some()
+        });
         if moved.is_empty() {
             return;
         }
@@ -68,9 +78,11 @@ impl GroupWatch {
         restarts: &RestartPeriods,
         now: Instant,
     ) -> OffsetState {
+        let unread = self.partitions.iter().filter(|(name, (_, end))| find_end(name).is_some_and(|now| now > *end));
+        let of_partitions = unread.map(|(_, (commits, _))| commits.judge(restarts, now)).max();
         match self.commits.judge(restarts, now) {
-            OffsetState::AsBefore => OffsetState::AsBefore,
             _ if self.consumed / 2 > self.produced => OffsetState::AsBefore,
+            OffsetState::AsBefore => of_partitions.unwrap_or(OffsetState::AsBefore),
             // Right after a commit nothing is unread, and the next one may still fail.
             OffsetState::Awaited if self.commits.is_active() => OffsetState::Awaited,
             _ if self.count_unread(find_end) == 0 => OffsetState::AsBefore,

@@ -23,7 +23,7 @@ use self::broker_line::{BrokerLine, DeniedNames};
 use super::cadence::PATIENCE;
 use super::requests::PartitionsByTopic;
 use super::topics::TransactionStatus;
-use super::watch::{BASELINE_MAX, ClientWatch, ClusterActivity, RollPosition};
+use super::watch::{ClientWatch, ClusterActivity, RollPosition};
 use super::{ClientVerdict, RestartPeriods};
 use crate::roll::LeadershipKeeper;
 
@@ -33,6 +33,8 @@ const SHORT_PAUSE: Duration = Duration::from_secs(1);
 const LONG_PAUSE: Duration = Duration::from_secs(10);
 const PAUSE_TIMES: u32 = 10;
 const PAUSE_MAX: Duration = Duration::from_secs(30);
+/// The longest pause while a restart waits for the baseline.
+const LEARNING_PAUSE_MAX: Duration = Duration::from_secs(3);
 const TICK: Duration = Duration::from_millis(250);
 
 /// For how long after a restart a verdict is due.
@@ -118,8 +120,8 @@ impl ClientObserver {
     /// Runs until it is dropped.
     pub(crate) async fn run(self: Arc<Self>) {
         let (mut lines, mut denied) = (BrokerLines::new(), DeniedNames::default());
-        // When the first look began; and when the last one ended, and how long it took.
-        let (mut first, mut last) = (None::<Instant>, None::<(Instant, Duration)>);
+        // When the last look ended, and how long it took.
+        let mut last = None::<(Instant, Duration)>;
         loop {
             sleep(TICK).await;
             if self.log.image().zk_migration_state() != ZkMigrationState::Migration {
@@ -127,10 +129,12 @@ impl ClientObserver {
                 continue;
             }
             let (restarts, began) = (self.leadership.read_periods(), Instant::now());
-            let is_due = began - *first.get_or_insert(began) < BASELINE_MAX && restarts.last_end().is_none()
-                || restarts.last_end().is_some_and(|end| began - end < JUDGED_WITHIN);
-            let pause =
-                |took: Duration| (took * PAUSE_TIMES).clamp(if is_due { SHORT_PAUSE } else { LONG_PAUSE }, PAUSE_MAX);
+            let (shortest, longest) = match restarts.last_end() {
+                _ if self.watch.lock().is_learning() => (SHORT_PAUSE, LEARNING_PAUSE_MAX),
+                Some(end) if began - end < JUDGED_WITHIN => (SHORT_PAUSE, PAUSE_MAX),
+                _ => (LONG_PAUSE, PAUSE_MAX),
+            };
+            let pause = |took: Duration| (took * PAUSE_TIMES).clamp(shortest, longest);
             // A look during a restart is slow if a broker hangs, which must not delay the verdict.
             if last.is_none_or(|(end, took)| began - end >= pause(took) || restarts.last_end() > Some(end - took)) {
                 self.look(&mut lines, &mut denied, &restarts, began).await;
@@ -150,9 +154,10 @@ impl ClientObserver {
         }
         denied.forget_old(now);
         let is_judging = restarts.last_end().is_some_and(|end| now - end < JUDGED_WITHIN);
+        let steady_groups = &self.watch.lock().list_steady_groups();
         let reads = lines.iter_mut().map(|(id, line)| {
             let (partitions, denied) = (by_leader.remove(id).unwrap_or_default(), &*denied);
-            async move { (*id, line.read_activity(partitions, denied, is_judging).await) }
+            async move { (*id, line.read_activity(partitions, denied, steady_groups, is_judging).await) }
         });
         let answers = join_all(reads).await;
         let mut seen =
@@ -160,7 +165,10 @@ impl ClientObserver {
         for (id, answer) in answers {
             match answer {
                 Some(answer) => answer.add_to(id, &mut seen, denied),
-                None => seen.has_all_groups = false,
+                None => {
+                    seen.has_all_groups = false;
+                    seen.silent.insert(id);
+                }
             }
         }
         let mut silent = BTreeMap::<_, Vec<_>>::new();

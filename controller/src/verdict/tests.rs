@@ -25,19 +25,24 @@ struct ClientHistory {
     writes: [OffsetCurve; 2],
     /// That of the first partition; `None` without transactions.
     last_stable: Option<OffsetCurve>,
-    /// The group's offset in the first partition.
+    /// The group's offset in the first partition, and in the second.
     commits: OffsetCurve,
+    other_commits: OffsetCurve,
     /// What the examinations find.
     status: TransactionStatus,
     has_paused_before: bool,
+    /// The second from which the restarted broker answers. Both partitions are on others.
+    answers_from: i64,
 }
 
 const HEALTHY: ClientHistory = ClientHistory {
     writes: [STEADY; 2],
     last_stable: None,
     commits: |at| at / 5 * 5,
+    other_commits: IDLE,
     status: TransactionStatus::Abandoned,
     has_paused_before: false,
+    answers_from: 0,
 };
 
 impl ClientHistory {
@@ -52,10 +57,12 @@ impl ClientHistory {
                 let last_stable = self.last_stable.filter(|_| number == 0).unwrap_or(writes)(at);
                 (PartitionId(number), PartitionOffsets { high_watermark: writes(at), last_stable })
             });
-            let committed = [((Arc::clone(&topic), PartitionId(0)), (self.commits)(at))].into();
+            let commits = (0..).zip([self.commits, self.other_commits]);
+            let committed = commits.map(|(number, it)| ((Arc::clone(&topic), PartitionId(number)), it(at))).collect();
             let seen = ClusterActivity {
                 topics: [(Arc::clone(&topic), offsets.collect())].into(),
                 groups: [("g".to_owned(), Some(committed))].into(),
+                silent: (RESTART.start..self.answers_from).contains(&at).then_some(NodeId(1)).into_iter().collect(),
                 ..ClusterActivity::default()
             };
             watch.note(seen, |_| true, now, &restarts);
@@ -88,8 +95,10 @@ fn the_verdict_names_what_has_stopped_and_nothing_else() {
         ClientHistory { commits: ENDS_AT_RESTART, ..HEALTHY },
     );
     let ended = ClientHistory { writes: [ENDS_AT_RESTART; 2], ..silent };
-    let rows: [(&str, ClientHistory, usize, &[&str]); 15] = [
+    let rows: [(&str, ClientHistory, usize, &[&str]); 19] = [
         ("all goes on", HEALTHY, 10, &[]),
+        ("the broker answers late", ClientHistory { answers_from: 110, ..HEALTHY }, 30, &[]),
+        ("it never does", ClientHistory { answers_from: 999, ..HEALTHY }, 45, &[]),
         ("nothing is in use", ClientHistory { writes: [IDLE; 2], commits: IDLE, ..HEALTHY }, 0, &[]),
         ("short transactions", ClientHistory { last_stable: Some(|at| at - 1), ..HEALTHY }, 10, &[]),
         ("the producer dies, so the group has nothing to read", ended, 90, &["WRITES_STOPPED:t"]),
@@ -113,6 +122,8 @@ fn the_verdict_names_what_has_stopped_and_nothing_else() {
             &[],
         ),
         ("the consumer dies", silent, 90, &["COMMITS_STOPPED:g"]),
+        ("it reads only one partition", ClientHistory { other_commits: STEADY, ..silent }, 90, &["COMMITS_STOPPED:g"]),
+        ("it reads both", ClientHistory { other_commits: STEADY, ..HEALTHY }, 10, &[]),
         ("a job has read its backlog", ClientHistory { commits: |at| 10 * at.min(65), ..HEALTHY }, 2, &[]),
         (
             "a marker is missing, which stops the group too",
@@ -164,5 +175,40 @@ fn the_first_restart_waits_until_the_watch_knows_what_is_steady() {
     assert_eq!(ready_at(hanging), Some(16));
     assert!(
         hanging.judge(100, &AcceptedFindings::default())[99].remarks[0].starts_with("a transaction has hung in t-0")
+    );
+}
+
+#[test]
+fn slow_looks_make_the_first_restart_wait_longer_and_not_know_less() {
+    let (start, restarts, accepted) = (Instant::now(), RestartPeriods::default(), AcceptedFindings::default());
+    for look_every in [1, 6, 13] {
+        let mut watch = ClientWatch::default();
+        let judge_at = |at: i64| {
+            let now = start + Duration::from_secs(at.cast_unsigned());
+            if at % look_every == 0 {
+                let offsets = vec![(PartitionId(0), PartitionOffsets { high_watermark: at, last_stable: at })];
+                let seen = ClusterActivity { topics: [(Arc::from("t"), offsets)].into(), ..ClusterActivity::default() };
+                watch.note(seen, |_| true, now, &restarts);
+            }
+            watch.judge(RollPosition { latest: None, has_remaining: true }, &restarts, &accepted, now)
+        };
+        let first = (0..200).map(judge_at).find(|it| it.awaited.is_empty());
+        assert_eq!(first.map(|it| it.steady_topics), Some(1), "a look every {look_every} s");
+    }
+}
+
+#[test]
+fn checkpoints_that_are_minutes_apart_raise_no_alarm_under_coordinators_of_2_8() {
+    let last_stable: OffsetCurve = |at| if at < 150 { -1 } else { at / 150 * 150 - 1 };
+    let history = ClientHistory { last_stable: Some(last_stable), status: TransactionStatus::Unknown, ..HEALTHY };
+    assert_eq!(history.judge(500, &AcceptedFindings::default()).iter().position(|it| !it.faults.is_empty()), None);
+}
+
+#[test]
+fn a_group_that_commits_too_rarely_to_be_missed_is_named() {
+    let remarks = |history: ClientHistory| history.judge(100, &AcceptedFindings::default()).pop().unwrap().remarks;
+    assert!(remarks(HEALTHY).is_empty());
+    assert!(
+        remarks(ClientHistory { commits: |at| at / 30 * 30, ..HEALTHY })[0].starts_with("not seen: whether group g")
     );
 }

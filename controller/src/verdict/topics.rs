@@ -52,8 +52,9 @@ impl PartitionWatch {
         let before = std::mem::replace(&mut self.offsets, offsets);
         let is_released = offsets.last_stable != before.last_stable;
         if let Some((since, _)) = self.held.take_if(|_| is_released) {
+            // A restart explains a long one only if it has begun before that was long.
             self.has_long_transactions |=
-                self.writes.seen_at - since > PAUSE_MAX && !restarts.is_any_between(since, now);
+                self.writes.seen_at - since > PAUSE_MAX && !restarts.is_any_between(since, since + PAUSE_MAX);
         }
         self.held = (offsets.last_stable < offsets.high_watermark).then(|| self.held.unwrap_or((now, None)));
         self.releases.note(is_released, now, restarts);
@@ -145,7 +146,7 @@ impl TopicWatch {
     /// Whether a few more looks would teach something. A transaction that was open at the first look may have hung for weeks.
     pub(super) fn is_undecided(&self) -> bool {
         let is_unproved =
-            |it: &PartitionWatch| it.releases.moves == 0 && it.held_for().is_some_and(|age| age <= PAUSE_MAX);
+            |it: &PartitionWatch| it.releases.moves < 2 && it.held_for().is_some_and(|age| age <= PAUSE_MAX);
         self.total.is_undecided() || self.partitions.values().any(is_unproved)
     }
 

@@ -10,14 +10,15 @@ use metadata_core::foreign_text::{abbreviate_list, excerpt};
 use metadata_core::id::{NodeId, PartitionId};
 use tokio::time::Instant;
 
-use super::cadence::{OffsetState, STEADY_AFTER};
+use super::cadence::{MOVES_MIN, OffsetState, PAUSE_MAX, STEADY_AFTER, UNSEEN_AFTER};
 use super::groups::{CommittedOffsets, GroupWatch};
 use super::topics::{PartitionOffsets, TopicWatch};
 use super::{ClientFault, ClientVerdict, RestartPeriods};
 
-/// No broker is restarted until the watch is this old, or up to `BASELINE_MAX` while it is still learning what is steady.
+/// No broker is restarted until the looks span this time, or up to `BASELINE_MAX` while the watch is still learning what is steady. If they
+/// are so slow that no offset could be seen to be steady by then, it takes longer.
 const BASELINE_MIN: Duration = Duration::from_secs(5);
-pub(super) const BASELINE_MAX: Duration = Duration::from_secs(60);
+const BASELINE_MAX: Duration = Duration::from_secs(60);
 
 /// How long a coordinator may take to load.
 const LOADED_WITHIN: Duration = Duration::from_secs(600);
@@ -36,6 +37,8 @@ pub(super) struct ClusterActivity {
     pub(super) groups: BTreeMap<String, Option<CommittedOffsets>>,
     /// Whether every broker has listed its groups, so that a missing one has vanished.
     pub(super) has_all_groups: bool,
+    /// Brokers that have not answered.
+    pub(super) silent: BTreeSet<NodeId>,
     /// Brokers that are loading their groups or transactions.
     pub(super) loading: BTreeSet<NodeId>,
     /// What could not be seen, with the reason.
@@ -56,9 +59,12 @@ pub(super) struct ClientWatch {
     /// The first look that has seen a partition.
     began: Option<Instant>,
     looked_at: Option<Instant>,
+    /// How many looks have followed that first one.
+    later_looks: u32,
     pub(super) topics: BTreeMap<Arc<str>, TopicWatch>,
     groups: BTreeMap<String, GroupWatch>,
     loading_since: BTreeMap<NodeId, Instant>,
+    silent: BTreeSet<NodeId>,
     unseen: Vec<String>,
 }
 
@@ -75,6 +81,7 @@ impl ClientWatch {
         now: Instant,
         restarts: &RestartPeriods,
     ) {
+        self.later_looks = self.later_looks.saturating_add(self.began.is_some().into());
         self.began = self.began.or((!seen.topics.is_empty()).then_some(now));
         // What appears later may be a job that has just begun.
         let is_early = self.began.is_none_or(|began| now - began < BASELINE_MAX);
@@ -100,17 +107,24 @@ impl ClientWatch {
         }
         let since = |id| (id, self.loading_since.get(&id).copied().unwrap_or(now));
         self.loading_since = seen.loading.into_iter().map(since).collect();
-        (self.looked_at, self.unseen) = (Some(now), seen.unseen);
+        (self.looked_at, self.silent, self.unseen) = (Some(now), seen.silent, seen.unseen);
+    }
+
+    /// The groups that would be missed.
+    pub(super) fn list_steady_groups(&self) -> BTreeSet<String> {
+        self.groups.iter().filter(|(_, it)| it.commits.is_steady()).map(|(name, _)| name.clone()).collect()
     }
 
     /// Whether it is too early for a restart. If no broker shows its offsets, waiting would not help.
-    pub(super) fn is_learning(&self, now: Instant) -> bool {
-        let Some(age) = self.began.map(|began| now - began) else { return self.looked_at.is_none() };
+    pub(super) fn is_learning(&self) -> bool {
+        let Some(span) = self.began.zip(self.looked_at).map(|(first, last)| last - first) else {
+            return self.looked_at.is_none();
+        };
         let is_undecided = || {
             self.topics.iter().any(|(name, it)| !INTERNAL_TOPICS.contains(&&**name) && it.is_undecided())
                 || self.groups.values().any(|it| it.commits.is_undecided())
         };
-        age < BASELINE_MIN || age < BASELINE_MAX && is_undecided()
+        span < BASELINE_MIN || (span < BASELINE_MAX || self.later_looks < MOVES_MIN) && is_undecided()
     }
 
     pub(super) fn judge(
@@ -134,12 +148,18 @@ impl ClientWatch {
         };
         if verdict.is_restarting {
             verdict.awaited.push("a broker's restart is not over".to_owned());
-        } else if roll.has_remaining && self.is_learning(now) {
+        } else if roll.has_remaining && self.is_learning() {
             verdict.awaited.push(
-                "the controller is noting what clients do before the next restart, for a minute at most".to_owned(),
+                "the controller is noting what clients do before the next restart, which rarely takes more than a minute".to_owned(),
             );
         } else if verdict.is_compared && self.looked_at < restarts.last_end() {
             verdict.awaited.push("the brokers have not been asked since the restart".to_owned());
+        } else if verdict.is_compared
+            && let Some(id) = roll.latest.filter(|id| self.silent.contains(id))
+            && restarts.last_end().is_some_and(|end| now - end < UNSEEN_AFTER)
+        {
+            // A new pod's name is not known in DNS at once.
+            verdict.awaited.push(format!("broker {id} has not answered since its restart"));
         } else if roll.latest.is_some() {
             self.judge_all(&mut draft, restarts, now);
         }
@@ -148,6 +168,13 @@ impl ClientWatch {
                 "not seen: what clients did before that restart, because this controller was started later".to_owned(),
             );
         }
+        let slow = self.groups.iter().filter(|(_, it)| it.commits.is_slow()).map(|(name, _)| excerpt(name).to_owned());
+        verdict.remarks.extend(list(&Vec::from_iter(slow)).map(|groups| {
+            format!(
+                "not seen: whether group {groups} goes on, because it is new, or pauses for more than {} s",
+                PAUSE_MAX.as_secs()
+            )
+        }));
         let hanging = self
             .topics
             .iter()
@@ -185,7 +212,7 @@ impl ClientWatch {
         let find_end = |name: &PartitionName| find_end(&self.topics, name).filter(|_| !blocked.contains(&name.0));
         for (name, group) in &self.groups {
             draft.add(Code::CommitsStopped, name, group.judge(find_end, restarts, now), "commits of group", |seconds| {
-                format!("group {} has committed nothing for {seconds} s, although it has new messages, and committed steadily before", excerpt(name))
+                format!("group {} has committed nothing for {seconds} s in partitions that have new messages, and committed steadily before", excerpt(name))
             });
         }
         for (id, since) in &self.loading_since {

@@ -23,9 +23,15 @@ fn is_frequent(before: &ErrorCounts, kind: &str, rate: f64) -> bool {
     rate >= RATE_MIN.max(TIMES_AS_OFTEN * find_rate(before, kind))
 }
 
+/// Admin clients first describe a group with the requests of Kafka 4, such as ConsumerGroupDescribe. An error makes them use the old one
+/// (KIP-848), so a lag monitor causes one for each group at each look.
+fn is_fallback(kind: &str) -> bool {
+    ["GroupDescribe.GROUP_ID_NOT_FOUND", "GroupDescribe.UNSUPPORTED_VERSION"].iter().any(|it| kind.ends_with(it))
+}
+
 /// Those that were frequent lately, by a single reading.
 pub(super) fn find_suspects(before: &ErrorCounts, now: &ErrorCounts) -> SuspectErrors {
-    let rates = now.by_kind.keys().map(|kind| (kind.clone(), find_rate(now, kind)));
+    let rates = now.by_kind.keys().filter(|kind| !is_fallback(kind)).map(|kind| (kind.clone(), find_rate(now, kind)));
     rates.filter(|(kind, rate)| is_frequent(before, kind, *rate)).collect()
 }
 
@@ -57,6 +63,16 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
+
+    #[test]
+    fn a_lag_monitor_is_no_suspect() {
+        let frequent = ErrorCount { count: 100, recent_rate: 5.0 };
+        let by_kind =
+            ["ConsumerGroupDescribe", "OffsetCommit"].map(|it| (format!("{it}.GROUP_ID_NOT_FOUND"), frequent));
+        let suspects =
+            find_suspects(&ErrorCounts::default(), &ErrorCounts { by_kind: by_kind.into(), ..Default::default() });
+        assert!(suspects.keys().eq(["OffsetCommit.GROUP_ID_NOT_FOUND"]));
+    }
 
     #[test]
     fn an_error_counts_if_it_is_new_or_far_more_frequent_and_lasts() {

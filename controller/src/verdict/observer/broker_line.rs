@@ -129,6 +129,7 @@ impl BrokerLine {
         &mut self,
         mut partitions: PartitionsByTopic,
         denied: &DeniedNames,
+        steady_groups: &BTreeSet<String>,
         is_due: bool,
     ) -> Option<BrokerActivity> {
         match &self.failure {
@@ -137,7 +138,7 @@ impl BrokerLine {
             _ => {}
         }
         partitions.retain(|name, _| !denied.has_topic(name));
-        match limit_time(self.ask_for_activity(&partitions, denied, is_due)).await {
+        match limit_time(self.ask_for_activity(&partitions, denied, steady_groups, is_due)).await {
             Ok(activity) => {
                 (self.failure, self.was_loading) = (None, activity.is_loading);
                 Some(activity)
@@ -154,6 +155,7 @@ impl BrokerLine {
         &mut self,
         partitions: &PartitionsByTopic,
         denied: &DeniedNames,
+        steady_groups: &BTreeSet<String>,
         is_due: bool,
     ) -> Result<BrokerActivity, ChannelError> {
         let mut broker = match self.connection.take() {
@@ -167,7 +169,9 @@ impl BrokerLine {
         };
         match requests::list_groups(&mut broker).await? {
             Err(code) => activity.is_loading = code == ResponseError::CoordinatorLoadInProgress.code(),
-            Ok(names) => {
+            Ok(mut names) => {
+                // One whose members have died must stay in the sample.
+                names.sort_by_key(|name| !steady_groups.contains(name));
                 let groups = activity.groups.insert(names.iter().map(|name| (name.clone(), None)).collect());
                 for name in names.into_iter().filter(|it| !denied.groups.contains(it)).take(GROUPS_MAX) {
                     match requests::fetch_offsets(&mut broker, &name).await? {
