@@ -88,6 +88,8 @@ pub(super) fn too_few_replicas(facts: &ClusterFacts) -> Vec<Finding> {
             &shell_command!("--add-config {}", format!("min.insync.replicas={lowered}")),
         )
     };
+    let cramped = topics.iter().filter(|(_, (_, has_room))| !has_room);
+    let script = write_script("lower-min-in-sync.sh", cramped.map(|(topic, _)| lower(topic)));
     let finding = |(topic, (is_single, has_room)): (&str, (bool, bool))| {
         let reason = if is_single { "a single replica" } else { "min.insync.replicas requires all replicas" };
         let effect = match topic {
@@ -102,7 +104,10 @@ pub(super) fn too_few_replicas(facts: &ClusterFacts) -> Vec<Finding> {
         let (remedy, files) = match (has_room, lowered) {
             (true, _) => (format!("add replicas: `{}`", tools.reassign(&file)), vec![file.clone()]),
             (false, 0) => ("add a broker".to_owned(), Vec::new()),
-            (false, _) => (format!("add a broker, or require fewer replicas: `{}`", lower(topic)), Vec::new()),
+            (false, _) => (
+                format!("add a broker, or set min.insync.replicas={lowered}: `sh {}`", script.path),
+                vec![script.clone()],
+            ),
         };
         let cause = format!("{reason}, so while one of its brokers restarts, {effect}");
         Finding { files, ..Finding::new(Code::TooFewReplicas, FindingSubject::Topic(topic.to_owned()), cause, remedy) }
@@ -182,7 +187,7 @@ pub(super) mod tests {
             (&[1, 2], "1", &[]),
             (&[1], "1", &["neither write nor read", "more-replicas.json", "--accept TOO_FEW_REPLICAS:t1"]),
             (&[1, 2], "2", &["consumers get no new messages", "more-replicas.json"]),
-            (&[1, 2, 3], "3", &["--entity-name t1 --add-config min.insync.replicas=2"]),
+            (&[1, 2, 3], "3", &["min.insync.replicas=2: `sh remedies/lower-min-in-sync.sh`"]),
         ];
         for (replicas, min_in_sync, words) in rows {
             let mut facts = facts_with(&[(replicas, replicas)], &[("t1", "min.insync.replicas", min_in_sync)]);
@@ -194,6 +199,18 @@ pub(super) mod tests {
             facts.accepted = "TOO_FEW_REPLICAS:t1".parse().unwrap();
             assert_eq!(too_few_replicas(&facts), []);
         }
+    }
+
+    #[test]
+    fn topics_that_need_all_brokers_share_one_finding_and_one_script() {
+        let all: (&[i32], &[i32]) = (&[1, 2, 3], &[1, 2, 3]);
+        let found = too_few_replicas(&facts_with(&[all; 2], &[("", "min.insync.replicas", "3")]));
+        assert_eq!(group_findings(&found).len(), 1);
+        let script = &found[0].files[0].text;
+        assert!(
+            ["t1", "t2"].iter().all(|it| script.contains(&format!("{it} --add-config min.insync.replicas=2\n"))),
+            "{script}"
+        );
     }
 
     #[test]

@@ -15,7 +15,7 @@ use migration::DriverState;
 use rollout::RolloutOptions;
 
 use super::{directory, watch};
-use crate::cli::{InterruptSignal, Shell, VerbOutcome, VerbResult, ZooKeeperArgs, fields_of};
+use crate::cli::{AcceptArgs, InterruptSignal, Shell, VerbOutcome, VerbResult, ZooKeeperArgs, fields_of};
 use crate::companion::CompanionReport;
 use crate::fleet::{ControllerTarget, ControllersArgs, MemberView, RequestOutcome, members_in, query_fleet};
 use crate::ports::MachinePorts;
@@ -39,14 +39,16 @@ pub struct StatusArgs {
     /// Follow the active controller, and exit with code 0 once it has reached this state
     #[arg(long, value_name = "STATE")]
     pub(super) until: Option<watch::WatchGoal>,
+    #[command(flatten)]
+    pub(super) accept: AcceptArgs,
 }
 
 /// The pause between two screens. Each costs a login or two on every machine.
 const LOOK_EVERY: Duration = Duration::from_secs(5);
 
 /// The stages of the migration in `zk2kraft.toml`.
-async fn show_stages(follows: bool, shell: &Shell) -> VerbResult {
-    let (setup, interrupt) = (MigrationSetup::require()?, InterruptSignal::listen()?);
+async fn show_stages(follows: bool, accept: &AcceptArgs, shell: &Shell) -> VerbResult {
+    let (setup, interrupt) = (MigrationSetup::require()?.accepting(accept), InterruptSignal::listen()?);
     let ports = MachinePorts::new(&setup, interrupt.clone(), shell);
     let (rollout, mut last) = (ports.begin(RolloutOptions::default()), Vec::new());
     let showing = async {
@@ -84,7 +86,7 @@ async fn show_stages(follows: bool, shell: &Shell) -> VerbResult {
 
 pub(crate) async fn run(args: StatusArgs, shell: &Shell) -> VerbResult {
     if args.controllers.from_file.is_some() && !args.details && args.until.is_none() {
-        return show_stages(args.follow, shell).await;
+        return show_stages(args.follow, &args.accept, shell).await;
     }
     if args.follow || args.until.is_some() {
         return watch::run(args, shell).await;

@@ -223,6 +223,7 @@ mod on_files {
             until: Some(WatchGoal::DualWrite),
             follow: true,
             details: false,
+            accept: Default::default(),
         };
         let vanishes = async {
             sleep(LOOK_EVERY * 5 / 2).await;
@@ -253,6 +254,7 @@ mod on_files {
                 until: Some(WatchGoal::DualWrite),
                 follow: true,
                 details: false,
+                accept: Default::default(),
             };
             let failure = run(args, &Shell::new("status", true)).await.unwrap_err();
             assert_eq!(

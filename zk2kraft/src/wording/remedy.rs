@@ -81,7 +81,7 @@ mod tests {
             let lines = match find_usage(&action) {
                 ActionUsage::Run(arguments) => vec![arguments],
                 ActionUsage::Repeat(flag) => {
-                    ["migrate", "rollback", "step roll", "step next", "step finalize", "step hand-over"]
+                    ["migrate", "status", "rollback", "step roll", "step next", "step finalize", "step hand-over"]
                         .map(|verb| format!("{verb}{} {}", required(verb), flag.trim_matches('`')))
                         .into()
                 }
