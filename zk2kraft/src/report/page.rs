@@ -48,11 +48,11 @@ pub fn page(report: &MigrationReport) -> String {
             @if !report.deferred.is_empty() {
                 p { "Not judged yet, because there is no controllers' file: " (report.deferred.join(", ")) "." }
             }
+            @if let Some(runbook) = &report.plan { (steps(runbook)) }
             @if !report.changes.is_empty() {
                 h2 { "What changes on the machines" }
-                div.wide { pre { (report.changes.join("\n")) } }
+                div.wide { pre.lines { (report.changes.join("\n")) } }
             }
-            @if let Some(runbook) = &report.plan { (steps(runbook)) }
             @if let Some(rehearsal) = rehearsal { (render_rehearsal(rehearsal)) }
         }
         footer { "Made by zk2kraft " (version) ". This file also has the report as JSON, in the element " code { "report" } "." }
@@ -188,7 +188,7 @@ pub(super) fn table<const N: usize>(head: &[&str; N], rows: &[[String; N]]) -> M
 
 /// What is left after `migrate`, which removes nothing that the operator owns.
 const REMAINING_STEPS: [&str; 4] = [
-    "Put the files in the folder `installation` under your configuration management.",
+    "Put the files in the folder `installation`, or `manifests` for a StatefulSet, under your configuration management.",
     "Remove ZooKeeper, the old release and the brokers' old files once `zk2kraft check` says that they can go.",
     "Look for folders that end in `-stray` in each broker's `log.dirs`. They are replicas that the metadata did not have, and nothing deletes them.",
     "Delete the folder `secrets` last.",
@@ -322,7 +322,7 @@ fn families(families: &[FamilyDigest]) -> Markup {
                 td.mark { @if it.same() { "✔ same" } @else { "changed since" } }
             } } }
         } }
-        p.soft { "Number and digest of each kind of metadata, without what brokers change by themselves, such as leaders, and without passwords." }
+        p.soft { "Number and digest of each kind of metadata, without what brokers change by themselves, such as leaders, and without passwords. The hand-over writes a few configs itself." }
     }
 }
 
