@@ -1,10 +1,12 @@
 //! The settings of a node with both roles, beyond what `export` proposes. Pure.
 
 use broker_service::channel::{BrokerSettings, key_at};
+use broker_service::settings::client_settings_among_controllers;
 use kafka_config::cluster_settings::SUPER_USERS;
+use kafka_config::controller_config::keys::LISTENER_NAMES;
 use kafka_config::jaas::{self, LoginModule};
 use kafka_config::kraft_mode::PROTOCOL_MAP;
-use kafka_config::{BrokerConfig, Properties, QuorumVoters, SecurityProtocol};
+use kafka_config::{BrokerConfig, ConfigError, Properties, QuorumVoters, SecurityProtocol};
 use metadata_core::id::NodeId;
 
 /// The user and the password with which the nodes log in at each other's controllers.
@@ -58,9 +60,34 @@ pub(super) fn derive_node(id: NodeId, broker: &BrokerConfig, voters: &QuorumVote
     node
 }
 
+/// The settings with which Kafka's tools reach a node's controller.
+///
+/// # Errors
+/// The node has no protocol for that listener.
+pub(super) fn derive_admin_settings(node: &Properties) -> Result<Properties, ConfigError> {
+    let (protocol, mut client) = client_settings_among_controllers(node)?;
+    // Those are only the settings that our own client knows. Kafka's also needs the passwords of the stores, which may be references.
+    let own = key_at(node.get(LISTENER_NAMES).unwrap_or_default(), "");
+    let general = node.iter().filter(|(key, _)| key.starts_with("ssl.") || key.starts_with("config.providers"));
+    let of_listener = node.iter().filter_map(|(key, value)| Some((key.strip_prefix(&own)?, value)));
+    for (key, value) in general.chain(of_listener.filter(|(key, _)| key.starts_with("ssl."))).filter(|_| protocol.tls) {
+        client.set(key, value);
+    }
+    Ok(client.with("security.protocol", protocol))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn kafkas_tools_can_open_the_stores_of_the_controllers_listener() {
+        let node = "controller.listener.names=C\nlistener.security.protocol.map=C:SSL\nssl.truststore.password=t\n\
+            ssl.keystore.password=general\nlistener.name.c.ssl.keystore.password=own\nlistener.name.b.ssl.key.password=other";
+        let admin = derive_admin_settings(&Properties::parse(node).unwrap()).unwrap();
+        let passwords = ["truststore", "keystore", "key"].map(|it| admin.get(&format!("ssl.{it}.password")));
+        assert_eq!(passwords, [Some("t"), Some("own"), None]);
+    }
 
     #[test]
     fn the_controllers_listener_is_no_weaker_than_the_brokers() {

@@ -5,7 +5,6 @@ use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
-use broker_service::settings::client_settings_among_controllers;
 use checks::{
     AcceptedFindings, CheckStage, ClusterFacts, FactSource, MachineFault, Severity, check_part, group_findings,
 };
@@ -20,7 +19,7 @@ use serde_json::{Value, json};
 
 use super::conversion::{BrokerAddress, SavedConversion, ZOOKEEPER_FILE};
 use super::docker::{ServiceContainer, TrialContainer, reach_service, read_json};
-use super::node::{QuorumLogin, derive_node};
+use super::node::{QuorumLogin, derive_admin_settings, derive_node};
 use super::{FOLDER, OVERRIDE_FILE, WORK_FOLDER};
 use crate::cli::{Shell, ZooKeeperArgs};
 use crate::containers::{ContainerBroker, ContainerFiles, TriedImage};
@@ -133,8 +132,8 @@ fn write_node(
 ) -> Result<String, Failure> {
     let (name, [user, group]) = (broker.name(), broker.owner);
     let folder = Path::new(FOLDER).join(name);
-    let (protocol, client) = client_settings_among_controllers(&files.settings).map_err(Failure::from_error)?;
-    write_for_container(&folder, "admin.properties", client.with("security.protocol", protocol).text())?;
+    let admin = derive_admin_settings(&files.settings).map_err(Failure::from_error)?;
+    write_for_container(&folder, "admin.properties", admin.text())?;
     write_for_container(&folder, &format!("{name}.properties"), files.settings.text())?;
     write_for_container(&folder, &format!("{name}.sh"), files.launch.render())?;
     files.copies.iter().try_for_each(|(name, bytes)| write_for_container(&folder, name, bytes))?;
