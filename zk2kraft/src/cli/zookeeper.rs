@@ -158,11 +158,8 @@ impl ZooKeeperArgs {
         let Some(tunnel) = self.tunnel.as_ref().filter(|_| settings.client.tls.is_none()) else {
             return ZooKeeperTarget::new(settings);
         };
-        let client = &mut settings.client;
-        let forwarded = client.connect.servers().iter().map(|it| Ok(tunnel.forward(&it.host, it.port)?.to_string()));
-        let servers: Vec<_> = forwarded.collect::<std::io::Result<_>>().map_err(Failure::from_error)?;
-        client.connect = format!("{}{}", servers.join(","), client.connect.chroot()).parse()?;
-        ZooKeeperTarget::new(settings)
+        let connector = tunnel.forward_zookeeper(&mut settings.client)?;
+        Ok(ZooKeeperTarget { settings, connector })
     }
 
     /// The same connections to brokers, through the tunnel if there is one.

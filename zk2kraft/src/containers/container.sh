@@ -38,9 +38,7 @@ has_spare_memory() {
 # As in broker.sh, but with the broker's own Java and its jars, $class_path, because the new release is in another image.
 read_metrics() {
     has_spare_memory || { emit no-memory </dev/null && return; }
-    address=$(cat /tmp/hsperfdata_*/"$pid" 2>/dev/null | tr -c '!-~' '\n' | grep -o 'service:jmx:rmi://[0-9.]*/stub/.*' | head -n 1)
-    port=$(list_words | sed -n 's/^-Dcom.sun.management.jmxremote.port=//p' | tail -n 1)
-    address=${address:-${port:+service:jmx:rmi:///jndi/rmi://localhost:$port/jmxrmi}}
+    for counters in /tmp/hsperfdata_*/"$pid"; do find_jmx_address "$counters"; done
     [ -n "$address" ] || return 0
     for tool in org.apache.kafka.tools.JmxTool kafka.tools.JmxTool; do
         said=$(run_jmx_tool "$@")

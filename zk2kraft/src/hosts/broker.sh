@@ -109,9 +109,7 @@ pass_variable() {
 # Reports the metrics that its arguments choose. Kafka's start script turns JMX on for the broker's own machine, and Java keeps that
 # address, which needs no password, in a file.
 read_metrics() {
-    address=$(tr '\0' '\n' 2>/dev/null <"/proc/$pid/root/tmp/hsperfdata_$user/$pid" | LC_ALL=C grep -ao 'service:jmx:rmi://[0-9.]*/stub/[[:graph:]]*' | head -n 1)
-    port=$(tr '\0' '\n' <"/proc/$pid/cmdline" | sed -n 's/^-Dcom.sun.management.jmxremote.port=//p' | tail -n 1)
-    address=${address:-${port:+service:jmx:rmi:///jndi/rmi://localhost:$port/jmxrmi}}
+    find_jmx_address "/proc/$pid/root/tmp/hsperfdata_$user/$pid"
     [ -n "$address" ] || return 0
     { run_java "$user" "" org.apache.kafka.tools.JmxTool --jmx-url "$address" --one-time true --report-format tsv "$@" 2>&1 || true; } | emit metrics
 }

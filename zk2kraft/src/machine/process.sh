@@ -22,6 +22,13 @@ find_process() {
 
 list_words() { tr '\0' '\n' <"/proc/$pid/cmdline"; }
 
+# Sets $address to that of its JMX, or to nothing. $1 is Java's file of counters for it. BusyBox's grep stops at a zero byte.
+find_jmx_address() {
+    address=$(LC_ALL=C tr -c '!-~' '\n' 2>/dev/null <"$1" | grep -o 'service:jmx:rmi://[0-9.]*/stub/.*' | head -n 1)
+    port=$(list_words | sed -n 's/^-Dcom.sun.management.jmxremote.port=//p' | tail -n 1)
+    address=${address:-${port:+service:jmx:rmi:///jndi/rmi://localhost:$port/jmxrmi}}
+}
+
 read_variable() { tr '\0' '\n' <"/proc/$pid/environ" | sed -n "s/^$1=//p" | head -n 1; }
 
 # Prints the folder of its Java as that was named, because an update replaces the folder behind a link.

@@ -11,8 +11,11 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use broker_service::network::{NetworkListener, NetworkTransport};
 use broker_service::wire::ConnectionStream;
+use controller::failure::Failure;
 use metadata_core::shell_command;
 use parking_lot::Mutex;
+use store_zk::client::config::ZkClientConfig;
+use store_zk::client::{ConnectError, ZkConnector, ZkSession};
 use tokio::io::{AsyncReadExt as _, copy, copy_bidirectional, duplex, split};
 use tokio::net::TcpListener;
 
@@ -38,12 +41,24 @@ impl ContainerTunnel {
         Self { containers: containers.into_iter().collect() }
     }
 
+    /// Changes the servers of `client` to addresses that lead to them. The connector's messages keep the servers' own names.
+    ///
+    /// # Errors
+    /// No port or thread can be had.
+    pub(crate) fn forward_zookeeper(&self, client: &mut ZkClientConfig) -> Result<Arc<dyn ZkConnector>, Failure> {
+        let forwarded = client.connect.servers().iter().map(|it| Ok(self.forward(&it.host, it.port)?.to_string()));
+        let servers: Vec<_> = forwarded.collect::<io::Result<_>>().map_err(Failure::from_error)?;
+        let name = client.connect.to_string();
+        client.connect = format!("{}{}", servers.join(","), client.connect.chroot()).parse()?;
+        Ok(Arc::new(ForwardedConnector { inner: client.connector()?, name }))
+    }
+
     /// An address on the loopback interface that leads to this one, for a client that opens its own connections. It is served by a thread of
     /// its own, because it must outlast the caller's runtime.
     ///
     /// # Errors
     /// No port or thread can be had.
-    pub(crate) fn forward(&self, host: &str, port: u16) -> io::Result<SocketAddr> {
+    fn forward(&self, host: &str, port: u16) -> io::Result<SocketAddr> {
         let (mut forwarded, tunnel, host) = (FORWARDED.lock(), self.clone(), host.to_owned());
         if let Some(address) = forwarded.get(&(host.clone(), port)) {
             return Ok(*address);
@@ -74,6 +89,36 @@ impl ContainerTunnel {
                 copy_bidirectional(&mut local, &mut remote).await
             });
         }
+    }
+}
+
+struct ForwardedConnector {
+    inner: Arc<dyn ZkConnector>,
+    /// The connect string that the operator knows.
+    name: String,
+}
+
+#[async_trait]
+impl ZkConnector for ForwardedConnector {
+    async fn connect(&self) -> Result<Arc<dyn ZkSession>, ConnectError> {
+        self.inner.connect().await.map_err(|mut error| {
+            match &mut error {
+                // The reason is what a probe has found, and that has only seen the tunnel. The log has the true one.
+                ConnectError::Unreachable { servers, reason, .. } => {
+                    (*servers, *reason) =
+                        (self.describe(), "none was given from inside a broker's container".to_owned());
+                }
+                ConnectError::AuthFailed { servers, .. } | ConnectError::NoChroot { servers, .. } => {
+                    *servers = self.describe()
+                }
+                _ => {}
+            }
+            error
+        })
+    }
+
+    fn describe(&self) -> String {
+        self.name.clone()
     }
 }
 
@@ -137,6 +182,15 @@ mod tests {
     use tokio::net::TcpStream;
 
     use super::*;
+
+    #[tokio::test]
+    async fn messages_name_zookeeper_and_not_the_tunnel() {
+        let mut client = ZkClientConfig::from_connect_string("zookeeper:2181/kafka").unwrap();
+        client.connection_timeout = std::time::Duration::from_millis(50);
+        let tunnel = ContainerTunnel::through([RemoteMachine::new("false", "k").unwrap()]);
+        let error = tunnel.forward_zookeeper(&mut client).unwrap().connect().await.err().unwrap().to_string();
+        assert!(error.contains("zookeeper:2181/kafka") && !error.contains("127.0.0.1"), "{error}");
+    }
 
     #[tokio::test]
     async fn bytes_and_the_end_pass_through_the_first_container_that_runs() {

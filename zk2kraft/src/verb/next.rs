@@ -21,6 +21,7 @@ use crate::fleet::{ControllerTarget, ControllersArgs};
 use crate::hosts::BrokerHost;
 use crate::restart::disks::BrokerDisks;
 use crate::restart::prepare::{PreparedConfig, RestartGate, RestartOptions, describe_need_of_agent};
+use crate::setup::MigrationFile;
 
 #[derive(clap::Args)]
 pub struct NextArgs {
@@ -88,7 +89,9 @@ pub(crate) async fn run(mut args: NextArgs, shell: &Shell) -> VerbResult {
     let Some(id) = broker else { return Ok(outcome.add_line(message)) };
     let before: RestartBaseline = leader.ask(&ControlRequest::BeforeRestart { broker: id.0 }).await?;
     let output = args.write.as_deref().map(|path| OutputTarget::begin(path, shell).map(|it| (path, it))).transpose()?;
-    let (new, remarks) = pass_gate(&args, id, asked_for.as_ref().map(|(_, old)| old), &before).await?;
+    let options = RestartOptions { kafka: args.kafka.as_deref(), accepted: question.accepted.clone() };
+    let (file, given) = (args.controllers.from_file.as_deref(), asked_for.as_ref().map(|(_, old)| old));
+    let (new, remarks) = pass_gate(id, &before, options, file, given).await?;
     let outcome =
         remarks.into_iter().chain(before.old_release.map(describe_need_of_agent)).fold(outcome, VerbOutcome::add_line);
     let Some((new, (path, output))) = new.zip(output) else { return Ok(outcome.add_line(message)) };
@@ -100,20 +103,22 @@ pub(crate) async fn run(mut args: NextArgs, shell: &Shell) -> VerbResult {
 /// Takes a broker through the gate with all that can be seen of it. Returns its new configuration, if its present one is known, and
 /// the remarks.
 async fn pass_gate(
-    args: &NextArgs,
     id: NodeId,
-    given: Option<&BrokerConfig>,
     before: &RestartBaseline,
+    options: RestartOptions<'_>,
+    file: Option<&MigrationFile>,
+    given: Option<&BrokerConfig>,
 ) -> Result<(Option<Properties>, Vec<String>), Failure> {
-    let accepted = args.accept.with_file(args.controllers.from_file.as_deref());
-    let options = RestartOptions { kafka: args.kafka.as_deref(), accepted };
     let gate = RestartGate::new(id, before, options);
-    let PreparedConfig { new, mut remarks } = match (&args.controllers.from_file, given) {
+    let PreparedConfig { new, mut remarks } = match (file, given) {
+        // A trial of the image takes a pod, and a verb that only looks creates none.
         (Some(file), None) if file.statefulset.is_some() => {
-            return Ok((
-                None,
-                vec!["its pod was not inspected: `zk2kraft migrate` does that, and restarts it".to_owned()],
-            ));
+            let remark = "its pod was not inspected: `zk2kraft migrate` does that, and restarts it";
+            return Ok((None, vec![remark.to_owned()]));
+        }
+        (Some(file), Some(_)) if file.statefulset.is_some() => {
+            return Err(Failure::usage("--broker-config is for a broker on a machine, and this one is in a pod")
+                .next(format!("run `zk2kraft migrate --brokers {id}`")));
         }
         (Some(file), _) => {
             let or_else = "or name the controllers with --data-dir, and check the broker's machine yourself";
