@@ -214,17 +214,57 @@ impl ContainerLaunch {
 
     /// The script while the broker may still return to ZooKeeper, by `rollback` or because a chart is applied again.
     ///
-    /// If the image is the old one, so that no file is like `new_jar`, it starts the broker as it was. And it deletes the copy of the
-    /// `metadata_log` whenever Kafka has ended, because nothing of ours runs between that and the start of the old release.
-    pub fn render_for_migration(&self, name: &str, new_jar: &str, metadata_log: &str, agent: Option<&str>) -> String {
-        let fallback = format!("compgen -G {} >/dev/null || {{ {}; }}", quote(new_jar), self.fallback);
+    /// If the image is the old one, it starts the broker as it was. And whenever Kafka has ended it leaves the disks as the old release needs
+    /// them, because nothing of ours runs between that and a start from the operator's own manifest.
+    pub fn render_for_migration(&self, name: &str, way_back: &WayBack, agent: Option<&str>) -> String {
+        let fallback =
+            format!("compgen -G {} >/dev/null || {{ clear_way; {}; }}", quote(&way_back.new_jar), self.fallback);
+        let before = [format!("clear_way() {{ {}; }}", way_back.render_clearing()), fallback];
+        let restore_ids = way_back.edit_directory_ids(r"s/^#directory\.id=/directory.id=/");
         let agent = agent.map(|jar| format!("export KAFKA_OPTS=\"-javaagent:{CONTAINER_FOLDER}/{jar} $KAFKA_OPTS\""));
         let run = [
             format!("{} & trap 'kill $!' TERM", self.start),
             "while wait $!; status=$?; kill -0 $! 2>/dev/null; do :; done".to_owned(),
-            format!("[ ! -e {CONTAINER_FOLDER}/{name}.zookeeper ] || rm -rf {}; exit $status", quote(metadata_log)),
+            format!("[ ! -e {CONTAINER_FOLDER}/{name}.zookeeper ] || clear_way; exit $status"),
         ];
-        self.render_around(&[fallback], &Vec::from_iter(agent.into_iter().chain(run)))
+        self.render_around(&before, &Vec::from_iter(restore_ids.into_iter().chain(agent).chain(run)))
+    }
+}
+
+/// What a start script must know so that the old release can follow the new one at any time.
+#[derive(Debug, Clone, Default)]
+pub struct WayBack {
+    /// A pattern for a jar that only the new image has.
+    pub new_jar: String,
+    /// The broker's copy of the metadata log.
+    pub metadata_log: String,
+    /// Its log directories.
+    pub log_dirs: Vec<String>,
+    /// The beginning of the names of the controllers' own topics.
+    pub proof_prefix: String,
+}
+
+impl WayBack {
+    /// Releases before 3.6 don't start beside a replica that was set aside, and those before 3.7 not with disks whose ids differ. KRaft mode
+    /// needs these ids again, so they become comments.
+    fn render_clearing(&self) -> String {
+        let strays =
+            self.log_dirs.iter().map(|it| format!(" {}*-stray", quote(&format!("{it}/{}", self.proof_prefix))));
+        let deleting = format!(
+            "rm -rf {}; for it in{}; do find \"$it\" -name '*.log' -size +0c 2>/dev/null | grep -q . || rm -rf \"$it\"; done",
+            quote(&self.metadata_log),
+            String::from_iter(strays)
+        );
+        Vec::from_iter([deleting].into_iter().chain(self.edit_directory_ids(r"s/^directory\.id=/#&/"))).join("; ")
+    }
+
+    /// `None` with a single disk. The finalization raises the version of these files, and so ends the edits.
+    fn edit_directory_ids(&self, sed: &str) -> Option<String> {
+        let files =
+            String::from_iter(self.log_dirs.iter().map(|it| format!(" {}", quote(&format!("{it}/meta.properties")))));
+        (self.log_dirs.len() > 1).then(|| {
+            format!("for it in{files}; do ! grep -qs ^version=0 \"$it\" || {{ sed -i '{sed}' \"$it\" && sync \"$it\"; }}; done")
+        })
     }
 }
 
@@ -283,8 +323,8 @@ mod tests {
     #[test]
     fn the_script_of_the_migration_becomes_the_plain_one() {
         let launch = derive(&[]);
-        let script =
-            launch.render_for_migration("k-0", "/opt/kafka/libs/kafka-clients-4.*", "/data/log", Some("agent.jar"));
+        let way_back = WayBack { log_dirs: vec!["/a".to_owned(), "/b".to_owned()], ..WayBack::default() };
+        let script = launch.render_for_migration("k-0", &way_back, Some("agent.jar"));
         assert!(
             script.contains("-cp '/opt/old/libs/*:/plugins/*' kafka.Kafka /etc/kafka-broker/k-0.zookeeper"),
             "{script}"

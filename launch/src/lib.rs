@@ -23,7 +23,7 @@ mod unit;
 
 pub use self::comparison::{list_losses, list_lost_options};
 pub use self::container::{
-    CONTAINER_FOLDER, ContainerLaunch, ContainerTarget, CopiedPaths, is_within, list_named_paths,
+    CONTAINER_FOLDER, ContainerLaunch, ContainerTarget, CopiedPaths, WayBack, is_within, list_named_paths,
     remove_temporary_lines,
 };
 pub use self::controller::{ControllerLaunch, MetricsExporter, size_controller_heap};

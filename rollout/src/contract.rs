@@ -1,6 +1,6 @@
-//! What the stages rely on in [`BrokerServers`] and [`ControllerServers`]. The simulator's machines and the real
-//! scripts pass the same cases, so that the simulator judges what users run. [`contract_tests!`](crate::contract_tests)
-//! makes a test of each.
+//! What the stages rely on in [`BrokerServers`] and [`ControllerServers`]. The simulator's machines, the real
+//! scripts and the port for a StatefulSet pass the same cases, so that the simulator judges what users run.
+//! [`contract_tests!`](crate::contract_tests) makes a test of each.
 //!
 //! A case panics if a promise is broken, and fails if a call does that should work.
 
@@ -22,15 +22,13 @@ pub const CONTROLLER: NodeId = NodeId(3000);
 const IN_TIME: Duration = Duration::from_secs(600);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// New machines, and what a case does to them behind the ports.
-pub trait MachineProbe {
+/// A new broker, and what a case does to it behind the port.
+pub trait BrokerProbe {
     /// The port that is tested.
     fn brokers(&self) -> &dyn BrokerServers;
-    /// The other one.
-    fn controllers(&self) -> &dyn ControllerServers;
     /// Replaces the file that the broker's next start will read.
     fn write_file(&self, file: &ConfigFile);
-    /// Has every write on the broker's machine fail.
+    /// Has every write of the broker's files fail.
     fn fill_disk(&self);
     /// Keeps a stop of the broker from ending, or lets it end.
     fn hold_stop(&self, is_held: bool);
@@ -38,24 +36,40 @@ pub trait MachineProbe {
     fn count_stops(&self) -> usize;
     /// Whether the broker was last started with the new release.
     fn runs_new_release(&self) -> bool;
+}
+
+/// The same on machines, with a controller.
+pub trait MachineProbe: BrokerProbe {
+    /// The port for that.
+    fn controllers(&self) -> &dyn ControllerServers;
     /// Leaves the controller's directory to Kafka's, as our controller does.
     fn hand_over(&self);
 }
 
 /// Makes a test of each case. `$run` is a function that calls its argument with a new [`MachineProbe`], on a runtime.
+///
+/// After `pods:` it has only a [`BrokerProbe`]. A pod has no migration mode, and no file that could be edited while it stops; and controllers
+/// in pods are behind the port for machines.
 #[macro_export]
 macro_rules! contract_tests {
-    ($run:path) => {
+    (pods: $run:path) => {
         $crate::contract_tests!(
             $run,
             a_broker_goes_to_kraft_mode_and_back_without_a_trace,
-            migration_settings_come_and_go_without_a_trace,
             a_repeated_switch_keeps_both_copies,
             a_full_disk_stops_no_broker_on_the_way_forward,
             a_full_disk_stops_no_broker_on_the_way_back,
             a_late_or_outdated_order_stops_no_broker,
-            a_switch_shows_keeps_others_out_and_keeps_an_edit,
-            a_switch_outlives_its_caller,
+            a_switch_shows_and_keeps_others_out,
+            a_switch_outlives_its_caller
+        );
+    };
+    ($run:path) => {
+        $crate::contract_tests!(pods: $run);
+        $crate::contract_tests!(
+            $run,
+            migration_settings_come_and_go_without_a_trace,
+            an_edit_during_the_stop_is_kept,
             a_log_is_not_removed_under_its_controller,
             kafka_gets_a_directory_only_after_the_hand_over
         );
@@ -63,7 +77,7 @@ macro_rules! contract_tests {
     ($run:path, $($case:ident),+) => {$(
         #[test]
         fn $case() {
-            assert_eq!($run($crate::contract::$case), Ok(()));
+            assert_eq!($run(async |probe| $crate::contract::$case(probe).await), Ok(()));
         }
     )+};
 }
@@ -72,7 +86,7 @@ fn append(file: &ConfigFile, line: &str) -> ConfigFile {
     ConfigFile::new([file.to_bytes(), format!("{line}\n").into_bytes()].concat())
 }
 
-async fn order_kraft_mode(probe: &dyn MachineProbe) -> Result<SwitchOrder, Failure> {
+async fn order_kraft_mode(probe: &dyn BrokerProbe) -> Result<SwitchOrder, Failure> {
     let state = probe.brokers().read_state(BROKER).await?;
     let target = SwitchTarget::KraftMode { with_agent: false, replicas_to_check: [].into() };
     Ok(SwitchOrder::new(target, &state, append(&state.file, "process.roles=broker")))
@@ -88,22 +102,25 @@ fn reverse(order: &SwitchOrder, target: SwitchTarget) -> SwitchOrder {
     }
 }
 
-async fn try_switch(probe: &dyn MachineProbe, order: &SwitchOrder) -> Result<SwitchOutcome, Failure> {
-    probe.brokers().prepare_switch(BROKER, order.clone()).await?.run(Instant::now() + IN_TIME).await
+async fn try_switch(probe: &dyn BrokerProbe, order: &SwitchOrder) -> Result<SwitchOutcome, Failure> {
+    match probe.brokers().prepare_switch(BROKER, order.clone()).await {
+        Ok(prepared) => prepared.run(Instant::now() + IN_TIME).await,
+        Err(failure) => Ok(SwitchOutcome::Failed(failure)),
+    }
 }
 
-async fn switch(probe: &dyn MachineProbe, order: &SwitchOrder) -> Result<(), Failure> {
+async fn switch(probe: &dyn BrokerProbe, order: &SwitchOrder) -> Result<(), Failure> {
     try_switch(probe, order).await.map(|outcome| assert_eq!(outcome, SwitchOutcome::Launched))
 }
 
-async fn expect_refusal(probe: &dyn MachineProbe, order: &SwitchOrder) -> Result<(), Failure> {
+async fn expect_refusal(probe: &dyn BrokerProbe, order: &SwitchOrder) -> Result<(), Failure> {
     let before = (probe.brokers().read_state(BROKER).await?, probe.count_stops());
     assert_ne!(try_switch(probe, order).await?, SwitchOutcome::Launched);
     assert_eq!((probe.brokers().read_state(BROKER).await?, probe.count_stops()), before);
     Ok(())
 }
 
-async fn wait_for_stop(probe: &dyn MachineProbe) {
+async fn wait_for_stop(probe: &dyn BrokerProbe) {
     let deadline = Instant::now() + IN_TIME;
     while probe.count_stops() == 0 && Instant::now() < deadline {
         sleep(POLL_INTERVAL).await;
@@ -111,7 +128,7 @@ async fn wait_for_stop(probe: &dyn MachineProbe) {
 }
 
 /// The old file stays until the tidying, which is refused for as long as it is needed.
-pub async fn a_broker_goes_to_kraft_mode_and_back_without_a_trace(probe: &dyn MachineProbe) -> Result<(), Failure> {
+pub async fn a_broker_goes_to_kraft_mode_and_back_without_a_trace(probe: &dyn BrokerProbe) -> Result<(), Failure> {
     let (brokers, order) = (probe.brokers(), order_kraft_mode(probe).await?);
     let before = brokers.read_state(BROKER).await?;
     assert!(before.is_running && !before.has_traces());
@@ -130,7 +147,7 @@ pub async fn a_broker_goes_to_kraft_mode_and_back_without_a_trace(probe: &dyn Ma
 }
 
 /// The release stays the same.
-pub async fn migration_settings_come_and_go_without_a_trace(probe: &dyn MachineProbe) -> Result<(), Failure> {
+pub async fn migration_settings_come_and_go_without_a_trace(probe: &dyn BrokerProbe) -> Result<(), Failure> {
     let before = probe.brokers().read_state(BROKER).await?;
     let order = SwitchOrder::new(SwitchTarget::MigrationMode, &before, append(&before.file, "a=b"));
     for order in [&order, &reverse(&order, SwitchTarget::PlainMode)] {
@@ -144,7 +161,7 @@ pub async fn migration_settings_come_and_go_without_a_trace(probe: &dyn MachineP
 }
 
 /// Otherwise an edit would pass for what we wrote, and would not be carried back.
-pub async fn a_repeated_switch_keeps_both_copies(probe: &dyn MachineProbe) -> Result<(), Failure> {
+pub async fn a_repeated_switch_keeps_both_copies(probe: &dyn BrokerProbe) -> Result<(), Failure> {
     let order = order_kraft_mode(probe).await?;
     switch(probe, &order).await?;
     let edited = append(&order.new_file, "a=b");
@@ -156,13 +173,13 @@ pub async fn a_repeated_switch_keeps_both_copies(probe: &dyn MachineProbe) -> Re
 }
 
 /// It leaves no empty copy either.
-pub async fn a_full_disk_stops_no_broker_on_the_way_forward(probe: &dyn MachineProbe) -> Result<(), Failure> {
+pub async fn a_full_disk_stops_no_broker_on_the_way_forward(probe: &dyn BrokerProbe) -> Result<(), Failure> {
     probe.fill_disk();
     expect_refusal(probe, &order_kraft_mode(probe).await?).await
 }
 
 /// An edit has to be written into the operator's file.
-pub async fn a_full_disk_stops_no_broker_on_the_way_back(probe: &dyn MachineProbe) -> Result<(), Failure> {
+pub async fn a_full_disk_stops_no_broker_on_the_way_back(probe: &dyn BrokerProbe) -> Result<(), Failure> {
     let order = order_kraft_mode(probe).await?;
     switch(probe, &order).await?;
     probe.fill_disk();
@@ -172,7 +189,7 @@ pub async fn a_full_disk_stops_no_broker_on_the_way_back(probe: &dyn MachineProb
 }
 
 /// An order is outdated once the file was edited.
-pub async fn a_late_or_outdated_order_stops_no_broker(probe: &dyn MachineProbe) -> Result<(), Failure> {
+pub async fn a_late_or_outdated_order_stops_no_broker(probe: &dyn BrokerProbe) -> Result<(), Failure> {
     let (stop_by, order) = (Instant::now(), order_kraft_mode(probe).await?);
     let outcome = probe.brokers().prepare_switch(BROKER, order.clone()).await?.run(stop_by).await?;
     assert!(outcome != SwitchOutcome::Launched && probe.count_stops() == 0);
@@ -180,10 +197,9 @@ pub async fn a_late_or_outdated_order_stops_no_broker(probe: &dyn MachineProbe) 
     expect_refusal(probe, &order).await
 }
 
-/// All this happens while the broker stops.
-pub async fn a_switch_shows_keeps_others_out_and_keeps_an_edit(probe: &dyn MachineProbe) -> Result<(), Failure> {
+/// Both hold while the broker stops.
+pub async fn a_switch_shows_and_keeps_others_out(probe: &dyn BrokerProbe) -> Result<(), Failure> {
     let order = order_kraft_mode(probe).await?;
-    let edited = append(&order.expected_file, "a=b");
     probe.hold_stop(true);
     let meddle = async {
         wait_for_stop(probe).await;
@@ -192,25 +208,34 @@ pub async fn a_switch_shows_keeps_others_out_and_keeps_an_edit(probe: &dyn Machi
             try_switch(probe, &order).await,
             probe.brokers().tidy_up_after_rollback(BROKER).await,
         );
-        probe.write_file(&edited);
         probe.hold_stop(false);
         seen
     };
     let (first, (state, second, tidying)) = join(try_switch(probe, &order), meddle).await;
-    assert!(state?.is_switching && tidying.is_err() && ![first?, second?].contains(&SwitchOutcome::Launched));
+    assert!(state?.is_switching && tidying.is_err() && second? != SwitchOutcome::Launched);
+    assert!(first? == SwitchOutcome::Launched && probe.runs_new_release() && probe.count_stops() == 1);
+    Ok(())
+}
+
+/// The broker is started as it was.
+pub async fn an_edit_during_the_stop_is_kept(probe: &dyn BrokerProbe) -> Result<(), Failure> {
+    let order = order_kraft_mode(probe).await?;
+    let edited = append(&order.expected_file, "a=b");
+    probe.hold_stop(true);
+    let meddle = async {
+        wait_for_stop(probe).await;
+        probe.write_file(&edited);
+        probe.hold_stop(false);
+    };
+    assert_ne!(join(try_switch(probe, &order), meddle).await.0?, SwitchOutcome::Launched);
     let state = probe.brokers().read_state(BROKER).await?;
-    assert!(
-        state.file == edited
-            && state.is_running
-            && !state.is_switched()
-            && !probe.runs_new_release()
-            && probe.count_stops() == 1
-    );
+    assert!(state.file == edited && state.is_running && !state.is_switched());
+    assert!(!probe.runs_new_release() && probe.count_stops() == 1);
     Ok(())
 }
 
 /// Half of it would leave the broker down.
-pub async fn a_switch_outlives_its_caller(probe: &dyn MachineProbe) -> Result<(), Failure> {
+pub async fn a_switch_outlives_its_caller(probe: &dyn BrokerProbe) -> Result<(), Failure> {
     let order = order_kraft_mode(probe).await?;
     probe.hold_stop(true);
     tokio::select! {

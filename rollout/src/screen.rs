@@ -122,7 +122,10 @@ fn list_warnings(survey: &ClusterSurvey) -> Vec<String> {
             Ok(_) => return None,
         })
     });
-    unseen.map(ToString::to_string).chain(of_brokers).collect()
+    // The brokers of a StatefulSet share their faults.
+    let mut warnings = Vec::from_iter(unseen.map(ToString::to_string).chain(of_brokers));
+    warnings.dedup();
+    warnings
 }
 
 fn describe_health(status: &StatusReport) -> Vec<String> {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use controller::failure::Failure;
 use rollout::MigrationRoute;
 use rollout::broker_file::ConfigFile;
-use rollout::contract::{BROKER, CONTROLLER, MachineProbe};
+use rollout::contract::{BROKER, BrokerProbe, CONTROLLER, MachineProbe};
 use rollout::port::{BrokerServers, ControllerServers, DataDirState};
 
 use crate::history::run_in_world;
@@ -18,12 +18,8 @@ impl SimPorts<'_> {
     }
 }
 
-impl MachineProbe for SimPorts<'_> {
+impl BrokerProbe for SimPorts<'_> {
     fn brokers(&self) -> &dyn BrokerServers {
-        self
-    }
-
-    fn controllers(&self) -> &dyn ControllerServers {
         self
     }
 
@@ -45,6 +41,12 @@ impl MachineProbe for SimPorts<'_> {
 
     fn runs_new_release(&self) -> bool {
         self.with_broker(|it| it.has_new_release)
+    }
+}
+
+impl MachineProbe for SimPorts<'_> {
+    fn controllers(&self) -> &dyn ControllerServers {
+        self
     }
 
     fn hand_over(&self) {

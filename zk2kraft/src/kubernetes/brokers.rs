@@ -115,10 +115,9 @@ impl<'a> BrokerPods<'a> {
         let tried = known.ok_or_else(|| Failure::failed(format!("the new image was not tried for broker {id}")))?;
         let _turn = self.writing.lock().await;
         let snapshot = self.look().await?;
-        let (mut secret, TriedBroker { files, metadata_log, agent, new_jar, .. }) = (snapshot.secret.clone(), &*tried);
+        let (mut secret, TriedBroker { files, way_back, agent, .. }) = (snapshot.secret.clone(), &*tried);
         let old_file = files.copied.redirect(&String::from_utf8_lossy(&order.expected_file.to_bytes()));
-        let script =
-            files.launch.render_for_migration(pod, new_jar, &metadata_log.to_string_lossy(), with_agent.then_some(JAR));
+        let script = files.launch.render_for_migration(pod, way_back, with_agent.then_some(JAR));
         secret.set(&format!("{pod}.properties"), order.new_file.to_bytes());
         secret.set(&format!("{pod}.zookeeper"), old_file);
         secret.set(&format!("{pod}.sh"), script);

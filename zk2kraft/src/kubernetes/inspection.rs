@@ -1,7 +1,6 @@
 //! What is looked at and tried before a pod gets the new image.
 
 use std::cell::RefCell;
-use std::path::PathBuf;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -13,7 +12,9 @@ use controller::roll::RestartBaseline;
 use futures::stream::{self, StreamExt as _};
 use kafka_config::Properties;
 use kafka_config::kraft_mode::needed_at_start;
+use launch::WayBack;
 use metadata_core::id::NodeId;
+use migration::propagate::PROOF_TOPIC_PREFIX;
 use rollout::PARALLEL_MACHINES_MAX;
 use rollout::port::{BrokerServers as _, ErrorCounts, KraftConfig};
 use store_kraft::log::BrokerDir;
@@ -43,12 +44,10 @@ pub(super) struct ImageTrials<'a> {
 pub(super) struct TriedBroker {
     pub(super) files: ContainerFiles,
     pub(super) owner: [u32; 2],
-    pub(super) metadata_log: PathBuf,
-    /// A pattern for a jar that only the new image has.
-    pub(super) new_jar: String,
+    pub(super) way_back: WayBack,
     pub(super) agent: Option<Vec<u8>>,
     pub(super) errors: RefCell<Option<ErrorCounts>>,
-    facts: MachineFacts,
+    pub(super) facts: MachineFacts,
 }
 
 /// A broker that runs on ZooKeeper, in its pod.
@@ -87,8 +86,12 @@ impl PodBroker<'_, '_> {
         let tried = Rc::new(TriedBroker {
             files,
             owner: broker.owner,
-            metadata_log: broker.locate_metadata_log(),
-            new_jar: format!("{}/libs/kafka-clients-{major}.*", trial.image.release),
+            way_back: WayBack {
+                new_jar: format!("{}/libs/kafka-clients-{major}.*", trial.image.release),
+                metadata_log: broker.locate_metadata_log().display().to_string(),
+                log_dirs: broker.found.list_log_dirs().iter().map(|it| it.display().to_string()).collect(),
+                proof_prefix: PROOF_TOPIC_PREFIX.to_owned(),
+            },
             agent: trials.agent.clone().and_then(Result::ok),
             errors: RefCell::default(),
             facts,

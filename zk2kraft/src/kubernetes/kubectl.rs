@@ -16,6 +16,7 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(330);
 /// One namespace of one cluster.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Kubectl<'a> {
+    pub(super) program: &'a str,
     /// Empty for the current one.
     pub(super) context: &'a str,
     pub(super) namespace: &'a str,
@@ -30,7 +31,7 @@ impl Kubectl<'_> {
     /// Ctrl-C does not reach it.
     pub(super) fn begin(&self, arguments: &[&str]) -> Command {
         let mut command = Command::new("setsid");
-        command.arg("kubectl").args(self.list_flags()).args(arguments);
+        command.arg(self.program).args(self.list_flags()).args(arguments);
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         command
     }

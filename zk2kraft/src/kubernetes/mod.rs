@@ -7,6 +7,8 @@
 //! - `trial` is a pod of the new image, and `setup` the part of `init`.
 
 mod brokers;
+#[cfg(test)]
+mod contract;
 mod controllers;
 mod inspection;
 mod kubectl;

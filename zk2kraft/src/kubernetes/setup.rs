@@ -41,17 +41,24 @@ pub(crate) struct StatefulSetSection {
     pub(crate) storage_class: Option<String>,
     /// A command that prints the operator's manifests.
     pub(crate) source: Option<String>,
+    /// What a test runs in place of `kubectl`.
+    #[serde(skip)]
+    pub(super) stand_in: Option<String>,
 }
 
 impl StatefulSetSection {
     pub(super) fn kubectl(&self) -> Kubectl<'_> {
-        Kubectl { context: &self.context, namespace: &self.namespace }
+        Kubectl {
+            program: self.stand_in.as_deref().unwrap_or("kubectl"),
+            context: &self.context,
+            namespace: &self.namespace,
+        }
     }
 
     /// The value of `reach`.
     pub(crate) fn render_reach(&self) -> String {
         let flags = String::from_iter(self.kubectl().list_flags().iter().map(|it| format!(" {}", it.quoted())));
-        format!("kubectl{flags} exec --stdin {{pod}} --container {} --", self.container.quoted())
+        format!("{}{flags} exec --stdin {{pod}} --container {} --", self.kubectl().program, self.container.quoted())
     }
 
     pub(super) fn reach_pod(&self, name: &str) -> Result<RemoteMachine, Failure> {

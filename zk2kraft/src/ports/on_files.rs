@@ -7,7 +7,7 @@ use std::process::Command;
 
 use controller::failure::Failure;
 use rollout::broker_file::ConfigFile;
-use rollout::contract::MachineProbe;
+use rollout::contract::{BrokerProbe, MachineProbe};
 use rollout::port::{BrokerServers, ControllerServers};
 
 use super::*;
@@ -54,12 +54,8 @@ impl Drop for LocalMachine<'_> {
     }
 }
 
-impl MachineProbe for LocalMachine<'_> {
+impl BrokerProbe for LocalMachine<'_> {
     fn brokers(&self) -> &dyn BrokerServers {
-        &self.ports
-    }
-
-    fn controllers(&self) -> &dyn ControllerServers {
         &self.ports
     }
 
@@ -82,6 +78,12 @@ impl MachineProbe for LocalMachine<'_> {
 
     fn runs_new_release(&self) -> bool {
         fs::read_to_string(self.root.join("broker.release")).unwrap() == "new\n"
+    }
+}
+
+impl MachineProbe for LocalMachine<'_> {
+    fn controllers(&self) -> &dyn ControllerServers {
+        &self.ports
     }
 
     fn hand_over(&self) {
