@@ -1,4 +1,4 @@
-# Three brokers of Kafka 2.8 with SASL and TLS. An init container writes their file and their JAAS file, and copies their stores, as in
+# Three brokers of Kafka 2.8 with SASL, TLS and two log directories. An init container writes their file and their JAAS file, and copies their stores, as in
 # Bitnami's chart. Pods are only replaced by hand.
 {apiVersion: v1, kind: Service, metadata: {name: kafka}, spec: {clusterIP: None, publishNotReadyAddresses: true, selector: {app: kafka}}}
 ---
@@ -11,7 +11,7 @@ data:
     cat >/made/server.properties <<END
     broker.id=$((100 + ${HOSTNAME##*-}))
     zookeeper.connect=zookeeper:2181
-    log.dirs=/var/lib/kafka/data/logs
+    log.dirs=/var/lib/kafka/data/first,/var/lib/kafka/data/second
     log.retention.hours=-1
     listeners=SASL_SSL://:9092
     advertised.listeners=SASL_SSL://$HOSTNAME.kafka.streaming.svc.cluster.local:9092

@@ -274,8 +274,12 @@ impl TrackingClient {
         Ok(count)
     }
 
-    /// The messages that a consumer gets from a partition.
     async fn read(&self, via: i32, topic: &str, partition: i32) -> Result<BTreeSet<u64>, Failure> {
+        Ok(list_messages(self.read_records(via, topic, partition).await?))
+    }
+
+    /// The records that a consumer gets from a partition.
+    pub async fn read_records(&self, via: i32, topic: &str, partition: i32) -> Result<Vec<Record>, Failure> {
         let wanted = FetchPartition::default().with_partition(partition).with_partition_max_bytes(FETCH_BYTES_MAX);
         let wanted = FetchTopic::default().with_topic(topic_name(topic)).with_partitions(vec![wanted]);
         let request = FetchRequest::default().with_max_bytes(FETCH_BYTES_MAX).with_topics(vec![wanted]);
@@ -283,7 +287,7 @@ impl TrackingClient {
         let answer = response.responses.first().and_then(|topic| topic.partitions.first());
         let answer = answer.ok_or_else(|| Failure::failed("the response has no partition"))?;
         check_code(answer.error_code)?;
-        messages_in(answer.records.clone().unwrap_or_default())
+        decode_records(answer.records.clone().unwrap_or_default())
     }
 
     /// The number of acknowledged messages that a partition has lost. Later checks no longer expect them.
@@ -358,13 +362,17 @@ fn batch(messages: &BTreeSet<u64>, age: Duration) -> Result<Bytes, Failure> {
 /// A scenario never fills the first segment.
 fn messages_in_directory(replica: &Path) -> Result<BTreeSet<u64>, Failure> {
     let segment = replica.join("00000000000000000000.log");
-    messages_in(
-        std::fs::read(&segment).map_err(|error| Failure::failed(format!("{}: {error}", segment.display())))?.into(),
-    )
+    let batches =
+        std::fs::read(&segment).map_err(|error| Failure::failed(format!("{}: {error}", segment.display())))?;
+    decode_records(batches.into()).map(list_messages)
 }
 
-fn messages_in(mut batches: Bytes) -> Result<BTreeSet<u64>, Failure> {
+fn decode_records(mut batches: Bytes) -> Result<Vec<Record>, Failure> {
     let batches = RecordBatchDecoder::decode_all(&mut batches).map_err(Failure::from_error)?;
-    let values = batches.into_iter().flat_map(|batch| batch.records).filter_map(|record| record.value);
-    Ok(values.filter_map(|value| value.as_ref().try_into().ok()).map(u64::from_be_bytes).collect())
+    Ok(batches.into_iter().flat_map(|batch| batch.records).collect())
+}
+
+fn list_messages(records: Vec<Record>) -> BTreeSet<u64> {
+    let values = records.into_iter().filter_map(|record| record.value);
+    values.filter_map(|value| value.as_ref().try_into().ok()).map(u64::from_be_bytes).collect()
 }

@@ -2,14 +2,15 @@
 //! an operator who types the commands of zk2kraft.
 //!
 //! [`ClusterFixture`] is what a scenario says: it advances with `migrate`, and returns with `rollback`. Behind it are
-//! either processes on this machine ([`TestCluster`], made from a [`ClusterSetup`]), which are quick to start and open
-//! to faults, or containers with ssh and systemd ([`lab`]). A [`ScenarioRun`] has the transcript and the checks.
+//! processes on this machine ([`TestCluster`], made from a [`ClusterSetup`]), which are quick to start and open
+//! to faults, containers with ssh and systemd ([`lab`]), or a StatefulSet ([`containers`]). A [`ScenarioRun`] has the transcript and the checks.
 //!
 //! zk2kraft is tested as a process, through its command line, so a scenario also runs with another build.
 
 pub mod broker_mode;
 mod client;
 mod command;
+pub mod containers;
 mod environment;
 mod fixture;
 pub mod lab;

@@ -1,31 +1,36 @@
 //! The lab for containers, for one scenario.
 
-use std::path::PathBuf;
 use std::process::Stdio;
 
-use cluster::{CommandOutput, RunningCommand, STEP_MAX, ScenarioRun, holds_within};
 use controller::failure::Failure;
+use metadata_core::shell_command;
 use testbed::kafka::TestedRelease;
 use testbed::repository_root;
 use tokio::process::Command;
 
+use crate::lab::find_target_folder;
+use crate::{CommandOutput, RunningCommand, STEP_MAX, ScenarioRun, holds_within};
+
 /// The image that brokers get.
-pub(super) const NEW_IMAGE: &str = "lab/kafka:4.4.0";
+pub const NEW_IMAGE: &str = "lab/kafka:4.4.0";
 
 /// It is taken down when this is dropped.
-pub(super) struct ContainerLab<'a> {
-    pub(super) run: &'a ScenarioRun,
+pub struct ContainerLab<'a> {
+    /// The scenario, in whose folder the operator works.
+    pub run: &'a ScenarioRun,
     /// The operator's PATH.
-    path: String,
+    pub(super) path: String,
 }
 
-fn locate_script() -> PathBuf {
-    repository_root().join("testbench/containers.sh")
+/// The beginning of a command line that calls the script.
+fn name_script() -> String {
+    let script = repository_root().join("testbench/containers.sh");
+    shell_command!("CARGO_TARGET_DIR={} {}", find_target_folder(), script).to_string()
 }
 
 impl<'a> ContainerLab<'a> {
     /// `words` follow `containers.sh up`. The operator gets zk2kraft without its symbols, because it is copied into pods.
-    pub(super) async fn start(run: &'a ScenarioRun, words: &str) -> Result<Self, Failure> {
+    pub async fn start(run: &'a ScenarioRun, words: &str) -> Result<Self, Failure> {
         for release in [TestedRelease::V2_8, TestedRelease::V3_9, TestedRelease::V4] {
             run.lab.install_kafka(release).await?;
         }
@@ -33,7 +38,7 @@ impl<'a> ContainerLab<'a> {
         let mut lab = Self { run, path: std::env::var("PATH").unwrap_or_default() };
         let up = format!(
             "{} up {words} && mkdir bin && install --strip {} bin/zk2kraft",
-            locate_script().display(),
+            name_script(),
             run.program.display()
         );
         let programs = lab.require(&up).await?.text.lines().last().unwrap_or_default().to_owned();
@@ -41,8 +46,7 @@ impl<'a> ContainerLab<'a> {
         Ok(lab)
     }
 
-    /// Runs a line of shell in the operator's folder. `$FILES` is the folder with the manifests.
-    pub(super) async fn attempt(&self, line: &str) -> Result<CommandOutput, Failure> {
+    pub(super) fn spawn(&self, line: &str) -> Result<RunningCommand<'a>, Failure> {
         let mut shell = Command::new("bash");
         shell
             .args(["-eo", "pipefail", "-c", line])
@@ -53,11 +57,16 @@ impl<'a> ContainerLab<'a> {
             .env("PATH", &self.path)
             .env("FILES", repository_root().join("testbench/containers"))
             .env("HELM_CACHE_HOME", &self.run.folder);
-        RunningCommand::start(self.run, line.to_owned(), shell)?.finish().await
+        RunningCommand::start(self.run, line.to_owned(), shell)
+    }
+
+    /// Runs a line of shell in the operator's folder. `$FILES` is the folder with the manifests.
+    pub async fn attempt(&self, line: &str) -> Result<CommandOutput, Failure> {
+        self.spawn(line)?.finish().await
     }
 
     /// The same for one without whose success the scenario can't go on.
-    pub(super) async fn require(&self, line: &str) -> Result<CommandOutput, Failure> {
+    pub async fn require(&self, line: &str) -> Result<CommandOutput, Failure> {
         if line.starts_with("zk2kraft") {
             self.run.step(line);
         }
@@ -65,12 +74,12 @@ impl<'a> ContainerLab<'a> {
     }
 
     /// Its output.
-    pub(super) async fn read(&self, line: &str) -> Result<String, Failure> {
+    pub async fn read(&self, line: &str) -> Result<String, Failure> {
         Ok(self.require(line).await?.text.trim().to_owned())
     }
 
     /// Repeats a line until it succeeds.
-    pub(super) async fn wait_for(&self, line: &str) -> Result<(), Failure> {
+    pub async fn wait_for(&self, line: &str) -> Result<(), Failure> {
         let line = format!("{{ {line}; }} || {{ sleep 2; false; }}");
         match holds_within(STEP_MAX, async || self.attempt(&line).await.is_ok_and(|it| it.succeeded())).await {
             true => Ok(()),
@@ -78,7 +87,21 @@ impl<'a> ContainerLab<'a> {
         }
     }
 
-    pub(super) async fn check_refusal(&self, line: &str, text: &str) -> Result<(), Failure> {
+    /// Writes a company's authority, `ca.pem`, and the stores of brokers with these names into the folder `stores`.
+    pub async fn make_stores(&self, names: &[&str]) -> Result<(), Failure> {
+        let names = Vec::from_iter(names.iter().map(|it| format!("DNS:{it}"))).join(",");
+        let making = format!(
+            "mkdir stores; openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=authority -keyout ca.key -out ca.pem
+            openssl req -newkey rsa:2048 -nodes -subj /CN=kafka -addext 'subjectAltName={names}' -keyout kafka.key |
+                openssl x509 -req -CA ca.pem -CAkey ca.key -copy_extensions copy -out kafka.crt
+            openssl pkcs12 -export -in kafka.crt -inkey kafka.key -passout pass:store-secret -out stores/keystore.p12
+            keytool -importcert -noprompt -file ca.pem -keystore stores/truststore.jks -storetype JKS -storepass store-secret"
+        );
+        self.require(&making).await.map(drop)
+    }
+
+    /// Checks that a line of shell is refused, with a message that has this text.
+    pub async fn check_refusal(&self, line: &str, text: &str) -> Result<(), Failure> {
         let output = self.attempt(line).await?;
         self.run.check(
             &format!("`{line}` is refused, and names {text}"),
@@ -91,7 +114,7 @@ impl<'a> ContainerLab<'a> {
 
 impl Drop for ContainerLab<'_> {
     fn drop(&mut self) {
-        let script = locate_script().display().to_string();
+        let script = name_script();
         let logs = "tail -vn 300 /var/log/pods/streaming*/*/*.log; docker ps --all --quiet | xargs -r -n 1 docker logs --tail 300";
         _ = self.run.run_shell(&format!("{script} run sh -c '{logs}' >containers.log 2>&1; {script} down"));
     }

@@ -31,7 +31,7 @@ pub struct LabMachines {
 pub(super) struct ForwardedNetwork(PathBuf);
 
 /// Cargo's target folder, which has this program and the downloaded jars.
-fn find_target_folder() -> PathBuf {
+pub(crate) fn find_target_folder() -> PathBuf {
     let program = std::env::current_exe().unwrap_or_default();
     let target = program.ancestors().find(|folder| folder.join("CACHEDIR.TAG").exists());
     target.map_or_else(std::env::temp_dir, Path::to_path_buf)
@@ -54,12 +54,12 @@ pub async fn find_obstacle(script: &str) -> Result<Option<String>, Failure> {
         Ok(output) if output.status.code() == Some(UNAVAILABLE) => {
             Ok(Some(String::from_utf8_lossy(&output.stderr).lines().last().unwrap_or_default().to_owned()))
         }
-        output => require_success("probe", output).map(|_| None),
+        output => require_success(&format!("{script} probe"), output).map(|_| None),
     }
 }
 
 fn require_success(typed: &str, output: io::Result<Output>) -> Result<String, Failure> {
-    let failed = || Failure::failed(format!("`lab.sh {typed}` has failed"));
+    let failed = || Failure::failed(format!("`{typed}` has failed"));
     match output.map_err(|error| failed().because(&error))? {
         output if output.status.success() => Ok(String::from_utf8_lossy(&output.stdout).trim().to_owned()),
         output => Err(failed().why(String::from_utf8_lossy(&output.stderr).trim().to_owned())),
@@ -115,13 +115,13 @@ impl LabMachines {
     async fn call(&self, beginning: &[&str], rest: &[&str]) -> Result<String, Failure> {
         let arguments = [beginning, rest].concat();
         let output = timeout(RUN_MAX, lab_command(&arguments).output()).await;
-        require_success(&arguments.join(" "), output.unwrap_or_else(|late| Err(late.into())))
+        require_success(&format!("lab.sh {}", arguments.join(" ")), output.unwrap_or_else(|late| Err(late.into())))
     }
 }
 
 impl Drop for LabMachines {
     fn drop(&mut self) {
-        if let Err(failure) = require_success("down", lab_command(&["down"]).as_std_mut().output()) {
+        if let Err(failure) = require_success("lab.sh down", lab_command(&["down"]).as_std_mut().output()) {
             tracing::warn!("{failure}");
         }
     }

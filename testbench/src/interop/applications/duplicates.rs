@@ -1,11 +1,12 @@
 //! An idempotent producer of librdkafka while two of three brokers are away: under Kafka's own controller, and under ours.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::time::Duration;
 
 use cluster::{ClusterFixture as _, ClusterSetup, ScenarioRun, TestCluster};
 use controller::failure::Failure;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use super::programs::{RunningApplication, read_committed};
 
@@ -22,9 +23,12 @@ async fn count_duplicates(cluster: &mut TestCluster<'_>, topic: &str) -> Result<
         let away = [round % 3, (round + 1) % 3];
         run.step(format_args!("brokers {away:?} hang, and then die"));
         away.iter().try_for_each(|id| cluster.brokers[*id].signal("STOP"))?;
+        let stopped = Instant::now();
         sleep(AWAY_FOR).await;
         cluster.kill_together(&away).await?;
         cluster.start_together(&away).await?;
+        producer.wait_for_more("acknowledged", 1).await?;
+        run.step(format_args!("writes are acknowledged again after {} s", stopped.elapsed().as_secs()));
     }
     producer.wait_for_more("acknowledged", 100).await?;
     fs::write(&stop, "").map_err(Failure::unwritten(&stop))?;
@@ -33,13 +37,28 @@ async fn count_duplicates(cluster: &mut TestCluster<'_>, topic: &str) -> Result<
     let acknowledged = Vec::from_iter(output.lines().filter_map(|line| line.strip_prefix("acknowledged ")));
     let lost =
         acknowledged.iter().filter(|it| stored.binary_search_by(|other| other.as_str().cmp(it)).is_err()).count();
-    let twice = stored.windows(2).filter(|it| it[0] == it[1]).count();
-    let seen = format!("{} acknowledged, {lost} lost, {twice} there twice", acknowledged.len());
+    let seen = format!("{} acknowledged, {lost} lost", acknowledged.len());
     run.check(&format!("{topic}: no acknowledged message is lost"), lost == 0, seen);
+    check_copies(cluster, topic).await
+}
+
+/// A broker recognizes a repeated message only within one epoch of its producer. This producer begins a new epoch whenever it gives up on a
+/// message, and then sends again all that it has queued.
+async fn check_copies(cluster: &TestCluster<'_>, topic: &str) -> Result<(), Failure> {
+    for partition in 0..3 {
+        let records = cluster.client.read_records(0, topic, partition).await?;
+        let messages = BTreeSet::from_iter(records.iter().map(|it| &it.value)).len();
+        let epochs = BTreeSet::from_iter(records.iter().map(|it| (it.producer_id, it.producer_epoch))).len();
+        let sendings = BTreeSet::from_iter(records.iter().map(|it| (&it.value, it.producer_id, it.producer_epoch)));
+        cluster.run.check(
+            &format!("{topic}-{partition}: no message is there twice from one epoch of the producer"),
+            sendings.len() == records.len() && messages > 0,
+            format_args!("{} copies of {messages} messages, from {epochs} epochs", records.len()),
+        );
+    }
     Ok(())
 }
 
-/// Duplicates are counted and not judged, because the producer begins a new epoch when it gives up on a message.
 pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let mut cluster = TestCluster::start(run, ClusterSetup::brokers(3).setting("min.insync.replicas", "2")).await?;
     count_duplicates(&mut cluster, "kafka-alone").await?;

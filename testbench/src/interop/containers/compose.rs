@@ -1,9 +1,10 @@
 //! The commands of `docs/guides/containers.md`, word for word, but for the names of the services and of the image.
 
 use cluster::ScenarioRun;
+use cluster::containers::{ContainerLab, NEW_IMAGE};
 use controller::failure::Failure;
-
-use super::lab::{ContainerLab, NEW_IMAGE};
+use metadata_core::shell_command;
+use serde_json::Value;
 
 const MESSAGES: usize = 100;
 
@@ -38,6 +39,7 @@ async fn count_messages(lab: &ContainerLab<'_>, when: &str) -> Result<(), Failur
 
 async fn start_cluster(lab: &ContainerLab<'_>, file: &str, services: &[&str]) -> Result<(), Failure> {
     lab.require(&format!("cp $FILES/compose/{file}.yaml compose.yaml; tail -n +2 $FILES/compose/zookeeper.yaml | sed -i '/^services:/r /dev/stdin' compose.yaml")).await?;
+    lab.make_stores(services).await?;
     lab.require("docker compose up --detach").await?;
     let topic = format!(
         "--bootstrap-server kafka1:9092 --topic orders --create --if-not-exists --partitions 4 --replication-factor {}",
@@ -77,6 +79,11 @@ pub(super) async fn run(run: &ScenarioRun, file: &str, services: &[&str]) -> Res
     lab.require(&format!("docker compose down --timeout 30 && docker compose up --detach {}", services.join(" ")))
         .await?;
     count_messages(&lab, "in new containers").await?;
+    let (listener, protocol) = (
+        lab.read("grep -o 'CONTROLLER[\\]*:[A-Z_]\\+' kraft/kafka1/kafka1.properties").await?,
+        if file == "two" { "SASL_SSL" } else { "SASL_PLAINTEXT" },
+    );
+    run.check(&format!("the controllers' listener has {protocol}"), listener.ends_with(protocol), listener);
     let exposed = lab.read("find kraft -maxdepth 0 -perm /077").await?;
     run.check("no other user can enter the folder with the passwords", exposed.is_empty(), exposed);
 
@@ -88,6 +95,27 @@ pub(super) async fn run(run: &ScenarioRun, file: &str, services: &[&str]) -> Res
         "`--verify` names it",
         !changed.succeeded() && changed.text.contains("log.retention.hours=its default"),
         changed,
+    );
+    Ok(())
+}
+
+/// The image of `cargo xtask dist` has only the static program, so that must find names in DNS by itself.
+pub(super) async fn run_own_image(run: &ScenarioRun) -> Result<(), Failure> {
+    run.step("cargo xtask dist");
+    let built =
+        run.run_shell(&shell_command!("cd {} && cargo xtask dist --json", testbed::repository_root()).to_string())?;
+    let built: Value = serde_json::from_str(built.lines().last().unwrap_or_default()).map_err(Failure::from_error)?;
+    let lab = ContainerLab::start(run, "").await?;
+    let copying = shell_command!("cp -a {} dist", built["folder"].as_str().unwrap_or_default());
+    lab.require(&format!("{copying} && docker build --tag zk2kraft dist")).await?;
+    start_cluster(&lab, "one", &["kafka1"]).await?;
+    let network = "$(docker network ls --quiet --filter label=com.docker.compose.network)";
+    let locked = format!("--rm --read-only --tmpfs /tmp --cap-drop ALL --network {network}");
+    let output = lab.attempt(&format!("docker run {locked} zk2kraft check --zookeeper zookeeper:2181")).await?;
+    run.check(
+        "`check` reads the cluster from there, without root",
+        output.text.contains("zookeeper:2181, 1 broker"),
+        output,
     );
     Ok(())
 }

@@ -1,14 +1,13 @@
 //! Brokers in real Docker and real Kubernetes, from `testbench/containers.sh`. The operator reaches them only with `docker` and `kubectl`.
 
 mod compose;
-mod lab;
 mod stateful_set;
 
 use cluster::InteropLab;
+use cluster::containers::ChartKind::{Secured, Variables};
 use cluster::lab::find_obstacle;
 use controller::failure::Failure;
 
-use self::stateful_set::ChartKind::{Secured, Variables};
 use super::scenario::{ScenarioCatalog, scenario};
 use super::{PartFindings, ScenarioOptions};
 
@@ -17,6 +16,7 @@ pub(super) const CONTAINERS: ScenarioCatalog = ScenarioCatalog {
     scenarios: &[
         scenario!("compose-of-one", compose::run, "one", &["kafka1"]),
         scenario!("compose-of-two", compose::run, "two", &["kafka1", "kafka2"]),
+        scenario!("own-image", compose::run_own_image),
         scenario!("helm-release", stateful_set::run, Variables),
         scenario!("secured-from-2.8", stateful_set::run, Secured),
     ],

@@ -1,49 +1,12 @@
-//! A StatefulSet goes half-way, back, and to the end, under a producer, while pods are deleted. The operator has rights in one namespace,
-//! which admits no pod with root.
+//! A StatefulSet goes half-way, back, and to the end, under a producer, while pods are deleted and its old manifests are applied.
 
-use cluster::ScenarioRun;
+use cluster::containers::{ChartKind, ContainerLab, KUBECTL, NEW_IMAGE, StatefulSetSite};
+use cluster::{ClusterFixture as _, ScenarioRun};
 use controller::failure::Failure;
 
-use super::lab::{ContainerLab, NEW_IMAGE};
-
-const KUBECTL: &str = "kubectl --namespace streaming";
-const HELM: &str = "helm --namespace streaming upgrade --install kafka $FILES/chart";
 const CLIENT: &str = "--bootstrap-server kafka:9092 --topic orders";
 
-/// The company's authority, and the brokers' stores.
-const MAKE_STORES: &str = "openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=authority -keyout ca.key -out ca.pem
-    openssl req -newkey rsa:2048 -nodes -subj /CN=kafka -addext 'subjectAltName=DNS:kafka,DNS:*.kafka.streaming.svc.cluster.local' -keyout kafka.key |
-        openssl x509 -req -CA ca.pem -CAkey ca.key -copy_extensions copy -out kafka.crt
-    openssl pkcs12 -export -in kafka.crt -inkey kafka.key -passout pass:store-secret -out keystore.p12
-    keytool -importcert -noprompt -file ca.pem -keystore truststore.jks -storetype JKS -storepass store-secret
-    kubectl --namespace streaming create secret generic stores --from-file keystore.p12 --from-file truststore.jks
-    printf '%s\\n' security.protocol=SASL_SSL sasl.mechanism=PLAIN ssl.truststore.type=PEM ssl.truststore.location=/tmp/ca.pem \
-        'sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required username=\"kafka\" password=\"kafka-secret\";' >client.properties";
-
-const SIGN_REQUESTS: &str = "for it in secrets/*.csr; do openssl x509 -req -in $it -CA ca.pem -CAkey ca.key -copy_extensions copy -out ${it%.csr}.crt; done";
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum ChartKind {
-    /// `testbench/containers/chart`.
-    Variables,
-    /// `testbench/containers/secured.yaml`.
-    Secured,
-}
-
-async fn start_cluster(lab: &ContainerLab<'_>, kind: ChartKind) -> Result<(), Failure> {
-    lab.require(&format!("touch client.properties ca.pem; {KUBECTL} apply --filename $FILES/surroundings.yaml"))
-        .await?;
-    lab.require(&format!("{KUBECTL} wait --for condition=Ready --timeout 3m pod/zookeeper pod/client")).await?;
-    match kind {
-        ChartKind::Variables => lab.require(HELM).await?,
-        ChartKind::Secured => {
-            lab.require(&format!("{MAKE_STORES}\n{KUBECTL} apply --filename $FILES/secured.yaml")).await?
-        }
-    };
-    lab.require(&format!("tar -c --mode 644 client.properties ca.pem | {KUBECTL} exec -i client -- tar -x -C /tmp"))
-        .await?;
-    lab.require(&format!("{KUBECTL} wait --for jsonpath={{.status.readyReplicas}}=3 --timeout 5m statefulset/kafka"))
-        .await?;
+async fn start_producer(lab: &ContainerLab<'_>) -> Result<(), Failure> {
     let topic = "--create --if-not-exists --partitions 6 --replication-factor 3 --config min.insync.replicas=2";
     lab.wait_for(&format!(
         "{KUBECTL} exec client -- kafka-topics.sh {CLIENT} --command-config /tmp/client.properties {topic}"
@@ -78,36 +41,45 @@ async fn check_images(lab: &ContainerLab<'_>, promise: &str, expected: [bool; 3]
     Ok(())
 }
 
-async fn wait_until_calm(lab: &ContainerLab<'_>, migrated: usize) -> Result<(), Failure> {
-    let is_calm = format!(
-        "grep -q '\"in_kraft_mode\":\\[[0-9]*\\]' next.json && grep -q '\"waiting_for\":\\[\\]' next.json && grep -q ' {migrated} of 3' status"
-    );
-    lab.wait_for(&format!(
-        "zk2kraft status >status && {{ zk2kraft step next --json >next.json || true; }} && {is_calm}"
-    ))
-    .await
+async fn delete_pod(site: &StatefulSetSite<'_>, pod: &str) -> Result<(), Failure> {
+    site.lab.require(&format!("{KUBECTL} delete pod {pod}")).await?;
+    site.lab.wait_for(&format!("{KUBECTL} wait --for condition=Ready pod/{pod}")).await?;
+    site.wait_until_in_sync().await
 }
 
-async fn disturb(lab: &ContainerLab<'_>, kind: ChartKind) -> Result<(), Failure> {
-    lab.run.step("the pods of the leading controller, of the migrated broker and of another broker are deleted");
-    let leader = lab.read("zk2kraft status | grep -o 'kafka-controller-[0-9] (leads)' | cut -d ' ' -f 1").await?;
+async fn evict_pods(site: &StatefulSetSite<'_>) -> Result<(), Failure> {
+    site.run().step("the pods of the leading controller, of a migrated broker and of another broker are deleted");
+    let leader = site.lab.read("zk2kraft status | grep -o 'kafka-controller-[0-9] (leads)' | cut -d ' ' -f 1").await?;
     for pod in [&leader, "kafka-2", "kafka-0"] {
-        lab.require(&format!("{KUBECTL} delete pod {pod}")).await?;
-        lab.wait_for(&format!("{KUBECTL} wait --for condition=Ready pod/{pod}")).await?;
-        wait_until_calm(lab, 1).await?;
+        delete_pod(site, pod).await?;
     }
-    check_images(lab, "each comes back as what it was", [false, false, true]).await?;
-    if kind == ChartKind::Variables {
-        lab.run.step("the old chart is applied again");
-        lab.require(HELM).await?;
-        wait_until_calm(lab, 0).await?;
-        check_images(lab, "the migrated broker is back on ZooKeeper, and in sync", [false; 3]).await?;
-    }
+    check_images(&site.lab, "each comes back as what it was", [false, false, true]).await
+}
+
+/// Nothing of ours is in the pod that follows, so the one that ends must leave its two disks fit for Kafka 2.8.
+async fn replace_with_old_manifest(site: &StatefulSetSite<'_>) -> Result<(), Failure> {
+    site.run().step("the old manifest replaces ours, and a migrated pod is deleted");
+    site.lab.require(&format!("{KUBECTL} replace --filename $FILES/secured.yaml")).await?;
+    delete_pod(site, "kafka-2").await?;
+    check_images(&site.lab, "its broker is back on ZooKeeper, and in sync", [false, true, false]).await
+}
+
+/// Kubernetes replaces all three pods, and waits for no replica.
+async fn upgrade_to_old_chart(site: &StatefulSetSite<'_>) -> Result<(), Failure> {
+    site.run().step("every broker runs in KRaft mode, and the old chart is applied again");
+    site.lab.require("helm --namespace streaming upgrade kafka $FILES/chart").await?;
+    site.lab.require(&format!("{KUBECTL} rollout status --timeout 8m statefulset/kafka")).await?;
+    site.wait_until_in_sync().await?;
+    check_images(&site.lab, "all are back on ZooKeeper, and in sync", [false; 3]).await?;
+    let migrate = site.attempt("migrate --yes").await?;
+    let advises = !migrate.succeeded() && migrate.text.contains("next: `zk2kraft rollback` takes ours out");
+    site.run().check("`migrate` restarts no broker, and advises `rollback`", advises, migrate);
     Ok(())
 }
 
-async fn check_rollback(lab: &ContainerLab<'_>, before: &str) -> Result<(), Failure> {
-    lab.require("zk2kraft rollback --yes").await?;
+async fn check_rollback(site: &StatefulSetSite<'_>, before: &str) -> Result<(), Failure> {
+    let lab = &site.lab;
+    site.roll_back().await?;
     let now = lab.read(&describe_objects()).await?;
     lab.run.check(
         "the StatefulSet is as it was, and no object is left",
@@ -146,43 +118,42 @@ async fn count_messages(lab: &ContainerLab<'_>) -> Result<(), Failure> {
 }
 
 pub(super) async fn run(run: &ScenarioRun, kind: ChartKind) -> Result<(), Failure> {
-    let (lab, last) = (ContainerLab::start(run, "kubernetes").await?, if kind == ChartKind::Secured { 102 } else { 2 });
-    start_cluster(&lab, kind).await?;
+    let (site, ids) = (StatefulSetSite::start(run, kind).await?, Vec::from_iter(kind.broker_ids()));
+    let lab = &site.lab;
+    start_producer(lab).await?;
     let before = lab.read(&describe_objects()).await?;
-    lab.require(&format!("zk2kraft init --statefulset streaming/kafka --image {NEW_IMAGE}")).await?;
-    if kind == ChartKind::Secured {
-        lab.require(SIGN_REQUESTS).await?;
-    }
-    lab.require("zk2kraft check").await?;
+    site.init().await?;
+    site.require("check").await?;
     if !run.quick {
-        lab.require(&format!("zk2kraft migrate --yes --brokers {last}")).await?;
-        lab.check_refusal(
-            &format!("zk2kraft migrate --yes --brokers {}", last - 2),
-            &format!("broker {} is next", last - 1),
-        )
-        .await?;
-        disturb(&lab, kind).await?;
-        check_rollback(&lab, &before).await?;
+        let first = site.require(&format!("migrate --yes --brokers {}", ids[2])).await?;
+        run.check("the verdict has seen the producer", first.text.contains("as before (1 topic"), first);
+        site.check_refusal(&format!("migrate --yes --brokers {}", ids[0]), &format!("broker {} is next", ids[1]))
+            .await?;
+        evict_pods(&site).await?;
+        if kind == ChartKind::Secured {
+            site.migrate_broker(ids[1], "").await?;
+            replace_with_old_manifest(&site).await?;
+        } else {
+            check_rollback(&site, &before).await?;
+            site.check_refusal("migrate --yes", "manifests/brokers.yaml").await?;
+            upgrade_to_old_chart(&site).await?;
+        }
+        check_rollback(&site, &before).await?;
     }
 
-    lab.check_refusal("zk2kraft migrate --yes", "manifests/brokers.yaml").await?;
-    let migrated = list_pods(&lab).await?;
+    site.check_refusal("migrate --yes", "manifests/brokers.yaml").await?;
+    let migrated = list_pods(lab).await?;
     let set_source = |command: &str| {
         format!("sed -i -e '/^source = /d' -e \"/^\\[statefulset]/a source = '{command}'\" zk2kraft.toml")
     };
-    lab.require(&set_source(if kind == ChartKind::Secured {
-        "cat $FILES/secured.yaml"
-    } else {
-        "helm template kafka $FILES/chart"
-    }))
-    .await?;
-    lab.check_refusal("zk2kraft migrate --yes", "does not have the image").await?;
+    lab.require(&set_source(kind.render_command())).await?;
+    site.check_refusal("migrate --yes", "does not have the image").await?;
     lab.require(&set_source("cat manifests/brokers.yaml")).await?;
-    lab.require("zk2kraft migrate --yes").await?;
+    site.migrate("").await?;
     lab.require(&format!("zk2kraft check && {KUBECTL} apply --filename manifests")).await?;
     run.check(
         "no broker is restarted again, not even by the manifests",
-        list_pods(&lab).await? == migrated,
+        list_pods(lab).await? == migrated,
         format_args!("{migrated:?}"),
     );
     let secrets = "go-template={{range .items}}{{range .data}}{{base64decode .}}{{end}}{{end}}";
@@ -194,5 +165,6 @@ pub(super) async fn run(run: &ScenarioRun, kind: ChartKind) -> Result<(), Failur
     run.step("ZooKeeper goes, and all pods of brokers and controllers are deleted at once");
     lab.require(&format!("{KUBECTL} delete pod zookeeper kafka-{{0,1,2}} kafka-controller-{{0,1,2}}")).await?;
     lab.wait_for("zk2kraft check").await?;
-    count_messages(&lab).await
+    count_messages(lab).await?;
+    site.check_works().await
 }

@@ -78,7 +78,12 @@ impl KafkaConnection {
             Ok(connected) => connected.map_err(|error| failed(error.to_string()))?,
             Err(_) => return Err(failed(format!("none within {} s", ANSWER_MAX.as_secs()))),
         };
-        Ok(Self { stream, correlation_id: 0 })
+        Ok(Self::over(stream))
+    }
+
+    /// A connection over a stream that is open already.
+    pub fn over(stream: Box<dyn ConnectionStream>) -> Self {
+        Self { stream, correlation_id: 0 }
     }
 
     /// The stream, for bytes that no correct client sends.
