@@ -7,6 +7,7 @@
 //! | --- | --- | --- |
 //! | INVALID_UPDATE_VERSION | its last change was written, and the answer was lost | every release |
 //! | INELIGIBLE_REPLICA | a restarted broker fetches before it is unfenced | 2.8 to 3.1, which send version 0 |
+//! | FENCED_LEADER_EPOCH | it got a new epoch while its request was under way, and has queued the same change again | 2.8, which takes the answer for that of the second request, and drops that one |
 
 use std::collections::BTreeMap;
 
@@ -63,8 +64,14 @@ pub(crate) fn alter_partitions(
             let known = image.topics().partition(place.topic_id, place.partition).map(AsRef::as_ref);
             let now = changed.get(place).or(known).ok_or(KafkaError::UnknownTopicOrPartition)?;
             if let Err(error) = check(fitness, broker, now, wanted) {
-                let stops_asking =
-                    error == KafkaError::InvalidUpdateVersion || error == KafkaError::IneligibleReplica && version == 0;
+                let stops_asking = match error {
+                    KafkaError::InvalidUpdateVersion => true,
+                    KafkaError::IneligibleReplica => version == 0,
+                    KafkaError::FencedLeaderEpoch => {
+                        version == 0 && now.leader == Some(broker) && !has_isr(now, wanted)
+                    }
+                    _ => false,
+                };
                 if !(stops_asking && needs_new_epoch(image, now)) {
                     return Err(error);
                 }
@@ -96,6 +103,10 @@ pub(crate) fn alter_partitions(
         decided.answer.push((*place, outcome.map_err(|error| map_error_for_version(error, version))));
     }
     Ok(decided)
+}
+
+fn has_isr(now: &PartitionRegistration, wanted: &IsrChange) -> bool {
+    wanted.isr.len() == now.isr.len() && wanted.isr.iter().all(|(id, _)| now.isr.contains(id))
 }
 
 /// The error as a leader that sends this version knows it. Version 2 has added three (KIP-841).

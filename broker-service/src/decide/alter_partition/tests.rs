@@ -98,7 +98,10 @@ fn a_leader_that_would_stop_asking_gets_a_new_epoch() {
     };
     let with_fenced = wanted(&[(1, -1), (2, -1), (4, -1)]);
     let repeated = IsrChange { partition_epoch: PartitionEpoch(7), ..wanted(&[(1, -1), (2, -1)]) };
+    let overtaken = IsrChange { leader_epoch: LeaderEpoch(4), ..wanted(&[(1, -1), (2, -1), (3, -1)]) };
     for (what, wanted, version, error, leader_epoch) in [
+        ("a new epoch has overtaken a request of Kafka 2.8", overtaken.clone(), 0, FencedLeaderEpoch, 6),
+        ("the same for Kafka 3.2, which asks again by itself", overtaken, 1, FencedLeaderEpoch, 5),
         ("Kafka 2.8 adds a fenced broker", with_fenced.clone(), 0, FencedLeaderEpoch, 6),
         ("Kafka 3.2 does, and asks again by itself", with_fenced.clone(), 1, OperationNotAttempted, 5),
         ("so does Kafka 3.3", with_fenced.clone(), 2, IneligibleReplica, 5),
@@ -116,6 +119,11 @@ fn a_leader_that_would_stop_asking_gets_a_new_epoch() {
         assert_eq!((&decided.answer[0].1, after.leader_epoch.0), (&Err(error), leader_epoch), "{what}");
         assert_eq!((after.leader, &after.isr[..]), (Some(NodeId(1)), &ids(&[1, 2])[..]), "{what}");
     }
+    let (fitness, late) = (
+        ClusterFitness { image: &image, in_zookeeper: None },
+        [(place(0), IsrChange { leader_epoch: LeaderEpoch(4), ..wanted(&[(2, -1)]) })],
+    );
+    assert_eq!(alter_partitions(&fitness, NodeId(2), BrokerEpoch(2), &late, 0).unwrap().records, [], "a former leader");
     let ahead = IsrChange { leader_epoch: LeaderEpoch(6), ..with_fenced };
     assert_eq!(alter(ahead, 0).unwrap_err(), NotController, "the whole request is refused, which it repeats");
 }
