@@ -47,6 +47,8 @@ def produce():
         producer.poll(0)
         time.sleep(0.02)
     producer.flush(60)
+    # After restarts of brokers librdkafka can hang while it frees a client (its issue 4131).
+    os._exit(0)
 
 
 def consume():

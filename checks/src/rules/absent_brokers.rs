@@ -98,9 +98,14 @@ impl BrokerAbsence<'_> {
         }
         let needs_stand_in = self.lost > 0 || self.deletions > 0;
         if needs_stand_in {
-            let loss = if self.lost > 0 { "; partitions that only it had begin again without messages" } else { "" };
+            let loss = match self.lost {
+                0 => String::new(),
+                lost => {
+                    format!("give up ALL messages of the partitions that only it has ({lost}; plan.html names them): ")
+                }
+            };
             steps.push(format!(
-                "on any machine, start a broker with broker.id={id} and an empty folder as log.dirs{loss}"
+                "{loss}on any machine, start a broker with broker.id={id} and an empty folder as log.dirs"
             ));
         }
         if !self.moves.is_empty() {

@@ -315,7 +315,7 @@ impl BrokerServers for BrokerPods<'_> {
         let advise = |failure: Failure| {
             failure
                 .next(format!("bring the template in {BROKERS_MANIFEST} into your chart, and name the command that renders it under [statefulset] in {FILE_NAME}, as in source = \"helm template kafka ./chart\""))
-                .next(format!("or make that file your source from now on, with source = \"cat {BROKERS_MANIFEST}\""))
+                .next(format!("or make that file your source from now on, with source = \"cat {BROKERS_MANIFEST}\"; then never upgrade, roll back or uninstall a Helm release that has these brokers"))
         };
         let Some(source) = &self.section.source else {
             return Err(advise(refusal.why("it is not known where they come from")));

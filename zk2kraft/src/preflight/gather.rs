@@ -295,7 +295,8 @@ pub(crate) async fn list_znodes_outside_chroot(zookeeper: &ZooKeeperTarget) -> R
     }
     client.connect = client.connect.with_chroot("")?;
     let [names] = list_children(&*client.connector()?, ["/"]).await?;
-    Ok(names.into_iter().filter(|name| own.split('/').nth(1) != Some(name)).collect())
+    // Every ZooKeeper has `/zookeeper`.
+    Ok(names.into_iter().filter(|name| name != "zookeeper" && own.split('/').nth(1) != Some(name)).collect())
 }
 
 /// Asks each broker, at the first of its listeners that answers.

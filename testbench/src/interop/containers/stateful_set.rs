@@ -150,7 +150,9 @@ pub(super) async fn run(run: &ScenarioRun, kind: ChartKind) -> Result<(), Failur
     site.check_refusal("migrate --yes", "does not have the image").await?;
     lab.require(&set_source("cat manifests/brokers.yaml")).await?;
     site.migrate("").await?;
-    lab.require(&format!("zk2kraft check && {KUBECTL} apply --filename manifests")).await?;
+    let day_after = site.require("check").await?;
+    run.check("`check` lets ZooKeeper go", !day_after.text.contains("ZooKeeper is still needed"), day_after);
+    lab.require(&format!("{KUBECTL} apply --filename manifests")).await?;
     run.check(
         "no broker is restarted again, not even by the manifests",
         list_pods(lab).await? == migrated,
