@@ -123,7 +123,7 @@ fn the_verdict_names_what_has_stopped_and_nothing_else() {
         ),
         ("the consumer dies", silent, 90, &["COMMITS_STOPPED:g"]),
         ("it reads only one partition", ClientHistory { other_commits: STEADY, ..silent }, 90, &["COMMITS_STOPPED:g"]),
-        ("it reads both", ClientHistory { other_commits: STEADY, ..HEALTHY }, 10, &[]),
+        ("it reads both", ClientHistory { other_commits: STEADY, ..HEALTHY }, 5, &[]),
         ("a job has read its backlog", ClientHistory { commits: |at| 10 * at.min(65), ..HEALTHY }, 2, &[]),
         (
             "a marker is missing, which stops the group too",
