@@ -10,6 +10,14 @@ use crate::port::{ErrorCount, ErrorCounts};
 const TIMES_AS_OFTEN: f64 = 10.0;
 const RATE_MIN: f64 = 0.5;
 
+/// These say that there was nothing to do. On ZooKeeper only the controller gave them, so another broker has no count to compare with.
+const NOTHING_TO_DO: [&str; 4] = [
+    "CreatePartitions.INVALID_PARTITIONS",
+    "CreateTopics.TOPIC_ALREADY_EXISTS",
+    "DeleteTopics.UNKNOWN_TOPIC_OR_PARTITION",
+    "ElectLeaders.ELECTION_NOT_NEEDED",
+];
+
 /// The errors that may be frequent, each with its number per second.
 pub(super) type SuspectErrors = BTreeMap<String, f64>;
 
@@ -31,7 +39,11 @@ fn is_fallback(kind: &str) -> bool {
 
 /// Those that were frequent lately, by a single reading.
 pub(super) fn find_suspects(before: &ErrorCounts, now: &ErrorCounts) -> SuspectErrors {
-    let rates = now.by_kind.keys().filter(|kind| !is_fallback(kind)).map(|kind| (kind.clone(), find_rate(now, kind)));
+    let rates = now
+        .by_kind
+        .keys()
+        .filter(|kind| !is_fallback(kind) && !NOTHING_TO_DO.contains(&kind.as_str()))
+        .map(|kind| (kind.clone(), find_rate(now, kind)));
     rates.filter(|(kind, rate)| is_frequent(before, kind, *rate)).collect()
 }
 
@@ -65,10 +77,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_lag_monitor_is_no_suspect() {
-        let frequent = ErrorCount { count: 100, recent_rate: 5.0 };
-        let by_kind =
-            ["ConsumerGroupDescribe", "OffsetCommit"].map(|it| (format!("{it}.GROUP_ID_NOT_FOUND"), frequent));
+    fn neither_a_lag_monitor_nor_a_client_that_keeps_creating_its_topic_is_a_suspect() {
+        let kinds = [
+            "ConsumerGroupDescribe.GROUP_ID_NOT_FOUND",
+            "CreateTopics.TOPIC_ALREADY_EXISTS",
+            "OffsetCommit.GROUP_ID_NOT_FOUND",
+        ];
+        let by_kind = kinds.map(|it| (it.to_owned(), ErrorCount { count: 100, recent_rate: 5.0 }));
         let suspects =
             find_suspects(&ErrorCounts::default(), &ErrorCounts { by_kind: by_kind.into(), ..Default::default() });
         assert!(suspects.keys().eq(["OffsetCommit.GROUP_ID_NOT_FOUND"]));
