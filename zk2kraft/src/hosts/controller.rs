@@ -497,6 +497,9 @@ fn as_arguments(words: impl IntoIterator<Item = impl AsRef<str>>) -> ShellComman
 #[cfg(test)]
 mod on_files {
     use std::fs;
+    use std::process::Stdio;
+
+    use tokio::io::AsyncReadExt as _;
 
     use super::*;
     use crate::setup::example_file;
@@ -551,11 +554,26 @@ mod on_files {
                 _ => ("kafka.Kafka", file.controllers.kafka_file(host.id)),
             };
             let mut process = tokio::process::Command::new("sh");
-            process.args(["-c", "read line", program, &config]);
-            let _process = process.stdin(std::process::Stdio::piped()).kill_on_drop(true).spawn().unwrap();
+            process.args(["-c", "echo; read line", program, &config]);
+            let mut process = process.stdin(Stdio::piped()).stdout(Stdio::piped()).kill_on_drop(true).spawn().unwrap();
+            // `spawn` can return before Linux shows the command line.
+            process.stdout.as_mut().unwrap().read_u8().await.unwrap();
             assert_eq!(host.read_state().await.unwrap().data_dir, expected, "{files:?}");
             assert_eq!(host.remove_everything(&[]).await.is_err(), expected.is_handed_over(), "{files:?}");
             assert_eq!(root.path().join("3000").exists(), expected.is_handed_over(), "{files:?}");
+        }
+    }
+
+    #[test]
+    fn a_process_that_ends_while_it_is_read_hides_no_other() {
+        let root = tempfile::tempdir().unwrap();
+        // Like the file of such a process, a folder can be opened, but not read.
+        plant(root.path(), &[("1/cmdline/x", ""), ("2/cmdline", "java\0kafka.Kafka\0/etc/its-file\0")]);
+        let functions = include_str!("controller.sh").replace("/proc/", "./");
+        for (file, expected) in [("/etc/its-file", true), ("/etc/another", false)] {
+            let script = format!("{functions}\nis_running {file} kafka.Kafka");
+            let status = std::process::Command::new("sh").args(["-c", &script]).current_dir(root.path()).status();
+            assert_eq!(status.unwrap().success(), expected, "{file}");
         }
     }
 

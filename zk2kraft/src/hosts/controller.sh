@@ -22,8 +22,9 @@ read_state() {
 
 # Whether a process has the path $1 on its command line, and an argument like $2. The path is not an argument of grep, which would find itself.
 # No zero byte reaches grep, because that of BusyBox reads no further.
+# `head` goes on with the next file if a process ends while it is read. GNU `tail` would give up, and hide all later processes.
 is_running() {
-    tail -n +1 /proc/[0-9]*/cmdline 2>/dev/null | tr '\0' '\t' | while IFS= read -r line || [ -n "$line" ]; do
+    head -c 2097152 /proc/[0-9]*/cmdline 2>/dev/null | tr '\0' '\t' | while IFS= read -r line || [ -n "$line" ]; do
         case $line in *"$1"*) printf '%s\n' "$line" ;; esac
     done | tr '\t' '\n' | grep -qa "$2"
 }
