@@ -14,7 +14,7 @@
 //! | one that does not accept the controller's requests | a channel | any | not ready |
 //!
 //! The operator may leave a broker out that is missing or can't be reached ([`ReadinessAssessment::leaving_out`]). The
-//! operator's `go` itself is not judged here: it is a condition of the claim, in the table of `migration::driver`.
+//! operator's order to take over itself is not judged here: it is a condition of the claim, in the table of `migration::driver`.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -28,7 +28,7 @@ pub struct AuditEntry {
     pub at_ms: i64,
     /// Who asked, for example `root@ops1`.
     pub operator: String,
-    /// The verb, with the flags that overrule a check; `restart` for `roll` and `next`.
+    /// The verb, with the flags that overrule a check; `restart` for `step brokers` and `next`.
     pub command: String,
     /// The brokers that may be restarted.
     pub brokers: Vec<i32>,
@@ -152,7 +152,7 @@ impl AuditLog {
             (TimestampMs::from(SystemTime::now()).0, operator.unwrap_or_else(|| "unknown".to_owned()));
         let entry = AuditEntry { at_ms, operator, command, brokers: Vec::new(), result: None };
         if let ControlRequest::AllowRestart { question, .. } = request {
-            // Refusals are left out, because `roll` asks twice a second until it may.
+            // Refusals are left out, because `step brokers` asks twice a second until it may.
             let permit = work.await?;
             let brokers = question.among.iter().copied().collect();
             self.append(&AuditEntry { brokers, result: Some("permitted".to_owned()), ..entry }).await;

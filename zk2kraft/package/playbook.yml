@@ -14,7 +14,7 @@
   tasks:
     # Your own tasks go before and after this one, for example to silence an alert.
     - name: Restart it into KRaft mode, and wait until everything is in sync
-      ansible.builtin.command: {cmd: "zk2kraft step roll --brokers {{ broker_id }}", chdir: "{{ playbook_dir }}"}
+      ansible.builtin.command: {cmd: "zk2kraft step brokers --brokers {{ broker_id }}", chdir: "{{ playbook_dir }}"}
       delegate_to: localhost
 
 - name: Leave ZooKeeper for good, with -e finalize=yes

@@ -28,7 +28,7 @@ pub trait VerbSet: Subcommand {
 /// The verbs that only hold other verbs.
 pub(crate) const VERB_GROUPS: [&str; 2] = ["step", "tool"];
 
-/// Every verb that does something, with the words that name it, for example `step go`.
+/// Every verb that does something, with the words that name it, for example `step takeover`.
 pub fn all_verbs(program: &Command) -> impl Iterator<Item = (Vec<&str>, &Command)> {
     program.get_subcommands().flat_map(|verb| match VERB_GROUPS.contains(&verb.get_name()) {
         true => verb.get_subcommands().map(|inner| (vec![verb.get_name(), inner.get_name()], inner)).collect(),

@@ -244,7 +244,7 @@ mod tests {
         for (what, id, state, entry, has_a_log, is_uncompared, expected) in [
             ("an ordinary restart", 7, Migration, Entry::InZooKeeperMode, empty, false, None),
             ("nothing is copied", 7, PreMigration, Entry::Missing, empty, false, Some(NotBeforeTheCopy)),
-            ("it was down at `go`", 7, Migration, Entry::Missing, empty, true, Some(TopicIdsNotCompared)),
+            ("it was down at the takeover", 7, Migration, Entry::Missing, empty, true, Some(TopicIdsNotCompared)),
             ("it has run with other ids", 7, Migration, Entry::InZooKeeperMode, empty, true, Some(TopicIdsNotCompared)),
             ("it has no replicas", 8, Migration, Entry::Missing, empty, true, None),
             ("it has got its replicas in KRaft mode", 7, Migration, Entry::InKraftMode, full, true, None),

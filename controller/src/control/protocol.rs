@@ -41,7 +41,7 @@ pub enum ControlRequest {
     /// A dry run of [`Self::Go`]. It is a request of its own, because an older controller would ignore a new field, and
     /// take the brokers over.
     CheckGo {
-        /// The brokers that `go` would leave out.
+        /// The brokers that `takeover` would leave out.
         without: BTreeSet<i32>,
     },
     /// Which brokers may be restarted into KRaft mode now. Answered at once.

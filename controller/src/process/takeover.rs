@@ -1,4 +1,4 @@
-//! `go`: the operator decides when brokers without migration settings are taken over.
+//! `takeover`: the operator decides when brokers without migration settings are taken over.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -74,7 +74,7 @@ impl Controller {
     ///
     /// # Errors
     /// This controller does not lead. Something else has kept it waiting for a minute: the failure lists every reason,
-    /// and nothing happens until the next `go`. A broker has not shown in time that it works with this controller: then
+    /// and nothing happens until the next `takeover`. A broker has not shown in time that it works with this controller: then
     /// the brokers have their own one back, and this one exits.
     pub async fn go(&self, order: GoOrder) -> Result<GoReport, Failure> {
         wait_until_active(&*self.log).await?;
@@ -222,7 +222,7 @@ impl Controller {
         }
     }
 
-    /// Answers a repeated `go` after the takeover, by the present state of the brokers. From now on only the
+    /// Answers a repeated `takeover` after the takeover, by the present state of the brokers. From now on only the
     /// brokers that this order names are left out.
     async fn answer_repeated_go(&self, order: &GoOrder) -> Result<GoReport, Failure> {
         if order.trial_seconds.is_some() {
@@ -282,7 +282,7 @@ fn is_probing(status: &MigrationStatus) -> bool {
         && brokers.any(|it| it.unready.contains(&UnreadyReason::NotProbed))
 }
 
-/// What would keep a `go` that leaves out `without` from claiming, as sentences.
+/// What would keep a `takeover` that leaves out `without` from claiming, as sentences.
 fn obstacles(status: &MigrationStatus, without: &BTreeSet<i32>) -> Vec<String> {
     // In this state, a reason that is not a failure shows that this leader has judged the brokers.
     let is_judged =
@@ -309,7 +309,7 @@ fn stopped() -> Failure {
     Failure::failed("the controller has stopped").next("check its log, then start it again")
 }
 
-/// Turns a verdict into the result of `go`.
+/// Turns a verdict into the result of `takeover`.
 fn report_verdict(
     verdict: TakeoverVerdict,
     is_trial: bool,

@@ -1,4 +1,4 @@
-//! How the brokers in ZooKeeper mode are served, as measured: the basis of `status`, `/metrics`, `/health`, `go`,
+//! How the brokers in ZooKeeper mode are served, as measured: the basis of `status`, `/metrics`, `/health`, `takeover`,
 //! `next` and `wait`.
 
 use std::collections::{BTreeMap, BTreeSet};

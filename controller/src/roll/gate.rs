@@ -124,7 +124,7 @@ impl RollReport {
     }
 
     /// Checks that brokers have not vanished together, which points to a fault of the network or of ZooKeeper. Brokers
-    /// with a permit, those in `restarted` and those that were away at `go` don't count. Up to `at_once` brokers may be
+    /// with a permit, those in `restarted` and those that were away at the takeover don't count. Up to `at_once` brokers may be
     /// down, as after an interrupted roll.
     ///
     /// # Errors

@@ -77,7 +77,7 @@ pub struct RollReport {
     pub away: Vec<i32>,
     /// Those of `away` whose listener has refused connections for ten seconds or more.
     pub down: Vec<i32>,
-    /// Remaining brokers with replicas whose topic ids were never compared with the log's, because `go` left them out.
+    /// Remaining brokers with replicas whose topic ids were never compared with the log's, because `takeover` left them out.
     pub uncompared: Vec<i32>,
     /// Brokers that are alive in `/brokers/ids`, but not in the log.
     pub not_registered: Vec<i32>,
@@ -135,7 +135,7 @@ impl RollReport {
         Self::leaving_out(image, alive, question, &BTreeSet::new())
     }
 
-    /// The same after a `go` that has left brokers out. One of them that is gone, and whose replicas were moved away,
+    /// The same after a `takeover` that has left brokers out. One of them that is gone, and whose replicas were moved away,
     /// is no longer waited for. It can't be unregistered yet, because only a broker in KRaft mode forwards that
     /// request.
     pub(crate) fn leaving_out(

@@ -1,7 +1,7 @@
 //! A new migration in a data directory whose last one was rolled back.
 //!
 //! Its log is sealed for good, because a forgotten controller must not claim ZooKeeper again. With one restart no
-//! controller claims anything before the operator runs `go`, so a new migration may begin in the same directory, beside
+//! controller claims anything before the operator runs `takeover`, so a new migration may begin in the same directory, beside
 //! the old log.
 
 use std::collections::BTreeSet;

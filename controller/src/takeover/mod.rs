@@ -1,7 +1,7 @@
 //! Sees a takeover through: brokers that run without migration settings either show that they work with this
 //! controller, or get their own one back.
 //!
-//! The operator's `go` is kept in the quorum's log until then. So it does not matter which controller leads at the end,
+//! The operator's order to take over is kept in the quorum's log until then. So it does not matter which controller leads at the end,
 //! nor whether the operator is still connected: a leader that is elected in between starts the proof from the
 //! beginning.
 

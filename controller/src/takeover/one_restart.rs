@@ -2,7 +2,7 @@
 
 use crate::failure::{Failure, OperatorAction};
 
-/// Refuses `go` if the controllers have no relay, because nothing waits for it then, and brokers
+/// Refuses `takeover` if the controllers have no relay, because nothing waits for it then, and brokers
 /// that the controllers don't serve would be reported as taken over. `serves`: whether they serve any.
 pub(crate) fn not_taken_over_by_go(serves: bool) -> Failure {
     let refused = Failure::blocked("no broker can be taken over by an order here")

@@ -1,4 +1,4 @@
-//! The operator's `go` order, as it is kept for every later leader.
+//! The operator's order to take over, as it is kept for every later leader.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

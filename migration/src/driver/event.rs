@@ -87,9 +87,9 @@ pub enum EventKind {
     BrokersWaiting,
     /// See [`DriverEvent::Rehearsed`].
     Rehearsed,
-    /// The brokers allow the claim, before or after the rehearsal, but this leader lacks the operator's `go`.
+    /// The brokers allow the claim, before or after the rehearsal, but this leader lacks the operator's order to take over.
     ReadyWithoutGo,
-    /// The decision is to resume the copy, but this leader lacks the operator's `go`.
+    /// The decision is to resume the copy, but this leader lacks the operator's order to take over.
     InterruptedWithoutGo,
     /// Claimed; the copy follows.
     ClaimedToCopy,

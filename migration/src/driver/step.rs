@@ -30,7 +30,7 @@ const INTERRUPTED: &str = "the copy was interrupted, so the brokers have no cont
 pub enum TakeoverPermit {
     /// Brokers run in migration mode, which is the operator's consent.
     NotNeeded,
-    /// The operator has not run `go`, or the order was withdrawn.
+    /// The operator has not run `takeover`, or the order was withdrawn.
     Missing,
     /// The order stood when this controller led in this epoch. It does not count in a later one, because another leader
     /// may have withdrawn it in between.

@@ -98,7 +98,7 @@ pub const TRANSITIONS: &[StateTransition] = &[
     then_later(S::WaitForControllerQuorum, On::FailedClaim),
     then_later(S::WaitForControllerQuorum, On::Deposed),
     again(S::WaitForControllerQuorum, &[Survey]),
-    // The brokers, whether everything can be copied, and the operator's `go` where one is needed: nothing is claimed
+    // The brokers, whether everything can be copied, and the operator's order to take over where one is needed: nothing is claimed
     // without all three.
     row(S::WaitForBrokers, On::BrokersReady, S::WaitForBrokers, &[Rehearse]),
     row(S::WaitForBrokers, On::BrokersWaiting, S::WaitForBrokers, &[Report, RetryLater]),

@@ -147,7 +147,7 @@ impl MigrationHandle {
     }
 
     /// Takes [`Self::go`] back. Returns the driver's state at that point: in WAIT_FOR_BROKERS, nothing is claimed until
-    /// `go` is called again; once ZooKeeper is being claimed it is too late.
+    /// `takeover` is called again; once ZooKeeper is being claimed it is too late.
     ///
     /// # Errors
     /// `Unavailable`: the migration has been stopped.

@@ -595,7 +595,7 @@ impl Migration {
         self.handle_broker_change(true)
     }
 
-    /// Records the operator's `go`; `None` withdraws it.
+    /// Records the operator's order to take over; `None` withdraws it.
     fn set_order(&mut self, order: Option<TakeoverOrder>) {
         if self.driver.permit != TakeoverPermit::NotNeeded {
             self.driver.permit =

@@ -40,7 +40,7 @@ pub(super) struct BrokerRegistry {
     service: BrokerServiceKind,
     /// Whether there is a channel, which probes brokers before the claim.
     has_channel: bool,
-    /// The operator's `go`, while it stands.
+    /// The operator's order to take over, while it stands.
     order: Arc<watch::Sender<Option<TakeoverOrder>>>,
     /// Brokers to which requests can't be delivered, with the reason.
     delivery_failures: watch::Receiver<BTreeMap<NodeId, String>>,
@@ -205,7 +205,7 @@ impl BrokerRegistry {
         }
     }
 
-    /// Records the operator's `go`; `None` withdraws it.
+    /// Records the operator's order to take over; `None` withdraws it.
     pub(super) fn set_order(&self, order: Option<TakeoverOrder>) {
         self.order.send_replace(order);
     }

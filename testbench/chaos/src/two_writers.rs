@@ -243,7 +243,7 @@ pub(super) async fn run(args: &ChaosArgs, servers: &str, folder: &Path, shell: &
     let mut controller = start()?;
     let waits = |status: &serde_json::Value| status["driver_state"] == "WAIT_FOR_BROKERS";
     wait_for_status(&cluster.data_dir, &mut controller, "WAIT_FOR_BROKERS", waits).await?;
-    run_to_success("go", cluster.build_command("go", &[])?).await?;
+    run_to_success("takeover", cluster.build_command("takeover", &[])?).await?;
     shell.print_line("the brokers follow our controller, and both sides change settings");
 
     let ledger = WriteLedger::default();

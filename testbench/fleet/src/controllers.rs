@@ -59,7 +59,7 @@ fn reserve_ports() -> Result<BTreeMap<i32, u16>, Failure> {
 }
 
 impl FleetControllers {
-    /// Starts the controllers, and gives the brokers their addresses. Ours then wait for `go`, Kafka's for registered
+    /// Starts the controllers, and gives the brokers their addresses. Ours then wait for `takeover`, Kafka's for registered
     /// brokers.
     pub(super) async fn start(
         whose: ControllerKind,

@@ -93,7 +93,7 @@ impl FleetMigration<'_> {
         Ok(())
     }
 
-    /// Waits until our controllers see all brokers, and wait for `go`.
+    /// Waits until our controllers see all brokers, and wait for `takeover`.
     async fn is_ready(&self) -> Result<(), Failure> {
         let count = self.brokers.alive().len();
         let ready = |status: &Value| {
@@ -102,7 +102,7 @@ impl FleetMigration<'_> {
         };
         let since = Instant::now();
         while !self.controllers.run_verb("status", &[]).await.is_ok_and(|status| status.is_none_or(|it| ready(&it))) {
-            self.check_deadline(since, "the controllers wait for `go`")?;
+            self.check_deadline(since, "the controllers wait for `takeover`")?;
             sleep(ASK_EVERY).await;
         }
         Ok(())

@@ -57,7 +57,7 @@ public final class Takeover {
         try {
             current = new Takeover(BROKERS.get(0));
             current.controller.awaitChecks();
-            ControllerProcess.run("step", "go", "--data-dir", current.dataDirectory());
+            ControllerProcess.run("step", "takeover", "--data-dir", current.dataDirectory());
         } catch (IOException | GeneralSecurityException | RuntimeException error) {
             hasBeenRefused = true;
             // The test may not have a reference to them yet, and their threads would fail the next test.

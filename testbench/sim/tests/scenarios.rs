@@ -12,10 +12,10 @@ const SEARCH: &str = "sim --messages --seconds 300 --from 1";
 const FIXES: &[&str] = &[
     "failed-disk",
     "unseen-restart",
-    "without-go",
+    "without-takeover",
     "deleted-controller",
     "vanishing-brokers",
-    "down-at-go",
+    "down-at-takeover",
     "no-spare-replica",
     "unanswered-rollback",
     "old-producer-ids",

@@ -54,10 +54,10 @@ impl DifferencePeriod {
 
     fn in_words(self) -> &'static str {
         match self {
-            Self::UntilTheLastRestart => "from `go` until the last broker's restart",
+            Self::UntilTheLastRestart => "from the takeover until the last broker's restart",
             Self::DuringTheRestarts => "from the first broker's restart until the last one's",
-            Self::UntilFinalize => "from `go` until `finalize`",
-            Self::FromGo => "from `go` on, for good",
+            Self::UntilFinalize => "from the takeover until `finalize`",
+            Self::FromGo => "from the takeover on, for good",
             Self::WithKafka4 => "on brokers of Kafka 4, for good",
             Self::FromFinalize => "from `finalize` on, for good",
             Self::FromTheHandOver => "with Kafka 4's own controllers, for good",
@@ -226,7 +226,7 @@ const EXPLANATIONS: &[AnnouncedDifference] = &[
     AnnouncedDifference {
         name: "tiny segments",
         period: DifferencePeriod::WithKafka4,
-        text: "Kafka 4 does not start with a `log.segment.bytes` below 1 MiB, so `next` and `roll` raise it to that. \
+        text: "Kafka 4 does not start with a `log.segment.bytes` below 1 MiB, so `next` and `step brokers` raise it to that. \
                A topic with such a `segment.bytes` is a blocker, and you must raise that yourself.",
         covers: |it, _| {
             let before =

@@ -125,7 +125,7 @@ pub(crate) const WITH_MACHINES: [&str; 4] = [
     "step next",
     "step next --broker-config broker-1.properties --write new",
     "migrate --dry-run --brokers 1",
-    "step roll --brokers 1 --within 5",
+    "step brokers --brokers 1 --within 5",
 ];
 
 /// The ways without it.
@@ -226,7 +226,7 @@ async fn every_blocker_is_refused_at_every_entrance() {
     }
 
     let _controller = old.controller().await;
-    old.cluster.get("go", &[]).await;
+    old.cluster.get("takeover", &[]).await;
     old.brokers.keep_up();
     let accepting = WITHOUT_MACHINES.map(|entrance| format!("{entrance} --accept=CLIENTS_UNKNOWN:*"));
     let is_ready = async || {

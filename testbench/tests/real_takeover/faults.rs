@@ -68,11 +68,11 @@ fn is_asked_before(request: ApiKey) -> bool {
     matches!(request, ApiVersions | DescribeConfigs | StopReplica)
 }
 
-/// Runs `go` while a client creates topics. Returns the result, and the acknowledged topics.
+/// Runs `takeover` while a client creates topics. Returns the result, and the acknowledged topics.
 async fn go(old: &OldCluster, flags: &[&str]) -> (FinishedRun, Vec<String>) {
     let acknowledged = Mutex::new(Vec::new());
     let ended = tokio::select! {
-        ended = old.cluster.ask("go", flags) => ended,
+        ended = old.cluster.ask("takeover", flags) => ended,
         never = create_topics(&old.controller_at, &acknowledged) => match never {},
     };
     (ended, acknowledged.into_inner())
@@ -159,7 +159,7 @@ async fn no_topic_is_deleted_while_a_broker_has_not_done_its_part() {
         until("the role is taken", async || status().await["driver_state"] == "DUAL_WRITE").await;
         KafkaConnection::open(&old.controller_at).await?.ask(&request, 5).await
     };
-    let (ended, answer) = tokio::join!(old.cluster.ask("go", &["--within", "15"]), deleting);
+    let (ended, answer) = tokio::join!(old.cluster.ask("takeover", &["--within", "15"]), deleting);
     let codes: Vec<_> = answer.unwrap().responses.iter().map(|it| it.error_code).collect();
     assert_eq!(codes, vec![ResponseError::NotController.code(); topics.len()]);
     assert!(ended.object["rolled_back_to"].is_number(), "{ended:#?}");
@@ -181,7 +181,7 @@ async fn a_topic_that_is_marked_for_deletion_just_before_the_claim_is_copied() {
         session.multi(vec![ZkOp::create(&*mark, "", ZkAcl::world_all())]).await.unwrap();
         old.brokers.set_fault(FAULTY, None);
     };
-    tokio::join!(old.cluster.get("go", &[]), marking);
+    tokio::join!(old.cluster.get("takeover", &[]), marking);
     let there = session.get_children("/brokers/topics").await.unwrap().names;
     assert!(topics.iter().all(|name| there.contains(name)), "{there:?}");
     let renamed = format!("{mark}:ignored");
@@ -211,7 +211,7 @@ async fn a_broker_that_is_left_out_by_name_need_not_do_its_part() {
     old.brokers.set_fault(FAULTY, Some(FaultTrigger { request: AlterPartition, how: Ignored }));
     let _controller = old.controller().await;
     let faulty = FAULTY.to_string();
-    let report = old.cluster.get("go", &["--without-broker", &faulty]).await;
+    let report = old.cluster.get("takeover", &["--without-broker", &faulty]).await;
     assert_eq!((&report["brokers"], &report["left_out"]), (&json!([1, 3]), &json!([FAULTY])));
     assert_ne!(old.brokers.asks_at(FAULTY, AllocateProducerIds).as_ref(), Some(&old.controller_at), "it is left alone");
 }
@@ -220,17 +220,17 @@ async fn a_broker_that_is_left_out_by_name_need_not_do_its_part() {
 async fn a_broker_that_is_down_blocks_go_unless_it_is_named_and_is_then_not_started_in_kraft_mode() {
     let old = OldCluster::start(5, 0).await;
     let controller = old.controller().await;
-    old.cluster.get("go", &["--dry-run"]).await;
+    old.cluster.get("takeover", &["--dry-run"]).await;
     let gone = ZkOp::delete(format!("/brokers/ids/{FAULTY}"), None);
     old.cluster.session().await.multi(vec![gone]).await.unwrap();
     until("the broker is missed", async || old.cluster.get("status", &[]).await["modes"]["fenced"] == json!([FAULTY]))
         .await;
-    let refused = old.cluster.ask("go", &["--dry-run"]).await;
+    let refused = old.cluster.ask("takeover", &["--dry-run"]).await;
     assert!(refused.code == Some(3) && refused.stdout.contains("is not in /brokers/ids"), "{refused:#?}");
 
     let without = ["--without-broker", &FAULTY.to_string()];
-    old.cluster.get("go", &[&without[..], &["--dry-run"]].concat()).await;
-    old.cluster.get("go", &without).await;
+    old.cluster.get("takeover", &[&without[..], &["--dry-run"]].concat()).await;
+    old.cluster.get("takeover", &without).await;
     controller.kill().await;
     let _next_leader = old.controller_that(|status| status["driver_state"] == "DUAL_WRITE").await;
     let refused = old.cluster.ask("next", &["--accept=TOO_FEW_REPLICAS:*"]).await;

@@ -7,7 +7,7 @@ use super::old_cluster::OldCluster;
 async fn brokers_that_know_of_no_migration_work_with_the_new_controller_and_govern_themselves_after_a_rollback() {
     let old = OldCluster::start(1, 0).await;
     let controller = old.controller().await;
-    old.cluster.get("go", &[]).await;
+    old.cluster.get("takeover", &[]).await;
     old.are_governed().await;
 
     let config = old.cluster.path("kafka.properties");
@@ -29,12 +29,12 @@ async fn from_another_machine_a_dry_run_takes_nothing_over_and_the_report_shows_
         ended.object
     };
 
-    let ready = from_afar(&["go", "--dry-run"]).await;
+    let ready = from_afar(&["takeover", "--dry-run"]).await;
     assert!(from_afar(&["status"]).await["claim"].is_null());
 
-    from_afar(&["go"]).await;
+    from_afar(&["takeover"]).await;
     assert_eq!(from_afar(&["status"]).await["modes"]["remaining"], ready["brokers"]);
-    assert_eq!(old.cluster.ask("go", &["--dry-run"]).await.code, Some(3));
+    assert_eq!(old.cluster.ask("takeover", &["--dry-run"]).await.code, Some(3));
     let report = old.cluster.get("report", &["--to", &old.cluster.path("report.html")]).await;
     let commands: Vec<_> = report["audit"].as_array().unwrap().iter().map(|entry| &entry["command"]).collect();
     assert_eq!(commands, ["take over"]);
@@ -45,6 +45,6 @@ async fn from_another_machine_a_dry_run_takes_nothing_over_and_the_report_shows_
 async fn brokers_that_know_seventy_thousand_partitions_are_governed() {
     let old = OldCluster::start(2, 70_000).await;
     let _controller = old.controller().await;
-    old.cluster.get("go", &[]).await;
+    old.cluster.get("takeover", &[]).await;
     old.are_governed().await;
 }

@@ -40,7 +40,7 @@ async fn a_broker_that_is_gone_has_not_shown_that_it_works_with_the_new_controll
         let gone = ZkOp::delete(format!("/brokers/ids/{FAULTY}"), None);
         old.cluster.session().await.multi(vec![gone]).await.unwrap();
     };
-    let (ended, ()) = tokio::join!(old.cluster.ask("go", &["--within", "5"]), goes_away);
+    let (ended, ()) = tokio::join!(old.cluster.ask("takeover", &["--within", "5"]), goes_away);
     assert_eq!(ended.code, Some(3), "{ended:#?}");
     let reasons = ended.object["reasons"].to_string();
     assert!(reasons.contains("broker 2 has left /brokers/ids"), "{ended:#?}");
@@ -56,7 +56,7 @@ async fn a_claim_that_no_later_leader_can_go_on_with_is_given_back() {
         is_claimed(&old).await;
         controller.kill().await;
     };
-    let (ended, ()) = tokio::join!(old.cluster.ask("go", &[]), dies);
+    let (ended, ()) = tokio::join!(old.cluster.ask("takeover", &[]), dies);
     assert_ne!(ended.code, Some(0), "{ended:#?}");
     old.brokers.set_fault(FAULTY, Some(FaultTrigger { request: ApiVersions, how: Ignored }));
     // The log has the command, and the broker can't be asked whether it can be taken over.
@@ -72,9 +72,9 @@ async fn a_trial_that_is_under_way_can_be_made_one_for_good() {
         old.are_governed().await;
         // The trial has succeeded by now, or will in a moment.
         sleep(Duration::from_secs(2)).await;
-        old.cluster.ask("go", &[]).await
+        old.cluster.ask("takeover", &[]).await
     };
-    let (trial, for_good) = tokio::join!(old.cluster.ask("go", &["--trial", "3600"]), for_good);
+    let (trial, for_good) = tokio::join!(old.cluster.ask("takeover", &["--trial", "3600"]), for_good);
     assert_eq!((trial.code, for_good.code), (Some(3), Some(0)), "{trial:#?} {for_good:#?}");
     assert!(trial.object["reasons"].to_string().contains("taken them over for good"), "{trial:#?}");
     assert!(for_good.object["rolled_back_to"].is_null());

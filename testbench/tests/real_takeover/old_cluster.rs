@@ -50,7 +50,7 @@ impl OldCluster {
         Self { cluster, brokers, controller_at }
     }
 
-    /// Starts the controller, and waits until it waits for `go`.
+    /// Starts the controller, and waits until it waits for `takeover`.
     pub(crate) async fn controller(&self) -> RunningController<'_> {
         self.controller_that(|status| status["driver_state"] == "WAIT_FOR_BROKERS").await
     }

@@ -1,4 +1,4 @@
-//! What `roll` leaves behind when it restarts no broker.
+//! What `step brokers` leaves behind when it restarts no broker.
 
 use serde_json::json;
 
@@ -9,10 +9,10 @@ use super::old_cluster::OldCluster;
 async fn a_dry_run_restarts_no_broker_and_a_failed_restart_does_not_hold_up_the_next_operator() {
     let old = OldCluster::start(4, 0).await;
     let _controller = old.controller().await;
-    old.cluster.get("go", &[]).await;
+    old.cluster.get("takeover", &[]).await;
     old.brokers.keep_up();
     let machines = ClusterMachines::lay_out(&old.cluster).await;
-    let roll = "step roll --accept=TOO_FEW_REPLICAS:* --accept=FILE_CHANGED:* --within 60";
+    let roll = "step brokers --accept=TOO_FEW_REPLICAS:* --accept=FILE_CHANGED:* --within 60";
 
     let dry = machines.run_verb(&format!("{roll} --dry-run")).await;
     assert_eq!((dry.code, &dry.object["ready"]), (Some(0), &json!(3)), "{dry:#?}");

@@ -23,14 +23,14 @@ async fn other_settings_keep_the_takeover_from_beginning_and_the_migration_from_
     };
     append(&old, OTHER);
     let controller = old.controller().await;
-    is_refused("go", &["--dry-run"]).await;
-    is_refused("go", &[]).await;
+    is_refused("takeover", &["--dry-run"]).await;
+    is_refused("takeover", &[]).await;
     old.govern_themselves().await;
     controller.stop().await;
 
     append(&old, &format!("{CURE}\n"));
     let controller = old.controller().await;
-    old.cluster.get("go", &[]).await;
+    old.cluster.get("takeover", &[]).await;
     controller.stop().await;
 
     append(&old, OTHER);

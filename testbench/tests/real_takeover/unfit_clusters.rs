@@ -50,7 +50,7 @@ enum ClusterDefect {
 enum RefusedAction {
     /// The start of a controller.
     Start,
-    /// The takeover by `migrate`. `go` can't see the blocker, because it looks at no machine.
+    /// The takeover by `migrate`. `takeover` can't see the blocker, because it looks at no machine.
     Migration,
     /// The takeover, by any entrance.
     Takeover,
@@ -90,7 +90,7 @@ const TAKEN_NAME: ClusterDefect = BrokerLines(
     "listeners=PLAINTEXT://:9092,CONTROLLER://:9093\nlistener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT",
 );
 
-/// `go` waits a minute for some causes to pass. Those rows come first, so that the others run meanwhile.
+/// `takeover` waits a minute for some causes to pass. Those rows come first, so that the others run meanwhile.
 const ROWS: &[BlockerRow] = &[
     (Code::BrokerAbsent, Takeover, &[Deleted("/brokers/ids/2")], "is not in /brokers/ids"),
     (Code::RegistrationUnreadable, Takeover, &[Znode("/brokers/ids/3", "odd")], "can't be parsed"),
@@ -277,7 +277,7 @@ impl<'a> ClusterUnderTest<'a> {
         }
     }
 
-    /// Returns once the controller has looked at the cluster, because `go` waits only ten seconds for that.
+    /// Returns once the controller has looked at the cluster, because `takeover` waits only ten seconds for that.
     async fn start_controller(&self) -> (Arc<Controller>, ControlServer) {
         let (options, _) = read_options(self.old);
         let controller = Arc::new(Controller::start(options, self.data_dir.clone()).await.unwrap());
@@ -309,11 +309,13 @@ impl<'a> ClusterUnderTest<'a> {
         let session = self.old.cluster.session().await;
         let read_epoch = async || session.get_data("/controller_epoch").await.unwrap().data;
         let before = read_epoch().await;
-        let mut open = Vec::from_iter(self.report_open_verb("step go --dry-run --data-dir data", words).await);
+        let mut open = Vec::from_iter(self.report_open_verb("step takeover --dry-run --data-dir data", words).await);
         // Together, so that they wait for the same minute.
-        let (verb, call) =
-            tokio::join!(self.report_open_verb("step go --data-dir data", words), controller.go(GoOrder::default()));
-        open.extend(verb.into_iter().chain(report_open_call("go", call, words)));
+        let (verb, call) = tokio::join!(
+            self.report_open_verb("step takeover --data-dir data", words),
+            controller.go(GoOrder::default())
+        );
+        open.extend(verb.into_iter().chain(report_open_call("takeover", call, words)));
         open.extend((read_epoch().await != before).then(|| "one of them: the controller role has moved".to_owned()));
         open
     }

@@ -9,7 +9,7 @@ tests:
   - name: a migration without trouble, from the first controller to the hand-over, is quiet
     interval: 1m
     input_series:
-      # Ten minutes alone, an hour until `go`, two hours of restarts, half an hour until the hand-over. The third
+      # Ten minutes alone, an hour until the takeover, two hours of restarts, half an hour until the hand-over. The third
       # controller dies shortly before the end.
       - series: zk2kraft_metadata_type{job="kafka", instance="one"}
         values: _x10 1x59 3x119 2x29 stale
@@ -19,12 +19,12 @@ tests:
         values: _x10 1x59 3x110 stale
       - series: zk2kraft_driver_state{job="kafka", instance="one"}
         values: 1x219 stale
-      # Before `go` it does not matter that none of them leads for a while.
+      # Before the takeover it does not matter that none of them leads for a while.
       - series: kafka_controller_kafkacontroller_activecontrollercount{job="kafka", instance="one"}
         values: 0x19 1x199 stale
       - series: kafka_controller_kafkacontroller_activecontrollercount{job="kafka", instance="two"}
         values: 0x219 stale
-      # The controllers wait for `go`, then one broker after another is away for eight minutes.
+      # The controllers wait for `takeover`, then one broker after another is away for eight minutes.
       - series: zk2kraft_waiting_seconds{job="kafka", instance="one"}
         values: 0x9 0+60x59 0x149 stale
       - series: zk2kraft_unserved_brokers{job="kafka", instance="one"}
@@ -35,7 +35,7 @@ tests:
         values: _x99 1x7 stale
       - series: zk2kraft_broker_fenced{job="kafka", instance="one", broker="3"}
         values: _x108 1x7 stale
-      # Before `go` a controller is started late, and another cluster in the same Prometheus has its own trouble.
+      # Before the takeover a controller is started late, and another cluster in the same Prometheus has its own trouble.
       - series: zk2kraft_controller_silent_seconds{job="kafka", instance="one", controller="3002"}
         values: 0+60x29 0x189 stale
       - series: kafka_controller_kafkacontroller_offlinepartitionscount{job="other", instance="broker"}

@@ -19,7 +19,7 @@ impl ProgramVerb {
         Some(match self {
             Self::Status(args) => Controllers(&mut args.controllers),
             Self::Rollback(args) => Controllers(&mut args.controllers),
-            Self::Step(StepVerb::Go(args)) => Controllers(&mut args.controllers),
+            Self::Step(StepVerb::Takeover(args)) => Controllers(&mut args.controllers),
             Self::Step(StepVerb::Next(args)) => Controllers(&mut args.controllers),
             Self::Step(StepVerb::Wait(args)) => Controllers(&mut args.controllers),
 

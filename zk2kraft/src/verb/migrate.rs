@@ -4,7 +4,7 @@ use clap::builder::{PossibleValuesParser, TypedValueParser};
 use metadata_core::id::NodeId;
 use rollout::{ClusterSurvey, RolloutOptions, StageName};
 
-use super::roll::RestartArgs;
+use super::brokers::RestartArgs;
 use crate::cli::{InterruptSignal, Shell, VerbOutcome, VerbResult};
 use crate::ports::MachinePorts;
 use crate::setup::MigrationSetup;

@@ -2,6 +2,7 @@
 
 mod agent;
 mod backup;
+mod brokers;
 mod check;
 mod compose;
 mod connect;
@@ -11,7 +12,6 @@ mod directory;
 mod dump_log;
 mod export;
 mod finalize;
-mod go;
 mod hand_over;
 mod help;
 mod init;
@@ -24,9 +24,9 @@ mod rehearse;
 mod report;
 mod restore;
 mod retire;
-mod roll;
 mod rollback;
 mod status;
+mod takeover;
 mod verify;
 mod voter;
 mod wait;
@@ -78,9 +78,9 @@ pub enum StepVerb {
     /// Run a controller in the foreground: copy ZooKeeper's metadata into a log, then keep both in sync
     Controller(self::controller::ControllerArgs),
     /// Take over brokers that run without migration settings, once the controllers are ready
-    Go(go::GoArgs),
+    Takeover(takeover::TakeoverArgs),
     /// Restart all brokers into KRaft mode, and wait for each
-    Roll(Box<roll::RollArgs>),
+    Brokers(Box<brokers::RollArgs>),
     /// Forget a broker that is gone for good, so that no stage waits for it
     Retire(retire::RetireArgs),
     /// Show which broker can be restarted into KRaft mode now, and write its new configuration
@@ -130,8 +130,8 @@ impl StepVerb {
         match self {
             Self::StartControllers => on_tokio(migrate::run_stage(StageName::Controllers, shell)),
             Self::Controller(args) => on_tokio(self::controller::run(args, interceptor, shell)),
-            Self::Go(args) => on_tokio(go::run(args, shell)),
-            Self::Roll(args) => on_tokio(roll::run(*args, shell)),
+            Self::Takeover(args) => on_tokio(takeover::run(args, shell)),
+            Self::Brokers(args) => on_tokio(brokers::run(*args, shell)),
             Self::Retire(args) => on_tokio(retire::run(args, shell)),
             Self::Next(args) => on_tokio(next::run(args, shell)),
             Self::Wait(args) => on_tokio(wait::run(args, shell)),

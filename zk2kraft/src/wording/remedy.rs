@@ -23,8 +23,8 @@ fn find_usage(action: &OperatorAction) -> ActionUsage {
         OperatorAction::ShowStatus => run("status"),
         OperatorAction::ShowStatusOf(path) => run_on("status --data-dir", path),
         OperatorAction::DumpLog(path) => run_on("tool dump-log", path),
-        OperatorAction::TakeOver => run("step go"),
-        OperatorAction::TakeOverWithoutBroker => run("step go --without-broker ID"),
+        OperatorAction::TakeOver => run("step takeover"),
+        OperatorAction::TakeOverWithoutBroker => run("step takeover --without-broker ID"),
         OperatorAction::AwaitBroker => run("step wait --broker ID"),
         OperatorAction::Verify => run("step verify"),
         OperatorAction::Mend => run("step verify --mend"),
@@ -81,7 +81,7 @@ mod tests {
             let lines = match find_usage(&action) {
                 ActionUsage::Run(arguments) => vec![arguments],
                 ActionUsage::Repeat(flag) => {
-                    ["migrate", "status", "rollback", "step roll", "step next", "step finalize", "step hand-over"]
+                    ["migrate", "status", "rollback", "step brokers", "step next", "step finalize", "step hand-over"]
                         .map(|verb| format!("{verb}{} {}", required(verb), flag.trim_matches('`')))
                         .into()
                 }

@@ -14,7 +14,7 @@ use crate::{
 const REGISTRATION_TIMEOUT_MS: u32 = 10_000;
 
 impl<'a> TestCluster<'a> {
-    /// Types a verb such as `go --trial 5` with the controllers' `--data-dir`, and leaves it running. With that flag
+    /// Types a verb such as `takeover --trial 5` with the controllers' `--data-dir`, and leaves it running. With that flag
     /// `rollback` only gives the controller role back.
     pub fn spawn_step(&self, words: &str) -> Result<RunningCommand<'a>, Failure> {
         let words = testbed::typed(&words.split(' ').collect::<Vec<_>>()).join(" ");
@@ -31,7 +31,7 @@ impl<'a> TestCluster<'a> {
         self.attempt_step(words).await?.require_success(words)
     }
 
-    /// Gives the brokers Kafka's migration settings for their next start. The controllers then take over without `go`.
+    /// Gives the brokers Kafka's migration settings for their next start. The controllers then take over without `takeover`.
     pub fn use_migration_settings(&mut self) {
         self.controllers.has_relay = false;
         let voters = self.controllers.voters.to_string();
@@ -45,18 +45,18 @@ impl<'a> TestCluster<'a> {
         self.wait_for_leader().await
     }
 
-    /// The same, then `go`. It waits until the ISRs are complete again.
+    /// The same, then `takeover`. It waits until the ISRs are complete again.
     pub async fn take_over_by_steps(&self) -> Result<(), Failure> {
         self.start_controllers().await?;
-        self.require_step("go").await?;
+        self.require_step("takeover").await?;
         self.wait_until_in_sync().await
     }
 
-    /// Starts `go`, and cuts the controllers off from ZooKeeper at the moment of their claim, before its answer.
+    /// Starts `takeover`, and cuts the controllers off from ZooKeeper at the moment of their claim, before its answer.
     pub async fn go_until_claimed(&self) -> Result<RunningCommand<'a>, Failure> {
-        self.run.step("go, and the controller loses ZooKeeper at the moment of its claim");
+        self.run.step("takeover, and the controller loses ZooKeeper at the moment of its claim");
         self.controllers.link.proxy.isolate_after_deletion("/controller");
-        let go = self.spawn_step("go")?;
+        let go = self.spawn_step("takeover")?;
         let is_claimed = async || self.zookeeper.read_controller().await.is_some_and(|id| id >= FIRST_CONTROLLER);
         wait_until("the role is claimed", is_claimed).await?;
         self.controllers.link.cut();

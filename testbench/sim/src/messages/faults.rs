@@ -122,7 +122,7 @@ impl FaultInjector {
         let (mut random, now) = (SeededRandom::of(seed, "sim faults", 0), Instant::now());
         if let Some(id) = random.draw_chance(12).then(|| cluster.rewrite_topic_id()).flatten() {
             cluster.net.state().trace.count(REWRITTEN_ID, format_args!("on broker {id}"));
-            // If it ran, every check before `go` would see that.
+            // If it ran, every check before the takeover would see that.
             cluster.end_run(id, false, draw_seconds(&mut random, 0, 150));
         }
         let share = random.pick([20, 40, 100]);

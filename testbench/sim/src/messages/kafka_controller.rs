@@ -1,4 +1,4 @@
-//! The controller that brokers in ZooKeeper mode elect among themselves (`KafkaController`). It governs before `go`,
+//! The controller that brokers in ZooKeeper mode elect among themselves (`KafkaController`). It governs before the takeover,
 //! after a rollback, and after `/controller` was deleted.
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -23,7 +23,7 @@ use super::{SharedState, draw_one, draw_seconds};
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum OperatorGoal {
     Finalized,
-    /// `go --trial`.
+    /// `takeover --trial`.
     Trial,
     /// Back to ZooKeeper, once this many brokers have run in KRaft mode.
     Rollback(usize),
@@ -141,7 +141,7 @@ impl SimOperator {
                 trial_seconds: (self.goal == OperatorGoal::Trial).then_some(15),
                 without,
             };
-            if self.ask("go", async |it| it.go(order).await).await.is_some() {
+            if self.ask("takeover", async |it| it.go(order).await).await.is_some() {
                 self.cluster.lock().note("go has succeeded");
                 return self.goal != OperatorGoal::Trial;
             }

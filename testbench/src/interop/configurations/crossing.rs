@@ -390,7 +390,7 @@ impl ControllerProcess {
     ) -> Result<(), Failure> {
         let answers = |status: &Value| status["process"].is_u64();
         wait_for_status(&self.data_dir, &mut self.child, "an answer", answers).await?;
-        run_to_success("go", self.build_command("go")?).await?;
+        run_to_success("takeover", self.build_command("takeover")?).await?;
         if let Some(address) = &changed.clients {
             configure_clients(tools, address, file).await?;
         }

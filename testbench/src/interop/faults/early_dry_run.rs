@@ -1,4 +1,4 @@
-//! `go --dry-run`, the go/no-go call, is run before the controllers have the answers of a broker that they will refuse.
+//! `takeover --dry-run`, the go/no-go call, is run before the controllers have the answers of a broker that they will refuse.
 //!
 //! That is a race in the first seconds after the controllers have seen a broker. Here they first see it while it is
 //! paused, so that it can't answer.
@@ -21,13 +21,13 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     cluster.brokers[0].start().await?;
     cluster.brokers[0].signal("STOP")?;
     cluster.controllers.link.heal();
-    let dry_run = cluster.attempt_step("go --dry-run").await?;
+    let dry_run = cluster.attempt_step("takeover --dry-run").await?;
     run.check("the dry run refuses a broker that has not answered", dry_run.was_refused(), &dry_run);
 
     cluster.brokers[0].signal("CONT")?;
     let names_the_protocol = async || cluster.read_status().await.to_string().contains(PROTOCOL);
     wait_until("the controllers have the broker's answer", names_the_protocol).await?;
-    let dry_run = cluster.attempt_step("go --dry-run").await?;
+    let dry_run = cluster.attempt_step("takeover --dry-run").await?;
     run.check("it then refuses its protocol", dry_run.was_refused() && dry_run.text.contains(PROTOCOL), &dry_run);
 
     run.step("the protocol is raised, as the refusal advises");
@@ -36,8 +36,8 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     cluster.brokers[0].settings.remove(PROTOCOL);
     cluster.brokers[0].start().await?;
     cluster.start_controllers().await?;
-    let dry_run = cluster.attempt_step("go --dry-run").await?;
+    let dry_run = cluster.attempt_step("takeover --dry-run").await?;
     run.check("it accepts a broker that is fit, also right after the start", dry_run.succeeded(), &dry_run);
-    cluster.require_step("go").await?;
+    cluster.require_step("takeover").await?;
     cluster.check_works().await
 }

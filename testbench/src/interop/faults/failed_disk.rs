@@ -1,4 +1,4 @@
-//! One of the two disks of a broker in ZooKeeper mode fails after `go`.
+//! One of the two disks of a broker in ZooKeeper mode fails after the takeover.
 //!
 //! The broker keeps running, and only leaves a note in `/log_dir_event_notification`. If its dead replicas stay in the
 //! ISRs, the restart of the other broker makes them the only members, and the good copies are truncated to nothing once

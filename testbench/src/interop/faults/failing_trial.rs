@@ -42,7 +42,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
 
     run.step("a trial, while broker 2 can't reach the controllers");
     let mut seen = WriterExperience::default();
-    let words = format!("go --trial 1 --within {WITHIN}");
+    let words = format!("takeover --trial 1 --within {WITHIN}");
     let trial = tokio::select! {
         trial = cluster.attempt_step(&words) => trial?,
         never = keep_writing(&cluster, &mut seen) => match never {},

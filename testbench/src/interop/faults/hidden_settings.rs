@@ -19,23 +19,23 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let mut cluster = TestCluster::start(run, setup).await?;
     cluster.fill_topic("payments", &[&[0]], 100).await?;
     cluster.start_controllers().await?;
-    let go = cluster.attempt_step("go").await?;
-    if !run.check("`go` asks for a broker's file", go.was_refused() && go.text.contains(BROKER_FILE), &go) {
+    let go = cluster.attempt_step("takeover").await?;
+    if !run.check("`takeover` asks for a broker's file", go.was_refused() && go.text.contains(BROKER_FILE), &go) {
         return cluster.check_works().await;
     }
 
     run.step("the operator gives the controller a broker's file");
     cluster.controllers.set(BROKER_FILE, &cluster.brokers[0].zookeeper_mode_file().to_string_lossy())?;
     cluster.start_controllers().await?;
-    let go = cluster.attempt_step("go").await?;
+    let go = cluster.attempt_step("takeover").await?;
     let has_line = go.text.contains(&format!("{ALLOW_EVERYONE}=false"));
-    run.check("`go` refuses, and prints the line to add", go.was_refused() && has_line, &go);
+    run.check("`takeover` refuses, and prints the line to add", go.was_refused() && has_line, &go);
 
     run.step("the line is added");
     cluster.controllers.set(ALLOW_EVERYONE, "false")?;
     cluster.start_controllers().await?;
-    let go = cluster.attempt_step("go").await?;
-    run.check("`go` succeeds", go.succeeded(), &go);
+    let go = cluster.attempt_step("takeover").await?;
+    run.check("`takeover` succeeds", go.succeeded(), &go);
 
     run.step("the controller is restarted without the broker's file");
     cluster.controllers.unset(BROKER_FILE)?;

@@ -63,7 +63,7 @@ async fn interrupt(run: &ScenarioRun, interruption: ClaimInterruption) -> Result
     cluster.brokers[NEWCOMER].start().await?;
     if interruption == ClaimInterruption::Death {
         run.step("a second go waits until the controller gives up");
-        cluster.attempt_step("go").await?;
+        cluster.attempt_step("takeover").await?;
     }
     cluster.controllers.link.heal();
     cluster.controllers.link.proxy.set_delay(SLOW_ANSWER);

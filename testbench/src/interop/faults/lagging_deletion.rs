@@ -231,7 +231,7 @@ pub(super) async fn run_with_trial(run: &ScenarioRun) -> Result<(), Failure> {
     let cluster = TestCluster::start(run, with_short_sessions(2)).await?;
     cluster.fill_topic(SINGLE, &[&[0]], 50).await?;
     cluster.migrate("--until controllers").await?;
-    let trial = cluster.spawn_step(&format!("go --trial {TRIAL_SECONDS}"))?;
+    let trial = cluster.spawn_step(&format!("takeover --trial {TRIAL_SECONDS}"))?;
     cluster.wait_for_dual_write().await?;
     // A deletion waits until the takeover is proved.
     cluster.client.create_topic(1, "probe", &[&[1]]).await?;
@@ -256,7 +256,7 @@ pub(super) async fn run_with_drained_broker(run: &ScenarioRun) -> Result<(), Fai
     cluster.fill_topic(SINGLE, &[&[1, 0]], 50).await?;
     cluster.brokers[0].stop().await?;
     cluster.start_controllers().await?;
-    cluster.require_step("go --without-broker 0").await?;
+    cluster.require_step("takeover --without-broker 0").await?;
     run.step("its replica is reassigned, the controller is restarted, and the topic is deleted");
     cluster.client.reassign(1, SINGLE, &[1]).await?;
     restart_controllers(&cluster).await?;
@@ -280,9 +280,13 @@ pub(super) async fn run_with_pending_deletion(run: &ScenarioRun) -> Result<(), F
     cluster.zookeeper.write(vec![ZkOp::create(&*mark, "", ZkAcl::world_all())]).await?;
     cluster.client.forget_topic(SINGLE);
     cluster.start_controllers().await?;
-    let go = "go --without-broker 0";
+    let go = "takeover --without-broker 0";
     let output = cluster.attempt_step(go).await?;
-    run.check("`go` is refused, and names the znode", output.was_refused() && output.text.contains(&mark), &output);
+    run.check(
+        "`takeover` is refused, and names the znode",
+        output.was_refused() && output.text.contains(&mark),
+        &output,
+    );
     if output.was_refused() {
         cluster.zookeeper.write(vec![ZkOp::delete(&*mark, None), ZkOp::delete(path::CONTROLLER, None)]).await?;
         wait_until("the topic is back", async || cluster.client.read_partition(1, SINGLE, 0).await.is_ok()).await?;
@@ -339,7 +343,7 @@ pub(super) async fn run_with_deletion_after_order(run: &ScenarioRun) -> Result<(
     cluster.brokers[0].stop().await?;
     cluster.brokers[2].stop().await?;
     cluster.start_controllers().await?;
-    let go = cluster.spawn_step("go --without-broker 0 --json")?;
+    let go = cluster.spawn_step("takeover --without-broker 0 --json")?;
     wait_until("the order stands", async || cluster.read_status().await["taking_over"] == true).await?;
     run.step("the topics are deleted");
     delete(&cluster, &[SINGLE, used]).await?;
@@ -350,7 +354,7 @@ pub(super) async fn run_with_deletion_after_order(run: &ScenarioRun) -> Result<(
     }
     cluster.brokers[2].start().await?;
     let output = go.finish().await?;
-    run.check("`go` names them", output.object()["marked_for_deletion"] == json!([used, SINGLE]), &output);
+    run.check("`takeover` names them", output.object()["marked_for_deletion"] == json!([used, SINGLE]), &output);
     if cluster.client.try_create_topic(1, used, &[&[1, 0]]).await.is_ok() {
         run.step("the name was given to a new topic");
     } else {

@@ -1,6 +1,6 @@
-//! One broker can't reach the controllers, and the operator takes over with `go --without-broker`.
+//! One broker can't reach the controllers, and the operator takes over with `takeover --without-broker`.
 //!
-//! That broker can't undo a change of an ISR, so it must not be asked for a proof; and it has proved nothing, so `go`
+//! That broker can't undo a change of an ISR, so it must not be asked for a proof; and it has proved nothing, so `takeover`
 //! must not count it among those that work.
 
 use cluster::{ClusterFixture as _, ClusterSetup, NameFirewall, REACTION_MAX, ScenarioRun, TestCluster};
@@ -13,10 +13,10 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     cluster.fill_topic("orders", &[&[0, 1, 2], &[1, 2, 0], &[2, 0, 1]], 100).await?;
     cluster.migrate("--until controllers").await?;
 
-    run.step("go --without-broker 2");
-    let go = cluster.require_step("go --without-broker 2").await?;
+    run.step("takeover --without-broker 2");
+    let go = cluster.require_step("takeover --without-broker 2").await?;
     let is_honest = !go.text.contains("3 brokers") && go.text.contains("broker 2");
-    run.check("`go` names the broker that was left out, and does not count it", is_honest, &go);
+    run.check("`takeover` names the broker that was left out, and does not count it", is_honest, &go);
     let in_sync = cluster.wait_for_sync_within(REACTION_MAX).await;
     run.check("no ISR stays shrunk", in_sync.is_ok(), in_sync.err().as_ref().map_or("all are complete", Failure::what));
 

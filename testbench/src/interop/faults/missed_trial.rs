@@ -10,7 +10,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     cluster.migrate("--until controllers").await?;
 
     run.step("a follower is killed during a trial");
-    let trial = cluster.spawn_step("go --trial 5")?;
+    let trial = cluster.spawn_step("takeover --trial 5")?;
     cluster.wait_for_dual_write().await?;
     let follower =
         FIRST_CONTROLLER + i32::from(cluster.find_leading_controller().await == Some(NodeId(FIRST_CONTROLLER)));

@@ -9,7 +9,7 @@ mod broker_configs;
 mod deleted_controller;
 mod deleted_user;
 mod departed_isr;
-mod down_at_go;
+mod down_at_takeover;
 mod early_dry_run;
 mod emptied_directory;
 mod failed_disk;
@@ -37,7 +37,7 @@ mod unanswered_rollback;
 mod undone_hand_over;
 mod unseen_restart;
 mod vanishing_brokers;
-mod without_go;
+mod without_takeover;
 mod written_file;
 mod wrong_moment;
 
@@ -55,7 +55,7 @@ const SCENARIOS: &[NamedScenario] = &[
     scenario!("lasting-session", unseen_restart::run_with_lasting_session),
     scenario!("misleading-session", unseen_restart::run_with_misleading_session),
     scenario!("kafkas-failover", unseen_restart::run_with_kafkas_failover),
-    scenario!("without-go", without_go::run),
+    scenario!("without-takeover", without_takeover::run),
     scenario!("deleted-controller", deleted_controller::run),
     scenario!("two-leaders", two_leaders::run),
     scenario!("same-epoch", two_leaders::run_with_same_epoch),
@@ -65,9 +65,9 @@ const SCENARIOS: &[NamedScenario] = &[
     scenario!("removed-flag", removed_flag::run),
     scenario!("moved-settings", moved_settings::run),
     scenario!("vanishing-brokers", vanishing_brokers::run),
-    scenario!("down-at-go", down_at_go::run),
-    scenario!("started-by-hand", down_at_go::run_started_by_hand),
-    scenario!("started-before-go", wrong_moment::run_before_go),
+    scenario!("down-at-takeover", down_at_takeover::run),
+    scenario!("started-by-hand", down_at_takeover::run_started_by_hand),
+    scenario!("started-before-takeover", wrong_moment::run_before_takeover),
     scenario!("empty-log", wrong_moment::run_before_first_records),
     scenario!("second-attempt", wrong_moment::run_second_attempt),
     scenario!("emptied-directory", emptied_directory::run),
@@ -118,7 +118,7 @@ const SCENARIOS: &[NamedScenario] = &[
     scenario!("unmounted-log", written_file::run_without_log, written_file::DiskState::Unmounted),
     scenario!("old-coordinator", old_release::run_with_offsets),
     scenario!("old-producer-ids", old_release::run_with_producer_ids),
-    scenario!("old-topic-id", down_at_go::run_on_old_release),
+    scenario!("old-topic-id", down_at_takeover::run_on_old_release),
     scenario!("old-moved-replica", old_release::run_with_moved_replica),
     scenario!("missing-agent", old_release::run_without_agent),
     scenario!("written-file-tls", written_file::run_with_tls),
@@ -128,5 +128,5 @@ const SCENARIOS: &[NamedScenario] = &[
 pub(super) const FAULTS: ScenarioCatalog = ScenarioCatalog {
     name: "faults",
     scenarios: SCENARIOS,
-    sample: &["failed-disk", "unseen-restart", "deleted-controller", "down-at-go", "old-coordinator"],
+    sample: &["failed-disk", "unseen-restart", "deleted-controller", "down-at-takeover", "old-coordinator"],
 };

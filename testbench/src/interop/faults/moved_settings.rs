@@ -31,10 +31,11 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     cluster.migrate("--until controllers").await?;
     SETTINGS.iter().try_for_each(|(key, _)| cluster.controllers.unset(key))?;
     cluster.start_controllers().await?;
-    run.step("go, with a file that lacks the lines");
-    let go = cluster.attempt_step("go").await?;
+    run.step("takeover, with a file that lacks the lines");
+    let go = cluster.attempt_step("takeover").await?;
     let shown = |(key, value): &(&str, &str)| go.text.lines().any(|line| line.trim() == format!("{key}={value}"));
-    if run.check("`go` refuses, and shows the lines to add", go.was_refused() && SETTINGS.iter().all(shown), &go) {
+    if run.check("`takeover` refuses, and shows the lines to add", go.was_refused() && SETTINGS.iter().all(shown), &go)
+    {
         cluster.take_over().await?;
     }
     cluster.wait_until_in_sync().await?;
@@ -77,8 +78,8 @@ enum SettingsStage {
 /// Creates a topic without numbers, deletes it, and writes to another one while it has too few replicas.
 async fn ask_questions(run: &ScenarioRun, cluster: &mut TestCluster<'_>, stage: SettingsStage) -> Result<(), Failure> {
     let when = match stage {
-        SettingsStage::BeforeGo => "before go",
-        SettingsStage::AfterGo => "after go",
+        SettingsStage::BeforeGo => "before the takeover",
+        SettingsStage::AfterGo => "after the takeover",
         SettingsStage::OnKafka4 => "on Kafka 4",
     };
     run.step(format_args!("the three questions {when}"));

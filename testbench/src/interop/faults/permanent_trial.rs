@@ -1,4 +1,4 @@
-//! A second `go` makes a running trial permanent.
+//! A second `takeover` makes a running trial permanent.
 //!
 //! An operator who reads from the first command that the brokers have their own controller again stops ours, and leaves
 //! the cluster without any.
@@ -11,10 +11,10 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     cluster.fill_topic("orders", &[&[0]], 100).await?;
     cluster.migrate("--until controllers").await?;
 
-    run.step("go --trial, and go");
-    let trial = cluster.spawn_step("go --trial 300")?;
+    run.step("takeover --trial, and takeover");
+    let trial = cluster.spawn_step("takeover --trial 300")?;
     cluster.wait_for_dual_write().await?;
-    let go = cluster.attempt_step("go").await?;
+    let go = cluster.attempt_step("takeover").await?;
     let trial = trial.finish().await?;
     let is_ours = cluster.zookeeper.read_controller().await == Some(FIRST_CONTROLLER);
     run.check("the second command succeeds, and our controller keeps the role", go.succeeded() && is_ours, &go);

@@ -1,4 +1,4 @@
-//! A topic with a short retention is deleted after `go`, and created again without configs.
+//! A topic with a short retention is deleted after the takeover, and created again without configs.
 //!
 //! A broker that starts in KRaft mode reads the first topic's config and its removal at once. Unless the config is
 //! removed by name, the broker keeps it (`ConfigurationsDelta.replay`), and deletes the messages of the second topic.

@@ -263,7 +263,7 @@ async fn cross(mut cluster: TestCluster<'_>, moments: &[&str]) -> Result<(), Fai
 
 async fn check_other_cluster_is_refused(cluster: &TestCluster<'_>) -> Result<(), Failure> {
     cluster.edit_file("cluster = \"", "cluster = \"other-")?;
-    for verb in ["check", "step go", "migrate --yes", "rollback --yes"] {
+    for verb in ["check", "step takeover", "migrate --yes", "rollback --yes"] {
         let output = cluster.attempt(verb).await?;
         let is_refused = !output.succeeded()
             && output.text.contains("is for cluster other-")

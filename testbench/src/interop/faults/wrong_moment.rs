@@ -7,13 +7,13 @@ use std::time::Duration;
 use cluster::{ClusterFixture as _, ClusterSetup, ScenarioRun, TestCluster, wait_until};
 use controller::failure::Failure;
 
-/// The controllers wait for `go`, so their log has no topics.
-pub(super) async fn run_before_go(run: &ScenarioRun) -> Result<(), Failure> {
+/// The controllers wait for `takeover`, so their log has no topics.
+pub(super) async fn run_before_takeover(run: &ScenarioRun) -> Result<(), Failure> {
     let mut cluster = TestCluster::start(run, ClusterSetup::brokers(1)).await?;
     cluster.fill_topic("orders", &[&[0]], 100).await?;
     cluster.migrate("--until controllers").await?;
 
-    run.step("broker 0 is restarted in KRaft mode before `go`");
+    run.step("broker 0 is restarted in KRaft mode before the takeover");
     cluster.brokers[0].stop().await?;
     cluster.launch_by_hand(0)?;
     check_turned_away_before_copy(run, &mut cluster).await

@@ -26,13 +26,13 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     cluster.fill_topic("orders", &[&[0, 1]], 10).await?;
     cluster.brokers[1].stop().await?;
     cluster.start_controllers().await?;
-    let go = cluster.attempt_step("go --without-broker=1").await?;
+    let go = cluster.attempt_step("takeover --without-broker=1").await?;
     let advice = find_line_for_controllers(&go.text);
-    run.check("`go` refuses, and names a line for the controllers", go.was_refused() && advice.is_some(), &go);
+    run.check("`takeover` refuses, and names a line for the controllers", go.was_refused() && advice.is_some(), &go);
     if let Some((key, value)) = advice {
         cluster.controllers.set(key, value)?;
         cluster.start_controllers().await?;
-        cluster.require_step("go --without-broker=1").await?;
+        cluster.require_step("takeover --without-broker=1").await?;
     }
     cluster.brokers[1].settings.set(PER_IP_OVERRIDES, format!("{THIRD_ATTACKER}:0"));
     cluster.brokers[1].start().await?;

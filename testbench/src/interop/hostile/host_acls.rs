@@ -39,11 +39,11 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
             format_args!("let through: {done:?}"),
         );
     };
-    let brokers_are_known = async || cluster.attempt_step("go --dry-run").await.is_ok_and(|it| it.succeeded());
+    let brokers_are_known = async || cluster.attempt_step("takeover --dry-run").await.is_ok_and(|it| it.succeeded());
     wait_until("the controller knows the brokers", brokers_are_known).await?;
-    check_stranger("before `go`").await;
+    check_stranger("before the takeover").await;
     cluster.take_over().await?;
-    check_stranger("after `go`").await;
+    check_stranger("after the takeover").await;
     check_admitted(run, &controller).await;
     cluster.migrate_broker(0, "").await?;
     check_stranger("once a broker is in KRaft mode").await;

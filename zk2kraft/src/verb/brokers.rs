@@ -1,4 +1,4 @@
-//! `zk2kraft step roll`: restarts all brokers into KRaft mode.
+//! `zk2kraft step brokers`: restarts all brokers into KRaft mode.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! A topic has another id in ZooKeeper than on its only broker, and that broker is down during `go`.
+//! A topic has another id in ZooKeeper than on its only broker, and that broker is down during the takeover.
 //!
 //! The ids of a running broker are compared before the takeover. One that escapes this, and is then started in KRaft
 //! mode, sets the topic's directory aside as a stray.
@@ -33,7 +33,7 @@ async fn prepare(run: &ScenarioRun) -> Result<(TestCluster<'_>, Value), Failure>
 /// The operator does without `next` and `migrate`, and starts the broker with a file of their own.
 pub(super) async fn run_started_by_hand(run: &ScenarioRun) -> Result<(), Failure> {
     let (mut cluster, original) = prepare(run).await?;
-    cluster.require_step("go --without-broker 1").await?;
+    cluster.require_step("takeover --without-broker 1").await?;
 
     run.step("broker 1 is started in KRaft mode by hand");
     cluster.launch_by_hand(1)?;
@@ -50,13 +50,13 @@ pub(super) async fn run_started_by_hand(run: &ScenarioRun) -> Result<(), Failure
 
 pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let (mut cluster, original) = prepare(run).await?;
-    // `go` waits a minute for the broker before it refuses, which is too long for CI.
-    let go = cluster.attempt_step(if run.quick { "go --dry-run" } else { "go" }).await?;
+    // `takeover` waits a minute for the broker before it refuses, which is too long for CI.
+    let go = cluster.attempt_step(if run.quick { "takeover --dry-run" } else { "takeover" }).await?;
     let is_refused = go.was_refused() && cluster.zookeeper.lacks("/migration").await;
-    run.check("`go` refuses while a broker with replicas is down", is_refused, &go);
+    run.check("`takeover` refuses while a broker with replicas is down", is_refused, &go);
     if !cluster.is_dual_writing().await {
         run.step("the operator insists, with --without-broker");
-        cluster.attempt_step("go --without-broker 1").await?;
+        cluster.attempt_step("takeover --without-broker 1").await?;
     }
 
     if cluster.is_dual_writing().await {
@@ -92,8 +92,8 @@ pub(super) async fn run_on_old_release(run: &ScenarioRun) -> Result<(), Failure>
     run.step("an old tool writes the topic without its id, and the next controller generates another");
     write_and_elect(&cluster, &json!({ "version": 1, "partitions": original["partitions"] })).await?;
     cluster.start_controllers().await?;
-    let go = cluster.attempt_step("go").await?;
-    run.check("`go` fails, and names the topic", !go.succeeded() && go.text.contains("single"), &go);
+    let go = cluster.attempt_step("takeover").await?;
+    run.check("`takeover` fails, and names the topic", !go.succeeded() && go.text.contains("single"), &go);
     let is_back = holds_within(REACTION_MAX, async || cluster.is_governed_by_broker().await).await;
     run.check("a broker is the controller again", is_back, "by /controller");
     repair_and_cross(run, &cluster, &original).await

@@ -1,4 +1,4 @@
-//! `zk2kraft step go`: takes over brokers that run without migration settings.
+//! `zk2kraft step takeover`: takes over brokers that run without migration settings.
 
 use controller::control::ControlRequest;
 use controller::{GoOrder, GoReport, describe_kept_topics};
@@ -9,7 +9,7 @@ use crate::fleet::ControllersArgs;
 use crate::wording::counted;
 
 #[derive(clap::Args)]
-pub struct GoArgs {
+pub struct TakeoverArgs {
     #[command(flatten)]
     pub(super) controllers: ControllersArgs,
     /// Give the brokers their own controller back unless all of them work with the new ones within this time
@@ -27,8 +27,8 @@ pub struct GoArgs {
     dry_run: bool,
 }
 
-pub(crate) async fn run(args: GoArgs, _shell: &Shell) -> VerbResult {
-    let GoArgs { controllers, within, trial, without_broker, dry_run } = args;
+pub(crate) async fn run(args: TakeoverArgs, _shell: &Shell) -> VerbResult {
+    let TakeoverArgs { controllers, within, trial, without_broker, dry_run } = args;
     let order = GoOrder { within_seconds: within, trial_seconds: trial, without: without_broker.into_iter().collect() };
     let request =
         if dry_run { ControlRequest::CheckGo { without: order.without } } else { ControlRequest::Go { order } };
@@ -78,7 +78,7 @@ fn describe_report(report: &GoReport, trial: Option<u64>) -> VerbOutcome {
         let outcome = VerbOutcome::done().add_line(format!("{proved} worked with the new controllers for {seconds} s"));
         let kept = describe_kept_topics(report.marked_for_deletion.iter()).map(|why| format!("WARNING: {why}"));
         return warnings.chain(kept).fold(outcome, VerbOutcome::add_line)
-            .add_line(format!("They have their own controller again{controller}. To take them over for good, run `zk2kraft step go` without --trial."));
+            .add_line(format!("They have their own controller again{controller}. To take them over for good, run `zk2kraft step takeover` without --trial."));
     }
     let work = if report.brokers.len() > 1 { "work" } else { "works" };
     let outcome = VerbOutcome::done().add_line(format!(
@@ -92,7 +92,7 @@ fn describe_report(report: &GoReport, trial: Option<u64>) -> VerbOutcome {
     let outcome = warnings
         .chain(marked)
         .fold(outcome, VerbOutcome::add_line)
-        .add_line("Restart each broker once, into KRaft mode: `zk2kraft step roll` does it for all of them.");
+        .add_line("Restart each broker once, into KRaft mode: `zk2kraft step brokers` does it for all of them.");
     let outcome =
         report.silent_controllers.iter().fold(outcome, |outcome, why| outcome.add_line(format!("WARNING: {why}")));
     match report.without_controller.iter().map(String::as_str).collect::<Vec<_>>().join(", ") {
