@@ -50,9 +50,9 @@ fn files_named(text: &str) -> impl Iterator<Item = &str> {
     let quoted = text.lines().flat_map(|line| line.split('`').skip(1).step_by(2));
     // That one is the operator's.
     quoted.filter(|word| *word != "zk2kraft.toml").filter(|word| {
-        let in_a_crate = word
-            .split_once('/')
-            .is_some_and(|(first, _)| !first.is_empty() && repository_root().join(first).join("Cargo.toml").exists());
+        let in_a_crate = word.split_once('/').is_some_and(|(first, _)| {
+            first == "libs" || !first.is_empty() && repository_root().join(first).join("Cargo.toml").exists()
+        });
         in_a_crate || (!word.contains('/') && [".md", ".toml"].iter().any(|end| word.ends_with(end)))
     })
 }

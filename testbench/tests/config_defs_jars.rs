@@ -1,4 +1,4 @@
-//! Checks that the configs in `kafka-config/data/config-defs.tsv`, which the controller validates, are those of Kafka
+//! Checks that the configs in `libs/kafka-config/data/config-defs.tsv`, which the controller validates, are those of Kafka
 //! 3.9. The documentation that Kafka's own classes print is the reference.
 
 #![expect(clippy::unwrap_used, reason = "helpers of tests fail the test, as the tests do")]
@@ -10,7 +10,7 @@ use kafka_config::kraft_mode::changed_defaults::CHANGED_DEFAULTS;
 use kafka_config::kraft_mode::removed::{REMOVED, advice};
 use testbed::kafka::{KafkaInstallation, KafkaProgram, TestedRelease};
 
-const TABLE: &str = include_str!("../../kafka-config/data/config-defs.tsv");
+const TABLE: &str = include_str!("../../libs/kafka-config/data/config-defs.tsv");
 
 /// The end of each value in the documentation.
 const ROW_END: &str = "</td></tr>";

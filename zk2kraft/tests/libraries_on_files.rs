@@ -7,11 +7,11 @@ use std::path::Path;
 
 const LIBRARIES: [&str; 10] = [
     "broker-registry",
-    "broker-service",
-    "connection-slots",
-    "controller",
+    "libs/broker-service",
+    "libs/connection-slots",
+    "libs/controller",
     "fencing",
-    "kafka-config",
+    "libs/kafka-config",
     "metadata-core",
     "migration",
     "store-kraft",

@@ -8,82 +8,48 @@ use serde_json::Value;
 use crate::cargo::PACKAGE_PREFIX;
 
 /// The crates of the test bench, each with the others of them that it may use, beside all of [`ARROWS`].
-const TEST_BENCH: [(&str, &[&str]); 9] = [
-    ("trials", &[]),
-    ("crash-points", &[]),
-    ("testbed", &[]),
-    ("cluster", &["testbed"]),
-    ("chaos", &["crash-points", "testbed", "trials"]),
-    ("demo", &["testbed", "trials"]),
-    ("fleet", &["testbed", "trials"]),
-    ("sim", &["testbed", "trials"]),
-    ("testbench", &["cluster", "crash-points", "testbed", "trials"]),
+const TEST_BENCH: [(&str, &str); 9] = [
+    ("trials", ""),
+    ("crash-points", ""),
+    ("testbed", ""),
+    ("cluster", "testbed"),
+    ("chaos", "crash-points testbed trials"),
+    ("demo", "testbed trials"),
+    ("fleet", "testbed trials"),
+    ("sim", "testbed trials"),
+    ("testbench", "cluster crash-points testbed trials"),
 ];
 
 /// All our other crates, each with those of our crates that it may use. Development dependencies count.
-const ARROWS: [(&str, &[&str]); 20] = [
-    ("metadata-core", &[]),
-    ("kafka-config", &["metadata-core"]),
-    ("fencing", &["metadata-core"]),
-    ("pem-files", &["metadata-core"]),
-    ("broker-registry", &["fencing", "metadata-core"]),
-    ("local-process", &[]),
-    ("connection-slots", &[]),
-    ("launch", &[]),
-    ("store-zk", &["fencing", "kafka-config", "local-process", "metadata-core"]),
-    ("store-kraft", &["connection-slots", "fencing", "kafka-config", "metadata-core", "pem-files"]),
-    ("migration", &["broker-registry", "fencing", "metadata-core"]),
-    (
-        "broker-service",
-        &[
-            "broker-registry",
-            "connection-slots",
-            "fencing",
-            "kafka-config",
-            "metadata-core",
-            "migration",
-            "pem-files",
-            "store-kraft",
-        ],
-    ),
-    ("checks", &["broker-service", "kafka-config", "launch", "metadata-core", "store-zk"]),
+const ARROWS: [(&str, &str); 20] = [
+    ("connection-slots", ""),
+    ("launch", ""),
+    ("local-process", ""),
+    ("metadata-core", ""),
+    ("xtask", ""),
+    ("xtask-launcher", ""),
+    ("fencing", "metadata-core"),
+    ("kafka-config", "metadata-core"),
+    ("pem-files", "metadata-core"),
+    ("broker-registry", "fencing metadata-core"),
+    ("store-kraft", "connection-slots fencing kafka-config metadata-core pem-files"),
+    ("store-zk", "fencing kafka-config local-process metadata-core"),
+    ("migration", "broker-registry fencing metadata-core"),
+    ("broker-service", "broker-registry connection-slots kafka-config metadata-core migration pem-files store-kraft"),
+    ("checks", "broker-service kafka-config launch metadata-core store-zk"),
+    ("fuzz", "broker-service kafka-config metadata-core store-kraft store-zk"),
     (
         "controller",
-        &[
-            "broker-registry",
-            "broker-service",
-            "checks",
-            "connection-slots",
-            "fencing",
-            "kafka-config",
-            "metadata-core",
-            "migration",
-            "store-kraft",
-            "store-zk",
-        ],
+        "broker-registry broker-service checks connection-slots fencing kafka-config metadata-core migration \
+         store-kraft store-zk",
     ),
-    ("rollout", &["controller", "kafka-config", "metadata-core"]),
-    ("rollout-sim", &["controller", "kafka-config", "metadata-core", "rollout"]),
+    ("rollout", "controller kafka-config metadata-core"),
+    ("rollout-sim", "controller kafka-config metadata-core rollout"),
     (
         "zk2kraft",
-        &[
-            "broker-registry",
-            "broker-service",
-            "checks",
-            "controller",
-            "fencing",
-            "kafka-config",
-            "launch",
-            "metadata-core",
-            "migration",
-            "rollout",
-            "store-kraft",
-            "store-zk",
-        ],
+        "broker-registry broker-service checks controller fencing kafka-config launch metadata-core migration \
+         rollout store-kraft store-zk",
     ),
-    ("fuzz", &["broker-service", "kafka-config", "metadata-core", "store-kraft", "store-zk"]),
-    ("xtask", &[]),
-    ("xtask-launcher", &[]),
 ];
 
 /// Packages that `migration` must not depend on, even indirectly, because it must not know any store.
@@ -151,7 +117,8 @@ impl DependencyGraph {
                 continue;
             };
             let used = self.edges(user).iter().map(|(id, _)| id).filter(|id| *id != user && self.ours.contains(*id));
-            let is_allowed = |used: &&str| allowed.contains(used) || is_test_bench(name) && !is_test_bench(used);
+            let is_allowed =
+                |used: &&str| allowed.split(' ').any(|it| it == *used) || is_test_bench(name) && !is_test_bench(used);
             for used in used.map(|id| self.name(id)).filter(|used| !is_allowed(used)) {
                 wrong.push(format!("{name} must not use {used}"));
             }
