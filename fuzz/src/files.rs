@@ -3,7 +3,8 @@
 use kafka_config::kraft_mode::{find_refusals, in_kraft_mode};
 use kafka_config::{BrokerConfig, Properties, jaas};
 use metadata_core::id::NodeId;
-use store_zk::backup::ZkBackup;
+use store_zk::backup::plan_restore;
+use znodes::backup::ZkBackup;
 
 use crate::FuzzTarget;
 use crate::captures::read_files;
@@ -54,7 +55,7 @@ pub(crate) const BACKUPS: FuzzTarget = FuzzTarget {
         let Some(backup) = str::from_utf8(input).ok().and_then(|text| ZkBackup::parse(text).ok()) else { return };
         assert!(ZkBackup::parse(&backup.to_text()).is_ok_and(|again| again == backup), "the backup has changed");
         let empty = ZkBackup { origin: backup.origin.clone(), znodes: Default::default() };
-        drop((backup.plan_restore(&empty, &[]), empty.plan_restore(&backup, &[])));
+        drop((plan_restore(&backup, &empty, &[]), plan_restore(&empty, &backup, &[])));
         drop(backup.without_secrets());
     },
     seeds: || {
@@ -62,6 +63,6 @@ pub(crate) const BACKUPS: FuzzTarget = FuzzTarget {
             let lines: Vec<_> = file.split_inclusive(|byte| *byte == b'\n').collect();
             lines[1..].chunks(8).map(|chunk| [&lines[..1], chunk].concat().concat()).collect()
         };
-        read_files("store-zk/testdata/captured", "jsonl").into_iter().flat_map(excerpts).collect()
+        read_files("libs/znodes/testdata/captured", "jsonl").into_iter().flat_map(excerpts).collect()
     },
 };

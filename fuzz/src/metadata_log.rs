@@ -2,9 +2,9 @@
 
 use std::io::{Seek as _, Write as _};
 
+use kafka_log::batch::{HEADER_LEN, RecordBatch};
 use metadata_core::image::{MetadataDelta, MetadataImage};
 use metadata_core::record::{ControlRecord, VersionedRecord};
-use store_kraft::batch::{HEADER_LEN, RecordBatch};
 use store_kraft::fuzzing::{load_snapshot, read_peer_frames, read_peer_message};
 use tempfile::NamedTempFile;
 
@@ -12,7 +12,7 @@ use crate::FuzzTarget;
 use crate::captures::{read_base64_lines, read_files};
 use crate::script::{complete, join, split};
 
-const CAPTURED: &str = "store-kraft/testdata/captured";
+const CAPTURED: &str = "libs/kafka-log/testdata/captured";
 
 /// Where a batch has its length, its checksum, and the bytes that the checksum covers.
 const LENGTH: std::ops::Range<usize> = 8..12;

@@ -5,11 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use metadata_core::id::ZkVersion;
 use metadata_core::image::{MetadataDelta, MetadataImage};
 use metadata_core::metadata_version::MetadataVersion;
-use store_zk::backup::ZkBackup;
-use store_zk::import::{ImportContext, import_tree};
-use store_zk::znode::password::PasswordSecret;
-use store_zk::znode::path::{ZnodeFamily, ZnodeKind};
-use store_zk::znode::{
+use znodes::backup::ZkBackup;
+use znodes::import::{ImportContext, import_tree};
+use znodes::znode::password::PasswordSecret;
+use znodes::znode::path::{ZnodeFamily, ZnodeKind};
+use znodes::znode::{
     MalformedData, Znode, acl, broker, cluster, config, controller, marker, notification, partition, producer_ids,
     token, topic,
 };
@@ -138,7 +138,7 @@ fn check_round_trip<T>(
 fn captured_trees(target: &str) -> Vec<Vec<u8>> {
     let mut seeds =
         BTreeSet::from_iter(UNCAPTURED.iter().filter(|it| is_in(target, it.0)).map(|it| line(it.0, it.1.as_bytes())));
-    for file in read_files("store-zk/testdata/captured", "jsonl") {
+    for file in read_files("libs/znodes/testdata/captured", "jsonl") {
         let mut groups: BTreeMap<String, Vec<u8>> = BTreeMap::new();
         let tree = ZkBackup::parse(&String::from_utf8_lossy(&file)).expect("the capture is valid").znodes;
         for (path, znode) in tree.iter().filter(|(path, _)| is_in(target, path)) {

@@ -1,20 +1,19 @@
 //! Creates a data directory, as `kafka-storage format` does.
 
-use metadata_core::error::{Error, ErrorKind, Result};
-use metadata_core::id::NodeId;
-use metadata_core::metadata_version::MetadataVersion;
-use metadata_core::record::{FeatureLevelRecord, VersionedRecord};
-
-use crate::disk::FileSystem;
-use crate::log::MetaProperties;
-use crate::log::layout::{
+use kafka_log::MetaProperties;
+use kafka_log::disk::FileSystem;
+use kafka_log::layout::{
     BOOTSTRAP_CHECKPOINT, CACHE_DIR, DirectoryLayout, META_PROPERTIES, PARTITION_DIR, RAFT_DIR, ROLLED_BACK_DIR,
     finished_name, list_names,
 };
-use crate::log::lock::DirectoryLock;
-use crate::log::properties::random_directory_id;
-use crate::log::snapshot::SnapshotWriter;
-use crate::log::writer::list_segments;
+use kafka_log::lock::DirectoryLock;
+use kafka_log::properties::random_directory_id;
+use kafka_log::snapshot::{SnapshotWriter, bootstrap_records};
+use kafka_log::writer::list_segments;
+use metadata_core::error::{Error, ErrorKind, Result};
+use metadata_core::id::NodeId;
+use metadata_core::metadata_version::MetadataVersion;
+
 use crate::quorum::propose::now;
 use crate::sidecar::Sidecar;
 
@@ -25,16 +24,6 @@ const OURS: [&str; 6] = [PARTITION_DIR, RAFT_DIR, CACHE_DIR, BOOTSTRAP_CHECKPOIN
 /// The name of something in a directory that we did not create, if there is anything.
 pub(crate) fn foreign_content(layout: &DirectoryLayout) -> Result<Option<String>> {
     Ok(list_names(layout.root())?.into_iter().find(|name| !OURS.contains(&finished_name(name))))
-}
-
-/// The records with which Kafka's tool formats a directory: the metadata version (`BootstrapMetadata.java`).
-pub(crate) fn bootstrap_records(metadata_version: MetadataVersion) -> Vec<VersionedRecord> {
-    let feature = FeatureLevelRecord {
-        name: MetadataVersion::FEATURE_NAME.to_owned(),
-        feature_level: metadata_version.level(),
-        ..Default::default()
-    };
-    vec![VersionedRecord::new(feature, 0)]
 }
 
 pub(crate) fn format(
@@ -105,6 +94,6 @@ pub(crate) fn holds_a_log(layout: &DirectoryLayout) -> Result<bool> {
     if !dir.is_dir() {
         return Ok(false);
     }
-    let snapshots = crate::log::snapshot::list_snapshots(&dir)?;
+    let snapshots = kafka_log::snapshot::list_snapshots(&dir)?;
     Ok(!snapshots.is_empty() || !list_segments(&dir)?.is_empty())
 }

@@ -6,6 +6,9 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use fencing::QuorumMembership as _;
+use kafka_log::disk::FileSystem;
+use kafka_log::layout::DirectoryLayout;
+use kafka_log::lock::DirectoryLock;
 use metadata_core::error::{Error, ErrorKind, WriteOutcome};
 use metadata_core::id::{NodeId, Offset};
 use metadata_core::image::ConfigResource;
@@ -14,9 +17,6 @@ use metadata_core::metadata_version::MetadataVersion;
 use metadata_core::record::{ConfigRecord, VersionedRecord};
 use metadata_core::store::TransactionPart;
 
-use crate::disk::FileSystem;
-use crate::log::layout::DirectoryLayout;
-use crate::log::lock::DirectoryLock;
 use crate::{KraftLog, KraftLogOptions, PeerOptions, QuorumTimeouts};
 
 pub(crate) const NODE: NodeId = NodeId(1);

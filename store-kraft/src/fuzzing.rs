@@ -3,10 +3,10 @@
 
 use std::path::Path;
 
+use kafka_log::snapshot::SnapshotReader;
 use metadata_core::id::Position;
 use metadata_core::image::MetadataImage;
 
-use crate::log::snapshot::SnapshotReader;
 pub use crate::peer::fuzzing::{read_peer_frames, read_peer_message};
 
 /// Loads a snapshot as a controller does at its start; `None` if the file is refused.

@@ -8,6 +8,13 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use fencing::{QuorumIdentity, QuorumMembership};
+use kafka_log::MetaProperties;
+use kafka_log::batch::BatchBuilder;
+use kafka_log::disk::FileSystem;
+use kafka_log::layout::DirectoryLayout;
+use kafka_log::read::{below_start, read_batches};
+use kafka_log::snapshot::{SnapshotReader, bootstrap_records, list_snapshots};
+use kafka_log::writer::LogSegments;
 use metadata_core::controllers::ControllerWatch;
 use metadata_core::error::{Error, ErrorKind, Result, WriteOutcome};
 use metadata_core::id::{DirectoryId, KRaftLeaderEpoch, NodeId, Offset, Position};
@@ -23,16 +30,10 @@ use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 
-use crate::batch::BatchBuilder;
 use crate::codec::ByteBlob;
-use crate::disk::FileSystem;
 use crate::format;
 use crate::health::LogHealth;
-use crate::log::MetaProperties;
-use crate::log::layout::DirectoryLayout;
-use crate::log::read::{below_start, read_batches};
-use crate::log::snapshot::{SnapshotReader, list_snapshots};
-use crate::log::writer::LogSegments;
+pub use crate::open::RecoveryReport;
 use crate::open::{self, LogThreads, PeerServices};
 use crate::options::KraftLogOptions;
 use crate::own_threads::OwnThreads;
@@ -51,8 +52,6 @@ use crate::quorum::view::AppliedView;
 use crate::sidecar::Sidecar;
 use crate::supervision::{SupervisedTask, TaskSupervisor};
 use crate::watermark::WatermarkCommitter;
-
-pub use crate::open::RecoveryReport;
 
 mod serve;
 
@@ -252,7 +251,7 @@ impl KraftLog {
             let message = format!("a migration needs metadata version {least} or later, not {metadata_version}");
             return Err(Error::not_applied(ErrorKind::Invalid, message));
         }
-        let mut records = format::bootstrap_records(metadata_version);
+        let mut records = bootstrap_records(metadata_version);
         if metadata_version.supports_zk_migration_state() {
             records.push(VersionedRecord::new(state.to_record(), 0));
         }

@@ -50,11 +50,8 @@
 //! - `supervision`: tasks that must not fail unnoticed. `own_threads`: the threads that only Raft uses.
 //! - `codec`: the only module that uses bincode. `disk`: all writes.
 
-#[doc(hidden)]
-pub mod batch;
 mod cache;
 mod codec;
-mod disk;
 mod fetch;
 mod format;
 #[cfg(feature = "fuzzing")]
@@ -62,7 +59,6 @@ mod format;
 pub mod fuzzing;
 mod health;
 mod kraft_log;
-pub mod log;
 mod open;
 mod options;
 mod own_threads;

@@ -5,52 +5,19 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::time::Duration;
 
+use kafka_log::disk::{DiskJournal, DiskOperation, FileSystem};
+use kafka_log::layout::DirectoryLayout;
 use metadata_core::id::Offset;
 use metadata_core::image::ConfigResource;
 use metadata_core::log::{AppendRequest, MetadataLog};
 use metadata_core::metadata_version::MetadataVersion;
 use metadata_core::store::TransactionPart;
-use parking_lot::Mutex;
 
 use crate::KraftLog;
-use crate::disk::FileSystem;
 use crate::format::format;
 use crate::full_disk::{NODE, config, options};
-use crate::log::layout::DirectoryLayout;
-
-/// A successful disk operation.
-#[derive(Debug, Clone)]
-pub(crate) enum DiskOperation {
-    /// The file was created or truncated.
-    Create(PathBuf),
-    Write(PathBuf, u64, Vec<u8>),
-    SetLen(PathBuf, u64),
-    Sync(PathBuf),
-    Rename(PathBuf, PathBuf),
-    Remove(PathBuf),
-    SyncDir(PathBuf),
-}
-
-/// The operations of a disk, in order.
-#[derive(Debug, Clone, Default)]
-pub(crate) struct DiskJournal(Arc<Mutex<Vec<DiskOperation>>>);
-
-impl DiskJournal {
-    pub(crate) fn note(&self, operation: DiskOperation) {
-        self.0.lock().push(operation);
-    }
-
-    fn len(&self) -> usize {
-        self.0.lock().len()
-    }
-
-    fn operations(&self) -> Vec<DiskOperation> {
-        self.0.lock().clone()
-    }
-}
 
 /// Files by number and names by path, each as written and as synced.
 #[derive(Default)]
@@ -157,7 +124,7 @@ async fn append_all(disk: FileSystem, journal: &DiskJournal, dir: &Path) -> Vec<
             records: vec![config(expected.0)],
         };
         log.append(append).await.unwrap();
-        acknowledged.push((expected.0, journal.len()));
+        acknowledged.push((expected.0, journal.count()));
     }
     log.shutdown().await.unwrap();
     acknowledged

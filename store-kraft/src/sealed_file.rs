@@ -2,13 +2,13 @@
 
 use std::path::Path;
 
+use kafka_log::FileDamage;
+use kafka_log::damage::LogError;
+use kafka_log::disk::{DiskContext, DiskError, FileSystem};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::codec::{self, CodecError, ValueKind};
-use crate::disk::{DiskContext, DiskError, FileSystem};
-use crate::log::FileDamage;
-use crate::log::damage::LogError;
 
 /// Why a small file could not be written.
 #[derive(Debug, thiserror::Error)]

@@ -12,14 +12,14 @@
 
 use std::path::{Path, PathBuf};
 
+use kafka_log::SnapshotId;
+use kafka_log::damage::LogError;
+use kafka_log::disk::FileSystem;
+use kafka_log::epochs::EpochCheckpoint;
 use metadata_core::id::{KRaftLeaderEpoch, Offset};
 use serde::{Deserialize, Serialize};
 
 use crate::codec::ValueKind;
-use crate::disk::FileSystem;
-use crate::log::SnapshotId;
-use crate::log::damage::LogError;
-use crate::log::epochs::EpochCheckpoint;
 use crate::quorum::proposal::StoredPosition;
 use crate::raftlog::{StoredLastMembership, StoredLogId};
 use crate::sealed_file::{self, ChecksummedFileError};

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use fencing::QuorumMembership as _;
+use kafka_log::disk::FileSystem;
 use metadata_core::id::NodeId;
 
 use crate::KraftLog;
-use crate::disk::FileSystem;
 use crate::full_disk::{three_voters, wait_for};
 
 /// A vote takes four syncs, which is longer than the time after which the first voter becomes a candidate again.

@@ -11,13 +11,15 @@ use std::fmt;
 use std::sync::Arc;
 
 use metadata_core::error::Result;
+use zk_session::config::ZkClientConfig;
+use zk_session::{ZkAcl, ZkAclEntry, ZkConnector, ZkPermissions, ZkSession};
+use znodes::backup::ZkBackup;
+use znodes::znode::path;
+use znodes::znode::path::{BROKER_IDS, ROOTS, ZnodeKind};
 
-use crate::backup::{ZkBackup, for_each_acl};
-use crate::client::config::ZkClientConfig;
-use crate::client::{ZkAcl, ZkAclEntry, ZkConnector, ZkPermissions, ZkSession};
+use crate::backup::for_each_acl;
 use crate::error::connect_error;
 use crate::read::{BulkReader, ReadCounters};
-use crate::znode::path::{self, BROKER_IDS, ROOTS, ZnodeKind};
 
 /// How many topics, users and so on have their znodes listed together.
 const TREES_AT_ONCE: usize = 100;
@@ -276,11 +278,11 @@ fn is_secure_acl(acl: &ZkAcl) -> bool {
 #[cfg(test)]
 mod tests {
     use kafka_config::Properties;
+    use zk_session::config::ZkSettings;
+    use zk_session::fake::FakeZooKeeper;
+    use znodes::backup::{BackupOrigin, BackupZnode};
 
     use super::*;
-    use crate::backup::{BackupOrigin, BackupZnode};
-    use crate::client::config::ZkSettings;
-    use crate::fake::FakeZooKeeper;
 
     fn entry(permissions: ZkPermissions, scheme: &'static str, id: &'static str) -> ZkAclEntry {
         ZkAclEntry { permissions, scheme: scheme.into(), id: id.into() }
@@ -392,8 +394,8 @@ mod tests {
     #[tokio::test]
     async fn a_tree_that_is_read_piece_by_piece_is_judged_as_a_whole_one() {
         for captured in [
-            include_str!("../testdata/captured/kafka-3.9.2.jsonl"),
-            include_str!("../testdata/captured/kafka-3.9.2-secure.jsonl"),
+            include_str!("../../libs/znodes/testdata/captured/kafka-3.9.2.jsonl"),
+            include_str!("../../libs/znodes/testdata/captured/kafka-3.9.2-secure.jsonl"),
         ] {
             let backup = ZkBackup::parse(captured).unwrap();
             let client = ZkClientConfig::from_connect_string("z:1").unwrap();

@@ -18,12 +18,12 @@ use futures::future::select_all;
 use metadata_core::brokers::{BrokerIds, BrokerIncarnation, BrokerPresence};
 use metadata_core::error::Result;
 use metadata_core::id::NodeId;
+use zk_session::{UnknownCause, WatchFuture, ZkCode, ZkConnector, ZkError, ZkSession, watch_children};
+use znodes::znode::broker::{BrokerIdZnode, is_controller};
+use znodes::znode::notification::decode_log_dir_event;
+use znodes::znode::path;
 
-use crate::client::{UnknownCause, WatchFuture, ZkCode, ZkConnector, ZkError, ZkSession, watch_children};
 use crate::error::{connect_error, zk_error};
-use crate::znode::broker::{BrokerIdZnode, is_controller};
-use crate::znode::notification::decode_log_dir_event;
-use crate::znode::path;
 
 /// How long to wait before retrying while `/brokers/ids` does not exist or ZooKeeper can't be reached.
 const PAUSE: Duration = Duration::from_millis(200);

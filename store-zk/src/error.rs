@@ -1,9 +1,8 @@
 //! Converts ZooKeeper's errors to those of the ports.
 
 use metadata_core::error::{Error, ErrorKind};
-
-use crate::client::{ConnectError, UnknownCause, ZkCode, ZkError};
-use crate::znode::MalformedZnode;
+use zk_session::{ConnectError, UnknownCause, ZkCode, ZkError};
+use znodes::znode::MalformedZnode;
 
 /// Converts the error of a request; `what` describes the request.
 pub(crate) fn zk_error(what: &str, error: ZkError) -> Error {

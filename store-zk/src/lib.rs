@@ -17,7 +17,7 @@
 //! use fencing::QuorumIdentity;
 //! use metadata_core::id::NodeId;
 //! use metadata_core::store::MetadataStore;
-//! use store_zk::client::config::ZkClientConfig;
+//! use zk_session::config::ZkClientConfig;
 //! use store_zk::{ZkStore, ZkStoreOptions};
 //!
 //! let config = ZkClientConfig::from_connect_string("zk1:2181,zk2:2181/kafka")?;
@@ -34,35 +34,24 @@
 //!
 //! Modules without a link serve only the program and its tests, and are left out of this documentation.
 
-#[doc(hidden)]
 pub mod access_lists;
-#[doc(hidden)]
 pub mod backup;
 mod broker_ids;
 mod chain;
-pub mod client;
-#[doc(hidden)]
-pub mod compare;
 mod error;
-pub mod fake;
-pub mod import;
-#[doc(hidden)]
-pub mod project;
 mod read;
 mod restore_detection;
 mod rollback;
 mod store;
-#[cfg(feature = "testkit")]
-#[doc(hidden)]
-pub mod testkit;
 mod tool_requests;
 mod verify;
-pub mod znode;
 
 pub use broker_ids::ZkBrokerIds;
 pub use chain::ControllerZnodeRegistration;
-pub use project::SettingsAuthority;
 pub use read::{ReadCounters, ReadTotals};
 pub use restore_detection::RestoredZooKeeper;
 pub use store::{ZkStore, ZkStoreOptions};
 pub use tool_requests::ToolRequest;
+pub use zk_session as client;
+pub use znodes;
+pub use znodes::project::SettingsAuthority;

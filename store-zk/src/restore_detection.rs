@@ -8,8 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use fencing::SyncState;
 use metadata_core::id::{Position, ZkControllerEpoch};
 use metadata_core::leadership::{ExpectedContent, ZkWatermark};
-
-use crate::znode::marker::MigrationMarker;
+use znodes::znode::marker::MigrationMarker;
 
 /// ZooKeeper has less than it once confirmed. The text says what to do about that.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -66,9 +65,9 @@ mod tests {
     use fencing::QuorumIdentity;
     use metadata_core::id::{KRaftLeaderEpoch, Offset, ZkVersion};
     use metadata_core::leadership::LogExtent;
+    use znodes::znode::marker::ChainState;
 
     use super::*;
-    use crate::znode::marker::ChainState;
 
     fn marker(position: Position, sync: SyncState) -> Option<MigrationMarker> {
         let chain = ChainState {

@@ -20,18 +20,18 @@ use metadata_core::store::{
     ClaimGrant, ClaimSurvey, MetadataStore, RecordSink, StoreCapability, StoreWriter, UnrepresentableEntity,
 };
 use tokio::sync::{Mutex, Notify, watch};
+use zk_session::{REQUEST_SIZE_MAX_DEFAULT, SessionState, ZkConnector, ZkSession};
+use znodes::import::{ImportContext, ImportProblem, ImportResult, TopicConfigCheck, ZnodeImporter};
+use znodes::project::SettingsAuthority;
+use znodes::znode::password::PasswordSecret;
 
 use crate::broker_ids::ZkBrokerIds;
 use crate::chain::claim::{HeldClaim, RoleClaimant, claim, read_position, survey};
 use crate::chain::{ActorOptions, ChainWriter, ControllerZnodeRegistration, start};
-use crate::client::{REQUEST_SIZE_MAX_DEFAULT, SessionState, ZkConnector, ZkSession};
 use crate::error::connect_error;
-use crate::import::{ImportContext, ImportProblem, ImportResult, TopicConfigCheck, ZnodeImporter};
-use crate::project::SettingsAuthority;
 use crate::read::{BulkReader, ReadCounters, ReadTotals, count_assigned_replicas, list_assigned_topics, load};
 use crate::restore_detection::RestoreFlags;
 use crate::verify;
-use crate::znode::password::PasswordSecret;
 
 /// How many batches may wait for their answer.
 const BATCHES_IN_FLIGHT_MAX: usize = 64;

@@ -9,10 +9,11 @@ use std::collections::BTreeSet;
 use metadata_core::brokers::{AssignedTopic, AssignedTopics as _};
 use metadata_core::error::Result;
 use metadata_core::image::MetadataImage;
+use znodes::znode::path;
+use znodes::znode::path::ZnodeKind;
 
 use crate::ZkStore;
 use crate::read::BulkReader;
-use crate::znode::path::{self, ZnodeKind};
 
 /// What a tool has asked the controller in ZooKeeper to do.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]

@@ -7,21 +7,21 @@ use metadata_core::error::{Error, ErrorKind, Result};
 use metadata_core::id::ZkControllerEpoch;
 use metadata_core::image::MetadataImage;
 use metadata_core::projection::{EntityDifference, StoreComparison};
+use zk_session::ZkSession;
+use znodes::compare::{CompareContext, ZnodeComparer};
+use znodes::import::ImportContext;
+use znodes::project::{
+    EntityKind, ExpectedZnode, ImageProjector, ProjectedEntity, ProjectionContext, SettingsAuthority,
+};
+use znodes::znode::path::{ROOTS, ZnodeFamily, ZnodeKind};
+use znodes::znode::{Znode, path};
 
 use crate::chain::claim::{ClaimZnodes, observe};
 use crate::chain::{actual_znodes, list_entities, read_settings, without_held_back};
-use crate::client::ZkSession;
-use crate::compare::{CompareContext, ZnodeComparer};
 use crate::error::zk_error;
-use crate::import::ImportContext;
-use crate::project::{
-    EntityKind, ExpectedZnode, ImageProjector, ProjectedEntity, ProjectionContext, SettingsAuthority,
-};
 use crate::read::{BulkReader, ReadCounters};
 use crate::store::ZkStoreOptions;
 use crate::tool_requests::{ToolRequest, read_admin_requests};
-use crate::znode::Znode;
-use crate::znode::path::{self, ROOTS, ZnodeFamily, ZnodeKind};
 
 /// How many entities are compared together, which limits how much of the tree is in memory at a time.
 const ENTITIES_PER_CHUNK: usize = 200;

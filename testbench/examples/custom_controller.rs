@@ -27,11 +27,11 @@ use migration::metadata_core::record::{PartitionRecord, TopicRecord};
 use migration::metadata_core::uuid::Uuid;
 use migration::{BrokerServiceKind, DriverState, Migration, MigrationHandle, MigrationOptions};
 use parking_lot::{Mutex, MutexGuard};
-use store_zk::client::ZkConnector;
-use store_zk::client::config::{ZkClientConfig, ZkSettings};
-use store_zk::znode::cluster::decode_cluster_id;
 use store_zk::{ZkStore, ZkStoreOptions};
 use tokio::sync::watch;
+use zk_session::ZkConnector;
+use zk_session::config::{ZkClientConfig, ZkSettings};
+use znodes::znode::cluster::decode_cluster_id;
 
 /// Our node id. No broker, past or present, may have the same one.
 const CONTROLLER: NodeId = NodeId(3000);

@@ -13,8 +13,8 @@ use proptest::collection::vec;
 use proptest::sample::select;
 use proptest::strategy::{Strategy as _, ValueTree as _};
 use proptest::test_runner::TestRunner;
-use store_zk::testkit::{JAVA_QUICK_START, MavenArtifact, class_path, find_java, maven_jars};
 use testbed::kafka::TestedRelease;
+use zk_servers::{JAVA_QUICK_START, MavenArtifact, class_path, find_java, maven_jars};
 
 const SOURCE: &str = include_str!("../java/configuration/Reads.java");
 

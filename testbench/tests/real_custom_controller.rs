@@ -8,9 +8,9 @@ mod custom_controller;
 mod embedded;
 
 use broker_registry::BrokerServiceKind;
-use store_zk::client::config::ZkClientConfig;
-use store_zk::testkit::{start_shared_server, unique_path};
 use testbed::seed::{self, ClusterBlueprint, PASSWORD_ENCODER_SECRET, SeedOptions};
+use zk_servers::{start_shared_server, unique_path};
+use zk_session::config::ZkClientConfig;
 use zk2kraft::cli::{InterruptSignal, ProgressDisplay};
 
 #[tokio::test]

@@ -7,10 +7,10 @@ use std::process::{Command, Output};
 use std::sync::Arc;
 
 use serde_json::Value;
-use store_zk::client::ZkSession;
-use store_zk::client::config::ZkClientConfig;
-use store_zk::testkit::{start_shared_server, unique_path};
 use testbed::seed::{self, ClusterBlueprint, HeldBrokers, SeedManifest, SeedOptions};
+use zk_servers::{start_shared_server, unique_path};
+use zk_session::ZkSession;
+use zk_session::config::ZkClientConfig;
 use zk2kraft::cli::{InterruptSignal, ProgressDisplay};
 
 const SMALL: [&str; 4] = ["--topics", "20", "--partitions-per-topic", "3"];

@@ -8,8 +8,8 @@ use std::path::Path;
 use std::process::{Child, ChildStdout, Command, Stdio};
 
 use serde_json::Value;
-use store_zk::client::config::ZkClientConfig;
-use store_zk::client::{ZkAcl, ZkOp};
+use zk_session::config::ZkClientConfig;
+use zk_session::{ZkAcl, ZkOp};
 
 /// A running `cargo xtask zookeeper`. Dropping it kills it, so that a failed test leaves nothing behind.
 struct Foreground {

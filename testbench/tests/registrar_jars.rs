@@ -19,10 +19,10 @@ use metadata_core::record::{MetadataRecord, ZkMigrationState};
 use migration::registrar::{BrokerRegistrar, RegistrarInputs};
 use store_kraft::{KraftLog, KraftLogOptions};
 use store_zk::ZkBrokerIds;
-use store_zk::client::{ZkAcl, ZkOp};
-use store_zk::fake::FakeZooKeeper;
 use testbed::kafka::{KafkaInstallation, KafkaServer, Properties, RecordText, ServerSpec, TestedRelease};
 use tokio::sync::watch;
+use zk_session::fake::FakeZooKeeper;
+use zk_session::{ZkAcl, ZkOp};
 
 const NODE: NodeId = NodeId(3000);
 const CLUSTER: &str = "MkU3OEVBNTcwNTJENDM2Qg";

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use metadata_core::id::ZkVersion;
 use metadata_core::metadata_version::MetadataVersion;
-use store_zk::import::{ImportContext, import_tree};
-use store_zk::znode::Znode;
-use store_zk::znode::password::PasswordSecret;
 use testbed::seed::{ClusterBlueprint, PASSWORD_ENCODER_SECRET, SeedOptions};
+use znodes::import::{ImportContext, import_tree};
+use znodes::znode::Znode;
+use znodes::znode::password::PasswordSecret;
 
 #[test]
 fn the_importer_makes_what_the_manifest_expects() {

@@ -18,9 +18,9 @@ use metadata_core::record::{
     ClientQuotaRecord, ConfigRecord, MetadataRecord, QuotaEntityData, RemoveAccessControlEntryRecord, RemoveTopicRecord,
 };
 use migration::gate::WriteClass;
-use store_zk::client::{SessionId, ZkAcl, ZkAclEntry, ZkOp, ZkPermissions};
-use store_zk::fake::FakeZooKeeper;
 use testbed::in_memory_cluster::{A_WHILE, InMemoryCluster, LeadingController, announce, create};
+use zk_session::fake::FakeZooKeeper;
+use zk_session::{SessionId, ZkAcl, ZkAclEntry, ZkOp, ZkPermissions};
 
 fn retention(ms: u32) -> ConfigRecord {
     let (name, value) = ("retention.ms".to_owned(), Some(ms.to_string()));

@@ -6,9 +6,9 @@ use std::sync::Arc;
 
 use controller::failure::{Failure, zookeeper_read_failure};
 use kafka_config::Properties;
-use store_zk::backup::{BackupOrigin, ZkBackup};
-use store_zk::client::config::{PasswordEncoderSettings, ZkSettings};
-use store_zk::fake::FakeZooKeeper;
+use zk_session::config::{PasswordEncoderSettings, ZkSettings};
+use zk_session::fake::FakeZooKeeper;
+use znodes::backup::{BackupOrigin, ZkBackup};
 
 use crate::cli::{Shell, ZooKeeperArgs, ZooKeeperTarget};
 
@@ -32,7 +32,7 @@ pub(crate) fn open_live_or_backup(
 /// # Errors
 /// It can't be reached, or refuses a read.
 pub async fn read(zookeeper: &ZooKeeperTarget) -> Result<ZkBackup, Failure> {
-    ZkBackup::read(zookeeper.connector.as_ref(), origin(zookeeper)).await.map_err(zookeeper_read_failure)
+    store_zk::backup::read_backup(zookeeper.connector.as_ref(), origin(zookeeper)).await.map_err(zookeeper_read_failure)
 }
 
 /// The same without access lists, which is faster, and enough for callers that only read.
@@ -40,7 +40,9 @@ pub async fn read(zookeeper: &ZooKeeperTarget) -> Result<ZkBackup, Failure> {
 /// # Errors
 /// As [`read`].
 pub(crate) async fn read_without_access_lists(zookeeper: &ZooKeeperTarget) -> Result<ZkBackup, Failure> {
-    ZkBackup::read_without_lists(zookeeper.connector.as_ref(), origin(zookeeper)).await.map_err(zookeeper_read_failure)
+    store_zk::backup::read_backup_without_lists(zookeeper.connector.as_ref(), origin(zookeeper))
+        .await
+        .map_err(zookeeper_read_failure)
 }
 
 /// Reads until nothing changes any longer; also returns the znodes that kept changing.
@@ -48,7 +50,9 @@ pub(crate) async fn read_without_access_lists(zookeeper: &ZooKeeperTarget) -> Re
 /// # Errors
 /// As [`read`].
 pub(crate) async fn read_until_stable(zookeeper: &ZooKeeperTarget) -> Result<(ZkBackup, Vec<String>), Failure> {
-    ZkBackup::read_at_rest(zookeeper.connector.as_ref(), origin(zookeeper)).await.map_err(zookeeper_read_failure)
+    store_zk::backup::read_backup_at_rest(zookeeper.connector.as_ref(), origin(zookeeper))
+        .await
+        .map_err(zookeeper_read_failure)
 }
 
 fn origin(zookeeper: &ZooKeeperTarget) -> BackupOrigin {

@@ -20,7 +20,7 @@ use metadata_core::id::{NodeId, Offset};
 use metadata_core::image::MetadataImage;
 use metadata_core::metadata_version::MetadataVersion;
 use store_zk::access_lists::AccessLists;
-use store_zk::import::{ImportProblem, ImportWarning};
+use znodes::import::{ImportProblem, ImportWarning};
 
 use crate::{AcceptedFindings, FindingSubject};
 

@@ -7,7 +7,7 @@ use controller::{Controller, ControllerOptions, DataDir, StatusReport, inspect_c
 use metadata_core::id::NodeId;
 use metadata_core::metadata_version::MetadataVersion;
 use migration::DriverState;
-use store_zk::client::config::ZkSettings;
+use zk_session::config::ZkSettings;
 
 /// Migrates the cluster that a Kafka configuration names up to dual-write, and stops.
 pub(crate) async fn migrate(config: &Path, data_dir: PathBuf) -> Result<StatusReport, Failure> {

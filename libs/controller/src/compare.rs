@@ -7,11 +7,11 @@ use metadata_core::id::ZkControllerEpoch;
 use metadata_core::image::MetadataImage;
 use metadata_core::projection::StoreProjection as _;
 use store_zk::ZkStore;
-use store_zk::client::config::ZkSettings;
-use store_zk::client::{ReadOutcome, ZkConnector, ZkRead};
-use store_zk::project::{ImageProjector, ProjectedEntity, ProjectionContext, SettingsAuthority};
-use store_zk::znode::path;
 use tokio::time::interval;
+use zk_session::config::ZkSettings;
+use zk_session::{ReadOutcome, ZkConnector, ZkRead};
+use znodes::project::{ImageProjector, ProjectedEntity, ProjectionContext, SettingsAuthority};
+use znodes::znode::path;
 
 use crate::control::ProgressReporter;
 use crate::failure::Failure;

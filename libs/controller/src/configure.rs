@@ -20,7 +20,7 @@ use kafka_config::{BrokerConfig, ConfigError, QuorumVoters, SecurityProtocol, sp
 use metadata_core::image::ListenerEndpoint;
 use metadata_core::metadata_version::MetadataVersion;
 use store_kraft::{PeerOptions, PeerSecurity};
-use store_zk::client::config::ZkSettings;
+use zk_session::config::ZkSettings;
 
 use crate::hand_over::{OwnPrincipal, SuccessorConfig, find_own_principal, find_uncertified_host};
 use crate::options::{BrokerServiceOptions, ControllerOptions};

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use migration::MigrationPorts;
 use migration::rollback::RollbackPorts;
-use store_zk::client::ZkConnector;
+use zk_session::ZkConnector;
 
 /// Stands between a controller and its ports, for example to trace it, or to kill it at a chosen moment. A method that
 /// is not overridden changes nothing.

@@ -10,8 +10,8 @@ use checks::ControllerFacts;
 use metadata_core::controllers::ControllerAnnouncement;
 use metadata_core::metadata_version::{MetadataVersion, MetadataVersionRange};
 use store_kraft::{KraftLogOptions, PeerOptions};
-use store_zk::client::ZkConnector;
-use store_zk::client::config::ZkSettings;
+use zk_session::ZkConnector;
+use zk_session::config::ZkSettings;
 
 use crate::DataDir;
 use crate::hand_over::SuccessorConfig;

@@ -28,8 +28,8 @@ use migration::gate::LogPhase;
 use migration::propagate::{ControllerMode, RequestReceiver};
 use parking_lot::Mutex;
 use store_kraft::QuorumLog;
-use store_zk::import::ImportProblem;
 use tokio::time::{Instant, sleep, timeout};
+use znodes::import::ImportProblem;
 
 use crate::failure::{Failure, NextStep, OperatorAction, refuse};
 use crate::options::BrokerServiceOptions;

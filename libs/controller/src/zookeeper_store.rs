@@ -6,9 +6,9 @@ use fencing::QuorumMembership;
 use kafka_config::ConfigError;
 use kafka_config::definitions::ConfigDefs;
 use metadata_core::metadata_version::MetadataVersion;
-use store_zk::client::ZkConnector;
-use store_zk::client::config::ZkSettings;
 use store_zk::{ZkStore, ZkStoreOptions};
+use zk_session::ZkConnector;
+use zk_session::config::ZkSettings;
 
 use crate::startup::secret::secret_of;
 

@@ -12,7 +12,7 @@
 //! - `private_file`: writes configurations so that only their owner can read them, because they may contain
 //!   passwords.
 //!
-//! Settings for a single subject are read by the crate that needs them: `store_zk::client::config` reads those for
+//! Settings for a single subject are read by the crate that needs them: `zk_session::config` reads those for
 //! ZooKeeper, `broker_service::settings` those for serving brokers and clients.
 //!
 //! Modules without a link serve only the program and its tests, and are left out of this documentation.

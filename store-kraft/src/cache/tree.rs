@@ -45,7 +45,7 @@ pub(super) struct CacheDatabase {
 impl CacheDatabase {
     pub(super) fn open(dir: &Path) -> Result<Self, CacheError> {
         // sled would create it with the umask, and its files can't be given a mode.
-        crate::disk::create_private_dir(dir).map_err(CacheError::new)?;
+        kafka_log::disk::create_private_dir(dir).map_err(CacheError::new)?;
         // Without its timer, sled writes only when it is told to.
         let config = sled::Config::new().path(dir).cache_capacity(SLED_CACHE_BYTES).flush_every_ms(None);
         Ok(Self { database: config.open().map_err(CacheError::new)? })

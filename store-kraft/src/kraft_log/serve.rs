@@ -5,15 +5,15 @@ use std::path::Path;
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use kafka_log::SnapshotId;
+use kafka_log::read::read_bytes;
+use kafka_log::snapshot::list_snapshots;
 use metadata_core::error::{Error, ErrorKind, Result, WriteOutcome};
 use metadata_core::id::Offset;
 use metadata_core::log::{FetchOutcome, FollowerEnd, ObservedLog, SnapshotPiece, VoterState};
 
 use super::KraftLog;
 use crate::fetch::{FollowerPosition, is_prefix_by_epochs, locate_follower};
-use crate::log::SnapshotId;
-use crate::log::read::read_bytes;
-use crate::log::snapshot::list_snapshots;
 
 #[async_trait]
 impl ObservedLog for KraftLog {

@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use kafka_log::damage::LogError;
+use kafka_log::disk::FileSystem;
 use metadata_core::id::{DirectoryId, NodeId};
 use metadata_core::uuid::Uuid;
 use parking_lot::{Mutex, MutexGuard};
@@ -13,8 +15,6 @@ use tokio::time::Instant;
 use super::message::{HandshakeRequest, PeerAnnouncement, PeerIntroduction, VERSIONS};
 use super::refusal::PeerRefusal;
 use crate::codec::ValueKind;
-use crate::disk::FileSystem;
-use crate::log::damage::LogError;
 use crate::quorum::types::MemberAddress;
 use crate::sealed_file;
 

@@ -15,6 +15,11 @@
 use std::sync::Arc;
 
 use bytes::BytesMut;
+use kafka_log::batch::{BatchBuilder, BatchHeader, RecordBatch, set_offset_and_epoch};
+use kafka_log::damage::LogError;
+use kafka_log::disk::DiskError;
+use kafka_log::snapshot::decode_records;
+use kafka_log::writer::SegmentWriter;
 use metadata_core::id::{KRaftLeaderEpoch, NodeId, Offset, Position, TimestampMs};
 use metadata_core::image::{ImageLoader, MetadataImage};
 use metadata_core::leadership::ZkWatermark;
@@ -23,11 +28,6 @@ use metadata_core::record::{LeaderChangeMessage, LeaderChangeVoter, VersionedRec
 
 use super::proposal::{ApplyOutcome, BatchRefusal, ProposedBatch, ProposedTxn, RaftProposal};
 use super::types::{LogId, RaftEntry, RaftPayload, StoredMembership};
-use crate::batch::{BatchBuilder, BatchHeader, RecordBatch, set_offset_and_epoch};
-use crate::disk::DiskError;
-use crate::log::damage::LogError;
-use crate::log::snapshot::decode_records;
-use crate::log::writer::SegmentWriter;
 use crate::raftlog::{EntryError, RaftLogTable, StoredLogId};
 use crate::sidecar::{Sidecar, SnapshotSource, StagedTransaction, StoredSnapshot};
 
@@ -43,7 +43,7 @@ pub(crate) enum ApplyError {
     #[error(transparent)]
     Sealed(#[from] crate::sealed_file::ChecksummedFileError),
     #[error("the leader's first entry can't become a batch: {0}")]
-    LeaderChange(#[from] crate::batch::BuildError),
+    LeaderChange(#[from] kafka_log::batch::BuildError),
     #[error("the leader's first entry is refused: {0}")]
     LeaderStart(BatchRefusal),
 }

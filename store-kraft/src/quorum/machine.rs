@@ -7,6 +7,12 @@ use std::path::PathBuf;
 use std::sync::{Arc, OnceLock, mpsc};
 use std::thread::JoinHandle;
 
+use kafka_log::damage::LogError;
+use kafka_log::disk::{DiskContext, DiskError, DiskResult, FileSystem};
+use kafka_log::layout::DirectoryLayout;
+use kafka_log::lock::DirectoryLock;
+use kafka_log::quorum_state::QuorumState;
+use kafka_log::snapshot::list_snapshots;
 use metadata_core::error::ErrorKind;
 use metadata_core::id::{NodeId, Offset};
 use metadata_core::image::MetadataImage;
@@ -18,13 +24,7 @@ use super::proposal::ApplyOutcome;
 use super::recent::RecentImages;
 use super::types::{LogId, RaftEntry, RaftPayload, StoredMembership, node_id};
 use super::view::AppliedView;
-use crate::disk::{DiskContext, DiskError, DiskResult, FileSystem};
 use crate::health::{LogHealth, StopReason};
-use crate::log::damage::LogError;
-use crate::log::layout::DirectoryLayout;
-use crate::log::lock::DirectoryLock;
-use crate::log::quorum_state::QuorumState;
-use crate::log::snapshot::list_snapshots;
 use crate::raftlog::EntryError;
 use crate::sidecar::StoredSnapshot;
 

@@ -2,11 +2,11 @@
 
 use std::fmt;
 
+use kafka_log::batch::BATCH_BYTES_MAX;
 use metadata_core::id::{KRaftLeaderEpoch, Position};
 use metadata_core::store::TransactionPart;
 use serde::{Deserialize, Serialize};
 
-use crate::batch::BATCH_BYTES_MAX;
 use crate::codec::ByteBlob;
 use crate::watermark::StoredWatermark;
 

@@ -7,6 +7,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+use kafka_log::batch::BATCH_RECORDS_MAX;
 use metadata_core::error::{Error, ErrorKind, Result, WriteOutcome};
 use metadata_core::id::{KRaftLeaderEpoch, Position, TimestampMs};
 use metadata_core::log::LeaderAndEpoch;
@@ -21,7 +22,6 @@ use super::GROUP_BYTES_MAX;
 use super::lease::wait_for_lease;
 use super::proposal::{ApplyOutcome, BatchRefusal, ProposedBatch, ProposedTxn, RaftProposal};
 use super::types::{Raft, RaftTypes};
-use crate::batch::BATCH_RECORDS_MAX;
 use crate::health::LogHealth;
 
 /// The maximum number of entries in progress: one is synced while others are applied. This limits memory use.

@@ -8,6 +8,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use futures::{Stream, TryStreamExt as _};
+use kafka_log::SnapshotId;
+use kafka_log::disk::PRIVATE_FILE;
+use kafka_log::snapshot::{SnapshotReader, write_snapshot};
 use metadata_core::id::Offset;
 use metadata_core::image::MetadataImage;
 use openraft::storage::{EntryResponder, RaftStateMachine};
@@ -18,9 +21,6 @@ use super::apply::SnapshotBase;
 use super::machine::MachineHandle;
 use super::proposal::StoredPosition;
 use super::types::{LogId, RaftTypes, SnapshotMeta, StoredMembership};
-use crate::disk::PRIVATE_FILE;
-use crate::log::SnapshotId;
-use crate::log::snapshot::{SnapshotReader, write_snapshot};
 use crate::sidecar::{SnapshotSource, StoredSnapshot};
 use crate::watermark::StoredWatermark;
 

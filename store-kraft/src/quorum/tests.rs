@@ -4,6 +4,12 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use kafka_log::batch::BatchBuilder;
+use kafka_log::disk::FileSystem;
+use kafka_log::epochs::EpochCheckpoint;
+use kafka_log::layout::DirectoryLayout;
+use kafka_log::lock::DirectoryLock;
+use kafka_log::writer::{KnownLogState, SegmentWriter};
 use metadata_core::error::ErrorKind;
 use metadata_core::id::{KRaftLeaderEpoch, NodeId, Offset, Position, TimestampMs};
 use metadata_core::image::{MetadataDelta, MetadataImage};
@@ -18,14 +24,8 @@ use super::machine::{MachineError, MachineHandle, MachineLimits, MachineParts};
 use super::proposal::{ApplyOutcome, ProposedBatch, ProposedTxn, RaftProposal};
 use super::types::{MemberAddress, QuorumSeal, RaftEntry, RaftPayload, RaftTypes, log_id};
 use super::view::AppliedView;
-use crate::batch::BatchBuilder;
 use crate::codec::ByteBlob;
-use crate::disk::FileSystem;
 use crate::health::LogHealth;
-use crate::log::epochs::EpochCheckpoint;
-use crate::log::layout::DirectoryLayout;
-use crate::log::lock::DirectoryLock;
-use crate::log::writer::{KnownLogState, SegmentWriter};
 use crate::open::check_reaches_applied;
 use crate::raftlog::{OpenedRaftLog, RaftLogStore, StoredLogId};
 use crate::sidecar::{Sidecar, SnapshotSource, StoredSnapshot};

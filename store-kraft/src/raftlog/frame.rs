@@ -3,7 +3,7 @@
 //! The checksum covers everything except itself, so a run of zeros, which a file system may leave after a crash, is not
 //! a valid frame.
 
-use crate::log::damage::FormatError;
+use kafka_log::damage::FormatError;
 
 /// The number of bytes before the entry.
 pub(super) const FRAME_HEADER_LEN: usize = 16;
@@ -76,8 +76,9 @@ pub(super) fn find_flush_start(bytes: &[u8], position: u64, after: u64) -> Optio
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use proptest::prelude::*;
+
+    use super::*;
 
     #[test]
     fn a_frame_has_these_bytes() {

@@ -3,15 +3,16 @@
 use std::collections::VecDeque;
 use std::path::Path;
 
+use kafka_log::FileDamage;
+use kafka_log::damage::{FormatError, LogError};
+use kafka_log::disk::{DiskContext, FileSystem};
+
 use super::entry::{self, StoredLogId};
 use super::frame;
 use super::synced::{SyncedFile, SyncedPosition};
 use super::table::{FrameLocation, RaftSegment, TableState};
 use super::writer::{self, RaftLogFiles};
 use crate::codec::ValueKind;
-use crate::disk::{DiskContext, FileSystem};
-use crate::log::FileDamage;
-use crate::log::damage::{FormatError, LogError};
 use crate::quorum::types::{LogId, RaftVote};
 use crate::sealed_file;
 

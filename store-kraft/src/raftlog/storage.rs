@@ -7,6 +7,7 @@ use std::ops::RangeBounds;
 use std::sync::{Arc, mpsc};
 use std::thread::JoinHandle;
 
+use kafka_log::lock::DirectoryLock;
 use metadata_core::error::ErrorKind;
 use openraft::storage::{IOFlushed, RaftLogStorage};
 use openraft::{LogState, OptionalSend, RaftLogReader};
@@ -17,7 +18,6 @@ use super::open::OpenedRaftLog;
 use super::table::{EntryError, RaftLogTable};
 use super::writer::{self, WriterCommand};
 use crate::health::LogHealth;
-use crate::log::lock::DirectoryLock;
 use crate::quorum::types::{LogId, RaftEntry, RaftTypes, RaftVote};
 
 /// The maximum size of the groups in which entries are sent to other members; a larger entry is sent alone.

@@ -6,7 +6,7 @@
 
 use std::path::Path;
 
-use crate::disk::{DiskContext, DiskFile, DiskResult, FileSystem};
+use kafka_log::disk::{DiskContext, DiskFile, DiskResult, FileSystem};
 
 /// Everything before byte `position` of the segment that starts with entry `segment` is synced, and so are all earlier
 /// segments.

@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use kafka_log::FileDamage;
+use kafka_log::disk::{DiskError, DiskFile};
 use parking_lot::RwLock;
 
 use super::entry;
 use super::frame::{self, FRAME_HEADER_LEN};
-use crate::disk::{DiskError, DiskFile};
-use crate::log::FileDamage;
 use crate::quorum::types::{LogId, RaftEntry, log_id};
 
 /// How many bytes of the newest entries are kept in memory, because entries are nearly always applied right after they

@@ -4,6 +4,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use kafka_log::FileDamage;
+use kafka_log::damage::LogError;
+use kafka_log::disk::FileSystem;
+use kafka_log::lock::DirectoryLock;
 use openraft::RaftLogReader;
 use openraft::storage::{RaftLogStorage, RaftLogStorageExt};
 
@@ -12,11 +16,7 @@ use super::open::{OpenedRaftLog, SEGMENT_MAGIC, TornFlush};
 use super::table::{EntryError, RaftLogTable};
 use super::writer::{RaftLogFiles, RaftLogWriteError};
 use crate::codec::ByteBlob;
-use crate::disk::FileSystem;
 use crate::health::LogHealth;
-use crate::log::FileDamage;
-use crate::log::damage::LogError;
-use crate::log::lock::DirectoryLock;
 use crate::quorum::proposal::{ProposedBatch, ProposedTxn, RaftProposal};
 use crate::quorum::types::{RaftEntry, RaftPayload, RaftVote, log_id};
 

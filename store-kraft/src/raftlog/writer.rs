@@ -3,6 +3,8 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use kafka_log::damage::LogError;
+use kafka_log::disk::{DiskFile, DiskResult, FileSystem};
 use metadata_core::error::ErrorKind;
 use openraft::vote::leader_id_std::LeaderId;
 use serde::{Deserialize, Serialize};
@@ -13,9 +15,7 @@ use super::open::SEGMENT_MAGIC;
 use super::synced::{SyncedFile, SyncedPosition};
 use super::table::{FrameLocation, RaftLogTable, RaftSegment, TableState};
 use crate::codec::ValueKind;
-use crate::disk::{DiskFile, DiskResult, FileSystem};
 use crate::health::LogHealth;
-use crate::log::damage::LogError;
 use crate::quorum::types::{LogId, RaftEntry, RaftVote};
 use crate::sealed_file::{self, ChecksummedFileError};
 
@@ -23,7 +23,7 @@ use crate::sealed_file::{self, ChecksummedFileError};
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum RaftLogWriteError {
     #[error(transparent)]
-    Disk(#[from] crate::disk::DiskError),
+    Disk(#[from] kafka_log::disk::DiskError),
     #[error(transparent)]
     Sealed(#[from] ChecksummedFileError),
     #[error("entry {index} of Raft's log can't be encoded: {source}")]

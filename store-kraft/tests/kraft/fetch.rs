@@ -2,13 +2,13 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::common::*;
+use kafka_log::SnapshotId;
+use kafka_log::batch::RecordBatch;
 use metadata_core::id::{KRaftLeaderEpoch, Offset};
-use metadata_core::log::MetadataLog;
-use metadata_core::log::{FetchOutcome, FollowerEnd, ObservedLog as _};
+use metadata_core::log::{FetchOutcome, FollowerEnd, MetadataLog, ObservedLog as _};
 use store_kraft::KraftLog;
-use store_kraft::batch::RecordBatch;
-use store_kraft::log::SnapshotId;
+
+use crate::common::*;
 
 fn at_the_start() -> FollowerEnd {
     FollowerEnd { offset: Offset(0), epoch: KRaftLeaderEpoch(0) }

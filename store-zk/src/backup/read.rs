@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use metadata_core::error::Result;
+use zk_session::{NodeData, ZkAcl, ZkCode, ZkConnector, ZkError, ZkSession};
+use znodes::backup::{BackupOrigin, BackupZnode, ZkBackup};
+use znodes::znode::path::{ROOTS, ZnodeKind};
 
-use super::{BackupOrigin, BackupZnode, ZkBackup};
-use crate::client::{NodeData, ZkAcl, ZkCode, ZkConnector, ZkError, ZkSession};
 use crate::error::{connect_error, zk_error};
 use crate::read::{BulkReader, ReadCounters};
-use crate::znode::path::{ROOTS, ZnodeKind};
 
 /// How many access lists are requested at a time.
 const LISTS_IN_FLIGHT_MAX: usize = 500;
@@ -17,32 +17,30 @@ const LISTS_IN_FLIGHT_MAX: usize = 500;
 /// The maximum number of full reads while waiting for two identical ones in a row.
 const READS_MAX: u32 = 3;
 
-impl ZkBackup {
-    /// Reads everything under Kafka's roots once. If the cluster is in use, the znodes may not all be from the same
-    /// moment.
-    ///
-    /// # Errors
-    /// ZooKeeper can't be reached, or refuses a read.
-    pub async fn read(connector: &dyn ZkConnector, origin: BackupOrigin) -> Result<Self> {
-        Ok(read(connector, origin, 1, AccessListMode::Read).await?.0)
-    }
+/// Reads everything under Kafka's roots once. If the cluster is in use, the znodes may not all be from the same
+/// moment.
+///
+/// # Errors
+/// ZooKeeper can't be reached, or refuses a read.
+pub async fn read_backup(connector: &dyn ZkConnector, origin: BackupOrigin) -> Result<ZkBackup> {
+    Ok(read(connector, origin, 1, AccessListMode::Read).await?.0)
+}
 
-    /// The same without access lists, for callers that don't need them: each list takes a request of its own.
-    ///
-    /// # Errors
-    /// As [`Self::read`].
-    pub async fn read_without_lists(connector: &dyn ZkConnector, origin: BackupOrigin) -> Result<Self> {
-        Ok(read(connector, origin, 1, AccessListMode::LeftOut).await?.0)
-    }
+/// The same without access lists, for callers that don't need them: each list takes a request of its own.
+///
+/// # Errors
+/// As [`read_backup`].
+pub async fn read_backup_without_lists(connector: &dyn ZkConnector, origin: BackupOrigin) -> Result<ZkBackup> {
+    Ok(read(connector, origin, 1, AccessListMode::LeftOut).await?.0)
+}
 
-    /// Reads everything repeatedly, at most three times, until two readings in a row are the same, so that all znodes
-    /// are from one moment. Returns what still changed between the last two readings, in the order of paths.
-    ///
-    /// # Errors
-    /// As [`Self::read`].
-    pub async fn read_at_rest(connector: &dyn ZkConnector, origin: BackupOrigin) -> Result<(Self, Vec<String>)> {
-        read(connector, origin, READS_MAX, AccessListMode::Read).await
-    }
+/// Reads everything repeatedly, at most three times, until two readings in a row are the same, so that all znodes
+/// are from one moment. Returns what still changed between the last two readings, in the order of paths.
+///
+/// # Errors
+/// As [`read_backup`].
+pub async fn read_backup_at_rest(connector: &dyn ZkConnector, origin: BackupOrigin) -> Result<(ZkBackup, Vec<String>)> {
+    read(connector, origin, READS_MAX, AccessListMode::Read).await
 }
 
 /// Whether access lists are read.

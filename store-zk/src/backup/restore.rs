@@ -19,15 +19,14 @@ use std::collections::BTreeSet;
 
 use metadata_core::foreign_text::abbreviate_list;
 use metadata_core::id::{PartitionId, ZkVersion};
-
-use super::{BackupZnode, ZkBackup};
-use crate::client::{CreateMode, MULTI_FRAME_OVERHEAD, REQUEST_SIZE_MAX_DEFAULT, ZkError, ZkOp, ZkSession};
-use crate::znode::config::ConfigZnode;
-use crate::znode::controller::decode_epoch;
-use crate::znode::partition::PartitionState;
-use crate::znode::path::{self, CONTROLLER_EPOCH, ZnodeFamily, ZnodeKind, walk_order};
-use crate::znode::scram;
-use crate::znode::topic::TopicZnode;
+use zk_session::{CreateMode, MULTI_FRAME_OVERHEAD, REQUEST_SIZE_MAX_DEFAULT, ZkError, ZkOp, ZkSession};
+use znodes::backup::{BackupZnode, ZkBackup};
+use znodes::znode::config::ConfigZnode;
+use znodes::znode::controller::decode_epoch;
+use znodes::znode::partition::PartitionState;
+use znodes::znode::path::{CONTROLLER_EPOCH, ZnodeFamily, ZnodeKind, walk_order};
+use znodes::znode::topic::TopicZnode;
+use znodes::znode::{path, scram};
 
 /// How many operations go into one request.
 const OPS_PER_REQUEST: usize = 500;
@@ -77,59 +76,57 @@ enum RestoreStep {
     Leave(SkipReason),
 }
 
-impl ZkBackup {
-    /// Plans how to restore every znode at or below one of these paths, and the parents that they need. `present` is
-    /// ZooKeeper's current content.
-    pub fn plan_restore(&self, present: &Self, paths: &[String]) -> RestorePlan {
-        let below = |path: &str, root: &str| {
-            root == "/" || path.strip_prefix(root).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
-        };
-        let mut wanted = BTreeSet::new();
-        for path in self.znodes.keys().filter(|path| paths.iter().any(|root| below(path, root))) {
-            wanted.insert(path.as_str());
-            // The next controller ignores partitions that were written in a higher epoch than its own, so the epoch is
-            // restored too.
-            if ZnodeKind::of(path).family() == ZnodeFamily::PartitionStates {
-                wanted.insert(CONTROLLER_EPOCH);
-            }
-            let missing_parent =
-                |(at, _): (usize, &str)| path.get(..at).filter(|parent| !present.znodes.contains_key(*parent));
-            wanted.extend(path.match_indices('/').filter_map(missing_parent).filter(|parent| !parent.is_empty()));
+/// Plans how to restore every znode at or below one of these paths, and the parents that they need. `present` is
+/// ZooKeeper's current content.
+pub fn plan_restore(backup: &ZkBackup, present: &ZkBackup, paths: &[String]) -> RestorePlan {
+    let below = |path: &str, root: &str| {
+        root == "/" || path.strip_prefix(root).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+    };
+    let mut wanted = BTreeSet::new();
+    for path in backup.znodes.keys().filter(|path| paths.iter().any(|root| below(path, root))) {
+        wanted.insert(path.as_str());
+        // The next controller ignores partitions that were written in a higher epoch than its own, so the epoch is
+        // restored too.
+        if ZnodeKind::of(path).family() == ZnodeFamily::PartitionStates {
+            wanted.insert(CONTROLLER_EPOCH);
         }
-        let mut wanted: Vec<&str> = wanted.into_iter().collect();
-        wanted.sort_by(|one, other| walk_order(one, other));
-        let both = RestoreInputs { backup: self, present, named: paths };
-        let (mut restoration, mut access, mut replaced) = (RestorePlan::default(), Vec::new(), Vec::new());
-        for path in wanted {
-            let Some(kept) = self.znodes.get(path) else { continue };
-            match both.step(path, kept) {
-                RestoreStep::Write(op) => match (present.znodes.get(path), ZnodeKind::of(path)) {
-                    (Some(present), ZnodeKind::Topic(topic)) => {
-                        restoration.warnings.extend(losses(topic, kept, present));
-                        replaced.push(op);
-                    }
-                    (there, _) => {
-                        if there.is_none() && gives_access(path, kept) {
-                            access.push(path.to_owned());
-                        }
-                        restoration.ops.push(op);
-                    }
-                },
-                RestoreStep::Same => {}
-                RestoreStep::Leave(why) => restoration.left.push(SkippedZnode { path: path.to_owned(), why }),
-            }
-        }
-        // After the states of their partitions, because a restore that was interrupted must still see that the states
-        // belong to another topic.
-        restoration.ops.extend(replaced);
-        if !access.is_empty() {
-            restoration.warnings.push(format!(
-                "logins, rights or tokens from the backup are valid again, including any that were revoked since then: {}",
-                name_some(&access)
-            ));
-        }
-        restoration
+        let missing_parent =
+            |(at, _): (usize, &str)| path.get(..at).filter(|parent| !present.znodes.contains_key(*parent));
+        wanted.extend(path.match_indices('/').filter_map(missing_parent).filter(|parent| !parent.is_empty()));
     }
+    let mut wanted: Vec<&str> = wanted.into_iter().collect();
+    wanted.sort_by(|one, other| walk_order(one, other));
+    let both = RestoreInputs { backup, present, named: paths };
+    let (mut restoration, mut access, mut replaced) = (RestorePlan::default(), Vec::new(), Vec::new());
+    for path in wanted {
+        let Some(kept) = backup.znodes.get(path) else { continue };
+        match both.step(path, kept) {
+            RestoreStep::Write(op) => match (present.znodes.get(path), ZnodeKind::of(path)) {
+                (Some(present), ZnodeKind::Topic(topic)) => {
+                    restoration.warnings.extend(losses(topic, kept, present));
+                    replaced.push(op);
+                }
+                (there, _) => {
+                    if there.is_none() && gives_access(path, kept) {
+                        access.push(path.to_owned());
+                    }
+                    restoration.ops.push(op);
+                }
+            },
+            RestoreStep::Same => {}
+            RestoreStep::Leave(why) => restoration.left.push(SkippedZnode { path: path.to_owned(), why }),
+        }
+    }
+    // After the states of their partitions, because a restore that was interrupted must still see that the states
+    // belong to another topic.
+    restoration.ops.extend(replaced);
+    if !access.is_empty() {
+        restoration.warnings.push(format!(
+            "logins, rights or tokens from the backup are valid again, including any that were revoked since then: {}",
+            name_some(&access)
+        ));
+    }
+    restoration
 }
 
 /// The backup, the current content, and the requested paths.
@@ -309,10 +306,11 @@ impl RestorePlan {
 
 #[cfg(test)]
 mod tests {
+    use zk_session::ZkAcl;
+    use znodes::backup::BackupOrigin;
+    use znodes::znode::path::PRODUCER_IDS;
+
     use super::*;
-    use crate::backup::BackupOrigin;
-    use crate::client::ZkAcl;
-    use crate::znode::path::PRODUCER_IDS;
 
     fn backup(znodes: &[(&str, &str)]) -> ZkBackup {
         let znodes = znodes.iter().map(|(path, data)| {
@@ -330,7 +328,7 @@ mod tests {
     }
 
     fn restoration(kept: &[(&str, &str)], present: &[(&str, &str)], paths: &[&str]) -> RestorePlan {
-        backup(kept).plan_restore(&backup(present), &paths.iter().map(|path| (*path).to_owned()).collect::<Vec<_>>())
+        plan_restore(&backup(kept), &backup(present), &paths.iter().map(|path| (*path).to_owned()).collect::<Vec<_>>())
     }
 
     const TOPIC: &str = "/brokers/topics/orders";
@@ -448,18 +446,19 @@ mod tests {
 
 #[cfg(test)]
 mod on_the_fake {
+    use zk_session::ZkConnector as _;
+    use zk_session::fake::FakeZooKeeper;
+    use znodes::backup::BackupOrigin;
+
     use super::*;
-    use crate::backup::BackupOrigin;
-    use crate::client::ZkConnector as _;
-    use crate::fake::FakeZooKeeper;
 
     async fn present(zookeeper: &FakeZooKeeper) -> ZkBackup {
-        ZkBackup::read(&zookeeper.connector(), BackupOrigin::live("now")).await.unwrap()
+        crate::backup::read_backup(&zookeeper.connector(), BackupOrigin::live("now")).await.unwrap()
     }
 
     #[tokio::test]
     async fn what_was_lost_comes_back_and_what_is_newer_stays() {
-        let kept = ZkBackup::parse(include_str!("../../testdata/captured/kafka-3.9.2.jsonl")).unwrap();
+        let kept = ZkBackup::parse(include_str!("../../../libs/znodes/testdata/captured/kafka-3.9.2.jsonl")).unwrap();
         let zookeeper = FakeZooKeeper::holding(&kept);
         assert_eq!(present(&zookeeper).await.znodes, kept.znodes);
 
@@ -477,15 +476,15 @@ mod on_the_fake {
         zookeeper.foreign(deletions.chain(others).collect()).unwrap();
 
         let session = zookeeper.connector().connect().await.unwrap();
-        let plan = kept.plan_restore(&present(&zookeeper).await, std::slice::from_ref(&state));
+        let plan = plan_restore(&kept, &present(&zookeeper).await, std::slice::from_ref(&state));
         // The state, its three missing parents, and the epoch.
         assert_eq!((plan.ops.len(), plan.left.len()), (5, 0), "{plan:#?}");
         plan.carry_out(session.as_ref()).await.unwrap();
-        let plan = kept.plan_restore(&present(&zookeeper).await, &["/".to_owned()]);
+        let plan = plan_restore(&kept, &present(&zookeeper).await, &["/".to_owned()]);
         let left = |plan: &RestorePlan| plan.left.iter().map(|left| left.path.clone()).collect::<Vec<_>>();
         assert_eq!(left(&plan), [config.as_str(), "/controller"]);
         plan.carry_out(session.as_ref()).await.unwrap();
-        let plan = kept.plan_restore(&present(&zookeeper).await, &[config]);
+        let plan = plan_restore(&kept, &present(&zookeeper).await, &[config]);
         plan.carry_out(session.as_ref()).await.unwrap();
         let restored = present(&zookeeper).await;
         let data = |backup: &ZkBackup| -> Vec<_> {
@@ -497,7 +496,7 @@ mod on_the_fake {
         zookeeper
             .foreign(vec![ZkOp::set_data(state.as_str(), "newer", None), ZkOp::set_data(CONTROLLER_EPOCH, "99", None)])
             .unwrap();
-        let plan = kept.plan_restore(&present(&zookeeper).await, &[topic]);
+        let plan = plan_restore(&kept, &present(&zookeeper).await, &[topic]);
         assert_eq!((plan.ops.len(), left(&plan)), (0, vec![state, CONTROLLER_EPOCH.to_owned()]));
     }
 
@@ -510,17 +509,17 @@ mod on_the_fake {
             cversion: 0,
             czxid: None,
             ephemeral: false,
-            acl: crate::client::ZkAcl::world_all(),
+            acl: zk_session::ZkAcl::world_all(),
         };
         kept.znodes.insert("/config".to_owned(), znode.clone());
         kept.znodes.extend((0..3000).map(|number| (format!("/config/{number:04}"), znode.clone())));
         let zookeeper = FakeZooKeeper::new();
         let session = zookeeper.connector().connect().await.unwrap();
-        let plan = kept.plan_restore(&present(&zookeeper).await, &["/".to_owned()]);
-        zookeeper.foreign(vec![ZkOp::create("/config", "", crate::client::ZkAcl::world_all())]).unwrap();
+        let plan = plan_restore(&kept, &present(&zookeeper).await, &["/".to_owned()]);
+        zookeeper.foreign(vec![ZkOp::create("/config", "", zk_session::ZkAcl::world_all())]).unwrap();
         assert!(plan.carry_out(session.as_ref()).await.is_err(), "another client wrote first");
         let before = zookeeper.multi_count();
-        let plan = kept.plan_restore(&present(&zookeeper).await, &["/".to_owned()]);
+        let plan = plan_restore(&kept, &present(&zookeeper).await, &["/".to_owned()]);
         plan.carry_out(session.as_ref()).await.unwrap();
         assert!(zookeeper.multi_count() - before > 5);
         assert_eq!(present(&zookeeper).await.znodes.len(), 3001);

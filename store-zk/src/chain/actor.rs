@@ -12,6 +12,11 @@ use metadata_core::leadership::{ClaimFollowUp, ExpectedContent, LogExtent, ZkCla
 use metadata_core::store::{MetadataBatch, UnrepresentableEntity};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, OwnedSemaphorePermit, mpsc, oneshot};
+use zk_session::{ZkConnector, ZkOp, ZkSession};
+use znodes::import::{ImportContext, ImportProblem};
+use znodes::project::{ProjectedEntity, ProjectionContext, project};
+use znodes::znode::marker::{ChainState, MigrationMarker};
+use znodes::znode::password::PasswordSecret;
 
 use super::batch::{BatchPlan, MULTI_SIZE_MAX, MultiSlice, QueuedBatch};
 use super::brokers_present::BrokerPresenceWatch;
@@ -23,13 +28,8 @@ use super::notifications::SWEEP_EVERY;
 use super::shared_settings::SharedSettingsState;
 use super::window::{ConfirmedState, MultiFailure, MultiWindow};
 use super::writer::ChainCommand;
-use crate::client::{ZkConnector, ZkOp, ZkSession};
-use crate::import::{ImportContext, ImportProblem};
-use crate::project::{ProjectedEntity, ProjectionContext, project};
 use crate::read::{BulkReader, ReadCounters};
 use crate::restore_detection::RestoreFlags;
-use crate::znode::marker::{ChainState, MigrationMarker};
-use crate::znode::password::PasswordSecret;
 
 /// What the chain needs to know.
 #[derive(Clone)]
@@ -255,7 +255,7 @@ impl ChainActor {
 
     async fn handle_answer(
         &mut self,
-        answer: std::result::Result<(MultiContent, Vec<crate::client::OpResult>), MultiFailure>,
+        answer: std::result::Result<(MultiContent, Vec<zk_session::OpResult>), MultiFailure>,
     ) {
         match answer {
             Ok((tag, _)) => {

@@ -6,9 +6,8 @@ use metadata_core::error::{Error, Result, WriteOutcome};
 use metadata_core::id::Position;
 use metadata_core::store::MetadataBatch;
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
-
-use crate::client::ZkOp;
-use crate::project::{OpReplacement, PlannedOp, ProjectedEntity, ZnodeLifetime, ZnodeOp};
+use zk_session::ZkOp;
+use znodes::project::{OpReplacement, PlannedOp, ProjectedEntity, ZnodeLifetime, ZnodeOp};
 
 /// The maximum number of our ops in one multi. More does not improve throughput.
 pub(super) const OPS_PER_MULTI_MAX: usize = 100;
@@ -158,8 +157,8 @@ pub(super) fn zk_op(op: &ZnodeOp) -> ZkOp {
             data: data.clone().unwrap_or_default(),
             acl: super::acl(*access),
             mode: match mode {
-                ZnodeLifetime::Persistent => crate::client::CreateMode::Persistent,
-                ZnodeLifetime::PersistentSequential => crate::client::CreateMode::PersistentSequential,
+                ZnodeLifetime::Persistent => zk_session::CreateMode::Persistent,
+                ZnodeLifetime::PersistentSequential => zk_session::CreateMode::PersistentSequential,
             },
         },
         ZnodeOp::Set { path, data } => {

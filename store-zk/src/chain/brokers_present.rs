@@ -4,9 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use tokio::task::JoinHandle;
-
-use crate::client::{UnknownCause, WatchEvent, ZkCode, ZkError, ZkSession};
-use crate::znode::path;
+use zk_session::{UnknownCause, WatchEvent, ZkCode, ZkError, ZkSession};
+use znodes::znode::path;
 
 /// Follows `/brokers/ids` for as long as its session lives. Reports brokers as present while the answer is unknown.
 pub(super) struct BrokerPresenceWatch {

@@ -18,6 +18,11 @@ use bytes::Bytes;
 use metadata_core::error::{Error, ErrorKind, Result};
 use metadata_core::image::MetadataImage;
 use metadata_core::record::VersionedRecord;
+use zk_session::{CreateMode, ZkOp};
+use znodes::project::{ImageProjector, ProjectedEntity, ProjectionContext, SettingsAuthority, notification, project};
+use znodes::znode::config::ConfigZnode;
+use znodes::znode::path::ZnodeKind;
+use znodes::znode::{MalformedData, Znode, path};
 
 use super::actor::{ChainActor, MultiContent};
 use super::batch::OPS_PER_MULTI_MAX;
@@ -26,12 +31,7 @@ use super::edit::{ZnodeEdit, ZnodeRewrite};
 use super::held_back::{self, ZnodesByPath};
 use super::shared_settings::{SharedSettingsState, expected_settings};
 use super::window::MultiFailure;
-use crate::client::{CreateMode, ZkOp};
 use crate::error::malformed;
-use crate::project::{ImageProjector, ProjectedEntity, ProjectionContext, SettingsAuthority, notification, project};
-use crate::znode::config::ConfigZnode;
-use crate::znode::path::ZnodeKind;
-use crate::znode::{MalformedData, Znode, path};
 
 /// How many times a change is written again because other clients write there too.
 const ROUNDS_MAX: u32 = 50;

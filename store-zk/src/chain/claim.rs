@@ -13,16 +13,16 @@ use metadata_core::id::{NodeId, Position, TimestampMs, ZkControllerEpoch, ZkVers
 use metadata_core::leadership::{ClaimFollowUp, ExpectedContent, KraftLeadership, ZkClaim, ZkWatermark};
 use metadata_core::store::ClaimSurvey;
 use tokio::sync::watch;
+use zk_session::{NodeData, OpResult, ReadOutcome, ZkCode, ZkError, ZkOp, ZkRead, ZkSession};
+use znodes::project::SettingsAuthority;
+use znodes::znode::controller::{ControllerZnode, decode_epoch, encode_epoch};
+use znodes::znode::marker::{ChainState, MigrationMarker};
+use znodes::znode::{MalformedData, path};
 
 use super::guard;
 use super::registration::ControllerZnodeRegistration;
-use crate::client::{NodeData, OpResult, ReadOutcome, ZkCode, ZkError, ZkOp, ZkRead, ZkSession};
 use crate::error::{malformed, zk_error};
-use crate::project::SettingsAuthority;
 use crate::restore_detection::is_behind_watermark;
-use crate::znode::controller::{ControllerZnode, decode_epoch, encode_epoch};
-use crate::znode::marker::{ChainState, MigrationMarker};
-use crate::znode::{MalformedData, path};
 
 /// How many times a claim is tried because something changed between its reads and its multi. Each round reads and
 /// decides again; more than a few mean that another client keeps writing.
@@ -375,10 +375,11 @@ pub(crate) async fn read_position(session: &Arc<dyn ZkSession>) -> Result<Positi
 
 #[cfg(test)]
 mod tests {
+    use zk_servers::{ZooKeeperRelease, start_shared_server_of, unique_path};
+    use zk_session::ZkAcl;
+    use zk_session::config::ZkClientConfig;
+
     use super::*;
-    use crate::client::ZkAcl;
-    use crate::client::config::ZkClientConfig;
-    use crate::testkit::{ZooKeeperRelease, start_shared_server_of, unique_path};
 
     #[tokio::test(flavor = "multi_thread")]
     async fn single_reads_never_show_half_of_a_claim() {

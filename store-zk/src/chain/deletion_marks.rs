@@ -14,9 +14,9 @@ use std::sync::Arc;
 use futures::future::join_all;
 use metadata_core::id::ZkVersion;
 use tokio::task::JoinHandle;
-
-use crate::client::{WatchEvent, ZkOp, ZkSession, watch_children};
-use crate::znode::path::{self, ZnodeKind};
+use zk_session::{WatchEvent, ZkOp, ZkSession, watch_children};
+use znodes::znode::path;
+use znodes::znode::path::ZnodeKind;
 
 /// How many renames are in flight. Each has a multi of its own, so that one that is refused holds up no other.
 const IN_FLIGHT_MAX: usize = 100;

@@ -10,10 +10,9 @@ use metadata_core::record::{
 };
 use metadata_core::uuid::Uuid;
 use sha2::{Digest as _, Sha256};
-
-use crate::import::{ImportContext, ImportError, ZnodeImporter};
-use crate::znode::Znode;
-use crate::znode::path::ZnodeKind;
+use znodes::import::{ImportContext, ImportError, ZnodeImporter};
+use znodes::znode::Znode;
+use znodes::znode::path::ZnodeKind;
 
 /// The records that change an image with the content of `from` into one with the content of `to`.
 ///

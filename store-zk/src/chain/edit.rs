@@ -3,13 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-
-use crate::compare::same_property;
-use crate::znode::acl::{AclZnode, ResourceAclEntry};
-use crate::znode::config::ConfigZnode;
-use crate::znode::password::PasswordSecret;
-use crate::znode::path::ZnodeKind;
-use crate::znode::{MalformedData, Znode};
+use znodes::compare::same_property;
+use znodes::znode::acl::{AclZnode, ResourceAclEntry};
+use znodes::znode::config::ConfigZnode;
+use znodes::znode::password::PasswordSecret;
+use znodes::znode::path::ZnodeKind;
+use znodes::znode::{MalformedData, Znode};
 
 /// What a change does to one znode.
 pub(super) enum ZnodeEdit {
@@ -176,7 +175,7 @@ mod tests {
     fn a_password_that_a_broker_has_encrypted_anew_is_the_same() {
         let secret = PasswordSecret::new("encoder-secret");
         let set = |salted_by: &str| {
-            let text = crate::znode::password::encode("hunter2", salted_by, "ssl.key.password", &secret);
+            let text = znodes::znode::password::encode("hunter2", salted_by, "ssl.key.password", &secret);
             config(&[("ssl.key.password", &text)])
         };
         let edit = ZnodeEdit::between(&ZnodeKind::of("/config/brokers/1"), None, Some(set("here").as_bytes()))

@@ -7,13 +7,14 @@ use metadata_core::error::Result;
 use metadata_core::id::ZkVersion;
 use metadata_core::image::MetadataImage;
 use metadata_core::store::EmptyConfigs;
+use zk_session::ZkOp;
+use znodes::compare::is_empty_equivalent;
+use znodes::project::{ImageProjector, ProjectedEntity};
+use znodes::znode::path;
+use znodes::znode::path::ZnodeKind;
 
 use super::actor::ChainActor;
 use super::shared_settings::expected_settings;
-use crate::client::ZkOp;
-use crate::compare::is_empty_equivalent;
-use crate::project::{ImageProjector, ProjectedEntity};
-use crate::znode::path::{self, ZnodeKind};
 
 impl ChainActor {
     /// Those of `topics` whose config znode exists and is empty.

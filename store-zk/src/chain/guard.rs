@@ -2,11 +2,11 @@
 //! giving the role back and finalizing remove it.
 
 use metadata_core::error::{Error, ErrorKind, Result};
+use zk_session::ZkOp;
+use znodes::znode::path;
 
 use super::actor::{ChainActor, MultiContent};
 use super::window::classify_failure;
-use crate::client::ZkOp;
-use crate::znode::path;
 
 /// The content, for an operator who wonders why `delete /controller` fails.
 const NOTICE: &str = "KRaft controllers govern this cluster. Do not delete /controller: a broker would become a second \

@@ -13,14 +13,14 @@ use std::collections::BTreeMap;
 
 use metadata_core::image::MetadataImage;
 use metadata_core::record::VersionedRecord;
+use znodes::import::{ImportContext, ImportProblem, ZnodeImporter};
+use znodes::project::{ImageProjector, ProjectedEntity};
+use znodes::znode::Znode;
+use znodes::znode::config::ConfigZnode;
+use znodes::znode::path::ZnodeKind;
 
 use super::difference::difference;
 use super::shared_settings::{expected_settings, only_settings};
-use crate::import::{ImportContext, ImportProblem, ZnodeImporter};
-use crate::project::{ImageProjector, ProjectedEntity};
-use crate::znode::Znode;
-use crate::znode::config::ConfigZnode;
-use crate::znode::path::ZnodeKind;
 
 /// Znodes by path.
 pub(super) type ZnodesByPath = BTreeMap<String, Znode>;

@@ -10,12 +10,12 @@ use std::collections::BTreeMap;
 
 use metadata_core::error::Error;
 use metadata_core::store::UnrepresentableEntity;
+use znodes::project::{ImageProjector, PlannedOp, ProjectedEntity, plan_sync};
 
 use super::actor::{ChainActor, warn_unrepresentable};
 use super::batch::zk_op;
 use super::sync::read_entities;
 use super::window::MultiFailure;
-use crate::project::{ImageProjector, PlannedOp, ProjectedEntity, plan_sync};
 
 /// Whether the plan at the cursor can be issued as it is.
 pub(super) enum RepairOutcome {

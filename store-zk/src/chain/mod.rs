@@ -44,9 +44,8 @@ pub use registration::ControllerZnodeRegistration;
 pub(crate) use shared_settings::read_settings;
 pub(crate) use sync::{list_entities, read_entities as actual_znodes};
 pub(crate) use writer::ChainWriter;
-
-use crate::client::ZkAcl;
-use crate::znode::access::{ZnodeAccess, access_for};
+use zk_session::ZkAcl;
+use znodes::znode::access::{ZnodeAccess, access_for};
 
 /// The access list of a new znode.
 pub(crate) fn acl_of(path: &str, secure: bool) -> ZkAcl {

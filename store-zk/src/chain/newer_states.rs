@@ -25,12 +25,12 @@ use std::sync::Arc;
 use metadata_core::id::{DirectoryId, LeaderEpoch, NodeId, PartitionEpoch, PartitionId, TopicId, ZkControllerEpoch};
 use metadata_core::image::{MetadataImage, PartitionRegistration};
 use metadata_core::record::{MetadataRecord, PartitionRecord, VersionedRecord};
+use znodes::import::{ImportContext, ImportError, TopicZnodes, ZnodeImporter};
+use znodes::znode::partition::PartitionState;
+use znodes::znode::path::ZnodeKind;
+use znodes::znode::{Znode, path};
 
 use super::held_back::ZnodesByPath;
-use crate::import::{ImportContext, ImportError, TopicZnodes, ZnodeImporter};
-use crate::znode::Znode;
-use crate::znode::partition::PartitionState;
-use crate::znode::path::{self, ZnodeKind};
 
 /// How much of ZooKeeper's content counts: the columns of the table above.
 #[derive(Clone, Copy)]

@@ -4,10 +4,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use zk_session::{ReadOutcome, ZkCode, ZkError, ZkOp, ZkRead};
+use znodes::znode::path;
+
 use super::actor::ChainActor;
 use super::batch::OPS_PER_MULTI_MAX;
-use crate::client::{ReadOutcome, ZkCode, ZkError, ZkOp, ZkRead};
-use crate::znode::path;
 
 /// How long a notification is kept (Kafka: `CHANGE_EXPIRATION_MS`).
 const KEPT_FOR_MS: i64 = 15 * 60 * 1000;

@@ -8,15 +8,15 @@
 use metadata_core::error::{Error, ErrorKind, Result};
 use metadata_core::id::ProducerId;
 use metadata_core::producer_ids::ReservedRange;
+use zk_session::{NodeData, ZkCode, ZkError, ZkOp};
+use znodes::project::{ProjectedEntity, SettingsAuthority};
+use znodes::znode::path;
+use znodes::znode::producer_ids::ProducerIdBlock;
 
 use super::actor::{ChainActor, MultiContent};
 use super::left_out::RepairOutcome;
 use super::window::{MultiFailure, classify_failure};
-use crate::client::{NodeData, ZkCode, ZkError, ZkOp};
 use crate::error::malformed;
-use crate::project::{ProjectedEntity, SettingsAuthority};
-use crate::znode::path;
-use crate::znode::producer_ids::ProducerIdBlock;
 
 /// How many times a reservation is tried. It fails if a broker takes a block at the same moment.
 const RESERVATIONS_MAX: u32 = 10;

@@ -11,11 +11,11 @@ use kafka_config::{BrokerRelease, OldestRelease};
 use metadata_core::error::Result;
 use metadata_core::id::NodeId;
 use metadata_core::image::ListenerEndpoint;
+use zk_session::{CreateMode, ZkCode, ZkError, ZkOp, ZkSession};
+use znodes::znode::broker::{encode_controller, is_controller};
+use znodes::znode::path;
 
-use crate::client::{CreateMode, ZkCode, ZkError, ZkOp, ZkSession};
 use crate::error::zk_error;
-use crate::znode::broker::{encode_controller, is_controller};
-use crate::znode::path;
 
 /// Whether and how a controller registers in `/brokers/ids` while it holds the role. By default it doesn't.
 #[derive(Debug, Clone, Default)]

@@ -18,18 +18,19 @@ use metadata_core::error::{Error, ErrorKind, Result, WriteOutcome};
 use metadata_core::id::Position;
 use metadata_core::image::MetadataImage;
 use metadata_core::leadership::ClaimFollowUp;
+use zk_session::{NodeData, SessionState, UnknownCause, ZkCode, ZkError, ZkSession};
+use znodes::project::{OpReplacement, PathState, ZnodeOp};
+use znodes::znode::access::access_for;
+use znodes::znode::path;
+use znodes::znode::path::ZnodeKind;
+use znodes::znode::topic::TopicZnode;
 
 use super::actor::{ChainActor, MultiContent};
 use super::claim::{HeldClaim, claim};
 use super::window::{
     ConfirmedState, DrainedWindow, MultiFailure, UnsettledMulti, VERSIONS_PER_MULTI, classify_failure,
 };
-use crate::client::{NodeData, SessionState, UnknownCause, ZkCode, ZkError, ZkSession};
 use crate::error::{connect_error, zk_error};
-use crate::project::{OpReplacement, PathState, ZnodeOp};
-use crate::znode::access::access_for;
-use crate::znode::path::{self, ZnodeKind};
-use crate::znode::topic::TopicZnode;
 
 /// The pause between attempts to reach a server for the same session.
 const RESUME_PAUSE: Duration = Duration::from_millis(100);

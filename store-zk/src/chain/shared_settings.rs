@@ -16,21 +16,21 @@ use metadata_core::leadership::ClaimFollowUp;
 use metadata_core::record::VersionedRecord;
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
+use zk_session::{Stat, WatchEvent, ZkSession, watch_children};
+use znodes::compare::is_empty_equivalent;
+use znodes::import::{ImportProblem, ImportRemedy, ZnodeImporter, derived_topic_id};
+use znodes::project::{EntityKind, ImageProjector, ProjectedEntity};
+use znodes::znode::acl::PatternType;
+use znodes::znode::notification::{decode_acl_change, decode_config_change, decode_extended_acl_change};
+use znodes::znode::path::ZnodeKind;
+use znodes::znode::{Znode, path};
 
 use super::actor::ChainActor;
 use super::difference::is_setting;
 use super::held_back::{self, ForeignChange, HeldBackZnode, ZnodesByPath};
 use super::sync::{DELETIONS_ALWAYS_ALLOWED, ENTITIES_PER_CHUNK, list_entities, read_entities};
-use crate::client::{Stat, WatchEvent, ZkSession, watch_children};
-use crate::compare::is_empty_equivalent;
 use crate::error::zk_error;
-use crate::import::{ImportProblem, ImportRemedy, ZnodeImporter, derived_topic_id};
-use crate::project::{EntityKind, ImageProjector, ProjectedEntity};
 use crate::read::{BulkReader, load_named_topics};
-use crate::znode::acl::PatternType;
-use crate::znode::notification::{decode_acl_change, decode_config_change, decode_extended_acl_change};
-use crate::znode::path::ZnodeKind;
-use crate::znode::{Znode, path};
 
 /// Where brokers announce changes, and the prefix of the announcements' names.
 const ANNOUNCEMENTS: [(&str, &str); 4] = [

@@ -15,6 +15,12 @@ use metadata_core::leadership::ClaimFollowUp;
 use metadata_core::producer_ids::ReservedRange;
 use metadata_core::record::{ProducerIdsRecord, VersionedRecord};
 use metadata_core::store::SyncReport;
+use zk_session::{UnknownCause, ZkOp};
+use znodes::import::{ImportContext, derived_topic_id};
+use znodes::project::{EntityKind, ImageProjector, PlannedOp, ProjectedEntity, SettingsAuthority, SyncPlan, plan_sync};
+use znodes::znode::marker::MigrationMarker;
+use znodes::znode::topic::TopicZnode;
+use znodes::znode::{Znode, path};
 
 use super::actor::{ChainActor, MultiContent};
 use super::batch::{OPS_PER_MULTI_MAX, zk_op};
@@ -22,13 +28,7 @@ use super::held_back::{self, ForeignChange};
 use super::newer_states::{ImportScope, NewerPartitions, compare_topic, has_new_leader_epochs};
 use super::shared_settings::{expected_settings, only_settings};
 use super::window::MultiFailure;
-use crate::client::{UnknownCause, ZkOp};
-use crate::import::{ImportContext, derived_topic_id};
-use crate::project::{EntityKind, ImageProjector, PlannedOp, ProjectedEntity, SettingsAuthority, SyncPlan, plan_sync};
 use crate::read::BulkReader;
-use crate::znode::marker::MigrationMarker;
-use crate::znode::topic::TopicZnode;
-use crate::znode::{Znode, path};
 
 /// How many entities are read and planned together. A sync holds a few such chunks of the tree at a time.
 pub(super) const ENTITIES_PER_CHUNK: usize = 100;

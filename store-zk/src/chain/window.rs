@@ -13,10 +13,9 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use metadata_core::id::ZkVersion;
-
-use crate::client::{OpResult, ZkCode, ZkError, ZkFuture, ZkOp, ZkSession};
-use crate::znode::marker::MigrationMarker;
-use crate::znode::path;
+use zk_session::{OpResult, ZkCode, ZkError, ZkFuture, ZkOp, ZkSession};
+use znodes::znode::marker::MigrationMarker;
+use znodes::znode::path;
 
 /// The maximum number of multis in flight. Beyond this only the latency grows.
 pub(crate) const MULTIS_IN_FLIGHT_MAX: usize = 8;
@@ -112,7 +111,7 @@ impl<T> MultiWindow<T> {
     pub(crate) fn frame_size(&self, marker: &MigrationMarker) -> usize {
         let chroot = self.session.chroot().len();
         let before: usize = self.chain_ops(marker).iter().map(|op| op.wire_size(chroot)).sum();
-        before + crate::client::MULTI_FRAME_OVERHEAD
+        before + zk_session::MULTI_FRAME_OVERHEAD
     }
 
     fn chain_ops(&self, marker: &MigrationMarker) -> [ZkOp; OPS_BEFORE] {
@@ -129,7 +128,7 @@ impl<T> MultiWindow<T> {
         all.extend(self.chain_ops(&marker));
         all.extend(ops);
         let chroot = self.session.chroot().len();
-        let bytes = crate::client::MULTI_FRAME_OVERHEAD + all.iter().map(|op| op.wire_size(chroot)).sum::<usize>();
+        let bytes = zk_session::MULTI_FRAME_OVERHEAD + all.iter().map(|op| op.wire_size(chroot)).sum::<usize>();
         let answer = self.session.multi(all);
         self.in_flight.push_back(InFlightMulti { answer, multi: UnsettledMulti { marker, tag, bytes } });
     }

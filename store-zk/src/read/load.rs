@@ -6,12 +6,12 @@ use metadata_core::brokers::AssignedTopic;
 use metadata_core::error::{Error, ErrorKind, Result};
 use metadata_core::id::{NodeId, PartitionId, TopicId};
 use metadata_core::store::RecordSink;
+use znodes::import::{ImportResult, TopicZnodes, ZnodeImporter, is_prefixed_acl_directory, is_resource_type};
+use znodes::znode::acl::{PatternType, ResourceType};
+use znodes::znode::topic::TopicZnode;
+use znodes::znode::{Znode, path};
 
 use super::{BulkReader, READS_PER_REQUEST, ZnodesFuture};
-use crate::import::{ImportResult, TopicZnodes, ZnodeImporter, is_prefixed_acl_directory, is_resource_type};
-use crate::znode::acl::{PatternType, ResourceType};
-use crate::znode::topic::TopicZnode;
-use crate::znode::{Znode, path};
 
 /// How many topics are read together, without their partitions.
 const TOPICS_PER_CHUNK: usize = 100;

@@ -11,14 +11,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use futures::future::BoxFuture;
+pub(crate) use load::{count_assigned_replicas, list_assigned_topics, load, load_named_topics};
 use metadata_core::error::Result;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use zk_session::{NodeData, ReadOutcome, ZkCode, ZkError, ZkFuture, ZkRead, ZkSession};
+use znodes::znode::Znode;
 
-pub(crate) use load::{count_assigned_replicas, list_assigned_topics, load, load_named_topics};
-
-use crate::client::{NodeData, ReadOutcome, ZkCode, ZkError, ZkFuture, ZkRead, ZkSession};
 use crate::error::zk_error;
-use crate::znode::Znode;
 
 /// How many reads are in one request. The rate no longer grows beyond some hundreds.
 pub(crate) const READS_PER_REQUEST: usize = 500;

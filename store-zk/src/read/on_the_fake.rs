@@ -8,14 +8,14 @@ use metadata_core::metadata_version::MetadataVersion;
 use metadata_core::record::{MetadataRecord, VersionedRecord};
 use parking_lot::Mutex;
 use tokio::sync::watch;
-
-use super::*;
-use crate::client::{
+use zk_session::fake::FakeZooKeeper;
+use zk_session::{
     ChildList, NodeData, OpResult, SessionId, SessionState, Stat, WatchFuture, ZkAcl, ZkConnector as _, ZkOp,
 };
-use crate::fake::FakeZooKeeper;
-use crate::import::{ImportContext, ImportResult, ZnodeImporter};
-use crate::znode::path;
+use znodes::import::{ImportContext, ImportResult, ZnodeImporter};
+use znodes::znode::path;
+
+use super::*;
 
 /// What another client does right before a znode is read, once for each.
 type ConcurrentChange = Vec<(String, Vec<ZkOp>)>;

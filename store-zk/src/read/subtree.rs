@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use metadata_core::error::Result;
+use zk_session::NodeData;
+use znodes::znode::Znode;
 
 use super::BulkReader;
-use crate::client::NodeData;
-use crate::znode::Znode;
 
 /// How many levels below a root are read. Kafka's deepest path has seven; the limit prevents an unusual tree from
 /// keeping the reader busy forever.

@@ -4,10 +4,10 @@
 use futures::future::try_join_all;
 use metadata_core::error::{Error, ErrorKind, Result};
 use metadata_core::rollback::RollbackPlan;
+use zk_session::{ZkCode, ZkError, ZkOp, ZkSession};
+use znodes::znode::path;
 
-use crate::client::{ZkCode, ZkError, ZkOp, ZkSession};
 use crate::error::zk_error;
-use crate::znode::path;
 
 const TOPICS_IN_FLIGHT_MAX: usize = 100;
 

@@ -10,17 +10,17 @@ use metadata_core::id::{NodeId, PartitionId, ZkVersion};
 use metadata_core::image::MetadataImage;
 use metadata_core::placement::{ReplicaPlacer, start_index};
 use serde_json::json;
+use zk_session::{ZkCode, ZkOp};
+use znodes::znode::partition::PartitionState;
+use znodes::znode::path;
+use znodes::znode::topic::TopicZnode;
 
 use super::restarts::read_registrations;
 use crate::chain::acl_of;
 use crate::chain::claim::observe;
-use crate::client::{ZkCode, ZkOp};
 use crate::error::{malformed, zk_error};
 use crate::read::{BulkReader, READS_PER_REQUEST};
 use crate::store::ZkStore;
-use crate::znode::partition::PartitionState;
-use crate::znode::path;
-use crate::znode::topic::TopicZnode;
 
 /// The most partitions that one step moves, so that its multi stays far below ZooKeeper's limit.
 const MOVES_MAX: usize = 2_000;

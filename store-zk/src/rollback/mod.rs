@@ -23,17 +23,17 @@ use metadata_core::image::MetadataImage;
 use metadata_core::rollback::{
     ActiveZkController, ControllerRole, OwnLogState, PartitionSurvey, RollbackPlan, RollbackStage, ZnodeBackup,
 };
+use zk_session::{NodeData, ZkCode, ZkError, ZkOp, ZkSession};
+use znodes::znode::controller::encode_epoch;
+use znodes::znode::path;
 
 use self::deletion_marks::remove_marks;
 use self::partitions::survey_partitions;
 use self::restarts::{list_registered_controllers, read_registrations};
 use crate::chain::claim::{ClaimZnodes, observe, read_claim_znodes};
-use crate::client::{NodeData, ZkCode, ZkError, ZkOp, ZkSession};
 use crate::error::zk_error;
 use crate::restore_detection::RestoredZooKeeper;
 use crate::store::ZkStore;
-use crate::znode::controller::encode_epoch;
-use crate::znode::path;
 
 /// How many times the znodes are read again because something changed meanwhile.
 const READ_ATTEMPTS_MAX: u32 = 5;

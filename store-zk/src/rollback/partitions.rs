@@ -5,13 +5,13 @@ use metadata_core::error::Result;
 use metadata_core::id::PartitionId;
 use metadata_core::image::MetadataImage;
 use metadata_core::rollback::PartitionSurvey;
+use zk_session::NodeData;
+use znodes::znode::partition::PartitionState;
+use znodes::znode::path;
 
 use super::restarts::SharedIsrs;
-use crate::client::NodeData;
 use crate::error::malformed;
 use crate::read::{BulkReader, READS_PER_REQUEST};
-use crate::znode::partition::PartitionState;
-use crate::znode::path;
 
 /// How many topics have their partitions listed together.
 const TOPICS_PER_CHUNK: usize = 100;

@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use metadata_core::error::Result;
 use metadata_core::id::NodeId;
 use metadata_core::rollback::BrokerRestart;
+use zk_session::NodeData;
+use znodes::znode::broker::is_controller;
+use znodes::znode::path;
 
-use crate::client::NodeData;
 use crate::read::BulkReader;
-use crate::znode::broker::is_controller;
-use crate::znode::path;
 
 /// For each broker, the transaction that wrote the oldest ISR which it shares with another replica. A sole member does not
 /// count, because no controller has another choice.

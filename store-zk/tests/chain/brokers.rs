@@ -6,11 +6,11 @@ use std::time::Duration;
 use metadata_core::brokers::BrokerIds;
 use metadata_core::id::NodeId;
 use store_zk::ZkBrokerIds;
-use store_zk::client::config::ZkClientConfig;
-use store_zk::client::real::ZooKeeperConnector;
-use store_zk::client::{CreateMode, ZkAcl, ZkConnector, ZkOp};
-use store_zk::fake::{FakeZooKeeper, InjectedFault};
-use store_zk::testkit::proxy::FaultProxy;
+use zk_servers::proxy::FaultProxy;
+use zk_session::config::ZkClientConfig;
+use zk_session::fake::{FakeZooKeeper, InjectedFault};
+use zk_session::real::ZooKeeperConnector;
+use zk_session::{CreateMode, ZkAcl, ZkConnector, ZkOp};
 
 use crate::real_faults::{connector, own_server, run};
 

@@ -11,8 +11,8 @@ use metadata_core::leadership::{ExpectedContent, KraftLeadership};
 use metadata_core::projection::StoreProjection;
 use metadata_core::store::MetadataStore;
 use store_zk::ZkStore;
-use store_zk::client::{ZkConnector, ZkOp};
-use store_zk::fake::FakeZooKeeper;
+use zk_session::fake::FakeZooKeeper;
+use zk_session::{ZkConnector, ZkOp};
 
 use crate::real_faults::{chroot_of_shared_server, connector};
 use crate::story::{make_cluster, options};

@@ -11,9 +11,10 @@ use metadata_core::projection::StoreProjection;
 use metadata_core::record::{MetadataRecord, ProducerIdsRecord, RemoveAccessControlEntryRecord, VersionedRecord};
 use metadata_core::store::{MetadataStore, StoreWriter};
 use metadata_core::uuid::Uuid;
-use store_zk::client::{ZkAcl, ZkOp};
-use store_zk::fake::FakeZooKeeper;
-use store_zk::{ZkStore, znode::path};
+use store_zk::ZkStore;
+use zk_session::fake::FakeZooKeeper;
+use zk_session::{ZkAcl, ZkOp};
+use znodes::znode::path;
 
 use crate::fake_faults::cluster;
 use crate::records::batch;

@@ -12,9 +12,10 @@ use metadata_core::record::{
 };
 use metadata_core::store::{MetadataStore, StoreWriter};
 use store_zk::ZkStore;
-use store_zk::client::{ZkCode, ZkError, ZkOp};
-use store_zk::fake::{FakeZooKeeper, InjectedFault};
-use store_zk::znode::path::{self, CONTROLLER, CONTROLLER_GUARD};
+use zk_session::fake::{FakeZooKeeper, InjectedFault};
+use zk_session::{ZkCode, ZkError, ZkOp};
+use znodes::znode::path;
+use znodes::znode::path::{CONTROLLER, CONTROLLER_GUARD};
 
 use crate::fake_ahead::{copied, create, used};
 use crate::fake_claims::{delete_controller, elect_broker};
@@ -427,7 +428,7 @@ async fn the_settings_of_a_zookeeper_that_went_back_in_time_stay_out_of_the_log_
 async fn the_claim_after_a_restore_is_above_every_epoch_that_brokers_have_seen() {
     let (zookeeper, store) = used().await;
     let (image, _) = governed(&store).await;
-    let backup = store_zk::backup::ZkBackup::read(&zookeeper.connector(), Default::default()).await.expect("a backup");
+    let backup = store_zk::backup::read_backup(&zookeeper.connector(), Default::default()).await.expect("a backup");
     let (restored, log) = (FakeZooKeeper::holding(&backup), extent(&image));
     let options = options();
     let mut epochs = Vec::new();

@@ -11,24 +11,24 @@ use metadata_core::projection::StoreProjection;
 use metadata_core::record::VersionedRecord;
 use metadata_core::store::MetadataStore;
 use store_zk::ZkStore;
-use store_zk::backup::ZkBackup;
-use store_zk::client::{ZkAcl, ZkOp};
-use store_zk::fake::FakeZooKeeper;
-use store_zk::import::{ImportContext, import_tree};
-use store_zk::znode::password::PasswordSecret;
-use store_zk::znode::path::{ZnodeFamily, ZnodeKind};
+use zk_session::fake::FakeZooKeeper;
+use zk_session::{ZkAcl, ZkOp};
+use znodes::backup::ZkBackup;
+use znodes::import::{ImportContext, import_tree};
+use znodes::znode::password::PasswordSecret;
+use znodes::znode::path::{ZnodeFamily, ZnodeKind};
 
 use crate::story::{leader, options, options_with};
 
-const OLD: &str = include_str!("../../testdata/captured/kafka-2.4.1-half-done.jsonl");
+const OLD: &str = include_str!("../../../libs/znodes/testdata/captured/kafka-2.4.1-half-done.jsonl");
 
 /// The captures in which all topics have ids.
 const MIGRATABLE: [(&str, &str); 5] = [
-    ("3.9.2", include_str!("../../testdata/captured/kafka-3.9.2.jsonl")),
-    ("3.9.2 half done", include_str!("../../testdata/captured/kafka-3.9.2-half-done.jsonl")),
-    ("3.9.2 unclean", include_str!("../../testdata/captured/kafka-3.9.2-unclean.jsonl")),
-    ("3.9.2 secure", include_str!("../../testdata/captured/kafka-3.9.2-secure.jsonl")),
-    ("2.4.1 upgraded", include_str!("../../testdata/captured/kafka-2.4.1-upgraded-to-3.9.2.jsonl")),
+    ("3.9.2", include_str!("../../../libs/znodes/testdata/captured/kafka-3.9.2.jsonl")),
+    ("3.9.2 half done", include_str!("../../../libs/znodes/testdata/captured/kafka-3.9.2-half-done.jsonl")),
+    ("3.9.2 unclean", include_str!("../../../libs/znodes/testdata/captured/kafka-3.9.2-unclean.jsonl")),
+    ("3.9.2 secure", include_str!("../../../libs/znodes/testdata/captured/kafka-3.9.2-secure.jsonl")),
+    ("2.4.1 upgraded", include_str!("../../../libs/znodes/testdata/captured/kafka-2.4.1-upgraded-to-3.9.2.jsonl")),
 ];
 
 /// A ZooKeeper with a captured tree, at the captured versions. No broker runs, and any client may do anything.

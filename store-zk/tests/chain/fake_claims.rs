@@ -5,9 +5,9 @@ use metadata_core::id::{KRaftLeaderEpoch, Offset, Position, TimestampMs, ZkVersi
 use metadata_core::leadership::{ClaimFollowUp, ExpectedContent, LogExtent};
 use metadata_core::store::{ClaimGrant, MetadataStore};
 use store_zk::ZkStore;
-use store_zk::client::{ZkAcl, ZkCode, ZkConnector, ZkError, ZkOp};
-use store_zk::fake::{FakeZooKeeper, InjectedFault};
-use store_zk::znode::marker::MigrationMarker;
+use zk_session::fake::{FakeZooKeeper, InjectedFault};
+use zk_session::{ZkAcl, ZkCode, ZkConnector, ZkError, ZkOp};
+use znodes::znode::marker::MigrationMarker;
 
 use crate::fake_faults::{chain_session, cluster};
 use crate::story::{Story, leader, options_with, store};

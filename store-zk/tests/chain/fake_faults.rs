@@ -9,9 +9,9 @@ use metadata_core::record::{ConfigRecord, TopicRecord, VersionedRecord};
 use metadata_core::store::{MetadataStore, StoreWriter};
 use metadata_core::uuid::Uuid;
 use store_zk::ZkStore;
-use store_zk::client::{CreateMode, SessionId, ZkAcl, ZkOp};
-use store_zk::fake::{FakeZooKeeper, InjectedFault};
-use store_zk::project::{ProjectionContext, ZnodeOp, project};
+use zk_session::fake::{FakeZooKeeper, InjectedFault};
+use zk_session::{CreateMode, SessionId, ZkAcl, ZkOp};
+use znodes::project::{ProjectionContext, ZnodeOp, project};
 
 use crate::records::{batch, topic};
 use crate::story::{Story, leader, make_cluster, options_with, store};
@@ -194,7 +194,7 @@ async fn a_foreign_write_under_any_op_is_repaired_and_counted_as_no_success_of_o
         secret: None,
         secure: false,
         notify: false,
-        settings: store_zk::project::SettingsAuthority::FromTheLog,
+        settings: znodes::project::SettingsAuthority::FromTheLog,
     };
     let mut disturbed = 0;
     for (at, batch) in story.batches.iter().enumerate() {

@@ -8,10 +8,10 @@ use metadata_core::image::{MetadataDelta, MetadataImage};
 use metadata_core::record::RegisterBrokerRecord;
 use serde_json::{Value, json};
 use store_zk::ZkStore;
-use store_zk::client::{ZkAcl, ZkConnector, ZkOp};
-use store_zk::fake::{FakeZooKeeper, InjectedFault};
-use store_zk::znode::path;
 use tokio::time::timeout;
+use zk_session::fake::{FakeZooKeeper, InjectedFault};
+use zk_session::{ZkAcl, ZkConnector, ZkOp};
+use znodes::znode::path;
 
 use crate::fake_ahead::create;
 use crate::fake_faults::cluster;

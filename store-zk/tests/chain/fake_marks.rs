@@ -6,10 +6,10 @@ use std::time::Duration;
 use metadata_core::brokers::{AssignedReplicas as _, AssignedTopics as _};
 use metadata_core::id::{NodeId, PartitionId};
 use metadata_core::projection::StoreProjection as _;
-use store_zk::client::ZkOp;
-use store_zk::fake::{FakeZooKeeper, InjectedFault};
-use store_zk::znode::path;
 use store_zk::{ToolRequest, ZkStore};
+use zk_session::ZkOp;
+use zk_session::fake::{FakeZooKeeper, InjectedFault};
+use znodes::znode::path;
 
 use crate::fake_ahead::{copied, create, used};
 use crate::story::options;

@@ -9,11 +9,11 @@ use metadata_core::leadership::{ExpectedContent, LogExtent};
 use metadata_core::producer_ids::ReservedRange;
 use metadata_core::rollback::ControllerRole;
 use metadata_core::store::MetadataStore;
-use store_zk::client::{ZkAcl, ZkOp};
-use store_zk::fake::{FakeZooKeeper, InjectedFault};
-use store_zk::znode::path;
-use store_zk::znode::producer_ids::ProducerIdBlock;
 use store_zk::{ControllerZnodeRegistration, ZkStore};
+use zk_session::fake::{FakeZooKeeper, InjectedFault};
+use zk_session::{ZkAcl, ZkOp};
+use znodes::znode::path;
+use znodes::znode::producer_ids::ProducerIdBlock;
 
 use crate::fake_ahead::{copied, used};
 use crate::fake_faults::cluster;

@@ -8,8 +8,8 @@ use metadata_core::leadership::ClaimFollowUp;
 use metadata_core::record::{ConfigRecord, MetadataRecord, VersionedRecord};
 use metadata_core::store::{MetadataBatch, MetadataStore, TransactionPart};
 use store_zk::ZkStore;
-use store_zk::fake::FakeZooKeeper;
-use store_zk::znode::password::PasswordSecret;
+use zk_session::fake::FakeZooKeeper;
+use znodes::znode::password::PasswordSecret;
 
 use crate::story::{Story, leader, make_cluster, options_with};
 

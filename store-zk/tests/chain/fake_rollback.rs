@@ -9,10 +9,10 @@ use metadata_core::record::ZkMigrationState;
 use metadata_core::rollback::{ControllerRole, OwnLogState, RollbackPlan, RollbackStage};
 use metadata_core::store::MetadataStore;
 use store_zk::ZkStore;
-use store_zk::client::{CreateMode, ZkAcl, ZkConnector, ZkOp, ZkSession};
-use store_zk::fake::{FakeZooKeeper, InjectedFault};
-use store_zk::znode::partition::PartitionState;
-use store_zk::znode::path;
+use zk_session::fake::{FakeZooKeeper, InjectedFault};
+use zk_session::{CreateMode, ZkAcl, ZkConnector, ZkOp, ZkSession};
+use znodes::znode::partition::PartitionState;
+use znodes::znode::path;
 
 use crate::fake_ahead::create;
 use crate::fake_faults::{cluster, kill_after};

@@ -13,8 +13,8 @@ use metadata_core::projection::StoreProjection;
 use metadata_core::record::{FeatureLevelRecord, MetadataRecord, RemoveTopicRecord, VersionedRecord};
 use metadata_core::store::{EmptyConfigs, MetadataStore, StoreWriter};
 use store_zk::ZkStore;
-use store_zk::client::{CreateMode, ZkAcl, ZkOp};
-use store_zk::fake::{FakeZooKeeper, InjectedFault};
+use zk_session::fake::{FakeZooKeeper, InjectedFault};
+use zk_session::{CreateMode, ZkAcl, ZkOp};
 
 use crate::fake_ahead::{copied, create, used};
 use crate::fake_faults::chain_session;

@@ -5,9 +5,9 @@ use metadata_core::id::NodeId;
 use metadata_core::projection::StoreProjection;
 use metadata_core::record::RegisterBrokerRecord;
 use metadata_core::store::MetadataStore;
-use store_zk::client::{ZkAcl, ZkOp};
-use store_zk::fake::FakeZooKeeper;
 use store_zk::{ZkBrokerIds, ZkStore};
+use zk_session::fake::FakeZooKeeper;
+use zk_session::{ZkAcl, ZkOp};
 
 use crate::fake_faults::{chain_session, cluster};
 use crate::records::{batch, config, remove_topic, topic};

@@ -8,8 +8,8 @@ use metadata_core::leadership::{ClaimFollowUp, ExpectedContent};
 use metadata_core::projection::StoreProjection;
 use metadata_core::store::{MetadataBatch, MetadataStore};
 use store_zk::ZkStore;
-use store_zk::client::{ZkAcl, ZkOp};
-use store_zk::fake::{FakeZooKeeper, InjectedFault};
+use zk_session::fake::{FakeZooKeeper, InjectedFault};
+use zk_session::{ZkAcl, ZkOp};
 
 use crate::fake_faults::{chain_session, cluster, obstruct, until};
 use crate::records::{batch, config, topic};
@@ -156,15 +156,15 @@ async fn a_copy_is_not_confirmed_by_a_claim_over_someone_who_governed_meanwhile(
 #[tokio::test(start_paused = true)]
 async fn a_connection_lost_while_looking_at_a_foreign_write_is_no_refusal() {
     let story = Story::new(73, 8);
-    let first = store_zk::project::project(
+    let first = znodes::project::project(
         &story.batches[0].before,
         &story.batches[0].after,
-        &store_zk::project::ProjectionContext {
+        &znodes::project::ProjectionContext {
             zk_epoch: metadata_core::id::ZkControllerEpoch(2),
             secret: None,
             secure: false,
             notify: false,
-            settings: store_zk::project::SettingsAuthority::FromTheLog,
+            settings: znodes::project::SettingsAuthority::FromTheLog,
         },
     );
     for fault in [InjectedFault::DropRequest, InjectedFault::LoseReply] {

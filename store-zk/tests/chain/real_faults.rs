@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use metadata_core::leadership::{ClaimFollowUp, ExpectedContent};
 use metadata_core::store::MetadataStore;
-use store_zk::client::config::ZkClientConfig;
-use store_zk::client::real::ZooKeeperConnector;
-use store_zk::client::{ZkAcl, ZkConnector, ZkOp};
-use store_zk::testkit::proxy::{FaultProxy, ProxyFault, RequestFilter};
-use store_zk::testkit::server::{ServerOptions, ZkServer};
-use store_zk::testkit::{start_shared_server, unique_path};
+use zk_servers::proxy::{FaultProxy, ProxyFault, RequestFilter};
+use zk_servers::server::{ServerOptions, ZkServer};
+use zk_servers::{start_shared_server, unique_path};
+use zk_session::config::ZkClientConfig;
+use zk_session::real::ZooKeeperConnector;
+use zk_session::{ZkAcl, ZkConnector, ZkOp};
 
 use crate::story::{Story, leader, make_cluster, store};
 

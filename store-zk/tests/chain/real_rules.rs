@@ -8,12 +8,12 @@ use metadata_core::leadership::ClaimFollowUp;
 use metadata_core::projection::StoreProjection;
 use metadata_core::store::MetadataStore;
 use store_zk::ZkStore;
-use store_zk::client::config::{Secret, ZkClientConfig, ZkCredentials};
-use store_zk::client::real::ZooKeeperConnector;
-use store_zk::client::{ZkAcl, ZkConnector, ZkOp, ZkSession};
-use store_zk::project::{ProjectionContext, ZnodeOp, project};
-use store_zk::testkit::proxy::{FaultProxy, ProxyFault, RequestFilter};
-use store_zk::testkit::server::{ServerOptions, ZkServer};
+use zk_servers::proxy::{FaultProxy, ProxyFault, RequestFilter};
+use zk_servers::server::{ServerOptions, ZkServer};
+use zk_session::config::{Secret, ZkClientConfig, ZkCredentials};
+use zk_session::real::ZooKeeperConnector;
+use zk_session::{ZkAcl, ZkConnector, ZkOp, ZkSession};
+use znodes::project::{ProjectionContext, ZnodeOp, project};
 
 use crate::real_faults::{chroot_of_shared_server, connector, own_server, run};
 use crate::records::{batch, remove_topic, topic};
@@ -86,7 +86,7 @@ fn real_a_foreign_write_in_the_middle_is_repaired() {
             secret: None,
             secure: false,
             notify: false,
-            settings: store_zk::project::SettingsAuthority::FromTheLog,
+            settings: znodes::project::SettingsAuthority::FromTheLog,
         };
         let mut disturbed = 0;
         for (at, batch) in story.batches.iter().enumerate().step_by(2) {
@@ -167,7 +167,7 @@ fn real_secrets_are_the_brokers_alone_by_their_full_path() {
 
         let owner = identified.connect().await.expect("a session with an identity");
         // The child of /controller has Kafka's access list too, and a successor replaces it and removes it.
-        let guard = store_zk::znode::path::CONTROLLER_GUARD;
+        let guard = znodes::znode::path::CONTROLLER_GUARD;
         root.multi(vec![ZkOp::delete(format!("/kafka{guard}"), None)]).await.expect_err("only Kafka's user may");
         let claimed = store.claim(&crate::story::leader(2), &story.log()).await.expect("a successor's claim");
         owner.multi(vec![ZkOp::delete("/controller", None)]).await.expect_err("it has a child");

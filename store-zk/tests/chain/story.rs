@@ -11,8 +11,8 @@ use metadata_core::image::{MetadataDelta, MetadataImage};
 use metadata_core::leadership::{ClaimFollowUp, ExpectedContent, KraftLeadership, LogExtent};
 use metadata_core::projection::StoreProjection;
 use metadata_core::store::{ClaimGrant, MetadataBatch, MetadataStore, StoreWriter, TransactionPart};
-use store_zk::client::{ZkAcl, ZkConnector, ZkOp};
 use store_zk::{ZkStore, ZkStoreOptions};
+use zk_session::{ZkAcl, ZkConnector, ZkOp};
 
 /// The whole story happens in one epoch of the log; the controllers that write it again have newer ones.
 const EPOCH: KRaftLeaderEpoch = KRaftLeaderEpoch(1);

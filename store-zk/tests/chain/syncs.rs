@@ -9,8 +9,8 @@ use metadata_core::leadership::{ClaimFollowUp, ExpectedContent, LogExtent};
 use metadata_core::projection::StoreProjection;
 use metadata_core::store::{MetadataStore, StoreWriter};
 use store_zk::ZkStore;
-use store_zk::client::ZkOp;
-use store_zk::fake::{FakeZooKeeper, InjectedFault};
+use zk_session::ZkOp;
+use zk_session::fake::{FakeZooKeeper, InjectedFault};
 
 use crate::fake_faults::cluster;
 use crate::records::{batch, config, partitions, remove_topic, topic};

@@ -1,10 +1,11 @@
 //! Batches of several multis: a successor that continues in the middle of one must count as its predecessor did.
 
-use store_zk::client::{SessionId, ZkAcl, ZkConnector, ZkOp};
-use store_zk::fake::{FakeZooKeeper, InjectedFault};
-use store_zk::project::{ProjectionContext, project};
-use store_zk::testkit::proxy::{FaultProxy, ProxyFault, RequestFilter};
-use store_zk::{ZkStore, testkit};
+use store_zk::ZkStore;
+use zk_servers as testkit;
+use zk_servers::proxy::{FaultProxy, ProxyFault, RequestFilter};
+use zk_session::fake::{FakeZooKeeper, InjectedFault};
+use zk_session::{SessionId, ZkAcl, ZkConnector, ZkOp};
+use znodes::project::{ProjectionContext, project};
 
 use crate::fake_faults::{chain_session, cluster, eventually, kill_after, obstruct, until};
 use crate::real_faults::{chroot_of_shared_server, connector, run};
@@ -59,7 +60,7 @@ fn the_batches_are_as_wide_as_they_should_be() {
         secret: None,
         secure: false,
         notify,
-        settings: store_zk::project::SettingsAuthority::FromTheLog,
+        settings: znodes::project::SettingsAuthority::FromTheLog,
     };
     for batch in wide_story(60).batches {
         let count = |notify| project(&batch.before, &batch.after, &context(notify)).ops.len();
@@ -158,7 +159,7 @@ async fn a_foreign_write_inside_a_batch_is_repaired_under_its_own_number() {
         secret: None,
         secure: false,
         notify: true,
-        settings: store_zk::project::SettingsAuthority::FromTheLog,
+        settings: znodes::project::SettingsAuthority::FromTheLog,
     };
     let mut disturbed = 0;
     for (at, batch) in story.batches.iter().enumerate() {

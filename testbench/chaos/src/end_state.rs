@@ -9,9 +9,9 @@ use metadata_core::id::{BrokerEpoch, IncarnationId, NodeId};
 use metadata_core::image::{BrokerRegistration, MetadataDelta, MetadataImage, ReplayError};
 use metadata_core::record::UnregisterBrokerRecord;
 use serde_json::Value;
-use store_zk::client::config::ZkSettings;
-use store_zk::client::{ReadOutcome, ZkRead, ZkSession};
-use store_zk::znode::path::{
+use zk_session::config::ZkSettings;
+use zk_session::{ReadOutcome, ZkRead, ZkSession};
+use znodes::znode::path::{
     ACL_CHANGES, CONFIG_CHANGES, CONTROLLER, CONTROLLER_EPOCH, EXTENDED_ACL_CHANGES, MIGRATION, TOKEN_CHANGES,
     ZnodeKind,
 };

@@ -16,8 +16,6 @@ use controller::failure::Failure;
 use kafka_config::Properties;
 use local_process::free_port;
 use parking_lot::{Mutex, MutexGuard};
-use store_zk::client::config::ZkClientConfig;
-use store_zk::client::{CreateMode, OpResult, ZkAcl, ZkConnector, ZkError, ZkOp, ZkSession};
 use testbed::change::make_change;
 use testbed::contested_setting::ContestedSetting;
 use testbed::seed::SeededRandom;
@@ -28,6 +26,8 @@ use testbed::subprocess::{
 use testbed::write_order::{SettingWrite, ValueOrigin, WriteEnd, origin};
 use tokio::process::Child;
 use tokio::time::sleep;
+use zk_session::config::ZkClientConfig;
+use zk_session::{CreateMode, OpResult, ZkAcl, ZkConnector, ZkError, ZkOp, ZkSession};
 use zk2kraft::cli::{Shell, VerbOutcome, VerbResult};
 
 use super::{ChaosArgs, ChaosCluster, spawn};

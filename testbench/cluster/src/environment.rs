@@ -4,14 +4,13 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use controller::failure::{Failure, run_blocking};
-
-use store_zk::client::config::ZkCredentials;
-use store_zk::testkit::ZooKeeperRelease;
-use store_zk::testkit::server::{ServerOptions, ZkServer};
 use tempfile::TempDir;
 use testbed::kafka::{KafkaInstallation, KafkaProgram, TestedRelease};
 use testbed::zookeeper::start_zookeeper;
 use tokio::time::{Instant, sleep};
+use zk_servers::ZooKeeperRelease;
+use zk_servers::server::{ServerOptions, ZkServer};
+use zk_session::config::ZkCredentials;
 use zk2kraft::cli::Shell;
 
 /// The environment of one run. Its folder is deleted with it.

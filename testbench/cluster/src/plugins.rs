@@ -3,9 +3,9 @@
 use std::path::PathBuf;
 
 use controller::failure::{Failure, run_blocking};
-use store_zk::testkit::{class_path, maven_jars};
 use testbed::kafka::TestedRelease;
 use testbed::kafka::compiler::{compile, compiler_artifact};
+use zk_servers::{class_path, maven_jars};
 
 use crate::ScenarioRun;
 

@@ -13,16 +13,15 @@ use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU32, Ordering};
 
+use controller::PortInterceptor;
+use controller::failure::Failure;
 use migration::MigrationPorts;
 use migration::rollback::RollbackPorts;
-use store_zk::client::ZkConnector;
+use zk_session::ZkConnector;
 
 use self::log::CrashingLog;
 pub use self::point::{CrashPoint, CrashStep, CrashTiming};
 use self::rollback::{CrashingKeeper, CrashingRole};
-use controller::PortInterceptor;
-use controller::failure::Failure;
-
 use self::session::CrashingConnector;
 use self::store::{CrashingProjection, CrashingReplicas, CrashingStore};
 

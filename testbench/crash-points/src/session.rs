@@ -4,11 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use store_zk::client::{
+use tokio::sync::watch;
+use zk_session::{
     ChildList, ConnectError, NodeData, OpResult, ReadOutcome, SessionId, SessionState, Stat, WatchFuture, ZkAcl,
     ZkConnector, ZkFuture, ZkOp, ZkRead, ZkSession,
 };
-use tokio::sync::watch;
 
 use super::{CrashPlan, CrashTiming};
 

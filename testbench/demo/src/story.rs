@@ -10,8 +10,8 @@ use controller::change::{
 use controller::control::ProgressReporter;
 use controller::failure::Failure;
 use controller::{ComparisonDetail, Controller, CopyReport, StatusReport, VerifyReport, generate_bytes};
-use store_zk::client::{ReadOutcome, ZkConnector, ZkRead};
 use testbed::seed::{RecordCounts, SeedManifest};
+use zk_session::{ReadOutcome, ZkConnector, ZkRead};
 use zk2kraft::cli::{Shell, ShownProgress, show_while};
 
 /// Bytes of a znode to show at most.

@@ -4,8 +4,8 @@
 use std::path::Path;
 
 use serde_json::Value;
-use store_zk::testkit::{start_shared_server, unique_path};
 use tokio::process::Command;
+use zk_servers::{start_shared_server, unique_path};
 
 #[derive(Debug)]
 struct FinishedRun {

@@ -29,11 +29,11 @@ use std::str::FromStr;
 use std::sync::Arc;
 
 use controller::failure::Failure;
-use store_zk::testkit::server::{ServerOptions, ZkServer};
 use testbed::ControllerKind;
 use testbed::seed::{ClusterBlueprint, SeedOptions, write_seed};
 use testbed::stand_in::StandIns;
 use testbed::zookeeper::{HEAP, TICK, for_large_work, start_zookeeper};
+use zk_servers::server::{ServerOptions, ZkServer};
 use zk2kraft::cli::{InterruptSignal, Shell, VerbOutcome, VerbResult, ZooKeeperArgs, ZooKeeperTarget};
 
 use self::controllers::FleetControllers;

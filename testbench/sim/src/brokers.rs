@@ -17,11 +17,11 @@ use metadata_core::record::{ProducerIdsRecord, RegisterBrokerRecord, VersionedRe
 use metadata_core::store::TransactionPart;
 use metadata_core::uuid::Uuid;
 use migration::{DriverState, MigrationHandle};
-use store_zk::client::{ZkAcl, ZkOp};
-use store_zk::znode::marker::SyncState;
-use store_zk::znode::path;
-use store_zk::znode::producer_ids::ProducerIdBlock;
 use testbed::seed::SeededRandom;
+use zk_session::{ZkAcl, ZkOp};
+use znodes::znode::marker::SyncState;
+use znodes::znode::path;
+use znodes::znode::producer_ids::ProducerIdBlock;
 
 use super::content;
 use super::mutant::SimMutant;

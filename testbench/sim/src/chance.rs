@@ -10,16 +10,16 @@ use metadata_core::id::{BrokerEpoch, NodeId};
 use metadata_core::log::{AppendRequest, MetadataLog as _};
 use metadata_core::record::{MetadataRecord, RegisterBrokerRecord, VersionedRecord, ZkMigrationState};
 use metadata_core::store::TransactionPart;
-use store_zk::client::{SessionId, ZkAcl, ZkOp};
-use store_zk::znode::path;
+use testbed::contested_setting;
 use testbed::seed::SeededRandom;
 use tokio::time::Instant;
+use zk_session::{SessionId, ZkAcl, ZkOp};
+use znodes::znode::path;
 
 use super::mutant::SimMutant;
 use super::net::{NodeLink, SESSION_TIMEOUT};
 use super::quorum::CallFate;
 use super::world::{NodeOutage, SimWorld};
-use testbed::contested_setting;
 
 /// A kind of event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -6,9 +6,10 @@ use fencing::QuorumIdentity;
 use metadata_core::contract::ChangeWorkload;
 use metadata_core::id::{Position, TimestampMs, ZkControllerEpoch};
 use metadata_core::image::{MetadataDelta, MetadataImage};
-use store_zk::client::{CreateMode, ZkAcl, ZkError, ZkOp};
-use store_zk::fake::FakeZooKeeper;
-use store_zk::project::{self, EntityKind, ImageProjector, ProjectionContext, SettingsAuthority, ZnodeOp, plan_sync};
+use zk_session::fake::FakeZooKeeper;
+use zk_session::{CreateMode, ZkAcl, ZkError, ZkOp};
+use znodes::project;
+use znodes::project::{EntityKind, ImageProjector, ProjectionContext, SettingsAuthority, ZnodeOp, plan_sync};
 
 pub(super) const CLUSTER_ID: &str = "MkU3OEVBNTcwNTJENDM2Qg";
 
@@ -63,7 +64,7 @@ pub(super) fn make(zookeeper: &FakeZooKeeper, seed: u64, changes: usize) -> Resu
             for planned in plan_sync(&projector, &entity, &there).ops {
                 match zookeeper.foreign(vec![zk_op(&planned.op)]) {
                     // The container may exist already.
-                    Ok(_) | Err(ZkError::Definite { code: store_zk::client::ZkCode::NodeExists, .. }) => {}
+                    Ok(_) | Err(ZkError::Definite { code: zk_session::ZkCode::NodeExists, .. }) => {}
                     Err(error) => return Err(error),
                 }
             }

@@ -118,7 +118,7 @@ pub(crate) fn run(seed: u64, play: HistoryKind, mutant: Option<SimMutant>) -> Re
 
 /// Every invariant: its id and what it forbids.
 pub(crate) fn rules() -> Vec<(&'static str, &'static str)> {
-    let of_metadata = invariants::all(store_zk::project::SettingsAuthority::FromTheLog);
+    let of_metadata = invariants::all(znodes::project::SettingsAuthority::FromTheLog);
     let of_metadata = of_metadata.iter().map(|rule| (rule.id(), rule.never()));
     of_metadata.chain(messages::MessageRule::ALL.map(messages::MessageRule::describe)).collect()
 }

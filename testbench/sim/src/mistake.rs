@@ -2,10 +2,10 @@
 
 use controller::failure::Failure;
 use metadata_core::record::ZkMigrationState;
-use store_zk::client::{ZkAcl, ZkOp};
-use store_zk::znode::path;
 use testbed::seed::SeededRandom;
 use tokio::time::Instant;
+use zk_session::{ZkAcl, ZkOp};
+use znodes::znode::path;
 
 use super::world::{NodeOutage, SimWorld, VOTERS};
 
@@ -100,7 +100,7 @@ impl SimWorld {
         self.observe_log().await?;
         // Restoring takes longer than any session lives, so no earlier request is still on its way.
         let sessions: Vec<i64> = std::mem::take(&mut self.net.state().sessions).into_keys().collect();
-        sessions.into_iter().map(store_zk::client::SessionId).for_each(|it| self.net.zookeeper.expire(it));
+        sessions.into_iter().map(zk_session::SessionId).for_each(|it| self.net.zookeeper.expire(it));
         self.quorum.restore(metadata_core::id::Offset(i64::from(end)));
         let log = self.quorum.log();
         self.log = super::truth::LogTruth {

@@ -7,11 +7,11 @@ use std::time::Duration;
 use metadata_core::id::{NodeId, Position};
 use metadata_core::log::MetadataLog;
 use parking_lot::{Mutex, MutexGuard};
-use store_zk::client::{NodeData, SessionId};
-use store_zk::fake::FakeZooKeeper;
-use store_zk::znode::path;
 use testbed::seed::SeededRandom;
 use tokio::time::Instant;
+use zk_session::fake::FakeZooKeeper;
+use zk_session::{NodeData, SessionId};
+use znodes::znode::path;
 
 use super::mutant::SimMutant;
 use super::trace::HistoryTrace;

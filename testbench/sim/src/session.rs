@@ -7,12 +7,12 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use metadata_core::id::NodeId;
-use store_zk::client::{
+use tokio::sync::watch;
+use zk_session::{
     ChildList, ConnectError, NodeData, OpResult, ReadOutcome, SessionId, SessionState, Stat, UnknownCause, WatchFuture,
     ZkAcl, ZkConnector, ZkError, ZkFuture, ZkOp, ZkRead, ZkSession,
 };
-use store_zk::znode::path;
-use tokio::sync::watch;
+use znodes::znode::path;
 
 use super::net::{CLAIMED_NODES, NodeLink, SESSION_TIMEOUT, SimNetwork};
 use super::process::SimProcess;
@@ -158,7 +158,7 @@ impl ZkSession for SimSession {
             if fresh && let Some(moment) = net.stale(seen) {
                 outcomes = moment
                     .into_iter()
-                    .map(|node| node.map_or(ReadOutcome::Failed(store_zk::client::ZkCode::NoNode), ReadOutcome::Data))
+                    .map(|node| node.map_or(ReadOutcome::Failed(zk_session::ZkCode::NoNode), ReadOutcome::Data))
                     .collect();
             }
             shift.tamper_with_claim_reads(&net, &mut outcomes);

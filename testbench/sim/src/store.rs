@@ -4,8 +4,7 @@ use std::sync::{Arc, OnceLock};
 
 use async_trait::async_trait;
 use metadata_core::error::{Error, ErrorKind, Result};
-use metadata_core::id::ProducerId;
-use metadata_core::id::{NodeId, Position};
+use metadata_core::id::{NodeId, Position, ProducerId};
 use metadata_core::image::MetadataImage;
 use metadata_core::leadership::{ExpectedContent, KraftLeadership};
 use metadata_core::producer_ids::ReservedRange;
@@ -16,9 +15,9 @@ use metadata_core::store::{
 };
 use migration::{DriverState, MigrationStatus};
 use store_zk::ZkStore;
-use store_zk::client::ZkOp;
 use testbed::contested_setting::ContestedSetting;
 use tokio::sync::watch;
+use zk_session::ZkOp;
 
 use super::mutant::SimMutant;
 use super::net::SimNetwork;

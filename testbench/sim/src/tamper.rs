@@ -5,10 +5,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use metadata_core::id::{KRaftLeaderEpoch, ZkVersion};
-use store_zk::client::{NodeData, OpResult, ReadOutcome, UnknownCause, ZkCode, ZkError, ZkFuture, ZkOp, ZkSession};
-use store_zk::znode::controller::ControllerZnode;
-use store_zk::znode::marker::{MigrationMarker, SyncState};
-use store_zk::znode::path;
+use zk_session::{NodeData, OpResult, ReadOutcome, UnknownCause, ZkCode, ZkError, ZkFuture, ZkOp, ZkSession};
+use znodes::znode::controller::ControllerZnode;
+use znodes::znode::marker::{MigrationMarker, SyncState};
+use znodes::znode::path;
 
 use super::mutant::SimMutant;
 use super::net::SimNetwork;

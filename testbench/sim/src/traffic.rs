@@ -6,10 +6,11 @@ use metadata_core::id::NodeId;
 use metadata_core::log::MetadataLog as _;
 use metadata_core::projection::{EntityDifference, StoreProjection as _};
 use metadata_core::record::ZkMigrationState;
-use store_zk::client::{SessionId, ZkOp};
-use store_zk::fake::AppliedMulti;
-use store_zk::znode::marker::SyncState;
-use store_zk::znode::path::{self, ZnodeKind};
+use zk_session::fake::AppliedMulti;
+use zk_session::{SessionId, ZkOp};
+use znodes::znode::marker::SyncState;
+use znodes::znode::path;
+use znodes::znode::path::ZnodeKind;
 
 use super::invariants::{BeliefStep, ComparisonCause, SimInvariant, WholeStep};
 use super::net::image_at;

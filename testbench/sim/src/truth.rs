@@ -7,9 +7,9 @@ use metadata_core::image::MetadataImage;
 use metadata_core::leadership::LogExtent;
 use metadata_core::log::LogBatch;
 use metadata_core::record::ZkMigrationState;
-use store_zk::client::{SessionId, ZkOp};
-use store_zk::znode::controller::{ControllerZnode, decode_epoch};
-use store_zk::znode::marker::MigrationMarker;
+use zk_session::{SessionId, ZkOp};
+use znodes::znode::controller::{ControllerZnode, decode_epoch};
+use znodes::znode::marker::MigrationMarker;
 
 use super::net::ClaimSnapshot;
 use super::tamper::MultiKind;
@@ -107,7 +107,7 @@ impl MultiStep<'_> {
     pub(super) fn content(&self) -> usize {
         let change = |op: &&ZkOp| !matches!(op, ZkOp::Check { .. });
         let is_of_claim =
-            |path| super::net::CLAIMED_NODES.contains(&path) || path == store_zk::znode::path::CONTROLLER_GUARD;
+            |path| super::net::CLAIMED_NODES.contains(&path) || path == znodes::znode::path::CONTROLLER_GUARD;
         self.ops.iter().filter(change).filter(|op| !is_of_claim(op.path())).count()
     }
 }

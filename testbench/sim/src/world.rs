@@ -12,13 +12,13 @@ use metadata_core::id::{NodeId, Offset, Position, TimestampMs};
 use metadata_core::log::MetadataLog;
 use metadata_core::metadata_version::MetadataVersionRange;
 use migration::{DriverState, MigrationBuilder, MigrationHandle, MigrationOptions, RetryPolicy};
-use store_zk::fake::FakeZooKeeper;
 use store_zk::{ZkBrokerIds, ZkStore, ZkStoreOptions};
 use testbed::contested_setting::ContestedSetting;
 use testbed::seed::SeededRandom;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
+use zk_session::fake::FakeZooKeeper;
 
 use super::brokers::BrokerActivity;
 use super::chance::FaultProbabilities;

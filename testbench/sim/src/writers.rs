@@ -23,14 +23,14 @@ use metadata_core::store::TransactionPart;
 use metadata_core::uuid::Uuid;
 use migration::MigrationHandle;
 use migration::gate::{DivergenceBudget, Gate, WriteClass};
-use store_zk::client::{CreateMode, ZkAcl, ZkOp};
-use store_zk::znode::path;
-use store_zk::znode::topic::TopicZnode;
 use testbed::contested_setting::ContestedSetting;
 use testbed::seed::SeededRandom;
 use testbed::write_order::{SettingWrite, ValueOrigin, WriteEnd, origin};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
+use zk_session::{CreateMode, ZkAcl, ZkOp};
+use znodes::znode::path;
+use znodes::znode::topic::TopicZnode;
 
 use super::world::SimWorld;
 

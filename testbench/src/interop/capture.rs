@@ -9,10 +9,10 @@ use std::time::Duration;
 
 use cluster::{ClusterSetup, InteropLab, PASSWORD_ENCODER_SECRET, ScenarioRun, TestCluster};
 use controller::failure::Failure;
-use store_zk::backup::{BackupOrigin, ZkBackup};
-use store_zk::client::config::{Secret, ZkCredentials};
-use store_zk::znode::path::{ZnodeFamily, ZnodeKind};
 use testbed::kafka::TestedRelease;
+use zk_session::config::{Secret, ZkCredentials};
+use znodes::backup::{BackupOrigin, ZkBackup};
+use znodes::znode::path::{ZnodeFamily, ZnodeKind};
 
 use super::populate::UNCLEAN_TOPIC;
 use super::{PopulateOptions, leave_half_done, populate};
@@ -199,7 +199,7 @@ async fn wait_until_all_have(
 /// Kafka's znodes in the cluster's ZooKeeper, once two consecutive reads are equal.
 async fn read_stable_tree(cluster: &TestCluster<'_>, origin: &BackupOrigin) -> Result<ZkBackup, Failure> {
     let connector = cluster.zookeeper.client_config()?.connector()?;
-    let read = || ZkBackup::read(connector.as_ref(), origin.clone());
+    let read = || store_zk::backup::read_backup(connector.as_ref(), origin.clone());
     let mut last = read().await?;
     for _ in 0..READS_MAX {
         tokio::time::sleep(READ_PAUSE).await;
@@ -227,8 +227,8 @@ fn write(tree: &ZkBackup, file: &Path) -> Result<CapturedFile, Failure> {
 mod tests {
     use std::collections::BTreeSet;
 
-    use store_zk::backup::BackupZnode;
-    use store_zk::client::ZkAcl;
+    use zk_session::ZkAcl;
+    use znodes::backup::BackupZnode;
 
     use super::*;
 

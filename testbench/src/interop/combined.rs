@@ -6,9 +6,9 @@ use cluster::{ClusterFixture as _, ClusterSetup, CommandOutput, ScenarioRun, Tes
 use controller::failure::Failure;
 use kafka_config::BrokerConfig;
 use kafka_config::kraft_mode::PASSWORD_PLACEHOLDER;
+use kafka_log::BACKUP;
 use kafka_protocol::messages::UnregisterBrokerRequest;
 use serde_json::Value;
-use store_kraft::log::BACKUP;
 use testbed::kafka::{KafkaConnection, KafkaServer, Properties, ServerSpec, TestedRelease};
 use testbed::reserve_port;
 

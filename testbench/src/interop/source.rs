@@ -9,12 +9,13 @@ use controller::failure::Failure;
 use metadata_core::id::NodeId;
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
-use store_zk::client::{ReadOutcome, ZkOp, ZkRead, ZkSession};
-use store_zk::testkit::ZooKeeperRelease;
-use store_zk::znode::path::{self, ZnodeKind};
-use store_zk::znode::topic::TopicZnode;
 use testbed::kafka::{KafkaInstallation, TestedRelease};
 use testbed::subprocess::{run_for_output, run_to_success, this_program};
+use zk_servers::ZooKeeperRelease;
+use zk_session::{ReadOutcome, ZkOp, ZkRead, ZkSession};
+use znodes::znode::path;
+use znodes::znode::path::ZnodeKind;
+use znodes::znode::topic::TopicZnode;
 
 use super::boot::{BootSpec, first_user, owners};
 use super::view::{ClusterAddress, ClusterListing, write_login};
@@ -208,7 +209,7 @@ impl<'a> SourceCluster<'a> {
         }
         for dir in self.log_dirs() {
             let original = before.get(&dir.join("meta.properties"));
-            if original.is_none() || after.get(&dir.join(store_kraft::log::BACKUP)) != original {
+            if original.is_none() || after.get(&dir.join(kafka_log::BACKUP)) != original {
                 findings.add_problem(format!("{} has no true copy of meta.properties", dir.display()));
             }
         }

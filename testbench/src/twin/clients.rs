@@ -10,7 +10,6 @@ use cluster::{InteropLab, failed};
 use controller::failure::{Failure, run_blocking};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use store_zk::testkit::{JAVA_QUICK_START, MavenArtifact, class_path, find_java, maven_jars};
 use testbed::kafka::TestedRelease;
 use testbed::kafka::compiler::{compile, compiler_artifact};
 use testbed::kafka::packages::{LIBRDKAFKA, install_python_package};
@@ -18,6 +17,7 @@ use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader, Lines};
 use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 use tokio::sync::Mutex;
 use tokio::time::timeout;
+use zk_servers::{JAVA_QUICK_START, MavenArtifact, class_path, find_java, maven_jars};
 
 use super::request::{ClientLibrary, PASSWORD, RequestUser, TwinRequest};
 

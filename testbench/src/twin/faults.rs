@@ -8,9 +8,9 @@ use std::{fs, io};
 use cluster::wait_until;
 use controller::failure::Failure;
 use serde_json::{Value, json};
-use store_zk::client::{ZkAcl, ZkOp};
 use testbed::kafka::PartitionMetadata;
 use tokio::time::sleep;
+use zk_session::{ZkAcl, ZkOp};
 
 use super::history::{BROKERS, BrokerFault, TwinStage};
 use super::request::TwinRequest;

@@ -10,9 +10,9 @@ use cluster::{ClusterFixture as _, REACTION_MAX, ScenarioRun, holds_within};
 use controller::failure::Failure;
 use futures::future::{join, try_join};
 use kafka_protocol::ResponseError;
-use store_zk::client::ZkOp;
 use testbed::kafka::{PartitionMetadata, check_code};
 use tokio::time::{Instant, sleep};
+use zk_session::ZkOp;
 
 use super::access::{IdleLogin, THROTTLED_CLIENT, THROTTLED_TOPICS, denial_of_a_host, exceed_quota, find_granted};
 use super::announced_differences::{DifferenceContext, explain};

@@ -1,9 +1,9 @@
 //! The brokers' files: what one of `testbench/configurations` says about behaviour, and settings that a controller acts
 //! on.
 
-use store_zk::testkit::ZooKeeperRelease;
 use testbed::kafka::Properties;
 use testbed::seed::SeededRandom;
+use zk_servers::ZooKeeperRelease;
 
 use crate::interop::SampleConfiguration;
 

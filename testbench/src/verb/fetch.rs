@@ -2,8 +2,8 @@
 
 use clap::ValueEnum;
 use controller::failure::Failure;
-use store_zk::testkit::{ZooKeeperRelease, find_zookeeper};
 use testbed::kafka::{KafkaInstallation, TestedRelease};
+use zk_servers::{ZooKeeperRelease, find_zookeeper};
 use zk2kraft::cli::{Shell, VerbOutcome, VerbResult};
 
 #[derive(clap::Args)]

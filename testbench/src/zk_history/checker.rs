@@ -13,8 +13,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use metadata_core::id::{KRaftLeaderEpoch, NodeId, Position, ZkVersion};
-use store_zk::znode::marker::MigrationMarker;
-use store_zk::znode::path;
+use znodes::znode::marker::MigrationMarker;
+use znodes::znode::path;
 
 use super::{ZkHistory, ZkTransaction, ZnodeChange};
 
@@ -197,7 +197,7 @@ impl HistoryChecker<'_> {
 mod tests {
     use fencing::{QuorumIdentity, SyncState};
     use metadata_core::id::Offset;
-    use store_zk::znode::marker::ChainState;
+    use znodes::znode::marker::ChainState;
 
     use super::*;
 

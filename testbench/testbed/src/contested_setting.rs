@@ -11,11 +11,11 @@ use metadata_core::record::{
     RemoveAccessControlEntryRecord, RemoveUserScramCredentialRecord, UserScramCredentialRecord,
 };
 use metadata_core::uuid::Uuid;
-use store_zk::client::{ZkAcl, ZkOp};
-use store_zk::znode::acl::{AclZnode, PatternType, ResourceAclEntry, ResourceType};
-use store_zk::znode::config::ConfigZnode;
-use store_zk::znode::notification::ChangeNotification;
-use store_zk::znode::{path, scram};
+use zk_session::{ZkAcl, ZkOp};
+use znodes::znode::acl::{AclZnode, PatternType, ResourceAclEntry, ResourceType};
+use znodes::znode::config::ConfigZnode;
+use znodes::znode::notification::ChangeNotification;
+use znodes::znode::{path, scram};
 
 use crate::change::quota_change;
 

@@ -17,11 +17,11 @@ use metadata_core::log::MetadataLog;
 use metadata_core::record::MetadataRecord;
 use migration::gate::{DivergenceBudget, Gate, WriteClass};
 use migration::{DriverState, Migration, MigrationHandle, MigrationOptions};
-use store_zk::client::{CreateMode, ZkAcl, ZkOp};
-use store_zk::fake::FakeZooKeeper;
-use store_zk::znode::path;
 use store_zk::{ZkStore, ZkStoreOptions};
 use tokio::task::JoinHandle;
+use zk_session::fake::FakeZooKeeper;
+use zk_session::{CreateMode, ZkAcl, ZkOp};
+use znodes::znode::path;
 
 const CLUSTER: &str = "MkU3OEVBNTcwNTJENDM2Qg";
 
@@ -62,7 +62,7 @@ pub struct InMemoryCluster {
     leaders: i32,
 }
 
-fn not_written(error: store_zk::client::ZkError) -> Failure {
+fn not_written(error: zk_session::ZkError) -> Failure {
     Failure::failed("the in-memory ZooKeeper refuses something").because(&error)
 }
 

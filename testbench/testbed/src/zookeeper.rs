@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use controller::failure::Failure;
-use store_zk::client::config::ConnectString;
-use store_zk::testkit::server::{ServerError, ServerOptions, ZkServer};
+use zk_servers::server::{ServerError, ServerOptions, ZkServer};
+use zk_session::config::ConnectString;
 use zk2kraft::cli::{Shell, ZooKeeperArgs, ZooKeeperTarget};
 
 /// Largest Java heap of a server that we start: a million partitions take half of it. Memory that is not used is not

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::process::Stdio;
 
 use serde_json::Value;
-use store_zk::client::{ZkAcl, ZkOp, ZkSession};
-use store_zk::testkit::server::ZkServer;
 use testbed::change::topic_creation;
 use tokio::io::AsyncWriteExt as _;
 use tokio::process::Command;
+use zk_servers::server::ZkServer;
+use zk_session::{ZkAcl, ZkOp, ZkSession};
 
 use super::harness::{Cluster, RunningController, xtask};
 

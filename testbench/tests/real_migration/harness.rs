@@ -11,15 +11,15 @@ use controller::control::ChangeReport;
 use controller::failure::Failure;
 use kafka_config::Properties;
 use serde_json::Value;
-use store_zk::client::config::{Secret, ZkClientConfig, ZkCredentials};
-use store_zk::client::{ZkConnector, ZkSession};
-use store_zk::testkit::server::{ServerOptions, ZkServer};
-use store_zk::testkit::{start_shared_server, unique_path};
 use tempfile::TempDir;
 use testbed::change::{make_change, make_random_changes};
 use testbed::local_quorum::write_controller_file;
 use testbed::seed::{self, ClusterBlueprint, HeldBrokers, PASSWORD_ENCODER_SECRET, SeedManifest, SeedOptions};
 use tokio::time::{Instant, sleep};
+use zk_servers::server::{ServerOptions, ZkServer};
+use zk_servers::{start_shared_server, unique_path};
+use zk_session::config::{Secret, ZkClientConfig, ZkCredentials};
+use zk_session::{ZkConnector, ZkSession};
 use zk2kraft::cli::{InterruptSignal, ProgressDisplay};
 
 /// How long a test waits for any event.

@@ -159,7 +159,7 @@ async fn a_zookeeper_that_someone_else_governed_is_not_claimed() {
     assert_eq!(cluster.migrate(&["--unserved-brokers", "--until", "dual-write"]).await.code, Some(0));
     let session = cluster.session().await;
     let epoch = session.get_data("/controller_epoch").await.unwrap();
-    let set = store_zk::client::ZkOp::set_data("/controller_epoch", "99", epoch.stat.version);
+    let set = zk_session::ZkOp::set_data("/controller_epoch", "99", epoch.stat.version);
     session.multi(vec![set]).await.unwrap();
     let ended = cluster.migrate(&["--unserved-brokers", "--until", "dual-write"]).await;
     assert_eq!(ended.code, Some(3), "{ended:#?}");

@@ -4,8 +4,8 @@ use std::fs;
 use std::net::{Ipv4Addr, TcpListener};
 
 use metadata_core::id::ZkVersion;
-use store_zk::client::config::ZkClientConfig;
-use store_zk::client::{ZkAcl, ZkOp, ZkSession};
+use zk_session::config::ZkClientConfig;
+use zk_session::{ZkAcl, ZkOp, ZkSession};
 
 use super::harness::{Cluster, FinishedRun, RunningController, owner, place, xtask};
 

@@ -12,8 +12,8 @@ use metadata_core::record::{FeatureLevelRecord, VersionedRecord, ZkMigrationStat
 use metadata_core::store::{MetadataStore as _, TransactionPart};
 use serde_json::Value;
 use store_kraft::{KraftLog, KraftLogOptions};
-use store_zk::client::{CreateMode, ZkAcl, ZkOp};
 use testbed::change::topic_creation;
+use zk_session::{CreateMode, ZkAcl, ZkOp};
 use zk2kraft::cli::ZooKeeperArgs;
 
 use super::harness::{Cluster, FinishedRun, RunningController, xtask};

@@ -2,8 +2,8 @@
 
 use controller::failure::ExitStatus;
 use serde_json::Value;
-use store_zk::client::{ZkAcl, ZkOp};
 use testbed::change::topic_creation;
+use zk_session::{ZkAcl, ZkOp};
 
 use super::harness::{Cluster, FinishedRun, RunningController};
 
@@ -85,7 +85,7 @@ async fn a_directory_that_a_starting_controller_has_locked_is_left_to_it() {
     assert_eq!(cluster.migrate(&["--unserved-brokers", "--until", "dual-write"]).await.code, Some(0));
     let config = cluster.path("kafka.properties");
     // As if a controller had opened its log, but not yet its socket.
-    let lock = store_kraft::log::DirectoryLock::take(&cluster.file("data")).unwrap();
+    let lock = kafka_log::DirectoryLock::take(&cluster.file("data")).unwrap();
     let ended = cluster.ask("verify", &["--zookeeper-config", &config]).await;
     assert_eq!((ended.code, &ended.object["exit_code"]), (Some(3), &3.into()), "{ended:#?}");
     assert!(ended.stderr.contains("may just be starting") && ended.stderr.contains("try again"), "{}", ended.stderr);

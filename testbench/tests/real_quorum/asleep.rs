@@ -7,9 +7,9 @@ use std::time::Duration;
 use controller::control::{ChangeReport, ControlRequest, ask};
 use controller::{RollbackReport, StatusReport, VerifyReport};
 use metadata_core::id::NodeId;
-use store_zk::testkit::server::ZkServer;
 use testbed::local_quorum::{LocalQuorum, LocalQuorumSpec};
 use testbed::seed::PASSWORD_ENCODER_SECRET;
+use zk_servers::server::ZkServer;
 use zk2kraft::fleet::{FleetView, compare_logs, find_leader_dir, members_in};
 
 use super::trio::{IDS, PATIENCE, judged, seeded, topic_named};

@@ -110,7 +110,7 @@ async fn a_zookeeper_that_went_back_in_time_is_noticed_by_former_followers_after
     };
     tokio::time::timeout(PATIENCE, all_know).await.unwrap();
     trio = trio.stopped().await;
-    session.multi(vec![store_zk::client::ZkOp::set_data("/migration", backup, None)]).await.unwrap();
+    session.multi(vec![zk_session::ZkOp::set_data("/migration", backup, None)]).await.unwrap();
     for id in IDS.into_iter().filter(|id| *id != leader) {
         trio.start(id).await;
     }

@@ -17,14 +17,14 @@ use local_process::free_port;
 use metadata_core::id::NodeId;
 use metadata_core::metadata_version::MetadataVersion;
 use store_kraft::{PeerOptions, QuorumTimeouts};
-use store_zk::client::ZkSession;
-use store_zk::client::config::{ZkClientConfig, ZkSettings};
-use store_zk::testkit::proxy::FaultProxy;
-use store_zk::testkit::server::{ServerOptions, ZkServer};
 use tempfile::TempDir;
 use testbed::seed::{self, ClusterBlueprint, PASSWORD_ENCODER_SECRET, SeedOptions};
 use testbench::zk_history::{HistoryVerdict, ZkHistory};
 use tokio::time::{sleep, timeout};
+use zk_servers::proxy::FaultProxy;
+use zk_servers::server::{ServerOptions, ZkServer};
+use zk_session::ZkSession;
+use zk_session::config::{ZkClientConfig, ZkSettings};
 use zk2kraft::cli::{InterruptSignal, ProgressDisplay};
 use zk2kraft::fleet::{FleetMember, compare_logs};
 

@@ -11,7 +11,7 @@ use kafka_config::controller_config::ControllerConfig;
 use local_process::free_port;
 use metadata_core::id::NodeId;
 use store_kraft::{KraftLog, KraftLogOptions};
-use store_zk::client::{ZkAcl, ZkOp};
+use zk_session::{ZkAcl, ZkOp};
 
 use self::BlockerCause::{ControllerLines, OnMachine, OwnerlessZnode, SeenAnywhere};
 use super::machines::ClusterMachines;

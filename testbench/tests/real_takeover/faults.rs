@@ -16,11 +16,11 @@ use kafka_protocol::messages::{CreateTopicsRequest, DeleteTopicsRequest, TopicNa
 use kafka_protocol::protocol::StrBytes;
 use parking_lot::Mutex;
 use serde_json::json;
-use store_zk::client::{ZkAcl, ZkOp};
 use testbed::kafka::KafkaConnection;
 use testbed::stand_in::FaultBehaviour::{self, Feigned, Ignored, Refused};
 use testbed::stand_in::FaultTrigger;
 use tokio::time::sleep;
+use zk_session::{ZkAcl, ZkOp};
 
 use super::harness::FinishedRun;
 use super::old_cluster::{OldCluster, until};

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use kafka_protocol::messages::ApiKey::{AlterPartition, ApiVersions};
 use serde_json::Value;
-use store_zk::client::ZkOp;
 use testbed::stand_in::FaultBehaviour::Ignored;
 use testbed::stand_in::FaultTrigger;
 use tokio::time::sleep;
+use zk_session::ZkOp;
 
 use super::old_cluster::{CONTROLLER, OldCluster, until};
 

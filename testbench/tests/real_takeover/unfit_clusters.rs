@@ -15,8 +15,8 @@ use kafka_config::Properties;
 use kafka_config::controller_config::ControllerConfig;
 use kafka_protocol::messages::ApiKey;
 use local_process::free_port;
-use store_zk::client::{ZkAcl, ZkAclEntry, ZkOp, ZkPermissions};
 use testbed::stand_in::{FaultBehaviour, FaultTrigger};
+use zk_session::{ZkAcl, ZkAclEntry, ZkOp, ZkPermissions};
 
 use self::ClusterDefect::{BrokerLines, Deleted, ReadOnly, Refusing, Script, Topic, VersionsUpTo, Znode};
 use self::RefusedAction::{Migration, Permit, Restart, RestartOnMachine, Start, Takeover};

@@ -21,7 +21,7 @@ const TEST_BENCH: [(&str, &str); 9] = [
 ];
 
 /// All our other crates, each with those of our crates that it may use. Development dependencies count.
-const ARROWS: [(&str, &str); 20] = [
+const ARROWS: [(&str, &str); 24] = [
     ("connection-slots", ""),
     ("launch", ""),
     ("local-process", ""),
@@ -32,23 +32,30 @@ const ARROWS: [(&str, &str); 20] = [
     ("kafka-config", "metadata-core"),
     ("pem-files", "metadata-core"),
     ("broker-registry", "fencing metadata-core"),
-    ("store-kraft", "connection-slots fencing kafka-config metadata-core pem-files"),
-    ("store-zk", "fencing kafka-config local-process metadata-core"),
+    ("kafka-log", "kafka-config metadata-core"),
+    ("znodes", "fencing kafka-config metadata-core"),
     ("migration", "broker-registry fencing metadata-core"),
-    ("broker-service", "broker-registry connection-slots kafka-config metadata-core migration pem-files store-kraft"),
-    ("checks", "broker-service kafka-config launch metadata-core store-zk"),
-    ("fuzz", "broker-service kafka-config metadata-core store-kraft store-zk"),
+    ("store-kraft", "connection-slots fencing kafka-log metadata-core pem-files"),
+    ("zk-session", "kafka-config metadata-core zk-servers znodes"),
+    (
+        "broker-service",
+        "broker-registry connection-slots kafka-config kafka-log metadata-core migration pem-files store-kraft",
+    ),
+    ("store-zk", "fencing kafka-config metadata-core zk-servers zk-session znodes"),
+    ("zk-servers", "local-process zk-session"),
+    ("checks", "broker-service kafka-config launch metadata-core store-zk znodes"),
+    ("fuzz", "broker-service kafka-config kafka-log metadata-core store-kraft store-zk znodes"),
     (
         "controller",
-        "broker-registry broker-service checks connection-slots fencing kafka-config metadata-core migration \
-         store-kraft store-zk",
+        "broker-registry broker-service checks connection-slots fencing kafka-config kafka-log metadata-core \
+         migration store-kraft store-zk zk-session znodes",
     ),
     ("rollout", "controller kafka-config metadata-core"),
     ("rollout-sim", "controller kafka-config metadata-core rollout"),
     (
         "zk2kraft",
-        "broker-registry broker-service checks controller fencing kafka-config launch metadata-core migration \
-         rollout store-kraft store-zk",
+        "broker-registry broker-service checks controller fencing kafka-config kafka-log launch metadata-core \
+         migration rollout store-kraft store-zk zk-session znodes",
     ),
 ];
 

@@ -10,8 +10,8 @@ use clap::Args;
 use controller::failure::Failure;
 use kafka_config::controller_config::QuorumConfig;
 use kafka_config::{ConfigError, Properties};
-use store_zk::client::ZkConnector;
-use store_zk::client::config::{ConnectString, ZkSettings};
+use zk_session::ZkConnector;
+use zk_session::config::{ConnectString, ZkSettings};
 
 use super::shell::Shell;
 use crate::machine::ContainerTunnel;

@@ -9,10 +9,10 @@ use controller::LogOnDisk;
 use controller::failure::Failure;
 use controller::hand_over::HandOverRecord;
 use fencing::{FixedQuorum, QuorumIdentity, QuorumMembership};
+use kafka_log::{DirectoryLock, FoundQuorumState};
 use metadata_core::id::{NodeId, Offset};
 use metadata_core::image::MetadataImage;
 use store_kraft::KraftLog;
-use store_kraft::log::{DirectoryLock, FoundQuorumState};
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 

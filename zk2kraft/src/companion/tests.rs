@@ -11,18 +11,18 @@ use controller::failure::ExitStatus;
 use controller::{ComparisonDetail, Controller, ControllerOptions, DataDir, RollbackOrder, inspect_cluster};
 use metadata_core::id::NodeId;
 use metadata_core::metadata_version::MetadataVersion;
-use store_zk::backup::ZkBackup;
-use store_zk::client::{ZkConnector, ZkOp};
-use store_zk::fake::FakeZooKeeper;
-use store_zk::znode::marker::MigrationMarker;
-use store_zk::znode::path;
+use zk_session::fake::FakeZooKeeper;
+use zk_session::{ZkConnector, ZkOp};
+use znodes::backup::ZkBackup;
+use znodes::znode::marker::MigrationMarker;
+use znodes::znode::path;
 
 use super::*;
 use crate::backup::load_in_memory;
 use crate::cli::{ZooKeeperArgs, ZooKeeperTarget};
 use crate::rehearse::{ControllerCandidate, wait_until_in_step};
 
-const CAPTURED: &str = "store-zk/testdata/captured/kafka-3.9.2.jsonl";
+const CAPTURED: &str = "libs/znodes/testdata/captured/kafka-3.9.2.jsonl";
 const SHOWING: ComparisonDetail = ComparisonDetail { differences_max: 10, secrets: false };
 
 fn repository() -> &'static Path {
@@ -45,10 +45,10 @@ mod on_files {
     #[tokio::test]
     async fn a_directory_of_kafkas_controller_is_told_from_ours_and_from_a_brokers() {
         let folder = tempfile::tempdir().unwrap();
-        let captured = repository().join("store-kraft/testdata/captured/3.9.2-static");
+        let captured = repository().join("libs/kafka-log/testdata/captured/3.9.2-static");
         let voter = KafkaDir::open;
         let properties = |id: i32| format!("version=1\ncluster.id=a-cluster\nnode.id={id}\n");
-        let quorum = store_kraft::log::FoundQuorumState::read(&captured.join("quorum-state")).unwrap();
+        let quorum = kafka_log::FoundQuorumState::read(&captured.join("quorum-state")).unwrap();
         let controller = folder.path().join("controller");
         directory(&captured, &properties(quorum.voters[0].0), &controller);
         let dir = voter(&controller).unwrap().unwrap();

@@ -9,12 +9,12 @@ use controller::PARTITION_DIR;
 use controller::failure::Failure;
 use kafka_config::Properties;
 use kafka_config::kraft_mode::{PluginClass, allowed_urls_option, list_login_modules, list_plugins};
+use kafka_log::BrokerDir;
 use launch::{ContainerLaunch, ContainerTarget, CopiedPaths, JavaProcess, is_within, list_named_paths};
 use metadata_core::foreign_text::ShellCommand;
 use metadata_core::id::NodeId;
 use metadata_core::shell_command;
 use migration::propagate::PROOF_TOPIC_PREFIX;
-use store_kraft::log::BrokerDir;
 
 use super::pitfalls::{IMAGE_VOLUME, meets_image_volume};
 use super::{FUNCTIONS, TriedImage};

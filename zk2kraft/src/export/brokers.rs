@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
+use kafka_log::{BrokerDir, MetaProperties, MetaPropertiesVersion, ReplicaDir};
 use metadata_core::id::{DirectoryId, NodeId, PartitionId, TopicId};
 use metadata_core::image::MetadataImage;
 use metadata_core::uuid::Uuid;
 use sha2::{Digest as _, Sha256};
-use store_kraft::log::{BrokerDir, MetaProperties, MetaPropertiesVersion, ReplicaDir};
-use store_zk::znode::path;
+use znodes::znode::path;
 
 /// The log directories of one broker.
 #[derive(Debug, Clone, PartialEq, Eq)]

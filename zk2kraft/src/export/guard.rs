@@ -4,10 +4,10 @@ use checks::{CheckStage, ClusterFacts, ControllerRoleHolder, FactSource, MarkerS
 use controller::failure::Failure;
 use controller::{ClusterSummary, inspect_cluster};
 use metadata_core::id::{NodeId, Offset, TimestampMs};
-use store_zk::client::{NodeData, ReadOutcome, ZkCode, ZkConnector, ZkError, ZkRead, ZkSession};
-use store_zk::znode::controller::ControllerZnode;
-use store_zk::znode::marker::MigrationMarker;
-use store_zk::znode::path;
+use zk_session::{NodeData, ReadOutcome, ZkCode, ZkConnector, ZkError, ZkRead, ZkSession};
+use znodes::znode::controller::ControllerZnode;
+use znodes::znode::marker::MigrationMarker;
+use znodes::znode::path;
 
 /// A cluster as its ZooKeeper shows it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -152,8 +152,8 @@ fn controller_reason(role: &ControllerRoleHolder) -> String {
 
 #[cfg(test)]
 mod tests {
-    use store_zk::client::{ZkAcl, ZkOp};
-    use store_zk::fake::FakeZooKeeper;
+    use zk_session::fake::FakeZooKeeper;
+    use zk_session::{ZkAcl, ZkOp};
 
     use super::*;
 
@@ -221,7 +221,7 @@ mod tests {
     #[test]
     fn an_empty_marker_says_nothing_and_a_live_controller_is_named() {
         let node = |data: &str, ephemeral_owner| {
-            let stat = store_zk::client::Stat {
+            let stat = zk_session::Stat {
                 czxid: 1,
                 mzxid: 1,
                 ctime_ms: 1,

@@ -6,14 +6,14 @@
 
 use std::path::{Path, PathBuf};
 
-use metadata_core::error::Result;
-use metadata_core::id::NodeId;
-use metadata_core::image::MetadataImage;
-use store_kraft::log::{
+use kafka_log::{
     BrokerDir, convert, remove_metadata_log, remove_topic_id, restore_meta_properties, write_metadata_log,
     write_topic_id,
 };
-use store_zk::import::derived_topic_id;
+use metadata_core::error::Result;
+use metadata_core::id::NodeId;
+use metadata_core::image::MetadataImage;
+use znodes::import::derived_topic_id;
 
 use super::{BrokerLogs, CheckedBrokers, DirectoryConversion, TopicIdToWrite};
 

@@ -6,8 +6,8 @@ use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 
 use controller::failure::Failure;
+use kafka_log::{DumpItem, LogDump};
 use metadata_core::id::Offset;
-use store_kraft::log::{DumpItem, LogDump};
 
 use super::directories::FleetMember;
 

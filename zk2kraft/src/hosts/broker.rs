@@ -12,11 +12,11 @@ use controller::failure::Failure;
 use futures::future::try_join;
 use kafka_config::kraft_mode::{PluginClass, list_appenders, list_login_modules, list_plugins};
 use kafka_config::{BrokerConfig, Properties};
+use kafka_log::BrokerDir;
 use launch::{INTERIM_DROP_IN, ServiceUnit};
 use metadata_core::foreign_text::ShellCommand;
 use metadata_core::id::NodeId;
 use metadata_core::shell_command;
-use store_kraft::log::BrokerDir;
 use tokio::time::Instant;
 
 use super::broker_place::{BrokerPlace, begin_script, locate_drop_in, locate_starter};

@@ -12,13 +12,12 @@ use controller::hand_over::{HandOverRecord, KafkaRelease};
 use kafka_config::Properties;
 use kafka_config::controller_config::keys;
 use kafka_config::kraft_mode::list_plugins;
+use kafka_log::FoundQuorumState;
 use metadata_core::foreign_text::ShellCommand;
 use metadata_core::id::NodeId;
 use metadata_core::shell_command;
 use rollout::port::{ControllerState, DataDirState, OutdatedFiles};
 use serde_json::Value;
-
-use store_kraft::log::FoundQuorumState;
 
 use super::inspection::{
     add_conditions, add_release, describe_failure, load_classes, try_ports, validate_config_command,

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use kafka_config::{ConfigError, Properties};
+use kafka_log::{BrokerDir, MetaProperties};
 use metadata_core::id::TopicId;
-use store_kraft::log::{BrokerDir, MetaProperties};
 
 use crate::machine::ScriptOutput;
 

@@ -12,12 +12,12 @@ use controller::roll::RestartBaseline;
 use futures::stream::{self, StreamExt as _};
 use kafka_config::Properties;
 use kafka_config::kraft_mode::needed_at_start;
+use kafka_log::BrokerDir;
 use launch::WayBack;
 use metadata_core::id::NodeId;
 use migration::propagate::PROOF_TOPIC_PREFIX;
 use rollout::PARALLEL_MACHINES_MAX;
 use rollout::port::{BrokerServers as _, ErrorCounts, KraftConfig};
-use store_kraft::log::BrokerDir;
 
 use super::managers::refuse_unfit;
 use super::pod_line::PodLaunch;

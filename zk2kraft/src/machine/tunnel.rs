@@ -14,10 +14,10 @@ use broker_service::wire::ConnectionStream;
 use controller::failure::Failure;
 use metadata_core::shell_command;
 use parking_lot::Mutex;
-use store_zk::client::config::ZkClientConfig;
-use store_zk::client::{ConnectError, ZkConnector, ZkSession};
 use tokio::io::{AsyncReadExt as _, copy, copy_bidirectional, duplex, split};
 use tokio::net::TcpListener;
+use zk_session::config::ZkClientConfig;
+use zk_session::{ConnectError, ZkConnector, ZkSession};
 
 use super::RemoteMachine;
 

@@ -1,8 +1,8 @@
 //! Compares the brokers' log directories on this machine with the metadata.
 
 use checks::{BrokerFile, LogDirectoryFacts};
+use kafka_log::BrokerDir;
 use metadata_core::image::MetadataImage;
-use store_kraft::log::BrokerDir;
 
 use crate::export::{BrokerLogs, check_brokers};
 use crate::restart::disks::BrokerDisks;

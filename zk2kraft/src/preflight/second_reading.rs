@@ -4,8 +4,8 @@
 use checks::ClusterFacts;
 use controller::failure::Failure;
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
+use kafka_log::BrokerDir;
 use rollout::PARALLEL_MACHINES_MAX;
-use store_kraft::log::BrokerDir;
 
 use super::ZooKeeperCluster;
 use super::gather::read_image;

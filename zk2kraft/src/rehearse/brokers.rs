@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use controller::failure::Failure;
 use metadata_core::id::{NodeId, ZkControllerEpoch};
-use store_zk::client::{CreateMode, SessionState, ZkAcl, ZkConnector, ZkError, ZkOp, ZkSession};
-use store_zk::znode::controller::{ControllerZnode, decode_epoch, encode_epoch};
-use store_zk::znode::path;
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
+use zk_session::{CreateMode, SessionState, ZkAcl, ZkConnector, ZkError, ZkOp, ZkSession};
+use znodes::znode::controller::{ControllerZnode, decode_epoch, encode_epoch};
+use znodes::znode::path;
 
 /// The pause between two attempts to be elected.
 const PAUSE: Duration = Duration::from_millis(50);
@@ -69,7 +69,7 @@ async fn elect(broker: NodeId, session: &Arc<dyn ZkSession>) -> Result<(), ZkErr
 
 #[cfg(test)]
 mod on_the_fake {
-    use store_zk::fake::FakeZooKeeper;
+    use zk_session::fake::FakeZooKeeper;
 
     use super::*;
 

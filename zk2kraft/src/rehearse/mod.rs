@@ -1,7 +1,7 @@
 //! A whole migration of a copy of a cluster's metadata, in memory: nothing is written to its ZooKeeper, and its brokers
 //! don't notice.
 //!
-//! [`rehearse`] takes a [`ZkBackup`](store_zk::backup::ZkBackup) and does with it what an operator would do with the cluster: copies it, changes
+//! [`rehearse`] takes a [`ZkBackup`](znodes::backup::ZkBackup) and does with it what an operator would do with the cluster: copies it, changes
 //! metadata of each kind, lets another controller take over, rolls back, migrates again, finalizes. After each act both sides are compared.
 //! The controllers are the real ones; ZooKeeper and the brokers are simulated.
 

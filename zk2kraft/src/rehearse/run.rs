@@ -16,12 +16,12 @@ use metadata_core::id::NodeId;
 use metadata_core::image::MetadataImage;
 use metadata_core::metadata_version::MetadataVersion;
 use migration::DriverState;
-use store_zk::backup::ZkBackup;
-use store_zk::client::config::ZkSettings;
-use store_zk::client::{ZkConnector, ZkOp};
-use store_zk::fake::FakeZooKeeper;
-use store_zk::znode::path;
 use tokio::time::timeout;
+use zk_session::config::ZkSettings;
+use zk_session::fake::FakeZooKeeper;
+use zk_session::{ZkConnector, ZkOp};
+use znodes::backup::ZkBackup;
+use znodes::znode::path;
 
 use super::brokers::ControllerCandidate;
 use super::changes::{self, RehearsalChanges};
@@ -323,7 +323,7 @@ pub(crate) async fn wait_until_in_step(controller: &Controller) -> Result<(), Fa
 #[cfg(test)]
 mod on_files {
     use kafka_config::Properties;
-    use store_zk::client::config::PasswordEncoderSettings;
+    use zk_session::config::PasswordEncoderSettings;
 
     use super::*;
 
@@ -342,9 +342,9 @@ mod on_files {
     #[tokio::test]
     async fn clusters_that_kafka_made_go_there_and_back_and_nothing_differs() {
         for text in [
-            include_str!("../../../store-zk/testdata/captured/kafka-3.9.2.jsonl"),
-            include_str!("../../../store-zk/testdata/captured/kafka-3.9.2-secure.jsonl"),
-            include_str!("../../../store-zk/testdata/captured/kafka-3.9.2-half-done.jsonl"),
+            include_str!("../../../libs/znodes/testdata/captured/kafka-3.9.2.jsonl"),
+            include_str!("../../../libs/znodes/testdata/captured/kafka-3.9.2-secure.jsonl"),
+            include_str!("../../../libs/znodes/testdata/captured/kafka-3.9.2-half-done.jsonl"),
         ] {
             let backup = ZkBackup::parse(text).unwrap();
             for backup in [backup.clone(), backup.without_secrets()] {
@@ -368,7 +368,7 @@ mod on_files {
     #[tokio::test]
     async fn a_cluster_that_cannot_be_migrated_is_told_with_the_reason() {
         let mut backup =
-            ZkBackup::parse(include_str!("../../../store-zk/testdata/captured/kafka-3.9.2.jsonl")).unwrap();
+            ZkBackup::parse(include_str!("../../../libs/znodes/testdata/captured/kafka-3.9.2.jsonl")).unwrap();
         let topic = backup.znodes.keys().find(|path| path.starts_with("/brokers/topics/")).unwrap().clone();
         backup.znodes.get_mut(&topic).unwrap().data = "odd".into();
         let failure = rehearsed(&backup).await.unwrap_err();

@@ -7,11 +7,11 @@ use std::path::Path;
 use checks::{FindingSubject, summarize_subjects};
 use controller::PARTITION_DIR;
 use controller::failure::Failure;
+use kafka_log::{DumpItem, LogDump, RecordContent};
 use metadata_core::id::{KRaftLeaderEpoch, NodeId, Offset, TimestampMs};
 use metadata_core::image::LISTED_CONTROLLER_EPOCH;
 use metadata_core::record::{ControlRecord, MetadataRecord, ZkMigrationState};
 use serde::{Serialize, Serializer};
-use store_kraft::log::{DumpItem, LogDump, RecordContent};
 
 /// An event in a migration.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]

@@ -8,8 +8,8 @@ use controller::failure::{Failure, OperatorAction};
 use kafka_config::controller_config::keys;
 use kafka_config::kraft_mode::PROTOCOL_MAP;
 use kafka_config::{BrokerConfig, Properties, differences};
+use kafka_log::{BrokerDir, ReplicaDir};
 use metadata_core::id::NodeId;
-use store_kraft::log::{BrokerDir, ReplicaDir};
 
 use crate::wording::counted;
 

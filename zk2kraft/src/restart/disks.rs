@@ -8,11 +8,10 @@ use std::path::{Path, PathBuf};
 
 use controller::PARTITION_DIR;
 use kafka_config::BrokerConfig;
+use kafka_log::{BrokerDir, MetaProperties, is_metadata_log};
 use metadata_core::error::Error;
 use metadata_core::foreign_text::ShellArgument as _;
 use metadata_core::id::NodeId;
-use store_kraft::log::is_metadata_log;
-use store_kraft::log::{BrokerDir, MetaProperties};
 
 const META_PROPERTIES: &str = "meta.properties";
 

@@ -13,9 +13,9 @@ use controller::roll::RestartBaseline;
 use kafka_config::controller_config::keys;
 use kafka_config::kraft_mode::{KafkaRelease, TargetRelease, allowed_urls_option, find_refusals, in_kraft_mode};
 use kafka_config::{BrokerConfig, BrokerRelease, Properties};
+use kafka_log::BrokerDir;
 use metadata_core::id::NodeId;
 use metadata_core::metadata_version::MetadataVersion;
-use store_kraft::log::BrokerDir;
 use tokio::time::sleep;
 
 use super::checks::{

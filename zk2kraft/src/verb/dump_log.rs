@@ -9,12 +9,12 @@ use base64::engine::general_purpose::STANDARD;
 use controller::control::is_held;
 use controller::failure::{Failure, run_blocking};
 use controller::is_torn_end;
+use kafka_log::{
+    DumpItem, DumpedBatch, DumpedRecord, FileDamage, LogDump, RecordContent, UnknownRecord, UnreadableRecord,
+};
 use metadata_core::foreign_text::PrintableText;
 use metadata_core::record::{FieldValue, NamedFields as RecordFields, RecordKind};
 use serde_json::{Map, Value, json};
-use store_kraft::log::{
-    DumpItem, DumpedBatch, DumpedRecord, FileDamage, LogDump, RecordContent, UnknownRecord, UnreadableRecord,
-};
 
 use crate::cli::{Shell, VerbOutcome, VerbResult};
 
@@ -242,11 +242,11 @@ fn value(field: FieldValue, show_secrets: bool) -> Value {
 
 #[cfg(test)]
 mod tests {
+    use kafka_log::batch::BatchBuilder;
     use metadata_core::id::{KRaftLeaderEpoch, NodeId, Offset, TimestampMs};
     use metadata_core::record::{
         ConfigRecord, LeaderChangeMessage, TopicRecord, UserScramCredentialRecord, VersionedRecord,
     };
-    use store_kraft::batch::BatchBuilder;
 
     use super::*;
     use crate::wording::FailureText as _;

@@ -3,10 +3,12 @@
 use std::path::PathBuf;
 
 use controller::failure::Failure;
-use store_zk::backup::{RestorePlan, SkipReason, SkippedZnode, ZkBackup};
-use store_zk::client::ZkOp;
-use store_zk::znode::controller::ControllerZnode;
-use store_zk::znode::path::{self, ZnodeKind};
+use store_zk::backup::{RestorePlan, SkipReason, SkippedZnode, plan_restore};
+use zk_session::ZkOp;
+use znodes::backup::ZkBackup;
+use znodes::znode::controller::ControllerZnode;
+use znodes::znode::path;
+use znodes::znode::path::ZnodeKind;
 
 use crate::backup;
 use crate::cli::{Shell, VerbOutcome, VerbResult, ZooKeeperArgs};
@@ -48,7 +50,7 @@ pub(crate) async fn run(args: RestoreArgs, shell: &Shell) -> VerbResult {
         return Err(Failure::failed(format!("{} has no {unknown}", args.from.display()))
             .next("look for the path in that file, which has one znode per line"));
     }
-    let plan = kept.plan_restore(&present, &paths);
+    let plan = plan_restore(&kept, &present, &paths);
     let outcome = conclude(&plan, args.dry_run);
     if !args.dry_run {
         let session = zookeeper.connector.connect().await?;
@@ -151,7 +153,7 @@ mod tests {
 
     #[test]
     fn nothing_is_written_under_a_cluster_that_works_or_is_another() {
-        let kept = ZkBackup::parse(include_str!("../../../store-zk/testdata/captured/kafka-3.9.2.jsonl")).unwrap();
+        let kept = ZkBackup::parse(include_str!("../../../libs/znodes/testdata/captured/kafka-3.9.2.jsonl")).unwrap();
         let stopped = ZkBackup {
             znodes: kept
                 .znodes
@@ -178,13 +180,13 @@ mod tests {
     #[test]
     fn a_topic_that_has_grown_stays_and_what_it_would_lose_is_said() {
         const TOPIC: &str = "/brokers/topics/__consumer_offsets";
-        let kept = ZkBackup::parse(include_str!("../../../store-zk/testdata/captured/kafka-3.9.2.jsonl")).unwrap();
+        let kept = ZkBackup::parse(include_str!("../../../libs/znodes/testdata/captured/kafka-3.9.2.jsonl")).unwrap();
         let mut grown = kept.clone();
         let znode = grown.znodes.get_mut(TOPIC).unwrap();
         let text = std::str::from_utf8(&znode.data).unwrap().replace(r#""2":[2]"#, r#""2":[2],"3":[0]"#);
         znode.data = text.into();
         let said = |path: &str| {
-            let outcome = conclude(&kept.plan_restore(&grown, &[path.to_owned()]), true);
+            let outcome = conclude(&plan_restore(&kept, &grown, &[path.to_owned()]), true);
             (outcome.text().join("\n"), outcome.into_fields().unwrap())
         };
         let (text, fields) = said("/");

@@ -1,6 +1,7 @@
 //! Registration, heartbeats and shutdown of brokers.
 
 use broker_service::serve::AdminOptions;
+use kafka_log::batch::RecordBatch;
 use kafka_protocol::messages::alter_partition_request::{BrokerState, PartitionData, TopicData};
 use kafka_protocol::messages::broker_registration_request::{Feature, Listener};
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ReplicaState};
@@ -15,7 +16,6 @@ use metadata_core::image::{ConfigResourceType, MetadataImage};
 use metadata_core::log::MetadataLog as _;
 use metadata_core::record::{ConfigRecord, PartitionRecord, TopicRecord, VersionedRecord};
 use metadata_core::uuid::Uuid;
-use store_kraft::batch::RecordBatch;
 use uuid::Uuid as KafkaUuid;
 
 use crate::client::Client;

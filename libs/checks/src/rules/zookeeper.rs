@@ -1,8 +1,8 @@
 //! Rules for what ZooKeeper shows beside the metadata.
 
 use metadata_core::id::NodeId;
-use store_zk::import::{ImportConcern, ImportProblem, ImportRemedy};
-use store_zk::znode::path;
+use znodes::import::{ImportConcern, ImportProblem, ImportRemedy};
+use znodes::znode::path;
 
 use super::absent_brokers::list_absent_of_deletion;
 use crate::{ClusterFacts, Code, ControllerRoleHolder, Finding, FindingSubject, MarkerState, MigrationTraces};

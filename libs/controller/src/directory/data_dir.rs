@@ -5,11 +5,11 @@ use std::io;
 use std::os::unix::fs::{DirBuilderExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 
+use kafka_log::DirectoryLock;
 use metadata_core::error::ErrorKind;
 use metadata_core::id::NodeId;
 use metadata_core::metadata_version::MetadataVersion;
 use store_kraft::KraftLog;
-use store_kraft::log::DirectoryLock;
 
 use crate::failure::{Failure, OperatorAction, run_blocking};
 use crate::rollback::seal::RollbackSeal;

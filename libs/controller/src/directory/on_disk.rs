@@ -7,13 +7,13 @@ use std::fs;
 use std::io::{Read as _, Seek as _, SeekFrom};
 use std::path::{Path, PathBuf};
 
+use kafka_log::batch::RecordBatch;
+use kafka_log::{DumpItem, DumpedBatch, FileDamage, LogDump, RecordContent, SnapshotId};
 use metadata_core::id::{KRaftLeaderEpoch, Offset, Position, TimestampMs};
 use metadata_core::image::{ImageLoader, MetadataDelta, MetadataImage};
 use metadata_core::leadership::LogExtent;
 use metadata_core::log::LogBatch;
 use metadata_core::record::{ControlRecord, VersionedRecord};
-use store_kraft::batch::RecordBatch;
-use store_kraft::log::{DumpItem, DumpedBatch, FileDamage, LogDump, RecordContent, SnapshotId};
 
 use crate::failure::{Failure, OperatorAction, run_blocking};
 

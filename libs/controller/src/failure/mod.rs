@@ -10,7 +10,7 @@ use std::path::Path;
 use std::{fmt, io};
 
 use kafka_config::ConfigError;
-use store_zk::client::{ConnectError, ZkCode, ZkError};
+use zk_session::{ConnectError, ZkCode, ZkError};
 
 pub use self::blocking::run_blocking;
 pub use self::exit::ExitStatus;

@@ -7,9 +7,9 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use kafka_config::private_file::write_private;
+use kafka_log::FoundQuorumState;
 use metadata_core::id::{KRaftLeaderEpoch, Position};
 use serde::{Deserialize, Serialize};
-use store_kraft::log::FoundQuorumState;
 
 use crate::failure::{Failure, OperatorAction};
 use crate::{DirectoryHold, LogOnDisk, audit};

@@ -25,10 +25,10 @@ use migration::gate::Gate;
 use migration::{MigrationHandle, MigrationStatus};
 use store_kraft::{KraftLog, QuorumLog, SupervisedTask};
 use store_zk::ZkStore;
-use store_zk::client::ZkConnector;
-use store_zk::client::config::ZkSettings;
 use tokio::sync::{Mutex, watch};
 use tokio::task::JoinHandle;
+use zk_session::ZkConnector;
+use zk_session::config::ZkSettings;
 
 pub use self::hand_over::{HandOverOptions, HandOverReport};
 pub use self::monitoring_server::MonitoringServer;

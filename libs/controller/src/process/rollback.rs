@@ -188,9 +188,9 @@ mod on_the_fake_zookeeper {
     use metadata_core::id::NodeId;
     use metadata_core::metadata_version::MetadataVersion;
     use store_kraft::PeerOptions;
-    use store_zk::backup::ZkBackup;
-    use store_zk::client::config::ZkSettings;
-    use store_zk::fake::FakeZooKeeper;
+    use zk_session::config::ZkSettings;
+    use zk_session::fake::FakeZooKeeper;
+    use znodes::backup::ZkBackup;
 
     use super::*;
     use crate::rollback::seal::ROLLBACK_FILE;
@@ -198,7 +198,7 @@ mod on_the_fake_zookeeper {
     /// An operator who is told to start a broker and to check again has only this directory.
     #[tokio::test]
     async fn one_of_several_tells_by_itself_what_became_of_a_rollback() {
-        let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../store-zk/testdata/captured/kafka-3.9.2.jsonl");
+        let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../libs/znodes/testdata/captured/kafka-3.9.2.jsonl");
         let backup = ZkBackup::parse(&std::fs::read_to_string(file).unwrap()).unwrap();
         let connector = FakeZooKeeper::holding(&backup).connector().as_superuser();
         let properties = Properties::new().with("zookeeper.connect", "localhost:2181");

@@ -10,8 +10,8 @@ use metadata_core::record::ZkMigrationState;
 use migration::gate::GateStatus;
 use migration::{DriverState, LeaderAuthority, MigrationStatus, WaitReasons};
 use store_kraft::QuorumSeal;
-use store_zk::project::ImageProjector;
 use tokio::time::Instant;
+use znodes::project::ImageProjector;
 
 use super::Controller;
 use crate::compare::context;
@@ -25,8 +25,7 @@ use crate::report::{
     BrokerReport, ClaimReport, ControllerReport, CopyReport, GateReport, StatusReport, SyncedReport, UnreadyReport,
 };
 use crate::settings::list_controller_differences;
-use crate::takeover::StoredOrder;
-use crate::takeover::TakeoverVerdict;
+use crate::takeover::{StoredOrder, TakeoverVerdict};
 
 impl Controller {
     /// The age of the first record that ZooKeeper lacks, in milliseconds: 0 if it lacks none, `None` if that is not

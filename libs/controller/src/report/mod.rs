@@ -18,11 +18,10 @@ use metadata_core::record::ZkMigrationState;
 use metadata_core::store::{SyncReport, UnrepresentableEntity};
 use migration::{DriverState, MigrationStatus};
 use serde::{Deserialize, Serialize};
-use store_zk::import::{ImportProblem, ImportResult};
-use store_zk::znode::path::ZnodeKind;
+use znodes::import::{ImportProblem, ImportResult};
+use znodes::znode::path::ZnodeKind;
 
 pub use self::plural::counted;
-
 use crate::failure::NextStep;
 use crate::quorum::QuorumReport;
 use crate::report::measured_store::CopyTimes;

@@ -25,9 +25,9 @@ use migration::rollback::{
     RollbackObjections, RollbackOptions, RollbackPorts, check_rollback, find_objections, plan_rollback, roll_back,
 };
 use store_kraft::{QuorumLog, QuorumSeal};
-use store_zk::client::ZkConnector;
 use store_zk::{RestoredZooKeeper, ZkStore};
 use tokio::sync::watch;
+use zk_session::ZkConnector;
 
 use crate::directory::data_dir::DataDir;
 use crate::failure::{Failure, NextStep, OperatorAction, list_mending_steps};

@@ -83,11 +83,11 @@ mod on_the_fake_zookeeper {
     use metadata_core::rollback::{ActiveZkController, ControllerRole, OwnLogState, RollbackPlan};
     use migration::DriverState;
     use migration::rollback::RollbackPorts;
-    use store_zk::backup::ZkBackup;
-    use store_zk::client::config::ZkSettings;
-    use store_zk::fake::FakeZooKeeper;
     use tokio::sync::watch;
     use tokio::time::timeout;
+    use zk_session::config::ZkSettings;
+    use zk_session::fake::FakeZooKeeper;
+    use znodes::backup::ZkBackup;
 
     use super::*;
     use crate::change::MetadataChange;
@@ -141,7 +141,7 @@ mod on_the_fake_zookeeper {
     }
 
     async fn roll_back_without_an_answer(is_applied: bool) {
-        let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../store-zk/testdata/captured/kafka-3.9.2.jsonl");
+        let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../libs/znodes/testdata/captured/kafka-3.9.2.jsonl");
         let backup = ZkBackup::parse(&std::fs::read_to_string(file).unwrap()).unwrap();
         let zookeeper = FakeZooKeeper::holding(&backup);
         let connector = zookeeper.connector().as_superuser();

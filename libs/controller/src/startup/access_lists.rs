@@ -11,11 +11,11 @@ use metadata_core::id::KRaftLeaderEpoch;
 use metadata_core::log::MetadataLog;
 use parking_lot::{Mutex, MutexGuard};
 use store_zk::access_lists::AccessLists;
-use store_zk::client::ZkConnector;
-use store_zk::client::config::ZkSettings;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
+use zk_session::ZkConnector;
+use zk_session::config::ZkSettings;
 
 use super::start::{NOT_FIT, is_first_start};
 use crate::failure::{Failure, refuse, zookeeper_read_failure};
@@ -128,13 +128,13 @@ impl AccessListCheck {
 mod tests {
     use kafka_config::Properties;
     use metadata_core::contract::MemLog;
-    use store_zk::backup::ZkBackup;
-    use store_zk::fake::FakeZooKeeper;
+    use zk_session::fake::FakeZooKeeper;
+    use znodes::backup::ZkBackup;
 
     use super::*;
 
-    const OPEN: &str = include_str!("../../../../store-zk/testdata/captured/kafka-3.9.2.jsonl");
-    const LOCKED: &str = include_str!("../../../../store-zk/testdata/captured/kafka-3.9.2-secure.jsonl");
+    const OPEN: &str = include_str!("../../../znodes/testdata/captured/kafka-3.9.2.jsonl");
+    const LOCKED: &str = include_str!("../../../znodes/testdata/captured/kafka-3.9.2-secure.jsonl");
 
     /// The topic was created while brokers had `zookeeper.set.acl`, which is off again.
     #[tokio::test]

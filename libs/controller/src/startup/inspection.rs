@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use metadata_core::id::NodeId;
-use store_zk::client::{ConnectError, ReadOutcome, ZkCode, ZkConnector, ZkError, ZkRead, ZkSession};
-use store_zk::znode::broker::is_controller;
-use store_zk::znode::cluster::decode_cluster_id;
-use store_zk::znode::path;
 use tokio::time::timeout;
+use zk_session::{ConnectError, ReadOutcome, ZkCode, ZkConnector, ZkError, ZkRead, ZkSession};
+use znodes::znode::broker::is_controller;
+use znodes::znode::cluster::decode_cluster_id;
+use znodes::znode::path;
 
 use crate::failure::{CHECK_CREDENTIALS, Failure};
 
@@ -167,8 +167,8 @@ async fn find_chroots_below(session: &dyn ZkSession) -> Result<Vec<String>, ZkEr
 
 #[cfg(test)]
 mod tests {
-    use store_zk::client::{ZkAcl, ZkOp};
-    use store_zk::fake::FakeZooKeeper;
+    use zk_session::fake::FakeZooKeeper;
+    use zk_session::{ZkAcl, ZkOp};
 
     use super::*;
 

@@ -4,9 +4,9 @@ use checks::{CheckStage, ClusterFacts, ControllerFacts, FactSource, MigrationPro
 use metadata_core::id::NodeId;
 use metadata_core::image::MetadataImage;
 use migration::gate::LogPhase;
-use store_zk::client::ZkConnector;
-use store_zk::znode::controller::ControllerZnode;
-use store_zk::znode::path;
+use zk_session::ZkConnector;
+use znodes::znode::controller::ControllerZnode;
+use znodes::znode::path;
 
 use super::inspection::inspect_cluster;
 use super::start::{is_first_start, is_uncopied};
@@ -91,9 +91,9 @@ mod on_a_fake {
     use metadata_core::id::{KRaftLeaderEpoch, Position, TimestampMs};
     use metadata_core::image::MetadataDelta;
     use metadata_core::record::ZkMigrationState::{Migration, PostMigration, PreMigration};
-    use store_zk::backup::ZkBackup;
-    use store_zk::client::ZkOp;
-    use store_zk::fake::FakeZooKeeper;
+    use zk_session::ZkOp;
+    use zk_session::fake::FakeZooKeeper;
+    use znodes::backup::ZkBackup;
 
     use super::*;
 
@@ -103,7 +103,7 @@ mod on_a_fake {
             listeners=CONTROLLER://localhost:1\nzk2kraft.relay.plaintext=3000@localhost:2\n\
             listener.security.protocol.map=PLAINTEXT:SASL_PLAINTEXT";
         let config = ControllerConfig::of(Properties::parse(with_open_listener).unwrap()).unwrap();
-        let backup = ZkBackup::parse(include_str!("../../../../store-zk/testdata/captured/kafka-3.9.2.jsonl")).unwrap();
+        let backup = ZkBackup::parse(include_str!("../../../znodes/testdata/captured/kafka-3.9.2.jsonl")).unwrap();
         for (state, is_claimed, is_reachable, starts) in [
             (None, false, true, false),
             (Some(PreMigration), false, true, false),

@@ -17,13 +17,13 @@ use metadata_core::error::{Error, ErrorKind, Result as StoreResult};
 use metadata_core::image::{ConfigResource, ConfigResourceType, MetadataImage};
 use metadata_core::log::MetadataLog;
 use metadata_core::record::ZkMigrationState;
-use store_zk::client::config::{PasswordEncoderSettings, ZkSettings};
-use store_zk::client::{ConnectError, ReadOutcome, ZkConnector, ZkRead, ZkSession};
-use store_zk::znode::config::ConfigZnode;
-use store_zk::znode::name::DEFAULT;
-use store_zk::znode::password::{PasswordSecret, decode};
-use store_zk::znode::path;
 use tokio::time::timeout;
+use zk_session::config::{PasswordEncoderSettings, ZkSettings};
+use zk_session::{ConnectError, ReadOutcome, ZkConnector, ZkRead, ZkSession};
+use znodes::znode::config::ConfigZnode;
+use znodes::znode::name::DEFAULT;
+use znodes::znode::password::{PasswordSecret, decode};
+use znodes::znode::path;
 
 use crate::failure::{ExitStatus, Failure};
 
@@ -173,9 +173,9 @@ mod tests {
     use metadata_core::id::{Position, TimestampMs};
     use metadata_core::image::MetadataDelta;
     use metadata_core::record::{ConfigRecord, MetadataRecord};
-    use store_zk::client::{ZkAcl, ZkOp};
-    use store_zk::fake::FakeZooKeeper;
-    use store_zk::znode::password::encode;
+    use zk_session::fake::FakeZooKeeper;
+    use zk_session::{ZkAcl, ZkOp};
+    use znodes::znode::password::encode;
 
     use super::*;
 

@@ -9,10 +9,10 @@ use metadata_core::image::MetadataImage;
 use migration::gate::LogPhase;
 use store_zk::ZkBrokerIds;
 use store_zk::access_lists::AccessLists;
-use store_zk::client::config::ZkSettings;
-use store_zk::client::{ReadOutcome, ZkConnector, ZkError, ZkRead, ZkSession};
-use store_zk::znode::acl::{AclZnode, PatternType, ResourceType};
-use store_zk::znode::path::acl_root;
+use zk_session::config::ZkSettings;
+use zk_session::{ReadOutcome, ZkConnector, ZkError, ZkRead, ZkSession};
+use znodes::znode::acl::{AclZnode, PatternType, ResourceType};
+use znodes::znode::path::acl_root;
 
 use crate::failure::{Failure, refuse, run_blocking, zookeeper_read_failure};
 
@@ -146,16 +146,16 @@ mod tests {
     use metadata_core::record::{
         AccessControlEntryRecord, BrokerEndpoint, MetadataRecord, RegisterBrokerRecord, ZkMigrationState,
     };
-    use store_zk::backup::ZkBackup;
-    use store_zk::client::{ZkAcl, ZkOp};
-    use store_zk::fake::FakeZooKeeper;
-    use store_zk::znode::acl::ResourceAclEntry;
+    use zk_session::fake::FakeZooKeeper;
+    use zk_session::{ZkAcl, ZkOp};
+    use znodes::backup::ZkBackup;
+    use znodes::znode::acl::ResourceAclEntry;
 
     use super::*;
     use crate::failure::ExitStatus;
 
-    const OPEN: &str = include_str!("../../../../store-zk/testdata/captured/kafka-3.9.2.jsonl");
-    const LOCKED: &str = include_str!("../../../../store-zk/testdata/captured/kafka-3.9.2-secure.jsonl");
+    const OPEN: &str = include_str!("../../../znodes/testdata/captured/kafka-3.9.2.jsonl");
+    const LOCKED: &str = include_str!("../../../znodes/testdata/captured/kafka-3.9.2-secure.jsonl");
 
     /// A log after the copy, with a broker whose listener IN speaks SASL_SSL.
     fn copied(is_migrating_zk_broker: bool) -> MetadataImage {

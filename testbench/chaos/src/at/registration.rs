@@ -6,13 +6,13 @@ use std::time::{Duration, Instant};
 
 use controller::LogOnDisk;
 use controller::failure::Failure;
+use kafka_log::{DumpItem, LogDump, RecordContent};
 use metadata_core::id::NodeId;
 use metadata_core::record::MetadataRecord;
-use store_kraft::log::{DumpItem, LogDump, RecordContent};
-use store_zk::client::config::ZkSettings;
 use testbed::seed::{ClusterBlueprint, HeldBrokers};
 use testbed::subprocess::{RUN_MAX, end};
 use tokio::process::Child;
+use zk_session::config::ZkSettings;
 
 use super::life::{ClusterLife, LifeEnd};
 use crate::ChaosArgs;

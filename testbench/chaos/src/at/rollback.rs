@@ -7,9 +7,9 @@ use controller::RollbackSeal;
 use controller::failure::Failure;
 use crash_points::{CrashPoint, DIE_AT};
 use serde_json::Value;
-use store_zk::znode::path::{CONTROLLER, MIGRATION};
 use testbed::subprocess::{RUN_MAX, end, run_for_output};
 use tokio::process::Child;
+use znodes::znode::path::{CONTROLLER, MIGRATION};
 
 use super::life::{ClusterLife, LifeEnd, SIGKILL};
 use crate::ChaosCluster;

@@ -5,9 +5,9 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use controller::failure::{Failure, run_blocking};
-use store_zk::testkit::{ZooKeeperRelease, find_zookeeper};
 use testbed::kafka::TestedRelease;
 use tokio::time::sleep;
+use zk_servers::{ZooKeeperRelease, find_zookeeper};
 
 use super::machines::{DESK, LabMachines};
 use crate::{ScenarioRun, TrackingClient, wait_until};

@@ -5,9 +5,9 @@ use std::fs::OpenOptions;
 use std::path::{Path, PathBuf};
 
 use controller::failure::Failure;
-use store_zk::client::ZkOp;
 use testbed::kafka::log_dir::set_aside;
 use testbed::kafka::{KafkaInstallation, KafkaServer, LOCAL_JMX, Properties, ServerSpec};
+use zk_session::ZkOp;
 
 use crate::{STEP_MAX, TestCluster, TestZooKeeper, ZooKeeperLink, failed, reserve_port};
 

@@ -2,9 +2,9 @@
 
 use std::path::PathBuf;
 
-use store_zk::client::config::ZkCredentials;
-use store_zk::testkit::ZooKeeperRelease;
 use testbed::kafka::{Properties, TestedRelease};
+use zk_servers::ZooKeeperRelease;
+use zk_session::config::ZkCredentials;
 
 /// What a [`TestCluster`](super::TestCluster) is made of.
 #[derive(Debug, Clone, Default)]

@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use controller::failure::Failure;
 use serde_json::Value;
-use store_zk::client::config::{ZkClientConfig, ZkCredentials};
-use store_zk::client::{ZkCode, ZkOp, ZkSession};
-use store_zk::testkit::proxy::FaultProxy;
-use store_zk::testkit::server::ZkServer;
+use zk_servers::proxy::FaultProxy;
+use zk_servers::server::ZkServer;
+use zk_session::config::{ZkClientConfig, ZkCredentials};
+use zk_session::{ZkCode, ZkOp, ZkSession};
 
 /// A real ZooKeeper. Brokers and controllers reach it through a [`ZooKeeperLink`] each.
 pub struct TestZooKeeper {

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use controller::failure::Failure;
 use metadata_core::id::NodeId;
-use store_zk::client::SessionId;
+use zk_session::SessionId;
 
 use super::{InvariantResult, SimInvariant};
 use crate::tamper::MultiKind;

@@ -7,9 +7,9 @@ use controller::failure::Failure;
 use fencing::SyncState;
 use metadata_core::id::{Offset, Position, ZkControllerEpoch};
 use metadata_core::image::MetadataImage;
-use store_zk::client::ZkOp;
-use store_zk::project::{ProjectionContext, SettingsAuthority, project};
-use store_zk::znode::marker::MigrationMarker;
+use zk_session::ZkOp;
+use znodes::project::{ProjectionContext, SettingsAuthority, project};
+use znodes::znode::marker::MigrationMarker;
 
 use super::{InvariantResult, SimInvariant};
 use crate::tamper::MultiKind;

@@ -7,8 +7,8 @@
 
 use controller::failure::Failure;
 use metadata_core::record::ZkMigrationState;
-use store_zk::client::ZkOp;
-use store_zk::znode::path::PRODUCER_IDS;
+use zk_session::ZkOp;
+use znodes::znode::path::PRODUCER_IDS;
 
 use super::{InvariantResult, SimInvariant};
 use crate::truth::MultiStep;

@@ -20,7 +20,7 @@ mod mig_9;
 use controller::failure::Failure;
 use metadata_core::id::Position;
 use metadata_core::projection::EntityDifference;
-use store_zk::project::SettingsAuthority;
+use znodes::project::SettingsAuthority;
 
 use super::truth::{AppendStep, MultiStep};
 
@@ -128,7 +128,7 @@ mod tests {
 
     #[test]
     fn ids_are_one_of_each_and_every_rule_says_what_it_forbids() {
-        let all = super::all(store_zk::project::SettingsAuthority::FromTheLog);
+        let all = super::all(znodes::project::SettingsAuthority::FromTheLog);
         let ids: BTreeSet<_> = all.iter().map(|rule| rule.id()).collect();
         assert_eq!(ids.len(), all.len());
         assert!(all.iter().all(|rule| rule.never().len() > 20));

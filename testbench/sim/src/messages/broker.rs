@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use broker_service::KafkaError;
 use metadata_core::image::MetadataImage;
-use store_zk::client::ZkSession;
 use testbed::stand_in::{LogView, ProducerIds};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 use uuid::Uuid;
+use zk_session::ZkSession;
 
 use super::replica::{LeaderState, PartitionDecision, PartitionKey, ReplicaLog, partitions_of};
 use crate::process::SimProcess;

@@ -8,11 +8,11 @@ use std::time::Duration;
 use controller::failure::Failure;
 use futures::FutureExt as _;
 use serde_json::json;
-use store_zk::client::{ZkConnector as _, ZkOp};
 use testbed::in_memory_cluster::announce;
 use testbed::seed::{SeedBroker, SeededRandom, register};
 use tokio::time::Instant;
 use uuid::Uuid;
+use zk_session::{ZkConnector as _, ZkOp};
 
 use super::broker::{BrokerRun, BrokerZkSession, PORT, SimBroker, SimBrokerMode};
 use super::checker::MessageChecker;

@@ -15,11 +15,11 @@ use metadata_core::contract::MemLog;
 use metadata_core::id::NodeId;
 use metadata_core::image::ListenerEndpoint;
 use metadata_core::log::MetadataLog as _;
-use store_zk::client::SessionId;
-use store_zk::client::config::ZkSettings;
 use testbed::seed::SeededRandom;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
+use zk_session::SessionId;
+use zk_session::config::ZkSettings;
 
 use super::broker::PORT;
 use super::member::{MemberGossip, SimMember};

@@ -7,11 +7,10 @@ use metadata_core::log::MetadataLog as _;
 use metadata_core::record::ZkMigrationState;
 use migration::DriverState;
 use store_kraft::QuorumSeal;
-use store_zk::client::ZkOp;
-use store_zk::fake;
-use store_zk::znode::path;
 use testbed::seed::SeededRandom;
 use tokio::time::Instant;
+use zk_session::{ZkOp, fake};
+use znodes::znode::path;
 
 use super::broker::SimBrokerMode;
 use super::cluster::SimCluster;

@@ -7,9 +7,9 @@ use std::ops::Range;
 use broker_service::KafkaError;
 use futures::FutureExt as _;
 use metadata_core::id::ZkVersion;
-use store_zk::client::{CreateMode, ZkAcl, ZkOp};
-use store_zk::znode::path::PREFERRED_ELECTION;
 use testbed::seed::{SeedBroker, controller};
+use zk_session::{CreateMode, ZkAcl, ZkOp};
+use znodes::znode::path::PREFERRED_ELECTION;
 
 use super::broker::{PORT, SimMetadataCache};
 use super::cluster::SimCluster;

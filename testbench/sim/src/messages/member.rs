@@ -8,17 +8,19 @@ use std::time::Duration;
 use async_trait::async_trait;
 use fencing::QuorumIdentity;
 use futures::FutureExt as _;
+use kafka_log::SnapshotId;
+use kafka_log::batch::BatchBuilder;
 use metadata_core::controllers::{ControllerWatch, PeerAnnouncer, PropagationProgress};
 use metadata_core::error::{Error, ErrorKind, Result};
 use metadata_core::id::{NodeId, Offset, Position};
 use metadata_core::image::MetadataImage;
 use metadata_core::leadership::{LogExtent, ZkWatermark};
-use metadata_core::log::{AppendRequest, LeaderAndEpoch, LogBatch, MetadataLog, RECORDS_PER_BATCH_MAX};
-use metadata_core::log::{FetchOutcome, FollowerEnd, ObservedLog, SnapshotPiece, VoterState};
+use metadata_core::log::{
+    AppendRequest, FetchOutcome, FollowerEnd, LeaderAndEpoch, LogBatch, MetadataLog, ObservedLog,
+    RECORDS_PER_BATCH_MAX, SnapshotPiece, VoterState,
+};
 use metadata_core::record::{NoOpRecord, VersionedRecord};
 use metadata_core::store::WriteReceipt;
-use store_kraft::batch::BatchBuilder;
-use store_kraft::log::SnapshotId;
 use store_kraft::{
     BoxedTask, CommitCounter, QuorumLog, QuorumMember, QuorumSeal, QuorumStatus, StandingOrder, SupervisedTask,
 };

@@ -37,9 +37,9 @@ use std::time::Duration;
 
 use controller::failure::Failure;
 use parking_lot::{Mutex, MutexGuard};
-use store_zk::fake::FakeZooKeeper;
 use testbed::seed::SeededRandom;
 use tokio::time::{Instant, sleep};
+use zk_session::fake::FakeZooKeeper;
 
 pub(super) use self::checker::MessageRule;
 use self::cluster::{ROUND, SimCluster};

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 
 use metadata_core::id::{NodeId, ZkVersion};
 use serde_json::{Value, json};
-use store_zk::client::{ZkAcl, ZkOp};
-use store_zk::fake::{FakeNode, FakeZooKeeper};
 use uuid::Uuid;
+use zk_session::fake::{FakeNode, FakeZooKeeper};
+use zk_session::{ZkAcl, ZkOp};
 
 use super::cluster::min_in_sync;
 use super::replica::{PartitionDecision, PartitionDecisions, PartitionKey};

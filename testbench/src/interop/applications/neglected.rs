@@ -9,10 +9,10 @@ use cluster::{
 use controller::failure::Failure;
 use kafka_protocol::messages::DeleteTopicsRequest;
 use metadata_core::image::ConfigResourceType::{Broker, Topic};
-use store_zk::client::{ZkAcl, ZkOp};
-use store_zk::znode::path;
 use testbed::kafka::{TestedRelease, topic_name};
 use tokio::time::sleep;
+use zk_session::{ZkAcl, ZkOp};
+use znodes::znode::path;
 
 const CHECK: &str = "check --rehearse=false";
 const GONE: usize = 3;

@@ -11,11 +11,11 @@ use cluster::{
 };
 use controller::failure::{Failure, run_blocking};
 use metadata_core::image::ConfigResourceType::Topic;
-use store_zk::testkit::{JAVA_QUICK_START, MavenArtifact, class_path, maven_jars};
 use testbed::kafka::compiler::{compile, compiler_artifact};
 use testbed::kafka::{Properties, TestedRelease};
 use tokio::process::Command;
 use tokio::time::sleep;
+use zk_servers::{JAVA_QUICK_START, MavenArtifact, class_path, maven_jars};
 
 use super::programs::{RunningApplication, read_committed, with_coordinators};
 

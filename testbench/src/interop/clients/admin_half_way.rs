@@ -14,8 +14,8 @@ use futures::{StreamExt as _, TryStreamExt as _, stream};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::CreateTopicsRequest;
 use kafka_protocol::messages::create_topics_request::{CreatableReplicaAssignment, CreatableTopic};
-use store_zk::client::{ZkAcl, ZkOp};
 use testbed::kafka::{KafkaProgram, KafkaServer, Properties, ServerSpec, TestedRelease, check_code, topic_name};
+use zk_session::{ZkAcl, ZkOp};
 
 use super::programs::ClientPrograms;
 

@@ -15,8 +15,8 @@ use kafka_protocol::messages::{
 };
 use metadata_core::image::ConfigResourceType;
 use serde_json::Value;
-use store_zk::client::{ZkAcl, ZkOp};
 use testbed::kafka::{check_code, topic_name};
+use zk_session::{ZkAcl, ZkOp};
 
 use super::programs::ClientPrograms;
 

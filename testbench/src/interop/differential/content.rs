@@ -6,13 +6,13 @@ use std::time::Duration;
 use cluster::{ClusterFixture as _, ClusterSetup, InteropLab, PASSWORD_ENCODER_SECRET, ScenarioRun, TestCluster};
 use controller::failure::Failure;
 use serde_json::Value;
-use store_zk::client::config::ZkClientConfig;
-use store_zk::client::{ZkAcl, ZkCode, ZkOp};
-use store_zk::testkit::server::{ServerOptions, ZkServer};
 use testbed::kafka::{KafkaInstallation, Properties};
 use testbed::subprocess;
 use testbed::zookeeper::start_zookeeper;
 use tokio::time::{Instant, sleep};
+use zk_servers::server::{ServerOptions, ZkServer};
+use zk_session::config::ZkClientConfig;
+use zk_session::{ZkAcl, ZkCode, ZkOp};
 
 use super::super::populate::{PopulateOptions, leave_half_done, populate};
 use super::odd_znodes::ODD;

@@ -8,10 +8,10 @@ use cluster::{InteropLab, TOKEN_SECRET, failed};
 use controller::failure::Failure;
 use controller::inspect_cluster;
 use metadata_core::metadata_version::MetadataVersion;
-use store_zk::testkit::server::ZkServer;
 use testbed::kafka::{KafkaInstallation, KafkaProgram, KafkaServer, Properties, ServerSpec, StandIn};
 use testbed::reserve_port;
 use testbed::seed::{HeldBrokers, SeedBroker};
+use zk_servers::server::ZkServer;
 
 use super::content::{ContentSize, ZooKeeperContent, client};
 use super::log::MigrationLog;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use metadata_core::image::AccessControlEntry;
 use metadata_core::record::MetadataRecord;
-use store_zk::import::acl_id;
+use znodes::import::acl_id;
 
 use super::compare::{DifferenceKind, RecordDifference};
 

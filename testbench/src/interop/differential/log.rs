@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use controller::failure::Failure;
+use kafka_log::{DumpItem, LogDump, RecordContent};
 use metadata_core::record::MetadataRecord;
-use store_kraft::log::{DumpItem, LogDump, RecordContent};
 
 use super::entry::ComparableRecord;
 

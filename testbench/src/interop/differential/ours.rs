@@ -7,9 +7,9 @@ use cluster::{InteropLab, failed};
 use controller::failure::{Failure, run_blocking};
 use kafka_config::Properties;
 use serde_json::Value;
-use store_zk::testkit::server::ZkServer;
 use testbed::subprocess;
 use tokio::process::Command;
+use zk_servers::server::ZkServer;
 
 use super::content::ZooKeeperContent;
 use super::log::MigrationLog;

@@ -6,7 +6,7 @@
 
 use cluster::{ClusterFixture as _, ClusterSetup, REACTION_MAX, ScenarioRun, TestCluster, holds_within, wait_until};
 use controller::failure::Failure;
-use store_zk::client::ZkOp;
+use zk_session::ZkOp;
 
 const STATE: &str = "/brokers/topics/orders/partitions/0/state";
 

@@ -6,8 +6,8 @@
 use cluster::{ClusterFixture as _, ClusterSetup, REACTION_MAX, ScenarioRun, TestCluster, holds_within, wait_until};
 use controller::failure::Failure;
 use serde_json::{Value, json};
-use store_zk::client::ZkOp;
 use testbed::kafka::TestedRelease;
+use zk_session::ZkOp;
 
 const ZNODE: &str = "/brokers/topics/single";
 

@@ -13,9 +13,9 @@ use cluster::{
 use controller::failure::Failure;
 use kafka_protocol::messages::{DeleteTopicsRequest, UnregisterBrokerRequest};
 use serde_json::{Map, json};
-use store_zk::client::{ZkAcl, ZkOp};
-use store_zk::znode::path;
 use testbed::kafka::{check_code, topic_name};
+use zk_session::{ZkAcl, ZkOp};
+use znodes::znode::path;
 
 /// A client creates the first again, and a broker the second.
 const TOPICS: [&str; 2] = ["orders", "clicks"];

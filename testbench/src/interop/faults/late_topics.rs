@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use cluster::{ClusterFixture as _, ClusterSetup, ScenarioRun, TestCluster};
 use controller::failure::Failure;
-use store_zk::znode::path;
-use store_zk::znode::topic::TopicZnode;
 use tokio::time::sleep;
+use znodes::znode::path;
+use znodes::znode::topic::TopicZnode;
 
 const BROKERS: i32 = 3;
 const TOPIC_EVERY: Duration = Duration::from_millis(100);

@@ -8,7 +8,7 @@ use std::time::Duration;
 use cluster::{ClusterFixture as _, ClusterSetup, ScenarioRun, TestCluster, wait_until};
 use controller::failure::Failure;
 use futures::future::try_join_all;
-use store_zk::client::{ZkAcl, ZkAclEntry, ZkOp, ZkPermissions};
+use zk_session::{ZkAcl, ZkAclEntry, ZkOp, ZkPermissions};
 
 const STATE: &str = "/brokers/topics/orders/partitions/1/state";
 

@@ -6,7 +6,7 @@
 use cluster::{ClusterFixture as _, ClusterSetup, REACTION_MAX, ScenarioRun, TestCluster, holds_within, wait_until};
 use controller::failure::Failure;
 use serde_json::{Value, json};
-use store_zk::client::{ZkAcl, ZkOp};
+use zk_session::{ZkAcl, ZkOp};
 
 const DELETION: &str = "/admin/delete_topics/doomed";
 const IGNORED_DELETION: &str = "/admin/delete_topics/doomed:ignored";

@@ -7,9 +7,9 @@ use cluster::{ClusterFixture as _, ClusterSetup, ScenarioRun, TestCluster, wait_
 use controller::failure::Failure;
 use kafka_protocol::messages::DeleteTopicsRequest;
 use serde_json::json;
-use store_zk::client::ZkOp;
 use testbed::kafka::topic_name;
 use tokio::time::{Duration, sleep};
+use zk_session::ZkOp;
 
 const TOPIC: &str = "orders";
 

@@ -9,8 +9,8 @@ use cluster::{ClusterFixture as _, ClusterSetup, CommandOutput, ScenarioRun, Tes
 use controller::failure::Failure;
 use metadata_core::id::PartitionId;
 use serde_json::json;
-use store_zk::client::ZkOp;
-use store_zk::znode::path;
+use zk_session::ZkOp;
+use znodes::znode::path;
 
 /// The broker that loses power.
 const LEADER: usize = 1;

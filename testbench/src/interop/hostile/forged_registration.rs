@@ -7,11 +7,11 @@ use cluster::{ClusterFixture as _, ClusterSetup, ScenarioRun, TestCluster};
 use controller::failure::Failure;
 use metadata_core::shell_command;
 use serde_json::json;
-use store_zk::client::{ZkAcl, ZkOp};
 use testbed::kafka::Properties;
 use testbed::reserve_port;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
+use zk_session::{ZkAcl, ZkOp};
 
 use crate::interop::controllers_login::run_openssl;
 

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use cluster::{InteropLab, ScenarioRun};
 use controller::failure::Failure;
 use controller::generate_bytes;
-use store_kraft::log::{DirectoryOccupancy, occupancy};
+use kafka_log::{DirectoryOccupancy, occupancy};
 use testbed::kafka::TestedRelease;
 use testbed::subprocess::{end, run_to_success};
 use tokio::time::sleep;

@@ -15,13 +15,13 @@ use metadata_core::record::{ConfigRecord, VersionedRecord};
 use metadata_core::store::TransactionPart;
 use serde::Serialize;
 use store_kraft::{KraftLog, KraftLogOptions, SEGMENT_BYTES_MIN};
-use store_zk::client::config::ZkSettings;
 use testbed::change::make_random_changes;
 use testbed::kafka::dump_comparison::TYPES_OF_OURS;
 use testbed::kafka::{KafkaInstallation, TestedRelease};
 use testbed::seed::{ClusterBlueprint, HeldBrokers, SeedManifest};
 use testbed::subprocess::{controller_command, end, run_to_success, this_program, wait_for_dual_write};
 use tokio::process::Child;
+use zk_session::config::ZkSettings;
 
 use super::super::PartFindings;
 use super::super::agreement::{DumpAgreement, compare_dumps, log_files};

@@ -3,8 +3,8 @@
 use cluster::{ClusterFixture as _, ClusterSetup, CommandOutput, SASL_LISTENER, TestCluster};
 use controller::failure::Failure;
 use kafka_config::jaas::PLAIN_MODULE;
-use store_zk::testkit::ZooKeeperRelease;
 use testbed::kafka::TestedRelease;
+use zk_servers::ZooKeeperRelease;
 
 use super::rights::{PASSWORD, PlainLogins};
 use crate::interop::online::workload::{ClientWorkload, WorkloadPlan, two_brokers_for_clients};

@@ -2,8 +2,8 @@
 
 use cluster::{ClusterSetup, HOSTS, ScenarioRun, TestCluster};
 use controller::failure::Failure;
-use store_zk::testkit::ZooKeeperRelease;
 use testbed::kafka::Properties;
+use zk_servers::ZooKeeperRelease;
 
 use super::cluster_in_use::{ClusterInUse, usual_setup};
 use crate::interop::controllers_login::{ControllersLogin, sign_request};

@@ -10,7 +10,7 @@ mod translated;
 mod tutorial;
 
 use cluster::{ScenarioRun, TestCluster};
-use store_zk::testkit::ZooKeeperRelease;
+use zk_servers::ZooKeeperRelease;
 
 use self::cluster_in_use::{ClusterInUse, usual_setup};
 use self::plugins::PluginClasses;

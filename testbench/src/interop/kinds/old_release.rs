@@ -2,8 +2,8 @@
 
 use cluster::{ScenarioRun, TestCluster};
 use controller::failure::Failure;
-use store_zk::testkit::ZooKeeperRelease;
 use testbed::kafka::TestedRelease;
+use zk_servers::ZooKeeperRelease;
 
 use super::cluster_in_use::{ClusterInUse, usual_setup};
 

@@ -11,9 +11,9 @@ use hyper::body::Incoming;
 use hyper::{Request, Response};
 use hyper_util::rt::TokioIo;
 use serde_json::{Value, json};
-use store_zk::testkit::{MavenArtifact, ZooKeeperRelease, maven_jars};
 use testbed::kafka::{Properties, TestedRelease};
 use tokio::task::JoinSet;
+use zk_servers::{MavenArtifact, ZooKeeperRelease, maven_jars};
 
 use super::cluster_in_use::{ClusterInUse, usual_setup};
 

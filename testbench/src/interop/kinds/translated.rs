@@ -2,10 +2,10 @@
 
 use cluster::{HOSTS, ScenarioRun, TestCluster};
 use controller::failure::Failure;
-use store_zk::testkit::ZooKeeperRelease;
 use testbed::reserve_port;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
+use zk_servers::ZooKeeperRelease;
 
 use super::cluster_in_use::{ClusterInUse, plain_logins, usual_setup};
 use super::rights::PlainLogins;

@@ -1,8 +1,8 @@
 //! The flags of `interop online`.
 
 use controller::failure::Failure;
-use store_zk::testkit::ZooKeeperRelease;
 use testbed::kafka::TestedRelease;
+use zk_servers::ZooKeeperRelease;
 
 use super::{ControllerKind, LoginMechanism, MigrationPhase, OnlineOptions};
 

@@ -9,8 +9,8 @@ use controller::control::ProgressReporter;
 use controller::failure::{ExitStatus, Failure};
 use controller::{ComparisonDetail, RollbackOrder, inspect_cluster};
 use metadata_core::id::NodeId;
-use store_zk::client::config::ZkSettings;
 use testbed::kafka::{KafkaInstallation, KafkaProgram, Properties, TestedRelease};
+use zk_session::config::ZkSettings;
 use zk2kraft::cli::ZooKeeperTarget;
 use zk2kraft::companion::{self, CompanionReport, CompanionStatus, KafkaDir};
 

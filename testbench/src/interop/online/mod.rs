@@ -28,10 +28,10 @@ use std::time::Instant;
 use cluster::{ClusterSetup, InteropLab, SASL_LISTENER, ScenarioRun, TestBroker, TestCluster};
 use controller::failure::Failure;
 use serde::Serialize;
-use store_zk::client::config::{Secret, ZkCredentials};
-use store_zk::testkit::ZooKeeperRelease;
 pub use testbed::ControllerKind;
 use testbed::kafka::{Properties, TestedRelease};
+use zk_servers::ZooKeeperRelease;
+use zk_session::config::{Secret, ZkCredentials};
 use zk2kraft::wording::FailureText as _;
 
 pub(super) use self::args::OnlineArgs;

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use cluster::{InteropLab, failed};
 use controller::failure::Failure;
+use kafka_log::{DumpItem, LogDump, RecordContent};
 use metadata_core::record::MetadataRecord;
-use store_kraft::log::{DumpItem, LogDump, RecordContent};
 use testbed::kafka::{KafkaInstallation, KafkaProgram, KafkaServer, Properties, ServerSpec};
 use testbed::reserve_port;
 use tokio::time::{Instant, sleep};

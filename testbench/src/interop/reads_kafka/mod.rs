@@ -13,10 +13,10 @@ use std::time::Duration;
 use cluster::{InteropLab, failed};
 use controller::LogOnDisk;
 use controller::failure::Failure;
+use kafka_log::FoundQuorumState;
 use metadata_core::id::NodeId;
 use metadata_core::image::MetadataImage;
 use serde::Serialize;
-use store_kraft::log::FoundQuorumState;
 use testbed::kafka::{KafkaInstallation, KafkaProgram, TestedRelease};
 use tokio::time::{Instant, sleep};
 

@@ -10,9 +10,9 @@ use std::time::Duration;
 
 use controller::failure::{Failure, describe_error_chain};
 use serde_json::json;
-use store_zk::testkit::server::{ServerOptions, ZkEnsemble, ZkServer};
 use testbed::zookeeper::{HEAP, TICK, start_in_task};
 use tokio::net::TcpStream;
+use zk_servers::server::{ServerOptions, ZkEnsemble, ZkServer};
 use zk2kraft::cli::{InterruptSignal, Shell, VerbOutcome, VerbResult};
 
 use self::forward::PortForwarder;

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use controller::failure::Failure;
-use store_zk::testkit::{JAVA_QUICK_START, MavenArtifact};
+use zk_servers::{JAVA_QUICK_START, MavenArtifact};
 
 use super::tail;
 

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use controller::failure::Failure;
-use store_zk::testkit::{JAVA_QUICK_START, class_path, find_java, maven_jars};
 use tokio::io::AsyncWriteExt as _;
+use zk_servers::{JAVA_QUICK_START, class_path, find_java, maven_jars};
 
 use super::KafkaDump;
 use super::classes::{ArchiveRecording, ClassArchive};

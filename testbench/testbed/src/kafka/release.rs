@@ -4,7 +4,7 @@ use std::fmt;
 
 use clap::ValueEnum;
 use controller::failure::Failure;
-use store_zk::testkit::MavenArtifact;
+use zk_servers::MavenArtifact;
 
 /// A release of Apache Kafka. All of them run on Java 17.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, ValueEnum)]

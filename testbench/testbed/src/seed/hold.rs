@@ -5,10 +5,8 @@ use std::time::Duration;
 
 use controller::failure::Failure;
 use metadata_core::id::ZkVersion;
-use store_zk::client::{
-    ConnectError, CreateMode, SessionState, UnknownCause, ZkCode, ZkConnector, ZkError, ZkOp, ZkSession,
-};
 use tokio::time::{Instant, sleep};
+use zk_session::{ConnectError, CreateMode, SessionState, UnknownCause, ZkCode, ZkConnector, ZkError, ZkOp, ZkSession};
 
 use super::brokers::SeedBroker;
 use super::write::{acl, close};
@@ -184,8 +182,8 @@ fn not_registered(broker: &SeedBroker, error: ZkError) -> Failure {
 #[cfg(test)]
 mod on_the_fake {
     use controller::failure::ExitStatus;
-    use store_zk::client::ZkAcl;
-    use store_zk::fake::FakeZooKeeper;
+    use zk_session::ZkAcl;
+    use zk_session::fake::FakeZooKeeper;
 
     use super::*;
     use crate::seed::{ClusterBlueprint, SeedOptions};

@@ -5,7 +5,7 @@ use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
 use controller::failure::Failure;
-use store_zk::client::ZkConnector;
+use zk_session::ZkConnector;
 use zk2kraft::cli::{InterruptSignal, Shell, VerbOutcome, VerbResult, ZooKeeperArgs, ZooKeeperTarget};
 
 use crate::repository_root;
@@ -223,7 +223,7 @@ pub fn properties(connect: &str) -> String {
 #[cfg(test)]
 mod tests {
     use kafka_config::Properties;
-    use store_zk::client::config::ZkSettings;
+    use zk_session::config::ZkSettings;
 
     use super::*;
 

@@ -6,10 +6,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use controller::failure::Failure;
 use metadata_core::id::ZkVersion;
-use store_zk::client::config::ZkClientConfig;
-use store_zk::client::{
-    MULTI_FRAME_OVERHEAD, OpResult, UnknownCause, ZkAcl, ZkCode, ZkError, ZkFuture, ZkOp, ZkSession,
-};
+use zk_session::config::ZkClientConfig;
+use zk_session::{MULTI_FRAME_OVERHEAD, OpResult, UnknownCause, ZkAcl, ZkCode, ZkError, ZkFuture, ZkOp, ZkSession};
 use zk2kraft::cli::{InterruptSignal, ProgressDisplay};
 
 use super::node::SeedNode;
@@ -304,8 +302,8 @@ mod tests {
 #[cfg(test)]
 mod on_the_fake {
     use controller::failure::ExitStatus;
-    use store_zk::client::ZkConnector;
-    use store_zk::fake::{FakeZooKeeper, InjectedFault};
+    use zk_session::ZkConnector;
+    use zk_session::fake::{FakeZooKeeper, InjectedFault};
     use zk2kraft::wording::FailureText as _;
 
     use super::super::SeedOptions;

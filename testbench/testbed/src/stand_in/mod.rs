@@ -48,10 +48,10 @@ use kafka_protocol::protocol::StrBytes;
 use local_process::free_port;
 use metadata_core::image::MetadataImage;
 use parking_lot::{Mutex, MutexGuard};
-use store_zk::client::ZkConnector;
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
+use zk_session::ZkConnector;
 
 use self::awareness::LastComparison;
 pub use self::awareness::MetadataLag;

@@ -5,12 +5,12 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use controller::failure::Failure;
+use kafka_log::batch::{BatchHeader, RecordBatch};
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ReplicaState};
 use kafka_protocol::messages::fetch_response::PartitionData;
 use kafka_protocol::messages::fetch_snapshot_request::{PartitionSnapshot, SnapshotId, TopicSnapshot};
 use kafka_protocol::messages::{BrokerId, FetchRequest, FetchSnapshotRequest, TopicName};
 use kafka_protocol::protocol::StrBytes;
-use store_kraft::batch::{BatchHeader, RecordBatch};
 use uuid::Uuid;
 
 use super::controllers::ControllerAddresses;

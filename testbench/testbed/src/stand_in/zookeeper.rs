@@ -10,10 +10,8 @@ use kafka_protocol::messages::{BrokerId, TopicName};
 use kafka_protocol::protocol::StrBytes;
 use metadata_core::uuid::Uuid;
 use serde_json::Value;
-use store_zk::client::{
-    CreateMode, NodeData, ReadOutcome, ZkAcl, ZkCode, ZkConnector, ZkError, ZkOp, ZkRead, ZkSession,
-};
-use store_zk::znode::path::PREFERRED_ELECTION;
+use zk_session::{CreateMode, NodeData, ReadOutcome, ZkAcl, ZkCode, ZkConnector, ZkError, ZkOp, ZkRead, ZkSession};
+use znodes::znode::path::PREFERRED_ELECTION;
 
 use super::StandInBroker;
 use super::metadata::{CachedPartition, CachedTopic, CachedTopics};

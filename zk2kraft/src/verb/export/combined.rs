@@ -7,9 +7,9 @@ use controller::failure::Failure;
 use controller::{LogOnDisk, PARTITION_DIR};
 use kafka_config::QuorumVoters;
 use kafka_config::kraft_mode::{format_redacted_lines, needed_at_start, propose_voters};
+use kafka_log::{BrokerDir, MetaPropertiesVersion, is_metadata_log_used};
 use metadata_core::id::NodeId;
 use metadata_core::image::MetadataImage;
-use store_kraft::log::{BrokerDir, MetaPropertiesVersion, is_metadata_log_used};
 
 use super::ExportArgs;
 use super::named_brokers::NamedBrokers;

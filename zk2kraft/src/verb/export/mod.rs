@@ -12,9 +12,9 @@ use std::path::{Path, PathBuf};
 use controller::create_private_dir;
 use controller::failure::{Failure, run_blocking};
 use kafka_config::{ConfigError, QuorumVoters, parse_host_port};
+use kafka_log::{BACKUP, convert, write_full_directory, write_topic_id};
 use metadata_core::id::NodeId;
 use metadata_core::metadata_version::MetadataVersion;
-use store_kraft::log::{BACKUP, convert, write_full_directory, write_topic_id};
 
 use self::plan::{ExportPlan, plan};
 use self::report::{print_records, report};

@@ -6,9 +6,9 @@ use std::path::PathBuf;
 
 use controller::failure::Failure;
 use kafka_config::{BrokerConfig, ConfigError};
+use kafka_log::BrokerDir;
 use metadata_core::id::NodeId;
 use nix::unistd::geteuid;
-use store_kraft::log::BrokerDir;
 
 use super::ExportArgs;
 use crate::export::BrokerLogs;

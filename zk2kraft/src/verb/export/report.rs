@@ -8,11 +8,11 @@ use controller::failure::Failure;
 use kafka_config::QuorumVoters;
 use kafka_config::kraft_mode::removed::{SettingAdvice, advice_of_all};
 use kafka_config::kraft_mode::{PASSWORD_PLACEHOLDER, QuorumAddresses, format_redacted_lines, needed_at_start};
+use kafka_log::{BACKUP, DumpedRecord, RecordContent, list_full_directory_files};
 use metadata_core::foreign_text::PrintableText;
 use metadata_core::id::{NodeId, Offset};
 use serde::Serialize;
 use serde_json::json;
-use store_kraft::log::{BACKUP, DumpedRecord, RecordContent, list_full_directory_files};
 
 use super::super::dump_log::record_line;
 use super::combined::describe_nodes;

@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use clap::Parser as _;
 use kafka_config::Properties;
+use kafka_log::{BrokerDir, MetaPropertiesVersion};
 use metadata_core::id::TopicId;
-use store_kraft::log::{BrokerDir, MetaPropertiesVersion};
-use store_zk::client::config::ZkSettings;
-use store_zk::client::{ZkAcl, ZkOp};
-use store_zk::fake::FakeZooKeeper;
+use zk_session::config::ZkSettings;
+use zk_session::fake::FakeZooKeeper;
+use zk_session::{ZkAcl, ZkOp};
 
 use super::*;
 use crate::cli::ZooKeeperTarget;

@@ -2,8 +2,8 @@
 
 use cluster::{ClusterSetup, SASL_LISTENER, TestCluster};
 use controller::failure::Failure;
-use store_zk::client::config::{Secret, ZkCredentials};
 use testbed::kafka::{KafkaInstallation, TestedRelease};
+use zk_session::config::{Secret, ZkCredentials};
 
 use super::WorkloadPlan;
 

@@ -6,8 +6,8 @@
 
 use std::path::{Path, PathBuf};
 
-use store_zk::client::config::ZkCredentials;
 use testbed::kafka::{KafkaInstallation, KafkaProgram, Properties};
+use zk_session::config::ZkCredentials;
 
 use super::ledger::{EventSource, WorkloadTopic};
 

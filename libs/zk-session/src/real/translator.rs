@@ -1,0 +1,182 @@
+//! Turns the two requests that ZooKeeper 3.4 lacks into older ones.
+//!
+//! The crate sends `create2` for every creation in a multi, and `removeWatches` for every watch that is dropped, and has no option
+//! against either. So it connects to a port of the loopback interface, from which its requests go on to the server, in their order.
+//! Responses are not changed. ZooKeeper 3.4 has no TLS, and the port gives other users of this machine nothing that a connection of
+//! their own would not. The tasks run on the runtime of one connection, and end with it.
+
+use std::io;
+use std::net::Ipv4Addr;
+
+use bytes::Buf as _;
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, BufReader, copy, sink};
+use tokio::net::{TcpListener, TcpStream};
+
+use crate::config::{ConnectString, ServerAddress};
+
+/// Codes of `ZooDefs.OpCode`.
+const CREATE: i32 = 1;
+const DELETE: i32 = 2;
+const EXISTS: i32 = 3;
+const SET_DATA: i32 = 5;
+const CHECK: i32 = 13;
+const MULTI: i32 = 14;
+const CREATE_2: i32 = 15;
+const REMOVE_WATCHES: i32 = 18;
+
+/// Listens in place of each server, and returns the connect string with those addresses.
+pub(super) async fn listen(connect: &ConnectString) -> io::Result<String> {
+    let mut addresses = Vec::new();
+    for server in connect.servers() {
+        let server = server.clone();
+        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
+        addresses.push(listener.local_addr()?.to_string());
+        tokio::spawn(async move {
+            while let Ok((client, _)) = listener.accept().await {
+                // The crate notices a failure by the end of its connection.
+                tokio::spawn(pass_on(client, server.clone()));
+            }
+        });
+    }
+    Ok(format!("{}{}", addresses.join(","), connect.chroot()))
+}
+
+async fn pass_on(mut client: TcpStream, ServerAddress { host, port }: ServerAddress) -> io::Result<()> {
+    let mut server = TcpStream::connect((host, port)).await?;
+    client.set_nodelay(true)?;
+    server.set_nodelay(true)?;
+    let ((from_client, mut to_client), (mut from_server, mut to_server)) = (client.split(), server.split());
+    // Each direction is closed separately, because a reset would lose responses that are in transit.
+    let requests = async {
+        let mut from_client = BufReader::new(from_client);
+        _ = pass_requests_on(&mut from_client, &mut to_server).await;
+        _ = to_server.shutdown().await;
+        copy(&mut from_client, &mut sink()).await
+    };
+    let responses = async {
+        _ = copy(&mut from_server, &mut to_client).await;
+        to_client.shutdown().await
+    };
+    tokio::try_join!(requests, responses).map(drop)
+}
+
+async fn pass_requests_on(from: &mut (impl AsyncRead + Unpin), to: &mut (impl AsyncWrite + Unpin)) -> io::Result<()> {
+    // The first frame opens the session, and has no header.
+    let mut has_header = false;
+    loop {
+        let (length, mut frame) = (from.read_u32().await?, Vec::new());
+        from.take(length.into()).read_to_end(&mut frame).await?;
+        let is_whole = u32::try_from(frame.len()) == Ok(length);
+        if !is_whole || (has_header && translate(&mut frame).is_none()) {
+            return Err(io::ErrorKind::InvalidData.into());
+        }
+        let length = u32::try_from(frame.len()).map_err(io::Error::other)?;
+        to.write_all(&[&length.to_be_bytes(), &frame[..]].concat()).await?;
+        has_header = true;
+    }
+}
+
+/// Changes a request, which begins with its number and its code. `None` if it is malformed.
+fn translate(frame: &mut Vec<u8>) -> Option<()> {
+    let mut rest = frame.get(4..)?;
+    match rest.try_get_i32().ok()? {
+        MULTI => {
+            for at in find_creations(frame)? {
+                set_code(frame, at, CREATE)?;
+            }
+        }
+        // The watch stays until it fires, and the crate ignores its event. Both requests begin with a path.
+        REMOVE_WATCHES => {
+            skip_bytes(&mut rest)?;
+            frame.truncate(frame.len() - rest.len());
+            frame.push(u8::from(false));
+            set_code(frame, 4, EXISTS)?;
+        }
+        _ => {}
+    }
+    Some(())
+}
+
+fn set_code(frame: &mut [u8], at: usize, code: i32) -> Option<()> {
+    frame.get_mut(at..at + 4).map(|it| it.copy_from_slice(&code.to_be_bytes()))
+}
+
+/// The offset of each code `create2` in a multi. `create` has the same fields.
+fn find_creations(frame: &[u8]) -> Option<Vec<usize>> {
+    let (mut rest, mut found) = (frame.get(8..)?, Vec::new());
+    loop {
+        let at = frame.len() - rest.len();
+        let (code, is_end, _error) = (rest.try_get_i32().ok()?, rest.try_get_u8().ok()? != 0, rest.try_get_i32().ok()?);
+        if is_end {
+            return Some(found);
+        }
+        skip_bytes(&mut rest)?;
+        match code {
+            CHECK | DELETE => {}
+            SET_DATA => skip_bytes(&mut rest)?,
+            CREATE_2 => {
+                found.push(at);
+                skip_bytes(&mut rest)?;
+                for _ in 0..rest.try_get_i32().ok()? {
+                    // The permissions, the scheme and the id of an entry of the ACL.
+                    rest.try_get_i32().ok()?;
+                    skip_bytes(&mut rest)?;
+                    skip_bytes(&mut rest)?;
+                }
+            }
+            _ => return None,
+        }
+        // Each ends with a version, or with flags.
+        rest.try_get_i32().ok()?;
+    }
+}
+
+/// Skips a text or a buffer, whose length is -1 if it is null.
+fn skip_bytes(rest: &mut &[u8]) -> Option<()> {
+    let length = usize::try_from(rest.try_get_i32().ok()?).unwrap_or(0);
+    *rest = rest.get(length..)?;
+    Some(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn number(value: i32) -> Vec<u8> {
+        value.to_be_bytes().into()
+    }
+
+    fn text(value: &[u8]) -> Vec<u8> {
+        [&number(value.len().try_into().unwrap()), value].concat()
+    }
+
+    /// The data looks like the header of a creation, which must not be changed.
+    fn multi(creation: i32) -> Vec<u8> {
+        let header = |code, is_end: bool| [number(code), vec![is_end.into()], number(-1)].concat();
+        let (path, data) = (text(b"/a"), text(&header(CREATE_2, false)));
+        let entry = [number(31), text(b"world"), text(b"anyone")].concat();
+        let create =
+            [header(creation, false), path.clone(), data.clone(), number(2), entry.repeat(2), number(0)].concat();
+        let set = [header(SET_DATA, false), path.clone(), data, number(3)].concat();
+        let [check, delete] = [CHECK, DELETE].map(|code| [header(code, false), path.clone(), number(3)].concat());
+        [number(7), number(MULTI), check, create.clone(), set, delete, create, header(-1, true)].concat()
+    }
+
+    #[test]
+    fn only_what_zookeeper_3_4_lacks_is_changed() {
+        let request = |code, end: &[u8]| [number(7), number(code), text(b"/a"), end.to_vec()].concat();
+        for (mut frame, expected) in [
+            (multi(CREATE_2), multi(CREATE)),
+            (request(REMOVE_WATCHES, &number(2)), request(EXISTS, &[0])),
+            (request(EXISTS, &[1]), request(EXISTS, &[1])),
+        ] {
+            assert_eq!((translate(&mut frame), frame), (Some(()), expected));
+        }
+    }
+
+    #[test]
+    fn no_part_of_a_multi_is_passed_on() {
+        let whole = multi(CREATE_2);
+        assert!((0..whole.len()).all(|length| translate(&mut whole[..length].to_vec()).is_none()));
+    }
+}
