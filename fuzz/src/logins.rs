@@ -2,11 +2,11 @@
 
 use std::sync::LazyLock;
 
-use broker_service::fuzzing::{
+use kafka_protocol::messages::ApiKey;
+use kafka_wire::fuzzing::{
     CapturedLogin, answer_scram_server, log_in_with_plain, map_certificate, relay_connection, serve_connection,
 };
-use broker_service::kerberos::{KerberosService, KeytabLogin};
-use kafka_protocol::messages::ApiKey;
+use kafka_wire::kerberos::{KerberosService, KeytabLogin};
 
 use crate::captures::read_base64_lines;
 use crate::requests::{compact, golden, request, response};

@@ -8,7 +8,7 @@ use std::ops::Deref;
 use std::sync::Arc;
 use std::time::Duration;
 
-use broker_service::decide::ControllerResult;
+use decisions::ControllerResult;
 use metadata_core::error::{Error, ErrorKind};
 use metadata_core::id::TopicId;
 use metadata_core::image::{ConfigResource, MetadataImage};

@@ -25,33 +25,10 @@
 //! including those that they forward for their clients; [`wire::APIS`] lists them.
 
 pub mod channel;
-mod convert;
-pub mod decide;
-mod error;
-#[cfg(feature = "fuzzing")]
-#[doc(hidden)]
-pub mod fuzzing;
 #[cfg(test)]
+#[path = "../../kafka-wire/src/golden.rs"]
 mod golden;
-#[cfg(any(feature = "kerberos", feature = "tls"))]
-mod java_regex;
-pub mod kerberos;
-pub mod network;
-mod principal;
 pub mod proof;
-mod scram_hash;
 pub mod serve;
 pub mod settings;
-pub mod wire;
 pub mod write;
-
-pub use error::{ApiError, KafkaError};
-pub use metadata_core::secret::Secret;
-pub use principal::{KafkaPrincipal, NoPrincipal};
-
-/// The error if TLS is requested but not compiled in.
-#[cfg(not(feature = "tls"))]
-fn not_compiled_in(what: &str) -> metadata_core::error::Error {
-    let message = format!("{what} is not compiled in: build the crate `broker-service` with its feature \"tls\"");
-    metadata_core::error::Error::not_applied(metadata_core::error::ErrorKind::Unsupported, message)
-}

@@ -5,7 +5,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
+use decisions::{ControllerResult, versioned};
 use futures::future::BoxFuture;
+use kafka_common::{ApiError, KafkaError};
 use metadata_core::error::{Error, ErrorKind, WriteOutcome};
 use metadata_core::id::{KRaftLeaderEpoch, Offset, Position};
 use metadata_core::image::MetadataImage;
@@ -15,9 +17,6 @@ use metadata_core::store::TransactionPart;
 use migration::gate::{Gate, GateError, WriteClass};
 use migration::{LeaderAuthority, MigrationHandle, MigrationStatus};
 use tokio::sync::{Mutex, watch};
-
-use crate::decide::{ControllerResult, versioned};
-use crate::error::{ApiError, KafkaError};
 
 /// How often a write is decided again because the log has grown in the meantime.
 const ATTEMPTS_MAX: u32 = 50;
@@ -460,6 +459,7 @@ fn unclean_elections(records: &[MetadataRecord], image: &MetadataImage) -> u64 {
 
 #[cfg(test)]
 mod tests {
+    use decisions::testkit;
     use metadata_core::contract::MemLog;
     use metadata_core::id::NodeId;
     use metadata_core::log::RECORDS_PER_BATCH_MAX;
@@ -468,7 +468,6 @@ mod tests {
     use migration::gate::DivergenceBudget;
 
     use super::*;
-    use crate::decide::testkit;
 
     async fn led() -> (MemLog, MetadataWriter, WriteLocks) {
         let log = MemLog::new();

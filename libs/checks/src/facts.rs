@@ -7,14 +7,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::Duration;
 
-use broker_service::KafkaPrincipal;
-use broker_service::channel::{BrokerSettings, ChannelError, SettingsDenied};
-use broker_service::decide::authorize::AclAuthorizer;
-use broker_service::kerberos::KerberosService;
 use broker_service::settings::ServingSettings;
+use decisions::authorize::AclAuthorizer;
+use kafka_common::KafkaPrincipal;
 use kafka_config::cluster_settings::ClusterSettings;
 use kafka_config::kraft_mode::{PluginClass, TargetRelease};
 use kafka_config::{BrokerConfig, BrokerRelease, ProtocolVersion, SecurityProtocol};
+use kafka_wire::client::{BrokerSettings, SettingsDenied};
+use kafka_wire::error::ChannelError;
+use kafka_wire::kerberos::KerberosService;
 use metadata_core::brokers::BrokerPresence;
 use metadata_core::id::{NodeId, Offset};
 use metadata_core::image::MetadataImage;
@@ -346,7 +347,7 @@ impl BrokerFacts {
         }
     }
 
-    /// Notes how a broker has answered the question for its settings: as `broker_service::channel::describe_broker`
+    /// Notes how a broker has answered the question for its settings: as `kafka_wire::client::describe_broker`
     /// returns it.
     pub fn add_answer(&mut self, id: NodeId, answer: Result<Result<BrokerSettings, SettingsDenied>, ChannelError>) {
         match answer {

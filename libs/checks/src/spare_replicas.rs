@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use broker_service::decide::trigger_alter_partition::proof_topics;
+use decisions::trigger_alter_partition::proof_topics;
 use metadata_core::id::PartitionId;
 use metadata_core::image::{ConfigResource, ConfigResourceType, MetadataImage, PartitionRegistration};
 

@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 use std::time::Instant;
 
-use broker_service::decide::elections::ClusterFitness;
 use broker_service::serve::AdminOptions;
 use broker_service::write::{GATE_WAIT_MAX, MetadataWriteError, MetadataWriter};
-use broker_service::{ApiError, KafkaError};
+use decisions::elections::ClusterFitness;
+use kafka_common::{ApiError, KafkaError};
 use metadata_core::error::{Error, WriteOutcome};
 use metadata_core::id::{KRaftLeaderEpoch, NodeId};
 use metadata_core::image::MetadataImage;

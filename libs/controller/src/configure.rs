@@ -5,18 +5,17 @@ use std::fmt::Display;
 use std::net::{IpAddr, ToSocketAddrs as _};
 use std::path::Path;
 
-use broker_service::KafkaPrincipal;
-use broker_service::channel::{BrokerSettings, ChannelSecurity};
-use broker_service::kerberos::KerberosService;
 use broker_service::serve::{AdvertisedListener, BrokerPresenceOptions, RelayListener};
-use broker_service::settings::{
-    BrokersListener, ListenerSettings, ServingSettings, client_security, kerberos_listeners, listener_files,
-};
-use broker_service::wire::ListenerSecurity;
+use broker_service::settings::ServingSettings;
 use checks::{ControllerFacts, MigrationProcedure};
+use kafka_common::KafkaPrincipal;
 use kafka_config::cluster_settings::ClusterSettings;
 use kafka_config::controller_config::{ControllerConfig, PeerProtocol, QuorumConfig, keys};
 use kafka_config::{BrokerConfig, ConfigError, QuorumVoters, SecurityProtocol, split_address};
+use kafka_wire::client::{BrokerSettings, ChannelSecurity};
+use kafka_wire::kerberos::KerberosService;
+use kafka_wire::server::ListenerSecurity;
+use kafka_wire::settings::{BrokersListener, ListenerSettings, client_security, kerberos_listeners, listener_files};
 use metadata_core::image::ListenerEndpoint;
 use metadata_core::metadata_version::MetadataVersion;
 use store_kraft::{PeerOptions, PeerSecurity};

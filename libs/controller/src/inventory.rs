@@ -2,11 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use broker_service::channel::{ChannelError, ChannelSecurity, ask_broker};
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::{DescribeAclsRequest, DescribeConfigsRequest, ListOffsetsRequest, MetadataRequest};
 use kafka_protocol::protocol::StrBytes;
+use kafka_wire::client::{ChannelSecurity, ask_broker};
+use kafka_wire::error::ChannelError;
 use metadata_core::id::NodeId;
 use metadata_core::image::{ConfigResourceType, ListenerEndpoint};
 use serde::{Deserialize, Serialize};
@@ -105,7 +106,7 @@ impl ClusterInventory {
             let is_topic = result.resource_type == ConfigResourceType::Topic.code();
             let name = format!("{} {}", if is_topic { "topic" } else { "broker" }, result.resource_name);
             if result.error_code != 0 {
-                return Err(broker_service::channel::SettingsDenied::new(format!(
+                return Err(kafka_wire::client::SettingsDenied::new(format!(
                     "the configs of {name} are not shown: error {}",
                     result.error_code
                 ))

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use broker_service::channel::ChannelSecurity;
 use broker_service::serve::{AdvertisedVoters, BrokerPresenceOptions};
 use broker_service::settings::ServingSettings;
-use broker_service::wire::ListenerSecurity;
 use checks::ControllerFacts;
+use kafka_wire::client::ChannelSecurity;
+use kafka_wire::server::ListenerSecurity;
 use metadata_core::controllers::ControllerAnnouncement;
 use metadata_core::metadata_version::{MetadataVersion, MetadataVersionRange};
 use store_kraft::{KraftLogOptions, PeerOptions};

@@ -10,10 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use broker_registry::{controllers_with_other_settings, watched_czxid};
-use broker_service::channel::{
-    BrokerSettings, ChannelError, ChannelSecurity, SettingsDenied, SettingsRules, describe_broker, describe_broker_at,
-    pause_after_refusals,
-};
+use broker_service::channel::SettingsRules;
 use checks::{
     AcceptedFindings, BrokerMode, CheckStage, ClusterFacts, Code, ControllerFacts, FactSource, Finding, Severity,
     check, check_part, group_findings,
@@ -21,6 +18,8 @@ use checks::{
 use futures::future::join_all;
 use kafka_config::cluster_settings::ClusterSettings;
 use kafka_config::{BrokerRelease, ProtocolVersion};
+use kafka_wire::client::{BrokerSettings, ChannelSecurity, SettingsDenied, describe_broker, describe_broker_at};
+use kafka_wire::error::{ChannelError, pause_after_refusals};
 use metadata_core::brokers::BrokerPresence;
 use metadata_core::id::{IncarnationId, NodeId};
 use metadata_core::image::{BrokerRegistration, MetadataImage};

@@ -13,7 +13,7 @@
 //!   passwords.
 //!
 //! Settings for a single subject are read by the crate that needs them: `zk_session::config` reads those for
-//! ZooKeeper, `broker_service::settings` those for serving brokers and clients.
+//! ZooKeeper, `kafka_wire::settings` those for serving brokers and clients.
 //!
 //! Modules without a link serve only the program and its tests, and are left out of this documentation.
 

@@ -44,7 +44,6 @@ pub enum SnapshotError {
     #[error(transparent)]
     Disk(#[from] crate::disk::DiskError),
     /// A record that could not be encoded. This can't happen to records that were read from a log.
-    /// A record can't be encoded.
     #[error("{record} does not fit into a snapshot: {reason}")]
     Record {
         /// The name of its type.

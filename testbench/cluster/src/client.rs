@@ -6,7 +6,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use broker_service::network::{NetworkTransport, TcpTransport};
 use bytes::{Bytes, BytesMut};
 use controller::failure::Failure;
 use kafka_protocol::messages::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
@@ -24,6 +23,7 @@ use kafka_protocol::records::{
     Compression, NO_PARTITION_LEADER_EPOCH, NO_PRODUCER_EPOCH, NO_PRODUCER_ID, NO_SEQUENCE, Record, RecordBatchDecoder,
     RecordBatchEncoder, RecordEncodeOptions, TimestampType,
 };
+use kafka_wire::network::{NetworkTransport, TcpTransport};
 use metadata_core::image::ConfigResourceType;
 use testbed::kafka::{ClusterMetadata, KafkaConnection, PartitionMetadata, ask_for_metadata, check_code, topic_name};
 

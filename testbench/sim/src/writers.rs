@@ -9,12 +9,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use broker_service::KafkaError;
-use broker_service::decide::ControllerResult;
 use broker_service::write::{MetadataWriter, WriteLocks};
 use bytes::Bytes;
 use controller::failure::Failure;
+use decisions::ControllerResult;
 use futures::FutureExt as _;
+use kafka_common::KafkaError;
 use metadata_core::id::{NodeId, TopicId, ZkVersion};
 use metadata_core::image::MetadataImage;
 use metadata_core::log::{AppendRequest, MetadataLog};

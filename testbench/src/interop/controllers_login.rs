@@ -6,12 +6,13 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
 
-use broker_service::channel::{BrokerFiles, ChannelSecurity, SaslCredentials, SaslMechanism};
-use broker_service::{Secret, wire};
 use cluster::broker_mode::SECURITY_PROTOCOLS;
 use cluster::{ClusterSetup, HOSTS, SUPER_USERS, TestCluster, enable_every_feature};
 use controller::failure::Failure;
 use kafka_config::jaas::{self, PLAIN_MODULE};
+use kafka_wire::client::{BrokerFiles, ChannelSecurity, SaslCredentials, SaslMechanism};
+use kafka_wire::server as wire;
+use metadata_core::secret::Secret;
 use testbed::kafka::{ControllersSecurity, Properties, TestedRelease, write_private};
 
 use super::issuer::{ADMIN as USER, CredentialIssuer, GUEST, IMPOSTOR};
@@ -232,7 +233,7 @@ impl ControllersLogin {
             CallerIdentity::Impostor => IMPOSTOR,
             CallerIdentity::NotLoggedIn => return self.by_password(caller, (USER, PASSWORD)),
         };
-        let channel = broker_service::settings::channel_security(&self.client_file(user))?;
+        let channel = kafka_wire::settings::channel_security(&self.client_file(user))?;
         Ok(ControllersSecurity { channel, protocol: kafka_config::SecurityProtocol { tls: true, sasl: true }.number() })
     }
 

@@ -8,8 +8,6 @@ use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use broker_service::Secret;
-use broker_service::channel::{BrokerConnection, ChannelSecurity, SaslCredentials, SaslMechanism};
 use cluster::change_of_all_brokers;
 use controller::failure::Failure;
 use kafka_protocol::ResponseError;
@@ -21,8 +19,10 @@ use kafka_protocol::messages::{
     CreateAclsRequest, CreateTopicsRequest, DeleteRecordsRequest, ListPartitionReassignmentsRequest, MetadataRequest,
 };
 use kafka_protocol::protocol::StrBytes;
+use kafka_wire::client::{BrokerConnection, ChannelSecurity, SaslCredentials, SaslMechanism};
 use metadata_core::id::NodeId;
 use metadata_core::image::ListenerEndpoint;
+use metadata_core::secret::Secret;
 use testbed::kafka::acl::{ALL, DENY, LITERAL, TOPIC, describe_all};
 use testbed::kafka::{LoopbackFrom, topic_name};
 use tokio::time::Instant;

@@ -2,9 +2,9 @@
 
 use std::path::PathBuf;
 
-use broker_service::decide::scram::ITERATIONS_MIN;
 use controller::change::{MetadataChange, SaltedPassword};
 use controller::failure::Failure;
+use decisions::scram::ITERATIONS_MIN;
 use testbed::change::make_change;
 use zk2kraft::cli::{VerbOutcome, VerbResult};
 

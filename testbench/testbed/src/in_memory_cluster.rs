@@ -6,9 +6,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use broker_registry::BrokerServiceKind;
-use broker_service::decide::ControllerResult;
 use broker_service::write::{MetadataWriter, WriteLocks};
 use controller::failure::Failure;
+use decisions::ControllerResult;
 use fencing::QuorumIdentity;
 use metadata_core::contract::MemLog;
 use metadata_core::id::NodeId;

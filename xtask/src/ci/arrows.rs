@@ -21,7 +21,7 @@ const TEST_BENCH: [(&str, &str); 9] = [
 ];
 
 /// All our other crates, each with those of our crates that it may use. Development dependencies count.
-const ARROWS: [(&str, &str); 24] = [
+const ARROWS: [(&str, &str); 27] = [
     ("connection-slots", ""),
     ("launch", ""),
     ("local-process", ""),
@@ -29,33 +29,37 @@ const ARROWS: [(&str, &str); 24] = [
     ("xtask", ""),
     ("xtask-launcher", ""),
     ("fencing", "metadata-core"),
+    ("kafka-common", "metadata-core"),
     ("kafka-config", "metadata-core"),
     ("pem-files", "metadata-core"),
     ("broker-registry", "fencing metadata-core"),
     ("kafka-log", "kafka-config metadata-core"),
+    ("kafka-wire", "connection-slots kafka-common kafka-config metadata-core pem-files"),
     ("znodes", "fencing kafka-config metadata-core"),
     ("migration", "broker-registry fencing metadata-core"),
     ("store-kraft", "connection-slots fencing kafka-log metadata-core pem-files"),
     ("zk-session", "kafka-config metadata-core zk-servers znodes"),
-    (
-        "broker-service",
-        "broker-registry connection-slots kafka-config kafka-log metadata-core migration pem-files store-kraft",
-    ),
+    ("decisions", "broker-registry kafka-common kafka-config metadata-core migration"),
     ("store-zk", "fencing kafka-config metadata-core zk-servers zk-session znodes"),
     ("zk-servers", "local-process zk-session"),
-    ("checks", "broker-service kafka-config launch metadata-core store-zk znodes"),
-    ("fuzz", "broker-service kafka-config kafka-log metadata-core store-kraft store-zk znodes"),
+    (
+        "broker-service",
+        "broker-registry decisions kafka-common kafka-config kafka-log kafka-wire metadata-core migration pem-files \
+         store-kraft",
+    ),
+    ("fuzz", "kafka-config kafka-log kafka-wire metadata-core store-kraft store-zk znodes"),
+    ("checks", "broker-service decisions kafka-common kafka-config kafka-wire launch metadata-core store-zk znodes"),
     (
         "controller",
-        "broker-registry broker-service checks connection-slots fencing kafka-config kafka-log metadata-core \
-         migration store-kraft store-zk zk-session znodes",
+        "broker-registry broker-service checks connection-slots decisions fencing kafka-common kafka-config \
+         kafka-log kafka-wire metadata-core migration store-kraft store-zk zk-session znodes",
     ),
     ("rollout", "controller kafka-config metadata-core"),
     ("rollout-sim", "controller kafka-config metadata-core rollout"),
     (
         "zk2kraft",
-        "broker-registry broker-service checks controller fencing kafka-config kafka-log launch metadata-core \
-         migration rollout store-kraft store-zk zk-session znodes",
+        "broker-registry broker-service checks controller decisions fencing kafka-config kafka-log kafka-wire \
+         launch metadata-core migration rollout store-kraft store-zk zk-session znodes",
     ),
 ];
 

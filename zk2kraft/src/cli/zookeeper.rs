@@ -5,11 +5,11 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use broker_service::channel::ChannelSecurity;
 use clap::Args;
 use controller::failure::Failure;
 use kafka_config::controller_config::QuorumConfig;
 use kafka_config::{ConfigError, Properties};
+use kafka_wire::client::ChannelSecurity;
 use zk_session::ZkConnector;
 use zk_session::config::{ConnectString, ZkSettings};
 
@@ -196,7 +196,7 @@ pub(crate) fn read_channel_security(file: Option<&Path>) -> Result<ChannelSecuri
             "or write a new one with security.protocol, sasl.mechanism and sasl.jaas.config, as for kafka-topics.sh",
         ));
     }
-    let security = file.map(broker_service::settings::channel_security).transpose().map_err(|error| {
+    let security = file.map(kafka_wire::settings::channel_security).transpose().map_err(|error| {
         Failure::failed("the file of --broker-client-config can't be used").because(&error).next("correct the file")
     })?;
     Ok(security.unwrap_or_default())

@@ -6,11 +6,11 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use broker_service::channel::ChannelSecurity;
 use controller::failure::{ExitStatus, Failure};
 use controller::{ClusterInventory, read_client_security};
 use kafka_config::SecurityProtocol;
 use kafka_config::private_file::write_private;
+use kafka_wire::client::ChannelSecurity;
 use metadata_core::id::NodeId;
 use metadata_core::image::ListenerEndpoint;
 use serde::{Deserialize, Serialize};

@@ -1,12 +1,12 @@
 //! The settings of a node with both roles, beyond what `export` proposes. Pure.
 
-use broker_service::channel::{BrokerSettings, key_at};
-use broker_service::settings::client_settings_among_controllers;
 use kafka_config::cluster_settings::SUPER_USERS;
 use kafka_config::controller_config::keys::LISTENER_NAMES;
 use kafka_config::jaas::{self, LoginModule};
 use kafka_config::kraft_mode::PROTOCOL_MAP;
 use kafka_config::{BrokerConfig, ConfigError, Properties, QuorumVoters, SecurityProtocol};
+use kafka_wire::client::{BrokerSettings, key_at};
+use kafka_wire::settings::client_settings_among_controllers;
 use metadata_core::id::NodeId;
 
 /// The user and the password with which the nodes log in at each other's controllers.

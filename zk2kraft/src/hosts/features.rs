@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use broker_service::settings::client_settings_among_controllers;
 use controller::failure::Failure;
 use controller::hand_over::KafkaRelease;
+use kafka_wire::settings::client_settings_among_controllers;
 use metadata_core::shell_command;
 use tokio::time::{Instant, sleep};
 

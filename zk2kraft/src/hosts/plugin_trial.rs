@@ -1,13 +1,13 @@
 //! Tries Kafka's controller with an authorizer or a principal builder that is not Kafka's own. The classes have only ever run in brokers,
 //! and have never met the user of the controllers' listener. If they refused it after the hand-over, the cluster would have no controller.
 
-use broker_service::channel::BrokerSettings;
-use broker_service::settings::ListenerSettings;
 use checks::MachineFault;
 use kafka_config::cluster_settings::SUPER_USERS;
 use kafka_config::controller_config::keys;
 use kafka_config::kraft_mode::PROTOCOL_MAP;
 use kafka_config::{Properties, SecurityProtocol};
+use kafka_wire::client::BrokerSettings;
+use kafka_wire::settings::ListenerSettings;
 use metadata_core::foreign_text::ShellCommand;
 use metadata_core::shell_command;
 

@@ -5,7 +5,6 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use broker_service::channel::ChannelSecurity;
 use checks::{BrokerFile, ClusterFacts, MachineFacts, MachineFault};
 use controller::failure::Failure;
 use controller::roll::RestartBaseline;
@@ -13,6 +12,7 @@ use futures::stream::{self, StreamExt as _};
 use kafka_config::Properties;
 use kafka_config::kraft_mode::needed_at_start;
 use kafka_log::BrokerDir;
+use kafka_wire::client::ChannelSecurity;
 use launch::WayBack;
 use metadata_core::id::NodeId;
 use migration::propagate::PROOF_TOPIC_PREFIX;

@@ -9,9 +9,8 @@ use std::process::Stdio;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use broker_service::network::{NetworkListener, NetworkTransport};
-use broker_service::wire::ConnectionStream;
 use controller::failure::Failure;
+use kafka_wire::network::{ConnectionStream, NetworkListener, NetworkTransport};
 use metadata_core::shell_command;
 use parking_lot::Mutex;
 use tokio::io::{AsyncReadExt as _, copy, copy_bidirectional, duplex, split};

@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use broker_service::channel::ChannelSecurity;
 use checks::{BrokerFile, Code, ControllerFacts, Finding, MigrationProcedure, check_all};
 use controller::failure::Failure;
 use controller::{describe_controllers, read_client_security};
 use kafka_config::BrokerConfig;
+use kafka_wire::client::ChannelSecurity;
 use metadata_core::id::NodeId;
 use metadata_core::metadata_version::MetadataVersion;
 use store_zk::access_lists::PARTITIONS_READ_MAX;

@@ -5,9 +5,6 @@ use std::error::Error as _;
 use std::sync::Arc;
 use std::time::Duration;
 
-use broker_service::channel::{
-    BrokerSettings, ChannelError, ChannelSecurity, SettingsDenied, ask_for_release, describe_broker,
-};
 use checks::{
     BrokerFile, ClusterFacts, ControllerFacts, ControllerRoleHolder, FactSource, MarkerState, MigrationProcedure,
 };
@@ -17,6 +14,8 @@ use fencing::QuorumIdentity;
 use futures::future::join_all;
 use kafka_config::kraft_mode::{PROTOCOL_MAP, needed_at_start};
 use kafka_config::{BrokerRelease, ProtocolVersion};
+use kafka_wire::client::{BrokerSettings, ChannelSecurity, SettingsDenied, ask_for_release, describe_broker};
+use kafka_wire::error::ChannelError;
 use metadata_core::brokers::BrokerPresence;
 use metadata_core::error::{Error, ErrorKind};
 use metadata_core::id::{NodeId, Position, TimestampMs};

@@ -3,13 +3,13 @@
 
 use std::collections::BTreeMap;
 
-use broker_service::channel::{ChannelSecurity, read_start_settings};
 use checks::{BrokerFile, ClusterFacts, FactSource, MachineFacts, MachineFault};
 use controller::failure::Failure;
 use futures::future::join_all;
 use futures::stream::{self, StreamExt as _};
 use kafka_config::kraft_mode::{in_kraft_mode, needed_at_start};
 use kafka_config::{BrokerConfig, BrokerRelease, ConfigError, Properties, SecurityProtocol, differences};
+use kafka_wire::client::{ChannelSecurity, read_start_settings};
 use metadata_core::id::NodeId;
 use metadata_core::image::ListenerEndpoint;
 use rollout::PARALLEL_MACHINES_MAX;

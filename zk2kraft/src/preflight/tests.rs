@@ -1,12 +1,12 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use broker_service::channel::{BrokerSettings, ChannelSecurity};
 use checks::{
     BrokerFile, ClusterFacts, Code, ControllerFacts, Finding, MigrationProcedure, Severity, check_all, group_findings,
 };
 use kafka_config::controller_config::QuorumConfig;
 use kafka_config::{BrokerConfig, Properties};
+use kafka_wire::client::{BrokerSettings, ChannelSecurity};
 use metadata_core::id::NodeId;
 use metadata_core::metadata_version::MetadataVersion;
 use zk_session::config::ZkSettings;

@@ -2,13 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use broker_service::channel::BrokerSettings;
 use checks::{BrokerFile, ClusterFacts, Code, FactSource};
 use controller::failure::{Failure, OperatorAction};
 use kafka_config::controller_config::keys;
 use kafka_config::kraft_mode::PROTOCOL_MAP;
 use kafka_config::{BrokerConfig, Properties, differences};
 use kafka_log::{BrokerDir, ReplicaDir};
+use kafka_wire::client::BrokerSettings;
 use metadata_core::id::NodeId;
 
 use crate::wording::counted;

@@ -5,15 +5,8 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use broker_service::Secret;
-use broker_service::channel::keys::{
-    AUTHORIZER, CLIENT_AUTH, KERBEROS_RULES, KERBEROS_SERVICE, MECHANISM, MECHANISMS, PRINCIPAL_BUILDER,
-    PRINCIPAL_RULES, SET_ACL, VERIFY_HOST,
-};
-use broker_service::channel::{BrokerSettings, OAUTHBEARER, key_at};
-use broker_service::decide::named_users::LOGIN;
-use broker_service::kerberos::GSSAPI;
 use checks::BrokerFacts;
+use decisions::named_users::LOGIN;
 use kafka_config::address_limits::{AddressLimits, BROKERS_PREFIX};
 use kafka_config::cluster_settings::{
     ClusterSettings, ConfigFix, MismatchKind, SUPER_USERS, SettingOwner, compare, role_of,
@@ -21,7 +14,14 @@ use kafka_config::cluster_settings::{
 use kafka_config::controller_config::keys;
 use kafka_config::jaas::{self, JaasSections, LoginModule};
 use kafka_config::{BrokerConfig, Properties, SecurityProtocol, is_secret};
+use kafka_wire::client::keys::{
+    AUTHORIZER, CLIENT_AUTH, KERBEROS_RULES, KERBEROS_SERVICE, MECHANISM, MECHANISMS, PRINCIPAL_BUILDER,
+    PRINCIPAL_RULES, SET_ACL, VERIFY_HOST,
+};
+use kafka_wire::client::{BrokerSettings, OAUTHBEARER, key_at};
+use kafka_wire::kerberos::GSSAPI;
 use metadata_core::metadata_version::MetadataVersion;
+use metadata_core::secret::Secret;
 
 use super::controller_file::{FURTHER_KEYSTORE, SECRETS};
 

@@ -3,7 +3,6 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use broker_service::channel::ChannelSecurity;
 use controller::control::{ControlRequest, RequestProgress, ask};
 use controller::failure::Failure;
 use controller::hand_over::{
@@ -11,6 +10,7 @@ use controller::hand_over::{
     check_left_behind, confirm_hand_over,
 };
 use controller::{HandOverReport, describe_holder};
+use kafka_wire::client::ChannelSecurity;
 
 use super::directory;
 use crate::cli::{AcceptArgs, Shell, VerbOutcome, VerbResult, read_channel_security};

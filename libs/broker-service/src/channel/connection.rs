@@ -2,27 +2,28 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
+use kafka_common::KafkaError;
 use kafka_config::OldestRelease;
 use kafka_protocol::messages::{StopReplicaRequest, UpdateMetadataRequest};
+use kafka_wire::client::{BrokerLink, ChannelSecurity};
+use kafka_wire::convert::broker;
+use kafka_wire::error::{ChannelError, RetryBackoff};
 use metadata_core::id::NodeId;
 use migration::propagate::{self, ControllerMode, RequestReceiver};
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Instant, sleep};
 
 use super::deletion::delete;
-use super::error::{ChannelError, ChannelErrors, RetryBackoff};
-use super::link::BrokerLink;
-use super::open_logs::send_leader_and_isr;
+use super::open_logs::{OpenedLogs, send_leader_and_isr};
 use super::queue::RequestQueue;
-use super::release::check_release;
+use super::release::{ControlVersions, check_release};
 use super::requests::leader_and_isr;
-use super::security::ChannelSecurity;
 use super::topic_ids;
 use super::update_encoding::QueuedMessage;
-use crate::convert::broker;
-use crate::error::KafkaError;
+use crate::channel::broker_errors::ChannelErrors;
 
 /// Requests of more than this many bytes need a permit: see [`LargeRequestLimiter`].
 const LARGE_REQUEST_BYTES: usize = 1 << 20;
@@ -64,7 +65,7 @@ pub(super) async fn deliver(
     large_request_limiter: Arc<LargeRequestLimiter>,
 ) {
     let receiver = &route.receiver;
-    let mut link: Option<BrokerLink> = None;
+    let mut link: Option<(BrokerLink, OpenedLogs)> = None;
     let mut pauses = RetryBackoff::default();
     let mut last_logged_reason = String::new();
     loop {
@@ -93,17 +94,17 @@ pub(super) async fn deliver(
 /// Sends a request, and returns what the broker refused of it.
 async fn attempt(
     route: &BrokerRoute,
-    link: &mut Option<BrokerLink>,
+    link: &mut Option<(BrokerLink, OpenedLogs)>,
     queue: &RequestQueue,
     message: &QueuedMessage,
     large_request_limiter: &LargeRequestLimiter,
 ) -> Result<Vec<String>, ChannelError> {
-    let usable = link.take().filter(|link| link.session_expires_at.is_none_or(|until| Instant::now() < until));
-    let link = match usable {
+    let usable = link.take().filter(|(link, _)| link.session_expires_at.is_none_or(|until| Instant::now() < until));
+    let (link, opened_logs) = match usable {
         Some(usable) => link.insert(usable),
-        None => link.insert(connect_to_registered_run(route, message.controller()).await?),
+        None => link.insert((connect_to_registered_run(route, message.controller()).await?, OpenedLogs::default())),
     };
-    let answered = send_message(route.receiver.id, link, queue, message, large_request_limiter).await?;
+    let answered = send_message(route.receiver.id, link, opened_logs, queue, message, large_request_limiter).await?;
     if answered.codes.contains(&KafkaError::KafkaStorageError.code()) {
         queue.note_storage_error();
     }
@@ -181,7 +182,7 @@ pub(super) async fn send_empty_stop_replica(
     own: NodeId,
 ) -> Result<i16, ChannelError> {
     let (request, version) =
-        (request.with_controller_id(broker(own)), link.read_control_versions(own).await?.stop_replica);
+        (request.with_controller_id(broker(own)), ControlVersions::read(link, own).await?.stop_replica);
     let code = link.ask(&request, version, own).await?.error_code;
     check_authorized(code).map(|()| code)
 }
@@ -198,6 +199,7 @@ struct ResponseErrors {
 async fn send_message(
     to: NodeId,
     link: &mut BrokerLink,
+    opened_logs: &mut OpenedLogs,
     queue: &RequestQueue,
     message: &QueuedMessage,
     large_request_limiter: &LargeRequestLimiter,
@@ -206,7 +208,7 @@ async fn send_message(
     let mut id_conflicts = None;
     let codes = match message {
         QueuedMessage::LeaderAndIsr(it) => {
-            let answer = send_leader_and_isr(link, to, &mut leader_and_isr(it)).await?;
+            let answer = send_leader_and_isr(link, opened_logs, to, &mut leader_and_isr(it)).await?;
             queue.note_offline_replicas(it, &answer);
             id_conflicts = topic_ids::describe_id_conflicts(&answer, it);
             if let Some(reason) = &id_conflicts {
@@ -219,13 +221,13 @@ async fn send_message(
                 .collect()
         }
         QueuedMessage::UpdateMetadata(stamp, encoded) => {
-            let version = link.read_control_versions(own).await?.update_metadata;
+            let version = ControlVersions::read(link, own).await?.update_metadata;
             let body = encoded.encode_body_for(*stamp, version).await?;
             let turn = large_request_limiter.acquire_for(&body).await;
             let answer = link.ask_encoded::<UpdateMetadataRequest>(&body, turn, version, own);
             vec![answer.await?.error_code]
         }
-        QueuedMessage::StopReplica(it) => delete(to, link, it).await?,
+        QueuedMessage::StopReplica(it) => delete(to, link, opened_logs, it).await?,
     };
     Ok(ResponseErrors { codes, id_conflicts })
 }
@@ -246,3 +248,6 @@ fn errors_in(codes: &[i16]) -> Vec<String> {
     };
     counted.into_iter().map(told).collect()
 }
+
+/// In a probe, a broker responds to each request within this time.
+pub(super) const PROBE_TIMEOUT: Duration = Duration::from_secs(15);

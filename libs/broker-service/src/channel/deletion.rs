@@ -14,18 +14,19 @@
 
 use std::collections::BTreeSet;
 
+use kafka_common::KafkaError;
 use kafka_protocol::messages::leader_and_isr_request::{LeaderAndIsrPartitionState, LeaderAndIsrTopicState};
 use kafka_protocol::messages::{LeaderAndIsrRequest, LeaderAndIsrResponse};
+use kafka_wire::client::BrokerLink;
+use kafka_wire::convert::{broker, from_kafka, to_kafka, topic_name};
+use kafka_wire::error::ChannelError;
 use metadata_core::id::{NodeId, TopicId};
 use migration::propagate::{self, RequestType, StopReplicaPartition, StopReplicaRequest, TopicStates};
 
-use super::error::ChannelError;
-use super::link::BrokerLink;
-use super::open_logs::send_leader_and_isr;
+use super::open_logs::{OpenedLogs, send_leader_and_isr};
+use super::release::ControlVersions;
 use super::requests::{leader_and_isr, stop_replica};
 use super::topic_ids::format_topic_list;
-use crate::convert::{broker, from_kafka, to_kafka, topic_name};
-use crate::error::KafkaError;
 
 type StoppedTopic = TopicStates<StopReplicaPartition>;
 
@@ -33,6 +34,7 @@ type StoppedTopic = TopicStates<StopReplicaPartition>;
 pub(super) async fn delete(
     broker_id: NodeId,
     link: &mut BrokerLink,
+    opened_logs: &mut OpenedLogs,
     request: &StopReplicaRequest,
 ) -> Result<Vec<i16>, ChannelError> {
     let controller_id = request.stamp.controller.id;
@@ -42,9 +44,9 @@ pub(super) async fn delete(
         let (asked, later) = split_off_duplicate_names(unasked);
         let mut probe = build_id_probe(request, &asked);
         // An earlier deletion under the same name may have closed a log.
-        link.opened_logs.forget(&probe);
-        let answer = send_leader_and_isr(link, broker_id, &mut probe).await?;
-        link.opened_logs.forget(&probe);
+        opened_logs.forget(&probe);
+        let answer = send_leader_and_isr(link, opened_logs, broker_id, &mut probe).await?;
+        opened_logs.forget(&probe);
         if answer.error_code != 0 {
             // The error concerns the whole request, and StopReplica would get the same one.
             return fail_on_stale_epoch(answer.error_code).map(|()| vec![answer.error_code]);
@@ -67,7 +69,7 @@ pub(super) async fn delete(
         return Ok(failures);
     }
     let request = StopReplicaRequest { stamp: request.stamp, topics: confirmed };
-    let version = link.read_control_versions(controller_id).await?.stop_replica;
+    let version = ControlVersions::read(link, controller_id).await?.stop_replica;
     let answer = link.ask(&stop_replica(&request), version, controller_id).await?;
     fail_on_stale_epoch(answer.error_code)?;
     Ok(std::iter::once(answer.error_code)

@@ -9,36 +9,7 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 
-use super::queue::RequestQueue;
-use super::{OfflineReplicas, OpenQueue};
-
-/// What a broker has accepted under the current claim of ZooKeeper.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct DeliveryState {
-    /// Whether it has answered both full requests: one about all partitions, and one about its own replicas. It is
-    /// enough that the previous active controller got these answers, and this one has got any.
-    pub answered_everything: bool,
-    /// What it refused of them: names of Kafka's errors, and topics whose replicas belong to others. Empty if it has
-    /// accepted everything.
-    pub refused: Vec<String>,
-    /// The offset up to which the newest answered request reflects the log (exclusive).
-    pub delivered_end: Option<Offset>,
-    /// The oldest unanswered request.
-    pub unanswered: Option<UnansweredRequest>,
-    /// Why it does not accept requests, as half a sentence that follows "broker 1".
-    pub last_error: Option<String>,
-    /// Its replicas in log directories that have failed.
-    pub offline: OfflineReplicas,
-}
-
-/// A request that a broker has not answered yet.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct UnansweredRequest {
-    /// When it was queued.
-    pub since: Instant,
-    /// The offset up to which it reflects the log (exclusive).
-    pub end: Offset,
-}
+use super::queue::{DeliveryState, OpenQueue, RequestQueue};
 
 /// Shows what a [`TcpBrokerChannel`](super::TcpBrokerChannel) has delivered. It is empty by default, and after the
 /// channel was dropped.

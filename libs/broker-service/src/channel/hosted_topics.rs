@@ -3,14 +3,13 @@
 //! Metadata would not do: a broker drops a deleted topic from it before it stops leading that topic.
 
 use kafka_protocol::messages::{DescribeLogDirsRequest, DescribeLogDirsResponse};
+use kafka_wire::client::{BrokerLink, ChannelSecurity};
+use kafka_wire::error::ChannelError;
 use metadata_core::id::NodeId;
 use migration::propagate::{HostedTopics, RequestReceiver};
 
 use super::connection::connect;
-use super::error::ChannelError;
-use super::link::BrokerLink;
-use super::probe::PROBE_TIMEOUT;
-use super::security::ChannelSecurity;
+use crate::channel::connection::PROBE_TIMEOUT;
 
 /// Every broker from 2.8 on supports it.
 const VERSION: i16 = 2;
@@ -53,9 +52,9 @@ mod tests {
     use kafka_protocol::messages::describe_log_dirs_response::{
         DescribeLogDirsPartition, DescribeLogDirsResult, DescribeLogDirsTopic,
     };
+    use kafka_wire::convert::topic_name;
 
     use super::*;
-    use crate::convert::topic_name;
 
     #[test]
     fn a_broker_that_lists_no_directory_has_refused() {

@@ -11,29 +11,17 @@
 //! [`BrokerChannel::watch_broker_errors`] always shows which brokers don't accept requests, and [`BrokerChannel::probe`] tries
 //! each broker before the controller role is claimed.
 
-mod client_requests;
+mod broker_errors;
 mod connection;
 mod deletion;
 mod delivery;
-mod describe;
-mod end_offsets;
-mod error;
-#[cfg(feature = "fuzzing")]
-pub(crate) mod fuzzing;
 mod hosted_topics;
-mod link;
-mod listener_probe;
 mod offline_replicas;
 mod open_logs;
 mod probe;
 mod queue;
 mod release;
 mod requests;
-pub(crate) mod sasl;
-mod security;
-mod settings;
-#[cfg(feature = "tls")]
-mod tls;
 mod topic_ids;
 mod update_encoding;
 
@@ -43,6 +31,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use broker_registry::ProbeResult;
 use kafka_config::OldestRelease;
+use kafka_wire::client::ChannelSecurity;
 use metadata_core::brokers::AssignedTopics;
 use metadata_core::error::{Error, ErrorKind, Result};
 use metadata_core::id::{NodeId, Offset};
@@ -50,28 +39,15 @@ use metadata_core::metadata_version::MetadataVersion;
 use migration::propagate::{BrokerChannel, BrokerRequest, EnqueueOutcome, QueueProgress, RequestReceiver};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
-use tokio::task::AbortHandle;
 
-pub use self::client_requests::{BrokerConnection, ask_broker};
 use self::connection::{BrokerRoute, LargeRequestLimiter, deliver};
-pub use self::delivery::{DeliveryMonitor, DeliveryState, UnansweredRequest};
-pub(crate) use self::describe::verify_broker_id;
-pub use self::describe::{SettingsDenied, describe_broker, describe_broker_at, read_start_settings};
-pub use self::end_offsets::{PartitionName, read_end_offsets};
-use self::error::ChannelErrors;
-pub(crate) use self::error::RetryBackoff;
-pub use self::error::{ChannelError, pause_after_refusals};
-pub use self::listener_probe::{ListenerAnswer, try_listener};
-pub use self::offline_replicas::OfflineReplicas;
+pub use self::delivery::DeliveryMonitor;
 use self::probe::ProbeCache;
 pub use self::probe::SettingsRules;
-use self::queue::RequestQueue;
-pub use self::release::ask_for_release;
-pub(crate) use self::sasl::ask_token_owner;
-pub use self::sasl::{OAUTHBEARER, OAuthLogin, SaslCredentials, SaslMechanism, TokenProvider, TokenSource};
-pub use self::security::{BrokerFiles, ChannelSecurity, IdentityFiles};
-pub use self::settings::{BrokerSettings, KNOWN_AUTHORIZERS, is_loopback, key_at, keys};
+pub use self::queue::{DeliveryState, UnansweredRequest};
+use self::queue::{OpenQueue, RequestQueue};
 use self::update_encoding::EncodingCache;
+use crate::channel::broker_errors::ChannelErrors;
 
 /// The newest version of InitProducerId that Kafka 2.8 supports.
 pub(crate) const INIT_PRODUCER_ID_VERSION: i16 = 4;
@@ -95,19 +71,6 @@ pub struct TcpBrokerChannel {
     probes: ProbeCache,
     encodings: EncodingCache,
     large_request_limiter: Arc<LargeRequestLimiter>,
-}
-
-#[derive(Debug)]
-struct OpenQueue {
-    queue: Arc<RequestQueue>,
-    delivering: AbortHandle,
-}
-
-impl Drop for OpenQueue {
-    fn drop(&mut self) {
-        // This also closes the connection.
-        self.delivering.abort();
-    }
 }
 
 impl TcpBrokerChannel {

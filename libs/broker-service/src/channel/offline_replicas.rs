@@ -1,43 +1,33 @@
 //! The replicas that a broker in ZooKeeper mode can't use because their log directory has failed. It reports them only as
 //! KAFKA_STORAGE_ERROR in its answers to LeaderAndIsr (`KafkaController.processLeaderAndIsrResponseReceived`).
 
-use imbl::OrdSet;
+use decisions::failed_directories::OfflineReplicas;
+use kafka_common::KafkaError;
 use kafka_protocol::messages::LeaderAndIsrResponse;
-use metadata_core::id::{BrokerEpoch, PartitionId, TopicId};
+use kafka_wire::convert::from_kafka;
+use metadata_core::id::{PartitionId, TopicId};
 use metadata_core::image::TopicPartition;
 use migration::propagate::{LeaderAndIsrRequest, RequestType};
 
-use crate::convert::from_kafka;
-use crate::error::KafkaError;
-
-/// What one run of a broker has answered about its replicas.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct OfflineReplicas {
-    /// The run that has answered; `None` before its first answer.
-    pub broker_epoch: Option<BrokerEpoch>,
-    /// The partitions for which its last answer was KAFKA_STORAGE_ERROR.
-    pub partitions: OrdSet<TopicPartition>,
-    /// Whether it has answered for all of its replicas, so that the others are known to work.
-    pub is_complete: bool,
-}
-
-impl OfflineReplicas {
-    /// Takes the broker's answer to a request. If the whole request was refused, the answer says nothing about disks.
-    pub(super) fn follow(&mut self, request: &LeaderAndIsrRequest, answer: &LeaderAndIsrResponse) {
-        if answer.error_code != 0 {
-            return;
-        }
-        self.broker_epoch = request.stamp.broker_epoch;
-        self.is_complete |= request.request_type == RequestType::Full;
-        for topic in &answer.topics {
-            let topic_id = TopicId(from_kafka(topic.topic_id));
-            for answered in &topic.partition_errors {
-                let place = TopicPartition { topic_id, partition: PartitionId(answered.partition_index) };
-                if answered.error_code == KafkaError::KafkaStorageError.code() {
-                    self.partitions.insert(place);
-                } else {
-                    self.partitions.remove(&place);
-                }
+/// Takes the broker's answer to a request. If the whole request was refused, the answer says nothing about disks.
+pub(super) fn follow_answer(
+    offline: &mut OfflineReplicas,
+    request: &LeaderAndIsrRequest,
+    answer: &LeaderAndIsrResponse,
+) {
+    if answer.error_code != 0 {
+        return;
+    }
+    offline.broker_epoch = request.stamp.broker_epoch;
+    offline.is_complete |= request.request_type == RequestType::Full;
+    for topic in &answer.topics {
+        let topic_id = TopicId(from_kafka(topic.topic_id));
+        for answered in &topic.partition_errors {
+            let place = TopicPartition { topic_id, partition: PartitionId(answered.partition_index) };
+            if answered.error_code == KafkaError::KafkaStorageError.code() {
+                offline.partitions.insert(place);
+            } else {
+                offline.partitions.remove(&place);
             }
         }
     }
@@ -45,13 +35,13 @@ impl OfflineReplicas {
 
 #[cfg(test)]
 mod tests {
+    use decisions::testkit::{TOPIC, place};
     use kafka_protocol::messages::leader_and_isr_response::{LeaderAndIsrPartitionError, LeaderAndIsrTopicError};
-    use metadata_core::id::{KRaftLeaderEpoch, NodeId, ZkControllerEpoch};
+    use kafka_wire::convert::to_kafka;
+    use metadata_core::id::{BrokerEpoch, KRaftLeaderEpoch, NodeId, ZkControllerEpoch};
     use migration::propagate::{ActingController, ControllerMode, RequestStamp};
 
     use super::*;
-    use crate::convert::to_kafka;
-    use crate::decide::testkit::{TOPIC, place};
 
     #[test]
     fn a_replica_is_offline_while_the_last_answer_about_it_is_a_storage_error() {
@@ -74,7 +64,11 @@ mod tests {
             let topic = LeaderAndIsrTopicError::default().with_topic_id(to_kafka(TOPIC.0));
             let topics = vec![topic.with_partition_errors(errors.collect())];
             let request = LeaderAndIsrRequest { stamp, request_type, topics: Vec::new(), live_leaders: Vec::new() };
-            offline.follow(&request, &LeaderAndIsrResponse::default().with_error_code(whole).with_topics(topics));
+            follow_answer(
+                &mut offline,
+                &request,
+                &LeaderAndIsrResponse::default().with_error_code(whole).with_topics(topics),
+            );
             let partitions = partitions.into_iter().map(place).collect();
             assert_eq!(
                 offline,

@@ -13,13 +13,13 @@ use std::collections::BTreeSet;
 use kafka_config::BrokerRelease;
 use kafka_protocol::messages::leader_and_isr_request::{LeaderAndIsrPartitionState, LeaderAndIsrTopicState};
 use kafka_protocol::messages::{LeaderAndIsrRequest, LeaderAndIsrResponse};
+use kafka_wire::client::BrokerLink;
+use kafka_wire::convert::{broker, node};
+use kafka_wire::error::ChannelError;
 use metadata_core::id::NodeId;
 use uuid::Uuid;
 
-use super::error::ChannelError;
-use super::link::BrokerLink;
 use super::release::ControlVersions;
-use crate::convert::{broker, node};
 
 /// The replicas that were opened over one connection, by topic id and partition.
 #[derive(Debug, Default)]
@@ -65,6 +65,7 @@ impl OpenedLogs {
 /// Sends LeaderAndIsr to broker `to`, in the way that its release needs.
 pub(super) async fn send_leader_and_isr(
     link: &mut BrokerLink,
+    opened_logs: &mut OpenedLogs,
     to: NodeId,
     request: &mut LeaderAndIsrRequest,
 ) -> Result<LeaderAndIsrResponse, ChannelError> {
@@ -77,7 +78,7 @@ pub(super) async fn send_leader_and_isr(
         partitions.for_each(|partition| partition.leader_recovery_state = 0);
     }
     if release <= BrokerRelease::V3_0
-        && let Some(opening) = link.opened_logs.open_for(request, to)
+        && let Some(opening) = opened_logs.open_for(request, to)
     {
         // Whatever it refuses here, it also refuses below.
         link.ask(&opening, version, own).await?;

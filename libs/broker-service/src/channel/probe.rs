@@ -8,6 +8,9 @@ use broker_registry::ProbeResult;
 use kafka_config::{BrokerRelease, OldestRelease};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::{InitProducerIdRequest, StopReplicaRequest};
+use kafka_wire::client::keys::AUTHORIZER;
+use kafka_wire::client::{BrokerLink, BrokerSettings, ChannelSecurity, SettingsDenied, read_settings};
+use kafka_wire::error::{ChannelError, RetryBackoff};
 use metadata_core::id::{IncarnationId, NodeId};
 use metadata_core::metadata_version::MetadataVersion;
 use migration::propagate::{ControllerMode, RequestReceiver};
@@ -15,20 +18,11 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::connection::{connect, send_empty_stop_replica};
-use super::describe::{SettingsDenied, read_settings};
-use super::error::{ChannelError, RetryBackoff};
+use super::connection::{PROBE_TIMEOUT, connect, send_empty_stop_replica};
 use super::hosted_topics::check_describe_right;
-use super::keys::AUTHORIZER;
-use super::link::BrokerLink;
 use super::release::check_release;
-use super::security::ChannelSecurity;
-use super::settings::BrokerSettings;
 use super::topic_ids::TopicIds;
 use super::{INIT_PRODUCER_ID_VERSION, TcpBrokerChannel};
-
-/// In a probe, a broker responds to each request within this time.
-pub(super) const PROBE_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// For how long a successful probe counts.
 const PASSED_PROBE_TTL: Duration = Duration::from_secs(30);
@@ -248,6 +242,8 @@ mod tests {
         StopReplicaResponse,
     };
     use kafka_protocol::protocol::{Decodable as _, Encodable as _};
+    use kafka_wire::client::keys::PROTOCOL_VERSION;
+    use kafka_wire::convert::text;
     use metadata_core::image::ListenerEndpoint;
     use metadata_core::uuid::Uuid;
     use migration::propagate::BrokerChannel as _;
@@ -255,9 +251,7 @@ mod tests {
     use tokio::net::TcpListener;
 
     use super::*;
-    use crate::channel::keys::PROTOCOL_VERSION;
     use crate::channel::release::tests::api_versions_of;
-    use crate::convert::text;
 
     async fn broker(described: DescribeConfigsResult) -> RequestReceiver {
         start_broker(described, true).await

@@ -3,14 +3,16 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use decisions::failed_directories::OfflineReplicas;
 use kafka_protocol::messages::LeaderAndIsrResponse;
 use metadata_core::id::Offset;
 use migration::propagate::{EnqueueOutcome, LeaderAndIsrRequest, QueueProgress, RequestType};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
+use tokio::task::AbortHandle;
 use tokio::time::Instant;
 
-use super::delivery::{DeliveryState, UnansweredRequest};
+use super::offline_replicas::follow_answer;
 use super::update_encoding::QueuedMessage;
 
 /// Requests in order. Unless it is empty, the queue has at most `max` of them.
@@ -80,7 +82,7 @@ impl RequestQueue {
 
     /// Records the offline replicas in the broker's response.
     pub(super) fn note_offline_replicas(&self, request: &LeaderAndIsrRequest, answer: &LeaderAndIsrResponse) {
-        self.inner().delivery.offline.follow(request, answer);
+        follow_answer(&mut self.inner().delivery.offline, request, answer);
     }
 
     /// The broker could not reach some replica. So the next controller must ask again, in case this one fails before the log has the
@@ -142,6 +144,48 @@ impl RequestQueue {
         let inner = self.inner();
         let unanswered = inner.requests.front().map(|first| first.unanswered).or(inner.oldest_deferred);
         DeliveryState { unanswered, ..inner.delivery.clone() }
+    }
+}
+
+/// What a broker has accepted under the current claim of ZooKeeper.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct DeliveryState {
+    /// Whether it has answered both full requests: one about all partitions, and one about its own replicas. It is
+    /// enough that the previous active controller got these answers, and this one has got any.
+    pub answered_everything: bool,
+    /// What it refused of them: names of Kafka's errors, and topics whose replicas belong to others. Empty if it has
+    /// accepted everything.
+    pub refused: Vec<String>,
+    /// The offset up to which the newest answered request reflects the log (exclusive).
+    pub delivered_end: Option<Offset>,
+    /// The oldest unanswered request.
+    pub unanswered: Option<UnansweredRequest>,
+    /// Why it does not accept requests, as half a sentence that follows "broker 1".
+    pub last_error: Option<String>,
+    /// Its replicas in log directories that have failed.
+    pub offline: OfflineReplicas,
+}
+
+/// A request that a broker has not answered yet.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct UnansweredRequest {
+    /// When it was queued.
+    pub since: Instant,
+    /// The offset up to which it reflects the log (exclusive).
+    pub end: Offset,
+}
+
+/// A queue, and the task that delivers it.
+#[derive(Debug)]
+pub(super) struct OpenQueue {
+    pub(super) queue: Arc<RequestQueue>,
+    pub(super) delivering: AbortHandle,
+}
+
+impl Drop for OpenQueue {
+    fn drop(&mut self) {
+        // This also closes the connection.
+        self.delivering.abort();
     }
 }
 

@@ -8,10 +8,9 @@ use kafka_protocol::messages::update_metadata_request::{
     UpdateMetadataBroker, UpdateMetadataEndpoint, UpdateMetadataPartitionState, UpdateMetadataTopicState,
 };
 use kafka_protocol::messages::{BrokerId, LeaderAndIsrRequest, StopReplicaRequest, UpdateMetadataRequest};
+use kafka_wire::convert::{broker, brokers, text, to_kafka, topic_name};
 use metadata_core::id::NodeId;
 use migration::propagate::{self, ActingController, ControllerMode, LiveBroker, RequestStamp, UpdateMetadataPartition};
-
-use crate::convert::{broker, brokers, text, to_kafka, topic_name};
 
 /// Kafka's encoding: -1 if the epoch is not known.
 pub(super) fn broker_epoch(stamp: RequestStamp) -> i64 {
@@ -155,6 +154,8 @@ mod tests {
     use std::sync::Arc;
 
     use bytes::{Bytes, BytesMut};
+    use decisions::testkit;
+    use decisions::testkit::{ids, partition};
     use kafka_protocol::messages::{LeaderAndIsrResponse, StopReplicaResponse, UpdateMetadataResponse};
     use kafka_protocol::protocol::{Decodable, Encodable, Message, Request};
     use metadata_core::contract::ChangeWorkload;
@@ -167,7 +168,6 @@ mod tests {
     use uuid::Uuid;
 
     use super::*;
-    use crate::decide::testkit::{self, ids, partition};
     use crate::golden::golden;
 
     const CONTROLLER: ActingController = ActingController {

@@ -12,6 +12,8 @@ use kafka_protocol::messages::{
     UpdateMetadataResponse,
 };
 use kafka_protocol::protocol::{Decodable as _, Encodable};
+use kafka_wire::client::{BrokerLink, BrokerSettings, SettingsDenied};
+use kafka_wire::convert::{from_kafka, text, to_kafka, topic_name};
 use metadata_core::brokers::AssignedTopic;
 use metadata_core::id::{
     BrokerEpoch, IncarnationId, KRaftLeaderEpoch, LeaderEpoch, Offset, PartitionId, Position, TimestampMs, TopicId,
@@ -28,7 +30,6 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 
 use super::*;
-use crate::convert::{from_kafka, text, to_kafka, topic_name};
 
 /// A request that is identified by its epoch.
 fn request(epoch: i64) -> BrokerRequest {
@@ -144,15 +145,15 @@ async fn an_old_broker_gets_its_own_version_and_opens_each_log_once_before_it() 
     ] {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let sending = async {
-            let mut link =
-                link::BrokerLink::new(Box::new(TcpStream::connect(listener.local_addr().unwrap()).await.unwrap()));
+            let mut link = BrokerLink::new(Box::new(TcpStream::connect(listener.local_addr().unwrap()).await.unwrap()));
             let partition = LeaderAndIsrPartitionState::default().with_leader(1.into()).with_leader_recovery_state(1);
             let topic = LeaderAndIsrTopicState::default()
                 .with_topic_id(uuid::Uuid::max())
                 .with_partition_states(vec![partition]);
+            let mut opened_logs = open_logs::OpenedLogs::default();
             for _ in 0..2 {
                 let mut request = LeaderAndIsrRequest::default().with_topic_states(vec![topic.clone()]);
-                open_logs::send_leader_and_isr(&mut link, NodeId(1), &mut request).await.unwrap();
+                open_logs::send_leader_and_isr(&mut link, &mut opened_logs, NodeId(1), &mut request).await.unwrap();
             }
         };
         let answering = async {
@@ -215,7 +216,7 @@ async fn accept_as_run(listener: &TcpListener, epoch: i64) -> TcpStream {
     let request = StopReplicaRequest::decode(&mut body, 4).unwrap();
     assert!(request.is_k_raft_controller && request.topic_states.is_empty(), "{request:?}");
     let is_stale = request.broker_epoch != -1 && request.broker_epoch < epoch;
-    let code = if is_stale { crate::KafkaError::StaleBrokerEpoch.code() } else { 0 };
+    let code = if is_stale { kafka_common::KafkaError::StaleBrokerEpoch.code() } else { 0 };
     respond(&mut stream, header.correlation_id, &StopReplicaResponse::default().with_error_code(code), 4).await;
     stream
 }
@@ -548,7 +549,7 @@ async fn a_deletion_that_is_refused_for_an_outdated_epoch_is_not_answered() {
     channel.send(NodeId(1), vec![stop], Offset(2)).await.unwrap();
     let (mut stream, _) = listener.accept().await.unwrap();
     let (header, _) = read_request(&mut stream).await.unwrap();
-    let refusal = LeaderAndIsrResponse::default().with_error_code(crate::error::KafkaError::StaleBrokerEpoch.code());
+    let refusal = LeaderAndIsrResponse::default().with_error_code(kafka_common::KafkaError::StaleBrokerEpoch.code());
     respond(&mut stream, header.correlation_id, &refusal, 7).await;
     let mut troubles = channel.watch_broker_errors();
     tokio::select! {

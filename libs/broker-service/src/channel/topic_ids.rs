@@ -28,10 +28,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 
+use kafka_common::KafkaError;
 use kafka_config::BrokerRelease;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::{FetchRequest, FetchResponse, LeaderAndIsrResponse, MetadataRequest, MetadataResponse};
+use kafka_wire::client::BrokerLink;
+use kafka_wire::convert::{broker, from_kafka, to_kafka, topic_name};
+use kafka_wire::error::ChannelError;
 use metadata_core::brokers::{AssignedTopic, AssignedTopics};
 use metadata_core::foreign_text::abbreviate_list;
 use metadata_core::id::{NodeId, PartitionId, TopicId};
@@ -39,10 +43,6 @@ use migration::propagate::LeaderAndIsrRequest;
 use tokio::sync::OnceCell;
 
 use super::METADATA_VERSION;
-use super::error::ChannelError;
-use super::link::BrokerLink;
-use crate::convert::{broker, from_kafka, to_kafka, topic_name};
-use crate::error::KafkaError;
 
 /// The first version with topic ids. Every broker from 3.1 on supports it.
 const FETCH_VERSION: i16 = 13;

@@ -6,6 +6,7 @@ use std::sync::{Arc, Weak};
 
 use bytes::{Bytes, BytesMut};
 use kafka_protocol::protocol::Encodable as _;
+use kafka_wire::error::ChannelError;
 use metadata_core::id::NodeId;
 use migration::propagate::{
     BrokerRequest, LeaderAndIsrRequest, RequestStamp, RequestType, StopReplicaRequest, UpdateMetadataRequest,
@@ -13,7 +14,6 @@ use migration::propagate::{
 use parking_lot::Mutex;
 use tokio::sync::OnceCell;
 
-use super::error::ChannelError;
 use super::requests::{broker_epoch, update_metadata};
 
 /// Where `BrokerEpoch` is in the body. Only the newest version has `IsKRaftController` before it.

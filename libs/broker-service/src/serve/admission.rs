@@ -187,10 +187,10 @@ mod tests {
 
     use RegistrationRefusal::{LogNotRequested, LogOfAnotherAttempt, NotBeforeTheCopy, TopicIdsNotCompared};
     use ZkMigrationState::{Migration, PostMigration, PreMigration};
+    use decisions::testkit::{broker, image, partition};
     use metadata_core::record::RegisterBrokerRecord;
 
     use super::*;
-    use crate::decide::testkit::{broker, image, partition};
 
     /// How a broker is registered.
     #[derive(Debug, Clone, Copy)]

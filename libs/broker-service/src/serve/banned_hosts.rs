@@ -11,13 +11,12 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use kafka_config::address_limits::{AddressLimits, parse_address};
+use kafka_wire::server::HostBan;
 use metadata_core::image::{ConfigResource, MetadataImage};
 use parking_lot::Mutex;
 use tokio::net::lookup_host;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
-
-use crate::wire::HostBan;
 
 /// How long the addresses of a name are kept, or the fact that it has none.
 const RESOLVED_FOR: Duration = Duration::from_secs(30);

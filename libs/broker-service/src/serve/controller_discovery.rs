@@ -6,7 +6,7 @@
 //! So each of them is made to ask while all brokers still run in ZooKeeper mode.
 //!
 //! Producer ids come first, because that request changes no partition. Only a broker that has shown by it that it
-//! reaches this controller is prompted for an ISR ([`crate::decide::trigger_alter_partition`]), and only once after each start. A broker with
+//! reaches this controller is prompted for an ISR ([`decisions::trigger_alter_partition`]), and only once after each start. A broker with
 //! protocol 2.8 never asks for ids, so it is prompted with an empty topic, and no existing ISR is touched. Brokers that the operator has
 //! left out are not asked anything.
 
@@ -15,10 +15,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use broker_registry::watched_czxid;
+use decisions::elections::ClusterFitness;
+use decisions::trigger_alter_partition::{MIN_INSYNC_REPLICAS, delete_proof_topics, plan_isr_prompts};
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use kafka_config::ProtocolVersion;
 use kafka_protocol::messages::{InitProducerIdRequest, MetadataRequest};
+use kafka_wire::client::BrokerConnection;
+use kafka_wire::client::keys::PROTOCOL_VERSION;
+use kafka_wire::convert::node;
+use kafka_wire::error::ChannelError;
 use metadata_core::id::{BrokerEpoch, NodeId, TopicId};
 use metadata_core::image::{ListenerEndpoint, MetadataImage};
 use metadata_core::log::MetadataLog;
@@ -29,11 +35,7 @@ use tokio::time::Instant;
 
 use super::admin::generate_id;
 use super::{BrokerPresenceOptions, CurrentBrokers};
-use crate::channel::keys::PROTOCOL_VERSION;
-use crate::channel::{BrokerConnection, ChannelError, DeliveryMonitor, INIT_PRODUCER_ID_VERSION, METADATA_VERSION};
-use crate::convert::node;
-use crate::decide::elections::ClusterFitness;
-use crate::decide::trigger_alter_partition::{MIN_INSYNC_REPLICAS, delete_proof_topics, plan_isr_prompts};
+use crate::channel::{DeliveryMonitor, INIT_PRODUCER_ID_VERSION, METADATA_VERSION};
 use crate::proof::ObservedRequests;
 use crate::write::MetadataWriter;
 

@@ -3,11 +3,10 @@
 use kafka_protocol::messages::api_versions_response::{FinalizedFeatureKey, SupportedFeatureKey};
 use kafka_protocol::messages::{ApiVersionsResponse, ControlledShutdownRequest};
 use kafka_protocol::protocol::Request as _;
+use kafka_wire::convert::text;
+use kafka_wire::server::advertised_api_versions;
 use metadata_core::image::MetadataImage;
 use metadata_core::metadata_version::{MetadataVersion, MetadataVersionRange};
-
-use crate::convert::text;
-use crate::wire::advertised_api_versions;
 
 /// The response. `migrates` is this controller's own flag, `zookeeper.metadata.migration.enable`.
 pub(super) fn api_versions(image: &MetadataImage, migrates: bool, request_version: i16) -> ApiVersionsResponse {

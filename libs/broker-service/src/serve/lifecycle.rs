@@ -8,11 +8,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use broker_registry::{BrokerHeartbeat, RegistrationRequest, ShutdownProgress};
+use decisions::shut_down::{led_by, shut_down};
+use decisions::unregister::unregister;
+use kafka_common::KafkaError;
 use kafka_protocol::messages::controlled_shutdown_response::RemainingPartition;
 use kafka_protocol::messages::{
     BrokerHeartbeatRequest, BrokerHeartbeatResponse, BrokerRegistrationRequest, BrokerRegistrationResponse,
     ControlledShutdownRequest, ControlledShutdownResponse, UnregisterBrokerResponse,
 };
+use kafka_wire::convert::{from_kafka, node, topic_name};
 use metadata_core::id::{BrokerEpoch, DirectoryId, IncarnationId, KRaftLeaderEpoch, NodeId, Offset};
 use metadata_core::image::{BrokerRegistration, FeatureRange, ListenerEndpoint, MetadataImage};
 use metadata_core::log::{LeaderAndEpoch, MetadataLog};
@@ -23,10 +27,6 @@ use tokio::time::{Instant, timeout};
 
 use self::heartbeats::HeartbeatTracker;
 use super::admission::{AGENT_FEATURE, BrokerAdmission};
-use crate::convert::{from_kafka, node, topic_name};
-use crate::decide::shut_down::{led_by, shut_down};
-use crate::decide::unregister::unregister;
-use crate::error::KafkaError;
 use crate::write::MetadataWriter;
 
 /// A registration is in the log within this time, or the broker retries.

@@ -4,12 +4,11 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use decisions::named_users::as_login;
+use kafka_common::KafkaError;
+use kafka_wire::server::{HostBan, Request, RequestCaller, RequestHandler, Response, error_response};
 
 use super::BrokerService;
-use super::error_responses::error_response;
-use crate::decide::named_users::as_login;
-use crate::error::KafkaError;
-use crate::wire::{HostBan, Request, RequestCaller, RequestHandler, Response};
 
 /// Never treats a client as the user named like its login, because the builder may give that name to another client.
 pub(super) struct LoginService(pub(super) Arc<BrokerService>);

@@ -4,7 +4,6 @@ mod admin;
 mod admission;
 mod banned_hosts;
 mod controller_discovery;
-mod error_responses;
 mod features;
 mod lifecycle;
 mod login_service;
@@ -21,22 +20,30 @@ use std::time::{Duration, SystemTime};
 
 use async_trait::async_trait;
 use broker_registry::{RegistrationRefusal, watched_czxid};
+use decisions::ControllerResult;
+use decisions::authorize::{AclAction, Operation};
+use decisions::controller_listing::list_controller;
+use decisions::failed_directories::offline_partitions;
+use kafka_common::KafkaError;
 use kafka_config::OldestRelease;
 use kafka_protocol::messages::{DescribeQuorumResponse, EnvelopeRequest, EnvelopeResponse};
+use kafka_wire::client::ChannelSecurity;
+use kafka_wire::convert::node;
+use kafka_wire::network::NetworkTransport;
+use kafka_wire::server as wire;
+use kafka_wire::server::{
+    ClientLogin, ForwardedRequest, HostBan, ListenerLimits, ListenerPort, ListenerSecurity, Request, RequestCaller,
+    RequestHandler, Response, error_response,
+};
 use metadata_core::brokers::BrokerPresence;
 use metadata_core::id::{BrokerEpoch, NodeId, TimestampMs};
 use metadata_core::image::ListenerEndpoint;
-use metadata_core::log::MetadataLog;
-use metadata_core::log::ObservedLog;
+use metadata_core::log::{MetadataLog, ObservedLog};
 use metadata_core::record::ZkMigrationState;
 use migration::MigrationHandle;
 use migration::gate::WriteClass;
 
 pub use self::admin::AdminOptions;
-pub use self::partitions::{UncleanElections, live_zk_mode_brokers};
-
-pub(crate) use self::error_responses::error_response;
-
 use self::admin::AdminService;
 use self::admission::BrokerAdmission;
 use self::banned_hosts::BannedHosts;
@@ -46,21 +53,11 @@ use self::lifecycle::LifecycleService;
 use self::login_service::LoginService;
 use self::observer::ObserverService;
 use self::partitions::PartitionService;
+pub use self::partitions::{UncleanElections, live_zk_mode_brokers};
 use self::relay_targets::RegisteredBrokers;
 use self::verified_brokers::VerifiedBrokers;
-use crate::channel::{ChannelSecurity, DeliveryMonitor};
-use crate::convert::node;
-use crate::decide::ControllerResult;
-use crate::decide::authorize::{AclAction, Operation};
-use crate::decide::controller_listing::list_controller;
-use crate::decide::failed_directories::offline_partitions;
-use crate::error::KafkaError;
-use crate::network::NetworkTransport;
+use crate::channel::DeliveryMonitor;
 use crate::proof::{BrokerEvidence, ObservedRequests, PartitionNames};
-use crate::wire::{
-    self, ClientLogin, ForwardedRequest, HostBan, ListenerLimits, ListenerPort, ListenerSecurity, Request,
-    RequestCaller, RequestHandler, Response,
-};
 use crate::write::MetadataWriter;
 
 /// The address at which brokers reach a controller.

@@ -21,6 +21,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use kafka_common::KafkaError;
 use kafka_protocol::messages::describe_cluster_response::DescribeClusterBroker;
 use kafka_protocol::messages::fetch_request::FetchPartition;
 use kafka_protocol::messages::{
@@ -28,19 +29,18 @@ use kafka_protocol::messages::{
     FetchResponse, FetchSnapshotRequest, FetchSnapshotResponse, describe_quorum_response, fetch_response,
     fetch_snapshot_response,
 };
+use kafka_wire::convert::{broker, node, text, to_kafka, topic_name};
 use metadata_core::error::ErrorKind;
 use metadata_core::id::{KRaftLeaderEpoch, NodeId, Offset, TimestampMs};
-use metadata_core::log::SnapshotId;
-use metadata_core::log::{FetchOutcome, FollowerEnd, ObservedLog, SnapshotPiece};
-use metadata_core::log::{LeaderAndEpoch, METADATA_TOPIC};
+use metadata_core::log::{
+    FetchOutcome, FollowerEnd, LeaderAndEpoch, METADATA_TOPIC, ObservedLog, SnapshotId, SnapshotPiece,
+};
 use metadata_core::uuid::Uuid;
 use parking_lot::Mutex;
 use tokio::time::{Instant, timeout_at};
 
 use super::admission::BrokerAdmission;
 use super::{AdvertisedVoters, ServeOptions, now};
-use crate::convert::{broker, node, text, to_kafka, topic_name};
-use crate::error::KafkaError;
 
 /// The code for brokers in DescribeCluster (`EndpointType`).
 const BROKERS: i8 = 1;

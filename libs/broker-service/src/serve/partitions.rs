@@ -5,6 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use decisions::alter_partition::{IsrChangeResults, alter_partitions};
+use decisions::assign_directories::assign_directories;
+use decisions::elect_leaders::rebalance_leaders;
+use decisions::elections::{ClusterFitness, ElectionScanner, alive_in_zookeeper, may_need_elections};
+use decisions::failed_directories::follow_offline_replicas;
+use decisions::{ControllerResult, alter_partition, producer_ids};
+use kafka_common::KafkaError;
 use kafka_protocol::messages::alter_partition_request::PartitionData as Asked;
 use kafka_protocol::messages::alter_partition_response::{PartitionData, TopicData};
 use kafka_protocol::messages::{
@@ -12,6 +19,7 @@ use kafka_protocol::messages::{
     AssignReplicasToDirsRequest, AssignReplicasToDirsResponse, ProducerId, assign_replicas_to_dirs_request,
     assign_replicas_to_dirs_response,
 };
+use kafka_wire::convert::{broker, brokers, from_kafka, node};
 use metadata_core::brokers::BrokerPresence;
 use metadata_core::id::{
     BrokerEpoch, DirectoryId, KRaftLeaderEpoch, LeaderEpoch, NodeId, PartitionEpoch, PartitionId, TopicId,
@@ -25,14 +33,6 @@ use tokio::sync::watch;
 
 use super::CurrentBrokers;
 use crate::channel::{DeliveryMonitor, DeliveryState};
-use crate::convert::{broker, brokers, from_kafka, node};
-use crate::decide::alter_partition::{self, IsrChangeResults, alter_partitions};
-use crate::decide::assign_directories::assign_directories;
-use crate::decide::elect_leaders::rebalance_leaders;
-use crate::decide::elections::{ClusterFitness, ElectionScanner, alive_in_zookeeper, may_need_elections};
-use crate::decide::failed_directories::follow_offline_replicas;
-use crate::decide::{ControllerResult, producer_ids};
-use crate::error::KafkaError;
 use crate::write::MetadataWriter;
 
 /// The pause after an election that was refused.
@@ -48,7 +48,6 @@ const DISKS_CHECKED_EVERY: Duration = Duration::from_millis(250);
 type ZooKeeperPresence = watch::Receiver<Option<BTreeMap<NodeId, BrokerPresence>>>;
 
 /// The brokers in the image that are alive in ZooKeeper mode.
-#[doc(hidden)]
 pub fn live_zk_mode_brokers(migration: &MigrationHandle, image: &MetadataImage) -> BTreeSet<NodeId> {
     let ended = migration.ended_broker_runs(image);
     let there = migration.watch_live_brokers();

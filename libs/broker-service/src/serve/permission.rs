@@ -1,7 +1,7 @@
 //! The permission that each request needs (`ControllerApis`).
 
-use crate::decide::authorize::Operation;
-use crate::wire::Request;
+use decisions::authorize::Operation;
+use kafka_wire::server::Request;
 
 /// The operation on the cluster that a request as a whole needs; `None` if it needs none, or if the topics, the configs
 /// or the owner in it are checked instead.

@@ -4,8 +4,15 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use async_trait::async_trait;
+use decisions::authorize::AclAuthorizer;
+use decisions::named_users::{NamedUsers, as_login};
+use kafka_common::KafkaPrincipal;
 use kafka_protocol::messages::metadata_response::MetadataResponseBroker;
 use kafka_protocol::messages::{ApiVersionsRequest, ApiVersionsResponse, MetadataResponse};
+use kafka_wire::client::{ChannelSecurity, ask_broker};
+use kafka_wire::convert::text;
+use kafka_wire::error::ConnectionError;
+use kafka_wire::server::{RelayTargets, Request, UpstreamConnection};
 use metadata_core::id::NodeId;
 use metadata_core::image::{ListenerEndpoint, MetadataImage};
 use metadata_core::log::MetadataLog;
@@ -14,12 +21,6 @@ use migration::propagate::deputies;
 
 use super::verified_brokers::VerifiedBrokers;
 use super::{RelayListener, ServeOptions};
-use crate::KafkaPrincipal;
-use crate::channel::{ChannelSecurity, ask_broker};
-use crate::convert::text;
-use crate::decide::authorize::AclAuthorizer;
-use crate::decide::named_users::{NamedUsers, as_login};
-use crate::wire::{ConnectionError, RelayTargets, Request, UpstreamConnection};
 
 /// The brokers in the log, at their inter-broker listener.
 pub(super) struct RegisteredBrokers {

@@ -7,12 +7,12 @@
 use std::collections::BTreeMap;
 
 use broker_registry::watched_czxid;
+use kafka_wire::client::{ChannelSecurity, verify_broker_id};
+use kafka_wire::error::{ChannelError, RetryBackoff};
 use metadata_core::id::{IncarnationId, NodeId};
 use metadata_core::image::{BrokerRegistration, ListenerEndpoint, MetadataImage};
 use tokio::sync::watch;
 use tokio::time::Instant;
-
-use crate::channel::{ChannelError, ChannelSecurity, RetryBackoff, verify_broker_id};
 
 /// How far the test of one registration has come.
 #[derive(Debug)]

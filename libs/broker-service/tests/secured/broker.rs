@@ -5,8 +5,7 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use broker_service::Secret;
-use broker_service::channel::{ChannelSecurity, SaslCredentials, SaslMechanism, TcpBrokerChannel};
+use broker_service::channel::TcpBrokerChannel;
 use bytes::{Buf as _, Bytes, BytesMut};
 use hmac::{Hmac, KeyInit, Mac};
 use kafka_protocol::messages::api_versions_response::ApiVersion;
@@ -15,8 +14,10 @@ use kafka_protocol::messages::{
     SaslHandshakeRequest, SaslHandshakeResponse, UpdateMetadataRequest, UpdateMetadataResponse,
 };
 use kafka_protocol::protocol::{Decodable as _, Encodable, HeaderVersion, StrBytes};
+use kafka_wire::client::{ChannelSecurity, SaslCredentials, SaslMechanism};
 use metadata_core::id::{BrokerEpoch, IncarnationId, KRaftLeaderEpoch, NodeId, Offset, TopicId, ZkControllerEpoch};
 use metadata_core::image::ListenerEndpoint;
+use metadata_core::secret::Secret;
 use metadata_core::uuid::Uuid;
 use migration::propagate::{
     ActingController, BrokerChannel as _, BrokerRequest, ControllerMode, RequestReceiver, RequestStamp, RequestType,

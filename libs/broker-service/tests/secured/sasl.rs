@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use broker_service::channel::{ChannelSecurity, SaslMechanism};
+use kafka_wire::client::{ChannelSecurity, SaslMechanism};
 use migration::propagate::BrokerChannel as _;
 
 use crate::broker::{Broker, BrokerEvent, Login, PASSWORD, Speaks, channel, credentials, tell};

@@ -1,6 +1,6 @@
 //! TLS connections to brokers.
 
-use broker_service::channel::{BrokerFiles, ChannelSecurity, IdentityFiles, SaslMechanism};
+use kafka_wire::client::{BrokerFiles, ChannelSecurity, IdentityFiles, SaslMechanism};
 
 use crate::broker::{Broker, BrokerEvent, Login, PASSWORD, Speaks, channel, channel_with, credentials};
 use crate::certificates::{acceptor, file};

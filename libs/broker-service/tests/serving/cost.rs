@@ -1,8 +1,8 @@
 //! What a request costs a controller before it is refused. Allocations are counted in place of time, because they don't depend
 //! on the machine, and nearly all work allocates.
 
-use broker_service::fuzzing::decode_request;
-use broker_service::wire::APIS;
+use kafka_wire::fuzzing::decode_request;
+use kafka_wire::server::APIS;
 use metadata_core::codec::put_uvarint;
 
 use crate::hostile::golden_frames;

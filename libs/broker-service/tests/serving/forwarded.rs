@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use broker_service::KafkaPrincipal;
-use broker_service::decide::authorize::AclAuthorizer;
-use broker_service::decide::tokens::TokenSettings;
 use broker_service::serve::AdminOptions;
 use bytes::{BufMut as _, Bytes, BytesMut};
+use decisions::authorize::AclAuthorizer;
+use decisions::tokens::TokenSettings;
+use kafka_common::KafkaPrincipal;
 use kafka_protocol::messages::create_acls_request::AclCreation;
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::messages::delete_topics_request::DeleteTopicState;

@@ -1,13 +1,13 @@
 //! A client that breaks a rule gets Kafka's error code or is disconnected, without affecting the others.
 
 use broker_service::serve::AdminOptions;
-use broker_service::wire::{APIS, ListenerLimits, ServedApi};
 use kafka_config::address_limits::{AddressLimits, PER_IP_OVERRIDES};
 use kafka_protocol::messages::{
     AllocateProducerIdsRequest, ApiKey, ApiVersionsRequest, BrokerId, BrokerRegistrationRequest, FetchRequest,
     ProduceRequest,
 };
 use kafka_protocol::protocol::StrBytes;
+use kafka_wire::server::{APIS, ListenerLimits, ServedApi};
 use metadata_core::image::ConfigResourceType;
 use metadata_core::log::MetadataLog as _;
 use metadata_core::record::ConfigRecord;
@@ -119,7 +119,7 @@ async fn a_flood_of_strangers_is_bounded_and_keeps_no_broker_out() {
 /// Kafka's samples of a request in the versions that are served, with a header of 11 bytes at most, the lowest version first.
 pub(crate) fn golden_frames(api: &ServedApi) -> Vec<Vec<u8>> {
     let name = format!("{}RequestData\t", api.name);
-    let lines = include_str!("../../testdata/golden-rpcs.tsv").lines();
+    let lines = include_str!("../../../kafka-wire/testdata/golden-rpcs.tsv").lines();
     let samples = lines.filter_map(|line| line.strip_prefix(&name)?.split_once('\t'));
     let samples = samples.map(|(version, hex)| (version.parse::<i16>().unwrap(), hex));
     let frame = |(version, hex): (i16, &str)| {

@@ -1,6 +1,6 @@
 //! Requests of tools that connect directly to a controller (`--bootstrap-controller`, KIP-919).
 
-use broker_service::KafkaError;
+use kafka_common::KafkaError;
 use kafka_protocol::messages::create_acls_request::AclCreation;
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::*;

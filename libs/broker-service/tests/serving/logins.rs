@@ -1,13 +1,14 @@
 //! Brokers that authenticate to the listener with SASL PLAIN, as Kafka's clients do.
 
-use broker_service::decide::authorize::AclAuthorizer;
-use broker_service::decide::named_users::NamedUsers;
-use broker_service::wire::PlainUsers;
-use broker_service::{KafkaError, KafkaPrincipal, Secret};
+use decisions::authorize::AclAuthorizer;
+use decisions::named_users::NamedUsers;
+use kafka_common::{KafkaError, KafkaPrincipal};
 use kafka_protocol::messages::{
     ApiVersionsRequest, SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest,
 };
 use kafka_protocol::protocol::StrBytes;
+use kafka_wire::server::PlainUsers;
+use metadata_core::secret::Secret;
 
 use crate::brokers::{fetch, registration};
 use crate::client::Client;

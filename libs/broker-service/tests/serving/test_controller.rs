@@ -9,11 +9,11 @@ use std::time::Duration;
 use async_trait::async_trait;
 use broker_registry::BrokerServiceKind;
 use broker_service::channel::DeliveryMonitor;
-use broker_service::decide::authorize::AclAuthorizer;
-use broker_service::decide::named_users::NamedUsers;
 use broker_service::serve::{AdminOptions, AdvertisedListener, BrokerServer, ServeOptions};
-use broker_service::wire::{ListenerLimits, ListenerSecurity, PlainUsers};
 use broker_service::write::{MetadataWriter, WriteLocks};
+use decisions::authorize::AclAuthorizer;
+use decisions::named_users::NamedUsers;
+use kafka_wire::server::{ListenerLimits, ListenerSecurity, PlainUsers};
 use metadata_core::brokers::{AssignedReplicas, BrokerIds, BrokerPresence};
 use metadata_core::contract::MemStore;
 use metadata_core::error::Result;
@@ -108,7 +108,7 @@ impl TestController {
             migration_enable,
             broker_session: SESSION,
             admin,
-            network: Arc::new(broker_service::network::TcpTransport),
+            network: Arc::new(kafka_wire::network::TcpTransport),
             security,
             limits: ListenerLimits::default(),
             among_brokers: None,

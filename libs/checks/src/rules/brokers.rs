@@ -1,9 +1,9 @@
 //! Rules for what brokers have registered, and for whether they answer.
 
-use broker_service::channel::BrokerSettings;
 use kafka_config::controller_config::keys;
 use kafka_config::kraft_mode::PROTOCOL_MAP;
 use kafka_config::{BrokerConfig, SecurityProtocol};
+use kafka_wire::client::BrokerSettings;
 use metadata_core::id::NodeId;
 use metadata_core::shell_command;
 
@@ -116,8 +116,10 @@ pub(super) fn incomplete_dynamic_maps(ClusterFacts { controllers, brokers, .. }:
 
 #[cfg(test)]
 mod tests {
+    use kafka_wire::client::SettingsDenied;
+    use kafka_wire::error::ChannelError;
+
     use super::*;
-    use broker_service::channel::{ChannelError, SettingsDenied};
 
     #[test]
     fn a_broker_that_is_silent_or_refuses_is_named_unless_its_file_stands_in() {

@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use broker_service::KafkaPrincipal;
-use broker_service::channel::keys::VERIFY_HOST;
-use broker_service::channel::{BrokerSettings, is_loopback, key_at};
+use kafka_common::KafkaPrincipal;
 use kafka_config::controller_config::keys;
+use kafka_wire::client::keys::VERIFY_HOST;
+use kafka_wire::client::{BrokerSettings, is_loopback, key_at};
 use metadata_core::id::NodeId;
 
 use crate::{ClusterFacts, Code, ControllerFacts, Finding, FindingSubject, MigrationProcedure};
@@ -298,8 +298,8 @@ pub(super) fn unchecked_files(facts: &ClusterFacts) -> Vec<Finding> {
 
 #[cfg(test)]
 mod tests {
-    use broker_service::channel::ChannelError;
-    use broker_service::decide::authorize::AclAuthorizer;
+    use decisions::authorize::AclAuthorizer;
+    use kafka_wire::error::ChannelError;
 
     use super::*;
 

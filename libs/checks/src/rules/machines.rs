@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use broker_service::channel::keys::{AUTHORIZER, PRINCIPAL_BUILDER};
 use kafka_config::controller_config::keys;
 use kafka_config::kraft_mode::{KafkaRelease, PluginClass, TargetRelease};
+use kafka_wire::client::keys::{AUTHORIZER, PRINCIPAL_BUILDER};
 
 use crate::{ClusterFacts, Code, Finding, FindingSubject, MachineFacts, MachineFault};
 

@@ -1,8 +1,8 @@
 //! Rules for the releases that brokers run, and for what only old ones obey (`docs/guides/old-releases.md`).
 
-use broker_service::channel::keys::{MESSAGE_FORMAT, PROTOCOL_VERSION};
 use kafka_config::controller_config::keys;
 use kafka_config::{BrokerRelease, ProtocolVersion};
+use kafka_wire::client::keys::{MESSAGE_FORMAT, PROTOCOL_VERSION};
 use metadata_core::id::NodeId;
 use metadata_core::image::{ConfigResourceType, QuotaEntity};
 use metadata_core::shell_command;

@@ -1,7 +1,7 @@
 //! Rules for an authorizer or a principal builder that is not Kafka's own (`docs/guides/plug-ins.md`).
 
-use broker_service::channel::BrokerSettings;
 use kafka_config::controller_config::keys;
+use kafka_wire::client::BrokerSettings;
 
 use crate::{ClusterFacts, Code, Finding, FindingSubject, MigrationProcedure};
 
@@ -63,9 +63,9 @@ pub(super) fn missing_broker_users(facts: &ClusterFacts) -> Vec<Finding> {
 
 #[cfg(test)]
 mod tests {
-    use broker_service::channel::keys::{AUTHORIZER, PRINCIPAL_BUILDER};
     use kafka_config::SecurityProtocol;
     use kafka_config::kraft_mode::STANDARD_AUTHORIZER;
+    use kafka_wire::client::keys::{AUTHORIZER, PRINCIPAL_BUILDER};
     use metadata_core::id::NodeId;
 
     use super::*;

@@ -145,8 +145,8 @@ fn instructions<'a>(fixes: impl IntoIterator<Item = &'a ConfigFix>) -> String {
 
 #[cfg(test)]
 mod tests {
-    use broker_service::channel::BrokerSettings;
     use kafka_config::{BrokerConfig, Properties};
+    use kafka_wire::client::BrokerSettings;
     use metadata_core::id::NodeId;
 
     use super::*;

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use broker_service::decide::acls::AclFilter;
+use decisions::acls::AclFilter;
 use metadata_core::image::{AccessControlEntry, ResourcePattern};
 use serde::{Deserialize, Serialize};
 

@@ -1,6 +1,6 @@
 //! Changes to the metadata that an operator asks for on the command line.
 //!
-//! `decide` translates them for [`broker_service::decide`], so that the same rules apply as for Kafka's own tools.
+//! `decide` translates them for [`decisions`], so that the same rules apply as for Kafka's own tools.
 
 mod acl;
 mod quota;
@@ -14,32 +14,30 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use broker_service::decide::alter_configs::{self, ConfigOp, alter_configs};
-use broker_service::decide::create_partitions::{NewPartitions, create_partitions};
-use broker_service::decide::create_topics::{NewTopic, create_topics};
-use broker_service::decide::delete_topics::delete_topics;
-use broker_service::decide::elect_leaders::{ElectionType, elect_leaders};
-use broker_service::decide::elections::ClusterFitness;
-use broker_service::decide::mutation_quota::charge_nothing;
-use broker_service::decide::reassign::{PartitionReassignment, reassign};
-use broker_service::decide::{ControllerResult, acls, quotas, scram as credentials};
 use broker_service::serve::AdminOptions;
-use broker_service::{ApiError, KafkaError};
+use decisions::alter_configs::{ConfigOp, alter_configs};
+use decisions::create_partitions::{NewPartitions, create_partitions};
+use decisions::create_topics::{NewTopic, create_topics};
+use decisions::delete_topics::delete_topics;
+use decisions::elect_leaders::{ElectionType, elect_leaders};
+use decisions::elections::ClusterFitness;
+use decisions::mutation_quota::charge_nothing;
+use decisions::reassign::{PartitionReassignment, reassign};
+use decisions::{ControllerResult, acls, alter_configs, quotas, scram as credentials};
+use kafka_common::{ApiError, KafkaError};
 use metadata_core::id::{AclId, NodeId, PartitionId, TopicId};
 use metadata_core::image::MetadataImage;
+pub use metadata_core::secret::Secret;
 use metadata_core::uuid::Uuid;
 use migration::gate::WriteClass;
 use serde::{Deserialize, Serialize};
-
-use crate::report::counted;
-
-pub use metadata_core::secret::Secret;
 
 pub use self::acl::{AclBinding, AclOperation, AclPatternType, AclPermission, AclResourceType};
 pub use self::quota::QuotaOwner;
 pub(crate) use self::rehearsal::with_all_brokers;
 pub use self::resource::ConfigTarget;
 pub use self::scram::{CredentialMechanism, SaltedPassword};
+use crate::report::counted;
 
 /// A change that an operator asks for.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use broker_service::decide::quotas::QuotaAlteration;
+use decisions::quotas::QuotaAlteration;
 use serde::{Deserialize, Serialize};
 
 /// The owner of quotas. `Some(None)` is the default of that kind, `None` leaves the kind out.

@@ -4,7 +4,7 @@ use std::fmt;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use broker_service::decide::scram;
+use decisions::scram;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 /// How keys are derived from a password. The codes are Kafka's.

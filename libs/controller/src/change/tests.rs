@@ -1,6 +1,6 @@
-//! The records of each change. The rules themselves are tested where they are: in `broker_service::decide`.
+//! The records of each change. The rules themselves are tested where they are: in `decisions`.
 
-use broker_service::decide::authorize::AclAuthorizer;
+use decisions::authorize::AclAuthorizer;
 use metadata_core::id::{BrokerEpoch, KRaftLeaderEpoch, LeaderEpoch, Offset, PartitionEpoch, Position, TimestampMs};
 use metadata_core::image::MetadataDelta;
 use metadata_core::metadata_version::MetadataVersion;

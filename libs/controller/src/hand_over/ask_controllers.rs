@@ -2,9 +2,7 @@
 
 use std::time::Duration;
 
-use broker_service::KafkaError;
-use broker_service::channel::{BrokerConnection, ChannelError, ChannelSecurity};
-use broker_service::settings::inter_controller_security;
+use kafka_common::KafkaError;
 use kafka_config::{Properties, SecurityProtocol};
 use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData};
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
@@ -12,6 +10,9 @@ use kafka_protocol::messages::{
     ApiKey, ApiVersionsRequest, BrokerId, DescribeQuorumRequest, FetchRequest, FetchResponse, TopicName, fetch_response,
 };
 use kafka_protocol::protocol::StrBytes;
+use kafka_wire::client::{BrokerConnection, ChannelSecurity};
+use kafka_wire::error::ChannelError;
+use kafka_wire::settings::inter_controller_security;
 use metadata_core::id::{KRaftLeaderEpoch, NodeId};
 use metadata_core::image::ListenerEndpoint;
 use metadata_core::log::METADATA_TOPIC;

@@ -4,9 +4,10 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use broker_service::channel::{BrokerConnection, ChannelError, ChannelSecurity};
 use kafka_config::{Properties, QuorumVoters};
 use kafka_protocol::messages::{MetadataRequest, MetadataResponse};
+use kafka_wire::client::{BrokerConnection, ChannelSecurity};
+use kafka_wire::error::ChannelError;
 use metadata_core::id::{NodeId, Offset};
 use metadata_core::image::{ListenerEndpoint, MetadataImage};
 use serde::Serialize;

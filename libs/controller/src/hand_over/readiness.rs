@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use broker_service::decide::authorize::AclAuthorizer;
 use checks::{CheckStage, ClusterFacts, FactSource, Severity, check_part};
+use decisions::authorize::AclAuthorizer;
 use kafka_config::kraft_mode::in_metadata::translate_all_configs;
 use metadata_core::foreign_text::abbreviate_list;
 use metadata_core::id::NodeId;

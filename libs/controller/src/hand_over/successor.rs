@@ -4,17 +4,17 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use broker_service::KafkaPrincipal;
-use broker_service::channel::BrokerSettings;
-use broker_service::channel::keys::{ADVERTISED_LISTENERS, VERIFY_HOST};
-use broker_service::settings::{ListenerSettings, listener_files};
-use broker_service::wire::{ClientCertificates, certificate_names_host, certificate_principal};
 use checks::MissingFact;
+use kafka_common::KafkaPrincipal;
 use kafka_config::cluster_settings::{ACCEPT_PREFIX, SettingOwner, role_of};
 pub(super) use kafka_config::controller_config::keys::VOTERS;
 use kafka_config::controller_config::{ControllerConfig, QuorumConfig, keys};
 use kafka_config::kraft_mode::{PROTOCOL_MAP, VoterListener};
 use kafka_config::{ConfigError, Properties, QuorumVoters, SecurityProtocol, split_address};
+use kafka_wire::client::BrokerSettings;
+use kafka_wire::client::keys::{ADVERTISED_LISTENERS, VERIFY_HOST};
+use kafka_wire::server::{ClientCertificates, certificate_names_host, certificate_principal};
+use kafka_wire::settings::{ListenerSettings, listener_files};
 use metadata_core::id::NodeId;
 
 use crate::failure::Failure;

@@ -10,8 +10,8 @@ use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use broker_service::decide::ControllerResult;
 use checks::AcceptedFindings;
+use decisions::ControllerResult;
 use kafka_config::kraft_mode::in_metadata::translate_all_configs;
 use metadata_core::id::NodeId;
 use metadata_core::image::MetadataImage;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::time::Duration;
 
-use broker_service::network::NetworkTransport;
+use kafka_wire::network::NetworkTransport;
 use metadata_core::id::NodeId;
 use metadata_core::image::ListenerEndpoint;
 use tokio::time::{Instant, timeout};
@@ -42,7 +42,7 @@ impl DowntimeTracker {
 
 #[cfg(test)]
 mod tests {
-    use broker_service::network::TcpTransport;
+    use kafka_wire::network::TcpTransport;
     use tokio::net::TcpListener;
 
     use super::*;

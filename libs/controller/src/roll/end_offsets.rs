@@ -8,7 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use broker_service::channel::PartitionName;
+use kafka_wire::client::PartitionName;
 use metadata_core::id::{LeaderEpoch, NodeId, PartitionId, TopicId};
 use metadata_core::image::{MetadataImage, TopicPartition};
 

@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use broker_service::decide::ControllerResult;
-use broker_service::decide::elect_leaders::return_partitions;
-use broker_service::decide::elections::ClusterFitness;
 use broker_service::write::MetadataWriter;
+use decisions::ControllerResult;
+use decisions::elect_leaders::return_partitions;
+use decisions::elections::ClusterFitness;
 use metadata_core::id::NodeId;
 use metadata_core::image::MetadataImage;
 use metadata_core::log::MetadataLog;

@@ -6,14 +6,15 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use broker_service::channel::{
-    ChannelError, ChannelSecurity, ListenerAnswer, PartitionName, read_end_offsets, read_start_settings, try_listener,
-};
-use broker_service::network::NetworkTransport;
 use checks::{AcceptedFindings, Code, MissingFact};
 use futures::future::join_all;
 use kafka_config::BrokerRelease;
 use kafka_config::kraft_mode::needed_at_start;
+use kafka_wire::client::{
+    ChannelSecurity, ListenerAnswer, PartitionName, read_end_offsets, read_start_settings, try_listener,
+};
+use kafka_wire::error::ChannelError;
+use kafka_wire::network::NetworkTransport;
 use metadata_core::id::{IncarnationId, NodeId};
 use metadata_core::image::{BrokerRegistration, ListenerEndpoint, MetadataImage};
 use metadata_core::log::MetadataLog;

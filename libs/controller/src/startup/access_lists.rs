@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use broker_service::channel::BrokerSettings;
-use broker_service::channel::keys::SET_ACL;
 use checks::{CheckStage, ClusterFacts, FactSource, check_part};
+use kafka_wire::client::BrokerSettings;
+use kafka_wire::client::keys::SET_ACL;
 use metadata_core::error::{Error, ErrorKind, Result as StoreResult};
 use metadata_core::id::KRaftLeaderEpoch;
 use metadata_core::log::MetadataLog;

@@ -138,9 +138,9 @@ async fn find_guarded_znode(session: &dyn ZkSession) -> Result<Option<String>, Z
 
 #[cfg(test)]
 mod tests {
-    use broker_service::channel::BrokerSettings;
     use checks::ZooKeeperFacts;
     use kafka_config::Properties;
+    use kafka_wire::client::BrokerSettings;
     use metadata_core::id::{NodeId, Position, TimestampMs};
     use metadata_core::image::MetadataDelta;
     use metadata_core::record::{

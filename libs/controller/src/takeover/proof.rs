@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use broker_service::decide::trigger_alter_partition::proof_topics;
 use broker_service::proof::BrokerEvidence;
+use decisions::trigger_alter_partition::proof_topics;
 use metadata_core::id::NodeId;
 use metadata_core::image::MetadataImage;
 use tokio::time::Instant;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use broker_service::channel::PartitionName;
+use kafka_wire::client::PartitionName;
 use tokio::time::Instant;
 
 use super::RestartPeriods;

@@ -7,10 +7,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use broker_service::channel::ChannelSecurity;
-use broker_service::decide::trigger_alter_partition::proof_topics;
 use checks::AcceptedFindings;
+use decisions::trigger_alter_partition::proof_topics;
 use futures::future::join_all;
+use kafka_wire::client::ChannelSecurity;
 use metadata_core::foreign_text::abbreviate_list;
 use metadata_core::id::{NodeId, PartitionId, TimestampMs};
 use metadata_core::image::MetadataImage;

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use broker_service::channel::{BrokerConnection, ChannelError, PartitionName};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::{
@@ -11,6 +10,8 @@ use kafka_protocol::messages::{
     ListTransactionsRequest, OffsetFetchRequest, TopicName,
 };
 use kafka_protocol::protocol::{Request as _, StrBytes};
+use kafka_wire::client::{BrokerConnection, PartitionName};
+use kafka_wire::error::ChannelError;
 use metadata_core::id::PartitionId;
 
 use super::groups::CommittedOffsets;

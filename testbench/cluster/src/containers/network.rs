@@ -3,10 +3,9 @@
 use std::io;
 use std::process::Stdio;
 
-use broker_service::network::{NetworkListener, NetworkTransport};
-use broker_service::wire::ConnectionStream;
 use controller::failure::Failure;
 use kafka_protocol::messages::{SaslAuthenticateRequest, SaslHandshakeRequest};
+use kafka_wire::network::{ConnectionStream, NetworkListener, NetworkTransport};
 use testbed::kafka::{KafkaConnection, check_code};
 use tokio::io::join;
 use tokio::process::Command;

@@ -4,9 +4,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::process::{Output, Stdio};
 
-use broker_service::network::{NetworkListener, NetworkTransport};
-use broker_service::wire::ConnectionStream;
 use controller::failure::Failure;
+use kafka_wire::network::{ConnectionStream, NetworkListener, NetworkTransport};
 use tempfile::TempDir;
 use testbed::kafka::TestedRelease;
 use testbed::repository_root;

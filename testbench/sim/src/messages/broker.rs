@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use broker_service::KafkaError;
+use kafka_common::KafkaError;
 use metadata_core::image::MetadataImage;
 use testbed::stand_in::{LogView, ProducerIds};
 use tokio::task::JoinSet;

@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use broker_service::channel::ChannelSecurity;
 use broker_service::serve::{AdvertisedListener, BrokerPresenceOptions, RelayListener};
-use broker_service::wire::ListenerSecurity;
 use checks::ControllerFacts;
 use controller::failure::Failure;
 use controller::{BrokerServiceOptions, Controller, ControllerOptions, DataDir};
 use kafka_config::{Properties, SecurityProtocol};
+use kafka_wire::client::ChannelSecurity;
+use kafka_wire::server::ListenerSecurity;
 use metadata_core::contract::MemLog;
 use metadata_core::id::NodeId;
 use metadata_core::image::ListenerEndpoint;

@@ -4,8 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use broker_service::KafkaError;
 use futures::FutureExt as _;
+use kafka_common::KafkaError;
 use metadata_core::id::ZkVersion;
 use testbed::seed::{SeedBroker, controller};
 use zk_session::{CreateMode, ZkAcl, ZkOp};

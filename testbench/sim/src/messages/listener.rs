@@ -3,12 +3,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use broker_service::KafkaError;
-use broker_service::network::NetworkTransport as _;
-use broker_service::wire::ConnectionStream;
 use bytes::Bytes;
+use kafka_common::KafkaError;
 use kafka_protocol::messages::*;
 use kafka_protocol::protocol::StrBytes;
+use kafka_wire::network::{ConnectionStream, NetworkTransport as _};
 use testbed::stand_in::{RequestFrame, api_versions, describe};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::task::JoinSet;

@@ -7,8 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use broker_service::network::{NetworkListener, NetworkTransport};
-use broker_service::wire::ConnectionStream;
+use kafka_wire::network::{ConnectionStream, NetworkListener, NetworkTransport};
 use testbed::seed::SeededRandom;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream, ReadHalf, WriteHalf, duplex, split};
 use tokio::sync::mpsc;

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use broker_service::KafkaError;
+use kafka_common::KafkaError;
 use kafka_protocol::messages::*;
 use kafka_protocol::protocol::Request;
 use metadata_core::id::{NodeId, PartitionId};

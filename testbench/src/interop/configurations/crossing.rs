@@ -4,11 +4,11 @@ use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
-use broker_service::channel::{BrokerSettings, key_at};
 use cluster::{InteropLab, failed};
 use controller::failure::Failure;
 use kafka_config::controller_config::keys;
 use kafka_config::{BrokerConfig, Properties, SecurityProtocol};
+use kafka_wire::client::{BrokerSettings, key_at};
 use serde::Serialize;
 use serde_json::Value;
 use testbed::kafka::{KafkaInstallation, KafkaProgram, KafkaServer, ServerSpec, tail, write_private};

@@ -4,12 +4,13 @@
 use std::net::Ipv4Addr;
 use std::time::Duration;
 
-use broker_service::wire::{ConnectionStream, REQUEST_BYTES_MAX};
 use cluster::{ClusterFixture as _, REACTION_MAX, ScenarioRun, failed};
 use controller::failure::Failure;
 use futures::future::join_all;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::{AllocateProducerIdsRequest, FetchRequest, SaslHandshakeRequest};
+use kafka_wire::network::ConnectionStream;
+use kafka_wire::server::REQUEST_BYTES_MAX;
 use testbed::kafka::{KafkaConnection, request_frame, topic_name};
 use tokio::io::AsyncWriteExt as _;
 use tokio::task::JoinSet;

@@ -5,14 +5,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use broker_service::channel::{BrokerConnection, ChannelSecurity};
-use broker_service::network::{NetworkListener, NetworkTransport, TcpTransport};
-use broker_service::wire::ConnectionStream;
 use cluster::{ClusterFixture as _, ClusterSetup, REACTION_MAX, ScenarioRun, TestCluster, holds_within};
 use controller::failure::Failure;
 use kafka_protocol::ResponseError::TopicAuthorizationFailed;
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::messages::{AlterPartitionRequest, CreateTopicsRequest, MetadataRequest};
+use kafka_wire::client::{BrokerConnection, ChannelSecurity};
+use kafka_wire::network::{ConnectionStream, NetworkListener, NetworkTransport, TcpTransport};
 use metadata_core::id::NodeId;
 use metadata_core::image::ListenerEndpoint;
 use parking_lot::Mutex;

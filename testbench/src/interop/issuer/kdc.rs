@@ -4,11 +4,11 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use broker_service::kerberos::KeytabLogin;
 use cluster::TestCluster;
 use controller::failure::Failure;
 use kafka_config::controller_config::keys::CLIENT_PREFIX;
 use kafka_config::jaas::KERBEROS_MODULE;
+use kafka_wire::kerberos::KeytabLogin;
 use local_process::ChildProcess;
 use testbed::kafka::Properties;
 use testbed::reserve_port;

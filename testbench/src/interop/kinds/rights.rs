@@ -3,8 +3,6 @@
 use std::cell::Cell;
 use std::collections::BTreeMap;
 
-use broker_service::Secret;
-use broker_service::channel::{ChannelSecurity, SaslCredentials, SaslMechanism, ask_broker};
 use cluster::{FIRST_CONTROLLER, REACTION_MAX, ScenarioRun, holds_within};
 use controller::failure::Failure;
 use kafka_config::split_address;
@@ -17,8 +15,10 @@ use kafka_protocol::messages::{
     IncrementalAlterConfigsRequest, MetadataRequest,
 };
 use kafka_protocol::protocol::Request;
+use kafka_wire::client::{ChannelSecurity, SaslCredentials, SaslMechanism, ask_broker};
 use metadata_core::id::NodeId;
 use metadata_core::image::ListenerEndpoint;
+use metadata_core::secret::Secret;
 use testbed::kafka::topic_name;
 
 /// Every user's password. It protects nothing.

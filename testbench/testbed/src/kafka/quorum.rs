@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use broker_service::channel::{ChannelSecurity, ask_broker};
 use controller::failure::Failure;
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData};
 use kafka_protocol::messages::{DescribeQuorumRequest, TopicName};
 use kafka_protocol::protocol::{Decodable, HeaderVersion, Request, StrBytes};
+use kafka_wire::client::{ChannelSecurity, ask_broker};
 use metadata_core::id::NodeId;
 use metadata_core::image::ListenerEndpoint;
 use tokio::time::timeout;

@@ -4,13 +4,12 @@
 use std::net::Ipv4Addr;
 use std::time::Duration;
 
-use broker_service::network::{NetworkTransport, TcpTransport};
-use broker_service::wire::ConnectionStream;
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use controller::failure::Failure;
 use kafka_config::split_address;
 use kafka_protocol::messages::{RequestHeader, ResponseHeader};
 use kafka_protocol::protocol::{Decodable as _, Encodable as _, HeaderVersion as _, Request, StrBytes};
+use kafka_wire::network::{ConnectionStream, NetworkTransport, TcpTransport};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpSocket;
 use tokio::time::timeout;
@@ -44,7 +43,7 @@ impl NetworkTransport for LoopbackFrom {
         Ok(Box::new(stream))
     }
 
-    async fn listen(&self, address: &str) -> std::io::Result<Box<dyn broker_service::network::NetworkListener>> {
+    async fn listen(&self, address: &str) -> std::io::Result<Box<dyn kafka_wire::network::NetworkListener>> {
         TcpTransport.listen(address).await
     }
 }

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use broker_service::KafkaError;
 use controller::failure::Failure;
+use kafka_common::KafkaError;
 use kafka_protocol::messages::{
     AllocateProducerIdsRequest, AlterPartitionRequest, ApiKey, ApiVersionsRequest, ControlledShutdownRequest,
 };

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI32, Ordering};
 
-use broker_service::KafkaError;
-use broker_service::network::NetworkTransport;
 use controller::failure::Failure;
+use kafka_common::KafkaError;
 use kafka_protocol::protocol::Request;
+use kafka_wire::network::NetworkTransport;
 
 use crate::kafka::KafkaConnection;
 
@@ -84,7 +84,7 @@ impl ControllerAddresses {
 
 #[cfg(test)]
 mod tests {
-    use broker_service::network::TcpTransport;
+    use kafka_wire::network::TcpTransport;
 
     use super::*;
 

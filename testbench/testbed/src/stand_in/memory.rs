@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use broker_service::KafkaError;
+use kafka_common::KafkaError;
 use kafka_protocol::messages::{
     AllocateProducerIdsResponse, AlterPartitionResponse, ApiKey, BrokerId, InitProducerIdResponse, LeaderAndIsrRequest,
     LeaderAndIsrResponse, ProducerId, StopReplicaRequest, StopReplicaResponse, UpdateMetadataResponse,

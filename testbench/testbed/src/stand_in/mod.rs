@@ -40,11 +40,11 @@ use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use broker_service::network::TcpTransport;
 use controller::failure::Failure;
 use kafka_config::Properties;
 use kafka_protocol::messages::{ApiKey, BrokerId, TopicName};
 use kafka_protocol::protocol::StrBytes;
+use kafka_wire::network::TcpTransport;
 use local_process::free_port;
 use metadata_core::image::MetadataImage;
 use parking_lot::{Mutex, MutexGuard};

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use broker_service::KafkaError;
+use kafka_common::KafkaError;
 use kafka_protocol::messages::alter_partition_request::{BrokerState, PartitionData, TopicData};
 use kafka_protocol::messages::describe_log_dirs_response::{
     DescribeLogDirsPartition, DescribeLogDirsResult, DescribeLogDirsTopic,

@@ -3,9 +3,9 @@
 use std::io;
 use std::sync::Arc;
 
-use broker_service::KafkaError;
 use bytes::Bytes;
 use controller::failure::Failure;
+use kafka_common::KafkaError;
 use kafka_protocol::messages::{
     AllocateProducerIdsRequest, AllocateProducerIdsResponse, AlterPartitionRequest, AlterPartitionResponse, ApiKey,
     ApiVersionsRequest, ApiVersionsResponse, BrokerId, DescribeConfigsRequest, DescribeConfigsResponse,

@@ -1,6 +1,6 @@
 //! A broker's description of itself: the requests that it supports, and its settings.
 
-use broker_service::KafkaError;
+use kafka_common::KafkaError;
 use kafka_config::{Properties, is_secret};
 use kafka_protocol::messages::api_versions_response::ApiVersion;
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;

@@ -1,16 +1,17 @@
 //! Creates, deletes and lists access control entries.
 
+use decisions::acls;
+use decisions::acls::AclFilter;
+use decisions::elections::ClusterFitness;
+use kafka_common::KafkaError;
 use kafka_protocol::messages::create_acls_response::AclCreationResult;
 use kafka_protocol::messages::delete_acls_response::{DeleteAclsFilterResult, DeleteAclsMatchingAcl};
 use kafka_protocol::messages::{CreateAclsRequest, CreateAclsResponse, DeleteAclsRequest, DeleteAclsResponse};
+use kafka_wire::convert::text;
 use metadata_core::id::AclId;
 use metadata_core::image::{AccessControlEntry, ResourcePattern};
 
 use super::{AdminService, code_and_message, generate_id};
-use crate::convert::text;
-use crate::decide::acls::{self, AclFilter};
-use crate::decide::elections::ClusterFitness;
-use crate::error::KafkaError;
 
 impl AdminService {
     pub(in crate::serve) async fn create_acls(

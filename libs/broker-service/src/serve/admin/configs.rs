@@ -1,18 +1,18 @@
 //! Changes configs of topics and brokers.
 
+use decisions::alter_configs::{ConfigAlteration, ConfigOp, alter_configs};
+use decisions::authorize::{AclAction, Operation};
+use decisions::elections::ClusterFitness;
+use kafka_common::{ApiError, KafkaError};
 use kafka_protocol::messages::{
     AlterConfigsRequest, AlterConfigsResponse, IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse,
     alter_configs_response, incremental_alter_configs_request, incremental_alter_configs_response,
 };
 use kafka_protocol::protocol::StrBytes;
+use kafka_wire::server::RequestCaller;
 use metadata_core::image::{ConfigResource, ConfigResourceType};
 
 use super::{AdminService, code_and_message, topic_denied};
-use crate::decide::alter_configs::{ConfigAlteration, ConfigOp, alter_configs};
-use crate::decide::authorize::{AclAction, Operation};
-use crate::decide::elections::ClusterFitness;
-use crate::error::{ApiError, KafkaError};
-use crate::wire::RequestCaller;
 
 impl AdminService {
     pub(in crate::serve) async fn incremental_alter_configs(

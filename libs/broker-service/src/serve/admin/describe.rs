@@ -3,6 +3,9 @@
 
 use std::collections::BTreeMap;
 
+use decisions::acls::{AclFilter, find};
+use decisions::authorize::{AclAction, Operation};
+use kafka_common::{ApiError, KafkaError};
 use kafka_config::definitions::{ConfigDefs, ConfigSource, InheritedConfigs, is_sensitive};
 use kafka_protocol::messages::describe_acls_response::{AclDescription, DescribeAclsResource};
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
@@ -12,15 +15,12 @@ use kafka_protocol::messages::describe_configs_response::{
 use kafka_protocol::messages::{
     DescribeAclsRequest, DescribeAclsResponse, DescribeConfigsRequest, DescribeConfigsResponse,
 };
+use kafka_wire::convert::text;
+use kafka_wire::server::RequestCaller;
 use metadata_core::id::NodeId;
 use metadata_core::image::{ConfigResource, ConfigResourceType, MetadataImage};
 
 use super::{AdminService, code_and_message, topic_denied};
-use crate::convert::text;
-use crate::decide::acls::{AclFilter, find};
-use crate::decide::authorize::{AclAction, Operation};
-use crate::error::{ApiError, KafkaError};
-use crate::wire::RequestCaller;
 
 /// A config that is set, as it is shown.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -196,11 +196,11 @@ fn entry(
 
 #[cfg(test)]
 mod tests {
+    use decisions::alter_configs::config_record;
+    use decisions::testkit::image;
     use metadata_core::record::ZkMigrationState;
 
     use super::*;
-    use crate::decide::alter_configs::config_record;
-    use crate::decide::testkit::image;
 
     #[test]
     fn a_controller_shows_what_is_set_for_it_and_no_password() {

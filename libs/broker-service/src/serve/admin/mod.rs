@@ -14,10 +14,20 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use decisions::authorize::{AclAction, AclAuthorizer, Operation};
+use decisions::create_topics::TopicDefaults;
+use decisions::elections::ClusterFitness;
+use decisions::features::UpgradeType;
+use decisions::named_users::NamedUsers;
+use decisions::tokens::{EXPIRY_CHECK_DEFAULT, TokenSettings, sweep};
+use decisions::{ControllerResult, features};
+use kafka_common::{ApiError, KafkaError};
 use kafka_config::OldestRelease;
 use kafka_config::address_limits::AddressLimits;
 use kafka_protocol::messages::{UpdateFeaturesRequest, UpdateFeaturesResponse, update_features_response};
 use kafka_protocol::protocol::StrBytes;
+use kafka_wire::convert::text;
+use kafka_wire::server::RequestCaller;
 use metadata_core::foreign_text::{SECURITY_LOG, excerpt};
 use metadata_core::id::NodeId;
 use metadata_core::image::MetadataImage;
@@ -32,16 +42,6 @@ use self::mutations::MutationBuckets;
 use super::now;
 use super::partitions::{UncleanElections, live_zk_mode_brokers};
 use crate::channel::DeliveryMonitor;
-use crate::convert::text;
-use crate::decide::authorize::{AclAction, AclAuthorizer, Operation};
-use crate::decide::create_topics::TopicDefaults;
-use crate::decide::elections::ClusterFitness;
-use crate::decide::features::UpgradeType;
-use crate::decide::named_users::NamedUsers;
-use crate::decide::tokens::{EXPIRY_CHECK_DEFAULT, TokenSettings, sweep};
-use crate::decide::{ControllerResult, features};
-use crate::error::{ApiError, KafkaError};
-use crate::wire::RequestCaller;
 use crate::write::{CommittedWrite, MetadataWriter};
 
 /// How long a response waits for brokers in ZooKeeper mode to learn of its change. It usually takes milliseconds.

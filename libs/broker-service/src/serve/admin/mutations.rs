@@ -3,12 +3,11 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use decisions::mutation_quota::{MutationBucket, QuotaSharers, mutation_rate};
+use kafka_common::{ApiError, KafkaError};
+use kafka_wire::server::RequestCaller;
 use metadata_core::image::MetadataImage;
 use parking_lot::{Mutex, MutexGuard};
-
-use crate::decide::mutation_quota::{MutationBucket, QuotaSharers, mutation_rate};
-use crate::error::{ApiError, KafkaError};
-use crate::wire::RequestCaller;
 
 /// Full buckets are removed once there are this many, because they need not be kept.
 const BUCKETS_BEFORE_TIDYING: usize = 1000;
@@ -110,12 +109,12 @@ impl RequestQuota<'_> {
 
 #[cfg(test)]
 mod tests {
+    use decisions::quotas::{QuotaAlteration, alter};
+    use decisions::testkit::{image, then};
+    use kafka_common::KafkaPrincipal;
     use metadata_core::record::ZkMigrationState;
 
     use super::*;
-    use crate::decide::quotas::{QuotaAlteration, alter};
-    use crate::decide::testkit::{image, then};
-    use crate::principal::KafkaPrincipal;
 
     fn caller(user: &str) -> RequestCaller {
         let address = "127.0.0.1:1".parse().unwrap();

@@ -2,6 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use decisions::elect_leaders::{ElectionType, elect_leaders};
+use decisions::elections::ClusterFitness;
+use decisions::reassign::{PartitionReassignment, reassign};
+use kafka_common::{ApiError, KafkaError};
 use kafka_protocol::messages::alter_partition_reassignments_response::{
     ReassignablePartitionResponse, ReassignableTopicResponse,
 };
@@ -13,15 +17,11 @@ use kafka_protocol::messages::{
     AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse, ElectLeadersRequest, ElectLeadersResponse,
     ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse,
 };
+use kafka_wire::convert::{brokers, node, topic_name};
 use metadata_core::id::PartitionId;
 use migration::gate::WriteClass;
 
 use super::{AdminService, code_and_message};
-use crate::convert::{brokers, node, topic_name};
-use crate::decide::elect_leaders::{ElectionType, elect_leaders};
-use crate::decide::elections::ClusterFitness;
-use crate::decide::reassign::{PartitionReassignment, reassign};
-use crate::error::{ApiError, KafkaError};
 
 impl AdminService {
     pub(in crate::serve) async fn reassign(

@@ -1,12 +1,12 @@
 //! Changes client quotas.
 
+use decisions::elections::ClusterFitness;
+use decisions::quotas::{QuotaAlteration, alter};
+use kafka_common::KafkaError;
 use kafka_protocol::messages::alter_client_quotas_response::{EntityData, EntryData};
 use kafka_protocol::messages::{AlterClientQuotasRequest, AlterClientQuotasResponse};
 
 use super::{AdminService, code_and_message};
-use crate::decide::elections::ClusterFitness;
-use crate::decide::quotas::{QuotaAlteration, alter};
-use crate::error::KafkaError;
 
 impl AdminService {
     pub(in crate::serve) async fn alter_quotas(

@@ -1,13 +1,13 @@
 //! Changes SCRAM credentials.
 
+use decisions::elections::ClusterFitness;
+use decisions::scram::{ScramDeletion, ScramUpsertion, alter};
+use kafka_common::KafkaError;
 use kafka_protocol::messages::alter_user_scram_credentials_response::AlterUserScramCredentialsResult;
 use kafka_protocol::messages::{AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse};
+use kafka_wire::convert::text;
 
 use super::{AdminService, code_and_message};
-use crate::convert::text;
-use crate::decide::elections::ClusterFitness;
-use crate::decide::scram::{ScramDeletion, ScramUpsertion, alter};
-use crate::error::KafkaError;
 
 impl AdminService {
     pub(in crate::serve) async fn alter_scram(

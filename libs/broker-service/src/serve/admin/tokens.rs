@@ -3,21 +3,21 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use decisions::authorize::{AclAction, Operation, ResourceType};
+use decisions::elections::ClusterFitness;
+use decisions::tokens;
+use decisions::tokens::TokenRequest;
+use kafka_common::{KafkaError, KafkaPrincipal};
 use kafka_config::BrokerRelease;
 use kafka_protocol::messages::{
     CreateDelegationTokenRequest, CreateDelegationTokenResponse, ExpireDelegationTokenRequest,
     ExpireDelegationTokenResponse, RenewDelegationTokenRequest, RenewDelegationTokenResponse,
 };
+use kafka_wire::convert::text;
+use kafka_wire::server::RequestCaller;
 
 use super::{AdminService, generate_id};
-use crate::convert::text;
-use crate::decide::authorize::{AclAction, Operation, ResourceType};
-use crate::decide::elections::ClusterFitness;
-use crate::decide::tokens::{self, TokenRequest};
-use crate::error::KafkaError;
-use crate::principal::KafkaPrincipal;
 use crate::serve::now;
-use crate::wire::RequestCaller;
 
 impl AdminService {
     pub(in crate::serve) async fn create_token(

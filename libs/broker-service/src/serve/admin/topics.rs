@@ -3,6 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use decisions::assignment::ManualAssignment;
+use decisions::authorize::{AclAction, Operation};
+use decisions::create_partitions::NewPartitions;
+use decisions::create_topics::{CreatedTopic, NewTopic};
+use decisions::elections::ClusterFitness;
+use decisions::mutation_quota::MutationCharge;
+use decisions::{ControllerResult, create_partitions, create_topics, delete_topics};
+use kafka_common::{ApiError, KafkaError};
 use kafka_config::definitions::InheritedConfigs;
 use kafka_protocol::messages::create_partitions_response::CreatePartitionsTopicResult;
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
@@ -12,21 +20,13 @@ use kafka_protocol::messages::{
     CreatePartitionsRequest, CreatePartitionsResponse, CreateTopicsRequest, CreateTopicsResponse, DeleteTopicsRequest,
     DeleteTopicsResponse, TopicName,
 };
+use kafka_wire::convert::{from_kafka, node, text, to_kafka, topic_name};
+use kafka_wire::server::RequestCaller;
 use metadata_core::id::{PartitionId, TopicId};
 use metadata_core::image::MetadataImage;
 
 use super::mutations::RequestQuota;
 use super::{AdminService, DELIVERED_WITHIN, code_and_message, generate_id, topic_denied};
-use crate::convert::{from_kafka, node, text, to_kafka, topic_name};
-use crate::decide::assignment::ManualAssignment;
-use crate::decide::authorize::{AclAction, Operation};
-use crate::decide::create_partitions::{self, NewPartitions};
-use crate::decide::create_topics::{self, CreatedTopic, NewTopic};
-use crate::decide::elections::ClusterFitness;
-use crate::decide::mutation_quota::MutationCharge;
-use crate::decide::{ControllerResult, delete_topics};
-use crate::error::{ApiError, KafkaError};
-use crate::wire::RequestCaller;
 
 /// How long a deletion waits for a takeover to be proved, which usually takes a few seconds. Clients wait 30 seconds for a response.
 const DELETION_WAIT_MAX: Duration = Duration::from_secs(10);

@@ -1,9 +1,9 @@
+use decisions::testkit::{broker, image, partition, then};
 use kafka_protocol::messages::broker_registration_request::{Feature, Listener};
+use kafka_wire::convert::text;
 use metadata_core::record::{BrokerRegistrationChangeRecord, MetadataRecord, ZkMigrationState};
 
 use super::*;
-use crate::convert::text;
-use crate::decide::testkit::{broker, image, partition, then};
 
 /// Broker 7, which leads a partition or not.
 fn stands(fenced: bool, shuts_down: bool, leads: bool) -> (MetadataImage, BrokerRegistration) {

@@ -1,9 +1,9 @@
 //! Whether the controllers would check Kerberos tickets as a broker does: at each listener where they pass for one, and
 //! at their own.
 
-use broker_service::channel::keys::{KERBEROS_RULES, KERBEROS_SERVICE, MECHANISM, MECHANISMS};
-use broker_service::channel::{BrokerSettings, key_at};
-use broker_service::kerberos::GSSAPI;
+use kafka_wire::client::keys::{KERBEROS_RULES, KERBEROS_SERVICE, MECHANISM, MECHANISMS};
+use kafka_wire::client::{BrokerSettings, key_at};
+use kafka_wire::kerberos::GSSAPI;
 
 use super::SettingFault;
 use crate::ControllerFacts;
@@ -84,9 +84,10 @@ fn rules_differ(
 
 #[cfg(test)]
 mod tests {
+    use kafka_wire::client::keys::{INTER_BROKER_LISTENER, PROTOCOL_MAP};
+    use kafka_wire::kerberos::{KerberosService, KeytabLogin};
+
     use super::*;
-    use broker_service::channel::keys::{INTER_BROKER_LISTENER, PROTOCOL_MAP};
-    use broker_service::kerberos::{KerberosService, KeytabLogin};
 
     fn at(listener: &str, name: &str) -> (String, KerberosService) {
         let login = KeytabLogin { principal: format!("{name}/one"), keytab: "keytab".into(), krb5_conf: None };

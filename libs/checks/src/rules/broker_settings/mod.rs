@@ -31,15 +31,15 @@ mod tests;
 
 use std::collections::BTreeMap;
 
-use broker_service::channel::keys::{
-    AUTHORIZER, CLIENT_AUTH, CONTROL_PLANE, MECHANISM, MESSAGE_FORMAT, PRINCIPAL_BUILDER, PRINCIPAL_RULES,
-    PROTOCOL_MAP, PROTOCOL_VERSION, SET_ACL, TIERED,
-};
-use broker_service::channel::{BrokerSettings, OAUTHBEARER, SaslMechanism, key_at};
-use broker_service::kerberos::GSSAPI;
 use kafka_config::address_limits::{AddressLimits, BROKERS_PREFIX, PER_IP, PER_IP_OVERRIDES, parse_address};
 use kafka_config::controller_config::keys::relay;
 use kafka_config::{BrokerRelease, ProtocolVersion, SecurityProtocol};
+use kafka_wire::client::keys::{
+    AUTHORIZER, CLIENT_AUTH, CONTROL_PLANE, MECHANISM, MESSAGE_FORMAT, PRINCIPAL_BUILDER, PRINCIPAL_RULES,
+    PROTOCOL_MAP, PROTOCOL_VERSION, SET_ACL, TIERED,
+};
+use kafka_wire::client::{BrokerSettings, OAUTHBEARER, SaslMechanism, key_at};
+use kafka_wire::kerberos::GSSAPI;
 use metadata_core::shell_command;
 
 use super::old_releases::check_message_format;

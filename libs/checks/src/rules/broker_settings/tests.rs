@@ -1,5 +1,5 @@
-use broker_service::channel::KNOWN_AUTHORIZERS;
-use broker_service::channel::keys::{INTER_BROKER_LISTENER, MECHANISMS};
+use kafka_wire::client::KNOWN_AUTHORIZERS;
+use kafka_wire::client::keys::{INTER_BROKER_LISTENER, MECHANISMS};
 use metadata_core::id::NodeId;
 
 use super::*;

@@ -1,8 +1,7 @@
 use std::path::Path;
 
-use broker_service::KafkaError;
-use broker_service::wire::advertised_api_versions;
 use bytes::{Buf as _, Bytes, BytesMut};
+use kafka_common::KafkaError;
 use kafka_config::Properties;
 use kafka_protocol::messages::api_versions_response::ApiVersion;
 use kafka_protocol::messages::{
@@ -10,6 +9,7 @@ use kafka_protocol::messages::{
     describe_quorum_response, fetch_response,
 };
 use kafka_protocol::protocol::{Encodable, HeaderVersion};
+use kafka_wire::server::advertised_api_versions;
 use metadata_core::id::{KRaftLeaderEpoch, Offset};
 use metadata_core::metadata_version::MetadataVersion;
 use store_kraft::{KraftLog, KraftLogOptions};

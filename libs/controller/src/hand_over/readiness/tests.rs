@@ -153,7 +153,7 @@ fn controllers_that_may_not_speak_with_each_other_do_not_take_over() {
                  username=\"c\" password=\"x\" user_c=\"x\";\n";
     let known = successor(login);
     assert!(blocked(Some(&known), Some(&nobody)).contains("are User:c to each other"));
-    let super_users = [broker_service::KafkaPrincipal::user("c")].into();
+    let super_users = [kafka_common::KafkaPrincipal::user("c")].into();
     let lets_in = AclAuthorizer { super_users, ..nobody.clone() };
     assert_eq!(blocked(Some(&known), Some(&lets_in)), "");
     let unnamed = successor(&login.replace("username=\"c\"", ""));

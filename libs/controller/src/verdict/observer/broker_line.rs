@@ -4,8 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use broker_service::channel::{BrokerConnection, ChannelError, ChannelSecurity, PartitionName};
 use kafka_protocol::ResponseError;
+use kafka_wire::client::{BrokerConnection, ChannelSecurity, PartitionName};
+use kafka_wire::error::ChannelError;
 use metadata_core::foreign_text::{abbreviate_list, excerpt};
 use metadata_core::id::{BrokerEpoch, NodeId};
 use metadata_core::image::{BrokerRegistration, ListenerEndpoint};

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use broker_service::channel::PartitionName;
 use futures::future::join_all;
+use kafka_wire::client::PartitionName;
 use metadata_core::id::{NodeId, PartitionId};
 use metadata_core::image::MetadataImage;
 use parking_lot::Mutex;

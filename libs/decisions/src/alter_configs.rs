@@ -1,0 +1,265 @@
+//! Changes of configs (KIP-339, `ConfigurationControlManager`).
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use kafka_common::{ApiError, KafkaError};
+use kafka_config::ProtocolVersion;
+use kafka_config::definitions::{
+    ConfigDefs, ConfigRefusal, check_topic_configs, check_topic_in_zookeeper_mode, check_total_size,
+};
+use kafka_config::kraft_mode::TargetRelease;
+use kafka_config::kraft_mode::in_metadata::{check_for_kafka_4, clean_broker_list_value};
+use metadata_core::id::NodeId;
+use metadata_core::image::{ConfigResource, ConfigResourceType, MetadataImage};
+use metadata_core::record::{ConfigRecord, MetadataRecord, ZkMigrationState};
+
+use super::create_topics::TopicDefaults;
+use super::{ControllerResult, topic_name};
+
+/// The change of one config (Kafka: `AlterConfigOp.OpType`).
+#[derive(Clone, PartialEq, Eq)]
+pub enum ConfigOp {
+    /// Sets this value.
+    Set(String),
+    /// Deletes the config.
+    Delete,
+    /// Adds these values to its list.
+    Append(String),
+    /// Removes these values from its list.
+    Subtract(String),
+}
+
+/// The changes of one resource.
+#[derive(Clone, PartialEq, Eq)]
+pub struct ConfigAlteration {
+    /// The resource that has the configs.
+    pub resource: ConfigResource,
+    /// The changes, by config name.
+    pub ops: Vec<(String, ConfigOp)>,
+    /// Whether configs that are not named are deleted. AlterConfigs, which is older than IncrementalAlterConfigs,
+    /// contains the full set.
+    pub replaces_all: bool,
+}
+
+/// The result for each resource, in the order of the request.
+pub type ConfigResults = Vec<Result<(), ApiError>>;
+
+/// Decides about all resources of a request. A refused one does not affect the others. `controllers` have configs, as
+/// brokers do.
+pub fn alter_configs(
+    image: &MetadataImage,
+    defaults: &TopicDefaults,
+    controllers: &BTreeSet<NodeId>,
+    wanted: &[ConfigAlteration],
+) -> ControllerResult<ConfigResults> {
+    let alter = |it: &ConfigAlteration| {
+        // As in `ConfigurationControlManager.validateAlterConfig`: an invalid name is reported before a missing
+        // resource.
+        let node = check_name(&it.resource)?;
+        let records = alter(image, defaults, it)?;
+        check_exists(image, controllers, &it.resource, node)?;
+        Ok((records, ()))
+    };
+    super::decide_each(wanted, |it| it.resource.clone(), alter)
+}
+
+fn alter(
+    image: &MetadataImage,
+    defaults: &TopicDefaults,
+    wanted: &ConfigAlteration,
+) -> Result<Vec<MetadataRecord>, ApiError> {
+    let invalid = |reason: ConfigRefusal| ApiError::new(KafkaError::InvalidConfig, reason.to_string());
+    let none = BTreeMap::new();
+    let before = image.config(&wanted.resource).unwrap_or(&none);
+    let mut after = before.clone();
+    let mut records = Vec::new();
+    let mut named = BTreeSet::new();
+    let mut change = |key: &str, value: Option<String>, after: &mut BTreeMap<String, String>| {
+        // Brokers reload some of their settings when the same value is written again (KAFKA-14136).
+        let unchanged =
+            before.get(key) == value.as_ref() && wanted.resource.resource_type != ConfigResourceType::Broker;
+        match &value {
+            Some(value) => after.insert(key.to_owned(), value.clone()),
+            None => after.remove(key),
+        };
+        if !unchanged {
+            records.push(config_record(&wanted.resource, key, value));
+        }
+    };
+    for (key, op) in &wanted.ops {
+        if !named.insert(key) {
+            return Err(ApiError::new(KafkaError::InvalidRequest, format!("config {key} is in the request twice")));
+        }
+        let current = before.get(key).map(String::as_str);
+        let list = || ConfigDefs::of(wanted.resource.resource_type);
+        let value = match op {
+            ConfigOp::Set(value) => Some(value.clone()),
+            ConfigOp::Delete => None,
+            ConfigOp::Append(values) => {
+                list().map(|defs| defs.append(key, current, values)).transpose().map_err(invalid)?
+            }
+            ConfigOp::Subtract(values) => {
+                list().map(|defs| defs.subtract(key, current, values)).transpose().map_err(invalid)?
+            }
+        };
+        change(key, value, &mut after);
+    }
+    if wanted.replaces_all {
+        for key in before.keys().filter(|key| !named.contains(key)) {
+            change(key, None, &mut after);
+        }
+    }
+    check(image, defaults, wanted, before, &after).map_err(invalid)?;
+    Ok(records)
+}
+
+fn check(
+    image: &MetadataImage,
+    defaults: &TopicDefaults,
+    wanted: &ConfigAlteration,
+    before: &BTreeMap<String, String>,
+    after: &BTreeMap<String, String>,
+) -> Result<(), ConfigRefusal> {
+    match wanted.resource.resource_type {
+        ConfigResourceType::Topic => check_topic(image, defaults, before, after),
+        ConfigResourceType::Broker => {
+            // Configs that were not touched may be older than these rules.
+            let touched = wanted.ops.iter().filter_map(|(key, _)| Some((key, after.get(key)?)));
+            for (key, value) in touched {
+                ConfigDefs::broker().check(key, value)?;
+                if clean_broker_list_value(key, value).is_some() {
+                    let conflict = format!("{key} has an empty or repeated entry, so Kafka 4 would ignore it");
+                    return Err(ConfigRefusal::Conflict { conflict, remedy: "leave that entry out" });
+                }
+            }
+            check_for_target(defaults.target, ConfigResourceType::Broker, before, after)?;
+            check_total_size(after)
+        }
+        _ => check_total_size(after),
+    }
+}
+
+fn check_topic(
+    image: &MetadataImage,
+    defaults: &TopicDefaults,
+    before: &BTreeMap<String, String>,
+    after: &BTreeMap<String, String>,
+) -> Result<(), ConfigRefusal> {
+    // Until the finalization any broker may go back to ZooKeeper mode.
+    if image.zk_migration_state() == ZkMigrationState::Migration {
+        check_topic_in_zookeeper_mode(after)?;
+        let format = after.get("message.format.version").and_then(|it| ProtocolVersion::parse(it));
+        if let Some((format, _)) = format.zip(defaults.newest_message_format).filter(|(format, newest)| format > newest)
+        {
+            let conflict = format!("message.format.version is {format}, with which the oldest broker would not start");
+            return Err(ConfigRefusal::Conflict { conflict, remedy: "leave it out" });
+        }
+        let is_obeyed = defaults.newest_message_format.is_some_and(ProtocolVersion::is_before_3_0);
+        if let Some(format) = format.filter(|it| is_obeyed && *it < ProtocolVersion::WITH_LEADER_EPOCHS) {
+            let conflict = format!(
+                "message.format.version is {format}, which has no leader epochs, so new brokers could not replicate the topic"
+            );
+            return Err(ConfigRefusal::Conflict { conflict, remedy: "leave it out" });
+        }
+    }
+    check_topic_configs(before, after, &defaults.inherited(image), defaults.remote_storage)?;
+    check_for_target(defaults.target, ConfigResourceType::Topic, before, after)
+}
+
+/// Only new values are refused, so that a topic with an old one can still be changed.
+fn check_for_target(
+    target: TargetRelease,
+    kind: ConfigResourceType,
+    before: &BTreeMap<String, String>,
+    after: &BTreeMap<String, String>,
+) -> Result<(), ConfigRefusal> {
+    let mut changed = after.iter().filter(|(name, value)| before.get(*name) != Some(value));
+    match target {
+        TargetRelease::Kafka3_9 => Ok(()),
+        TargetRelease::Kafka4 => changed.try_for_each(|(name, value)| check_for_kafka_4(kind, name, value)),
+    }
+}
+
+/// Whether the resource's name is valid, and the node that it names, if any (`ControllerConfigurationValidator`).
+fn check_name(resource: &ConfigResource) -> Result<Option<NodeId>, ApiError> {
+    let name = &resource.name;
+    let invalid = |why: String| Err(ApiError::new(KafkaError::InvalidRequest, why));
+    match resource.resource_type {
+        // Some old scripts use it for all topics.
+        ConfigResourceType::Topic if name.is_empty() => {
+            invalid("the topic name is empty: to change all topics, set the default config of all brokers".to_owned())
+        }
+        ConfigResourceType::Topic => topic_name::check_legal(name).map(|()| None),
+        ConfigResourceType::Broker if name.is_empty() => Ok(None),
+        ConfigResourceType::Broker => match name.parse() {
+            Ok(id @ 0..) => Ok(Some(NodeId(id))),
+            _ => invalid(format!("{name:?} is not a broker id")),
+        },
+        _ => {
+            let code = resource.resource_type.code();
+            invalid(format!(
+                "configs of resource type {code} can't be changed here, because ZooKeeper does not have them"
+            ))
+        }
+    }
+}
+
+/// Whether the resource exists (`QuorumController.ConfigResourceExistenceChecker`).
+fn check_exists(
+    image: &MetadataImage,
+    controllers: &BTreeSet<NodeId>,
+    resource: &ConfigResource,
+    node: Option<NodeId>,
+) -> Result<(), ApiError> {
+    let name = &resource.name;
+    if resource.resource_type == ConfigResourceType::Topic && image.topics().id(name).is_none() {
+        return Err(ApiError::new(KafkaError::UnknownTopicOrPartition, format!("there is no topic {name:?}")));
+    }
+    match node {
+        Some(id) if image.cluster().broker(id).is_none() && !controllers.contains(&id) => {
+            let why = format!("{id} is neither a registered broker nor a controller");
+            Err(ApiError::new(KafkaError::BrokerIdNotRegistered, why))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Checks the configs of a new topic.
+///
+/// # Errors
+/// INVALID_CONFIG: a config has no value, an invalid value, or an unknown name.
+pub(super) fn new_topic_configs(
+    image: &MetadataImage,
+    defaults: &TopicDefaults,
+    configs: &[(String, Option<String>)],
+) -> Result<BTreeMap<String, String>, ApiError> {
+    if configs.is_empty() {
+        // Inherited configs are not checked here.
+        return Ok(BTreeMap::new());
+    }
+    let mut all = BTreeMap::new();
+    for (key, value) in configs {
+        let value = value.clone().ok_or_else(|| {
+            ApiError::new(KafkaError::InvalidConfig, format!("config {key} has no value: leave it out for the default"))
+        })?;
+        all.insert(key.clone(), value);
+    }
+    check_topic(image, defaults, &BTreeMap::new(), &all)
+        .map_err(|reason| ApiError::new(KafkaError::InvalidConfig, reason.to_string()))?;
+    Ok(all)
+}
+
+/// The record that sets a config, or deletes it if there is no value.
+pub fn config_record(resource: &ConfigResource, key: &str, value: Option<String>) -> MetadataRecord {
+    ConfigRecord {
+        resource_type: resource.resource_type.code(),
+        resource_name: resource.name.to_string(),
+        name: key.to_owned(),
+        value,
+        ..ConfigRecord::default()
+    }
+    .into()
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,162 @@
+//! Changes of the ISR that a leader asks for (`ReplicationControlManager.alterPartition`).
+//!
+//! After some refusals a leader asks for nothing more until it gets the partition's state again, and one without migration settings only
+//! takes a state with a new leader epoch. So these refusals raise the epoch (`Partition.handleAlterPartitionError`):
+//!
+//! | refusal | when it happens | who stops asking |
+//! | --- | --- | --- |
+//! | INVALID_UPDATE_VERSION | its last change was written, and the answer was lost | every release |
+//! | INELIGIBLE_REPLICA | a restarted broker fetches before it is unfenced | 2.8 to 3.1, which send version 0 |
+//! | FENCED_LEADER_EPOCH | it got a new epoch while its request was under way, and has queued the same change again | 2.8, which takes the answer for that of the second request, and drops that one |
+
+use std::collections::BTreeMap;
+
+use kafka_common::KafkaError;
+use metadata_core::id::{BrokerEpoch, LeaderEpoch, NodeId, PartitionEpoch};
+use metadata_core::image::{LeaderRecoveryState, PartitionRegistration, TopicPartition};
+use metadata_core::record::PartitionChangeRecord;
+
+use super::ControllerResult;
+use super::elections::{ClusterFitness, needs_new_epoch, raises_epoch_for_old_brokers};
+use super::partition::{BrokerFitness as _, PartitionChangeBuilder};
+
+/// The change that a leader asks for in one of its partitions.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct IsrChange {
+    /// The leader's epoch, as it knows it.
+    pub leader_epoch: LeaderEpoch,
+    /// The partition epoch that the change is based on.
+    pub partition_epoch: PartitionEpoch,
+    /// The new ISR, with the broker epochs that the leader knows; `None` if it does not know one.
+    pub isr: Vec<(NodeId, Option<BrokerEpoch>)>,
+    /// Whether it has recovered from an unclean election.
+    pub recovery: LeaderRecoveryState,
+}
+
+/// The new state of the partition, or why it was not changed.
+pub(crate) type IsrChangeResult = Result<PartitionRegistration, KafkaError>;
+
+/// The result for every partition of a request, in its order.
+pub type IsrChangeResults = Vec<(TopicPartition, IsrChangeResult)>;
+
+/// Decides about all partitions in a leader's request, which has this `version`.
+///
+/// # Errors
+/// STALE_BROKER_EPOCH: the broker is not registered with this epoch. NOT_CONTROLLER: it knows a newer state, and would not ask again
+/// if only a partition were refused.
+pub fn alter_partitions(
+    fitness: &ClusterFitness<'_>,
+    broker: NodeId,
+    epoch: BrokerEpoch,
+    wanted: &[(TopicPartition, IsrChange)],
+    version: i16,
+) -> Result<ControllerResult<IsrChangeResults>, KafkaError> {
+    let image = fitness.image;
+    if image.cluster().broker(broker).is_none_or(|registered| registered.epoch != epoch) {
+        return Err(KafkaError::StaleBrokerEpoch);
+    }
+    // If a partition is listed twice, the second change applies to the result of the first.
+    let mut changed: BTreeMap<TopicPartition, PartitionRegistration> = BTreeMap::new();
+    let mut decided = ControllerResult::answer(Vec::with_capacity(wanted.len()));
+    for (place, wanted) in wanted {
+        let outcome = (|| {
+            image.topics().name(place.topic_id).ok_or(KafkaError::UnknownTopicId)?;
+            let known = image.topics().partition(place.topic_id, place.partition).map(AsRef::as_ref);
+            let now = changed.get(place).or(known).ok_or(KafkaError::UnknownTopicOrPartition)?;
+            if let Err(error) = check(fitness, broker, now, wanted) {
+                let stops_asking = match error {
+                    KafkaError::InvalidUpdateVersion => true,
+                    KafkaError::IneligibleReplica => version == 0,
+                    KafkaError::FencedLeaderEpoch => {
+                        version == 0 && now.leader == Some(broker) && !has_isr(now, wanted)
+                    }
+                    _ => false,
+                };
+                if !(stops_asking && needs_new_epoch(image, now)) {
+                    return Err(error);
+                }
+                let (topic_id, partition_id) = (place.topic_id, place.partition);
+                let record = PartitionChangeRecord { topic_id, partition_id, leader: broker, ..Default::default() };
+                let then = now.merge(&record).map_err(|_| KafkaError::UnknownServerError)?;
+                return Ok((then, Some((record, Some(KafkaError::FencedLeaderEpoch)))));
+            }
+            let fitness = fitness.of_partition(now);
+            let mut change = PartitionChangeBuilder::of(*place, now, &fitness);
+            change.isr = wanted.isr.iter().map(|(id, _)| *id).collect();
+            change.recovery = wanted.recovery;
+            change.raise_epoch_for_old_brokers = raises_epoch_for_old_brokers(image);
+            let Some(record) = change.build() else { return Ok((now.clone(), None)) };
+            let then = now.merge(&record).map_err(|_| KafkaError::UnknownServerError)?;
+            // A reassignment has finished and removed the leader.
+            let error = (then.leader != now.leader).then_some(KafkaError::NewLeaderElected);
+            Ok((then, Some((record, error))))
+        })();
+        let outcome = outcome.and_then(|(then, record)| {
+            let Some((record, error)) = record else { return Ok(then) };
+            decided.records.push(record.into());
+            changed.insert(*place, then.clone());
+            error.map_or(Ok(then), Err)
+        });
+        if version == 0 && outcome == Err(KafkaError::NotController) {
+            return Err(KafkaError::NotController);
+        }
+        decided.answer.push((*place, outcome.map_err(|error| map_error_for_version(error, version))));
+    }
+    Ok(decided)
+}
+
+fn has_isr(now: &PartitionRegistration, wanted: &IsrChange) -> bool {
+    wanted.isr.len() == now.isr.len() && wanted.isr.iter().all(|(id, _)| now.isr.contains(id))
+}
+
+/// The error as a leader that sends this version knows it. Version 2 has added three (KIP-841).
+fn map_error_for_version(error: KafkaError, version: i16) -> KafkaError {
+    match error {
+        KafkaError::IneligibleReplica if version < 2 => KafkaError::OperationNotAttempted,
+        KafkaError::NewLeaderElected if version < 2 => KafkaError::FencedLeaderEpoch,
+        KafkaError::UnknownTopicId if version < 2 => KafkaError::UnknownTopicOrPartition,
+        error => error,
+    }
+}
+
+fn check(
+    fitness: &ClusterFitness<'_>,
+    broker: NodeId,
+    now: &PartitionRegistration,
+    wanted: &IsrChange,
+) -> Result<(), KafkaError> {
+    // The leader knows a newer epoch than this controller, so another controller is active.
+    if wanted.leader_epoch > now.leader_epoch || wanted.partition_epoch > now.partition_epoch {
+        return Err(KafkaError::NotController);
+    }
+    if wanted.leader_epoch < now.leader_epoch {
+        return Err(KafkaError::FencedLeaderEpoch);
+    }
+    if now.leader != Some(broker) {
+        return Err(KafkaError::InvalidRequest);
+    }
+    if wanted.partition_epoch < now.partition_epoch {
+        return Err(KafkaError::InvalidUpdateVersion);
+    }
+    let recovering = wanted.recovery == LeaderRecoveryState::Recovering;
+    let mut ids: Vec<NodeId> = wanted.isr.iter().map(|(id, _)| *id).collect();
+    let replicas_only = ids.iter().all(|id| now.replicas.contains(id));
+    let alone = ids.len() == 1;
+    ids.sort_unstable();
+    let distinct = ids.windows(2).all(|two| two[0] != two[1]);
+    let recovers_again = recovering && now.leader_recovery_state == LeaderRecoveryState::Recovered;
+    if !replicas_only || !distinct || !ids.contains(&broker) || recovers_again || recovering && !alone {
+        return Err(KafkaError::InvalidRequest);
+    }
+    let may = fitness.of_partition(now);
+    let eligible = |(id, epoch): &(NodeId, Option<BrokerEpoch>)| {
+        let registered = fitness.image.cluster().broker(*id);
+        let same_process = registered.is_some_and(|it| epoch.is_none_or(|epoch| epoch == it.epoch));
+        // A replica that was in sync may remain as long as it may stay at all.
+        same_process && (may.may_lead(*id) || now.isr.contains(id) && may.may_stay(*id))
+    };
+    if wanted.isr.iter().all(eligible) { Ok(()) } else { Err(KafkaError::IneligibleReplica) }
+}
+
+#[cfg(test)]
+mod tests;

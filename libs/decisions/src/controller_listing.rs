@@ -1,0 +1,103 @@
+//! Makes brokers in KRaft mode list the active controller, for as long as those without migration settings do.
+//!
+//! A client asks any broker for the metadata, and drops its connection to a node that the answer lacks, with the requests on it.
+//! So both kinds of brokers must list the same nodes, and those in KRaft mode list what is registered in the log.
+
+use std::collections::BTreeMap;
+
+use broker_registry::watched_czxid;
+use metadata_core::id::NodeId;
+use metadata_core::image::{BrokerRegistration, LISTED_CONTROLLER_EPOCH, ListenerEndpoint, MetadataImage};
+use metadata_core::record::{MetadataRecord, RegisterBrokerRecord, ZkMigrationState};
+
+/// The records after which the log lists no other controller than `active`, and that one only while brokers of both kinds are there.
+/// `relays` are its addresses by the name of the brokers' listener; empty if it does not stand among the brokers.
+///
+/// At other listeners it is not listed, although brokers in ZooKeeper mode name a broker's address for it there: clients that check a
+/// node's id (KIP-1242) could then never finish a request that goes to all brokers.
+pub fn list_controller(
+    image: &MetadataImage,
+    active: NodeId,
+    relays: &BTreeMap<String, ListenerEndpoint>,
+) -> Vec<MetadataRecord> {
+    let brokers = || image.cluster().brokers().map(|(_, broker)| broker);
+    let is_due = image.zk_migration_state() == ZkMigrationState::Migration
+        && !relays.is_empty()
+        && brokers().any(|it| !it.is_migrating_zk_broker)
+        && brokers().any(|it| !it.fenced && watched_czxid(it.incarnation_id).is_some());
+    let wanted = is_due.then(|| {
+        let unfenced = BrokerRegistration { fenced: false, ..(&RegisterBrokerRecord::default()).into() };
+        BrokerRegistration { epoch: LISTED_CONTROLLER_EPOCH, endpoints: relays.clone(), ..unfenced }
+    });
+    let is_listed = image.cluster().listed_controllers().any(|(id, it)| id == active && Some(&**it) == wanted.as_ref());
+    let stale = image.cluster().unlist_controllers().filter(|it| it.broker_id != active || wanted.is_none());
+    let version = image.metadata_version_or_lowest().register_broker_record_version();
+    let new = wanted.iter().filter(|_| !is_listed).map(|it| it.to_record(active, version).into());
+    stale.map(MetadataRecord::from).chain(new).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use broker_registry::watched_incarnation;
+    use metadata_core::image::MetadataDelta;
+
+    use super::*;
+    use crate::testkit::{broker, image, then};
+
+    const FIRST: NodeId = NodeId(3000);
+    const SUCCESSOR: NodeId = NodeId(3001);
+
+    fn old(fenced: bool) -> RegisterBrokerRecord {
+        RegisterBrokerRecord {
+            is_migrating_zk_broker: true,
+            incarnation_id: watched_incarnation(7),
+            fenced,
+            ..broker(1)
+        }
+    }
+
+    fn relays() -> BTreeMap<String, ListenerEndpoint> {
+        [("A".to_owned(), ListenerEndpoint { host: "c".into(), port: 1, security_protocol: 0 })].into()
+    }
+
+    fn with_first_listed() -> MetadataImage {
+        let half_way = image(ZkMigrationState::Migration, [old(false).into(), broker(2).into()]);
+        then(&half_way, &list_controller(&half_way, FIRST, &relays()))
+    }
+
+    #[test]
+    fn only_the_active_controller_is_listed_and_only_half_way() {
+        let with_settings = RegisterBrokerRecord { is_migrating_zk_broker: true, ..broker(1) };
+        let returned = RegisterBrokerRecord { broker_id: NodeId(2), ..old(false) };
+        let rows: [(&str, MetadataRecord, _, bool); 7] = [
+            ("both kinds still run", broker(2).into(), relays(), true),
+            ("it has no relays", broker(2).into(), BTreeMap::new(), false),
+            ("the last old broker has stopped", old(true).into(), relays(), false),
+            ("it is back in KRaft mode", broker(1).into(), relays(), false),
+            ("it has migration settings", with_settings.into(), relays(), false),
+            ("the only new broker has gone back", returned.into(), relays(), false),
+            ("the migration has ended", ZkMigrationState::PostMigration.to_record().into(), relays(), false),
+        ];
+        for (what, event, relays, is_listed) in rows {
+            let before = then(&with_first_listed(), &[event]);
+            for active in [FIRST, SUCCESSOR] {
+                let after = then(&before, &list_controller(&before, active, &relays));
+                let listed: Vec<_> = after.cluster().listed_controllers().map(|(id, _)| id).collect();
+                assert_eq!(listed, Vec::from_iter(is_listed.then_some(active)), "{what}");
+                assert_eq!(list_controller(&after, active, &relays), [], "{what}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_listed_controller_is_no_broker_and_outlasts_a_snapshot() {
+        let image = with_first_listed();
+        assert_eq!(image.cluster().brokers().map(|(id, _)| id.0).collect::<Vec<_>>(), [1, 2]);
+        let mut loaded = MetadataDelta::new(&MetadataImage::empty());
+        for record in image.to_records().unwrap() {
+            loaded.replay(&record.record).unwrap();
+        }
+        let listed: Vec<_> = loaded.image().cluster().listed_controllers().map(|(id, it)| (id, it.fenced)).collect();
+        assert_eq!(listed, [(FIRST, false)]);
+    }
+}

@@ -1,0 +1,86 @@
+//! Adds partitions to topics (`ReplicationControlManager.createPartitions`).
+
+use kafka_common::{ApiError, KafkaError};
+use metadata_core::id::{NodeId, PartitionId};
+use metadata_core::placement::{ReplicaPlacer, start_index};
+use metadata_core::record::MetadataRecord;
+
+use super::ControllerResult;
+use super::assignment::{self, ManualAssignment};
+use super::create_topics::new_partition;
+use super::elections::ClusterFitness;
+use super::mutation_quota::MutationCharge;
+
+/// A request to add partitions to a topic.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct NewPartitions {
+    /// The topic's name.
+    pub name: String,
+    /// The new number of partitions.
+    pub total: i32,
+    /// The replicas of each new partition, in order, if they are assigned by hand.
+    pub assignments: Option<Vec<Vec<NodeId>>>,
+}
+
+/// The result for each topic, in the order of the request.
+pub type NewPartitionsResults = Vec<Result<(), ApiError>>;
+
+/// Decides about all topics of a request. A refused one does not affect the others.
+pub fn create_partitions(
+    fitness: &ClusterFitness<'_>,
+    wanted: &[NewPartitions],
+    charge: MutationCharge<'_>,
+) -> ControllerResult<NewPartitionsResults> {
+    let placer = ReplicaPlacer::from_image(fitness.image);
+    super::decide_each(wanted, |growth| growth.name.clone(), |growth| Ok((grow(fitness, &placer, growth, charge)?, ())))
+}
+
+fn grow(
+    fitness: &ClusterFitness<'_>,
+    placer: &ReplicaPlacer,
+    growth: &NewPartitions,
+    charge: MutationCharge<'_>,
+) -> Result<Vec<MetadataRecord>, ApiError> {
+    let (image, name) = (fitness.image, &growth.name);
+    let refuse = |error, why: String| Err(ApiError::new(error, why));
+    let Some(topic_id) = image.topics().id(name) else {
+        return refuse(KafkaError::UnknownTopicOrPartition, format!("there is no topic {name:?}"));
+    };
+    // The partition numbers of a sound topic have no gaps; in any case the highest one counts.
+    let next = image.topics().partitions(topic_id).map(|(id, _)| id.0.saturating_add(1)).max().unwrap_or(0);
+    let first = image.topics().partitions(topic_id).next();
+    let count = first.map_or(1, |(_, first)| first.replicas.len());
+    if growth.total <= next {
+        let why = format!(
+            "topic {name} has {next} partitions, which can't be changed to {}: the number can only grow",
+            growth.total
+        );
+        return refuse(KafkaError::InvalidPartitions, why);
+    }
+    let more = usize::try_from(growth.total - next).unwrap_or(usize::MAX);
+    super::check_record_count(more)?;
+    let replicas = match &growth.assignments {
+        Some(assigned) if assigned.len() != more => {
+            let why = format!("{more} partitions are to be added to topic {name}, but {} are assigned", assigned.len());
+            return refuse(KafkaError::InvalidReplicaAssignment, why);
+        }
+        Some(assigned) => {
+            let numbered = (next..).map(PartitionId).zip(assigned);
+            let assignments: Vec<_> = numbered
+                .map(|(partition, replicas)| ManualAssignment { partition, replicas: replicas.clone() })
+                .collect();
+            assignment::check_consecutive(image, &assignments, next, Some(count))?
+        }
+        None => {
+            let start = start_index(topic_id);
+            let placed = (next..growth.total).map(|number| placer.place(PartitionId(number), start, count));
+            placed.collect::<Result<_, _>>()?
+        }
+    };
+    charge(more)?;
+    let numbered = (next..).map(PartitionId).zip(replicas);
+    numbered.map(|(partition, replicas)| new_partition(fitness, topic_id, partition, replicas)).collect()
+}
+
+#[cfg(test)]
+mod tests;

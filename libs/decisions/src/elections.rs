@@ -1,0 +1,286 @@
+//! Leaders and in-sync replicas that follow from the brokers that are alive.
+//!
+//! Kafka changes both in the append that fences a broker (`ReplicationControlManager.handleBrokerFenced`). Here they
+//! follow from the image alone, whichever controller fenced the broker and whenever it did: if a controller dies
+//! halfway, the next one finds the remaining changes.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use broker_registry::watched_czxid;
+use imbl::ordmap::DiffItem;
+use metadata_core::id::{DirectoryId, NodeId};
+use metadata_core::image::{ConfigResource, MetadataImage, PartitionRegistration, TopicPartition};
+use metadata_core::record::{MetadataRecord, PartitionChangeRecord, ZkMigrationState};
+
+use super::partition::{BrokerFitness, ElectionScope, PartitionChangeBuilder, new_directory};
+
+/// The config that allows a replica to lead that is not in sync.
+const UNCLEAN: &str = "unclean.leader.election.enable";
+
+/// The brokers that are alive in ZooKeeper mode: those in `/brokers/ids`, or all that are registered in that mode while
+/// this can't be read (`znode_ids` is `None`). A broker whose registered run `has_ended` counts as dead even so, because the
+/// znode may be that of its next run, ZooKeeper's sessions may last longer than ours, and while ZooKeeper can't be read,
+/// its last answer proves nothing.
+pub fn alive_in_zookeeper(
+    image: &MetadataImage,
+    znode_ids: Option<impl Iterator<Item = NodeId>>,
+    has_ended: impl Fn(NodeId) -> bool,
+) -> BTreeSet<NodeId> {
+    let mut alive: BTreeSet<NodeId> = match znode_ids {
+        Some(ids) => ids.collect(),
+        None => image.cluster().brokers().filter(|(_, it)| it.is_migrating_zk_broker).map(|(id, _)| id).collect(),
+    };
+    alive.retain(|id| !has_ended(*id));
+    alive
+}
+
+/// Which brokers may lead, according to the image and to the brokers that are alive in ZooKeeper mode.
+#[derive(Debug, Clone, Copy)]
+pub struct ClusterFitness<'a> {
+    /// The image with the registrations.
+    pub image: &'a MetadataImage,
+    /// The brokers that are alive in ZooKeeper mode ([`alive_in_zookeeper`]); `None` for all that are registered in
+    /// that mode.
+    pub in_zookeeper: Option<&'a BTreeSet<NodeId>>,
+}
+
+impl BrokerFitness for ClusterFitness<'_> {
+    /// Whether it is registered, unfenced, and not shutting down.
+    fn may_lead(&self, id: NodeId) -> bool {
+        let broker = self.image.cluster().broker(id);
+        broker.is_some_and(|broker| !broker.fenced && !broker.in_controlled_shutdown)
+    }
+
+    /// Apart from brokers that may lead, this includes live brokers in ZooKeeper mode that are fenced: right after the
+    /// copy all are, until they have read the log, and they keep leading.
+    fn may_stay(&self, id: NodeId) -> bool {
+        self.may_lead(id)
+            || match self.image.cluster().broker(id) {
+                Some(broker) if broker.in_controlled_shutdown => false,
+                Some(broker) => {
+                    broker.is_migrating_zk_broker && self.in_zookeeper.is_none_or(|there| there.contains(&id))
+                }
+                None => false,
+            }
+    }
+
+    fn directory(&self, id: NodeId) -> DirectoryId {
+        new_directory(self.image, id)
+    }
+
+    fn has_directories(&self) -> bool {
+        self.image.metadata_version_or_lowest().partition_change_record_version() >= 1
+    }
+}
+
+impl<'a> ClusterFitness<'a> {
+    /// The same for one partition: a replica in a failed log directory counts like one on a dead broker (KIP-858,
+    /// `ClusterControlManager.hasOnlineDir`).
+    pub(crate) fn of_partition(self, now: &'a PartitionRegistration) -> PartitionFitness<'a> {
+        PartitionFitness { cluster: self, now }
+    }
+}
+
+/// Which brokers may lead one partition.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct PartitionFitness<'a> {
+    cluster: ClusterFitness<'a>,
+    now: &'a PartitionRegistration,
+}
+
+impl PartitionFitness<'_> {
+    fn is_online(&self, id: NodeId) -> bool {
+        let place = self.now.replicas.iter().position(|replica| *replica == id);
+        let Some(directory) = place.and_then(|place| self.now.directories.get(place)).copied() else { return true };
+        let broker = self.cluster.image.cluster().broker(id);
+        is_online(directory, broker.map_or(&[], |broker| &broker.directories))
+    }
+}
+
+/// Whether a replica in this directory works, if its broker has reported these directories. The broker may have
+/// reported none, and the replica's directory may be unknown.
+fn is_online(directory: DirectoryId, reported: &[DirectoryId]) -> bool {
+    match directory {
+        DirectoryId::MIGRATING | DirectoryId::UNASSIGNED => true,
+        DirectoryId::LOST => false,
+        directory => reported.is_empty() || reported.contains(&directory),
+    }
+}
+
+/// Most partitions need no change. To find that out for a million of them whenever a broker comes or goes, each broker
+/// is examined only once: this has the brokers that may stay, with the directories that they have reported.
+#[derive(Debug, Default, PartialEq, Eq)]
+struct StableBrokers(BTreeMap<NodeId, Vec<DirectoryId>>);
+
+impl StableBrokers {
+    fn of(fitness: &ClusterFitness<'_>) -> Self {
+        let brokers = fitness.image.cluster().brokers().filter(|(id, _)| fitness.may_stay(*id));
+        Self(brokers.map(|(id, broker)| (id, broker.directories.to_vec())).collect())
+    }
+
+    /// Whether every replica that could stay `before` still can.
+    fn includes(&self, before: &Self) -> bool {
+        before.0.iter().all(|(id, directories)| self.0.get(id) == Some(directories))
+    }
+
+    /// Whether the leader and the whole ISR may stay, and no reassignment could be waiting for its end.
+    fn is_settled(&self, now: &PartitionRegistration) -> bool {
+        let stays = |id: &NodeId| {
+            let Some(told) = self.0.get(id) else { return false };
+            let place = now.replicas.iter().position(|replica| replica == id);
+            place.and_then(|place| now.directories.get(place)).is_none_or(|directory| is_online(*directory, told))
+        };
+        now.leader.as_ref().is_some_and(stays) && now.isr.iter().all(stays) && !now.is_being_reassigned()
+    }
+}
+
+impl BrokerFitness for PartitionFitness<'_> {
+    fn may_lead(&self, id: NodeId) -> bool {
+        self.cluster.may_lead(id) && self.is_online(id)
+    }
+
+    fn may_stay(&self, id: NodeId) -> bool {
+        self.cluster.may_stay(id) && self.is_online(id)
+    }
+
+    fn directory(&self, id: NodeId) -> DirectoryId {
+        self.cluster.directory(id)
+    }
+
+    fn has_directories(&self) -> bool {
+        self.cluster.has_directories()
+    }
+}
+
+/// Whether the leader of this partition has no migration settings, so that it only reacts to new leader epochs.
+pub(super) fn needs_new_epoch(image: &MetadataImage, now: &PartitionRegistration) -> bool {
+    let leader = now.leader.and_then(|id| image.cluster().broker(id));
+    leader.is_some_and(|leader| watched_czxid(leader.incarnation_id).is_some())
+}
+
+/// Whether leader epochs must be raised when the ISR shrinks or the assignment changes: for brokers in ZooKeeper mode,
+/// and for those that would keep waiting for a replica that left the ISR (KAFKA-15021; Kafka:
+/// `PartitionChangeBuilder.triggerLeaderEpochBumpForIsrShrinkIfNeeded`).
+pub(crate) fn raises_epoch_for_old_brokers(image: &MetadataImage) -> bool {
+    matches!(image.zk_migration_state(), ZkMigrationState::PreMigration | ZkMigrationState::Migration)
+        || image.metadata_version_or_lowest().requires_leader_epoch_bump_on_isr_shrink()
+}
+
+/// Whether elections may be due in `after` that were not in `before`: brokers or the migration's state have changed, or a
+/// config that allows an unclean election was set (`KafkaController.processTopicUncleanLeaderElectionEnable`).
+pub fn may_need_elections(before: &MetadataImage, after: &MetadataImage) -> bool {
+    has_unclean_config_changed(before, after)
+        || !before.cluster().brokers().eq(after.cluster().brokers())
+        || before.zk_migration_state() != after.zk_migration_state()
+}
+
+fn has_unclean_config_changed(before: &MetadataImage, after: &MetadataImage) -> bool {
+    before.configs().diff(after.configs()).any(|change| match change {
+        DiffItem::Add(_, configs) | DiffItem::Remove(_, configs) => configs.0.contains_key(UNCLEAN),
+        DiffItem::Update { old: (_, old), new: (_, new) } => old.0.get(UNCLEAN) != new.0.get(UNCLEAN),
+    })
+}
+
+/// The changes that are due, in the order of the partitions, at most `max` of them. `unclean` is as in
+/// [`allows_unclean`].
+pub fn elections(fitness: &ClusterFitness<'_>, unclean: bool, max: usize) -> Vec<MetadataRecord> {
+    ElectionScanner::default().find_due(fitness, unclean, max)
+}
+
+/// Finds [`elections`] incrementally. It goes through all partitions only when a broker or a directory has gone;
+/// otherwise it looks at those that have changed since the last time, and at those that were unsettled then.
+#[derive(Debug, Default)]
+pub struct ElectionScanner {
+    last_image: Option<MetadataImage>,
+    staying: StableBrokers,
+    /// The partitions of `seen` that have no leader, have a replica in the ISR that may not stay, or are being reassigned.
+    unsettled: BTreeSet<TopicPartition>,
+    /// The brokers of `seen` that may lead.
+    electable: BTreeSet<NodeId>,
+    /// Whether partitions that already have no leader may get an unclean one. It holds until nothing more is due.
+    reconsiders_leaderless: bool,
+}
+
+impl ElectionScanner {
+    /// Lets the next [`find_due`](Self::find_due) elect unclean leaders for partitions without one, although nothing has changed.
+    pub fn reconsider_leaderless(&mut self) {
+        self.reconsiders_leaderless = true;
+    }
+
+    /// The same as [`elections`], whichever images it has seen before, and whether or not their changes were made, with
+    /// one exception.
+    ///
+    /// A partition that already has no leader gets an unclean one only when ZooKeeper's controller would elect it: at the
+    /// first call, when a broker has come or gone, and when the config has changed
+    /// (`PartitionStateMachine.triggerOnlinePartitionStateChange`). Otherwise an empty replica that a reassignment has
+    /// added would win just when the broker with the messages registers again, and that one would drop them.
+    pub fn find_due(&mut self, fitness: &ClusterFitness<'_>, unclean: bool, max: usize) -> Vec<MetadataRecord> {
+        let (topics, staying) = (fitness.image.topics(), StableBrokers::of(fitness));
+        let now = |place: &TopicPartition| topics.partition(place.topic_id, place.partition);
+        let electable = staying.0.keys().copied().filter(|id| fitness.may_lead(*id)).collect();
+        self.reconsiders_leaderless |= staying != self.staying
+            || electable != self.electable
+            || self.last_image.as_ref().is_none_or(|seen| has_unclean_config_changed(seen, fitness.image));
+        match self.last_image.replace(fitness.image.clone()) {
+            Some(seen) if !seen.topics().is_empty() && staying.includes(&self.staying) => {
+                self.unsettled.extend(topics.partitions_changed_since(seen.topics()));
+                self.unsettled.retain(|place| now(place).is_some_and(|now| !staying.is_settled(now)));
+            }
+            _ => {
+                let unsettled = topics.all_partitions().filter(|(_, now)| !staying.is_settled(now));
+                self.unsettled = unsettled.map(|(place, _)| place).collect();
+            }
+        }
+        (self.staying, self.electable) = (staying, electable);
+        let due = self.unsettled.iter().filter_map(|place| {
+            let now = now(place)?;
+            let change = decide_election(fitness, unclean, *place, now)?;
+            (self.reconsiders_leaderless || !revives_uncleanly(now, &change)).then_some(change)
+        });
+        let due: Vec<_> = due.map(MetadataRecord::from).take(max).collect();
+        self.reconsiders_leaderless &= !due.is_empty();
+        due
+    }
+}
+
+/// Whether `change` gives a partition without a leader one that is not in sync.
+pub(super) fn revives_uncleanly(now: &PartitionRegistration, change: &PartitionChangeRecord) -> bool {
+    now.leader.is_none() && now.replicas.contains(&change.leader) && !now.isr.contains(&change.leader)
+}
+
+/// The change that is due in one partition, whose current state is `now`.
+pub(crate) fn decide_election(
+    fitness: &ClusterFitness<'_>,
+    unclean: bool,
+    place: TopicPartition,
+    now: &PartitionRegistration,
+) -> Option<PartitionChangeRecord> {
+    let image = fitness.image;
+    let fitness = fitness.of_partition(now);
+    let settled =
+        now.leader.is_some_and(|leader| fitness.may_stay(leader)) && now.isr.iter().all(|id| fitness.may_stay(*id));
+    if settled && !now.is_being_reassigned() {
+        return None;
+    }
+    let mut change = PartitionChangeBuilder::of(place, now, &fitness);
+    change.isr.retain(|id| fitness.may_stay(*id));
+    change.raise_epoch_for_old_brokers = raises_epoch_for_old_brokers(image);
+    if change.isr.is_empty() && allows_unclean(image, place, unclean) {
+        change.election = ElectionScope::Unclean;
+    }
+    // Usually the change of the ISR ends a reassignment. ZooKeeper's controller does that in a second step, and may have
+    // been replaced in between (`KafkaController.initializePartitionReassignments`). This can wait for a new leader.
+    change.build().filter(|record| !settled || record.leader != NodeId::NONE)
+}
+
+/// Whether the topic, or otherwise the cluster's default for brokers, allows a leader that is not in sync. If the log
+/// has neither, `unclean` counts: the setting in the controller's own file.
+pub fn allows_unclean(image: &MetadataImage, place: TopicPartition, unclean: bool) -> bool {
+    let topic = image.topics().name(place.topic_id).map(|name| ConfigResource::topic(name.as_ref()));
+    let said = |resource: ConfigResource| image.config(&resource).and_then(|configs| configs.get(UNCLEAN).cloned());
+    let said = topic.and_then(said).or_else(|| said(ConfigResource::broker(None)));
+    said.map_or(unclean, |value| value.eq_ignore_ascii_case("true"))
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,90 @@
+//! Whom a controller serves if rights or names are decided by a Java class, which it can't run.
+//!
+//! | the brokers have | a request that a broker forwards | a request at a relay |
+//! | --- | --- | --- |
+//! | Kafka's classes | the access control entries | the same |
+//! | another principal builder | the access control entries, for the name that it has built | named users, as `Login:NAME` |
+//! | another authorizer | named users | named users |
+//!
+//! `super.users` and `allow.everyone.if.no.acl.found` are ignored then, because another authorizer may not read them.
+
+use std::collections::BTreeSet;
+
+use kafka_common::KafkaPrincipal;
+
+use super::authorize::{AclAction, Operation, ResourceType};
+
+/// The type of a principal that has only the name of its login, because a principal builder might have given it another.
+pub const LOGIN: &str = "Login";
+
+/// The topics that a broker in KRaft mode creates in its own name.
+const INTERNAL_TOPICS: [&str; 2] = ["__consumer_offsets", "__transaction_state"];
+
+/// The users that the operator vouches for. The default, without any class, decides nothing.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct NamedUsers {
+    /// Whether `authorizer.class.name` is not one of Kafka's.
+    pub has_foreign_authorizer: bool,
+    /// Those who may do everything.
+    pub admins: BTreeSet<KafkaPrincipal>,
+    /// Those who may do what brokers need.
+    pub brokers: BTreeSet<KafkaPrincipal>,
+}
+
+impl NamedUsers {
+    /// Whether only a Java class could say what `who` may do.
+    pub fn is_in_charge_of(&self, who: &KafkaPrincipal) -> bool {
+        self.has_foreign_authorizer || who.kind == LOGIN
+    }
+
+    /// Whether `who` may do this; `None` if the access control entries decide.
+    pub fn allows(&self, who: &KafkaPrincipal, action: &AclAction<'_>) -> Option<bool> {
+        let is_for_brokers = match (action.operation, action.resource_type) {
+            (Operation::ClusterAction, _) => true,
+            (Operation::Create, ResourceType::Topic) => INTERNAL_TOPICS.contains(&action.name),
+            _ => false,
+        };
+        self.is_in_charge_of(who).then(|| self.admins.contains(who) || (is_for_brokers && self.brokers.contains(who)))
+    }
+}
+
+/// The principal of a client that has logged in as `who` at a listener with a principal builder.
+pub fn as_login(who: &KafkaPrincipal) -> KafkaPrincipal {
+    KafkaPrincipal { kind: LOGIN.to_owned(), name: who.name.clone() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn where_a_class_would_decide_only_named_users_are_served() {
+        let principals = |names: &[&str]| names.iter().map(|it| it.parse().unwrap()).collect();
+        let (admins, brokers) = (principals(&["User:admin", "Login:root"]), principals(&["User:kafka", "Login:b"]));
+        let mut users = NamedUsers { has_foreign_authorizer: false, admins, brokers };
+        let actions = [
+            AclAction::on_cluster(Operation::ClusterAction),
+            AclAction::on_topic(Operation::Create, "__consumer_offsets"),
+            AclAction::on_topic(Operation::Create, "orders"),
+            AclAction::on_topic(Operation::Delete, "__consumer_offsets"),
+        ];
+        // How many of the actions are allowed, from the first on.
+        for (has_foreign_authorizer, who, expected) in [
+            (false, "User:admin", None),
+            (false, "User:guest", None),
+            (false, "Login:admin", Some(0)),
+            (false, "Login:root", Some(4)),
+            (false, "Login:b", Some(2)),
+            (true, "User:admin", Some(4)),
+            (true, "User:root", Some(0)),
+            (true, "User:kafka", Some(2)),
+            (true, "Login:kafka", Some(0)),
+        ] {
+            users.has_foreign_authorizer = has_foreign_authorizer;
+            for (number, action) in actions.iter().enumerate() {
+                let allows = users.allows(&who.parse().unwrap(), action);
+                assert_eq!(allows, expected.map(|count| number < count), "{who}: {action:?}");
+            }
+        }
+    }
+}

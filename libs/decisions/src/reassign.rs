@@ -1,0 +1,135 @@
+//! Moves partitions to other brokers (KIP-455, `ReplicationControlManager.alterPartitionReassignments`).
+//!
+//! A partition has its old and its new replicas until all target replicas are in sync; the change of the ISR that
+//! completes this also removes the others (`PartitionChangeBuilder`). If all are in sync already, there is nothing to wait
+//! for.
+
+use std::collections::BTreeMap;
+
+use kafka_common::{ApiError, KafkaError};
+use metadata_core::id::NodeId;
+use metadata_core::image::{PartitionRegistration, TopicPartition};
+use metadata_core::record::PartitionChangeRecord;
+
+use super::ControllerResult;
+use super::assignment::check;
+use super::elections::{ClusterFitness, allows_unclean, raises_epoch_for_old_brokers};
+use super::partition::{ElectionScope, PartitionChangeBuilder};
+
+/// The requested reassignment of a partition.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PartitionReassignment {
+    /// The topic's name.
+    pub topic: String,
+    /// The partition's number.
+    pub partition: metadata_core::id::PartitionId,
+    /// The target replicas, the preferred leader first; `None` to cancel the reassignment in progress.
+    pub target: Option<Vec<NodeId>>,
+}
+
+/// The result for each partition, in the order of the request.
+pub type ReassignmentResults = Vec<Result<(), ApiError>>;
+
+/// Decides about all partitions of a request. A refused one does not affect the others. `unclean` is the controller's
+/// own setting for leaders that are not in sync.
+pub fn reassign(
+    fitness: &ClusterFitness<'_>,
+    wanted: &[PartitionReassignment],
+    unclean: bool,
+) -> ControllerResult<ReassignmentResults> {
+    // If a partition is listed twice, the second change applies to the result of the first.
+    let mut changed: BTreeMap<TopicPartition, PartitionRegistration> = BTreeMap::new();
+    let mut decided = ControllerResult::answer(Vec::with_capacity(wanted.len()));
+    for wanted in wanted {
+        let outcome = (|| {
+            let (place, known) = find(fitness, &wanted.topic, wanted.partition)?;
+            let now = changed.get(&place).unwrap_or(known);
+            let record = match &wanted.target {
+                Some(target) => begin(fitness, place, now, target)?,
+                None => cancel_reassignment(fitness, place, now, unclean)?,
+            };
+            super::check_record_count(decided.records.len() + 1)?;
+            let Some(record) = record else { return Ok(()) };
+            let then = now
+                .merge(&record)
+                .map_err(|conflict| ApiError::new(KafkaError::UnknownServerError, conflict.to_string()))?;
+            changed.insert(place, then);
+            decided.records.push(record.into());
+            Ok(())
+        })();
+        decided.answer.push(outcome);
+    }
+    decided
+}
+
+/// Finds a partition by the name of its topic.
+///
+/// # Errors
+/// UNKNOWN_TOPIC_OR_PARTITION.
+pub(super) fn find<'a>(
+    fitness: &ClusterFitness<'a>,
+    topic: &str,
+    partition: metadata_core::id::PartitionId,
+) -> Result<(TopicPartition, &'a PartitionRegistration), ApiError> {
+    let topics = fitness.image.topics();
+    let unknown = |why: String| ApiError::new(KafkaError::UnknownTopicOrPartition, why);
+    let topic_id = topics.id(topic).ok_or_else(|| unknown(format!("there is no topic {topic:?}")))?;
+    let known = topics.partition(topic_id, partition);
+    let known = known.ok_or_else(|| unknown(format!("topic {topic} has no partition {partition}")))?;
+    Ok((TopicPartition { topic_id, partition }, known.as_ref()))
+}
+
+fn begin(
+    fitness: &ClusterFitness<'_>,
+    place: TopicPartition,
+    now: &PartitionRegistration,
+    target: &[NodeId],
+) -> Result<Option<PartitionChangeRecord>, ApiError> {
+    check(fitness.image, target, None)?;
+    let online = fitness.of_partition(now);
+    let mut change = PartitionChangeBuilder::of(place, now, &online);
+    change.raise_epoch_for_old_brokers = raises_epoch_for_old_brokers(fitness.image);
+    change.removing = now.replicas.iter().copied().filter(|id| !target.contains(id)).collect();
+    change.replicas = target.iter().chain(&change.removing).copied().collect();
+    // A replica that was being added still counts as new, even if it is no longer wanted: cancelling restores the
+    // original replicas.
+    let comes = |id: &NodeId| !now.replicas.contains(id) || now.adding_replicas.contains(id);
+    change.adding = change.replicas.iter().copied().filter(comes).collect();
+    Ok(change.build())
+}
+
+fn cancel_reassignment(
+    fitness: &ClusterFitness<'_>,
+    place: TopicPartition,
+    now: &PartitionRegistration,
+    unclean: bool,
+) -> Result<Option<PartitionChangeRecord>, ApiError> {
+    if !now.is_being_reassigned() {
+        return Err(ApiError::new(KafkaError::NoReassignmentInProgress, "this partition is not being reassigned"));
+    }
+    let stays = |id: &NodeId| !now.adding_replicas.contains(id);
+    let unclean = allows_unclean(fitness.image, place, unclean);
+    let online = fitness.of_partition(now);
+    let mut change = PartitionChangeBuilder::of(place, now, &online);
+    change.raise_epoch_for_old_brokers = raises_epoch_for_old_brokers(fitness.image);
+    change.adding = Vec::new();
+    change.removing = Vec::new();
+    change.replicas = now.replicas.iter().copied().filter(stays).collect();
+    change.isr = now.isr.iter().copied().filter(stays).collect();
+    if unclean {
+        change.election = ElectionScope::Unclean;
+    }
+    if change.isr.is_empty() && !unclean {
+        let why =
+            "none of the original replicas is in sync: cancelling would need an unclean election, which is not allowed";
+        return Err(ApiError::new(KafkaError::InvalidReplicaAssignment, why));
+    }
+    if change.isr.is_empty() {
+        // No in-sync replica is left: the first remaining one leads once it is back (`PartitionReassignmentRevert`).
+        change.isr = change.replicas.iter().copied().take(1).collect();
+    }
+    Ok(change.build())
+}
+
+#[cfg(test)]
+mod tests;

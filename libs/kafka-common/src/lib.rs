@@ -1,0 +1,10 @@
+//! Kafka's error codes, principals and SCRAM hashes. They are apart from `kafka-wire`, so that `decisions` can use them
+//! without depending on sockets.
+
+mod error;
+mod principal;
+mod scram_hash;
+
+pub use error::{ApiError, KafkaError};
+pub use principal::{KafkaPrincipal, NoPrincipal};
+pub use scram_hash::ScramHash;

@@ -1,0 +1,143 @@
+//! Tries a broker's listeners as its clients reach them, without credentials: connects, completes the TLS handshake,
+//! reads which SASL mechanisms are offered, and asks for the supported requests. The same is done before and after a
+//! restart, so that a listener that no longer lets its clients in is noticed before the next broker is restarted.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use kafka_common::KafkaError;
+use kafka_config::SecurityProtocol;
+use kafka_protocol::messages::{ApiVersionsRequest, SaslHandshakeRequest};
+use metadata_core::id::NodeId;
+use metadata_core::image::ListenerEndpoint;
+use tokio::time::timeout;
+
+use super::link::BrokerLink;
+use crate::convert::text;
+use crate::error::ChannelError;
+use crate::network::{ConnectionStream, NetworkTransport};
+
+/// A listener that takes longer counts as not answering.
+const ANSWERED_WITHIN: Duration = Duration::from_secs(5);
+
+/// No broker offers this mechanism: it responds with those that it does offer (`SaslServerAuthenticator`).
+const NO_MECHANISM: &str = "NONE";
+
+/// How a listener answers a client that does not authenticate.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct ListenerAnswer {
+    /// Its certificate (DER), if it uses TLS.
+    pub certificate: Option<Vec<u8>>,
+    /// The SASL mechanisms that it offers.
+    pub mechanisms: BTreeSet<String>,
+    /// Why it does not answer, if so.
+    pub refusal: Option<String>,
+}
+
+impl ListenerAnswer {
+    /// Whether a later answer can be compared with this one. A listener that refuses clients without a certificate has
+    /// at least shown its own.
+    pub fn is_comparable(&self) -> bool {
+        self.refusal.is_none() || self.certificate.is_some()
+    }
+
+    /// What clients that could use the listener before can't do now, as half a sentence about the listener.
+    pub fn worse_than(&self, before: &Self) -> Option<String> {
+        if !before.is_comparable() {
+            return None;
+        }
+        if let Some(refusal) = self.refusal.as_ref().filter(|_| before.refusal.is_none() || !self.is_comparable()) {
+            return Some(format!("does not answer as before the restart: {refusal}"));
+        }
+        let gone: Vec<_> = before.mechanisms.difference(&self.mechanisms).map(String::as_str).collect();
+        (!gone.is_empty()).then(|| format!("no longer offers the SASL mechanisms {}", gone.join(", ")))
+    }
+
+    /// Whether it presents another certificate, which may have been renewed, or may be one that clients don't trust.
+    pub fn has_other_certificate(&self, before: &Self) -> bool {
+        before.certificate.is_some() && before.certificate != self.certificate
+    }
+}
+
+/// Tries the listener at this address.
+pub async fn try_listener(network: &dyn NetworkTransport, endpoint: &ListenerEndpoint) -> ListenerAnswer {
+    let mut answer = ListenerAnswer::default();
+    let late = |_| Err(ChannelError::Transient(format!("it did not answer within {} s", ANSWERED_WITHIN.as_secs())));
+    let tried = timeout(ANSWERED_WITHIN, answer.fill(network, endpoint)).await.unwrap_or_else(late);
+    answer.refusal = tried.err().map(|trouble| trouble.to_string());
+    answer
+}
+
+impl ListenerAnswer {
+    async fn fill(&mut self, network: &dyn NetworkTransport, endpoint: &ListenerEndpoint) -> Result<(), ChannelError> {
+        let number = endpoint.security_protocol;
+        let protocol = SecurityProtocol::of_number(number)
+            .ok_or_else(|| ChannelError::Transient(format!("its security protocol {number} is not known")))?;
+        let tcp = network.connect(&endpoint.host, endpoint.port).await?;
+        let stream = if protocol.tls { self.secure_with_tls(tcp, &endpoint.host).await? } else { tcp };
+        let mut link = BrokerLink::new(stream);
+        let versions = link.ask(&ApiVersionsRequest::default(), 0, NodeId::NONE).await?;
+        if let Some(error) = KafkaError::of_code(versions.error_code) {
+            return Err(ChannelError::Transient(format!("it responds to ApiVersions with {error}")));
+        }
+        if protocol.sasl {
+            let request = SaslHandshakeRequest::default().with_mechanism(text(NO_MECHANISM));
+            let offered = link.ask(&request, 1, NodeId::NONE).await?;
+            self.mechanisms = offered.mechanisms.iter().map(ToString::to_string).collect();
+        }
+        Ok(())
+    }
+
+    #[cfg(feature = "tls")]
+    async fn secure_with_tls(
+        &mut self,
+        tcp: Box<dyn ConnectionStream>,
+        host: &str,
+    ) -> Result<Box<dyn ConnectionStream>, ChannelError> {
+        let (stream, certificate) = super::tls::inspect_server(tcp, host).await?;
+        self.certificate = certificate;
+        Ok(stream)
+    }
+
+    #[cfg(not(feature = "tls"))]
+    #[expect(clippy::unused_async, reason = "as with the feature")]
+    async fn secure_with_tls(
+        &mut self,
+        _: Box<dyn ConnectionStream>,
+        _: &str,
+    ) -> Result<Box<dyn ConnectionStream>, ChannelError> {
+        Err(ChannelError::Transient(crate::not_compiled_in("TLS towards brokers").to_string()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_what_clients_lose_counts() {
+        let answer = |certificate: &str, mechanisms: &[&str], refusal: &str| ListenerAnswer {
+            certificate: (!certificate.is_empty()).then(|| certificate.into()),
+            mechanisms: mechanisms.iter().map(|it| (*it).to_owned()).collect(),
+            refusal: (!refusal.is_empty()).then(|| refusal.to_owned()),
+        };
+        let good = answer("a", &["PLAIN", "SCRAM-SHA-256"], "");
+        let rows = [
+            ("as before", &good, good.clone(), None),
+            ("it did not answer before either", &answer("", &[], "refused"), answer("", &[], "refused"), None),
+            ("it answers at last", &answer("", &[], "refused"), good.clone(), None),
+            ("one more mechanism", &answer("a", &["PLAIN"], ""), good.clone(), None),
+            ("it wants clients' certificates", &answer("a", &[], "alert"), answer("a", &[], "alert"), None),
+            ("it also lost its own", &answer("a", &[], "alert"), answer("", &[], "no keystore"), Some("no keystore")),
+            ("a refusal", &good, answer("", &[], "handshake failure"), Some("handshake failure")),
+            ("a mechanism less", &good, answer("a", &["PLAIN"], ""), Some("SCRAM-SHA-256")),
+            ("a renewed certificate", &good, answer("b", &["PLAIN", "SCRAM-SHA-256"], ""), None),
+        ];
+        for (what, before, now, expected) in rows {
+            let worse = now.worse_than(before);
+            assert_eq!(worse.is_some(), expected.is_some(), "{what}: {worse:?}");
+            assert!(expected.is_none_or(|part| worse.unwrap().contains(part)), "{what}");
+        }
+        assert!(answer("b", &[], "").has_other_certificate(&good) && !good.has_other_certificate(&good));
+    }
+}

@@ -1,0 +1,309 @@
+//! Security of connections to brokers: each broker's listener determines the protocol, and this module has the
+//! credentials for it. Any client that can write to ZooKeeper can register a listener, so it must not lower their protection.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use kafka_config::{ConfigError, SecurityProtocol};
+use metadata_core::error::Result;
+use metadata_core::id::NodeId;
+use metadata_core::image::ListenerEndpoint;
+use tokio::time::timeout;
+
+use super::link::BrokerLink;
+use super::sasl::{OAuthLogin, SaslCredentials, SaslLogin, TokenSupplier, authenticate};
+#[cfg(feature = "tls")]
+use super::tls::BrokerTls;
+use crate::error::ChannelError;
+use crate::kerberos::{KeytabLogin, LoginInitiator};
+use crate::network::{ConnectionStream, NetworkTransport, TcpTransport};
+
+/// A connection to a broker is established within this time.
+const CONNECTED_WITHIN: Duration = Duration::from_secs(10);
+
+/// TLS and SASL finish within this time.
+const SECURED_WITHIN: Duration = Duration::from_secs(20);
+
+/// The files for TLS connections to brokers, all in PEM format. They are read again when they change.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct BrokerFiles {
+    /// The certificates of the authorities that signed the brokers' certificates.
+    pub authorities: PathBuf,
+    /// This controller's certificate, for brokers that ask for one.
+    pub identity: Option<IdentityFiles>,
+    /// Whether a broker's certificate must name the host that the controller connects to: Kafka's
+    /// `ssl.endpoint.identification.algorithm`, `https` or empty.
+    pub verify_host: bool,
+}
+
+/// A certificate with its key. Both may be in one file, as in Kafka.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct IdentityFiles {
+    /// The certificate, followed by its chain.
+    pub certificate: PathBuf,
+    /// The private key, not encrypted.
+    pub key: PathBuf,
+}
+
+/// The credentials for brokers, and the authorities that they are checked against. There are none by default: then only
+/// PLAINTEXT listeners can be used.
+#[derive(Debug, Clone, Default)]
+pub struct ChannelSecurity {
+    #[cfg(feature = "tls")]
+    tls: Option<BrokerTls>,
+    /// The same, without a client certificate.
+    #[cfg(feature = "tls")]
+    unnamed_tls: Option<BrokerTls>,
+    sasl: Option<SaslLogin>,
+    /// Whether `sasl` may only be used over TLS.
+    logs_in_only_over_tls: bool,
+    /// `None` for TCP.
+    network: Option<Arc<dyn NetworkTransport>>,
+}
+
+impl ChannelSecurity {
+    /// Over another network than TCP.
+    #[must_use]
+    pub fn over(self, network: Arc<dyn NetworkTransport>) -> Self {
+        Self { network: Some(network), ..self }
+    }
+
+    /// The network in which brokers are reached.
+    pub fn network(&self) -> Arc<dyn NetworkTransport> {
+        self.network.clone().unwrap_or_else(|| Arc::new(TcpTransport))
+    }
+
+    /// With TLS, for listeners of the security protocols SSL and SASL_SSL.
+    ///
+    /// # Errors
+    /// `Invalid`: a file can't be used, with the reason. `Unsupported`: TLS is not compiled in (feature `tls`).
+    #[cfg_attr(not(feature = "tls"), expect(unused_variables, reason = "they are read with the feature alone"))]
+    pub fn with_tls(self, files: &BrokerFiles) -> Result<Self> {
+        #[cfg(feature = "tls")]
+        return Ok(Self {
+            tls: Some(BrokerTls::read(files)?),
+            unnamed_tls: Some(BrokerTls::read(&BrokerFiles { identity: None, ..files.clone() })?),
+            ..self
+        });
+        #[cfg(not(feature = "tls"))]
+        Err(crate::not_compiled_in("TLS towards brokers"))
+    }
+
+    /// Refuses to log in at a listener without TLS, whatever a broker's registration says.
+    #[must_use]
+    pub(crate) fn logging_in_only_over_tls(self) -> Self {
+        Self { logs_in_only_over_tls: true, ..self }
+    }
+
+    /// With a user, for listeners of the security protocols SASL_PLAINTEXT and SASL_SSL.
+    #[must_use]
+    pub fn with_sasl(mut self, credentials: SaslCredentials) -> Self {
+        self.sasl = Some(SaslLogin::Password(credentials));
+        self
+    }
+
+    /// As [`Self::with_sasl`], with Kerberos. `service` is the first part of the brokers' principals.
+    ///
+    /// # Errors
+    /// The keytab or `krb5.conf` can't be used, or Kerberos is not compiled in (feature `kerberos`).
+    pub fn with_kerberos(mut self, login: &KeytabLogin, service: &str) -> std::result::Result<Self, ConfigError> {
+        self.sasl = Some(SaslLogin::Kerberos(LoginInitiator::new(login, service).map(Arc::new)?));
+        Ok(self)
+    }
+
+    /// As [`Self::with_sasl`], with OAuth tokens.
+    ///
+    /// # Errors
+    /// The provider's address or its authorities can't be used.
+    pub(crate) fn with_oauth(mut self, login: OAuthLogin) -> std::result::Result<Self, ConfigError> {
+        self.sasl = Some(SaslLogin::OAuth(Arc::new(TokenSupplier::new(login)?)));
+        Ok(self)
+    }
+
+    /// The credentials that `endpoint` requires.
+    ///
+    /// # Errors
+    /// The credential that is missing, or that may not be sent there.
+    pub fn for_endpoint<'a>(
+        &'a self,
+        endpoint: &'a ListenerEndpoint,
+    ) -> std::result::Result<ConnectionSecurity<'a>, ChannelError> {
+        let (encrypted, protocol) = self.choose_encryption(endpoint, true)?;
+        match (protocol.sasl, &self.sasl) {
+            (true, None) => Err(ChannelError::transient(lacks(protocol, "no user is configured"))),
+            (true, Some(_)) if self.logs_in_only_over_tls && !protocol.tls => Err(ChannelError::transient(lacks(
+                protocol,
+                "credentials are only sent over TLS. Find out who has registered that listener; if it is meant to be \
+                 unencrypted, set security.protocol=SASL_PLAINTEXT among the client's settings",
+            ))),
+            (wanted, sasl) => Ok(ConnectionSecurity { sasl: sasl.as_ref().filter(|_| wanted), ..encrypted }),
+        }
+    }
+
+    /// Connects to `endpoint` on behalf of other clients. They authenticate there themselves, or stay anonymous: our
+    /// certificate is shown only where a SASL user takes precedence over it.
+    ///
+    /// # Errors
+    /// The connection failed: the reason.
+    pub async fn connect_for_others(
+        &self,
+        endpoint: &ListenerEndpoint,
+    ) -> std::result::Result<Box<dyn ConnectionStream>, ChannelError> {
+        let (security, _) = self.choose_encryption(endpoint, false)?;
+        let connecting = timeout(SECURED_WITHIN, security.open_encrypted());
+        let limit = SECURED_WITHIN.as_secs();
+        let connected = connecting
+            .await
+            .map_err(|_| ChannelError::transient(format!("the TLS handshake did not finish within {limit} s")))?;
+        connected.map_err(ChannelError::transient)
+    }
+
+    /// The credentials for a connection to `endpoint`, without SASL. Our certificate is shown if a SASL user takes
+    /// precedence over it, or if the caller allows it.
+    fn choose_encryption<'a>(
+        &'a self,
+        endpoint: &'a ListenerEndpoint,
+        #[cfg_attr(not(feature = "tls"), expect(unused_variables, reason = "there is no certificate to show"))]
+        as_ourselves: bool,
+    ) -> std::result::Result<(ConnectionSecurity<'a>, SecurityProtocol), ChannelError> {
+        let number = endpoint.security_protocol;
+        let protocol = SecurityProtocol::of_number(number).ok_or_else(|| {
+            ChannelError::transient(format!("its listener has the unknown security protocol {number}"))
+        })?;
+        #[cfg(feature = "tls")]
+        let tls = match (protocol.tls, if protocol.sasl || as_ourselves { &self.tls } else { &self.unnamed_tls }) {
+            (true, None) => {
+                return Err(ChannelError::transient(lacks(
+                    protocol,
+                    "no authorities for the brokers' certificates are configured",
+                )));
+            }
+            (wanted, tls) => tls.as_ref().filter(|_| wanted),
+        };
+        #[cfg(not(feature = "tls"))]
+        if protocol.tls {
+            return Err(ChannelError::transient(lacks(
+                protocol,
+                &crate::not_compiled_in("TLS towards brokers").to_string(),
+            )));
+        }
+        let security = ConnectionSecurity {
+            network: self.network(),
+            endpoint,
+            #[cfg(feature = "tls")]
+            tls,
+            sasl: None,
+        };
+        Ok((security, protocol))
+    }
+}
+
+/// The credentials for one broker.
+pub struct ConnectionSecurity<'a> {
+    network: Arc<dyn NetworkTransport>,
+    endpoint: &'a ListenerEndpoint,
+    #[cfg(feature = "tls")]
+    tls: Option<&'a BrokerTls>,
+    sasl: Option<&'a SaslLogin>,
+}
+
+impl ConnectionSecurity<'_> {
+    /// Opens a connection that is ready for requests of controller `own`.
+    pub async fn connect(&self, own: NodeId) -> std::result::Result<BrokerLink, ChannelError> {
+        let tcp = self.open_stream().await?;
+        let securing = async {
+            let mut link = BrokerLink::new(self.encrypt_stream(tcp).await?);
+            if let Some(credentials) = self.sasl {
+                authenticate(&mut link, credentials, &self.endpoint.host, own).await?;
+            }
+            Ok(link)
+        };
+        let secured = timeout(SECURED_WITHIN, securing).await.unwrap_or_else(|_| {
+            let limit = SECURED_WITHIN.as_secs();
+            Err(ChannelError::Transient(format!("TLS and SASL did not finish within {limit} s")))
+        });
+        secured.map_err(|trouble| trouble.with_context(&self.describe_connect_failure()))
+    }
+
+    fn describe_connect_failure(&self) -> String {
+        format!("no connection to {}:{}", self.endpoint.host, self.endpoint.port)
+    }
+
+    async fn open_stream(&self) -> std::result::Result<Box<dyn ConnectionStream>, ChannelError> {
+        let connecting = self.network.connect(&self.endpoint.host, self.endpoint.port);
+        match timeout(CONNECTED_WITHIN, connecting).await {
+            Ok(connected) => Ok(connected.map_err(|error| format!("{}: {error}", self.describe_connect_failure()))?),
+            Err(_) => Err(ChannelError::Transient(format!(
+                "{} within {} s",
+                self.describe_connect_failure(),
+                CONNECTED_WITHIN.as_secs()
+            ))),
+        }
+    }
+
+    async fn open_encrypted(&self) -> std::result::Result<Box<dyn ConnectionStream>, ChannelError> {
+        let tcp = self.open_stream().await?;
+        self.encrypt_stream(tcp).await.map_err(|trouble| trouble.with_context(&self.describe_connect_failure()))
+    }
+
+    async fn encrypt_stream(
+        &self,
+        tcp: Box<dyn ConnectionStream>,
+    ) -> std::result::Result<Box<dyn ConnectionStream>, ChannelError> {
+        #[cfg(feature = "tls")]
+        if let Some(tls) = self.tls {
+            return tls.connect(tcp, &self.endpoint.host).await;
+        }
+        Ok(tcp)
+    }
+}
+
+fn lacks(protocol: SecurityProtocol, what: &str) -> String {
+    format!("its listener is {protocol}, but {what}")
+}
+
+#[cfg(test)]
+mod tests {
+    use metadata_core::secret::Secret;
+
+    use super::super::sasl::SaslMechanism;
+    use super::*;
+
+    #[test]
+    fn what_a_listener_takes_and_nobody_gave_is_named() {
+        let security = ChannelSecurity::default();
+        for (security_protocol, part) in [
+            (0, None),
+            (1, Some("SSL")),
+            (2, Some("SASL_PLAINTEXT, but no user")),
+            (3, Some("SASL_SSL")),
+            (4, Some("security protocol 4")),
+            (-1, Some("security protocol -1")),
+        ] {
+            let endpoint = ListenerEndpoint { host: "b".into(), port: 1, security_protocol };
+            let refused = security.for_endpoint(&endpoint).map(|_| ()).err();
+            match (&refused, part) {
+                (None, None) => {}
+                (Some(reason), Some(part)) => assert!(reason.to_string().contains(part), "{reason}"),
+                _ => panic!("{security_protocol}: {refused:?}"),
+            }
+        }
+        let credentials = SaslCredentials {
+            mechanism: SaslMechanism::Plain,
+            user: "controller".into(),
+            password: Secret::new("hunter2"),
+        };
+        let security = security.with_sasl(credentials);
+        assert!(security.for_endpoint(&ListenerEndpoint { host: "b".into(), port: 1, security_protocol: 2 }).is_ok());
+        assert!(!format!("{security:?}").contains("hunter2"));
+    }
+
+    #[cfg(not(feature = "tls"))]
+    #[test]
+    fn without_the_feature_tls_is_refused() {
+        let files = BrokerFiles { authorities: "a.pem".into(), identity: None, verify_host: true };
+        let error = ChannelSecurity::default().with_tls(&files).unwrap_err();
+        assert!(error.to_string().contains("feature \"tls\""), "{error}");
+    }
+}

@@ -1,0 +1,118 @@
+//! Requests to the KDC, over TCP. They block.
+
+use std::io::{self, Read as _, Write as _};
+use std::net::{SocketAddr, TcpStream, ToSocketAddrs as _};
+use std::time::{Duration, SystemTime};
+
+use rskrb5::client::{
+    AsReqOptions, Error, KdcTransport, Principal, TgsRepSession, TgsReqOptions, build_tgs_req, exchange_tgs_req,
+    login_tgt_with_keytab,
+};
+
+use super::KerberosError;
+use super::keys::{AES, KeytabPrincipal, format_principal};
+use crate::error::ChannelError;
+
+/// A KDC that takes longer is passed over for the next one.
+const ANSWERED_WITHIN: Duration = Duration::from_secs(3);
+
+/// No ticket is nearly as large.
+const ANSWER_BYTES_MAX: u32 = 1 << 20;
+
+/// The KDCs of the principal's realm, as `host:port`.
+pub(super) fn addresses(keys: &KeytabPrincipal) -> Result<Vec<String>, KerberosError> {
+    let (realm, file) = (&keys.principal.realm, keys.config_file.display());
+    keys.config.configured_kdcs(realm).map(<[String]>::to_vec).map_err(|_| {
+        KerberosError::new(format!(
+            "{file} names no KDC of {realm}, and DNS is not asked: add `kdc = HOST` to that realm in [realms]"
+        ))
+    })
+}
+
+/// Logs in with the keytab, and gets a ticket for `service`. A ticket lasts for hours, so the login is not kept.
+pub(super) fn ticket(keys: &KeytabPrincipal, service: Principal) -> Result<TgsRepSession, ChannelError> {
+    let mut kdcs = KdcList(addresses(keys)?);
+    let mut keytab = keys.read()?;
+    let newest = keytab.entries().first().map(|entry| entry.kvno);
+    keytab.entries_mut().retain(|entry| Some(entry.kvno) == newest);
+    let usable: Vec<i32> =
+        AES.into_iter().filter(|it| keytab.entries().iter().any(|entry| entry.key.etype == *it)).collect();
+    // `rskrb5` would refuse a KDC that lacks the extension FAST, which is not used here anyway.
+    let options = AsReqOptions::new(SystemTime::now(), nonce()?).with_etypes(usable).with_fast_negotiation(false);
+    let login = login_tgt_with_keytab(&mut kdcs, keys.principal.clone(), &keytab, options).map_err(|error| {
+        explain_kdc_error(error).with_context(&format!("no login as {}", format_principal(&keys.principal)))
+    })?;
+    let what = format!("no ticket for {}", format_principal(&service));
+    build_tgs_req(&login, service, TgsReqOptions::new(SystemTime::now(), nonce()?).with_etypes(AES))
+        .and_then(|request| exchange_tgs_req(&mut kdcs, &request, &login.session_key))
+        .map_err(|error| explain_kdc_error(error).with_context(&what))
+}
+
+/// It has 31 bits, because some KDCs read it as a signed number.
+fn nonce() -> Result<u32, KerberosError> {
+    getrandom::u32()
+        .map(|nonce| nonce >> 1)
+        .map_err(|error| KerberosError::new(format!("no random number is available: {error}")))
+}
+
+/// The codes are those of RFC 4120, 7.5.9.
+fn explain_kdc_error(error: Error) -> ChannelError {
+    const OTHER_KEY: &str = "the KDC has another key than the keytab: export the keytab again";
+    ChannelError::Refused(match error {
+        Error::Transport(reason) => return ChannelError::Transient(reason),
+        Error::Crypto(_) => OTHER_KEY.to_owned(),
+        Error::Kdc(error) => match error.error_code {
+            6 => "the KDC does not know this principal: check `principal` in sasl.jaas.config".to_owned(),
+            7 => "the KDC does not know this principal: check sasl.kerberos.service.name, and that the broker advertises \
+                  the host name in its principal".to_owned(),
+            14 => "the KDC has no AES key for it: enable AES for the principal".to_owned(),
+            18 => "the KDC has locked this principal: unlock it there".to_owned(),
+            24 | 31 => OTHER_KEY.to_owned(),
+            37 => "this machine's clock differs too much from the KDC's: set it".to_owned(),
+            code => format!("the KDC answers with error {code} of RFC 4120: its log has the reason"),
+        },
+        other => other.to_string(),
+    })
+}
+
+/// The KDCs of a realm, beginning with the one that answered last.
+struct KdcList(Vec<String>);
+
+impl KdcTransport for KdcList {
+    fn send(&mut self, _: &str, request: &[u8]) -> Result<Vec<u8>, Error> {
+        let mut reasons = Vec::new();
+        for (at, kdc) in self.0.iter().enumerate() {
+            let answer = kdc.to_socket_addrs().and_then(|addresses| {
+                let mut answer = Err(io::ErrorKind::AddrNotAvailable.into());
+                for address in addresses {
+                    answer = answer.or_else(|_| ask(address, request));
+                }
+                answer
+            });
+            match answer {
+                Ok(answer) => {
+                    self.0.rotate_left(at);
+                    return Ok(answer);
+                }
+                Err(error) => reasons.push(format!("{kdc}: {error}")),
+            }
+        }
+        Err(Error::Transport(format!("no KDC answers over TCP ({})", reasons.join(", "))))
+    }
+}
+
+/// Each message is preceded by its length (RFC 4120, 7.2.2).
+fn ask(address: SocketAddr, request: &[u8]) -> io::Result<Vec<u8>> {
+    let mut stream = TcpStream::connect_timeout(&address, ANSWERED_WITHIN)?;
+    stream.set_read_timeout(Some(ANSWERED_WITHIN))?;
+    stream.set_write_timeout(Some(ANSWERED_WITHIN))?;
+    let mut length = u32::try_from(request.len()).map_err(io::Error::other)?.to_be_bytes();
+    stream.write_all(&[&length, request].concat())?;
+    stream.read_exact(&mut length)?;
+    let length = u32::from_be_bytes(length);
+    if length > ANSWER_BYTES_MAX {
+        return Err(io::Error::other(format!("it announces {length} bytes")));
+    }
+    let mut answer = vec![0; length as usize];
+    stream.read_exact(&mut answer).map(|()| answer)
+}

@@ -1,0 +1,271 @@
+//! One connection, from its first request to its end.
+
+use std::net::{IpAddr, SocketAddr};
+use std::time::{Duration, SystemTime};
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use connection_slots::ConnectionSlot;
+use kafka_common::{KafkaError, KafkaPrincipal};
+use kafka_protocol::messages::{ApiVersionsRequest, ApiVersionsResponse};
+use kafka_protocol::protocol::Request as _;
+use metadata_core::foreign_text::SECURITY_LOG;
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
+use tokio::sync::SemaphorePermit;
+use tokio::time::timeout;
+
+use super::api::{
+    Request, RequestAudience, RequestDecodeError, Response, ResponseContext, advertised_api_versions, asked_by,
+};
+use super::lanes::{CallerKind, RequestLanes};
+use super::login::{OwnLogin, log_in};
+use crate::error::ConnectionError;
+use crate::frame::{FrameStart, encode_frame};
+use crate::network::ConnectionStream;
+
+/// A client must read a response within this time, or its connection is closed.
+const ANSWER_TAKEN_WITHIN: Duration = Duration::from_secs(30);
+
+/// The client that sends a request.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RequestCaller {
+    /// The client's address. If a broker forwarded the request, it is the original client's, with port 0.
+    pub address: SocketAddr,
+    /// The authenticated principal.
+    pub principal: KafkaPrincipal,
+    /// Whether it authenticated with a delegation token (KIP-48).
+    pub token_authenticated: bool,
+    /// The client id in the current request; may be empty.
+    pub client_id: String,
+}
+
+/// Answers requests. It is called from many connections at once.
+#[async_trait]
+pub trait RequestHandler: Send + Sync + 'static {
+    /// Returns the response to a request of this `version`. It must have the same type as the request; otherwise the
+    /// connection is closed.
+    async fn answer(&self, caller: &RequestCaller, request: Request, version: i16) -> Response;
+
+    /// Whether the caller may act for the cluster, as brokers do. Such clients keep their connections when the listener is
+    /// full, and their requests don't wait for those of others. It is asked before each request, so it must be cheap.
+    fn has_cluster_action(&self, caller: &RequestCaller) -> bool;
+
+    /// What a connection from this address may not do, because the brokers refuse the address. `is_among_brokers` is true at a
+    /// listener that stands in for one of theirs. By default no address is banned.
+    async fn find_ban(&self, _address: IpAddr, _is_among_brokers: bool) -> Option<HostBan> {
+        None
+    }
+}
+
+/// What an address that the brokers refuse may not do at a controller.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum HostBan {
+    /// Anything but log in and send the requests that only brokers send, because it may be a second address of a broker.
+    AsClient,
+    /// Anything.
+    Total,
+}
+
+/// The requests and responses of a connection, one at a time.
+pub(super) struct RequestExchange<'a, S> {
+    pub(super) stream: S,
+    pub(super) address: SocketAddr,
+    pub(super) idle_max: Duration,
+    pub(super) slot: &'a ConnectionSlot,
+    pub(super) lanes: &'a RequestLanes,
+    pub(super) service: &'a dyn RequestHandler,
+    /// When the Kerberos ticket that the client has logged in with is no longer accepted.
+    pub(super) ticket_end: Option<SystemTime>,
+    pub(super) ban: Option<HostBan>,
+}
+
+/// A frame that has arrived, without its length.
+pub(super) struct ReceivedFrame<'a> {
+    pub(super) bytes: Bytes,
+    pub(super) audience: Option<RequestAudience>,
+    pub(super) permit: LanePermit<'a>,
+}
+
+/// A request's share of its lane.
+pub(super) struct LanePermit<'a> {
+    kind: CallerKind,
+    _held: Option<SemaphorePermit<'a>>,
+}
+
+/// A request that waits for its response.
+pub(super) struct PendingRequest<'a> {
+    pub(super) response_context: ResponseContext,
+    pub(super) request: Request,
+    pub(super) permit: LanePermit<'a>,
+}
+
+impl<'a, S: AsyncRead + AsyncWrite + Unpin> RequestExchange<'a, S> {
+    /// The next frame; `None` at the end of the connection. `caller` is `None` before the login.
+    ///
+    /// # Errors
+    /// It is too large or did not arrive in time, or the client may not send it.
+    pub(super) async fn read_frame(
+        &mut self,
+        caller: Option<&RequestCaller>,
+    ) -> Result<Option<ReceivedFrame<'a>>, ConnectionError> {
+        let start = FrameStart::read(&mut self.stream, self.idle_max).await.map_err(ConnectionError::new)?;
+        let Some(start) = start else { return Ok(None) };
+        let (length, asker) = (start.length, asked_by(&start.key));
+        if matches!(asker, None | Some(RequestAudience::Clients | RequestAudience::Tools)) {
+            self.refuse_if_banned()?;
+        }
+        let kind = caller
+            .map_or(CallerKind::Unauthenticated, |it| CallerKind::of_user(self.service.has_cluster_action(it), asker));
+        self.slot.note_request();
+        if kind.has_cluster_action()
+            && matches!(asker, Some(RequestAudience::Brokers | RequestAudience::BrokersForClients))
+        {
+            self.slot.protect();
+        }
+        // A broker with `connections.max.reauth.ms` would ask for a new ticket. Brokers' own requests must outlast an outage of the KDC.
+        if kind != CallerKind::Broker && self.ticket_end.is_some_and(|end| end <= SystemTime::now()) {
+            let reason = "its Kerberos ticket has expired";
+            tracing::warn!(target: SECURITY_LOG, address = %self.address, reason, "closed a connection");
+            return Err(ConnectionError::new(reason));
+        }
+        // A broker takes its permit last, because its connection may be cut in the middle of a request while others wait.
+        let is_broker = kind == CallerKind::Broker;
+        let early = if is_broker { None } else { self.lanes.permit(kind, length).await };
+        let bytes = start.finish(&mut self.stream).await.map_err(ConnectionError::new)?;
+        let held = if is_broker { self.lanes.permit(kind, length).await } else { early };
+        self.lanes.wait_for_turn(kind).await;
+        Ok(Some(ReceivedFrame { bytes, audience: asker, permit: LanePermit { kind, _held: held } }))
+    }
+
+    /// Fails, with a line in the security log, if the client's address has any ban.
+    pub(super) fn refuse_if_banned(&self) -> Result<(), ConnectionError> {
+        if self.ban.is_none() {
+            return Ok(());
+        }
+        let reason = "the brokers allow its address no connection (max.connections.per.ip and its overrides)";
+        tracing::warn!(target: SECURITY_LOG, address = %self.address, "refused a client: {reason}");
+        Err(ConnectionError::new(reason))
+    }
+
+    /// The next request; `None` at the end of the connection.
+    ///
+    /// # Errors
+    /// The request can't be answered, or none arrived in time.
+    pub(super) async fn read_request(
+        &mut self,
+        caller: Option<&RequestCaller>,
+    ) -> Result<Option<PendingRequest<'a>>, ConnectionError> {
+        while let Some(frame) = self.read_frame(caller).await? {
+            if let Some(pending) = self.decode(frame).await? {
+                return Ok(Some(pending));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Decodes a frame; `None` if it was an unknown version of ApiVersions, which is answered here.
+    ///
+    /// # Errors
+    /// The request can't be answered.
+    pub(super) async fn decode(
+        &mut self,
+        frame: ReceivedFrame<'a>,
+    ) -> Result<Option<PendingRequest<'a>>, ConnectionError> {
+        match Request::read(frame.bytes) {
+            Ok((heading, request)) => {
+                Ok(Some(PendingRequest { response_context: heading, request, permit: frame.permit }))
+            }
+            Err(RequestDecodeError::ApiVersions { correlation_id, .. }) => {
+                let heading = ResponseContext { version: 0, correlation_id, client_id: String::new() };
+                self.answer(&heading, &Response::ApiVersions(unsupported_version_response())).await.map(|()| None)
+            }
+            Err(error) => Err(ConnectionError::new(error)),
+        }
+    }
+
+    /// Has the service answer a request, and sends the response.
+    ///
+    /// # Errors
+    /// As [`Self::answer`].
+    pub(super) async fn serve(
+        &mut self,
+        caller: &mut RequestCaller,
+        pending: PendingRequest<'a>,
+    ) -> Result<(), ConnectionError> {
+        let PendingRequest { response_context: heading, request, permit } = pending;
+        caller.client_id.clone_from(&heading.client_id);
+        let frame = encode(&heading, &self.service.answer(caller, request, heading.version).await)?;
+        // Responses that are not read take memory too. But a broker that was cut off must not hold up other brokers.
+        let _permit = Some(permit).filter(|it| !it.kind.has_cluster_action());
+        self.send(&frame).await
+    }
+
+    /// Sends a response.
+    ///
+    /// # Errors
+    /// It can't be encoded, or the client does not accept it.
+    pub(super) async fn answer(&mut self, heading: &ResponseContext, answer: &Response) -> Result<(), ConnectionError> {
+        self.send(&encode(heading, answer)?).await
+    }
+
+    /// Sends a broker's response, header and body.
+    ///
+    /// # Errors
+    /// The client does not accept it.
+    pub(super) async fn send_raw_response(&mut self, answer: &[u8]) -> Result<(), ConnectionError> {
+        let frame = encode_frame(|frame| {
+            frame.extend_from_slice(answer);
+            Ok(())
+        });
+        self.send(&frame?).await
+    }
+
+    async fn send(&mut self, frame: &[u8]) -> Result<(), ConnectionError> {
+        let answering = async {
+            self.stream.write_all(frame).await?;
+            // TLS may buffer what was written.
+            self.stream.flush().await
+        };
+        match timeout(ANSWER_TAKEN_WITHIN, answering).await {
+            Ok(answered) => answered.map_err(ConnectionError::new),
+            Err(_) => Err(ConnectionError::new(format!(
+                "the client did not accept a response within {} s",
+                ANSWER_TAKEN_WITHIN.as_secs()
+            ))),
+        }
+    }
+}
+
+/// Authenticates the client if there is a `login`, and answers requests until the connection ends or breaks a rule.
+/// Returns the reason, if it did not end normally.
+pub(super) async fn authenticate_and_serve<S: AsyncRead + AsyncWrite + Unpin>(
+    mut exchange: RequestExchange<'_, S>,
+    mut caller: RequestCaller,
+    login: Option<&OwnLogin>,
+) -> Result<(), ConnectionError> {
+    if let Some(login) = login {
+        match log_in(&mut exchange, login, &caller).await? {
+            Some(principal) => caller.principal = principal,
+            None => return Ok(()),
+        }
+    }
+    loop {
+        // Here brokers also send clients' requests, and Kafka's controllers would not end their sessions.
+        if exchange.ticket_end.is_some() && exchange.service.has_cluster_action(&caller) {
+            exchange.ticket_end = None;
+        }
+        let Some(pending) = exchange.read_request(Some(&caller)).await? else { return Ok(()) };
+        exchange.serve(&mut caller, pending).await?;
+    }
+}
+
+fn encode(heading: &ResponseContext, answer: &Response) -> Result<Bytes, ConnectionError> {
+    answer.frame(heading).map_err(|reason| ConnectionError::new(format!("a response can't be encoded: {reason}")))
+}
+
+/// Kafka's response to an unknown version of ApiVersions: only the versions of that request, in version 0.
+fn unsupported_version_response() -> ApiVersionsResponse {
+    ApiVersionsResponse::default()
+        .with_error_code(KafkaError::UnsupportedVersion.code())
+        .with_api_keys(advertised_api_versions().filter(|api| api.api_key == ApiVersionsRequest::KEY).collect())
+}

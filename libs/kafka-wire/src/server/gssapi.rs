@@ -1,0 +1,64 @@
+//! The requests and responses of a client's Kerberos login.
+
+use std::time::SystemTime;
+
+use bytes::Bytes;
+use kafka_common::KafkaPrincipal;
+use kafka_protocol::messages::{SaslAuthenticateResponse, SaslHandshakeResponse};
+use tokio::io::{AsyncRead, AsyncWrite};
+
+use super::api::{Request, Response, ResponseContext};
+use super::connection::RequestExchange;
+use super::login::{FAILED_LOGIN_DELAY, LOGIN_WITHIN, authenticate_response, record_failed_login};
+use crate::convert::text;
+use crate::error::ConnectionError;
+use crate::kerberos::{GSSAPI, TicketAcceptor};
+
+/// Answers a `handshake` that asks for GSSAPI, and authenticates the client.
+///
+/// # Errors
+/// The ticket is refused, another request came first, or it took too long.
+pub(super) async fn log_in<S: AsyncRead + AsyncWrite + Unpin>(
+    exchange: &mut RequestExchange<'_, S>,
+    handshake: &ResponseContext,
+    acceptor: &TicketAcceptor,
+) -> Result<KafkaPrincipal, ConnectionError> {
+    let agreed = SaslHandshakeResponse::default().with_mechanisms(vec![text(GSSAPI)]);
+    exchange.answer(handshake, &Response::SaslHandshake(agreed)).await?;
+    let (mut heading, mut message) = read_message(exchange).await?;
+    let user = match acceptor.accept(&message, SystemTime::now()) {
+        Ok((answers, accepted)) => {
+            for answer in answers {
+                let answer =
+                    SaslAuthenticateResponse::default().with_error_message(None).with_auth_bytes(answer.into());
+                exchange.answer(&heading, &Response::SaslAuthenticate(answer)).await?;
+                (heading, message) = read_message(exchange).await?;
+            }
+            exchange.ticket_end = accepted.ticket_end();
+            accepted.finish(&message)
+        }
+        Err(why) => Err(why),
+    };
+    if let Err(reason) = &user {
+        record_failed_login(exchange.address, GSSAPI, None, &reason.to_string());
+        tokio::time::sleep(FAILED_LOGIN_DELAY).await;
+    }
+    // The reason may name files and keys, which an unauthenticated client must not learn.
+    let said = user.as_ref().map(drop).map_err(|_| "the Kerberos login is refused, and the controller's log says why");
+    exchange.answer(&heading, &Response::SaslAuthenticate(authenticate_response(said))).await?;
+    user.map_err(|why| ConnectionError::new(format!("authentication with Kerberos failed: {why}")))
+}
+
+async fn read_message<S: AsyncRead + AsyncWrite + Unpin>(
+    exchange: &mut RequestExchange<'_, S>,
+) -> Result<(ResponseContext, Bytes), ConnectionError> {
+    let late = |_| ConnectionError::new(format!("it did not authenticate within {} s", LOGIN_WITHIN.as_secs()));
+    let asked = tokio::time::timeout(LOGIN_WITHIN, exchange.read_request(None)).await.map_err(late)??;
+    let asked = asked.ok_or_else(|| {
+        ConnectionError::new("it gave up its Kerberos login, as clients do that get no ticket for this host")
+    })?;
+    match asked.request {
+        Request::SaslAuthenticate(request) => Ok((asked.response_context, request.auth_bytes)),
+        other => Err(ConnectionError::new(format!("it sent {} before it authenticated", other.name()))),
+    }
+}

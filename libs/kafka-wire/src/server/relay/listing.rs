@@ -1,0 +1,175 @@
+//! Adds the controller to a Metadata response that a broker in KRaft mode has written.
+//!
+//! Brokers in ZooKeeper mode send clients to the controller, and those in KRaft mode don't list it. If it relayed such a
+//! list, it would tell its own client that it does not exist. librdkafka then drops the connection, and fails the request
+//! that it came for with `_DESTROY_BROKER`.
+//!
+//! librdkafka also begins each connection with a request for the list of brokers. If that ended the connection of a client whose
+//! requests can't be relayed, it could not even create a topic. So the controller answers that request itself.
+
+use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
+use kafka_protocol::messages::metadata_response::MetadataResponseBroker;
+use kafka_protocol::messages::{MetadataRequest, MetadataResponse, RequestHeader, ResponseHeader};
+use kafka_protocol::protocol::{Decodable as _, Encodable as _, HeaderVersion as _};
+use metadata_core::codec::{SliceReader, put_uvarint};
+
+use crate::guard::{CheckedBytes, decode_request};
+
+/// The first version of each: the id of the controller, that of the cluster, the throttle time, and compact encodings.
+const CONTROLLER_SINCE: i16 = 1;
+const CLUSTER_ID_SINCE: i16 = 2;
+const THROTTLE_SINCE: i16 = 3;
+const FLEXIBLE_SINCE: i16 = 9;
+
+/// The last version that `kafka_protocol` has, and the last that is known to begin in the same way: 13 only adds an error
+/// code at the end (KIP-1102).
+const DECODED_MAX: i16 = 12;
+const KNOWN_MAX: i16 = 13;
+
+/// `start` is the beginning of a response, from its correlation id on; the topics that follow may be too large to be
+/// decoded. Returns it with `own` as one of the brokers, and as the controller; `None` if it ends too early, or has an
+/// unknown version. A broker in KRaft mode may list `own` already, but names any node as the controller.
+pub(super) fn with_controller(start: &Bytes, version: i16, own: &MetadataResponseBroker) -> Option<Bytes> {
+    let version = (version <= KNOWN_MAX).then(|| version.min(DECODED_MAX))?;
+    let is_flexible = version >= FLEXIBLE_SINCE;
+    let mut rest = start.clone();
+    // The correlation id, no tagged fields, and the throttle time.
+    let before = take(&mut rest, 4 + usize::from(is_flexible) + if version >= THROTTLE_SINCE { 4 } else { 0 })?;
+    let count = if is_flexible { varint(&mut rest)?.checked_sub(1)? } else { rest.try_get_u32().ok()? };
+    let mut brokers = Vec::new();
+    for _ in 0..count {
+        brokers.push(MetadataResponseBroker::decode(&mut rest, version).ok()?);
+    }
+    brokers.retain(|broker| broker.node_id != own.node_id);
+    let count = u32::try_from(brokers.len()).ok()?;
+    let mut changed = before.to_vec();
+    if is_flexible {
+        put_uvarint(&mut changed, count + 2)
+    } else {
+        changed.put_u32(count + 1)
+    }
+    brokers.iter().chain([own]).try_for_each(|broker| broker.encode(&mut changed, version)).ok()?;
+    if version >= CLUSTER_ID_SINCE {
+        let mut after = rest.clone();
+        let length = match is_flexible {
+            true => varint(&mut after)?.saturating_sub(1) as usize,
+            false => usize::try_from(after.try_get_i16().ok()?).unwrap_or(0),
+        };
+        let with_length = rest.len() - after.len() + length;
+        changed.put(take(&mut rest, with_length)?);
+    }
+    if version >= CONTROLLER_SINCE {
+        take(&mut rest, 4)?;
+        changed.put_i32(own.node_id.0);
+    }
+    changed.put(rest);
+    Some(changed.into())
+}
+
+/// The header, if `frame` asks for Metadata without any topic and without the client's rights.
+pub(super) fn read_request_for_brokers(frame: &Bytes) -> Option<RequestHeader> {
+    // In version 0 an empty list means all topics.
+    let version = super::metadata_version(frame).filter(|version| (1..=KNOWN_MAX).contains(version))?.min(DECODED_MAX);
+    let mut bytes = CheckedBytes::new(frame.clone());
+    let header = RequestHeader::decode(&mut bytes, MetadataRequest::header_version(version)).ok()?;
+    let request: MetadataRequest = decode_request(bytes.into_rest(), version).ok()?;
+    (request.topics?.is_empty() && !request.include_cluster_authorized_operations).then_some(header)
+}
+
+/// The response with its header.
+pub(super) fn encode_response(request: &RequestHeader, response: &MetadataResponse) -> Option<BytesMut> {
+    let version = request.request_api_version.min(DECODED_MAX);
+    let mut bytes = BytesMut::new();
+    let header = ResponseHeader::default().with_correlation_id(request.correlation_id);
+    header.encode(&mut bytes, MetadataResponse::header_version(version)).ok()?;
+    response.encode(&mut bytes, version).ok()?;
+    if request.request_api_version > DECODED_MAX {
+        // The error code comes before the count of tagged fields, and both are zero.
+        bytes.put_i16(0);
+    }
+    Some(bytes)
+}
+
+fn take(bytes: &mut Bytes, count: usize) -> Option<Bytes> {
+    (bytes.len() >= count).then(|| bytes.split_to(count))
+}
+
+fn varint(bytes: &mut Bytes) -> Option<u32> {
+    let mut reader = SliceReader::new(bytes);
+    let (value, length) = (reader.uvarint().ok()?, reader.offset());
+    bytes.advance(length);
+    Some(value)
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::BytesMut;
+    use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
+    use kafka_protocol::messages::{BrokerId, MetadataResponse, ResponseHeader, TopicName};
+    use kafka_protocol::protocol::{HeaderVersion as _, Message as _};
+
+    use super::*;
+    use crate::convert::text;
+
+    fn broker(id: i32) -> MetadataResponseBroker {
+        MetadataResponseBroker::default().with_node_id(BrokerId(id)).with_host(text("host")).with_port(id)
+    }
+
+    fn response(brokers: impl Iterator<Item = i32>, controller: i32, version: i16) -> Bytes {
+        let response = MetadataResponse::default()
+            .with_brokers(brokers.map(broker).collect())
+            .with_cluster_id((version >= CLUSTER_ID_SINCE).then(|| text("cluster")))
+            .with_controller_id(BrokerId(if version >= CONTROLLER_SINCE { controller } else { -1 }))
+            .with_topics(vec![MetadataResponseTopic::default().with_name(Some(TopicName(text("orders"))))]);
+        let mut bytes = BytesMut::new();
+        ResponseHeader::default()
+            .with_correlation_id(7)
+            .encode(&mut bytes, MetadataResponse::header_version(version))
+            .unwrap();
+        response.encode(&mut bytes, version).unwrap();
+        bytes.freeze()
+    }
+
+    #[test]
+    fn the_controller_is_added_in_every_version_and_nothing_else_changes() {
+        for version in 0..=MetadataResponse::VERSIONS.max {
+            // With 126 the compact length gets another byte.
+            for count in [0, 3, 126] {
+                let expected = response((0..count).chain([3000]), 3000, version);
+                assert_eq!(
+                    with_controller(&response(0..count, 1, version), version, &broker(3000)),
+                    Some(expected.clone())
+                );
+                let listed = response([3000].into_iter().chain(0..count), 1, version);
+                assert_eq!(with_controller(&listed, version, &broker(3000)), Some(expected));
+            }
+        }
+    }
+
+    #[test]
+    fn the_version_that_librdkafka_asks_kafka_4_for_is_understood_and_a_later_one_is_left_alone() {
+        let (theirs, expected) = (response(0..3, 1, 12), response([0, 1, 2, 3000].into_iter(), 3000, 12));
+        assert_eq!([13, 14].map(|version| with_controller(&theirs, version, &broker(3000))), [Some(expected), None]);
+    }
+
+    #[test]
+    fn version_13_has_an_error_code_before_the_tagged_fields() {
+        let encode = |version| {
+            let header = RequestHeader::default().with_request_api_version(version);
+            encode_response(&header, &MetadataResponse::default().with_brokers(vec![broker(3000)])).unwrap()
+        };
+        let older = encode(12);
+        let (fields, tags) = older.split_at(older.len() - 1);
+        assert_eq!(encode(13), [fields, &0_i16.to_be_bytes(), tags].concat());
+    }
+
+    #[test]
+    fn only_the_beginning_is_needed_and_less_is_left_alone() {
+        let (whole, expected) = (response(0..3, 1, 12), response([0, 1, 2, 3000].into_iter(), 3000, 12));
+        let changed = (0..whole.len()).filter_map(|length| {
+            Some([with_controller(&whole.slice(..length), 12, &broker(3000))?, whole.slice(length..)].concat())
+        });
+        let changed: Vec<_> = changed.collect();
+        assert!(!changed.is_empty() && changed.iter().all(|it| *it == expected));
+    }
+}

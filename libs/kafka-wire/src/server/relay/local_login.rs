@@ -1,0 +1,121 @@
+//! Clients that authenticate with a certificate or a Kerberos ticket. Neither can be passed on to a broker, so nothing
+//! is relayed for them.
+
+use bytes::{BufMut as _, Bytes, BytesMut};
+use kafka_protocol::messages::describe_log_dirs_response::DescribeLogDirsResult;
+use kafka_protocol::messages::{
+    ApiKey, ApiVersionsResponse, DescribeLogDirsResponse, ListGroupsResponse, ListTransactionsResponse,
+};
+use kafka_protocol::protocol::{Encodable, HeaderVersion, Message};
+use tokio::io::{AsyncRead, AsyncWrite};
+
+use super::own_settings::is_only_about;
+use super::scope::RequestScope;
+use super::{RelayTargets, assumed_versions, is_controller_api, leave_to_brokers, merge_api_versions};
+use crate::convert::text;
+use crate::error::ConnectionError;
+use crate::server::connection::RequestExchange;
+use crate::server::{Request, RequestCaller, Response};
+
+/// Answers the requests that are meant for a controller. Any other request ends the connection, and the client asks a broker. In
+/// particular, no client can read the metadata log here. The supported requests are those of a broker all the same,
+/// because Kafka's clients give up for good if the first server that they reach does not have what they need.
+/// `versions` has them if a broker was asked before the login.
+pub(in crate::server) async fn serve_without_relaying<S: AsyncRead + AsyncWrite + Unpin>(
+    mut exchange: RequestExchange<'_, S>,
+    mut caller: RequestCaller,
+    versions: Option<ApiVersionsResponse>,
+    neighbours: &dyn RelayTargets,
+) -> Result<(), ConnectionError> {
+    while let Some(frame) = exchange.read_frame(Some(&caller)).await? {
+        if let Some(response) = answer_without_broker(&frame.bytes, neighbours).await {
+            exchange.send_raw_response(&response).await?;
+            continue;
+        }
+        let Some(pending) = exchange.decode(frame).await? else { continue };
+        match &pending.request {
+            Request::ApiVersions(_) => {
+                let theirs = match &versions {
+                    Some(theirs) => theirs.clone(),
+                    // The last live broker may be asking while it shuts down.
+                    None => neighbours.fetch_api_versions().await.unwrap_or_else(|_| assumed_versions()),
+                };
+                exchange.answer(&pending.response_context, &Response::ApiVersions(merge_api_versions(theirs))).await?;
+            }
+            Request::DescribeConfigs(request) if is_only_about(request, neighbours.own_id()) => {
+                exchange.serve(&mut caller, pending).await?;
+            }
+            request if is_controller_api(request.key()) => {
+                leave_to_brokers(request, &caller.principal, neighbours)?;
+                exchange.serve(&mut caller, pending).await?;
+            }
+            request => return Err(ConnectionError::new(format!("{} is for a broker", request.name()))),
+        }
+    }
+    Ok(())
+}
+
+/// Whether `frame` asks for nothing but this node's settings. A client whose requests are not relayed gets the controller's own.
+pub(super) fn asks_for_own_settings(frame: &Bytes, neighbours: &dyn RelayTargets) -> bool {
+    RequestScope::of_frame(frame) == RequestScope::Settings
+        && matches!(Request::read(frame.clone()), Ok((_, Request::DescribeConfigs(it))) if is_only_about(&it, neighbours.own_id()))
+}
+
+/// The response to a request for a broker, if it is one that needs neither a right nor a broker.
+pub(super) async fn answer_without_broker(frame: &Bytes, neighbours: &dyn RelayTargets) -> Option<BytesMut> {
+    match super::listing::read_request_for_brokers(frame) {
+        Some(header) => super::listing::encode_response(&header, &neighbours.list_brokers().await?),
+        None => empty_list(frame),
+    }
+}
+
+/// The response, if `frame` asks for a list that tools collect from every node. A controller has no groups, transactions
+/// or replicas.
+pub(super) fn empty_list(frame: &[u8]) -> Option<BytesMut> {
+    fn empty<R: Encodable + HeaderVersion + Message>(
+        list: &R,
+        version: i16,
+        correlation_id: &[u8],
+    ) -> Option<BytesMut> {
+        // Kafka 4's later version of ListTransactions differs only in the request.
+        let version = version.clamp(R::VERSIONS.min, R::VERSIONS.max);
+        let mut answer = BytesMut::from(correlation_id);
+        if R::header_version(version) > 0 {
+            answer.put_u8(0);
+        }
+        list.encode(&mut answer, version).ok().map(|()| answer)
+    }
+    let (key, rest) =
+        frame.split_first_chunk().filter(|_| RequestScope::of_frame(frame) == RequestScope::NodeInventory)?;
+    let (version, rest) = rest.split_first_chunk()?;
+    let (version, correlation_id) = (i16::from_be_bytes(*version), rest.get(..4)?);
+    match ApiKey::try_from(i16::from_be_bytes(*key)).ok()? {
+        ApiKey::ListGroups => empty(&ListGroupsResponse::default(), version, correlation_id),
+        ApiKey::ListTransactions => empty(&ListTransactionsResponse::default(), version, correlation_id),
+        ApiKey::DescribeLogDirs => {
+            // Kafka's clients take a response without any directory for a refusal.
+            let directory = DescribeLogDirsResult::default().with_log_dir(text("(controller)"));
+            empty(&DescribeLogDirsResponse::default().with_results(vec![directory]), version, correlation_id)
+        }
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kafka_protocol::protocol::Decodable as _;
+
+    use super::*;
+
+    #[test]
+    fn lists_that_tools_collect_from_every_broker_are_answered_and_nothing_else() {
+        let asked =
+            |key: ApiKey, version: u8| empty_list(&[0, key as u8, 0, version, 0, 0, 0, 7]).map(BytesMut::freeze);
+        assert_eq!(asked(ApiKey::ListGroups, 0).unwrap()[..], [0, 0, 0, 7, 0, 0, 0, 0, 0, 0]);
+        assert_eq!(asked(ApiKey::ListTransactions, 2).unwrap(), asked(ApiKey::ListTransactions, 1).unwrap());
+        let directories =
+            DescribeLogDirsResponse::decode(&mut asked(ApiKey::DescribeLogDirs, 4).unwrap().slice(5..), 4);
+        assert!(matches!(&directories.unwrap().results[..], [only] if only.topics.is_empty()));
+        assert_eq!((asked(ApiKey::Metadata, 1), empty_list(&[0, 16, 0])), (None, None));
+    }
+}

@@ -1,0 +1,73 @@
+//! DescribeConfigs for the controller's own id. Programs such as ksqlDB ask the first node in the list, or the controller, for a
+//! setting of the brokers. So a broker is asked for its own settings, and the client gets them under the id that it has named.
+
+use bytes::{Bytes, BytesMut};
+use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
+use kafka_protocol::messages::{DescribeConfigsRequest, DescribeConfigsResponse, RequestHeader, ResponseHeader};
+use kafka_protocol::protocol::{Decodable as _, Encodable as _, HeaderVersion as _};
+use metadata_core::id::NodeId;
+use metadata_core::image::ConfigResourceType;
+
+use crate::convert::text;
+use crate::guard::{CheckedBytes, decode_response};
+use crate::server::Request;
+
+/// A broker's settings have 300 KiB with their documentation.
+pub(super) const RESPONSE_BYTES_MAX: usize = 2 << 20;
+
+fn names_node(resource: &DescribeConfigsResource, id: NodeId) -> bool {
+    resource.resource_type == ConfigResourceType::Broker.code() && *resource.resource_name == *id.to_string()
+}
+
+/// Whether the request asks for nothing but the settings of this node.
+pub(super) fn is_only_about(request: &DescribeConfigsRequest, id: NodeId) -> bool {
+    !request.resources.is_empty() && request.resources.iter().all(|it| names_node(it, id))
+}
+
+/// A request for the controller's settings, turned into one for a broker's.
+pub(super) struct RedirectedRequest {
+    /// What is sent to the broker.
+    pub(super) frame: Bytes,
+    version: i16,
+    own: NodeId,
+    broker: NodeId,
+}
+
+impl RedirectedRequest {
+    /// `None` unless `frame` asks for the settings of `own`. One that names the broker too is left alone, because the two
+    /// results could not be told apart.
+    pub(super) fn of(frame: &Bytes, own: NodeId, broker: NodeId) -> Option<Self> {
+        let (context, Request::DescribeConfigs(mut request)) = Request::read(frame.clone()).ok()? else { return None };
+        let names = |id| request.resources.iter().any(|it| names_node(it, id));
+        if !names(own) || names(broker) {
+            return None;
+        }
+        for resource in request.resources.iter_mut().filter(|it| names_node(it, own)) {
+            resource.resource_name = text(&broker.to_string());
+        }
+        let (version, mut bytes) = (context.version, BytesMut::new());
+        let header_version = DescribeConfigsRequest::header_version(version);
+        let header = RequestHeader::decode(&mut CheckedBytes::new(frame.clone()), header_version).ok()?;
+        header.encode(&mut bytes, header_version).and_then(|()| request.encode(&mut bytes, version)).ok()?;
+        Some(Self { frame: bytes.freeze(), version, own, broker })
+    }
+
+    /// The broker's response with the controller's id in it; `None` if it is incomplete.
+    pub(super) fn rename_response(&self, response: &Bytes) -> Option<Bytes> {
+        let (header_version, mut rest) =
+            (DescribeConfigsResponse::header_version(self.version), CheckedBytes::new(response.clone()));
+        let header = ResponseHeader::decode(&mut rest, header_version).ok()?;
+        let mut body = decode_response::<DescribeConfigsRequest>(rest.into_rest(), self.version).ok()?;
+        let (own, broker) = (text(&self.own.to_string()), text(&self.broker.to_string()));
+        for result in &mut body.results {
+            if result.resource_type == ConfigResourceType::Broker.code() && result.resource_name == broker {
+                result.resource_name = own.clone();
+                let ids = result.configs.iter_mut().filter(|it| ["broker.id", "node.id"].contains(&it.name.as_str()));
+                ids.for_each(|it| it.value = Some(own.clone()));
+            }
+        }
+        let mut bytes = BytesMut::new();
+        header.encode(&mut bytes, header_version).and_then(|()| body.encode(&mut bytes, self.version)).ok()?;
+        Some(bytes.freeze())
+    }
+}

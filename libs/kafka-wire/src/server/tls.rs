@@ -1,0 +1,190 @@
+//! TLS at a listener, with or without client certificates.
+
+use std::fmt;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use kafka_common::KafkaPrincipal;
+use metadata_core::error::{Error, ErrorKind, Result};
+use pem_files::{ReloadingValue, unusable};
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::time::timeout;
+use tokio_rustls::TlsAcceptor;
+use tokio_rustls::rustls::client::verify_server_name;
+use tokio_rustls::rustls::pki_types::ServerName;
+use tokio_rustls::rustls::server::{ParsedCertificate, WebPkiClientVerifier};
+use tokio_rustls::rustls::{CertificateError, Error as TlsError, ServerConfig};
+use tokio_rustls::server::TlsStream;
+
+use super::login::record_failed_login;
+use super::principal_rules::PrincipalRules;
+use super::security::{ClientCertificates, ListenerFiles};
+use super::subject::subject;
+use crate::error::ConnectionError;
+
+/// A handshake must finish within this time.
+const HANDSHAKE_WITHIN: Duration = Duration::from_secs(10);
+
+/// The principal that the first certificate in these files gets.
+///
+/// # Errors
+/// `Invalid`: a file or the rules can't be used, with the reason.
+pub(super) fn principal_of(files: &ListenerFiles) -> Result<KafkaPrincipal> {
+    let shown = pem_files::read_certificates(&files.certificate)?;
+    let rules = rules_of(files)?;
+    let named = shown
+        .first()
+        .ok_or_else(|| ConnectionError::new("it has no certificate"))
+        .and_then(|it| map_to_principal(it, &rules));
+    named.map_err(|reason| unusable(&files.certificate, reason))
+}
+
+/// Whether Java takes the first certificate in these files for that of `host`. Unlike rustls, it falls back on the subject if there is no DNS
+/// name among the alternative ones (`sun.security.util.HostnameChecker`).
+pub(super) fn names_host(files: &ListenerFiles, host: &str) -> Result<bool> {
+    let shown = pem_files::read_certificates(&files.certificate)?;
+    let first = shown.first().ok_or_else(|| unusable(&files.certificate, "it has no certificate".to_owned()))?;
+    let parsed = ParsedCertificate::try_from(first).map_err(|error| unusable(&files.certificate, error.to_string()))?;
+    let Ok(name) = ServerName::try_from(host) else { return Ok(false) };
+    Ok(match verify_server_name(&parsed, &name) {
+        Err(TlsError::InvalidCertificate(CertificateError::NotValidForNameContext { presented, .. })) => {
+            let has_it =
+                |subject: String| subject.split(',').any(|part| part.eq_ignore_ascii_case(&format!("CN={host}")));
+            matches!(name, ServerName::DnsName(_))
+                && !presented.iter().any(|it| it.starts_with("DnsName"))
+                && subject(first).is_some_and(has_it)
+        }
+        verified => verified.is_ok(),
+    })
+}
+
+fn rules_of(files: &ListenerFiles) -> Result<PrincipalRules> {
+    let rules = PrincipalRules::parse(files.principal_rules.as_deref().unwrap_or_default());
+    rules.map_err(|reason| Error::not_applied(ErrorKind::Invalid, format!("ssl.principal.mapping.rules: {reason}")))
+}
+
+/// The principal of a certificate, or why it has none.
+fn map_to_principal(
+    certificate: &[u8],
+    rules: &PrincipalRules,
+) -> std::result::Result<KafkaPrincipal, ConnectionError> {
+    let subject =
+        subject(certificate).ok_or_else(|| ConnectionError::new("the subject of its certificate can't be read"))?;
+    let name = rules.name_of(&subject);
+    name.map(KafkaPrincipal::user)
+        .ok_or_else(|| ConnectionError::new(format!("ssl.principal.mapping.rules has no rule for {subject}")))
+}
+
+/// A listener's certificate, and whether it asks clients for one.
+#[derive(Clone)]
+pub struct ListenerTls {
+    acceptor: Arc<ReloadingValue<TlsAcceptor>>,
+    rules: Arc<PrincipalRules>,
+}
+
+impl fmt::Debug for ListenerTls {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ListenerTls").finish_non_exhaustive()
+    }
+}
+
+impl ListenerTls {
+    pub(super) fn read(files: &ListenerFiles) -> Result<Self> {
+        let rules = Arc::new(rules_of(files)?);
+        let ListenerFiles { certificate, key, clients, .. } = files.clone();
+        let mut watched = vec![certificate, key];
+        match clients {
+            ClientCertificates::NotAsked => {}
+            ClientCertificates::Requested(authorities) | ClientCertificates::Required(authorities) => {
+                watched.push(authorities);
+            }
+        }
+        let files = files.clone();
+        Ok(Self { acceptor: Arc::new(ReloadingValue::new(watched, move || Self::acceptor(&files))?), rules })
+    }
+
+    fn acceptor(files: &ListenerFiles) -> Result<TlsAcceptor> {
+        let ListenerFiles { certificate, key, clients, .. } = files;
+        let provider = pem_files::provider();
+        let verifier = match clients {
+            ClientCertificates::NotAsked => WebPkiClientVerifier::no_client_auth(),
+            ClientCertificates::Requested(authorities) | ClientCertificates::Required(authorities) => {
+                let roots = pem_files::read_authorities(authorities)?;
+                let verifier = WebPkiClientVerifier::builder_with_provider(roots, Arc::clone(&provider));
+                let optional = matches!(clients, ClientCertificates::Requested(_));
+                let verifier = if optional { verifier.allow_unauthenticated() } else { verifier };
+                verifier.build().map_err(|error| unusable(authorities, error))?
+            }
+        };
+        let config = ServerConfig::builder_with_provider(provider)
+            .with_safe_default_protocol_versions()
+            .map_err(|error| unusable(certificate, error))?
+            .with_client_cert_verifier(verifier)
+            .with_single_cert(pem_files::read_certificates(certificate)?, pem_files::read_private_key(key)?)
+            .map_err(|error| unusable(certificate, error))?;
+        Ok(TlsAcceptor::from(Arc::new(config)))
+    }
+
+    /// Secures a connection, and determines the client's principal. Returns why that failed.
+    pub(super) async fn accept<S: AsyncRead + AsyncWrite + Unpin>(
+        &self,
+        plain: S,
+        address: SocketAddr,
+    ) -> std::result::Result<(TlsStream<S>, KafkaPrincipal), ConnectionError> {
+        let stream = match timeout(HANDSHAKE_WITHIN, self.acceptor.current().accept(plain)).await {
+            Ok(Ok(stream)) => stream,
+            Ok(Err(error)) => {
+                // Other kinds mean that the client has gone, as a load balancer's probe does.
+                if error.kind() == std::io::ErrorKind::InvalidData {
+                    record_failed_login(address, "TLS", None, &error.to_string());
+                }
+                return Err(ConnectionError::new(format!("its TLS handshake failed: {error}")));
+            }
+            Err(_) => {
+                return Err(ConnectionError::new(format!(
+                    "its TLS handshake did not finish within {} s",
+                    HANDSHAKE_WITHIN.as_secs()
+                )));
+            }
+        };
+        let shown = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
+        let principal = shown.map(|certificate| map_to_principal(certificate, &self.rules)).transpose();
+        let principal =
+            principal.inspect_err(|reason| record_failed_login(address, "TLS", None, &reason.to_string()))?;
+        let principal = principal.unwrap_or_else(KafkaPrincipal::anonymous);
+        Ok((stream, principal))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::process::Command;
+
+    use tokio::io::AsyncReadExt as _;
+
+    use super::*;
+
+    fn tls(folder: &std::path::Path) -> ListenerTls {
+        let line = "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 2 -subj /CN=own -keyout key.pem -out own.pem";
+        let run = Command::new("openssl").args(line.split(' ')).current_dir(folder).output();
+        let output = run.unwrap_or_else(|error| panic!("this test needs the program openssl: {error}"));
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        let (certificate, key) = (folder.join("own.pem"), folder.join("key.pem"));
+        let clients = ClientCertificates::NotAsked;
+        ListenerTls::read(&ListenerFiles { certificate, key, clients, principal_rules: None }).unwrap()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn who_does_not_go_on_with_a_handshake_is_not_waited_for() {
+        let folder = tempfile::tempdir().unwrap();
+        let tls = tls(folder.path());
+        for begun in [&b""[..], &[0x16, 3, 1, 0x0f, 0xff, 1, 0, 0, 9]] {
+            let (ours, mut theirs) = tokio::io::duplex(64);
+            tokio::io::AsyncWriteExt::write_all(&mut theirs, begun).await.unwrap();
+            let reason = tls.accept(ours, ([127, 0, 0, 1], 1).into()).await.map(|_| ()).unwrap_err();
+            assert!(reason.to_string().contains("did not finish within 10 s"), "{reason}");
+            assert_eq!(theirs.read(&mut [0; 8]).await.unwrap(), 0, "it is closed");
+        }
+    }
+}
