@@ -39,7 +39,7 @@ impl VerbSet for TestbenchVerb {
     fn run(self, shell: &Shell) -> VerbResult {
         match self {
             Self::Demo(_) => on_tokio(tour::run(shell)),
-            Self::Operators(verb) => verb.run_with(crash_points::read_interceptor()?, shell),
+            Self::Operators(verb) => verb.run_with(Some(crash_points::read_interceptor()?), shell),
             Self::Seed(args) => on_tokio(seed::verb::run(args, shell)),
             Self::Interop(args) => on_tokio(interop::run(args, shell)),
             Self::Twin(args) => on_tokio(twin::run(args, shell)),

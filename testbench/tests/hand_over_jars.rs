@@ -6,9 +6,9 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use controller::DataDir;
-use controller::failure::Failure;
-use controller::hand_over::{KAFKA_PROPERTIES, check_left_behind};
+use data_directory::data_dir::DataDir;
+use data_directory::hand_over::{KAFKA_PROPERTIES, check_left_behind};
+use diagnostics::Failure;
 use local_process::free_port;
 use metadata_core::id::NodeId;
 use metadata_core::log::{AppendRequest, MetadataLog as _};

@@ -5,7 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 
 /// The files from which it is built, by name.
 pub(crate) const SOURCES: [(&str, &str); 2] =

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::sync::Arc;
 
-use controller::failure::{Failure, zookeeper_read_failure};
+use diagnostics::{Failure, zookeeper_read_failure};
 use kafka_config::Properties;
 use zk_session::config::{PasswordEncoderSettings, ZkSettings};
 use zk_session::fake::FakeZooKeeper;

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use controller::failure::Failure;
 use controller::{Controller, ShutdownReason, StatusReport, explain_stop, peak_resident_bytes};
+use diagnostics::Failure;
 use metadata_core::error::ErrorKind;
 use metadata_core::id::NodeId;
 use metadata_core::record::{MetadataRecord, TopicRecord};

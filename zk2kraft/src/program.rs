@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use clap::error::ErrorKind;
 use clap::{ArgMatches, Args, Command, FromArgMatches, Subcommand};
-use controller::failure::{ExitStatus, Failure};
+use diagnostics::{ExitStatus, Failure};
 
 use crate::cli::{LogFormat, Shell, VerbResult, start_logging};
 use crate::wording::FailureText as _;

@@ -10,16 +10,14 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
+use data_directory::data_dir::AUDIT_FILE;
+use data_directory::hand_over::SET_ASIDE_DIR;
+use diagnostics::{Failure, run_blocking};
 use metadata_core::id::TimestampMs;
+use restart_control::roll::RollDirection;
 use serde::{Deserialize, Serialize};
 
 use crate::control::ControlRequest;
-use crate::failure::{Failure, run_blocking};
-use crate::hand_over::SET_ASIDE_DIR;
-use crate::roll::RollDirection;
-
-/// The audit log's name in a data directory.
-pub(crate) const FILE: &str = "audit.jsonl";
 
 /// A step that an operator asked for.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -48,7 +46,9 @@ pub fn operator() -> String {
 
 /// The path of a data directory's audit log, before or after a hand-over.
 pub fn audit_log_path(data_dir: &Path) -> PathBuf {
-    Some(data_dir.join(SET_ASIDE_DIR).join(FILE)).filter(|moved| moved.exists()).unwrap_or_else(|| data_dir.join(FILE))
+    Some(data_dir.join(SET_ASIDE_DIR).join(AUDIT_FILE))
+        .filter(|moved| moved.exists())
+        .unwrap_or_else(|| data_dir.join(AUDIT_FILE))
 }
 
 /// Reads the audit logs of several controllers into one, in the order of time. Blocks on the disk.
@@ -60,7 +60,7 @@ pub fn read(files: &[PathBuf]) -> Result<Vec<AuditEntry>, Failure> {
     for file in files {
         let unread = || {
             Failure::failed(format!("the audit log {} can't be read", file.display()))
-                .next(format!("copy {FILE} from the controller's directory again"))
+                .next(format!("copy {AUDIT_FILE} from the controller's directory again"))
         };
         let bytes = fs::read(file).map_err(|error| unread().because(&error))?;
         for line in bytes.split(|byte| *byte == b'\n') {
@@ -134,7 +134,7 @@ pub struct AuditLog(PathBuf);
 impl AuditLog {
     /// The audit log of a data directory. The file is created with its first entry.
     pub fn of(data_dir: &Path) -> Self {
-        Self(data_dir.join(FILE))
+        Self(data_dir.join(AUDIT_FILE))
     }
 
     /// Awaits `work`, which carries out `request`, and records it.

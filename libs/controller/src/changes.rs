@@ -5,7 +5,9 @@ use std::time::Instant;
 
 use broker_service::serve::AdminOptions;
 use broker_service::write::{GATE_WAIT_MAX, MetadataWriteError, MetadataWriter};
+use data_directory::random_ids::generate_uuid;
 use decisions::elections::ClusterFitness;
+use diagnostics::{Failure, OperatorAction};
 use kafka_common::{ApiError, KafkaError};
 use metadata_core::error::{Error, WriteOutcome};
 use metadata_core::id::{KRaftLeaderEpoch, NodeId};
@@ -15,8 +17,6 @@ use migration::gate::{GateError, LogPhase};
 
 use crate::change::{ChangeContext, MetadataChange, decide, with_all_brokers};
 use crate::control::ChangeReport;
-use crate::directory::random_ids::generate_uuid;
-use crate::failure::{Failure, OperatorAction};
 
 /// The epoch in which this controller may append, provided that the log may be changed.
 pub(crate) async fn check_ready(log: &dyn MetadataLog) -> Result<KRaftLeaderEpoch, Failure> {
@@ -124,7 +124,8 @@ pub(crate) fn writes_closed_failure() -> Failure {
         .next("make the change with Kafka's own tools")
 }
 
-pub(crate) fn append_failure(error: Error) -> Failure {
+/// The failure of an append, which says so if the change may have been made.
+pub fn append_failure(error: Error) -> Failure {
     let unknown = error.outcome() == WriteOutcome::Unknown;
     let failure = Failure::from(error);
     if unknown {
@@ -139,11 +140,12 @@ pub(crate) fn append_failure(error: Error) -> Failure {
 }
 
 #[cfg(test)]
-pub(crate) mod tests {
+mod tests {
     use std::sync::Arc;
     use std::time::Duration;
 
     use broker_service::write::WriteLocks;
+    use diagnostics::ExitStatus;
     use metadata_core::contract::MemLog;
     use metadata_core::log::AppendRequest;
     use metadata_core::metadata_version::MetadataVersion;
@@ -153,9 +155,8 @@ pub(crate) mod tests {
 
     use super::*;
     use crate::change::QuotaOwner;
-    use crate::failure::ExitStatus;
 
-    pub(crate) async fn log(state: ZkMigrationState, version: MetadataVersion) -> MemLog {
+    async fn log(state: ZkMigrationState, version: MetadataVersion) -> MemLog {
         let log = MemLog::new();
         let epoch = log.elect(NodeId(3000)).epoch;
         let level = FeatureLevelRecord {
@@ -172,13 +173,13 @@ pub(crate) mod tests {
     }
 
     /// A gate before this log, with ZooKeeper `records` records behind it.
-    pub(crate) fn gate(log: &MemLog, records: u64) -> Gate {
+    fn gate(log: &MemLog, records: u64) -> Gate {
         let lag = Some(StoreLag { records, ms: 0 });
         let seen = GateObservation { phase: LogPhase::of(&log.image()), lag };
         Gate::new(seen, DivergenceBudget { lag_records_max: 100, lag_ms_max: 1000 })
     }
 
-    pub(crate) fn create(name: &str) -> MetadataChange {
+    fn create(name: &str) -> MetadataChange {
         MetadataChange::CreateTopic {
             name: name.into(),
             partitions: 2,
@@ -188,7 +189,7 @@ pub(crate) mod tests {
     }
 
     /// Makes a change in a rehearsal where broker 1 is alive.
-    pub(crate) async fn make_past(gate: &Gate, log: &MemLog, change: &MetadataChange) -> Result<ChangeReport, Failure> {
+    async fn make_past(gate: &Gate, log: &MemLog, change: &MetadataChange) -> Result<ChangeReport, Failure> {
         let writer = MetadataWriter::new(Arc::new(log.clone()), gate.clone(), WriteLocks::default());
         apply_change(&writer, &ChangeRules::default(), |_| BTreeSet::from([NodeId(1)]), change).await
     }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use diagnostics::Failure;
 use metadata_core::id::ZkControllerEpoch;
 use metadata_core::image::MetadataImage;
 use metadata_core::projection::StoreProjection as _;
@@ -14,7 +15,6 @@ use znodes::project::{ImageProjector, ProjectedEntity, ProjectionContext, Settin
 use znodes::znode::path;
 
 use crate::control::ProgressReporter;
-use crate::failure::Failure;
 use crate::report::VerifyReport;
 use crate::startup::secret::secret_of;
 

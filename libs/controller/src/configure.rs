@@ -8,6 +8,7 @@ use std::path::Path;
 use broker_service::serve::{AdvertisedListener, BrokerPresenceOptions, RelayListener};
 use broker_service::settings::ServingSettings;
 use checks::{ControllerFacts, MigrationProcedure};
+use data_directory::hand_over::{OwnPrincipal, SuccessorConfig, find_own_principal, find_uncertified_host};
 use kafka_common::KafkaPrincipal;
 use kafka_config::cluster_settings::ClusterSettings;
 use kafka_config::controller_config::{ControllerConfig, PeerProtocol, QuorumConfig, keys};
@@ -21,7 +22,6 @@ use metadata_core::metadata_version::MetadataVersion;
 use store_kraft::{PeerOptions, PeerSecurity};
 use zk_session::config::ZkSettings;
 
-use crate::hand_over::{OwnPrincipal, SuccessorConfig, find_own_principal, find_uncertified_host};
 use crate::options::{BrokerServiceOptions, ControllerOptions};
 
 /// The share of ZooKeeper's topics that a full sync may delete by default.

@@ -4,14 +4,14 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use checks::AcceptedFindings;
+use diagnostics::NextStep;
 use metadata_core::image::MetadataImage;
 use migration::finalization::{FinalizationCheck, FinalizeOptions};
 use parking_lot::Mutex;
+use restart_control::roll::{LedgerKeeper, RestartTracker};
 use store_kraft::QuorumLog;
 use store_zk::ZkStore;
 
-use crate::failure::NextStep;
-use crate::roll::{LedgerKeeper, RestartTracker};
 use crate::settings::{SettingsCheck, describe_findings, is_skipped};
 
 /// The controllers have the brokers' settings, every restarted broker has shown that it still has its messages, and no setting that a
@@ -114,8 +114,9 @@ fn unserved_brokers_objection(image: &MetadataImage) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
+    use restart_control::roll::testkit::{broker, image};
+
     use super::*;
-    use crate::roll::testkit::{broker, image};
 
     #[test]
     fn a_controller_that_serves_no_brokers_does_not_vouch_for_those_in_kraft_mode() {

@@ -23,4 +23,16 @@ pub trait PortInterceptor: Send + Sync {
     fn rollback(&self, ports: RollbackPorts) -> RollbackPorts {
         ports
     }
+
+    /// Answers a request for random changes; `None` if it makes none.
+    #[cfg(feature = "test-requests")]
+    fn make_random_changes<'a>(
+        &self,
+        _entrance: &'a crate::LogEntrance,
+        _count: u64,
+        _seed: u64,
+        _reporter: &'a crate::ProgressReporter,
+    ) -> Option<futures::future::BoxFuture<'a, Result<crate::ChangeReport, diagnostics::Failure>>> {
+        None
+    }
 }

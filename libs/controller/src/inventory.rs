@@ -185,9 +185,9 @@ impl ClusterInventory {
         let rights = self.rights.iter().filter(|it| it.starts_with("a right")).count();
         format!(
             "{}, {}, and the ends of {ends} of {}",
-            crate::counted(settings, "setting"),
-            crate::counted(rights, "right"),
-            crate::counted(self.partitions.len(), "partition")
+            diagnostics::counted(settings, "setting"),
+            diagnostics::counted(rights, "right"),
+            diagnostics::counted(self.partitions.len(), "partition")
         )
     }
 }

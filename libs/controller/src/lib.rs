@@ -12,54 +12,49 @@
 //! - `LogOnDisk` reads the directory while no process holds it;
 //! - [`failure`] is how all of it reports what went wrong.
 //!
-//! It prints nothing, and knows no command line: where an operator has to ask for something, it names a [`failure::OperatorAction`].
+//! It prints nothing, and knows no command line: where an operator has to ask for something, it names a [`diagnostics::OperatorAction`].
 //!
 //! Modules without a link serve only the program and its tests, and are left out of this documentation.
 
-#[doc(hidden)]
 pub mod audit;
 pub mod change;
 mod changes;
 mod compare;
 mod configure;
-#[doc(hidden)]
 pub mod control;
-mod directory;
 mod end_conditions;
-pub mod failure;
-pub mod hand_over;
 mod interceptor;
 mod inventory;
-#[doc(hidden)]
+#[cfg(feature = "test-requests")]
+mod log_entrance;
 pub mod monitoring;
 mod options;
 mod process;
 mod quorum;
-#[cfg(feature = "test-requests")]
-mod random_changes;
 mod replica_counter;
 mod report;
-#[doc(hidden)]
-pub mod roll;
 mod rollback;
 mod settings;
 mod startup;
 mod takeover;
-mod verdict;
 mod zookeeper_store;
+
+pub use checks::Code;
+pub use checks::{Acceptance, AcceptedFindings};
+pub use data_directory::data_dir::{DataDir, DirectoryHold};
+pub use data_directory::hand_over;
+pub use data_directory::on_disk::LogOnDisk;
+pub use diagnostics as failure;
+pub use restart_control::roll::{RestartBaseline, RollDirection, RollQuestion, RollReport, RollStage};
+pub use restart_control::verdict::{ClientFault, ClientVerdict};
 
 pub use self::compare::ComparisonDetail;
 pub use self::control::{ChangeReport, ProgressReporter, RequestProgress};
-pub use self::directory::data_dir::{DataDir, DirectoryHold};
-pub use self::directory::on_disk::LogOnDisk;
 pub use self::interceptor::PortInterceptor;
-#[doc(hidden)]
 pub use self::inventory::ClusterInventory;
 pub use self::options::{BrokerServiceOptions, ControllerOptions};
 pub use self::process::{Controller, GoReport, HandOverOptions, HandOverReport, MonitoringServer, roll_back_on_disk};
 pub use self::quorum::{MemberReport, QuorumReport};
-#[cfg(feature = "test-requests")]
-pub use self::random_changes::random_changes_min_version;
 pub use self::report::health::HealthReport;
 pub use self::report::measured_store::CopyTimes;
 pub use self::report::modes::BrokerModes;
@@ -69,30 +64,21 @@ pub use self::report::{
     BrokerReport, ClaimReport, ControllerReport, CopyReport, DifferenceReport, FamilyReport, FinalizeChecks,
     FinalizeReport, GateReport, HeldBackReport, StatusReport, SyncedReport, UnreadyReport, VerifyReport,
 };
-pub use self::roll::{RestartBaseline, RollDirection, RollQuestion, RollReport, RollStage};
 pub use self::rollback::report::{RollbackReport, RollbackStep};
 pub use self::rollback::{RollbackOrder, ShutdownReason};
 pub use self::startup::inspection::{ClusterSummary, inspect_cluster};
 pub use self::takeover::GoOrder;
-pub use self::verdict::{ClientFault, ClientVerdict};
-#[doc(hidden)]
-pub use checks::Code;
-pub use checks::{Acceptance, AcceptedFindings};
+#[cfg(feature = "test-requests")]
+pub use self::{changes::append_failure, log_entrance::LogEntrance};
 // What the program needs beyond that.
-#[doc(hidden)]
 pub use self::{
     compare::{ComparisonTarget, compare},
     configure::{describe_controller, describe_controllers, read_client_security},
-    directory::at_rest::LogAtRest,
-    directory::data_dir::{create_private_dir, describe_holder, not_running},
-    directory::on_disk::{PARTITION_DIR, is_torn_end},
-    directory::random_ids::{generate_bytes, generate_uuid},
     quorum::SILENT_MS,
     report::refusal::{explain_stop, reasons_of},
     report::state_names::NOT_RUNNING,
-    report::{counted, peak_resident_bytes, peak_resident_bytes_of},
+    report::{peak_resident_bytes, peak_resident_bytes_of},
     rollback::next_migration::set_aside,
-    rollback::seal::{ROLLBACK_FILE, RollbackSeal},
     rollback::{check_nothing_to_roll_back, describe_rollback_seal, roll_back_for_others},
     startup::inspection::inspect_cluster_if_reachable,
     startup::secret::secret_of,

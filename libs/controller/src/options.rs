@@ -5,6 +5,8 @@ use std::sync::Arc;
 use broker_service::serve::{AdvertisedVoters, BrokerPresenceOptions};
 use broker_service::settings::ServingSettings;
 use checks::ControllerFacts;
+use data_directory::data_dir::DataDir;
+use data_directory::hand_over::SuccessorConfig;
 use kafka_wire::client::ChannelSecurity;
 use kafka_wire::server::ListenerSecurity;
 use metadata_core::controllers::ControllerAnnouncement;
@@ -13,8 +15,6 @@ use store_kraft::{KraftLogOptions, PeerOptions};
 use zk_session::ZkConnector;
 use zk_session::config::ZkSettings;
 
-use crate::DataDir;
-use crate::hand_over::SuccessorConfig;
 use crate::interceptor::PortInterceptor;
 use crate::zookeeper_store::is_migration_enabled;
 

@@ -1,18 +1,13 @@
 //! The quorum, as the ZooKeeper store and the commands see it.
 
-use std::collections::BTreeSet;
-use std::sync::Arc;
 use std::time::Duration;
 
-use fencing::{FixedQuorum, QuorumIdentity, QuorumMembership};
+use diagnostics::{Failure, OperatorAction};
 use metadata_core::error::{Error, ErrorKind, WriteOutcome};
 use metadata_core::id::NodeId;
 use serde::{Deserialize, Serialize};
 use store_kraft::{QuorumLog, QuorumMember, QuorumSeal, QuorumStatus};
 use tokio::time::timeout;
-
-use crate::directory::data_dir::DataDir;
-use crate::failure::{Failure, OperatorAction};
 
 /// How long a command waits for a leader: as long as a change waits at the gate.
 const LEADER_WITHIN: Duration = Duration::from_secs(30);
@@ -20,14 +15,6 @@ const LEADER_WITHIN: Duration = Duration::from_secs(30);
 /// After this many milliseconds without a message a controller is called silent, and what it last reported no longer
 /// counts.
 pub const SILENT_MS: u64 = 15_000;
-
-impl DataDir {
-    /// The quorum of a directory that is not open: enough to compare, not to claim.
-    pub fn quorum(&self) -> Arc<dyn QuorumMembership> {
-        let identity = QuorumIdentity { cluster_id: self.cluster_id.clone(), log_id: self.log_id.clone() };
-        Arc::new(FixedQuorum::new(identity, BTreeSet::from([self.node_id])))
-    }
-}
 
 /// Running controllers exchange several messages within this time, in milliseconds.
 const IN_STEP_MS: u64 = 3_000;

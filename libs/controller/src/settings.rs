@@ -15,6 +15,7 @@ use checks::{
     AcceptedFindings, BrokerMode, CheckStage, ClusterFacts, Code, ControllerFacts, FactSource, Finding, Severity,
     check, check_part, group_findings,
 };
+use diagnostics::{Failure, NextStep, OperatorAction, refuse};
 use futures::future::join_all;
 use kafka_config::cluster_settings::ClusterSettings;
 use kafka_config::{BrokerRelease, ProtocolVersion};
@@ -30,7 +31,6 @@ use store_kraft::QuorumLog;
 use tokio::time::{Instant, sleep, timeout};
 use znodes::import::ImportProblem;
 
-use crate::failure::{Failure, NextStep, OperatorAction, refuse};
 use crate::options::BrokerServiceOptions;
 
 /// How often the leader looks for brokers that were restarted.
@@ -324,9 +324,9 @@ pub(crate) fn list_controller_differences(log: &dyn QuorumLog) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use metadata_core::record::ZkMigrationState;
+    use restart_control::roll::testkit::{broker, image};
 
     use super::*;
-    use crate::roll::testkit::{broker, image};
 
     #[test]
     fn a_broker_that_did_not_listen_yet_is_soon_asked_again_and_one_that_keeps_failing_seldom() {

@@ -9,12 +9,15 @@ use metadata_core::record::{
 };
 use metadata_core::uuid::Uuid;
 
+/// The id of the topic in these images.
 pub const TOPIC: TopicId = TopicId(Uuid::from_u64_pair(7, 1));
 
+/// The brokers with these numbers.
 pub fn ids(ids: &[i32]) -> Vec<NodeId> {
     ids.iter().copied().map(NodeId).collect()
 }
 
+/// This partition of [`TOPIC`].
 pub fn place(partition: i32) -> TopicPartition {
     TopicPartition { topic_id: TOPIC, partition: PartitionId(partition) }
 }
@@ -67,6 +70,7 @@ pub fn then(image: &MetadataImage, records: &[MetadataRecord]) -> MetadataImage 
     delta.image().clone()
 }
 
+/// The state of this partition of [`TOPIC`], which must exist.
 pub fn found(image: &MetadataImage, number: i32) -> PartitionRegistration {
     image.topics().partition(TOPIC, PartitionId(number)).unwrap().as_ref().clone()
 }

@@ -141,6 +141,16 @@ pub fn delete_proof_topics(image: &MetadataImage, awaited: &BTreeSet<NodeId>) ->
     ControllerResult { records: records.collect(), answer: () }
 }
 
+/// The topics that the proof has created.
+pub fn proof_topic_names(image: &MetadataImage) -> impl Iterator<Item = &str> {
+    proof_topics(image).filter_map(|id| Some(&**image.topics().name(id)?))
+}
+
+/// A sentence for each proof topic that is not deleted yet.
+pub fn undeleted_topics(image: &MetadataImage) -> impl Iterator<Item = String> {
+    proof_topic_names(image).map(|name| format!("topic {name}, which the proof has created, is not deleted yet"))
+}
+
 #[cfg(test)]
 mod tests {
     use metadata_core::image::ConfigResourceType;

@@ -7,7 +7,9 @@ use sha2::{Digest as _, Sha256, Sha512};
 /// The hash algorithm.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ScramHash {
+    /// That of SCRAM-SHA-256.
     Sha256,
+    /// That of SCRAM-SHA-512.
     Sha512,
 }
 
@@ -28,6 +30,7 @@ impl ScramHash {
         }
     }
 
+    /// The hash of `bytes`: `H` in RFC 5802.
     pub fn digest(self, bytes: &[u8]) -> Vec<u8> {
         match self {
             Self::Sha256 => Sha256::digest(bytes).to_vec(),

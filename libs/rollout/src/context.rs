@@ -3,12 +3,12 @@
 use std::cell::RefCell;
 use std::time::Duration;
 
-use controller::failure::Failure;
-use controller::roll::RollQuestion;
 use controller::{AcceptedFindings, Code};
+use diagnostics::Failure;
 use futures::FutureExt as _;
 use futures::stream::{self, StreamExt as _};
 use metadata_core::id::NodeId;
+use restart_control::roll::RollQuestion;
 use tokio::time::Instant;
 
 use crate::port::timed::{BULK_WORK, TimedPort};

@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use futures::future::join;
 use metadata_core::id::NodeId;
 use tokio::time::{Instant, sleep};

@@ -1,6 +1,6 @@
 //! The way on after a broker has died for good.
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use metadata_core::id::NodeId;
 
 use crate::Rollout;

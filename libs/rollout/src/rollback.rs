@@ -1,8 +1,8 @@
 //! Walks the stages backwards.
 
-use controller::failure::Failure;
-use controller::roll::{RollDirection, RollQuestion, refuse_concurrent_restart};
+use diagnostics::Failure;
 use metadata_core::id::NodeId;
+use restart_control::roll::{RollDirection, RollQuestion, refuse_concurrent_restart};
 use tokio::time::{Instant, sleep};
 
 use crate::context::for_each_broker;

@@ -1,9 +1,9 @@
 //! The screen that `status`, `migrate` and `rollback` show.
 
 use controller::StatusReport;
-use controller::failure::Failure;
-use controller::roll::RollDirection;
+use diagnostics::Failure;
 use metadata_core::id::NodeId;
+use restart_control::roll::RollDirection;
 
 use crate::broker_file::find_ignored_edits;
 use crate::port::DataDirState;
@@ -153,7 +153,7 @@ fn describe_health(status: &StatusReport) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use controller::roll::RollReport;
+    use restart_control::roll::RollReport;
 
     use super::*;
     use crate::survey::tests::{copy, survey};

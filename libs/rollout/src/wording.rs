@@ -3,8 +3,8 @@
 use std::fmt::Display;
 use std::time::Duration;
 
-use controller::failure::Failure;
 use controller::{Acceptance, BrokerModes, Code, FinalizeChecks, GoReport};
+use diagnostics::Failure;
 
 use crate::broker_file::find_ignored_edits;
 use crate::port::BrokerState;

@@ -21,8 +21,8 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::path::Path;
 
-use controller::failure::Failure;
 use crash_points::{CrashPoint, CrashStep, CrashTiming};
+use diagnostics::Failure;
 use serde_json::{Value, json};
 use zk2kraft::cli::{Shell, VerbOutcome, VerbResult, columns};
 
@@ -194,7 +194,7 @@ fn conclude(killed: &[KillResult], shell: &Shell) -> VerbResult {
 
 #[cfg(test)]
 mod tests {
-    use controller::failure::ExitStatus;
+    use diagnostics::ExitStatus;
 
     use super::*;
 

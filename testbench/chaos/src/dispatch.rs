@@ -24,7 +24,7 @@ impl VerbSet for ChaosVerb {
         match self {
             Self::Chaos(args) => on_tokio(run(args, shell)),
             Self::Seed(args) => on_tokio(seed::verb::run(args, shell)),
-            Self::Operators(verb) => verb.run_with(crash_points::read_interceptor()?, shell),
+            Self::Operators(verb) => verb.run_with(Some(crash_points::read_interceptor()?), shell),
         }
     }
 }

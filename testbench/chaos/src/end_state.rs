@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use controller::LogOnDisk;
-use controller::failure::Failure;
+use data_directory::on_disk::LogOnDisk;
+use diagnostics::Failure;
 use metadata_core::id::{BrokerEpoch, IncarnationId, NodeId};
 use metadata_core::image::{BrokerRegistration, MetadataDelta, MetadataImage, ReplayError};
 use metadata_core::record::UnregisterBrokerRecord;

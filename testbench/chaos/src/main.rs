@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use kafka_config::Properties;
 use serde_json::Value;
 use testbed::change::{make_change, make_random_changes, quota_change};
@@ -301,7 +301,7 @@ impl ChaosCluster {
 
 #[cfg(test)]
 mod tests {
-    use controller::failure::ExitStatus;
+    use diagnostics::ExitStatus;
 
     use super::*;
 

@@ -11,8 +11,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use controller::LogOnDisk;
-use controller::failure::Failure;
+use data_directory::on_disk::LogOnDisk;
+use diagnostics::Failure;
 use kafka_config::Properties;
 use local_process::free_port;
 use parking_lot::{Mutex, MutexGuard};

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use controller::failure::{Failure, run_blocking};
+use diagnostics::{Failure, run_blocking};
 use tempfile::TempDir;
 use testbed::kafka::{KafkaInstallation, KafkaProgram, TestedRelease};
 use testbed::zookeeper::start_zookeeper;

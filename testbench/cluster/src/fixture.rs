@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use futures::StreamExt as _;
 
 use crate::{CommandOutput, REACTION_MAX, RunningCommand, STEP_MAX, ScenarioRun, TrackingClient, holds_within};

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use controller::failure::{Failure, run_blocking};
+use diagnostics::{Failure, run_blocking};
 use testbed::kafka::TestedRelease;
 use testbed::kafka::compiler::{compile, compiler_artifact};
 use zk_servers::{class_path, maven_jars};

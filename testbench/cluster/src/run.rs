@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Instant;
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use serde::Serialize;
 use testbed::kafka::TestedRelease;
 use testbed::subprocess::find_own_program;

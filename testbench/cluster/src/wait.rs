@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use tokio::time::{Instant, sleep};
 
 /// How long the controllers may take to react to a fault. They need a second or two; the rest is for a busy machine.

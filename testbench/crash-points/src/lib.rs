@@ -13,10 +13,12 @@ use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU32, Ordering};
 
-use controller::PortInterceptor;
-use controller::failure::Failure;
+use controller::{ChangeReport, LogEntrance, PortInterceptor, ProgressReporter};
+use diagnostics::Failure;
+use futures::future::BoxFuture;
 use migration::MigrationPorts;
 use migration::rollback::RollbackPorts;
+use random_changes::RandomChanges;
 use zk_session::ZkConnector;
 
 use self::log::CrashingLog;
@@ -92,12 +94,15 @@ impl CrashPlan {
     }
 }
 
-/// The interceptor for this process, if its environment tells it to kill itself.
+/// The interceptor for this process. It makes random changes, and kills the process if its environment says so.
 ///
 /// # Errors
 /// The variable names a moment that does not exist.
-pub fn read_interceptor() -> Result<Option<Arc<dyn PortInterceptor>>, Failure> {
-    Ok(CrashPlan::from_environment()?.map(|plan| Arc::new(CrashInterceptor(plan)) as _))
+pub fn read_interceptor() -> Result<Arc<dyn PortInterceptor>, Failure> {
+    Ok(match CrashPlan::from_environment()? {
+        Some(plan) => Arc::new(CrashInterceptor(plan)),
+        None => Arc::new(RandomChanges),
+    })
 }
 
 /// Creates a controller's ports, which die at the chosen moment.
@@ -115,6 +120,16 @@ impl PortInterceptor for CrashInterceptor {
         ports.assigned_replicas = Arc::new(CrashingReplicas { inner: ports.assigned_replicas, fate: fate() });
         ports.projection = Arc::new(CrashingProjection { inner: ports.projection, fate: fate() });
         ports
+    }
+
+    fn make_random_changes<'a>(
+        &self,
+        entrance: &'a LogEntrance,
+        count: u64,
+        seed: u64,
+        reporter: &'a ProgressReporter,
+    ) -> Option<BoxFuture<'a, Result<ChangeReport, Failure>>> {
+        RandomChanges.make_random_changes(entrance, count, seed, reporter)
     }
 
     fn rollback(&self, RollbackPorts { log, role, keeper }: RollbackPorts) -> RollbackPorts {

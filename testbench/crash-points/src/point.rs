@@ -4,7 +4,7 @@ use std::fmt;
 use std::num::NonZeroU32;
 use std::str::FromStr;
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 
 /// A step of the migration that writes, or that a write depends on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]

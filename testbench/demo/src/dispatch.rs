@@ -1,6 +1,9 @@
 //! The verb of this program, and those of the processes that it starts.
 
+use std::sync::Arc;
+
 use clap::Subcommand;
+use random_changes::RandomChanges;
 use zk2kraft::cli::{Shell, VerbResult};
 use zk2kraft::program::{VerbSet, on_tokio};
 
@@ -21,7 +24,7 @@ impl VerbSet for DemoVerb {
     fn run(self, shell: &Shell) -> VerbResult {
         match self {
             Self::Demo(args) => on_tokio(run(args, shell)),
-            Self::Operators(verb) => verb.run(shell),
+            Self::Operators(verb) => verb.run_with(Some(Arc::new(RandomChanges)), shell),
         }
     }
 }

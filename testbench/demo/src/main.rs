@@ -7,8 +7,9 @@ mod story;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use controller::failure::Failure;
-use controller::{Controller, ControllerOptions, DataDir, inspect_cluster};
+use controller::{Controller, ControllerOptions, inspect_cluster};
+use data_directory::data_dir::DataDir;
+use diagnostics::Failure;
 use kafka_config::Properties;
 use metadata_core::id::NodeId;
 use metadata_core::metadata_version::MetadataVersion;

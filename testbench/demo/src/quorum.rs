@@ -4,8 +4,8 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use controller::control::{ChangeReport, ControlRequest, ask};
-use controller::failure::Failure;
 use controller::{StatusReport, VerifyReport};
+use diagnostics::Failure;
 use kafka_config::Properties;
 use metadata_core::id::NodeId;
 use serde::Serialize;

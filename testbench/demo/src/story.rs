@@ -8,8 +8,9 @@ use controller::change::{
     MetadataChange, QuotaOwner, SaltedPassword, Secret,
 };
 use controller::control::ProgressReporter;
-use controller::failure::Failure;
-use controller::{ComparisonDetail, Controller, CopyReport, StatusReport, VerifyReport, generate_bytes};
+use controller::{ComparisonDetail, Controller, CopyReport, StatusReport, VerifyReport};
+use data_directory::random_ids::generate_bytes;
+use diagnostics::Failure;
 use testbed::seed::{RecordCounts, SeedManifest};
 use zk_session::{ReadOutcome, ZkConnector, ZkRead};
 use zk2kraft::cli::{Shell, ShownProgress, show_while};
@@ -62,7 +63,8 @@ pub(super) async fn run_story(
     }
     let start = Instant::now();
     let (reporter, reports) = ProgressReporter::new();
-    let making = controller.make_random_changes(random, RANDOM_SEED, &reporter);
+    let entrance = controller.open_log_entrance().await?;
+    let making = random_changes::make_random(&entrance, random, RANDOM_SEED, &reporter);
     let made = show_while(making, reports, ShownProgress::new(shell, "change", "changes")).await?;
     wait_for_arrival(controller, made.last_offset).await?;
     let seconds = start.elapsed().as_secs_f64();

@@ -7,7 +7,7 @@ use std::fs;
 use std::path::Path;
 use std::time::Instant;
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use serde::Serialize;
 use serde_json::Value;
 use testbed::fake_machines::FakeMachines;

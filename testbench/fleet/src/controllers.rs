@@ -5,23 +5,22 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use controller::control::{ControlRequest, ask};
-use controller::failure::{Failure, run_blocking};
 use controller::{HealthReport, peak_resident_bytes_of};
+use diagnostics::{Failure, run_blocking};
 use futures::future::join_all;
 use kafka_config::QuorumVoters;
 use kafka_config::controller_config::keys;
 use metadata_core::id::NodeId;
 use serde_json::Value;
-use testbed::ControllerKind;
 use testbed::kafka::{
     ControllersSecurity, KafkaInstallation, KafkaProgram, KafkaServer, Properties, ServerSpec, TestedRelease,
     find_quorum_leader,
 };
 use testbed::local_quorum::{LocalQuorum, LocalQuorumSpec, MemberProcess};
-use testbed::reserve_port;
 use testbed::seed::PASSWORD_ENCODER_SECRET;
 use testbed::stand_in::StandIns;
 use testbed::subprocess::{find_tested_program, run_to_success, this_program};
+use testbed::{ControllerKind, reserve_port};
 use tokio::time::timeout;
 use zk2kraft::cli::ZooKeeperTarget;
 

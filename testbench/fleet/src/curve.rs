@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use plotters::prelude::*;
 
 use super::report::{FleetReport, RestartFigures};
@@ -97,10 +97,11 @@ pub(crate) fn draw(fleets: &[FleetReport], into: &Path) -> Result<(), Failure> {
 
 #[cfg(test)]
 mod tests {
+    use testbed::ControllerKind;
+
     use super::super::report::TakeoverFigures;
     use super::super::report::tests::report;
     use super::*;
-    use testbed::ControllerKind;
 
     #[test]
     fn every_fleet_has_its_row_and_every_kind_of_controllers_its_line() {

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use controller::failure::{Failure, run_blocking};
+use diagnostics::{Failure, run_blocking};
 use rollout::StageName;
 use serde_json::Value;
 use testbed::stand_in::{MetadataLag, StandIns};

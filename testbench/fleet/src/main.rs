@@ -28,7 +28,7 @@ use std::path::PathBuf;
 use std::str::FromStr;
 use std::sync::Arc;
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use testbed::ControllerKind;
 use testbed::seed::{ClusterBlueprint, SeedOptions, write_seed};
 use testbed::stand_in::StandIns;

@@ -8,10 +8,11 @@ use std::time::{Duration, Instant};
 use async_trait::async_trait;
 use controller::BrokerModes;
 use controller::control::{ControlRequest, ask};
-use controller::failure::Failure;
-use controller::hand_over::{HandOverOutcome, KafkaRelease};
-use controller::roll::RollQuestion;
+use data_directory::hand_over::HandOverOutcome;
+use diagnostics::Failure;
+use kafka_config::kraft_mode::KafkaRelease;
 use metadata_core::id::NodeId;
+use restart_control::roll::RollQuestion;
 use rollout::port::{
     CheckVerdict, ClusterInspector, ControllerServers, ControllerState, DataDirState, OperatorConsole, OutdatedFiles,
     ZooKeeperHealth, ZooKeeperState,

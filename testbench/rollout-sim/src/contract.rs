@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use rollout::MigrationRoute;
 use rollout::broker_file::ConfigFile;
 use rollout::contract::{BROKER, BrokerProbe, CONTROLLER, MachineProbe};

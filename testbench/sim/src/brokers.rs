@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use broker_registry::{BrokerHeartbeat, BrokerServiceKind, RegistrationRequest};
-use controller::failure::Failure;
+use diagnostics::Failure;
 use futures::FutureExt as _;
 use metadata_core::id::{DirectoryId, IncarnationId, KRaftLeaderEpoch, NodeId, ProducerId};
 use metadata_core::image::FeatureRange;

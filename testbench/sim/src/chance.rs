@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use futures::FutureExt as _;
 use metadata_core::id::{BrokerEpoch, NodeId};
 use metadata_core::log::{AppendRequest, MetadataLog as _};

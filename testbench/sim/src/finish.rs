@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use fencing::SyncState;
 use metadata_core::error::ErrorKind;
 use metadata_core::record::ZkMigrationState;

@@ -15,7 +15,7 @@
 //! - `messages`: histories of [`HistoryKind::Messages`], with their own world and rules.
 //! - `mutant`, `tamper`: known bugs, injected on purpose. A simulator that does not find them proves nothing.
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 
 mod brokers;
 mod chance;

@@ -1,6 +1,6 @@
 //! An operator's mistakes during the migration, and what must follow from each.
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use metadata_core::record::ZkMigrationState;
 use testbed::seed::SeededRandom;
 use tokio::time::Instant;

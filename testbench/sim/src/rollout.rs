@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use rollout_sim::{RolloutHistory, list_event_kinds, list_sweep_seeds, run_history};
 use zk2kraft::cli::{Shell, VerbOutcome, VerbResult};
 

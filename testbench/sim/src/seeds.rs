@@ -1,6 +1,6 @@
 //! Seeds that have failed before. Each run begins with them.
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 
 use super::HistoryKind;
 

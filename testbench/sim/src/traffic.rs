@@ -1,6 +1,6 @@
 //! Carries out requests, in random order, and checks the invariants after each.
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use futures::FutureExt as _;
 use metadata_core::id::NodeId;
 use metadata_core::log::MetadataLog as _;

@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use zk2kraft::cli::{Shell, VerbOutcome, VerbResult};

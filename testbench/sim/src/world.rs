@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use controller::failure::Failure;
+use diagnostics::Failure;
 use metadata_core::contract::{ChangeWorkload, LogMutant, MemLog};
 use metadata_core::controllers::{ControllerAnnouncement, ControllerWatch, PeerAnnouncer};
 use metadata_core::id::{NodeId, Offset, Position, TimestampMs};

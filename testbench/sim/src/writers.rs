@@ -11,8 +11,8 @@ use std::time::Duration;
 
 use broker_service::write::{MetadataWriter, WriteLocks};
 use bytes::Bytes;
-use controller::failure::Failure;
 use decisions::ControllerResult;
+use diagnostics::Failure;
 use futures::FutureExt as _;
 use kafka_common::KafkaError;
 use metadata_core::id::{NodeId, TopicId, ZkVersion};

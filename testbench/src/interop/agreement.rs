@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use cluster::failed;
-use controller::failure::Failure;
+use diagnostics::Failure;
 use testbed::kafka::dump_comparison::{DumpSummary, differences, kafkas, ours};
 use testbed::kafka::{KafkaInstallation, TestedRelease};
 use testbed::subprocess::{RUN_MAX, this_program};

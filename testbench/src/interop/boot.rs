@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use cluster::{SASL_LISTENER, TestCluster, failed};
-use controller::failure::Failure;
+use diagnostics::Failure;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use kafka_config::kraft_mode::QuorumAddresses;
 use kafka_config::{BrokerConfig, QuorumVoters};

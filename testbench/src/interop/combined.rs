@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use cluster::{ClusterFixture as _, ClusterSetup, CommandOutput, ScenarioRun, TestCluster, failed};
-use controller::failure::Failure;
+use diagnostics::Failure;
 use kafka_config::BrokerConfig;
 use kafka_config::kraft_mode::PASSWORD_PLACEHOLDER;
 use kafka_log::BACKUP;

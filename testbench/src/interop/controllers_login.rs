@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use cluster::broker_mode::SECURITY_PROTOCOLS;
 use cluster::{ClusterSetup, HOSTS, SUPER_USERS, TestCluster, enable_every_feature};
-use controller::failure::Failure;
+use diagnostics::Failure;
 use kafka_config::jaas::{self, PLAIN_MODULE};
 use kafka_wire::client::{BrokerFiles, ChannelSecurity, SaslCredentials, SaslMechanism};
 use kafka_wire::server as wire;

@@ -1,6 +1,6 @@
 //! The findings of a part.
 
-use controller::failure::FailureFields;
+use diagnostics::FailureFields;
 use serde::Serialize;
 
 /// The result of a part or of a scenario.

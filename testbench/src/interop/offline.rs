@@ -1,7 +1,7 @@
 //! A stopped ZooKeeper-mode cluster goes straight to Kafka 4.x.
 
 use cluster::{InteropLab, ScenarioRun, raise_metadata_version};
-use controller::failure::Failure;
+use diagnostics::Failure;
 use testbed::kafka::TestedRelease;
 
 use super::PartFindings;

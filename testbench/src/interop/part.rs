@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use cluster::InteropLab;
-use controller::failure::Failure;
+use diagnostics::Failure;
 
 use super::applications::APPLICATIONS;
 use super::clients::CLIENTS;

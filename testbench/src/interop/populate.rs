@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use cluster::{ClusterFixture as _, TestCluster, failed};
-use controller::failure::Failure;
+use diagnostics::Failure;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use testbed::kafka::{KafkaInstallation, TestedRelease};
 

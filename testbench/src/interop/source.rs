@@ -5,7 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use cluster::{ClusterSetup, SASL_LISTENER, ScenarioRun, TestBroker, TestCluster};
-use controller::failure::Failure;
+use diagnostics::Failure;
 use metadata_core::id::NodeId;
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};

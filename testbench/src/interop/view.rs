@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use cluster::failed;
-use controller::failure::Failure;
+use diagnostics::Failure;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use sha2::{Digest as _, Sha256};
 use testbed::kafka::{KafkaInstallation, KafkaProgram, Properties};

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::{
     DescribeClientQuotasRequest, DescribeConfigsRequest, DescribeUserScramCredentialsRequest,

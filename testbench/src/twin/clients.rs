@@ -7,7 +7,7 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use cluster::{InteropLab, failed};
-use controller::failure::{Failure, run_blocking};
+use diagnostics::{Failure, run_blocking};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use testbed::kafka::TestedRelease;

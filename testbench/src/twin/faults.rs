@@ -6,7 +6,7 @@ use std::time::Duration;
 use std::{fs, io};
 
 use cluster::wait_until;
-use controller::failure::Failure;
+use diagnostics::Failure;
 use serde_json::{Value, json};
 use testbed::kafka::PartitionMetadata;
 use tokio::time::sleep;

@@ -29,7 +29,7 @@ mod stages;
 use std::path::PathBuf;
 
 use cluster::{InteropLab, ScenarioRun};
-use controller::failure::Failure;
+use diagnostics::Failure;
 use futures::{StreamExt as _, stream};
 use testbed::kafka::TestedRelease;
 use zk2kraft::cli::Shell;

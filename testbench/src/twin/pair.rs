@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use cluster::{ClusterFixture as _, REACTION_MAX, ScenarioRun, holds_within};
-use controller::failure::Failure;
+use diagnostics::Failure;
 use futures::future::{join, try_join};
 use kafka_protocol::ResponseError;
 use testbed::kafka::{PartitionMetadata, check_code};

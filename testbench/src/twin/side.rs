@@ -6,7 +6,7 @@ use cluster::{
     ClusterSetup, FIRST_CONTROLLER, REACTION_MAX, SWAPPING_BUILDER, ScenarioRun, TestBroker, TestCluster,
     build_plugins, holds_within,
 };
-use controller::failure::Failure;
+use diagnostics::Failure;
 use kafka_config::address_limits::PER_IP_OVERRIDES;
 use kafka_config::controller_config::keys;
 use testbed::kafka::PartitionMetadata;

@@ -1,7 +1,7 @@
 //! The operator of the migrated cluster, who types `migrate` and `rollback`, and follows their advice.
 
 use cluster::ClusterFixture as _;
-use controller::failure::Failure;
+use diagnostics::Failure;
 
 use super::history::TwinStage;
 use super::side::TwinCluster;

@@ -3,8 +3,8 @@
 use std::path::PathBuf;
 
 use controller::change::{MetadataChange, SaltedPassword};
-use controller::failure::Failure;
 use decisions::scram::ITERATIONS_MIN;
+use diagnostics::Failure;
 use testbed::change::make_change;
 use zk2kraft::cli::{VerbOutcome, VerbResult};
 

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use testbed::repository_root;
 use zk2kraft::cli::{VerbOutcome, VerbResult};
 

@@ -1,7 +1,7 @@
 //! `cargo xtask fetch`: finds or downloads what tests need, before they run.
 
 use clap::ValueEnum;
-use controller::failure::Failure;
+use diagnostics::Failure;
 use testbed::kafka::{KafkaInstallation, TestedRelease};
 use zk_servers::{ZooKeeperRelease, find_zookeeper};
 use zk2kraft::cli::{Shell, VerbOutcome, VerbResult};

@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use clap::{Parser as _, Subcommand};
 use cluster::InteropLab;
-use controller::failure::{Failure, FailureFields};
+use diagnostics::{Failure, FailureFields};
 use serde::Serialize;
 use testbed::kafka::TestedRelease;
 use testbed::repository_root;

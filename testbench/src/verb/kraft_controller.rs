@@ -6,8 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use controller::control::ControlServer;
-use controller::failure::Failure;
-use controller::{Controller, ControllerOptions, DataDir, generate_uuid};
+use controller::{Controller, ControllerOptions};
+use data_directory::data_dir::DataDir;
+use data_directory::random_ids::generate_uuid;
+use diagnostics::Failure;
 use kafka_config::controller_config::{ControllerConfig, keys};
 use kafka_config::{Properties, SecurityProtocol};
 use metadata_core::metadata_version::MetadataVersion;

@@ -1,6 +1,6 @@
 //! `cargo xtask demo --to-kafka`. The other demos need no real brokers, and are a program of their own.
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use zk2kraft::cli::{InterruptSignal, Shell, VerbOutcome, VerbResult};
 
 use crate::interop::run_tour;

@@ -3,7 +3,7 @@
 use std::num::NonZeroUsize;
 use std::path::PathBuf;
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use testbed::kafka::TestedRelease;
 use zk2kraft::cli::{InterruptSignal, Shell, VerbOutcome, VerbResult, fields_of};
 

@@ -9,7 +9,7 @@ mod checker;
 use std::fs;
 use std::path::Path;
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 
 pub use self::checker::{HistoryVerdict, RoleClaim};
 

@@ -4,8 +4,8 @@ use std::path::Path;
 
 use controller::change::{MetadataChange, QuotaOwner};
 use controller::control::{ChangeReport, ControlRequest, ask};
-use controller::failure::Failure;
-use controller::not_running;
+use data_directory::data_dir::not_running;
+use diagnostics::Failure;
 use tokio::time::timeout;
 use zk2kraft::fleet::find_leader_dir;
 

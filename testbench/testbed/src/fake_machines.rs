@@ -4,7 +4,7 @@
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use tokio::process::{Child, Command};
 
 /// The machines, all in one folder with their `zk2kraft.toml`. The function in its `reach.sh` logs in to them. The

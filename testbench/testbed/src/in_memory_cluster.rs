@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use broker_registry::BrokerServiceKind;
 use broker_service::write::{MetadataWriter, WriteLocks};
-use controller::failure::Failure;
 use decisions::ControllerResult;
+use diagnostics::Failure;
 use fencing::QuorumIdentity;
 use metadata_core::contract::MemLog;
 use metadata_core::id::NodeId;

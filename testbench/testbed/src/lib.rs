@@ -25,7 +25,7 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 
 use clap::ValueEnum;
-use controller::failure::Failure;
+use diagnostics::Failure;
 use local_process::free_port;
 
 /// The name by which all programs of the test bench are called.

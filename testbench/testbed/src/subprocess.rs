@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::process::{ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use kafka_config::Properties;
 use serde_json::Value;
 use tokio::process::{Child, Command};

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use zk_servers::server::{ServerError, ServerOptions, ZkServer};
 use zk_session::config::ConnectString;
 use zk2kraft::cli::{Shell, ZooKeeperArgs, ZooKeeperTarget};

@@ -10,7 +10,7 @@ use controller::change::MetadataChange::{
 use controller::change::{
     AclBinding, AclOperation, AclPatternType, AclPermission, AclResourceType, SaltedPassword, Secret,
 };
-use controller::failure::ExitStatus;
+use diagnostics::ExitStatus;
 use testbed::change::{quota_change, topic_creation};
 use zk2kraft::wording::FailureText as _;
 

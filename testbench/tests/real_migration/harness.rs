@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use controller::change::MetadataChange;
 use controller::control::ChangeReport;
-use controller::failure::Failure;
+use diagnostics::Failure;
 use kafka_config::Properties;
 use serde_json::Value;
 use tempfile::TempDir;

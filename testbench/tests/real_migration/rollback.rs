@@ -2,8 +2,10 @@
 
 use std::fs;
 
-use controller::failure::ExitStatus;
-use controller::{DataDir, ROLLBACK_FILE, zk_store};
+use controller::zk_store;
+use data_directory::data_dir::DataDir;
+use data_directory::rollback_seal::ROLLBACK_FILE;
+use diagnostics::ExitStatus;
 use metadata_core::id::{KRaftLeaderEpoch, NodeId};
 use metadata_core::leadership::{ExpectedContent, KraftLeadership};
 use metadata_core::log::{AppendRequest, MetadataLog as _};

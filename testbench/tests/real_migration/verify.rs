@@ -1,6 +1,6 @@
 //! Comparisons that find differences.
 
-use controller::failure::ExitStatus;
+use diagnostics::ExitStatus;
 use serde_json::Value;
 use testbed::change::topic_creation;
 use zk_session::{ZkAcl, ZkOp};

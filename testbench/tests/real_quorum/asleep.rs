@@ -188,7 +188,7 @@ async fn a_rollback_whose_leader_died_is_finished_by_the_next_one() {
         assert!(session.exists(path).await.unwrap().is_none(), "{path}");
     }
     for id in IDS {
-        let seal = controller::RollbackSeal::read(&fleet.data_dir(id)).unwrap().unwrap();
+        let seal = data_directory::rollback_seal::RollbackSeal::read(&fleet.data_dir(id)).unwrap().unwrap();
         assert!(seal.is_done() && seal.voters == IDS.map(|id| id.0), "{id}: {seal:?}");
     }
 }

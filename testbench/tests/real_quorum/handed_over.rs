@@ -1,10 +1,11 @@
 //! The log is handed over to Apache Kafka's controllers, and taken back.
 
-use controller::failure::ExitStatus;
-use controller::hand_over::{HandOverRecord, KafkaRelease, SuccessorConfig};
 use controller::{HandOverOptions, ShutdownReason};
+use data_directory::hand_over::{HandOverRecord, SuccessorConfig};
+use diagnostics::ExitStatus;
 use kafka_config::Properties;
 use kafka_config::controller_config::{ControllerConfig, keys};
+use kafka_config::kraft_mode::KafkaRelease;
 use metadata_core::id::NodeId;
 
 use super::trio::{From, IDS, PATIENCE, Trio};

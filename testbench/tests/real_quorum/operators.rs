@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use controller::control::{ControlHandler as _, ControlRequest};
-use controller::{ProgressReporter, RollDirection, RollbackOrder};
+use controller::{ProgressReporter, RollbackOrder};
 use metadata_core::id::NodeId;
 use metadata_core::record::ZkMigrationState;
+use restart_control::roll::RollDirection;
 
 use super::trio::{IDS, PATIENCE, Trio};
 

@@ -8,10 +8,9 @@ use std::time::Duration;
 
 use controller::change::MetadataChange;
 use controller::control::ProgressReporter;
-use controller::failure::Failure;
-use controller::{
-    ComparisonDetail, Controller, ControllerOptions, DataDir, StatusReport, VerifyReport, inspect_cluster,
-};
+use controller::{ComparisonDetail, Controller, ControllerOptions, StatusReport, VerifyReport, inspect_cluster};
+use data_directory::data_dir::DataDir;
+use diagnostics::Failure;
 use kafka_config::Properties;
 use local_process::free_port;
 use metadata_core::id::NodeId;

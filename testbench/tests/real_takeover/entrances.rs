@@ -5,8 +5,9 @@ use std::fs;
 use std::sync::Arc;
 
 use checks::{Code, Severity};
-use controller::failure::ExitStatus;
-use controller::{Controller, ControllerOptions, DataDir};
+use controller::{Controller, ControllerOptions};
+use data_directory::data_dir::DataDir;
+use diagnostics::ExitStatus;
 use kafka_config::controller_config::ControllerConfig;
 use local_process::free_port;
 use metadata_core::id::NodeId;

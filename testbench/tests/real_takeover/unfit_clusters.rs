@@ -8,13 +8,15 @@ use std::sync::Arc;
 
 use checks::Code;
 use controller::control::ControlServer;
-use controller::failure::{ExitStatus, Failure};
-use controller::{Controller, ControllerOptions, DataDir, GoOrder, RollQuestion};
+use controller::{Controller, ControllerOptions, GoOrder};
+use data_directory::data_dir::DataDir;
+use diagnostics::{ExitStatus, Failure};
 use futures::{FutureExt as _, StreamExt as _, stream};
 use kafka_config::Properties;
 use kafka_config::controller_config::ControllerConfig;
 use kafka_protocol::messages::ApiKey;
 use local_process::free_port;
+use restart_control::roll::RollQuestion;
 use testbed::stand_in::{FaultBehaviour, FaultTrigger};
 use zk_session::{ZkAcl, ZkAclEntry, ZkOp, ZkPermissions};
 

@@ -8,20 +8,21 @@ use serde_json::Value;
 use crate::cargo::PACKAGE_PREFIX;
 
 /// The crates of the test bench, each with the others of them that it may use, beside all of [`ARROWS`].
-const TEST_BENCH: [(&str, &str); 9] = [
+const TEST_BENCH: [(&str, &str); 10] = [
     ("trials", ""),
-    ("crash-points", ""),
+    ("random-changes", ""),
+    ("crash-points", "random-changes"),
     ("testbed", ""),
     ("cluster", "testbed"),
     ("chaos", "crash-points testbed trials"),
-    ("demo", "testbed trials"),
+    ("demo", "random-changes testbed trials"),
     ("fleet", "testbed trials"),
     ("sim", "testbed trials"),
     ("testbench", "cluster crash-points testbed trials"),
 ];
 
 /// All our other crates, each with those of our crates that it may use. Development dependencies count.
-const ARROWS: [(&str, &str); 27] = [
+const ARROWS: [(&str, &str); 30] = [
     ("connection-slots", ""),
     ("launch", ""),
     ("local-process", ""),
@@ -47,19 +48,31 @@ const ARROWS: [(&str, &str); 27] = [
         "broker-registry decisions kafka-common kafka-config kafka-log kafka-wire metadata-core migration pem-files \
          store-kraft",
     ),
-    ("fuzz", "kafka-config kafka-log kafka-wire metadata-core store-kraft store-zk znodes"),
     ("checks", "broker-service decisions kafka-common kafka-config kafka-wire launch metadata-core store-zk znodes"),
+    ("diagnostics", "checks kafka-config metadata-core zk-session"),
+    (
+        "data-directory",
+        "checks decisions diagnostics fencing kafka-common kafka-config kafka-log kafka-wire metadata-core \
+         store-kraft",
+    ),
+    (
+        "restart-control",
+        "broker-service checks decisions diagnostics kafka-config kafka-wire metadata-core migration store-kraft",
+    ),
     (
         "controller",
-        "broker-registry broker-service checks connection-slots decisions fencing kafka-common kafka-config \
-         kafka-log kafka-wire metadata-core migration store-kraft store-zk zk-session znodes",
+        "broker-registry broker-service checks connection-slots data-directory decisions diagnostics fencing \
+         kafka-common kafka-config kafka-wire metadata-core migration restart-control store-kraft store-zk \
+         zk-session znodes",
     ),
-    ("rollout", "controller kafka-config metadata-core"),
-    ("rollout-sim", "controller kafka-config metadata-core rollout"),
+    ("fuzz", "controller kafka-config kafka-log kafka-wire metadata-core store-kraft store-zk znodes"),
+    ("rollout", "controller data-directory diagnostics kafka-config metadata-core restart-control"),
+    ("rollout-sim", "controller data-directory diagnostics kafka-config metadata-core restart-control rollout"),
     (
         "zk2kraft",
-        "broker-registry broker-service checks controller decisions fencing kafka-config kafka-log kafka-wire \
-         launch metadata-core migration rollout store-kraft store-zk zk-session znodes",
+        "broker-registry broker-service checks controller data-directory decisions diagnostics fencing kafka-config \
+         kafka-log kafka-wire launch metadata-core migration restart-control rollout store-kraft store-zk \
+         zk-session znodes",
     ),
 ];
 

@@ -2,7 +2,7 @@
 
 use std::io::{IsTerminal as _, stdin};
 
-use controller::failure::{Failure, run_blocking};
+use diagnostics::{Failure, run_blocking};
 
 use super::Shell;
 

@@ -1,6 +1,6 @@
 //! The result of a verb that succeeded.
 
-use controller::failure::{Failure, FailureFields};
+use diagnostics::{Failure, FailureFields};
 use serde::Serialize;
 use serde_json::Value;
 

@@ -5,7 +5,7 @@ use std::io::{self, Write};
 use std::sync::LazyLock;
 use std::time::Instant;
 
-use controller::failure::{ExitStatus, FailureFields};
+use diagnostics::{ExitStatus, FailureFields};
 use indicatif::MultiProgress;
 use metadata_core::foreign_text::PrintableText;
 
@@ -119,7 +119,7 @@ mod tests {
     use std::sync::mpsc::channel;
     use std::time::Duration;
 
-    use controller::failure::Failure;
+    use diagnostics::Failure;
 
     use super::*;
     use crate::cli::VerbOutcome;

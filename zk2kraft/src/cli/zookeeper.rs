@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use clap::Args;
-use controller::failure::Failure;
+use diagnostics::Failure;
 use kafka_config::controller_config::QuorumConfig;
 use kafka_config::{ConfigError, Properties};
 use kafka_wire::client::ChannelSecurity;
@@ -255,7 +255,7 @@ mod tests {
     fn a_verb_that_needs_a_zookeeper_says_which_flag_names_it() {
         let refused = args(None, None).open(&Shell::new("test", false));
         let failure = refused.err().unwrap();
-        assert_eq!(failure.exit(), controller::failure::ExitStatus::Usage);
+        assert_eq!(failure.exit(), diagnostics::ExitStatus::Usage);
         assert!(failure.lines().last().unwrap().contains("--zookeeper HOST:PORT"));
     }
 }

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use controller::control::ProgressReporter;
-use controller::failure::Failure;
 use controller::{ComparisonDetail, ComparisonTarget, VerifyReport, compare as compare_with};
+use diagnostics::Failure;
 use metadata_core::store::MetadataStore as _;
 use tokio::time::sleep;
 

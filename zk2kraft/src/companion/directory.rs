@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use controller::LogOnDisk;
-use controller::failure::Failure;
-use controller::hand_over::HandOverRecord;
+use data_directory::hand_over::HandOverRecord;
+use data_directory::on_disk::LogOnDisk;
+use diagnostics::Failure;
 use fencing::{FixedQuorum, QuorumIdentity, QuorumMembership};
 use kafka_log::{DirectoryLock, FoundQuorumState};
 use metadata_core::id::{NodeId, Offset};

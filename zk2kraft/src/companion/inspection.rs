@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use controller::failure::Failure;
 use controller::zk_store;
+use diagnostics::Failure;
 use metadata_core::brokers::AssignedReplicas as _;
 use metadata_core::error::Error;
 use metadata_core::image::MetadataImage;

@@ -1,6 +1,6 @@
 //! The status of a migration by Kafka's own controllers, for people and for programs.
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use serde::Serialize;
 
 use super::directory::KafkaDir;

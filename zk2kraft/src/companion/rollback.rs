@@ -4,11 +4,10 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use controller::control::ProgressReporter;
-use controller::failure::Failure;
-use controller::{
-    ComparisonDetail, ComparisonTarget, LogAtRest, LogOnDisk, RollbackOrder, RollbackReport, compare,
-    roll_back_for_others,
-};
+use controller::{ComparisonDetail, ComparisonTarget, RollbackOrder, RollbackReport, compare, roll_back_for_others};
+use data_directory::at_rest::LogAtRest;
+use data_directory::on_disk::LogOnDisk;
+use diagnostics::Failure;
 use metadata_core::error::Result;
 use metadata_core::record::ZkMigrationState;
 use metadata_core::rollback::{RollbackKeeper, RollbackPlan, RollbackProgress};

@@ -7,8 +7,9 @@ use std::sync::Arc;
 
 use controller::change::MetadataChange;
 use controller::control::ProgressReporter;
-use controller::failure::ExitStatus;
-use controller::{ComparisonDetail, Controller, ControllerOptions, DataDir, RollbackOrder, inspect_cluster};
+use controller::{ComparisonDetail, Controller, ControllerOptions, RollbackOrder, inspect_cluster};
+use data_directory::data_dir::DataDir;
+use diagnostics::ExitStatus;
 use metadata_core::id::NodeId;
 use metadata_core::metadata_version::MetadataVersion;
 use zk_session::fake::FakeZooKeeper;

@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use controller::failure::{ExitStatus, Failure};
 use controller::{ClusterInventory, read_client_security};
+use diagnostics::{ExitStatus, Failure};
 use kafka_config::SecurityProtocol;
 use kafka_config::private_file::write_private;
 use kafka_wire::client::ChannelSecurity;

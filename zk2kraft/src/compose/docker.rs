@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::process::{Output, Stdio};
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use serde_json::Value;
 
 use crate::containers::{ContainerDefinition, list_called_programs};

@@ -8,8 +8,8 @@ use std::path::{Path, PathBuf};
 use checks::{
     AcceptedFindings, CheckStage, ClusterFacts, FactSource, MachineFault, Severity, check_part, group_findings,
 };
-use controller::create_private_dir;
-use controller::failure::{Failure, refuse};
+use data_directory::data_dir::create_private_dir;
+use diagnostics::{Failure, refuse};
 use futures::future::try_join_all;
 use kafka_config::controller_config::keys::CLIENT_PREFIX;
 use kafka_config::kraft_mode::needed_at_start;

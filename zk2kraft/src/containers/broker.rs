@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use std::time::SystemTime;
 
 use checks::{MachineFacts, MachineFault, MissingFact};
-use controller::PARTITION_DIR;
-use controller::failure::Failure;
+use data_directory::on_disk::PARTITION_DIR;
+use diagnostics::Failure;
 use kafka_config::Properties;
 use kafka_config::kraft_mode::{PluginClass, allowed_urls_option, list_login_modules, list_plugins};
 use kafka_log::BrokerDir;

@@ -1,7 +1,7 @@
 //! The new image, in a container that does nothing else.
 
 use checks::{MachineFacts, MachineFault};
-use controller::failure::Failure;
+use diagnostics::Failure;
 use kafka_config::kraft_mode::KafkaRelease;
 use metadata_core::foreign_text::ShellCommand;
 use metadata_core::shell_command;

@@ -1,8 +1,8 @@
 //! Checks that the cluster of a ZooKeeper is stopped, and that no migration of it is under way.
 
 use checks::{CheckStage, ClusterFacts, ControllerRoleHolder, FactSource, MarkerState, MigrationTraces, check_part};
-use controller::failure::Failure;
 use controller::{ClusterSummary, inspect_cluster};
+use diagnostics::Failure;
 use metadata_core::id::{NodeId, Offset, TimestampMs};
 use zk_session::{NodeData, ReadOutcome, ZkCode, ZkConnector, ZkError, ZkRead, ZkSession};
 use znodes::znode::controller::ControllerZnode;

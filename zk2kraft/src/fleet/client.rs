@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use controller::StatusReport;
 use controller::control::{ControlRequest, NoAnswer, RequestProgress, ask, ask_over};
-use controller::failure::{ExitStatus, Failure};
+use diagnostics::{ExitStatus, Failure};
 use futures::stream::{FuturesUnordered, StreamExt as _};
 use metadata_core::id::NodeId;
 use parking_lot::Mutex;

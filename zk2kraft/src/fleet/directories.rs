@@ -2,9 +2,11 @@
 
 use std::path::{Path, PathBuf};
 
+use controller::HealthReport;
 use controller::control::{ControlRequest, ask};
-use controller::failure::Failure;
-use controller::{HealthReport, LogOnDisk, describe_holder};
+use data_directory::data_dir::describe_holder;
+use data_directory::on_disk::LogOnDisk;
+use diagnostics::Failure;
 use metadata_core::id::NodeId;
 use tokio::time::timeout;
 

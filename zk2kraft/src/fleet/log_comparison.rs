@@ -5,7 +5,7 @@ use std::fs::File;
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use kafka_log::{DumpItem, LogDump};
 use metadata_core::id::Offset;
 
@@ -72,7 +72,9 @@ fn read(data_dir: &Path) -> Result<BatchesByOffset, Failure> {
         Failure::failed(format!("the log in {} can't be read", data_dir.display())).why(error.to_string())
     };
     let mut batches = BatchesByOffset::new();
-    for item in LogDump::open(&data_dir.join(controller::PARTITION_DIR)).map_err(|error| unreadable(&error))? {
+    for item in
+        LogDump::open(&data_dir.join(data_directory::on_disk::PARTITION_DIR)).map_err(|error| unreadable(&error))?
+    {
         match item.map_err(|error| unreadable(&error))? {
             DumpItem::Batch(batch) => {
                 let mut bytes = vec![0; batch.header.size];

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use controller::control::ControlRequest;
-use controller::failure::{ExitStatus, Failure};
 use controller::{GoReport, HealthReport};
+use diagnostics::{ExitStatus, Failure};
 use tokio::time::{Instant, sleep};
 
 use super::{ControllerTarget, ControllersArgs};

@@ -7,8 +7,8 @@ use std::rc::Rc;
 use std::time::SystemTime;
 
 use checks::{MachineFacts, MachineFault, MissingFact};
-use controller::PARTITION_DIR;
-use controller::failure::Failure;
+use data_directory::on_disk::PARTITION_DIR;
+use diagnostics::Failure;
 use futures::future::try_join;
 use kafka_config::kraft_mode::{PluginClass, list_appenders, list_login_modules, list_plugins};
 use kafka_config::{BrokerConfig, Properties};

@@ -1,7 +1,7 @@
 //! Where `zk2kraft.toml` says that a broker is, and what can be done there with a single login.
 
 use checks::Code;
-use controller::failure::Failure;
+use diagnostics::Failure;
 use kafka_config::BrokerConfig;
 use launch::{DROP_IN, ENVIRONMENT_FILE, LAUNCHER, list_losses, redact_output};
 use metadata_core::foreign_text::ShellCommand;

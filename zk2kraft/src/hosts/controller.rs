@@ -5,13 +5,13 @@ use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
 use checks::{CheckStage, ClusterFacts, FactSource, MachineFacts, MachineFault, Severity, check_part};
-use controller::RollbackSeal;
 use controller::control::ControlRequest;
-use controller::failure::{Failure, refuse};
-use controller::hand_over::{HandOverRecord, KafkaRelease};
+use data_directory::hand_over::HandOverRecord;
+use data_directory::rollback_seal::RollbackSeal;
+use diagnostics::{Failure, refuse};
 use kafka_config::Properties;
 use kafka_config::controller_config::keys;
-use kafka_config::kraft_mode::list_plugins;
+use kafka_config::kraft_mode::{KafkaRelease, list_plugins};
 use kafka_log::FoundQuorumState;
 use metadata_core::foreign_text::ShellCommand;
 use metadata_core::id::NodeId;

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use controller::failure::Failure;
-use controller::hand_over::KafkaRelease;
+use diagnostics::Failure;
+use kafka_config::kraft_mode::KafkaRelease;
 use kafka_wire::settings::client_settings_among_controllers;
 use metadata_core::shell_command;
 use tokio::time::{Instant, sleep};

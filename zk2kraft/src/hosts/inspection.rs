@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::SystemTime;
 
 use checks::{MachineFacts, MachineFault};
-use controller::failure::Failure;
+use diagnostics::Failure;
 use kafka_config::Properties;
 use kafka_config::kraft_mode::PluginClass;
 use metadata_core::foreign_text::ShellCommand;

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use checks::{MachineFacts, MachineFault};
-use controller::failure::Failure;
+use diagnostics::Failure;
 use kafka_config::{Properties, list_variables};
 use metadata_core::shell_command;
 

@@ -2,7 +2,7 @@
 //! its steps.
 
 use async_trait::async_trait;
-use controller::failure::Failure;
+use diagnostics::Failure;
 use launch::INTERIM_DROP_IN;
 use metadata_core::foreign_text::ShellCommand;
 use metadata_core::shell_command;

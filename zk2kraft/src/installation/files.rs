@@ -1,6 +1,6 @@
 //! The folder `installation`, with a copy of each file that stays on the machines, and a page about them.
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use launch::{CONFIG_FILE, ENVIRONMENT_FILE};
 use metadata_core::id::NodeId;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use launch::{ENVIRONMENT_FILE, ServiceUnit, find_old_release, list_mentions};
 use metadata_core::foreign_text::ShellCommand;

@@ -6,12 +6,12 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use controller::failure::Failure;
-use controller::roll::{RestartBaseline, RollDirection};
+use diagnostics::Failure;
 use kafka_config::Properties;
 use launch::{JavaProcess, redact_output, remove_temporary_lines};
 use metadata_core::id::NodeId;
 use metadata_core::shell_command;
+use restart_control::roll::{RestartBaseline, RollDirection};
 use rollout::broker_file::ConfigFile;
 use rollout::port::{
     BrokerServers, BrokerState, ErrorCounts, KraftConfig, PreparedSwitch, SwitchOrder, SwitchOutcome, SwitchTarget,

@@ -6,7 +6,7 @@ use std::fs;
 use std::path::Path;
 use std::rc::Rc;
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use launch::{ContainerLaunch, ContainerTarget, CopiedPaths, JavaProcess, WayBack};
 use rollout::broker_file::ConfigFile;
 use rollout::contract::{BROKER, BrokerProbe};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use metadata_core::shell_command;
 use serde_json::{Value, json};
 

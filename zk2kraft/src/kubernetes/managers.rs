@@ -1,7 +1,7 @@
 //! Who else writes the brokers' StatefulSet, and whether that would bring ZooKeeper back. Pure.
 
 use checks::MachineFault;
-use controller::failure::Failure;
+use diagnostics::Failure;
 use serde_json::Value;
 
 use super::manifests::list_handlers;

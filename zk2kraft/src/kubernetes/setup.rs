@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use futures::future::try_join_all;
 use kafka_config::kraft_mode::TargetRelease;
 use metadata_core::foreign_text::ShellArgument as _;

@@ -2,7 +2,7 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use controller::failure::Failure;
+use diagnostics::Failure;
 use serde_json::{Value, json};
 
 use super::pod_line::{PodLaunch, PodLine};

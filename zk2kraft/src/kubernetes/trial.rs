@@ -1,6 +1,6 @@
 //! A pod of the new image, for as long as something is tried there.
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use serde_json::Value;
 use tokio::time::Instant;
 

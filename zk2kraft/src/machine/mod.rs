@@ -12,14 +12,13 @@ use std::path::Path;
 use std::process::{Output, Stdio};
 use std::time::Duration;
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use tokio::io::AsyncWriteExt as _;
 use tokio::process::Command;
 use tokio::time::timeout;
 
 pub(crate) use self::login::LOGINS;
 pub(crate) use self::script::{ScriptOutput, ShellScript, checksum, encode, read_release};
-
 pub(crate) use self::tunnel::ContainerTunnel;
 
 /// A login with ssh can be slow, and so can the start of Java.

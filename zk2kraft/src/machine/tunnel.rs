@@ -9,7 +9,7 @@ use std::process::Stdio;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use controller::failure::Failure;
+use diagnostics::Failure;
 use kafka_wire::network::{ConnectionStream, NetworkListener, NetworkTransport};
 use metadata_core::shell_command;
 use parking_lot::Mutex;

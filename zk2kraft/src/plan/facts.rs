@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use checks::ClusterFacts;
-use controller::roll::{RestartSchedule, RollQuestion, schedule};
 use kafka_config::{BrokerRelease, ProtocolVersion, SecurityProtocol};
+use restart_control::roll::{RestartSchedule, RollQuestion, schedule};
 
 use crate::setup::MigrationFile;
 

@@ -1,5 +1,5 @@
-use controller::roll::RestartSchedule;
 use kafka_config::SecurityProtocol;
+use restart_control::roll::RestartSchedule;
 
 use super::*;
 use crate::documents::assert_command_line_parses;

@@ -1,11 +1,11 @@
 //! Brokers under systemd, or under the operator's commands.
 
 use async_trait::async_trait;
-use controller::failure::Failure;
-use controller::roll::RestartBaseline;
+use diagnostics::Failure;
 use kafka_config::Properties;
 use kafka_config::kraft_mode::in_kraft_mode;
 use metadata_core::id::NodeId;
+use restart_control::roll::RestartBaseline;
 use rollout::broker_file::select_migration_settings;
 use rollout::port::{BrokerServers, BrokerState, ErrorCounts, KraftConfig, PreparedSwitch, SwitchOrder, SwitchTarget};
 

@@ -3,9 +3,9 @@
 use async_trait::async_trait;
 use checks::{CheckStage, Code, ControllerRoleHolder, MarkerState, check, group_findings};
 use chrono::Utc;
-use controller::failure::Failure;
 use controller::inspect_cluster;
-use controller::roll::list_lagging_brokers;
+use diagnostics::Failure;
+use restart_control::roll::list_lagging_brokers;
 use rollout::port::{CheckVerdict, ClusterInspector, ZooKeeperHealth, ZooKeeperState};
 
 use super::MachinePorts;

@@ -2,7 +2,7 @@
 
 use async_trait::async_trait;
 use controller::audit::operator;
-use controller::failure::Failure;
+use diagnostics::Failure;
 use rollout::port::OperatorConsole;
 
 use super::MachinePorts;

@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
-use controller::failure::Failure;
-use controller::hand_over::{HandOverOutcome, KafkaRelease};
 use controller::{BrokerModes, RollbackReport, StatusReport};
+use data_directory::hand_over::HandOverOutcome;
+use diagnostics::Failure;
 use futures::future::OptionFuture;
+use kafka_config::kraft_mode::KafkaRelease;
 use metadata_core::foreign_text::ShellCommand;
 use metadata_core::id::NodeId;
 use metadata_core::shell_command;

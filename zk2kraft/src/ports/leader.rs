@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use controller::control::ControlRequest;
-use controller::failure::Failure;
-use controller::hand_over::KafkaRelease;
-use controller::roll::{RestartBaseline, RollDirection, RollQuestion, RollReport};
 use controller::{
     AcceptedFindings, FinalizeReport, GoOrder, GoReport, HandOverOptions, HandOverReport, QuorumReport, RollbackOrder,
     RollbackReport,
 };
+use diagnostics::Failure;
+use kafka_config::kraft_mode::KafkaRelease;
 use metadata_core::id::NodeId;
+use restart_control::roll::{RestartBaseline, RollDirection, RollQuestion, RollReport};
 use rollout::port::{ActiveController, RoleReturn};
 
 use crate::fleet::ControllerClient;

@@ -30,7 +30,7 @@ pub(crate) struct MachinePorts<'a> {
     creating: tokio::sync::Mutex<()>,
     leader: ControllerClient,
     /// Read at its first use, because `status` and `rollback` don't need it.
-    program: OnceCell<Result<OwnProgram, controller::failure::Failure>>,
+    program: OnceCell<Result<OwnProgram, diagnostics::Failure>>,
     interrupt: InterruptSignal,
     shell: &'a Shell,
 }

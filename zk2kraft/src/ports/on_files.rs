@@ -5,7 +5,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use rollout::broker_file::ConfigFile;
 use rollout::contract::{BrokerProbe, MachineProbe};
 use rollout::port::{BrokerServers, ControllerServers};

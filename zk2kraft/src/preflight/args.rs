@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use checks::{BrokerFile, Code, ControllerFacts, Finding, MigrationProcedure, check_all};
-use controller::failure::Failure;
 use controller::{describe_controllers, read_client_security};
+use diagnostics::Failure;
 use kafka_config::BrokerConfig;
 use kafka_wire::client::ChannelSecurity;
 use metadata_core::id::NodeId;

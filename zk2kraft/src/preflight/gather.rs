@@ -8,8 +8,8 @@ use std::time::Duration;
 use checks::{
     BrokerFile, ClusterFacts, ControllerFacts, ControllerRoleHolder, FactSource, MarkerState, MigrationProcedure,
 };
-use controller::failure::{CHECK_CREDENTIALS, Failure};
 use controller::{ClusterSummary, check_topic_config, find_stuck_deletions, gather_start_facts, inspect_cluster};
+use diagnostics::{CHECK_CREDENTIALS, Failure};
 use fencing::QuorumIdentity;
 use futures::future::join_all;
 use kafka_config::kraft_mode::{PROTOCOL_MAP, needed_at_start};

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use checks::{BrokerFile, ClusterFacts, FactSource, MachineFacts, MachineFault};
-use controller::failure::Failure;
+use diagnostics::Failure;
 use futures::future::join_all;
 use futures::stream::{self, StreamExt as _};
 use kafka_config::kraft_mode::{in_kraft_mode, needed_at_start};

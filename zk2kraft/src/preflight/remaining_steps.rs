@@ -2,9 +2,9 @@
 //! ZooKeeper any more.
 
 use checks::{AcceptedFindings, BrokerFile, BrokerMode, CheckStage, ClusterFacts, Code, FactSource, Finding, check};
-use controller::roll::{RollQuestion, RollReport};
 use metadata_core::image::MetadataImage;
 use metadata_core::record::ZkMigrationState;
+use restart_control::roll::{RollQuestion, RollReport};
 
 use super::log_directories::compare_log_directories;
 

@@ -2,7 +2,7 @@
 //! difference between the two counts only if both, read once more, show it again.
 
 use checks::ClusterFacts;
-use controller::failure::Failure;
+use diagnostics::Failure;
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use kafka_log::BrokerDir;
 use rollout::PARALLEL_MACHINES_MAX;

@@ -350,7 +350,8 @@ async fn who_may_not_write_is_told_who_may() {
 }
 
 mod on_files {
-    use controller::{Controller, ControllerOptions, DataDir};
+    use controller::{Controller, ControllerOptions};
+    use data_directory::data_dir::DataDir;
     use kafka_config::controller_config::ControllerConfig;
 
     use super::*;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use checks::{BrokerFacts, Finding, FindingGroup, Severity, group_findings};
-use controller::failure::Failure;
+use diagnostics::Failure;
 
 use super::CheckResults;
 use crate::setup::MigrationFolder;

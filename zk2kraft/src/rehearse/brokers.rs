@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use metadata_core::id::{NodeId, ZkControllerEpoch};
 use tokio::task::JoinHandle;
 use tokio::time::sleep;

@@ -7,11 +7,12 @@ use std::time::{Duration, Instant};
 
 use controller::change::MetadataChange;
 use controller::control::ProgressReporter;
-use controller::failure::Failure;
 use controller::{
-    ClusterSummary, ComparisonDetail, ComparisonTarget, Controller, ControllerOptions, DataDir, RollbackOrder,
-    VerifyReport, compare, explain_stop, inspect_cluster, peak_resident_bytes, zk_store,
+    ClusterSummary, ComparisonDetail, ComparisonTarget, Controller, ControllerOptions, RollbackOrder, VerifyReport,
+    compare, explain_stop, inspect_cluster, peak_resident_bytes, zk_store,
 };
+use data_directory::data_dir::DataDir;
+use diagnostics::Failure;
 use metadata_core::id::NodeId;
 use metadata_core::image::MetadataImage;
 use metadata_core::metadata_version::MetadataVersion;

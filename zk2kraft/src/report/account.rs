@@ -3,12 +3,13 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use controller::failure::Failure;
-use controller::hand_over::HandOverRecord;
-use controller::roll::{RollQuestion, RollReport};
-use controller::{LogOnDisk, RollbackSeal};
+use data_directory::hand_over::HandOverRecord;
+use data_directory::on_disk::LogOnDisk;
+use data_directory::rollback_seal::RollbackSeal;
+use diagnostics::Failure;
 use metadata_core::image::{ConfigResource, MetadataImage};
 use metadata_core::record::ZkMigrationState;
+use restart_control::roll::{RollQuestion, RollReport};
 use serde::Serialize;
 
 use super::timeline::{TimelineBuilder, TimelineEvent, TimelineEventKind};

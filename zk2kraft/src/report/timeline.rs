@@ -5,8 +5,8 @@ use std::fmt;
 use std::path::Path;
 
 use checks::{FindingSubject, summarize_subjects};
-use controller::PARTITION_DIR;
-use controller::failure::Failure;
+use data_directory::on_disk::PARTITION_DIR;
+use diagnostics::Failure;
 use kafka_log::{DumpItem, LogDump, RecordContent};
 use metadata_core::id::{KRaftLeaderEpoch, NodeId, Offset, TimestampMs};
 use metadata_core::image::LISTED_CONTROLLER_EPOCH;

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use checks::{BrokerFile, ClusterFacts, Code, FactSource};
-use controller::failure::{Failure, OperatorAction};
+use diagnostics::{Failure, OperatorAction};
 use kafka_config::controller_config::keys;
 use kafka_config::kraft_mode::PROTOCOL_MAP;
 use kafka_config::{BrokerConfig, Properties, differences};

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use controller::PARTITION_DIR;
+use data_directory::on_disk::PARTITION_DIR;
 use kafka_config::BrokerConfig;
 use kafka_log::{BrokerDir, MetaProperties, is_metadata_log};
 use metadata_core::error::Error;

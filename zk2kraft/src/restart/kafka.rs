@@ -6,7 +6,7 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use checks::MissingFact;
-use controller::failure::Failure;
+use diagnostics::Failure;
 use kafka_config::Properties;
 use kafka_config::private_file::write_private;
 use tokio::process::Command;

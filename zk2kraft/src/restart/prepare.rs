@@ -8,14 +8,14 @@ use ::checks::{
     AcceptedFindings, CheckStage, ClusterFacts, Code, FactSource, MachineFacts, MissingFact, Severity, check,
 };
 use async_trait::async_trait;
-use controller::failure::{Failure, OperatorAction, refuse};
-use controller::roll::RestartBaseline;
+use diagnostics::{Failure, OperatorAction, refuse};
 use kafka_config::controller_config::keys;
 use kafka_config::kraft_mode::{KafkaRelease, TargetRelease, allowed_urls_option, find_refusals, in_kraft_mode};
 use kafka_config::{BrokerConfig, BrokerRelease, Properties};
 use kafka_log::BrokerDir;
 use metadata_core::id::NodeId;
 use metadata_core::metadata_version::MetadataVersion;
+use restart_control::roll::RestartBaseline;
 use tokio::time::sleep;
 
 use super::checks::{

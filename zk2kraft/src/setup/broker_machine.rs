@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use kafka_config::jaas::{self, JaasSections};
 use kafka_config::kraft_mode::{KafkaRelease, TargetRelease};
 use kafka_config::{BrokerConfig, Properties, ReferencedFiles, list_files};

@@ -6,8 +6,8 @@ use std::io::ErrorKind;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
-use controller::create_private_dir;
-use controller::failure::Failure;
+use data_directory::data_dir::create_private_dir;
+use diagnostics::Failure;
 use kafka_config::Properties;
 use kafka_config::controller_config::keys::CLIENT_PREFIX;
 use kafka_config::private_file::{PrivateFile, write_private};

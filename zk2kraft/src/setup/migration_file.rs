@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use checks::AcceptedFindings;
-use controller::failure::Failure;
+use diagnostics::Failure;
 use kafka_config::controller_config::keys;
 use kafka_config::kraft_mode::TargetRelease;
 use kafka_config::{ConfigError, Properties, SecurityProtocol};

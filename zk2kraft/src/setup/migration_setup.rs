@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use controller::failure::Failure;
-use controller::hand_over::SuccessorConfig;
 use controller::inspect_cluster;
+use data_directory::hand_over::SuccessorConfig;
+use diagnostics::Failure;
 use kafka_config::Properties;
 use kafka_config::controller_config::ControllerConfig;
 use metadata_core::id::NodeId;

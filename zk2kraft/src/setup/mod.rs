@@ -31,8 +31,8 @@ pub(crate) use self::migration_setup::MigrationSetup;
 pub(crate) use self::recovery::SavedSetup;
 
 /// This many random hexadecimal digits.
-pub(crate) fn generate_digits(count: usize) -> Result<String, controller::failure::Failure> {
+pub(crate) fn generate_digits(count: usize) -> Result<String, diagnostics::Failure> {
     let mut bytes = vec![0; count / 2];
-    controller::generate_bytes(&mut bytes)?;
+    data_directory::random_ids::generate_bytes(&mut bytes)?;
     Ok(bytes.iter().map(|byte| format!("{byte:02x}")).collect())
 }

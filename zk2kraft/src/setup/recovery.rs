@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use futures::future::join_all;
 use kafka_config::Properties;
 use metadata_core::id::NodeId;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use controller::roll::RollQuestion;
+use restart_control::roll::RollQuestion;
 use rollout::{RolloutOptions, StageName};
 
 use super::migrate::conclude;

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use checks::Code;
-use controller::failure::Failure;
+use diagnostics::Failure;
 use rollout::RolloutOptions;
 
 use super::output::OutputTarget;

@@ -4,7 +4,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use controller::control;
-use controller::failure::Failure;
+use diagnostics::Failure;
 use tokio::io::{AsyncWriteExt as _, copy, stdin, stdout};
 use tokio::net::UnixStream;
 

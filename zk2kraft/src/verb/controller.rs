@@ -8,12 +8,15 @@ use std::time::Duration;
 use checks::{CheckStage, ClusterFacts, FactSource, MigrationProcedure, check, check_part};
 use clap::ValueEnum;
 use controller::control::{ControlRequest, ControlServer, ask};
-use controller::failure::{Failure, refuse, run_blocking};
-use controller::hand_over::{HandOverRecord, KAFKA_PROPERTIES};
 use controller::{
-    Controller, ControllerOptions, DataDir, LogOnDisk, MonitoringServer, PortInterceptor, RollbackSeal, StatusReport,
-    describe_controller, inspect_cluster_if_reachable, peak_resident_bytes, set_aside,
+    Controller, ControllerOptions, MonitoringServer, PortInterceptor, StatusReport, describe_controller,
+    inspect_cluster_if_reachable, peak_resident_bytes, set_aside,
 };
+use data_directory::data_dir::DataDir;
+use data_directory::hand_over::{HandOverRecord, KAFKA_PROPERTIES};
+use data_directory::on_disk::LogOnDisk;
+use data_directory::rollback_seal::RollbackSeal;
+use diagnostics::{Failure, refuse, run_blocking};
 use kafka_config::controller_config::{ControllerConfig, keys};
 use metadata_core::metadata_version::MetadataVersion;
 use metadata_core::record::ZkMigrationState;

@@ -1,6 +1,6 @@
 //! Gives a verb what `zk2kraft.toml` says, unless its flags name the controllers or a ZooKeeper.
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 
 use super::{ProgramVerb, StepVerb, ToolVerb};
 use crate::cli::ZooKeeperArgs;

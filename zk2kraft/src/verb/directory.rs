@@ -2,8 +2,9 @@
 
 use std::path::Path;
 
-use controller::failure::Failure;
-use controller::{ClusterSummary, DataDir};
+use controller::ClusterSummary;
+use data_directory::data_dir::DataDir;
+use diagnostics::Failure;
 
 use crate::cli::{Shell, ZooKeeperArgs, ZooKeeperTarget};
 use crate::companion::KafkaDir;

@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use controller::control::is_held;
-use controller::failure::{Failure, run_blocking};
-use controller::is_torn_end;
+use data_directory::on_disk::is_torn_end;
+use diagnostics::{Failure, run_blocking};
 use kafka_log::{
     DumpItem, DumpedBatch, DumpedRecord, FileDamage, LogDump, RecordContent, UnknownRecord, UnreadableRecord,
 };
@@ -300,7 +300,7 @@ mod tests {
 
     #[test]
     fn a_file_that_is_no_log_is_told_from_a_damaged_one() {
-        use controller::failure::ExitStatus;
+        use diagnostics::ExitStatus;
 
         let folder = tempfile::tempdir().unwrap();
         let shell = Shell::new("dump-log", true);
@@ -344,7 +344,7 @@ mod tests {
         };
         let (no_op, new, newer): (&[u8], &[u8], &[u8]) = (&[1, 20, 0, 0], &[1, 30, 2, 9, 9], &[1, 20, 7, 0]);
         let (failure, lines) = dumped(&[new, no_op, new, newer]);
-        assert_eq!(failure.exit(), controller::failure::ExitStatus::Failed, "it is not damaged");
+        assert_eq!(failure.exit(), diagnostics::ExitStatus::Failed, "it is not damaged");
         let expected = json!({
             "item": "record", "offset": 0, "valueSize": 5, "unknown": {"apiKey": 30, "version": 2},
             "error": "unknown record type 30 version 2: a newer Kafka may have written it",
@@ -361,7 +361,7 @@ mod tests {
         crate::documents::assert_fields_are_documented(fields.keys().map(String::as_str));
 
         let (failure, _) = dumped(&[new, &[1, 2, 0]]);
-        assert_eq!(failure.exit(), controller::failure::ExitStatus::Damaged, "wrong bytes are damage");
+        assert_eq!(failure.exit(), diagnostics::ExitStatus::Damaged, "wrong bytes are damage");
     }
 
     #[test]
@@ -384,7 +384,7 @@ mod tests {
 
         let torn = [&sound[..], &sound[..30]].concat();
         let failure = dumped(&torn, false).unwrap_err();
-        assert_eq!(failure.exit(), controller::failure::ExitStatus::Damaged);
+        assert_eq!(failure.exit(), diagnostics::ExitStatus::Damaged);
         assert!(failure.lines().join("\n").contains("the controller repairs it at its next start"));
         let fields = failure.to_object();
         assert_eq!((&fields["damage"][0]["position"], &fields["batches"]), (&sound.len().into(), &1.into()));
@@ -393,7 +393,7 @@ mod tests {
         let mut flipped = sound.clone();
         flipped[70] ^= 1;
         let failure = dumped(&flipped, true).unwrap_err();
-        assert_eq!(failure.exit(), controller::failure::ExitStatus::Damaged, "held or not, this is damage");
+        assert_eq!(failure.exit(), diagnostics::ExitStatus::Damaged, "held or not, this is damage");
         assert!(!failure.lines().join("\n").contains("repairs"));
     }
 }

@@ -6,8 +6,10 @@ use std::sync::Arc;
 use checks::{AcceptedFindings, Code};
 use controller::audit::{AuditLog, operator};
 use controller::control::ControlRequest;
-use controller::failure::Failure;
-use controller::{Controller, ControllerOptions, DataDir, FinalizeReport, LogOnDisk, inspect_cluster};
+use controller::{Controller, ControllerOptions, FinalizeReport, inspect_cluster};
+use data_directory::data_dir::DataDir;
+use data_directory::on_disk::LogOnDisk;
+use diagnostics::Failure;
 use metadata_core::record::ZkMigrationState;
 use rollout::RolloutOptions;
 use rollout::wording::describe_finalization;
@@ -170,7 +172,7 @@ async fn finalize_standalone(
 
 #[cfg(test)]
 mod tests {
-    use controller::failure::ExitStatus;
+    use diagnostics::ExitStatus;
     use metadata_core::id::NodeId;
     use metadata_core::metadata_version::MetadataVersion;
 

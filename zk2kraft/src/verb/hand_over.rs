@@ -3,13 +3,15 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use controller::HandOverReport;
 use controller::control::{ControlRequest, RequestProgress, ask};
-use controller::failure::Failure;
-use controller::hand_over::{
-    HandOverOutcome, HandOverRecord, HandedOverDirectories, KAFKA_PROPERTIES, KafkaRelease, SET_ASIDE_DIR,
-    check_left_behind, confirm_hand_over,
+use data_directory::data_dir::describe_holder;
+use data_directory::hand_over::{
+    HandOverOutcome, HandOverRecord, HandedOverDirectories, KAFKA_PROPERTIES, SET_ASIDE_DIR, check_left_behind,
+    confirm_hand_over,
 };
-use controller::{HandOverReport, describe_holder};
+use diagnostics::Failure;
+use kafka_config::kraft_mode::KafkaRelease;
 use kafka_wire::client::ChannelSecurity;
 
 use super::directory;
@@ -166,7 +168,7 @@ fn list_local_data_dirs(path: &Path) -> Vec<PathBuf> {
 }
 
 fn is_complete(dir: &Path, report: &HandOverReport) -> bool {
-    let found = controller::DataDir::read(dir).ok().flatten();
+    let found = data_directory::data_dir::DataDir::read(dir).ok().flatten();
     found.is_some_and(|found| report.complete.contains(&found.node_id.0))
 }
 

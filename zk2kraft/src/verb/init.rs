@@ -4,8 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use checks::ClusterFacts;
-use controller::failure::Failure;
-use controller::{create_private_dir, describe_controllers, read_client_security};
+use controller::{describe_controllers, read_client_security};
+use data_directory::data_dir::create_private_dir;
+use diagnostics::Failure;
 use futures::stream::{self, StreamExt as _};
 use kafka_config::controller_config::{QuorumConfig, keys};
 use kafka_config::kraft_mode::TargetRelease;

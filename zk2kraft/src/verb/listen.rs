@@ -3,7 +3,7 @@
 use std::net::TcpListener;
 use std::time::Duration;
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 
 use crate::cli::{Shell, VerbOutcome, VerbResult};
 

@@ -6,7 +6,7 @@ use std::io::{self, Write as _};
 use clap_complete::Shell as Kind;
 use clap_mangen::Man;
 use clap_mangen::roff::{Roff, bold, roman};
-use controller::failure::Failure;
+use diagnostics::Failure;
 
 use super::ProgramVerb;
 use super::help::{DOCUMENTS, examples};

@@ -7,10 +7,10 @@ use std::time::Duration;
 use checks::Code;
 use controller::audit::operator;
 use controller::control::ControlRequest;
-use controller::failure::{Failure, OperatorAction};
-use controller::roll::{RestartBaseline, RollQuestion, RollReport, RollStage, refuse_concurrent_restart};
+use diagnostics::{Failure, OperatorAction};
 use kafka_config::{BrokerConfig, Properties};
 use metadata_core::id::NodeId;
+use restart_control::roll::{RestartBaseline, RollQuestion, RollReport, RollStage, refuse_concurrent_restart};
 use rollout::roll::{NOT_REGISTERED, no_such_broker};
 use rollout::wording::too_few_replicas;
 use tokio::time::{Instant, sleep};
@@ -157,7 +157,7 @@ fn choose(roll: &RollReport, asked_for: Option<NodeId>) -> Result<NextChoice, Fa
         let reasons = ids.iter().map(|id| format!("broker {id} {NOT_REGISTERED}"));
         blocked().whys(reasons).next("see `status` for the reason")
     };
-    roll.direction.require(controller::RollDirection::Forward)?;
+    roll.direction.require(restart_control::roll::RollDirection::Forward)?;
     roll.check_nothing_lost()?;
     roll.check_none_vanished(&BTreeSet::new(), 1)?;
     match asked_for.map(|id| (id, roll.stage_of(id.0))) {
@@ -222,7 +222,7 @@ fn read(path: &Path) -> Result<(NodeId, BrokerConfig), Failure> {
 
 #[cfg(test)]
 mod tests {
-    use controller::failure::ExitStatus;
+    use diagnostics::ExitStatus;
 
     use super::*;
 

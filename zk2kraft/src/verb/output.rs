@@ -4,7 +4,7 @@ use std::fmt;
 use std::io::{self, Write as _};
 use std::path::Path;
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use kafka_config::private_file::PrivateFile;
 
 use crate::cli::{Shell, VerbOutcome, VerbResult};
@@ -83,7 +83,7 @@ impl fmt::Display for OutputTarget<'_> {
 
 #[cfg(test)]
 mod on_files {
-    use controller::failure::ExitStatus;
+    use diagnostics::ExitStatus;
 
     use super::*;
     use crate::wording::FailureText as _;

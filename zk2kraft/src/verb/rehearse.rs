@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use checks::{Severity, check_part};
-use controller::failure::{Failure, refuse};
+use diagnostics::{Failure, refuse};
 use kafka_config::private_file::PrivateFile;
 use metadata_core::metadata_version::MetadataVersion;
 

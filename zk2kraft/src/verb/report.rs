@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use checks::group_findings;
 use chrono::Utc;
 use controller::audit;
-use controller::failure::{Failure, run_blocking};
+use diagnostics::{Failure, run_blocking};
 use metadata_core::image::MetadataImage;
 
 use super::directory;

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use store_zk::backup::{RestorePlan, SkipReason, SkippedZnode, plan_restore};
 use zk_session::ZkOp;
 use znodes::backup::ZkBackup;

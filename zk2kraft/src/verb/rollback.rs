@@ -6,11 +6,12 @@ use std::time::Duration;
 
 use controller::audit::{AuditLog, operator};
 use controller::control::{ControlRequest, ProgressReporter};
-use controller::failure::Failure;
 use controller::{
-    ControllerOptions, DataDir, PortInterceptor, RollbackOrder, RollbackReport, check_nothing_to_roll_back,
-    inspect_cluster, roll_back_on_disk,
+    ControllerOptions, PortInterceptor, RollbackOrder, RollbackReport, check_nothing_to_roll_back, inspect_cluster,
+    roll_back_on_disk,
 };
+use data_directory::data_dir::DataDir;
+use diagnostics::Failure;
 use metadata_core::rollback::RollbackStage;
 use metadata_core::shell_command;
 use rollout::{RolloutOptions, give_role_back_as_accepted};
@@ -207,7 +208,7 @@ fn verdict(report: &RollbackReport, retry_hint: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use controller::failure::ExitStatus;
+    use diagnostics::ExitStatus;
 
     use super::*;
     use crate::wording::FailureText as _;

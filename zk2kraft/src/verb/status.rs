@@ -4,11 +4,11 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use controller::control::ControlRequest;
-use controller::failure::{Failure, run_blocking};
-use controller::hand_over::HandOverRecord;
-use controller::{
-    BrokerModes, DataDir, LogOnDisk, NOT_RUNNING, StatusReport, describe_holder, describe_rollback_seal, is_torn_end,
-};
+use controller::{BrokerModes, NOT_RUNNING, StatusReport, describe_rollback_seal};
+use data_directory::data_dir::{DataDir, describe_holder};
+use data_directory::hand_over::HandOverRecord;
+use data_directory::on_disk::{LogOnDisk, is_torn_end};
+use diagnostics::{Failure, run_blocking};
 use metadata_core::id::TimestampMs;
 use metadata_core::record::ZkMigrationState;
 use migration::DriverState;

@@ -4,11 +4,10 @@ use std::path::Path;
 use std::sync::Arc;
 
 use controller::control::{ControlRequest, ProgressReporter};
-use controller::failure::{Failure, FailureFields};
-use controller::{
-    ComparisonDetail, ComparisonTarget, DirectoryHold, LogOnDisk, SyncedReport, VerifyReport, compare, inspect_cluster,
-    zk_store,
-};
+use controller::{ComparisonDetail, ComparisonTarget, SyncedReport, VerifyReport, compare, inspect_cluster, zk_store};
+use data_directory::data_dir::DirectoryHold;
+use data_directory::on_disk::LogOnDisk;
+use diagnostics::{Failure, FailureFields};
 use metadata_core::id::Position;
 use metadata_core::store::MetadataStore as _;
 
@@ -180,8 +179,8 @@ pub(super) fn conclude(report: &VerifyReport, mend: &str, shell: &Shell) -> Verb
 
 #[cfg(test)]
 mod tests {
-    use controller::failure::ExitStatus;
     use controller::{DifferenceReport, FamilyReport};
+    use diagnostics::ExitStatus;
 
     use super::*;
     use crate::wording::FailureText as _;

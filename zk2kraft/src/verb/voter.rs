@@ -4,8 +4,9 @@ use std::path::PathBuf;
 
 use clap::Subcommand;
 use controller::control::{ControlRequest, ask};
-use controller::failure::Failure;
-use controller::{MemberReport, QuorumReport, not_running};
+use controller::{MemberReport, QuorumReport};
+use data_directory::data_dir::not_running;
+use diagnostics::Failure;
 use kafka_config::{ConfigError, QuorumVoters, parse_host_port};
 use metadata_core::id::NodeId;
 

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use checks::Code;
 use controller::control::ControlRequest;
-use controller::failure::{ExitStatus, Failure, OperatorAction};
-use controller::roll::{RollQuestion, RollReport};
+use diagnostics::{ExitStatus, Failure, OperatorAction};
+use restart_control::roll::{RollQuestion, RollReport};
 use rollout::roll::list_unmet_conditions;
 use tokio::time::{Instant, sleep};
 

@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use clap::ValueEnum;
-use controller::failure::{Failure, FailureFields};
-use controller::{RollbackSeal, StatusReport};
+use controller::StatusReport;
+use data_directory::rollback_seal::RollbackSeal;
+use diagnostics::{Failure, FailureFields};
 use migration::DriverState;
 use serde_json::json;
 use tokio::time::{Instant, sleep};
@@ -179,8 +180,9 @@ fn headline(status: &StatusReport) -> Vec<String> {
 
 #[cfg(test)]
 mod on_files {
-    use controller::failure::ExitStatus;
-    use controller::{DataDir, ROLLBACK_FILE};
+    use data_directory::data_dir::DataDir;
+    use data_directory::rollback_seal::ROLLBACK_FILE;
+    use diagnostics::ExitStatus;
     use metadata_core::id::NodeId;
     use metadata_core::metadata_version::MetadataVersion;
 

@@ -1,6 +1,6 @@
 //! A failure for a terminal, and for `--json`.
 
-use controller::failure::{ExitStatus, Failure, FailureFields};
+use diagnostics::{ExitStatus, Failure, FailureFields};
 use serde_json::Value;
 
 use super::{describe_remedy, labelled_lines};
@@ -60,7 +60,7 @@ pub(crate) fn failure_of_object(object: &FailureFields) -> Failure {
 
 #[cfg(test)]
 mod tests {
-    use controller::failure::OperatorAction;
+    use diagnostics::OperatorAction;
 
     use super::*;
 

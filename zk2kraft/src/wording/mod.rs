@@ -8,13 +8,12 @@ mod remedy;
 mod rollback;
 mod status;
 
-pub use self::comparison::{describe_comparison, describe_copy};
-pub use controller::counted;
-
-pub use self::failure::FailureText;
-pub(crate) use self::failure::failure_of_object;
+pub use diagnostics::counted;
 pub use rollout::wording::{describe_modes, format_duration, ids, labelled_lines};
 
+pub use self::comparison::{describe_comparison, describe_copy};
+pub use self::failure::FailureText;
+pub(crate) use self::failure::failure_of_object;
 pub use self::remedy::describe_remedy;
 pub use self::rollback::describe_rollback;
 pub use self::status::{describe_completeness, describe_quorum, describe_status, explain_state, name_state};

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use checks::Acceptance;
-use controller::failure::{NextStep, OperatorAction};
+use diagnostics::{NextStep, OperatorAction};
 use metadata_core::foreign_text::ShellArgument as _;
 
 /// How an operator asks for an action.

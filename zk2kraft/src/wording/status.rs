@@ -217,7 +217,7 @@ mod tests {
     #[test]
     fn a_status_names_what_nobody_serves() {
         let status = StatusReport {
-            direction: controller::RollDirection::Forward,
+            direction: restart_control::roll::RollDirection::Forward,
             sealed: false,
             on_trial: false,
             remedies: Vec::new(),

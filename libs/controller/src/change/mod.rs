@@ -24,6 +24,7 @@ use decisions::elections::ClusterFitness;
 use decisions::mutation_quota::charge_nothing;
 use decisions::reassign::{PartitionReassignment, reassign};
 use decisions::{ControllerResult, acls, alter_configs, quotas, scram as credentials};
+use diagnostics::counted;
 use kafka_common::{ApiError, KafkaError};
 use metadata_core::id::{AclId, NodeId, PartitionId, TopicId};
 use metadata_core::image::MetadataImage;
@@ -37,7 +38,6 @@ pub use self::quota::QuotaOwner;
 pub(crate) use self::rehearsal::with_all_brokers;
 pub use self::resource::ConfigTarget;
 pub use self::scram::{CredentialMechanism, SaltedPassword};
-use crate::report::counted;
 
 /// A change that an operator asks for.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -158,7 +158,6 @@ impl MetadataChange {
 
 /// What a decision is based on.
 #[derive(Debug, Clone, Copy)]
-#[doc(hidden)]
 pub struct ChangeContext<'a> {
     /// The present metadata, and which brokers may lead.
     pub fitness: ClusterFitness<'a>,
@@ -173,7 +172,6 @@ pub struct ChangeContext<'a> {
 
 /// Decides which records `change` takes, and describes the change in a sentence without secrets. `check_topic_name` refuses the
 /// names that brokers still have.
-#[doc(hidden)]
 pub fn decide(
     change: &MetadataChange,
     context: &ChangeContext<'_>,

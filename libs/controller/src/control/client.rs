@@ -4,6 +4,7 @@ use std::io;
 use std::path::Path;
 use std::time::Duration;
 
+use diagnostics::{Failure, NextStep, OperatorAction};
 use serde::de::DeserializeOwned;
 use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, BufReader};
 use tokio::net::UnixStream;
@@ -14,7 +15,6 @@ use super::protocol::{
 };
 use super::socket;
 use crate::audit::operator;
-use crate::failure::{Failure, NextStep, OperatorAction};
 
 /// A controller that sends nothing for this long hangs or is dead, because it reports every second while it works.
 const SILENCE_MAX: Duration = Duration::from_secs(30);

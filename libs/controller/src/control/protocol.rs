@@ -3,6 +3,9 @@
 use std::collections::BTreeSet;
 
 use checks::AcceptedFindings;
+use diagnostics::{Failure, FailureFields, NextStep};
+use kafka_config::kraft_mode::KafkaRelease;
+use restart_control::roll::{RollDirection, RollQuestion};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -10,9 +13,6 @@ use serde_json::Value;
 use crate::GoOrder;
 #[cfg(feature = "test-requests")]
 use crate::change::MetadataChange;
-use crate::failure::{Failure, FailureFields, NextStep};
-use crate::hand_over::KafkaRelease;
-use crate::roll::{RollDirection, RollQuestion};
 
 /// The version of this protocol. Controller and client come from the same build, or nearly so; another version is
 /// refused.

@@ -10,11 +10,10 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
+use diagnostics::Failure;
 use kafka_config::private_file::write_private;
 use tempfile::TempDir;
 use tokio::net::UnixListener;
-
-use crate::failure::Failure;
 
 /// The name of the socket's file.
 pub const SOCKET_FILE: &str = "control.sock";

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use async_trait::async_trait;
+use diagnostics::{ExitStatus, Failure};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::UnixStream;
@@ -13,7 +14,6 @@ use tokio::sync::Notify;
 use super::protocol::{from_line, to_line};
 use super::*;
 use crate::change::MetadataChange;
-use crate::failure::{ExitStatus, Failure};
 
 /// Answers with what it was asked.
 struct Echo;

@@ -11,7 +11,10 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use checks::AcceptedFindings;
+use data_directory::hand_over::{HandOverFacts, HandOverVerdict, assess_hand_over};
 use decisions::ControllerResult;
+use diagnostics::{Failure, NextStep, OperatorAction};
+use kafka_config::kraft_mode::KafkaRelease;
 use kafka_config::kraft_mode::in_metadata::translate_all_configs;
 use metadata_core::id::NodeId;
 use metadata_core::image::MetadataImage;
@@ -22,8 +25,6 @@ use store_kraft::QuorumSeal;
 
 use super::Controller;
 use crate::control::ProgressReporter;
-use crate::failure::{Failure, NextStep, OperatorAction};
-use crate::hand_over::{HandOverFacts, HandOverVerdict, KafkaRelease, assess_hand_over};
 use crate::quorum::{SILENT_MS, wait_until_leading};
 use crate::rollback::{EndingError, ShutdownReason};
 

@@ -18,11 +18,17 @@ use std::sync::Arc;
 
 use broker_service::serve::{BrokerServer, BrokerService};
 use broker_service::write::{MetadataWriter, WriteLocks};
+use data_directory::data_dir::{DataDir, describe_holder};
+use data_directory::hand_over::{HandOverRecord, SuccessorConfig};
+use data_directory::rollback_seal::RollbackSeal;
+use diagnostics::{Failure, OperatorAction, run_blocking};
 use metadata_core::error::{Error, ErrorKind};
 use metadata_core::image::MetadataImage;
 use metadata_core::leadership::ZkWatermark;
 use migration::gate::Gate;
 use migration::{MigrationHandle, MigrationStatus};
+use restart_control::roll::{LeadershipKeeper, LedgerKeeper, RestartTracker};
+use restart_control::verdict::ClientObserver;
 use store_kraft::{KraftLog, QuorumLog, SupervisedTask};
 use store_zk::ZkStore;
 use tokio::sync::{Mutex, watch};
@@ -36,23 +42,17 @@ pub use self::rollback::roll_back_on_disk;
 pub use self::takeover::GoReport;
 use crate::changes::ChangeRules;
 use crate::compare::estimate_znode_count;
-use crate::directory::data_dir::{DataDir, describe_holder};
 use crate::end_conditions::EndConditions;
-use crate::failure::{Failure, OperatorAction, run_blocking};
-use crate::hand_over::{HandOverRecord, SuccessorConfig};
 use crate::monitoring::ScraperTracker;
 use crate::options::ControllerOptions;
 use crate::report::chronicle::StateChronicle;
 use crate::report::measured_store::MeasuredStore;
 use crate::report::tool_requests::ToolRequests;
-use crate::roll::{LeadershipKeeper, LedgerKeeper, RestartTracker};
 use crate::rollback::RollbackContext;
 use crate::rollback::next_migration::find_ended_logs;
-use crate::rollback::seal::RollbackSeal;
 use crate::settings::SettingsCheck;
 use crate::startup::launch::{check_launch, check_options};
 use crate::takeover::TakeoverVerdict;
-use crate::verdict::ClientObserver;
 
 /// Why a data directory was not opened. `of_several`: it belongs to one of several controllers.
 fn explain_open_failure(error: Error, path: &Path, of_several: bool) -> Failure {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use connection_slots::ConnectionSlots;
+use diagnostics::Failure;
 use http_body_util::Full;
 use hyper::body::{Bytes, Incoming};
 use hyper::header::CONTENT_TYPE;
@@ -22,7 +23,6 @@ use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
 
 use super::Controller;
 use crate::control::ProgressReporter;
-use crate::failure::Failure;
 use crate::monitoring::RateWindow;
 use crate::monitoring::family::encode_metrics;
 

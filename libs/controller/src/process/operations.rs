@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use broker_service::serve::live_zk_mode_brokers;
 use checks::{AcceptedFindings, Code};
+use diagnostics::{Failure, NextStep, OperatorAction, list_mending_steps};
 use metadata_core::error::{Error, ErrorKind, WriteOutcome};
 use metadata_core::id::NodeId;
 use metadata_core::image::MetadataImage;
@@ -18,7 +19,6 @@ use crate::change::MetadataChange;
 use crate::changes::{self};
 use crate::compare::{ComparisonDetail, ComparisonTarget, compare};
 use crate::control::{ChangeReport, ProgressReporter};
-use crate::failure::{Failure, NextStep, OperatorAction, list_mending_steps};
 use crate::quorum::{QuorumReport, explain_membership_failure, wait_until_active};
 use crate::report::modes::BrokerModes;
 use crate::report::refusal::reasons_of;
@@ -50,18 +50,12 @@ impl Controller {
         changes::apply_change(&self.writer, &self.rules, there, change).await
     }
 
-    /// Makes random changes, many in flight.
+    /// The way into the log for random changes.
     ///
     /// # Errors
-    /// The first change that failed.
+    /// This controller does not lead, or it takes over brokers without migration settings.
     #[cfg(feature = "test-requests")]
-    #[doc(hidden)]
-    pub async fn make_random_changes(
-        &self,
-        count: u64,
-        seed: u64,
-        reporter: &ProgressReporter,
-    ) -> Result<ChangeReport, Failure> {
+    pub async fn open_log_entrance(&self) -> Result<crate::LogEntrance, Failure> {
         wait_until_active(&*self.log).await?;
         if self.takeover.is_some() {
             return Err(Failure::failed(
@@ -70,8 +64,7 @@ impl Controller {
             .why("brokers in ZooKeeper mode decide settings, and random ones in the log would be reverted")
             .next("make changes with Kafka's tools, through any broker"));
         }
-        let entrance = crate::random_changes::LogEntrance { gate: self.gate.clone(), turns: self.write_locks.clone() };
-        crate::random_changes::make_random(self.log.as_ref(), &entrance, count, seed, reporter).await
+        Ok(crate::LogEntrance { log: self.log.clone(), gate: self.gate.clone(), turns: self.write_locks.clone() })
     }
 
     /// Adds a controller that waits to be added to the voters of the quorum. Returns the new state of the quorum.

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
+use diagnostics::Failure;
 use metadata_core::id::NodeId;
 use serde::Serialize;
 use serde_json::Value;
@@ -10,7 +11,6 @@ use serde_json::Value;
 use super::Controller;
 use crate::compare::ComparisonDetail;
 use crate::control::{ControlHandler, ControlRequest, ProgressReporter};
-use crate::failure::Failure;
 use crate::rollback::RollbackOrder;
 
 /// How many differences an answer lists at most.
@@ -40,7 +40,12 @@ impl ControlHandler for Controller {
             #[cfg(feature = "test-requests")]
             ControlRequest::Change { change } => to_value(self.change(&change).await?),
             #[cfg(feature = "test-requests")]
-            ControlRequest::Random { count, seed } => to_value(self.make_random_changes(count, seed, reporter).await?),
+            ControlRequest::Random { count, seed } => {
+                let (entrance, interceptor) = (self.open_log_entrance().await?, &self.rollback_context.interceptor);
+                let making =
+                    interceptor.as_ref().and_then(|it| it.make_random_changes(&entrance, count, seed, reporter));
+                to_value(making.ok_or_else(|| Failure::usage("this program makes no random changes"))?.await?)
+            }
             ControlRequest::AddVoter { id, address } => to_value(self.add_voter(NodeId(id), &address).await?),
             ControlRequest::RemoveVoter { id } => to_value(self.remove_voter(NodeId(id)).await?),
             ControlRequest::Finalize { accepted } => to_value(self.finalize(&accepted).await?),

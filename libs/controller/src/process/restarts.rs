@@ -3,16 +3,18 @@
 use std::time::Duration;
 
 use checks::{Finding, group_findings};
+use data_directory::hand_over::KAFKA_PROPERTIES;
+use diagnostics::{Failure, OperatorAction, refuse, run_blocking};
 use metadata_core::id::NodeId;
 use metadata_core::record::ZkMigrationState;
 use migration::DriverState;
+use restart_control::roll::{
+    PermitRequest, RestartBaseline, RollDirection, RollQuestion, RollReport, check_retirement,
+};
 
 use super::{Controller, RollObservers};
-use crate::failure::{Failure, OperatorAction, refuse, run_blocking};
-use crate::hand_over::KAFKA_PROPERTIES;
 use crate::quorum::{wait_until_active, wait_until_leading};
 use crate::report::refusal::reasons_of;
-use crate::roll::{PermitRequest, RestartBaseline, RollDirection, RollQuestion, RollReport, check_retirement};
 use crate::takeover::StoredOrder;
 
 impl Controller {

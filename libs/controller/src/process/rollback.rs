@@ -3,6 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use data_directory::at_rest::LogAtRest;
+use data_directory::data_dir::DataDir;
+use data_directory::on_disk::LogOnDisk;
+use data_directory::rollback_seal::{RollbackSeal, SealKeeper};
+use decisions::trigger_alter_partition::proof_topic_names;
+use diagnostics::{Failure, OperatorAction, run_blocking};
 use fencing::FixedQuorum;
 use metadata_core::error::{Error, ErrorKind};
 use metadata_core::id::NodeId;
@@ -12,15 +18,9 @@ use store_zk::ZkStore;
 use tokio::time::{Instant, sleep};
 
 use super::{Controller, explain_open_failure};
-use crate::directory::at_rest::LogAtRest;
-use crate::directory::data_dir::DataDir;
-use crate::directory::on_disk::LogOnDisk;
-use crate::failure::{Failure, OperatorAction, run_blocking};
 use crate::options::ControllerOptions;
 use crate::rollback::report::{RollbackReport, RollbackTarget};
-use crate::rollback::seal::{RollbackSeal, SealKeeper};
 use crate::rollback::{RollbackJob, RollbackOrder, ShutdownReason};
-use crate::takeover::proof::proof_topic_names;
 use crate::zookeeper_store::zk_store;
 
 /// How long a rollback waits for the topics of a proof to be deleted. A broker that works needs a second or two.
@@ -184,6 +184,7 @@ mod on_the_fake_zookeeper {
     use std::collections::BTreeMap;
     use std::path::Path;
 
+    use data_directory::rollback_seal::ROLLBACK_FILE;
     use kafka_config::Properties;
     use metadata_core::id::NodeId;
     use metadata_core::metadata_version::MetadataVersion;
@@ -193,7 +194,6 @@ mod on_the_fake_zookeeper {
     use znodes::backup::ZkBackup;
 
     use super::*;
-    use crate::rollback::seal::ROLLBACK_FILE;
 
     /// An operator who is told to start a broker and to check again has only this directory.
     #[tokio::test]

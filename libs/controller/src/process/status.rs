@@ -4,6 +4,8 @@ use std::collections::BTreeSet;
 use std::time::{Duration, SystemTime};
 
 use broker_registry::ClaimReadiness;
+use data_directory::hand_over::HandOverRecord;
+use diagnostics::{NextStep, OperatorAction, list_mending_steps};
 use metadata_core::id::TimestampMs;
 use metadata_core::leadership::StoreFence;
 use metadata_core::record::ZkMigrationState;
@@ -15,8 +17,6 @@ use znodes::project::ImageProjector;
 
 use super::Controller;
 use crate::compare::context;
-use crate::failure::{NextStep, OperatorAction, list_mending_steps};
-use crate::hand_over::HandOverRecord;
 use crate::quorum::{QuorumReport, describe_seal, why_nobody_leads};
 use crate::report::health::{HealthReport, IN_DOUBT, ServiceFacts};
 use crate::report::modes::BrokerModes;

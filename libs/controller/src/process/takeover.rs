@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use broker_registry::{ClaimReadiness, UnreadyReason};
 use checks::{CheckStage, ClusterFacts, FactSource, check_part};
+use diagnostics::{Failure, OperatorAction, describe_error_chain, refuse};
 use kafka_config::BrokerRelease;
 use metadata_core::id::NodeId;
 use metadata_core::image::MetadataImage;
@@ -14,7 +15,6 @@ use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::Controller;
-use crate::failure::{Failure, OperatorAction, describe_error_chain, refuse};
 use crate::quorum::wait_until_active;
 use crate::report::refusal::reasons_of;
 use crate::takeover::deletions::{describe_kept_topics, find_stuck_deletions};
@@ -79,7 +79,7 @@ impl Controller {
     pub async fn go(&self, order: GoOrder) -> Result<GoReport, Failure> {
         wait_until_active(&*self.log).await?;
         let Some(verdict_sender) = &self.takeover else { return Err(not_taken_over_by_go(self.rules.serves)) };
-        self.ledger.read()?.direction().require(crate::RollDirection::Forward)?;
+        self.ledger.read()?.direction().require(restart_control::roll::RollDirection::Forward)?;
         let mut verdict = verdict_sender.subscribe();
         match self.log.image().zk_migration_state() {
             ZkMigrationState::Migration if self.is_proved() => return self.answer_repeated_go(&order).await,

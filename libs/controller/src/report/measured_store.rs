@@ -25,7 +25,6 @@ use crate::monitoring::WriteTimes;
 
 /// Where the time of the last load went, and what it cost.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-#[doc(hidden)]
 pub struct CopyTimes {
     /// The time of the whole load.
     pub total: Duration,

@@ -4,7 +4,6 @@ pub(crate) mod chronicle;
 pub(crate) mod health;
 pub(crate) mod measured_store;
 pub(crate) mod modes;
-mod plural;
 pub(crate) mod refusal;
 pub(crate) mod served_brokers;
 pub(crate) mod state_names;
@@ -12,6 +11,7 @@ pub(crate) mod tool_requests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use diagnostics::NextStep;
 use metadata_core::image::MetadataImage;
 use metadata_core::projection::{FamilyCounts, StoreComparison};
 use metadata_core::record::ZkMigrationState;
@@ -21,8 +21,6 @@ use serde::{Deserialize, Serialize};
 use znodes::import::{ImportProblem, ImportResult};
 use znodes::znode::path::ZnodeKind;
 
-pub use self::plural::counted;
-use crate::failure::NextStep;
 use crate::quorum::QuorumReport;
 use crate::report::measured_store::CopyTimes;
 use crate::report::modes::BrokerModes;
@@ -125,7 +123,7 @@ pub struct StatusReport {
     pub on_trial: bool,
     /// Where operators are taking the cluster.
     #[serde(default)]
-    pub direction: crate::RollDirection,
+    pub direction: restart_control::roll::RollDirection,
     /// Whether a rollback or a hand-over has closed the log, so that no broker is served.
     #[serde(default)]
     pub sealed: bool,

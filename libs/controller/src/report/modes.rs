@@ -44,9 +44,9 @@ mod tests {
     use metadata_core::id::{NodeId, Position, TimestampMs};
     use metadata_core::image::MetadataDelta;
     use metadata_core::record::RegisterBrokerRecord;
+    use restart_control::roll::testkit::{broker, image, partition};
 
     use super::*;
-    use crate::roll::testkit::{broker, image, partition};
 
     #[test]
     fn brokers_are_not_all_back_with_none_there_one_missing_or_one_never_registered() {

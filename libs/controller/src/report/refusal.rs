@@ -1,10 +1,9 @@
 //! When a migration has stopped for good, and how its process exits then.
 
+use diagnostics::{CHECK_CREDENTIALS, Failure, OperatorAction};
 use metadata_core::error::ErrorKind;
 use metadata_core::record::ZkMigrationState;
 use migration::{DriverDecision, DriverState, MigrationStatus};
-
-use crate::failure::{CHECK_CREDENTIALS, Failure, OperatorAction};
 
 /// After this many refusals in a row before the copy, waiting for other credentials is pointless.
 const REFUSALS_MAX: u32 = 3;
@@ -82,12 +81,12 @@ pub fn reasons_of(status: &MigrationStatus) -> Vec<String> {
 mod tests {
     use std::sync::Arc;
 
+    use diagnostics::ExitStatus;
     use metadata_core::contract::{MemLog, MemStore};
     use metadata_core::id::NodeId;
     use migration::{Migration, MigrationOptions};
 
     use super::*;
-    use crate::failure::ExitStatus;
 
     fn status() -> MigrationStatus {
         let builder =

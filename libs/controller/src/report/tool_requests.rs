@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use diagnostics::{NextStep, OperatorAction};
 use metadata_core::shell_command;
 use migration::{DriverState, MigrationStatus};
 use serde::{Deserialize, Serialize};
@@ -12,8 +13,6 @@ use store_kraft::{QuorumLog, SupervisedTask};
 use store_zk::{ToolRequest, ZkStore};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
-
-use crate::failure::{NextStep, OperatorAction};
 
 /// How often `/admin` is read.
 const ADMIN_READ_EVERY: Duration = Duration::from_secs(2);

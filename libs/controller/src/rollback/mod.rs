@@ -3,7 +3,6 @@
 mod late_topics;
 pub(crate) mod next_migration;
 pub(crate) mod report;
-pub(crate) mod seal;
 pub(crate) mod unfinished;
 
 use std::collections::BTreeSet;
@@ -14,6 +13,10 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use broker_service::write::WriteLocks;
+use data_directory::data_dir::DataDir;
+use data_directory::rollback_seal::{RollbackSeal, SealKeeper};
+use decisions::trigger_alter_partition::proof_topic_names;
+use diagnostics::{Failure, NextStep, OperatorAction, list_mending_steps};
 use metadata_core::brokers::AssignedReplicas as _;
 use metadata_core::error::{Error, ErrorKind, WriteOutcome};
 use metadata_core::id::NodeId;
@@ -29,16 +32,12 @@ use store_zk::{RestoredZooKeeper, ZkStore};
 use tokio::sync::watch;
 use zk_session::ZkConnector;
 
-use crate::directory::data_dir::DataDir;
-use crate::failure::{Failure, NextStep, OperatorAction, list_mending_steps};
 use crate::interceptor::PortInterceptor;
 use crate::options::ControllerOptions;
 use crate::quorum::wait_until_leading;
 use crate::rollback::late_topics::{has_brokers_without_migration_settings, repair_late_topics};
 use crate::rollback::report::{RollbackReport, RollbackTarget};
-use crate::rollback::seal::{RollbackSeal, SealKeeper};
 use crate::takeover::StoredOrder;
-use crate::takeover::proof::proof_topic_names;
 use crate::zookeeper_store::zk_store;
 
 /// The options of a rollback.

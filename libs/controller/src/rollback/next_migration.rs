@@ -8,12 +8,11 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
+use data_directory::data_dir::DirectoryHold;
+use data_directory::rollback_seal::{ROLLBACK_FILE, RollbackSeal};
+use diagnostics::Failure;
 use metadata_core::id::DirectoryId;
 use store_kraft::KraftLog;
-
-use crate::directory::data_dir::DirectoryHold;
-use crate::failure::Failure;
-use crate::rollback::seal::{ROLLBACK_FILE, RollbackSeal};
 
 /// The folder for the logs of rolled-back migrations. `store_kraft` does not treat it as foreign content.
 const FOLDER: &str = "rolled-back";
@@ -56,12 +55,12 @@ pub(crate) fn find_ended_logs(data_dir: &Path) -> BTreeSet<DirectoryId> {
 
 #[cfg(test)]
 mod on_files {
+    use data_directory::data_dir::DataDir;
+    use data_directory::rollback_seal::SealKeeper;
     use metadata_core::id::NodeId;
     use metadata_core::metadata_version::MetadataVersion;
 
     use super::*;
-    use crate::directory::data_dir::DataDir;
-    use crate::rollback::seal::SealKeeper;
 
     #[test]
     fn a_directory_is_ready_for_another_try_once_its_log_is_set_aside() {

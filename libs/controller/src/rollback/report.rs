@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use data_directory::rollback_seal::ROLLBACK_FILE;
 use metadata_core::foreign_text::abbreviate_list;
 use metadata_core::id::NodeId;
 use metadata_core::record::ZkMigrationState;
@@ -10,7 +11,6 @@ use migration::rollback::{LeftoverReplicas, RollbackObjections, RollbackOutcome}
 use serde::{Deserialize, Serialize};
 
 use crate::report::state_names;
-use crate::rollback::seal::ROLLBACK_FILE;
 
 /// How many deleted topics a sentence names.
 const TOPICS_NAMED_MAX: usize = 20;

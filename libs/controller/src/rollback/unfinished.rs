@@ -75,6 +75,7 @@ mod on_the_fake_zookeeper {
     use std::sync::Arc;
 
     use async_trait::async_trait;
+    use data_directory::data_dir::DataDir;
     use kafka_config::Properties;
     use metadata_core::error::{Error, ErrorKind, Result};
     use metadata_core::id::{NodeId, ZkControllerEpoch};
@@ -91,7 +92,7 @@ mod on_the_fake_zookeeper {
 
     use super::*;
     use crate::change::MetadataChange;
-    use crate::{Controller, ControllerOptions, DataDir, PortInterceptor, ShutdownReason};
+    use crate::{Controller, ControllerOptions, PortInterceptor, ShutdownReason};
 
     const PATIENCE: Duration = Duration::from_secs(120);
 

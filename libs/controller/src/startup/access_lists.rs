@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use checks::{CheckStage, ClusterFacts, FactSource, check_part};
+use diagnostics::{Failure, refuse, zookeeper_read_failure};
 use kafka_wire::client::BrokerSettings;
 use kafka_wire::client::keys::SET_ACL;
 use metadata_core::error::{Error, ErrorKind, Result as StoreResult};
@@ -18,7 +19,6 @@ use zk_session::ZkConnector;
 use zk_session::config::ZkSettings;
 
 use super::start::{NOT_FIT, is_first_start};
-use crate::failure::{Failure, refuse, zookeeper_read_failure};
 
 /// How long a check waits for the lists, which is enough for a small cluster. For a larger one the caller tries again,
 /// so that `status` shows what it waits for.

@@ -3,14 +3,13 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use diagnostics::{CHECK_CREDENTIALS, Failure};
 use metadata_core::id::NodeId;
 use tokio::time::timeout;
 use zk_session::{ConnectError, ReadOutcome, ZkCode, ZkConnector, ZkError, ZkRead, ZkSession};
 use znodes::znode::broker::is_controller;
 use znodes::znode::cluster::decode_cluster_id;
 use znodes::znode::path;
-
-use crate::failure::{CHECK_CREDENTIALS, Failure};
 
 /// How many children of the root are tried as chroots, for the hint in an error.
 const CHROOTS_TRIED_MAX: usize = 200;

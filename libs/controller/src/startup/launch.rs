@@ -1,6 +1,7 @@
 //! Applies the rules of [`CheckStage::Launch`], whichever program starts the controller. Reads only.
 
 use checks::{CheckStage, ClusterFacts, ControllerFacts, FactSource, MigrationProcedure, check, check_part};
+use diagnostics::{Failure, refuse};
 use metadata_core::id::NodeId;
 use metadata_core::image::MetadataImage;
 use migration::gate::LogPhase;
@@ -10,7 +11,6 @@ use znodes::znode::path;
 
 use super::inspection::inspect_cluster;
 use super::start::{is_first_start, is_uncopied};
-use crate::failure::{Failure, refuse};
 use crate::options::ControllerOptions;
 
 const NOT_STARTED: &str = "the controller was not started";

@@ -12,6 +12,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use diagnostics::{ExitStatus, Failure};
 use kafka_config::is_password_key;
 use metadata_core::error::{Error, ErrorKind, Result as StoreResult};
 use metadata_core::image::{ConfigResource, ConfigResourceType, MetadataImage};
@@ -24,8 +25,6 @@ use znodes::znode::config::ConfigZnode;
 use znodes::znode::name::DEFAULT;
 use znodes::znode::password::{PasswordSecret, decode};
 use znodes::znode::path;
-
-use crate::failure::{ExitStatus, Failure};
 
 /// Znodes read in one request.
 const READS_PER_REQUEST: usize = 500;

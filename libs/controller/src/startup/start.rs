@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use checks::{CheckStage, ClusterFacts, ControllerFacts, FactSource, check};
+use diagnostics::{Failure, refuse, run_blocking, zookeeper_read_failure};
 use kafka_config::SecurityProtocol;
 use metadata_core::brokers::BrokerIds as _;
 use metadata_core::image::MetadataImage;
@@ -13,8 +14,6 @@ use zk_session::config::ZkSettings;
 use zk_session::{ReadOutcome, ZkConnector, ZkError, ZkRead, ZkSession};
 use znodes::znode::acl::{AclZnode, PatternType, ResourceType};
 use znodes::znode::path::acl_root;
-
-use crate::failure::{Failure, refuse, run_blocking, zookeeper_read_failure};
 
 /// The first line of the error when a start is refused.
 pub(super) const NOT_FIT: &str = "this controller's configuration does not fit the cluster";
@@ -139,6 +138,7 @@ async fn find_guarded_znode(session: &dyn ZkSession) -> Result<Option<String>, Z
 #[cfg(test)]
 mod tests {
     use checks::ZooKeeperFacts;
+    use diagnostics::ExitStatus;
     use kafka_config::Properties;
     use kafka_wire::client::BrokerSettings;
     use metadata_core::id::{NodeId, Position, TimestampMs};
@@ -152,7 +152,6 @@ mod tests {
     use znodes::znode::acl::ResourceAclEntry;
 
     use super::*;
-    use crate::failure::ExitStatus;
 
     const OPEN: &str = include_str!("../../../znodes/testdata/captured/kafka-3.9.2.jsonl");
     const LOCKED: &str = include_str!("../../../znodes/testdata/captured/kafka-3.9.2-secure.jsonl");

@@ -17,6 +17,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use broker_service::serve::BrokerService;
+use diagnostics::Failure;
 use metadata_core::id::{KRaftLeaderEpoch, NodeId};
 use metadata_core::record::ZkMigrationState;
 use migration::MigrationHandle;
@@ -29,7 +30,6 @@ pub(crate) use self::order::StoredOrder;
 use self::step::{
     TakeoverActivity, TakeoverState, TakeoverStep, TimeSpent, decide_next_step, has_waited_for_zookeeper,
 };
-use crate::failure::Failure;
 use crate::report::refusal::reasons_of;
 use crate::rollback::report::RollbackReport;
 use crate::rollback::{RollbackContext, RollbackOrder};

@@ -1,6 +1,6 @@
 //! Whether a migration takes over brokers that run without migration settings.
 
-use crate::failure::{Failure, OperatorAction};
+use diagnostics::{Failure, OperatorAction};
 
 /// Refuses `takeover` if the controllers have no relay, because nothing waits for it then, and brokers
 /// that the controllers don't serve would be reported as taken over. `serves`: whether they serve any.

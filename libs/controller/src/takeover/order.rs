@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use diagnostics::Failure;
 use kafka_config::BrokerRelease;
 use metadata_core::brokers::{BrokerIncarnation, BrokerPresence};
 use metadata_core::id::NodeId;
@@ -10,8 +11,6 @@ use metadata_core::image::MetadataImage;
 use metadata_core::record::ZkMigrationState;
 use serde::{Deserialize, Serialize};
 use store_kraft::{QuorumLog, StandingOrder};
-
-use crate::failure::Failure;
 
 /// How brokers that run without migration settings are to be taken over.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -150,9 +149,9 @@ impl GoOrder {
 mod tests {
     use metadata_core::id::BrokerEpoch;
     use metadata_core::record::RegisterBrokerRecord;
+    use restart_control::roll::testkit::{image, partition};
 
     use super::*;
-    use crate::roll::testkit::{image, partition};
 
     #[test]
     fn a_broker_that_is_left_out_is_left_alone_until_it_is_restarted() {

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use broker_service::proof::BrokerEvidence;
-use decisions::trigger_alter_partition::proof_topics;
+use decisions::trigger_alter_partition::undeleted_topics;
 use metadata_core::id::NodeId;
 use metadata_core::image::MetadataImage;
 use tokio::time::Instant;
@@ -38,16 +38,6 @@ pub(crate) fn describe_missing_proof(
     lacks
 }
 
-/// The topics that the proof has created.
-pub(crate) fn proof_topic_names(image: &MetadataImage) -> impl Iterator<Item = &str> {
-    proof_topics(image).filter_map(|id| Some(&**image.topics().name(id)?))
-}
-
-/// A sentence for each proof topic that is not deleted yet.
-pub(crate) fn undeleted_topics(image: &MetadataImage) -> impl Iterator<Item = String> {
-    proof_topic_names(image).map(|name| format!("topic {name}, which the proof has created, is not deleted yet"))
-}
-
 /// Whether a broker has compared the topic ids on its disks with the log's, and found them equal. It does that for
 /// every replica in a LeaderAndIsr request (`ReplicaManager.becomeLeaderOrFollower`), except on a disk that has failed.
 pub(crate) fn has_compared_ids(evidence: &BrokerEvidence) -> bool {
@@ -58,9 +48,9 @@ pub(crate) fn has_compared_ids(evidence: &BrokerEvidence) -> bool {
 #[cfg(test)]
 mod tests {
     use broker_service::channel::DeliveryState;
+    use restart_control::roll::testkit::{broker, image, partition};
 
     use super::*;
-    use crate::roll::testkit::{broker, image, partition};
 
     fn accepted(refused: &[&str]) -> BrokerEvidence {
         let refused = refused.iter().map(ToString::to_string).collect();

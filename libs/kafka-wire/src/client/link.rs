@@ -33,6 +33,7 @@ const SMALL_RESPONSE_BYTES_MAX: usize = 2 << 20;
 /// A step of a login has a few hundred bytes.
 const SASL_RESPONSE_BYTES_MAX: usize = 64 << 10;
 
+/// A connection to a broker, with one request at a time.
 pub struct BrokerLink {
     stream: Box<dyn ConnectionStream>,
     correlation_id: i32,
@@ -47,6 +48,7 @@ pub struct BrokerLink {
 }
 
 impl BrokerLink {
+    /// Sends over a stream that is already connected, with the default limits.
     pub fn new(stream: Box<dyn ConnectionStream>) -> Self {
         Self {
             stream,

@@ -21,7 +21,6 @@ use super::lanes::{CallerKind, RequestLanes};
 use super::login::{OwnLogin, log_in};
 use crate::error::ConnectionError;
 use crate::frame::{FrameStart, encode_frame};
-use crate::network::ConnectionStream;
 
 /// A client must read a response within this time, or its connection is closed.
 const ANSWER_TAKEN_WITHIN: Duration = Duration::from_secs(30);

@@ -11,7 +11,7 @@
 
 use std::collections::BTreeSet;
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use kafka_config::Properties;
 
 use super::ConfigFile;

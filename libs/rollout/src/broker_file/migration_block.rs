@@ -1,7 +1,7 @@
 //! The settings for migration mode, as a block at the end of a broker's file. The last line for a key counts, so the
 //! operator's own lines stay as they are, and going back is deleting the block.
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use kafka_config::Properties;
 use kafka_config::kraft_mode::PROTOCOL_MAP;
 use metadata_core::id::NodeId;

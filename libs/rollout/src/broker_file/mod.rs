@@ -6,7 +6,7 @@ mod migration_block;
 
 use std::fmt;
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use kafka_config::Properties;
 
 pub(crate) use self::conversion::find_ignored_edits;

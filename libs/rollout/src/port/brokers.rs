@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use controller::failure::Failure;
-use controller::roll::{RestartBaseline, RollDirection};
+use diagnostics::Failure;
 use kafka_config::Properties;
 use metadata_core::id::NodeId;
+use restart_control::roll::{RestartBaseline, RollDirection};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use async_trait::async_trait;
-use controller::failure::Failure;
+use diagnostics::Failure;
 use kafka_config::{BrokerRelease, ProtocolVersion};
 
 /// Who is in charge according to ZooKeeper.

@@ -1,7 +1,7 @@
 //! The operator's terminal and folder.
 
 use async_trait::async_trait;
-use controller::failure::Failure;
+use diagnostics::Failure;
 
 /// The operator who has typed the command.
 #[async_trait(?Send)]

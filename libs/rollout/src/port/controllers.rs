@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
-use controller::failure::Failure;
-use controller::hand_over::{HandOverOutcome, KafkaRelease};
 use controller::{BrokerModes, StatusReport};
+use data_directory::hand_over::HandOverOutcome;
+use diagnostics::Failure;
+use kafka_config::kraft_mode::KafkaRelease;
 use metadata_core::id::NodeId;
 
 /// Whose log a data directory has.

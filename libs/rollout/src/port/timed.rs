@@ -4,7 +4,7 @@ use std::fmt::Display;
 use std::pin::pin;
 use std::time::Duration;
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout_at};
 

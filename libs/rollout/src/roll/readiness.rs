@@ -1,7 +1,7 @@
 //! Whether a restarted broker is back.
 
-use controller::failure::Failure;
-use controller::roll::{RollReport, RollStage};
+use diagnostics::Failure;
+use restart_control::roll::{RollReport, RollStage};
 
 /// Describes a broker that is in ZooKeeper but not in the log.
 pub const NOT_REGISTERED: &str = "is alive in /brokers/ids, but not registered in the metadata log";
@@ -33,7 +33,7 @@ pub fn list_unmet_conditions(roll: &RollReport, broker: i32) -> Result<Vec<Strin
 
 #[cfg(test)]
 mod tests {
-    use controller::failure::ExitStatus;
+    use diagnostics::ExitStatus;
 
     use super::*;
 

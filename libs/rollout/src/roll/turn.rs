@@ -4,12 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::time::Duration;
 
-use controller::counted;
-use controller::failure::Failure;
-use controller::roll::{RestartBaseline, RollQuestion};
+use diagnostics::{Failure, counted};
 use futures::future::{join_all, try_join_all};
 use kafka_config::BrokerConfig;
 use metadata_core::id::NodeId;
+use restart_control::roll::{RestartBaseline, RollQuestion};
 use tokio::time::{Instant, sleep};
 
 use super::watch::{ClusterView, RollWatch};

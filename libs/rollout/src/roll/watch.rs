@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use controller::failure::Failure;
-use controller::roll::{RollReport, RollStage};
 use controller::{AcceptedFindings, Code};
+use diagnostics::Failure;
+use restart_control::roll::{RollReport, RollStage};
 use tokio::time::Instant;
 
 use super::on_zookeeper::{self, ClusterMembers, list_needs};

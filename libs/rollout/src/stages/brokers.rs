@@ -3,9 +3,9 @@
 use std::ops::ControlFlow;
 
 use async_trait::async_trait;
-use controller::failure::Failure;
-use controller::roll::{RollDirection, RollQuestion};
-use controller::{BrokerModes, Code, counted};
+use controller::{BrokerModes, Code};
+use diagnostics::{Failure, counted};
+use restart_control::roll::{RollDirection, RollQuestion};
 
 use super::{MigrationStage, StageName, StageResult};
 use crate::broker_file::{ReturnedFile, derive_returned_file};

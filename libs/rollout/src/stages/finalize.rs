@@ -3,9 +3,9 @@
 use std::ops::ControlFlow;
 
 use async_trait::async_trait;
-use controller::failure::Failure;
-use controller::roll::refuse_way_back;
+use diagnostics::Failure;
 use metadata_core::id::NodeId;
+use restart_control::roll::refuse_way_back;
 use tokio::time::{Instant, sleep};
 
 use super::{MigrationStage, StageName, StageResult, describe_unless_done};
@@ -99,7 +99,7 @@ impl Rollout<'_> {
     /// A rollback has begun, a broker is not fit to run without ZooKeeper, or its machine can't be reached.
     pub async fn prepare_finalization(&self) -> Result<(), Failure> {
         let survey = self.survey().await;
-        survey.direction().require(controller::RollDirection::Forward)?;
+        survey.direction().require(restart_control::roll::RollDirection::Forward)?;
         survey.require_brokers_in_kraft_mode()?;
         self.check_source().await?;
         let lock_out = async |id| {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
 use async_trait::async_trait;
-use controller::failure::Failure;
+use diagnostics::Failure;
 use metadata_core::id::NodeId;
 
 use super::{MigrationStage, StageName, StageResult, describe_unless_done};

@@ -1,6 +1,6 @@
 //! What the two stages share that restart brokers before the takeover.
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 
 use crate::roll::on_zookeeper::{BrokerNeed, ClusterMembers, decide_next_step, list_needs};
 use crate::roll::{RollGoal, RollStep};

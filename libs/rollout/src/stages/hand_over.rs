@@ -7,9 +7,10 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use controller::HandOverOptions;
-use controller::failure::{ExitStatus, Failure};
-use controller::hand_over::{HandOverOutcome, KafkaRelease};
+use data_directory::hand_over::HandOverOutcome;
+use diagnostics::{ExitStatus, Failure};
 use futures::future::{join_all, try_join_all};
+use kafka_config::kraft_mode::KafkaRelease;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{MigrationStage, StageName, StageResult};

@@ -15,7 +15,7 @@ use std::fmt;
 use std::ops::ControlFlow;
 
 use async_trait::async_trait;
-use controller::failure::Failure;
+use diagnostics::Failure;
 use serde::Serialize;
 
 pub use self::takeover::give_role_back_as_accepted;

@@ -4,8 +4,8 @@ use std::ops::ControlFlow;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use controller::failure::{Failure, NextStep, OperatorAction};
-use controller::{AcceptedFindings, Code, GoOrder, RollbackOrder, counted, describe_kept_topics};
+use controller::{AcceptedFindings, Code, GoOrder, RollbackOrder, describe_kept_topics};
+use diagnostics::{Failure, NextStep, OperatorAction, counted};
 use tokio::time::{Instant, sleep};
 
 use super::{MigrationStage, StageName, StageResult, describe_unless_done};

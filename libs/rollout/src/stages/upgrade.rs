@@ -4,8 +4,7 @@
 use std::ops::ControlFlow;
 
 use async_trait::async_trait;
-use controller::counted;
-use controller::failure::Failure;
+use diagnostics::{Failure, counted};
 
 use super::first_restart::{check_roll, is_rolled};
 use super::{MigrationStage, StageName, StageResult, describe_unless_done};

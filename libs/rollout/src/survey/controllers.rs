@@ -1,7 +1,7 @@
 //! What the controllers' machines show. Pure.
 
-use controller::failure::Failure;
 use controller::{MemberReport, StatusReport};
+use diagnostics::Failure;
 use metadata_core::id::NodeId;
 use metadata_core::record::ZkMigrationState;
 

@@ -7,11 +7,11 @@ pub(crate) mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use controller::failure::Failure;
-use controller::roll::{RollDirection, RollQuestion, RollReport};
 use controller::{BrokerModes, Code};
+use diagnostics::Failure;
 use futures::future::{OptionFuture, join, join_all, join4};
 use metadata_core::id::NodeId;
+use restart_control::roll::{RollDirection, RollQuestion, RollReport};
 
 pub use self::controllers::ControllerSurvey;
 pub(crate) use self::controllers::SurveyedMachine;

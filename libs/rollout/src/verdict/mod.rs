@@ -5,10 +5,11 @@ mod errors;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use controller::failure::Failure;
-use controller::roll::{RollDirection, RollReport};
-use controller::{Acceptance, ClientFault, Code};
+use controller::{Acceptance, Code};
+use diagnostics::Failure;
 use metadata_core::id::NodeId;
+use restart_control::roll::{RollDirection, RollReport};
+use restart_control::verdict::ClientFault;
 use tokio::time::{Instant, sleep};
 
 use self::errors::{describe_error, find_suspects, keep_lasting};

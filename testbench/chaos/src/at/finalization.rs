@@ -1,6 +1,6 @@
 //! The end of a migration: it is either in the log or not, a retry completes it, and ZooKeeper is no longer written to.
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use serde_json::Value;
 use testbed::subprocess::{end, wait_for_status};
 

@@ -4,9 +4,9 @@ use std::os::unix::process::ExitStatusExt as _;
 use std::path::Path;
 use std::time::Duration;
 
-use controller::LogOnDisk;
-use controller::failure::Failure;
 use crash_points::{CrashPoint, CrashStep, CrashTiming, DIE_AT};
+use data_directory::on_disk::LogOnDisk;
+use diagnostics::Failure;
 use serde_json::Value;
 use testbed::seed::HeldBrokers;
 use testbed::subprocess::{ComparisonCounts, end, run_for_output, run_to_success, wait_for_dual_write};

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use controller::LogOnDisk;
-use controller::failure::Failure;
+use data_directory::on_disk::LogOnDisk;
+use diagnostics::Failure;
 use kafka_log::{DumpItem, LogDump, RecordContent};
 use metadata_core::id::NodeId;
 use metadata_core::record::MetadataRecord;

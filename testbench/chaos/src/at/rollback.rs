@@ -3,9 +3,9 @@
 
 use std::os::unix::process::ExitStatusExt as _;
 
-use controller::RollbackSeal;
-use controller::failure::Failure;
 use crash_points::{CrashPoint, DIE_AT};
+use data_directory::rollback_seal::RollbackSeal;
+use diagnostics::Failure;
 use serde_json::Value;
 use testbed::subprocess::{RUN_MAX, end, run_for_output};
 use tokio::process::Child;

@@ -2,7 +2,7 @@
 
 use std::process::Stdio;
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use metadata_core::shell_command;
 use testbed::kafka::TestedRelease;
 use testbed::repository_root;

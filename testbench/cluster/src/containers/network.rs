@@ -3,7 +3,7 @@
 use std::io;
 use std::process::Stdio;
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use kafka_protocol::messages::{SaslAuthenticateRequest, SaslHandshakeRequest};
 use kafka_wire::network::{ConnectionStream, NetworkListener, NetworkTransport};
 use testbed::kafka::{KafkaConnection, check_code};

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 
 use super::network::ClientPodNetwork;
 use super::{ContainerLab, NEW_IMAGE};

@@ -1,6 +1,6 @@
 //! A broker's service and file, as its administrator sees them.
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use metadata_core::shell_command;
 use testbed::kafka::TestedRelease;
 

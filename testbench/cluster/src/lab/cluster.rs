@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::convert::Infallible;
 use std::time::Duration;
 
-use controller::failure::{Failure, run_blocking};
+use diagnostics::{Failure, run_blocking};
 use testbed::kafka::TestedRelease;
 use tokio::time::sleep;
 use zk_servers::{ZooKeeperRelease, find_zookeeper};

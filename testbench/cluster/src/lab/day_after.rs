@@ -1,6 +1,6 @@
 //! What administrators do once a migration has ended.
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 
 use super::site::RolloutSite;
 use crate::{ClusterFixture as _, REACTION_MAX, STEP_MAX, holds_within};

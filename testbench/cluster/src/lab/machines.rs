@@ -4,7 +4,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::process::{Output, Stdio};
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use kafka_wire::network::{ConnectionStream, NetworkListener, NetworkTransport};
 use tempfile::TempDir;
 use testbed::kafka::TestedRelease;

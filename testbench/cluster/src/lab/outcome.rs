@@ -1,6 +1,6 @@
 //! Checks of what has become of the cluster. They ask the machines and the brokers, never zk2kraft.
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use futures::future::try_join_all;
 use testbed::kafka::TestedRelease;
 

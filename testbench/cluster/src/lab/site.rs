@@ -2,7 +2,7 @@
 
 use std::process::Stdio;
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use futures::future::try_join_all;
 use metadata_core::shell_command;
 use testbed::kafka::TestedRelease;

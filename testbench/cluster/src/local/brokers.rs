@@ -4,7 +4,7 @@ use std::cell::{Cell, RefCell};
 use std::fs::OpenOptions;
 use std::path::{Path, PathBuf};
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use testbed::kafka::log_dir::set_aside;
 use testbed::kafka::{KafkaInstallation, KafkaServer, LOCAL_JMX, Properties, ServerSpec};
 use zk_session::ZkOp;
@@ -167,7 +167,7 @@ impl TestBroker {
             properties.remove("directory.id");
             properties.write(&file).map_err(Failure::unwritten(&file))?;
         }
-        let log = self.log_dirs[0].join(controller::PARTITION_DIR);
+        let log = self.log_dirs[0].join(data_directory::on_disk::PARTITION_DIR);
         std::fs::remove_dir_all(&log).map_err(Failure::unwritten(&log))
     }
 

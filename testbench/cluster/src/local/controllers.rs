@@ -6,7 +6,7 @@ use std::fs::{self, OpenOptions};
 use std::path::PathBuf;
 use std::process::Stdio;
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use futures::future::try_join_all;
 use kafka_config::QuorumVoters;
 use kafka_config::controller_config::keys;

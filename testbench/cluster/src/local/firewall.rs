@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 
 use super::brokers::TestBroker;
 use crate::ScenarioRun;

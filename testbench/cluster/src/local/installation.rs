@@ -4,7 +4,7 @@ use std::fs;
 use std::os::unix::fs::{PermissionsExt as _, symlink};
 use std::path::{Path, PathBuf};
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use metadata_core::shell_command;
 use serde_json::Value;
 use testbed::kafka::{KafkaInstallation, KafkaProgram, TestedRelease};

@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::process::Stdio;
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use kafka_protocol::messages::ElectLeadersRequest;
 use kafka_protocol::messages::elect_leaders_request::TopicPartitions;
 use testbed::kafka::{KafkaInstallation, TestedRelease, topic_name};

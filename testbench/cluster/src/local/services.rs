@@ -6,7 +6,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use metadata_core::id::NodeId;
 use tokio::time::{Instant, sleep};
 

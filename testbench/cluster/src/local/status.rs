@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use metadata_core::id::NodeId;
 use serde_json::Value;
 use testbed::subprocess::run_for_output;

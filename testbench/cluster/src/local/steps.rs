@@ -1,6 +1,6 @@
 //! Single steps, for scenarios that are about one of them, or about a cluster that `migrate` would not even begin with.
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use metadata_core::shell_command;
 use testbed::kafka::Properties;
 

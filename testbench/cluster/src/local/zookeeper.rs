@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use serde_json::Value;
 use zk_servers::proxy::FaultProxy;
 use zk_servers::server::ZkServer;

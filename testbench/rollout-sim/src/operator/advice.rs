@@ -1,7 +1,7 @@
 //! How the operator reads a failure. Nothing is repaired that it does not name, and no command is typed that it does
 //! not advise.
 
-use controller::failure::{Failure, OperatorAction};
+use diagnostics::{Failure, OperatorAction};
 use rollout::broker_file::ConfigFile;
 
 use super::TypedCommand;

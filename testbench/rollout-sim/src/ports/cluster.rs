@@ -1,7 +1,7 @@
 //! ZooKeeper.
 
 use async_trait::async_trait;
-use controller::failure::Failure;
+use diagnostics::Failure;
 use kafka_config::{BrokerRelease, ProtocolVersion};
 use rollout::port::{CheckVerdict, ClusterInspector, ZooKeeperHealth, ZooKeeperState};
 

@@ -4,8 +4,9 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use controller::BrokerModes;
-use controller::failure::Failure;
-use controller::hand_over::{HandOverOutcome, KafkaRelease};
+use data_directory::hand_over::HandOverOutcome;
+use diagnostics::Failure;
+use kafka_config::kraft_mode::KafkaRelease;
 use metadata_core::id::NodeId;
 use rollout::port::DataDirState::{Absent, HandedOver, KafkaInCharge, KafkaStarted, Ours, RolledBack};
 use rollout::port::{ControllerServers, ControllerState, OutdatedFiles};

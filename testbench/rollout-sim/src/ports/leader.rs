@@ -3,15 +3,15 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
-use controller::failure::Failure;
-use controller::hand_over::KafkaRelease;
-use controller::roll::{
-    PermitRequest, RestartBaseline, RollDirection, RollQuestion, RollReport, check_retirement, refuse_way_back,
-};
 use controller::{
     AcceptedFindings, BrokerModes, FinalizeReport, GoOrder, GoReport, HandOverOptions, HandOverReport, RollbackOrder,
 };
+use diagnostics::Failure;
+use kafka_config::kraft_mode::KafkaRelease;
 use metadata_core::id::NodeId;
+use restart_control::roll::{
+    PermitRequest, RestartBaseline, RollDirection, RollQuestion, RollReport, check_retirement, refuse_way_back,
+};
 use rollout::port::{ActiveController, RoleReturn};
 use tokio::time::Instant;
 

@@ -10,7 +10,7 @@ use std::future::pending;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use controller::failure::Failure;
+use diagnostics::Failure;
 use rollout::port::OperatorConsole;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};

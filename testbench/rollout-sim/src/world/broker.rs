@@ -5,7 +5,7 @@ use std::collections::{BTreeSet, VecDeque};
 use std::rc::Rc;
 use std::time::Duration;
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use rollout::broker_file::ConfigFile;
 use rollout::port::{BrokerState, SwitchOrder, SwitchOutcome, SwitchTarget, UnusedFile};
 use tokio::time::Instant;

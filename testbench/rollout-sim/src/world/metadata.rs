@@ -1,12 +1,12 @@
 //! What our controllers would report of the world. The image is made up; the rules that read it are the real ones.
 
-use controller::failure::Failure;
-use controller::roll::{RollDirection, RollQuestion, RollReport};
 use controller::{BrokerModes, MemberReport, QuorumReport, StatusReport};
+use diagnostics::Failure;
 use metadata_core::id::{BrokerEpoch, NodeId, PartitionId, Position, TimestampMs, TopicId};
 use metadata_core::image::{MetadataDelta, MetadataImage};
 use metadata_core::record::{MetadataRecord, PartitionRecord, RegisterBrokerRecord, TopicRecord, ZkMigrationState};
 use metadata_core::uuid::Uuid;
+use restart_control::roll::{RollDirection, RollQuestion, RollReport};
 use tokio::time::Instant;
 
 use super::{LogPhase, ProcessMode, SimWorld, fail_fixably};

@@ -10,7 +10,7 @@ use std::convert::Infallible;
 use std::fmt::Display;
 use std::time::Duration;
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use metadata_core::image::MetadataImage;
 use metadata_core::record::MetadataRecord;
 use rollout::MigrationRoute;

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use controller::roll::{PermitRenewals, RollLedger};
+use restart_control::roll::{PermitRenewals, RollLedger};
 use rollout::port::DataDirState::{self, Absent, HandedOver, KafkaInCharge, KafkaStarted, Ours, RolledBack};
 
 pub(crate) const CONTROLLER_IDS: [i32; 3] = [3000, 3001, 3002];

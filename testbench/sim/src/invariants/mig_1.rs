@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use metadata_core::id::NodeId;
 use zk_session::SessionId;
 

@@ -3,7 +3,7 @@
 //! Source: `docs/design/write-chain.md`, 4: a repeated create fails the multi, a repeated set changes a version, and an
 //! omitted op loses a change. So a successor continues exactly at `next_op`.
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use fencing::SyncState;
 use metadata_core::id::{Offset, Position, ZkControllerEpoch};
 use metadata_core::image::MetadataImage;

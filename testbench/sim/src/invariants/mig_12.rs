@@ -2,8 +2,9 @@
 //!
 //! Source: idea 4. A controller's own status decides when a migration can be finalized, and which images are kept.
 
+use diagnostics::Failure;
+
 use super::{BeliefStep, InvariantResult, SimInvariant};
-use controller::failure::Failure;
 
 pub(super) struct NoUnfoundedBelief;
 

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use metadata_core::id::NodeId;
 use metadata_core::record::MetadataRecord;
 

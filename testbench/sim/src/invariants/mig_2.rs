@@ -5,7 +5,7 @@
 //! (`sim/store.rs`). The copy may raise the counter of producer ids, which only makes brokers skip some; MIG-14 judges
 //! that.
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use metadata_core::record::ZkMigrationState;
 use zk_session::ZkOp;
 use znodes::znode::path::PRODUCER_IDS;

@@ -3,10 +3,11 @@
 //! Source: `docs/design/write-chain.md`, 1 and 4: ZooKeeper contains exactly a prefix of the chain, and the marker has
 //! its length. Kafka writes the marker separately from the changes, and retries both (L10, L11).
 
+use diagnostics::Failure;
+
 use super::{ComparisonCause, InvariantResult, SimInvariant, WholeStep, equal};
 use crate::tamper::MultiKind;
 use crate::truth::MultiStep;
-use controller::failure::Failure;
 
 pub(super) struct ExactPrefix;
 

@@ -2,7 +2,7 @@
 //!
 //! Source: KIP-866, idea 1: ZooKeeper contains `project(image)`, without what it can't represent.
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use fencing::SyncState;
 
 use super::{ComparisonCause, InvariantResult, SimInvariant, WholeStep, equal};

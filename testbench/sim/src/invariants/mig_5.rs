@@ -2,7 +2,7 @@
 //!
 //! Source: KIP-868: the copy is one transaction, and the log shows none of it before its end.
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use metadata_core::record::ZkMigrationState;
 
 use super::{InvariantResult, SimInvariant};

@@ -2,7 +2,7 @@
 //!
 //! Source: KIP-866, "Finalizing the migration": there is no rollback, and ZooKeeper may be switched off.
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use metadata_core::record::ZkMigrationState;
 
 use super::{InvariantResult, SimInvariant};

@@ -2,9 +2,10 @@
 //!
 //! Source: KIP-866 (a KRaft controller takes over only with a higher epoch), KIP-595 (terms), idea 3.
 
+use diagnostics::Failure;
+
 use super::{InvariantResult, SimInvariant};
 use crate::truth::{AppendStep, MultiStep};
-use controller::failure::Failure;
 
 pub(super) struct MonotonicEpochs;
 

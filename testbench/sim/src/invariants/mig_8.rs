@@ -3,7 +3,7 @@
 //! Source: idea 6: a ZooKeeper-mode controller may have made changes since, so only an operator can end that state.
 //! Kafka has no such state and overwrites the changes.
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use metadata_core::record::ZkMigrationState;
 
 use super::{InvariantResult, SimInvariant};

@@ -3,7 +3,7 @@
 //! Source: KIP-866: the state goes from NONE through PRE_MIGRATION and MIGRATION to POST_MIGRATION, and never back. A
 //! copy whose acknowledgement was lost is not repeated.
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use metadata_core::record::{MetadataRecord, ZkMigrationState};
 
 use super::{InvariantResult, SimInvariant};

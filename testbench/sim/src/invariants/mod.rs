@@ -17,7 +17,7 @@ mod mig_7;
 mod mig_8;
 mod mig_9;
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use metadata_core::id::Position;
 use metadata_core::projection::EntityDifference;
 use znodes::project::SettingsAuthority;

@@ -5,7 +5,7 @@ use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Duration;
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use futures::FutureExt as _;
 use serde_json::json;
 use testbed::in_memory_cluster::announce;

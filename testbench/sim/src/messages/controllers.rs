@@ -6,8 +6,9 @@ use std::time::Duration;
 
 use broker_service::serve::{AdvertisedListener, BrokerPresenceOptions, RelayListener};
 use checks::ControllerFacts;
-use controller::failure::Failure;
-use controller::{BrokerServiceOptions, Controller, ControllerOptions, DataDir};
+use controller::{BrokerServiceOptions, Controller, ControllerOptions};
+use data_directory::data_dir::DataDir;
+use diagnostics::Failure;
 use kafka_config::{Properties, SecurityProtocol};
 use kafka_wire::client::ChannelSecurity;
 use kafka_wire::server::ListenerSecurity;

@@ -35,7 +35,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use parking_lot::{Mutex, MutexGuard};
 use testbed::seed::SeededRandom;
 use tokio::time::{Instant, sleep};

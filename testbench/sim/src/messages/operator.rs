@@ -4,11 +4,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use controller::failure::Failure;
-use controller::roll::RollQuestion;
-use controller::{Acceptance, Code};
-use controller::{Controller, GoOrder, RollbackOrder};
+use controller::{Acceptance, Code, Controller, GoOrder, RollbackOrder};
+use diagnostics::Failure;
 use metadata_core::id::NodeId;
+use restart_control::roll::RollQuestion;
 use store_kraft::QuorumSeal;
 use testbed::seed::SeededRandom;
 use tokio::time::sleep;

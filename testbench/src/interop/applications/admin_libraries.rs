@@ -1,7 +1,7 @@
 //! kafkajs creates topics half-way. It may fail only in the way that `migrate` announces, and in migration mode not at all.
 
 use cluster::{ClusterFixture as _, ClusterSetup, ScenarioRun, TestCluster};
-use controller::failure::Failure;
+use diagnostics::Failure;
 use tokio::process::Command;
 
 use super::programs::RunningApplication;

@@ -6,7 +6,7 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use cluster::{ClusterFixture as _, ScenarioRun, TestCluster};
-use controller::failure::Failure;
+use diagnostics::Failure;
 use futures::future::join;
 use tokio::time::sleep;
 

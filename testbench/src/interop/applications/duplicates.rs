@@ -5,7 +5,7 @@ use std::fs;
 use std::time::Duration;
 
 use cluster::{ClusterFixture as _, ClusterSetup, ScenarioRun, TestCluster};
-use controller::failure::Failure;
+use diagnostics::Failure;
 use tokio::time::{Instant, sleep};
 
 use super::programs::{RunningApplication, read_committed};

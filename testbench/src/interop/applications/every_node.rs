@@ -1,7 +1,7 @@
 //! A monitor asks every node that is listed, and a program asks the controller for a setting of the brokers.
 
 use cluster::{ClusterFixture as _, FIRST_CONTROLLER, ScenarioRun, TestCluster, wait_until};
-use controller::failure::Failure;
+use diagnostics::Failure;
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::{DescribeConfigsRequest, DescribeLogDirsRequest, ListGroupsRequest};
 use kafka_protocol::protocol::StrBytes;

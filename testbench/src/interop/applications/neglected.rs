@@ -6,7 +6,7 @@ use std::time::Duration;
 use cluster::{
     ClusterFixture as _, ClusterSetup, CommandOutput, ScenarioRun, TestCluster, lay_out_release, wait_until,
 };
-use controller::failure::Failure;
+use diagnostics::Failure;
 use kafka_protocol::messages::DeleteTopicsRequest;
 use metadata_core::image::ConfigResourceType::{Broker, Topic};
 use testbed::kafka::{TestedRelease, topic_name};

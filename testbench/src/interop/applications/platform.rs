@@ -9,7 +9,7 @@ use std::time::Duration;
 use cluster::{
     ClusterFixture as _, ClusterSetup, STEP_MAX, ScenarioRun, TestCluster, holds_within, reserve_port, wait_until,
 };
-use controller::failure::{Failure, run_blocking};
+use diagnostics::{Failure, run_blocking};
 use metadata_core::image::ConfigResourceType::Topic;
 use testbed::kafka::compiler::{compile, compiler_artifact};
 use testbed::kafka::{Properties, TestedRelease};

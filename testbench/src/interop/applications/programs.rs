@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::process::Stdio;
 
 use cluster::{ClusterSetup, ScenarioRun, TestCluster, failed, wait_until};
-use controller::failure::{Failure, run_blocking};
+use diagnostics::{Failure, run_blocking};
 use testbed::kafka::packages::{LIBRDKAFKA, install_python_package};
 use testbed::kafka::{TestedRelease, tail};
 use tokio::process::{Child, Command};

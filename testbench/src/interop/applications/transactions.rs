@@ -3,7 +3,7 @@
 use std::fs;
 
 use cluster::{ClusterFixture as _, CommandOutput, STEP_MAX, ScenarioRun, TestCluster, holds_within};
-use controller::failure::Failure;
+use diagnostics::Failure;
 use testbed::kafka::TestedRelease;
 use testbed::kafka::packages::run_go;
 use tokio::process::Command;

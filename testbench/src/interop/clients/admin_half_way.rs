@@ -9,7 +9,7 @@ use cluster::broker_mode::set_kraft_mode;
 use cluster::{
     ClusterFixture as _, ClusterSetup, FIRST_CONTROLLER, REACTION_MAX, ScenarioRun, TestCluster, holds_within,
 };
-use controller::failure::Failure;
+use diagnostics::Failure;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::CreateTopicsRequest;

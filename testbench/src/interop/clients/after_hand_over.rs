@@ -1,7 +1,7 @@
 //! Two ways in which the last steps get stuck under Kafka's controllers, and the advice for each, followed to its end.
 
 use cluster::{ClusterFixture as _, ClusterSetup, FIRST_CONTROLLER, ScenarioRun, TestCluster, raise_metadata_version};
-use controller::failure::Failure;
+use diagnostics::Failure;
 use metadata_core::id::NodeId;
 use testbed::kafka::{KafkaProgram, Properties, TestedRelease};
 

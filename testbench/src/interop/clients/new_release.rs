@@ -4,8 +4,7 @@ use std::time::{Duration, Instant};
 
 use cluster::{ClusterFixture as _, ClusterSetup, REACTION_MAX, ScenarioRun, TestCluster, holds_within, wait_until};
 use controller::control::{self, ControlRequest};
-use controller::failure::Failure;
-use controller::roll::RollQuestion;
+use diagnostics::Failure;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
@@ -14,6 +13,7 @@ use kafka_protocol::messages::{
     CreateTopicsRequest, DeleteTopicsRequest, DescribeConfigsRequest, IncrementalAlterConfigsRequest,
 };
 use metadata_core::image::ConfigResourceType;
+use restart_control::roll::RollQuestion;
 use serde_json::Value;
 use testbed::kafka::{check_code, topic_name};
 use zk_session::{ZkAcl, ZkOp};

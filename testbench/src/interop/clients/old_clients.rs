@@ -1,7 +1,7 @@
 //! Clients of several ages write and read in each stage. `check` must name exactly those that Kafka 4 turns away.
 
 use cluster::{ClusterFixture as _, ClusterSetup, ScenarioRun, TestCluster};
-use controller::failure::Failure;
+use diagnostics::Failure;
 use futures::future::try_join_all;
 use testbed::kafka::TestedRelease;
 

@@ -1,7 +1,7 @@
 //! What a cluster has stored years ago, and a transaction that is open all along, come through to Kafka 4.
 
 use cluster::{ClusterFixture as _, ClusterSetup, ScenarioRun, TestCluster, wait_until};
-use controller::failure::Failure;
+use diagnostics::Failure;
 use kafka_protocol::messages::DeleteTopicsRequest;
 use metadata_core::image::ConfigResourceType;
 use testbed::kafka::topic_name;

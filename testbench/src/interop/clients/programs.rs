@@ -5,7 +5,7 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use cluster::{ScenarioRun, TestCluster, failed};
-use controller::failure::{Failure, run_blocking};
+use diagnostics::{Failure, run_blocking};
 use testbed::kafka::packages::{FRANZ_GO_VERSION, LIBRDKAFKA, install_python_package, run_go};
 use testbed::kafka::{TestedRelease, tail};
 use tokio::process::Command;

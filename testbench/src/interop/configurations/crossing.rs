@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
 use cluster::{InteropLab, failed};
-use controller::failure::Failure;
+use diagnostics::Failure;
 use kafka_config::controller_config::keys;
 use kafka_config::{BrokerConfig, Properties, SecurityProtocol};
 use kafka_wire::client::{BrokerSettings, key_at};

@@ -9,7 +9,7 @@ mod stores;
 use std::path::Path;
 
 use cluster::InteropLab;
-use controller::failure::Failure;
+use diagnostics::Failure;
 use futures::{StreamExt as _, stream};
 use testbed::kafka::TestedRelease;
 use testbed::repository_root;

@@ -15,7 +15,7 @@
 
 use std::path::Path;
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use testbed::kafka::Properties;
 
 /// A dynamic config.

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::process::Command;
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 
 /// The password of all of them. It protects nothing.
 const PASSWORD: &str = "changeit";

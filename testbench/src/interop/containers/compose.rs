@@ -2,7 +2,7 @@
 
 use cluster::ScenarioRun;
 use cluster::containers::{ContainerLab, NEW_IMAGE};
-use controller::failure::Failure;
+use diagnostics::Failure;
 use metadata_core::shell_command;
 use serde_json::Value;
 

@@ -6,7 +6,7 @@ mod stateful_set;
 use cluster::InteropLab;
 use cluster::containers::ChartKind::{Secured, Variables};
 use cluster::lab::find_obstacle;
-use controller::failure::Failure;
+use diagnostics::Failure;
 
 use super::scenario::{ScenarioCatalog, scenario};
 use super::{PartFindings, ScenarioOptions};

@@ -2,7 +2,7 @@
 
 use cluster::containers::{ChartKind, ContainerLab, KUBECTL, NEW_IMAGE, StatefulSetSite};
 use cluster::{ClusterFixture as _, ScenarioRun};
-use controller::failure::Failure;
+use diagnostics::Failure;
 
 const CLIENT: &str = "--bootstrap-server kafka:9092 --topic orders";
 

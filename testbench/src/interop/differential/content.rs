@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use cluster::{ClusterFixture as _, ClusterSetup, InteropLab, PASSWORD_ENCODER_SECRET, ScenarioRun, TestCluster};
-use controller::failure::Failure;
+use diagnostics::Failure;
 use serde_json::Value;
 use testbed::kafka::{KafkaInstallation, Properties};
 use testbed::subprocess;

@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use cluster::{InteropLab, TOKEN_SECRET, failed};
-use controller::failure::Failure;
 use controller::inspect_cluster;
+use diagnostics::Failure;
 use metadata_core::metadata_version::MetadataVersion;
 use testbed::kafka::{KafkaInstallation, KafkaProgram, KafkaServer, Properties, ServerSpec, StandIn};
 use testbed::reserve_port;

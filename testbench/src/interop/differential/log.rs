@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use kafka_log::{DumpItem, LogDump, RecordContent};
 use metadata_core::record::MetadataRecord;
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 
 /// The start of each line about a completed copy, after the logger's prefix (`KRaftMigrationDriver.java`).
 pub(super) const FINISHED: &str = "Completed migration of metadata from ZooKeeper to KRaft";

@@ -19,7 +19,7 @@ mod ours;
 use std::collections::BTreeMap;
 
 use cluster::InteropLab;
-use controller::failure::Failure;
+use diagnostics::Failure;
 use serde::Serialize;
 use serde_json::{Value, json};
 use testbed::kafka::{KafkaInstallation, TestedRelease};

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use cluster::InteropLab;
-use controller::failure::Failure;
+use diagnostics::Failure;
 use metadata_core::record::MetadataRecord;
 use testbed::kafka::KafkaInstallation;
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use cluster::{InteropLab, failed};
-use controller::failure::{Failure, run_blocking};
+use diagnostics::{Failure, run_blocking};
 use kafka_config::Properties;
 use serde_json::Value;
 use testbed::subprocess;

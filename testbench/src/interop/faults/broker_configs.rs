@@ -3,7 +3,7 @@
 use cluster::{
     ClusterFixture as _, ClusterSetup, REACTION_MAX, ScenarioRun, TestCluster, change_of_all_brokers, holds_within,
 };
-use controller::failure::Failure;
+use diagnostics::Failure;
 
 /// A config of single brokers, one that is not dynamic, a step that is too large for a thread pool, and a valid change.
 const CHANGES: [(&str, &str); 4] = [

@@ -5,7 +5,7 @@
 //! leader, with a lower leader epoch; if that one leads again, these messages are truncated.
 
 use cluster::{ClusterFixture as _, ClusterSetup, REACTION_MAX, ScenarioRun, TestCluster, holds_within, wait_until};
-use controller::failure::Failure;
+use diagnostics::Failure;
 use zk_session::ZkOp;
 
 const STATE: &str = "/brokers/topics/orders/partitions/0/state";

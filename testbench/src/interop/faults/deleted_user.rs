@@ -4,7 +4,7 @@
 //! the deleted one comes first in a Java hash table, as `frank` does here.
 
 use cluster::{ClusterFixture as _, ClusterSetup, ScenarioRun, TestCluster, failed, wait_until};
-use controller::failure::Failure;
+use diagnostics::Failure;
 use kafka_protocol::messages::alter_user_scram_credentials_request::{
     ScramCredentialDeletion, ScramCredentialUpsertion,
 };

@@ -11,7 +11,7 @@
 use std::time::Duration;
 
 use cluster::{ClusterFixture as _, ClusterSetup, ScenarioRun, TestCluster, holds_within};
-use controller::failure::Failure;
+use diagnostics::Failure;
 
 const REPLICAS: [usize; 2] = [1, 2];
 

@@ -4,7 +4,7 @@
 //! mode, sets the topic's directory aside as a stray.
 
 use cluster::{ClusterFixture as _, ClusterSetup, REACTION_MAX, ScenarioRun, TestCluster, holds_within, wait_until};
-use controller::failure::Failure;
+use diagnostics::Failure;
 use serde_json::{Value, json};
 use testbed::kafka::TestedRelease;
 use zk_session::ZkOp;

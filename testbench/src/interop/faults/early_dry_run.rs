@@ -4,7 +4,7 @@
 //! paused, so that it can't answer.
 
 use cluster::{ClusterFixture as _, ClusterSetup, ScenarioRun, TestCluster, wait_until};
-use controller::failure::Failure;
+use diagnostics::Failure;
 
 const PROTOCOL: &str = "inter.broker.protocol.version";
 

@@ -8,7 +8,7 @@ use std::fs;
 use std::time::Duration;
 
 use cluster::{ClusterFixture as _, ClusterSetup, ScenarioRun, TestCluster};
-use controller::failure::Failure;
+use diagnostics::Failure;
 use testbed::kafka::Properties;
 use tokio::time::sleep;
 

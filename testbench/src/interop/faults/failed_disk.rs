@@ -7,7 +7,7 @@
 use std::fs;
 
 use cluster::{ClusterFixture as _, ClusterSetup, REACTION_MAX, ScenarioRun, TestCluster, holds_within};
-use controller::failure::Failure;
+use diagnostics::Failure;
 
 /// What a broker logs once it has given up a log directory (`LogManager.handleLogDirFailure`).
 const GIVEN_UP: &str = "Stopping serving logs in dir";

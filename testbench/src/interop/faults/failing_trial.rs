@@ -8,7 +8,7 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use cluster::{ClusterFixture as _, ClusterSetup, NameFirewall, ScenarioRun, TestCluster};
-use controller::failure::Failure;
+use diagnostics::Failure;
 use tokio::time::sleep;
 
 const REPLICAS: [&[i32]; 3] = [&[0, 1, 2], &[1, 2, 0], &[2, 0, 1]];

@@ -1,7 +1,7 @@
 //! `rollback` runs while a restarted broker proves itself with a topic of the controllers.
 
 use cluster::{ClusterFixture as _, ClusterSetup, ScenarioRun, TestCluster, wait_until};
-use controller::failure::Failure;
+use diagnostics::Failure;
 use migration::propagate::PROOF_TOPIC_PREFIX;
 
 pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {

@@ -2,7 +2,7 @@
 //! it has this setting, but not its value.
 
 use cluster::{ClusterFixture as _, ClusterSetup, ScenarioRun, TestCluster};
-use controller::failure::Failure;
+use diagnostics::Failure;
 use kafka_config::controller_config::keys::BROKER_FILE;
 use kafka_config::kraft_mode::STANDARD_AUTHORIZER;
 

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use cluster::{ClusterFixture as _, ClusterSetup, REACTION_MAX, ScenarioRun, TestCluster, holds_within, wait_until};
-use controller::failure::Failure;
+use diagnostics::Failure;
 
 /// The broker that loses power.
 const LEADER: usize = 1;

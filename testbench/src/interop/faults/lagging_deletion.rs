@@ -10,7 +10,7 @@ use cluster::{
     ClusterFixture as _, ClusterSetup, REACTION_MAX, SHORT_SESSION_MS, ScenarioRun, TestCluster, holds_within,
     wait_until,
 };
-use controller::failure::Failure;
+use diagnostics::Failure;
 use kafka_protocol::messages::{DeleteTopicsRequest, UnregisterBrokerRequest};
 use serde_json::{Map, json};
 use testbed::kafka::{check_code, topic_name};

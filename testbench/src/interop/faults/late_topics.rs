@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use cluster::{ClusterFixture as _, ClusterSetup, ScenarioRun, TestCluster};
-use controller::failure::Failure;
+use diagnostics::Failure;
 use tokio::time::sleep;
 use znodes::znode::path;
 use znodes::znode::topic::TopicZnode;

@@ -4,7 +4,7 @@
 //! must not count it among those that work.
 
 use cluster::{ClusterFixture as _, ClusterSetup, NameFirewall, REACTION_MAX, ScenarioRun, TestCluster};
-use controller::failure::Failure;
+use diagnostics::Failure;
 
 pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let mut cluster = TestCluster::prepare(run, ClusterSetup::brokers(3).setting("min.insync.replicas", "2")).await?;

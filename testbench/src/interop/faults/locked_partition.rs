@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use cluster::{ClusterFixture as _, ClusterSetup, ScenarioRun, TestCluster, wait_until};
-use controller::failure::Failure;
+use diagnostics::Failure;
 use futures::future::try_join_all;
 use zk_session::{ZkAcl, ZkAclEntry, ZkOp, ZkPermissions};
 

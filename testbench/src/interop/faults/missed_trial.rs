@@ -1,7 +1,7 @@
 //! A controller is down when a trial ends, and comes back with the trial's log after the others have begun anew.
 
 use cluster::{ClusterFixture as _, ClusterSetup, FIRST_CONTROLLER, ScenarioRun, TestCluster, wait_until};
-use controller::failure::Failure;
+use diagnostics::Failure;
 use metadata_core::id::NodeId;
 
 pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {

@@ -6,7 +6,7 @@
 use cluster::{
     ClusterFixture as _, ClusterSetup, REACTION_MAX, ScenarioRun, TestCluster, failed, holds_within, wait_until,
 };
-use controller::failure::Failure;
+use diagnostics::Failure;
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::messages::{CreateTopicsRequest, DeleteTopicsRequest};
 use testbed::kafka::{check_code, topic_name};

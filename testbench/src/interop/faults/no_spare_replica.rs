@@ -7,7 +7,7 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use cluster::{ClusterFixture as _, ClusterSetup, ScenarioRun, TestCluster};
-use controller::failure::Failure;
+use diagnostics::Failure;
 use tokio::time::sleep;
 
 /// The pause between two writes to each partition.

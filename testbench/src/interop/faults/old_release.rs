@@ -1,7 +1,7 @@
 //! The traps beside brokers of Kafka 2.8 (`docs/guides/old-releases.md`).
 
 use cluster::{ClusterFixture as _, ClusterSetup, REACTION_MAX, ScenarioRun, TestCluster, holds_within, wait_until};
-use controller::failure::Failure;
+use diagnostics::Failure;
 use kafka_protocol::messages::AlterReplicaLogDirsRequest;
 use kafka_protocol::messages::alter_replica_log_dirs_request::{AlterReplicaLogDir, AlterReplicaLogDirTopic};
 use metadata_core::shell_command;

@@ -4,7 +4,7 @@
 //! It carries out none of the other requests, so it must name each, and not let ZooKeeper go while one is left.
 
 use cluster::{ClusterFixture as _, ClusterSetup, REACTION_MAX, ScenarioRun, TestCluster, holds_within, wait_until};
-use controller::failure::Failure;
+use diagnostics::Failure;
 use serde_json::{Value, json};
 use zk_session::{ZkAcl, ZkOp};
 

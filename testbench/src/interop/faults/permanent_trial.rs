@@ -4,7 +4,7 @@
 //! the cluster without any.
 
 use cluster::{ClusterFixture as _, ClusterSetup, FIRST_CONTROLLER, ScenarioRun, TestCluster};
-use controller::failure::Failure;
+use diagnostics::Failure;
 
 pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let cluster = TestCluster::start(run, ClusterSetup::brokers(1)).await?;

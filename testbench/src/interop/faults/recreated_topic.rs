@@ -4,7 +4,7 @@
 //! removed by name, the broker keeps it (`ConfigurationsDelta.replay`), and deletes the messages of the second topic.
 
 use cluster::{ClusterFixture as _, ClusterSetup, ScenarioRun, TestCluster, wait_until};
-use controller::failure::Failure;
+use diagnostics::Failure;
 use kafka_protocol::messages::DeleteTopicsRequest;
 use serde_json::json;
 use testbed::kafka::topic_name;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use cluster::{ClusterFixture as _, ClusterSetup, ScenarioRun, TestCluster};
-use controller::failure::Failure;
+use diagnostics::Failure;
 use kafka_config::kraft_mode::STANDARD_AUTHORIZER;
 
 /// A broker that treats a refusal as fatal has ended within this time.

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use cluster::{ClusterFixture as _, ClusterSetup, ScenarioRun, TestCluster, holds_within};
-use controller::failure::Failure;
+use diagnostics::Failure;
 
 /// The controllers announce a finalization a minute before.
 const DECIDED_WITHIN: Duration = Duration::from_secs(100);

@@ -7,7 +7,7 @@
 use cluster::{
     ClusterFixture as _, ClusterSetup, REACTION_MAX, ScenarioRun, TestCluster, failed, holds_within, wait_until,
 };
-use controller::failure::Failure;
+use diagnostics::Failure;
 use testbed::files::copy_folder;
 
 pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {

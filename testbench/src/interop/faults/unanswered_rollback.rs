@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use cluster::{ClusterFixture as _, ClusterSetup, REACTION_MAX, ScenarioRun, TestCluster, holds_within, wait_until};
-use controller::failure::Failure;
+use diagnostics::Failure;
 use kafka_protocol::messages::{AllocateProducerIdsRequest, InitProducerIdRequest};
 use testbed::kafka::{KafkaConnection, check_code};
 

@@ -9,7 +9,7 @@
 use std::time::Duration;
 
 use cluster::{ClusterFixture as _, ClusterSetup, ScenarioRun, TestCluster, wait_until};
-use controller::failure::Failure;
+use diagnostics::Failure;
 use metadata_core::id::NodeId;
 use tokio::time::sleep;
 

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use cluster::{ClusterFixture as _, ClusterSetup, CommandOutput, ScenarioRun, TestCluster, wait_until};
-use controller::failure::Failure;
+use diagnostics::Failure;
 use metadata_core::id::PartitionId;
 use serde_json::json;
 use zk_session::ZkOp;

@@ -9,7 +9,7 @@ use cluster::{
     ClusterFixture as _, ClusterSetup, FIRST_CONTROLLER, SHORT_SESSION_MS, ScenarioRun, TestCluster, holds_within,
     wait_until,
 };
-use controller::failure::Failure;
+use diagnostics::Failure;
 
 const MIGRATE: &str = "migrate --yes --until brokers";
 /// How long the brokers stay away: longer than `migrate` needs to take a broker for down.

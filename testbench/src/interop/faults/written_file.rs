@@ -4,7 +4,7 @@
 //! The controllers' "machines" are three addresses of this one.
 
 use cluster::{ClusterFixture as _, ClusterSetup, HOSTS, ScenarioRun, TestCluster, failed, wait_until};
-use controller::failure::Failure;
+use diagnostics::Failure;
 use kafka_protocol::messages::CreateTopicsRequest;
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use metadata_core::id::NodeId;

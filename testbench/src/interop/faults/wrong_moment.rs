@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use cluster::{ClusterFixture as _, ClusterSetup, ScenarioRun, TestCluster, wait_until};
-use controller::failure::Failure;
+use diagnostics::Failure;
 
 /// The controllers wait for `takeover`, so their log has no topics.
 pub(super) async fn run_before_takeover(run: &ScenarioRun) -> Result<(), Failure> {

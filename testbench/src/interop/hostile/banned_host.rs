@@ -7,7 +7,7 @@ use cluster::{
     ClusterFixture as _, ClusterSetup, REACTION_MAX, ScenarioRun, TestCluster, change_of_all_brokers, holds_within,
     wait_until,
 };
-use controller::failure::Failure;
+use diagnostics::Failure;
 use kafka_config::address_limits::PER_IP_OVERRIDES;
 use kafka_protocol::messages::{EnvelopeRequest, FetchRequest, ListPartitionReassignmentsRequest, MetadataRequest};
 use kafka_protocol::protocol::Request;

@@ -5,7 +5,7 @@
 use std::convert::Infallible;
 
 use cluster::{ClusterFixture as _, ScenarioRun, wait_until};
-use controller::failure::Failure;
+use diagnostics::Failure;
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use kafka_protocol::messages::MetadataRequest;

@@ -5,7 +5,7 @@ use std::net::Ipv4Addr;
 use std::time::Duration;
 
 use cluster::{ClusterFixture as _, REACTION_MAX, ScenarioRun, failed};
-use controller::failure::Failure;
+use diagnostics::Failure;
 use futures::future::join_all;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::{AllocateProducerIdsRequest, FetchRequest, SaslHandshakeRequest};

@@ -4,7 +4,7 @@
 use std::process::Command;
 
 use cluster::{ClusterFixture as _, ClusterSetup, ScenarioRun, TestCluster};
-use controller::failure::Failure;
+use diagnostics::Failure;
 use metadata_core::shell_command;
 use serde_json::json;
 use testbed::kafka::Properties;

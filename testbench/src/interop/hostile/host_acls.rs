@@ -4,7 +4,7 @@
 use std::net::Ipv4Addr;
 
 use cluster::{ClusterFixture as _, ClusterSetup, ScenarioRun, TestCluster, change_of_all_brokers, failed, wait_until};
-use controller::failure::Failure;
+use diagnostics::Failure;
 use kafka_protocol::ResponseError::{ClusterAuthorizationFailed, NotController, TopicAuthorizationFailed};
 use kafka_protocol::messages::create_acls_request::AclCreation;
 use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};

@@ -1,7 +1,7 @@
 //! The brokers forbid the deletion of topics, and the controllers' file does not.
 
 use cluster::{ClusterFixture as _, ClusterSetup, ScenarioRun, TestCluster};
-use controller::failure::Failure;
+use diagnostics::Failure;
 use kafka_protocol::ResponseError::TopicDeletionDisabled;
 use kafka_protocol::messages::DeleteTopicsRequest;
 use testbed::kafka::{KafkaConnection, topic_name};

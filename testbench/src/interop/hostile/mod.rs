@@ -17,7 +17,7 @@ mod widened_access;
 
 use std::net::Ipv4Addr;
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use kafka_protocol::protocol::Request;
 use testbed::kafka::KafkaConnection;
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use cluster::{
     ClusterFixture as _, ClusterSetup, FIRST_CONTROLLER, HOSTS, ScenarioRun, TestCluster, holds_within, wait_until,
 };
-use controller::failure::Failure;
+use diagnostics::Failure;
 
 use crate::interop::controllers_login::run_openssl;
 

@@ -5,7 +5,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::time::Duration;
 
 use cluster::{ClusterFixture as _, ScenarioRun, failed, holds_within};
-use controller::failure::Failure;
+use diagnostics::Failure;
 use kafka_protocol::ResponseError::{BrokerNotAvailable, TopicAuthorizationFailed};
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::messages::{BrokerId, CreateTopicsRequest, FetchRequest};

@@ -1,7 +1,7 @@
 //! The controllers' file would let clients do more than the brokers do. It is tried before the takeover and after it.
 
 use cluster::{ClusterFixture as _, ClusterSetup, REACTION_MAX, ScenarioRun, TestCluster, holds_within};
-use controller::failure::Failure;
+use diagnostics::Failure;
 use kafka_config::controller_config::keys;
 use kafka_config::kraft_mode::STANDARD_AUTHORIZER;
 use testbed::reserve_port;

@@ -5,7 +5,7 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use cluster::TestCluster;
-use controller::failure::Failure;
+use diagnostics::Failure;
 use kafka_config::controller_config::keys::CLIENT_PREFIX;
 use kafka_config::jaas::KERBEROS_MODULE;
 use kafka_wire::kerberos::KeytabLogin;

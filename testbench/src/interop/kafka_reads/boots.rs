@@ -4,8 +4,8 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use cluster::{InteropLab, ScenarioRun};
-use controller::failure::Failure;
-use controller::generate_bytes;
+use data_directory::random_ids::generate_bytes;
+use diagnostics::Failure;
 use kafka_log::{DirectoryOccupancy, occupancy};
 use testbed::kafka::TestedRelease;
 use testbed::subprocess::{end, run_to_success};

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use cluster::InteropLab;
-use controller::failure::Failure;
+use diagnostics::Failure;
 use kafka_config::Properties;
 use metadata_core::id::NodeId;
 use metadata_core::log::{AppendRequest, MetadataLog as _};

@@ -5,7 +5,7 @@ mod boots;
 mod dumps;
 
 use cluster::InteropLab;
-use controller::failure::Failure;
+use diagnostics::Failure;
 
 use super::PartFindings;
 

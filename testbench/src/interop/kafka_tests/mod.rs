@@ -8,7 +8,7 @@ use std::num::NonZeroUsize;
 
 use clap::ValueEnum;
 use cluster::InteropLab;
-use controller::failure::Failure;
+use diagnostics::Failure;
 use futures::{FutureExt as _, StreamExt as _, stream};
 use serde::Serialize;
 use zk2kraft::cli::columns;

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use serde::Serialize;
 
 use super::classes::{TestException, TestExceptions};

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use cluster::failed;
-use controller::failure::{Failure, run_blocking};
+use diagnostics::{Failure, run_blocking};
 use local_process::ChildProcess;
 use testbed::kafka::compiler::{compile, compiler_artifact};
 use testbed::kafka::{Properties, TestedRelease, tail};

@@ -1,7 +1,7 @@
 //! The way that every kind of cluster goes.
 
 use cluster::{ClusterFixture as _, ClusterSetup, CommandOutput, SASL_LISTENER, TestCluster};
-use controller::failure::Failure;
+use diagnostics::Failure;
 use kafka_config::jaas::PLAIN_MODULE;
 use testbed::kafka::TestedRelease;
 use zk_servers::ZooKeeperRelease;

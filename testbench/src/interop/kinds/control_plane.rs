@@ -1,7 +1,7 @@
 //! Brokers that look for their controller at `control.plane.listener.name`.
 
 use cluster::{ClusterSetup, HOSTS, ScenarioRun, TestCluster};
-use controller::failure::Failure;
+use diagnostics::Failure;
 use testbed::kafka::Properties;
 use zk_servers::ZooKeeperRelease;
 

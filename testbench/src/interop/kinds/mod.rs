@@ -33,7 +33,7 @@ pub(super) const KINDS: ScenarioCatalog = ScenarioCatalog {
     sample: &["own-authorizer"],
 };
 
-async fn cross_on_zookeeper_3_4(run: &ScenarioRun) -> Result<(), controller::failure::Failure> {
+async fn cross_on_zookeeper_3_4(run: &ScenarioRun) -> Result<(), diagnostics::Failure> {
     ClusterInUse::begin(TestCluster::start(run, usual_setup(run.from, ZooKeeperRelease::V3_4)).await?)
         .await?
         .finish()

@@ -1,7 +1,7 @@
 //! Brokers of Kafka 2.8 with two disks each, on their own release of ZooKeeper.
 
 use cluster::{ScenarioRun, TestCluster};
-use controller::failure::Failure;
+use diagnostics::Failure;
 use testbed::kafka::TestedRelease;
 use zk_servers::ZooKeeperRelease;
 

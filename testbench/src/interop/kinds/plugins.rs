@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use cluster::{ClusterFixture as _, SWAPPING_BUILDER, ScenarioRun, TestCluster, build_plugins};
-use controller::failure::{Failure, run_blocking};
+use diagnostics::{Failure, run_blocking};
 use http_body_util::{BodyExt as _, Full};
 use hyper::body::Incoming;
 use hyper::{Request, Response};

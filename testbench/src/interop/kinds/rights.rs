@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::collections::BTreeMap;
 
 use cluster::{FIRST_CONTROLLER, REACTION_MAX, ScenarioRun, holds_within};
-use controller::failure::Failure;
+use diagnostics::Failure;
 use kafka_config::split_address;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::create_acls_request::AclCreation;

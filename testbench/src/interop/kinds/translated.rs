@@ -1,7 +1,7 @@
 //! Brokers and controllers behind a load balancer, on ZooKeeper 3.9.
 
 use cluster::{HOSTS, ScenarioRun, TestCluster};
-use controller::failure::Failure;
+use diagnostics::Failure;
 use testbed::reserve_port;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;

@@ -4,7 +4,7 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 
 use cluster::{ScenarioRun, lay_out_release};
-use controller::failure::Failure;
+use diagnostics::Failure;
 use metadata_core::shell_command;
 use testbed::kafka::TestedRelease;
 use testbed::repository_root;

@@ -1,6 +1,6 @@
 //! The flags of `interop online`.
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use testbed::kafka::TestedRelease;
 use zk_servers::ZooKeeperRelease;
 

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use cluster::{SASL_LISTENER, TestCluster};
-use controller::failure::Failure;
+use diagnostics::Failure;
 use futures::{StreamExt as _, stream};
 use testbed::kafka::{KafkaInstallation, KafkaProgram, Properties};
 

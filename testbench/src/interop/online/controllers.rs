@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use cluster::{holds_within, wait_until};
-use controller::failure::Failure;
+use diagnostics::Failure;
 use kafka_config::split_address;
 use metadata_core::id::NodeId;
 use testbed::kafka::find_quorum_leader;

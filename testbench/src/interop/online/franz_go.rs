@@ -7,7 +7,7 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use cluster::{InteropLab, failed};
-use controller::failure::Failure;
+use diagnostics::Failure;
 use serde::Serialize;
 use testbed::kafka::packages::{FRANZ_GO_VERSION, run_go};
 use testbed::kafka::tail;

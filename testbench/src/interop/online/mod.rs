@@ -26,7 +26,7 @@ pub(super) mod workload;
 use std::time::Instant;
 
 use cluster::{ClusterSetup, InteropLab, SASL_LISTENER, ScenarioRun, TestBroker, TestCluster};
-use controller::failure::Failure;
+use diagnostics::Failure;
 use serde::Serialize;
 pub use testbed::ControllerKind;
 use testbed::kafka::{Properties, TestedRelease};

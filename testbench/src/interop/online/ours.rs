@@ -3,8 +3,8 @@
 use std::time::{Duration, Instant};
 
 use cluster::{ClusterFixture as _, RunningCommand};
-use controller::failure::Failure;
-use controller::generate_bytes;
+use data_directory::random_ids::generate_bytes;
+use diagnostics::Failure;
 use testbed::kafka::Properties;
 use testbed::subprocess::counted;
 use tokio::time::sleep;

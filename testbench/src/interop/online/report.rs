@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use serde::Serialize;
 use zk2kraft::cli::columns;
 

@@ -1,7 +1,7 @@
 //! Checks that the controllers refuse requests from users without rights, whichever controllers they are, and however
 //! they took over the cluster.
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use kafka_common::KafkaError;
 use kafka_config::split_address;
 use kafka_protocol::messages::{AllocateProducerIdsRequest, BrokerId, UnregisterBrokerRequest};

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use cluster::{TestCluster, failed};
-use controller::failure::Failure;
+use diagnostics::Failure;
 use parking_lot::{Mutex, MutexGuard};
 use testbed::kafka::{KafkaInstallation, KafkaProgram, PartitionMetadata, read_partitions};
 use tokio::time::{Instant, sleep};

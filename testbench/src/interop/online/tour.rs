@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use cluster::{ClusterFixture as _, SASL_LISTENER, ScenarioRun, TestCluster, read_metadata_version};
-use controller::failure::Failure;
+use diagnostics::Failure;
 use serde::Serialize;
 use testbed::kafka::TestedRelease;
 use zk2kraft::cli::{Shell, columns};

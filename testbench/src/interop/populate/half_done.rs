@@ -2,7 +2,7 @@
 //! there.
 
 use cluster::{ClusterFixture as _, TestCluster};
-use controller::failure::Failure;
+use diagnostics::Failure;
 
 use super::calls::ToolAddresses;
 use super::created_metadata::PopulatedTopic;

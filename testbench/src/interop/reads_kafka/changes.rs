@@ -3,7 +3,7 @@
 use std::fs;
 
 use cluster::failed;
-use controller::failure::Failure;
+use diagnostics::Failure;
 use metadata_core::id::NodeId;
 use metadata_core::record::MetadataRecord;
 use testbed::kafka::{KafkaProgram, TestedRelease};

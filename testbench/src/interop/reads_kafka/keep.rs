@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use testbed::kafka::dump_comparison::DumpSummary;
 
 use super::super::agreement::{DumpAgreement, log_files};

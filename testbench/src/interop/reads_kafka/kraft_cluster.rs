@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use cluster::{InteropLab, failed};
-use controller::failure::Failure;
+use diagnostics::Failure;
 use kafka_log::{DumpItem, LogDump, RecordContent};
 use metadata_core::record::MetadataRecord;
 use testbed::kafka::{KafkaInstallation, KafkaProgram, KafkaServer, Properties, ServerSpec};

@@ -11,8 +11,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use cluster::{InteropLab, failed};
-use controller::LogOnDisk;
-use controller::failure::Failure;
+use data_directory::on_disk::LogOnDisk;
+use diagnostics::Failure;
 use kafka_log::FoundQuorumState;
 use metadata_core::id::NodeId;
 use metadata_core::image::MetadataImage;

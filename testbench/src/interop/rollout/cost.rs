@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use cluster::lab::{ClusterLayout, ORDERS, RolloutSite, SharedCluster};
 use cluster::{ClusterFixture as _, ScenarioRun, wait_until};
-use controller::failure::Failure;
+use diagnostics::Failure;
 use futures::future::{join, try_join_all};
 use futures::stream::{FuturesUnordered, StreamExt as _};
 use serde::Serialize;

@@ -2,7 +2,7 @@
 
 use cluster::lab::{DESK, RolloutSite};
 use cluster::{ClusterFixture as _, RunningCommand, wait_until};
-use controller::failure::Failure;
+use diagnostics::Failure;
 
 /// A restart that was permitted, but has not reached the broker's machine.
 pub(super) struct HeldRestart<'a>(&'a RolloutSite<'a>);

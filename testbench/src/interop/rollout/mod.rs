@@ -9,7 +9,7 @@ mod installations;
 
 use cluster::lab::{RolloutSite, SharedCluster, find_obstacle};
 use cluster::{InteropLab, ScenarioRun};
-use controller::failure::Failure;
+use diagnostics::Failure;
 
 pub(super) use self::cases::ROLLOUT;
 use self::cases::RolloutStory;

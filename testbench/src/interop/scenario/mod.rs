@@ -5,7 +5,7 @@ mod report;
 use std::path::PathBuf;
 
 use cluster::{InteropLab, ScenarioRun};
-use controller::failure::Failure;
+use diagnostics::Failure;
 use futures::future::LocalBoxFuture;
 use testbed::kafka::TestedRelease;
 use testbed::subprocess;

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use cluster::ScenarioCheck;
-use controller::failure::Failure;
+use diagnostics::Failure;
 use serde::Serialize;
 use zk2kraft::cli::columns;
 

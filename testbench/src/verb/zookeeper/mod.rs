@@ -8,7 +8,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use controller::failure::{Failure, describe_error_chain};
+use diagnostics::{Failure, describe_error_chain};
 use serde_json::json;
 use testbed::zookeeper::{HEAP, TICK, start_in_task};
 use tokio::net::TcpStream;

@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use zk_servers::{JAVA_QUICK_START, MavenArtifact};
 
 use super::tail;

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::str::FromStr;
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use serde_json::Value;
 
 /// The parsed dump of a file.

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use serde_json::{Map, Value, json};
 
 use super::{KafkaBatch, KafkaDump, KafkaRecord, RecordText, TestedRelease};

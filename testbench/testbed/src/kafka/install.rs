@@ -6,7 +6,7 @@ use std::process::Stdio;
 use std::sync::Arc;
 use std::time::Duration;
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use tokio::io::AsyncWriteExt as _;
 use zk_servers::{JAVA_QUICK_START, class_path, find_java, maven_jars};
 

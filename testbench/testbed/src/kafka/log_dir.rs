@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 
 /// Replicas that a broker has set aside because it found no such topic in the metadata.
 ///

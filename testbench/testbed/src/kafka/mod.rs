@@ -27,26 +27,22 @@ mod server;
 mod stand_in;
 mod wire;
 
-use controller::failure::Failure;
+use diagnostics::Failure;
+pub use kafka_config::Properties;
+pub use kafka_config::private_file::write_private;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::TopicName;
 use kafka_protocol::protocol::StrBytes;
 
 pub use self::dump::{FilePlace, KafkaBatch, KafkaDump, KafkaRecord, RecordText};
-pub use self::install::KafkaInstallation;
-pub use self::install::tail;
+pub use self::install::{KafkaInstallation, tail};
 pub use self::offsets::OffsetLedger;
-pub use self::partitions::ask_for_metadata;
-pub use self::partitions::{ClusterMetadata, PartitionMetadata, read_metadata, read_partitions};
+pub use self::partitions::{ClusterMetadata, PartitionMetadata, ask_for_metadata, read_metadata, read_partitions};
 pub use self::quorum::{ControllersSecurity, find_quorum_leader};
 pub use self::release::{KafkaProgram, TestedRelease};
 pub use self::server::{KafkaServer, ServerSpec};
 pub use self::stand_in::StandIn;
-pub use self::wire::KafkaConnection;
-pub use self::wire::request_frame;
-pub use self::wire::{LoopbackFrom, loopback_endpoint};
-pub use kafka_config::Properties;
-pub use kafka_config::private_file::write_private;
+pub use self::wire::{KafkaConnection, LoopbackFrom, loopback_endpoint, request_frame};
 
 /// The options with which a broker offers JMX on its machine, as it does if Kafka's own script starts it.
 pub const LOCAL_JMX: [&str; 2] = ["-XX:+UsePerfData", "-Dcom.sun.management.jmxremote"];

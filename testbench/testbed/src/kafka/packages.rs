@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 
 use super::tail;
 

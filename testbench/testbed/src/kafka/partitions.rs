@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use kafka_protocol::messages::{BrokerId, MetadataRequest};
 
 use super::wire::KafkaConnection;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData};

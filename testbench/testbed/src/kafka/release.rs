@@ -3,7 +3,7 @@
 use std::fmt;
 
 use clap::ValueEnum;
-use controller::failure::Failure;
+use diagnostics::Failure;
 use zk_servers::MavenArtifact;
 
 /// A release of Apache Kafka. All of them run on Java 17.

@@ -6,7 +6,7 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use local_process::ChildProcess;
 use tokio::time::{Instant, sleep};
 

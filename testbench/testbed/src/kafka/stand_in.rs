@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use kafka_protocol::messages::broker_registration_request::{BrokerRegistrationRequest, Feature, Listener};
 use kafka_protocol::messages::{BrokerId, BrokerRegistrationResponse};
 use kafka_protocol::protocol::StrBytes;

@@ -4,7 +4,7 @@ use std::fs::{File, OpenOptions};
 use std::path::Path;
 use std::process::{ExitStatus, Stdio};
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use local_process::ChildProcess;
 
 /// A controller that runs, or has ended by itself. Dropping it kills it.

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use kafka_config::controller_config::keys;
 use kafka_config::{Properties, QuorumVoters};
 use local_process::free_port;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use metadata_core::id::ZkVersion;
 use tokio::time::{Instant, sleep};
 use zk_session::{ConnectError, CreateMode, SessionState, UnknownCause, ZkCode, ZkConnector, ZkError, ZkOp, ZkSession};
@@ -33,7 +33,7 @@ impl HeldBrokers {
     /// `/controller` if it is free and the cluster has had a controller.
     ///
     /// # Errors
-    /// [`ExitStatus::Blocked`](controller::failure::ExitStatus::Blocked) if a broker is registered already; otherwise ZooKeeper
+    /// [`ExitStatus::Blocked`](diagnostics::ExitStatus::Blocked) if a broker is registered already; otherwise ZooKeeper
     /// can't be reached or refuses. Earlier registrations of the same call end with the session.
     pub async fn register(
         connector: &dyn ZkConnector,
@@ -181,7 +181,7 @@ fn not_registered(broker: &SeedBroker, error: ZkError) -> Failure {
 
 #[cfg(test)]
 mod on_the_fake {
-    use controller::failure::ExitStatus;
+    use diagnostics::ExitStatus;
     use zk_session::ZkAcl;
     use zk_session::fake::FakeZooKeeper;
 

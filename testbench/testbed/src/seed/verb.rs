@@ -4,7 +4,7 @@ use std::fs;
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use zk_session::ZkConnector;
 use zk2kraft::cli::{InterruptSignal, Shell, VerbOutcome, VerbResult, ZooKeeperArgs, ZooKeeperTarget};
 

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use controller::failure::Failure;
+use diagnostics::Failure;
 use metadata_core::id::ZkVersion;
 use zk_session::config::ZkClientConfig;
 use zk_session::{MULTI_FRAME_OVERHEAD, OpResult, UnknownCause, ZkAcl, ZkCode, ZkError, ZkFuture, ZkOp, ZkSession};
@@ -60,7 +60,7 @@ pub async fn ensure_chroot(config: &ZkClientConfig, secure: bool) -> Result<(), 
 /// `secure` creates them with the ACLs of Kafka's `zookeeper.set.acl`, otherwise they are world-writable.
 ///
 /// # Errors
-/// [`ExitStatus::Blocked`](controller::failure::ExitStatus::Blocked) if the path already contains anything except ZooKeeper's own
+/// [`ExitStatus::Blocked`](diagnostics::ExitStatus::Blocked) if the path already contains anything except ZooKeeper's own
 /// `/zookeeper`: nothing is written in this case. Every other failure, including an interrupt, leaves a part of the
 /// seed behind, and reports this.
 pub async fn write(
@@ -301,7 +301,7 @@ mod tests {
 
 #[cfg(test)]
 mod on_the_fake {
-    use controller::failure::ExitStatus;
+    use diagnostics::ExitStatus;
     use zk_session::ZkConnector;
     use zk_session::fake::{FakeZooKeeper, InjectedFault};
     use zk2kraft::wording::FailureText as _;

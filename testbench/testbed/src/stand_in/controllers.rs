@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI32, Ordering};
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use kafka_common::KafkaError;
 use kafka_protocol::protocol::Request;
 use kafka_wire::network::NetworkTransport;

@@ -1,7 +1,7 @@
 //! The frames of a request to a broker, and of its response.
 
 use bytes::{BufMut as _, Bytes, BytesMut};
-use controller::failure::Failure;
+use diagnostics::Failure;
 use kafka_protocol::messages::{ApiKey, RequestHeader, ResponseHeader};
 use kafka_protocol::protocol::{Decodable as _, Encodable, HeaderVersion, Request};
 

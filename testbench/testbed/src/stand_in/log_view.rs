@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use imbl::ordmap::DiffItem;
 use kafka_protocol::messages::BrokerId;
 use metadata_core::id::NodeId;

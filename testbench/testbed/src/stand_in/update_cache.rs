@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
-use controller::failure::Failure;
+use diagnostics::Failure;
 use kafka_protocol::messages::UpdateMetadataRequest;
 use kafka_protocol::protocol::Decodable as _;
 use parking_lot::Mutex;

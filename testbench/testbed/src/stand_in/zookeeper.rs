@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use kafka_protocol::messages::{BrokerId, TopicName};
 use kafka_protocol::protocol::StrBytes;

@@ -1,7 +1,7 @@
 //! Derives and tries the new launch of a broker.
 
 use checks::MachineFault;
-use controller::failure::Failure;
+use diagnostics::Failure;
 use kafka_config::Properties;
 use kafka_config::kraft_mode::allowed_urls_option;
 use launch::{

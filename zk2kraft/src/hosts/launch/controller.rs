@@ -1,6 +1,6 @@
 //! Derives, tries and writes the service of Kafka's controller.
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use kafka_config::kraft_mode::KafkaRelease;
 use launch::{ControllerLaunch, JavaProcess, MetricsExporter};
 use metadata_core::id::NodeId;

@@ -1,6 +1,6 @@
 //! Reads the reports of `describe_process` and `find_java`.
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use launch::{ClassPathEntry, JavaProcess, JavaRuntime, OutputFile, ProcessContext};
 
 use crate::machine::ScriptOutput;

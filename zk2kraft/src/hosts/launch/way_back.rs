@@ -2,7 +2,7 @@
 //! changed in the weeks since.
 
 use checks::Code;
-use controller::failure::Failure;
+use diagnostics::Failure;
 use launch::{JavaProcess, ServiceUnit};
 use metadata_core::foreign_text::ShellCommand;
 use metadata_core::shell_command;

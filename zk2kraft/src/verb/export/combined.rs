@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
-use controller::failure::Failure;
-use controller::{LogOnDisk, PARTITION_DIR};
+use data_directory::on_disk::{LogOnDisk, PARTITION_DIR};
+use diagnostics::Failure;
 use kafka_config::QuorumVoters;
 use kafka_config::kraft_mode::{format_redacted_lines, needed_at_start, propose_voters};
 use kafka_log::{BrokerDir, MetaPropertiesVersion, is_metadata_log_used};

@@ -9,8 +9,8 @@ mod report;
 
 use std::path::{Path, PathBuf};
 
-use controller::create_private_dir;
-use controller::failure::{Failure, run_blocking};
+use data_directory::data_dir::create_private_dir;
+use diagnostics::{Failure, run_blocking};
 use kafka_config::{ConfigError, QuorumVoters, parse_host_port};
 use kafka_log::{BACKUP, convert, write_full_directory, write_topic_id};
 use metadata_core::id::NodeId;

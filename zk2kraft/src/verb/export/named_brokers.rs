@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::PathBuf;
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use kafka_config::{BrokerConfig, ConfigError};
 use kafka_log::BrokerDir;
 use metadata_core::id::NodeId;

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use controller::check_topic_config;
-use controller::failure::{CHECK_CREDENTIALS, Failure};
+use diagnostics::{CHECK_CREDENTIALS, Failure};
 use fencing::QuorumIdentity;
 use kafka_log::{DirectoryOccupancy, MetaProperties, occupancy};
 use metadata_core::error::ErrorKind;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use checks::HOW_TO_RESTORE;
-use controller::failure::Failure;
+use diagnostics::Failure;
 use kafka_config::QuorumVoters;
 use kafka_config::kraft_mode::removed::{SettingAdvice, advice_of_all};
 use kafka_config::kraft_mode::{PASSWORD_PLACEHOLDER, QuorumAddresses, format_redacted_lines, needed_at_start};

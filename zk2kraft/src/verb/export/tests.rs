@@ -248,7 +248,7 @@ async fn every_reason_is_told_at_once_and_nothing_is_written() {
     std::fs::write(stage.out().join("thesis.tex"), "x").unwrap();
     let before = stage.everything();
     let refused = stage.export(&["--convert-brokers"]).await.unwrap_err();
-    assert_eq!(refused.exit(), controller::failure::ExitStatus::Blocked);
+    assert_eq!(refused.exit(), diagnostics::ExitStatus::Blocked);
     for part in ["/brokers/ids/1 belongs to no session", "/brokers/topics/bad", "thesis.tex"] {
         assert!(refused.reasons().iter().any(|reason| reason.contains(part)), "{part}: {:?}", refused.reasons());
     }

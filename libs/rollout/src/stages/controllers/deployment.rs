@@ -1,6 +1,6 @@
 //! Which machine gets new files when, so that the quorum never loses its majority or a vote that it has counted.
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use futures::future::try_join_all;
 use metadata_core::id::NodeId;
 

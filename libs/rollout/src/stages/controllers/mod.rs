@@ -6,11 +6,10 @@ mod startup;
 use std::ops::ControlFlow;
 
 use async_trait::async_trait;
-use controller::failure::Failure;
+use diagnostics::Failure;
 use futures::future::try_join_all;
 
 use super::{MigrationStage, StageName, StageResult};
-
 use crate::port::timed::{LOOK, WORK};
 use crate::port::{BrokerState, DataDirState};
 use crate::survey::SurveyedMachine;

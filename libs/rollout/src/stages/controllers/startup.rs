@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use futures::future::{join_all, try_join_all};
 use tokio::time::{Instant, sleep};
 

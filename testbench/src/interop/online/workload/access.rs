@@ -1,7 +1,7 @@
 //! Creates what the clients need with Kafka's own tools: topics, a user, and access control lists.
 
 use cluster::failed;
-use controller::failure::Failure;
+use diagnostics::Failure;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use testbed::kafka::KafkaProgram;
 

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use local_process::ChildProcess;
 use parking_lot::{Mutex, MutexGuard};
 use testbed::kafka::tail;

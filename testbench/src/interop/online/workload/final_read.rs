@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use cluster::failed;
-use controller::failure::Failure;
+use diagnostics::Failure;
 use testbed::kafka::KafkaProgram;
 use tokio::time::sleep;
 

@@ -1,7 +1,7 @@
 //! A small cluster, and as much work for it as a machine with two cores can spare.
 
 use cluster::{ClusterSetup, SASL_LISTENER, TestCluster};
-use controller::failure::Failure;
+use diagnostics::Failure;
 use testbed::kafka::{KafkaInstallation, TestedRelease};
 use zk_session::config::{Secret, ZkCredentials};
 

@@ -25,7 +25,7 @@ mod verdict;
 
 use std::time::{Duration, Instant};
 
-use controller::failure::Failure;
+use diagnostics::Failure;
 use serde::Serialize;
 use tokio::time::sleep;
 

@@ -2,7 +2,7 @@
 
 use cluster::ClusterFixture as _;
 use cluster::lab::{DESK, FOLDER, RolloutSite};
-use controller::failure::Failure;
+use diagnostics::Failure;
 use testbed::kafka::TestedRelease;
 
 pub(super) async fn go_back_and_on(site: &RolloutSite<'_>) -> Result<(), Failure> {

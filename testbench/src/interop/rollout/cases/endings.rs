@@ -2,7 +2,7 @@
 
 use cluster::lab::RolloutSite;
 use cluster::{ClusterFixture as _, STEP_MAX, holds_within};
-use controller::failure::Failure;
+use diagnostics::Failure;
 
 use super::IN_VAIN;
 

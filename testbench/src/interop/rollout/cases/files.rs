@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use cluster::lab::{BROKERS, LabBroker, OLD_FILE, RolloutSite, new_release};
 use cluster::{ClusterFixture as _, wait_until};
-use controller::failure::Failure;
+use diagnostics::Failure;
 
 use super::IN_VAIN;
 

@@ -2,7 +2,7 @@
 
 use cluster::lab::{DESK, RolloutSite};
 use cluster::{ClusterFixture as _, STEP_MAX, holds_within};
-use controller::failure::Failure;
+use diagnostics::Failure;
 
 use crate::interop::rollout::held_restart::HeldRestart;
 

@@ -2,7 +2,7 @@
 
 use cluster::lab::{BROKERS, DESK, FOLDER, RolloutSite};
 use cluster::{ClusterFixture as _, wait_until};
-use controller::failure::Failure;
+use diagnostics::Failure;
 use futures::future::try_join_all;
 
 use super::IN_VAIN;

@@ -11,7 +11,7 @@ mod two_operators;
 
 use cluster::lab::ClusterLayout::{self, Compact, MigrationMode, Mixed, Usual, WithAgent};
 use cluster::lab::{MixedCluster, RolloutSite};
-use controller::failure::Failure;
+use diagnostics::Failure;
 use futures::future::LocalBoxFuture;
 
 use crate::interop::scenario::{NamedScenario, ScenarioCatalog};

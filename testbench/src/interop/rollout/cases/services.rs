@@ -2,7 +2,7 @@
 
 use cluster::lab::{FIND_KAFKA_CONTROLLER, RolloutSite, new_release};
 use cluster::{ClusterFixture as _, REACTION_MAX, STEP_MAX, holds_within, wait_until};
-use controller::failure::Failure;
+use diagnostics::Failure;
 
 /// Shutting ZooKeeper down after the migration would stop these brokers.
 pub(super) async fn require_zookeeper(site: &RolloutSite<'_>) -> Result<(), Failure> {

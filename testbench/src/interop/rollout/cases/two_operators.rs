@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use cluster::lab::{BROKERS, DESK, ORDERS, RolloutSite};
 use cluster::{ClusterFixture as _, wait_until};
-use controller::failure::Failure;
+use diagnostics::Failure;
 use tokio::time::sleep;
 
 use crate::interop::rollout::held_restart::HeldRestart;

@@ -2,7 +2,7 @@
 
 use cluster::ClusterFixture as _;
 use cluster::lab::{DESK, FOLDER, RolloutSite};
-use controller::failure::Failure;
+use diagnostics::Failure;
 
 /// The table for the brokers of `without-units`.
 const COMMANDS: &str = include_str!("commands.toml");

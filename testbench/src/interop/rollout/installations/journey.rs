@@ -2,7 +2,7 @@
 
 use cluster::lab::{DESK, FOLDER, RolloutSite};
 use cluster::{ClusterFixture as _, REACTION_MAX, holds_within};
-use controller::failure::Failure;
+use diagnostics::Failure;
 
 use super::advice::satisfy_check;
 

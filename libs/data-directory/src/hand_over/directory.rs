@@ -1,0 +1,270 @@
+//! A data directory that was handed over to Apache Kafka.
+//!
+//! Our own files in it, above all the Raft log, are moved to one folder, which may be deleted once Kafka leads. Moving
+//! the Raft log is what makes the directory Kafka's: a single rename, so that there is no state in between.
+
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+use diagnostics::{Failure, OperatorAction};
+use kafka_config::private_file::write_private;
+use kafka_log::FoundQuorumState;
+use metadata_core::id::{KRaftLeaderEpoch, Position};
+use serde::{Deserialize, Serialize};
+
+use crate::data_dir::{AUDIT_FILE, DirectoryHold};
+use crate::on_disk::LogOnDisk;
+
+/// The folder for our own files after a hand-over.
+pub const SET_ASIDE_DIR: &str = "before-hand-over";
+
+/// The file that holds the `HandOverRecord`.
+const RECORD_FILE: &str = "hand-over.json";
+/// The Raft log, without which none of our controllers starts.
+const RAFT: &str = "raft";
+/// The cache, which can be rebuilt. Damaged ones that were set aside have the same prefix.
+const CACHE: &str = "cache";
+
+/// The state of the log when it was handed over.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HandOverRecord {
+    /// End of the log (exclusive).
+    pub end_offset: i64,
+    /// The newest known epoch.
+    pub epoch: i32,
+    /// Whether the directory was taken back.
+    pub taken_back: bool,
+}
+
+fn set_aside_dir(data_dir: &Path) -> PathBuf {
+    data_dir.join(SET_ASIDE_DIR)
+}
+
+fn failed(what: &str, path: &Path) -> impl Fn(io::Error) -> Failure {
+    let what = format!("can't {what} {}", path.display());
+    move |error| {
+        Failure::failed(what.clone())
+            .because(&error)
+            .next("check the permissions and the free space of the data directory, then run the same command again")
+    }
+}
+
+impl HandOverRecord {
+    /// Reads the note in a directory; `None` if it was never handed over.
+    ///
+    /// # Errors
+    /// The note can't be read.
+    pub fn read(data_dir: &Path) -> Result<Option<Self>, Failure> {
+        let path = set_aside_dir(data_dir).join(RECORD_FILE);
+        match fs::read(&path) {
+            Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => Ok(None),
+            Err(error) => Err(failed("read", &path)(error)),
+            Ok(bytes) => serde_json::from_slice(&bytes).map(Some).map_err(|error| {
+                Failure::damaged(format!("{} is damaged", path.display()))
+                    .because(&error)
+                    .next("this directory was handed over to Apache Kafka: start Kafka's controller on it")
+            }),
+        }
+    }
+
+    /// Whether the directory is Kafka's now.
+    pub fn is_handed_over(data_dir: &Path) -> bool {
+        set_aside_dir(data_dir).join(RAFT).exists()
+    }
+
+    /// Refuses to start one of our controllers in a directory that is Kafka's.
+    ///
+    /// # Errors
+    /// Blocked, if it is.
+    pub fn check(data_dir: &Path) -> Result<(), Failure> {
+        if !Self::is_handed_over(data_dir) {
+            return Ok(());
+        }
+        let path = data_dir.display();
+        Err(Failure::blocked(format!("no zk2kraft controller may start in {path}"))
+            .why("it was handed over to Apache Kafka's controllers")
+            .next("start Kafka's controller on it")
+            .next_by(OperatorAction::TakeBack(data_dir.to_owned()), "or take it back, as long as none has run there"))
+    }
+
+    /// Hands over a directory that no process holds. A second call changes nothing.
+    ///
+    /// # Errors
+    /// A process holds it, or it can't be changed. Then it is still ours.
+    pub fn hand_over(data_dir: &Path) -> Result<Self, Failure> {
+        let _hold = DirectoryHold::take(data_dir)?;
+        if let (true, Some(noted)) = (Self::is_handed_over(data_dir), Self::read(data_dir)?) {
+            return Ok(noted);
+        }
+        let noted = Self::capture(data_dir)?;
+        noted.write(data_dir)?;
+        for entry in fs::read_dir(data_dir).map_err(failed("read", data_dir))? {
+            let entry = entry.map_err(failed("read", data_dir))?;
+            if entry.file_name().to_string_lossy().starts_with(CACHE) {
+                remove(&entry.path())?;
+            }
+        }
+        move_to(&data_dir.join(RAFT), &set_aside_dir(data_dir).join(RAFT))?;
+        move_to(&data_dir.join(AUDIT_FILE), &set_aside_dir(data_dir).join(AUDIT_FILE))?;
+        Ok(noted)
+    }
+
+    /// Takes a directory back. The next start of our controller opens the quorum's log again. Returns whether the
+    /// directory had been handed over. If it was left behind it gets the note as well, because its log may contain the
+    /// hand-over all the same, and its controller must not stop because of that.
+    ///
+    /// # Errors
+    /// As [`Self::check_take_back`]; or it can't be changed.
+    pub fn take_back(data_dir: &Path) -> Result<bool, Failure> {
+        Self::check_take_back(data_dir)?;
+        let _hold = DirectoryHold::take(data_dir)?;
+        let given = Self::is_handed_over(data_dir);
+        let noted = match Self::read(data_dir)? {
+            Some(noted) => noted,
+            None => Self::capture(data_dir)?,
+        };
+        Self { taken_back: true, ..noted }.write(data_dir)?;
+        move_to(&set_aside_dir(data_dir).join(AUDIT_FILE), &data_dir.join(AUDIT_FILE))?;
+        move_to(&set_aside_dir(data_dir).join(RAFT), &data_dir.join(RAFT))?;
+        Ok(given)
+    }
+
+    /// Refuses a directory in which Kafka's controller has already run.
+    ///
+    /// # Errors
+    /// Blocked: Kafka runs or has run there. Failed: the directory can't be read.
+    pub fn check_take_back(data_dir: &Path) -> Result<(), Failure> {
+        let _hold = DirectoryHold::take(data_dir)?;
+        let path = data_dir.display();
+        if let (true, Some(noted)) = (Self::is_handed_over(data_dir), Self::read(data_dir)?) {
+            let now = Self::capture(data_dir)?;
+            if now.end_offset != noted.end_offset || now.epoch != noted.epoch {
+                return Err(Failure::blocked(format!("{path} can't be taken back: Apache Kafka has started on it"))
+                    .why(format!(
+                        "it was handed over at offset {} in epoch {}, and is now at offset {} in epoch {}",
+                        noted.end_offset, noted.epoch, now.end_offset, now.epoch
+                    ))
+                    .next(
+                        "go on with Kafka's controllers, because only they have the changes that were acknowledged \
+                         since",
+                    ));
+            }
+        }
+        Ok(())
+    }
+
+    /// The note for the present state of the directory.
+    fn capture(data_dir: &Path) -> Result<Self, Failure> {
+        let Position { end_offset, .. } = LogOnDisk::read(data_dir, None)?.end;
+        Ok(Self { end_offset: end_offset.0, epoch: read_epoch(data_dir)?.0, taken_back: false })
+    }
+
+    /// Removes the folder of set-aside files, including the hand-over record.
+    ///
+    /// # Errors
+    /// The note can't be removed.
+    pub(crate) fn forget(data_dir: &Path) -> Result<(), Failure> {
+        remove(&set_aside_dir(data_dir))
+    }
+
+    fn write(&self, data_dir: &Path) -> Result<(), Failure> {
+        let folder = set_aside_dir(data_dir);
+        fs::create_dir_all(&folder).map_err(failed("make", &folder))?;
+        let path = folder.join(RECORD_FILE);
+        let text = serde_json::to_string_pretty(self).unwrap_or_default();
+        write_private(&path, &text).map_err(failed("write", &path))
+    }
+}
+
+/// Kafka's file about the quorum and its leader.
+pub(super) fn read_quorum_state(data_dir: &Path) -> Result<FoundQuorumState, Failure> {
+    FoundQuorumState::read(&data_dir.join("__cluster_metadata-0/quorum-state")).map_err(Failure::from)
+}
+
+fn read_epoch(data_dir: &Path) -> Result<KRaftLeaderEpoch, Failure> {
+    read_quorum_state(data_dir).map(|found| found.leader_epoch)
+}
+
+/// Removes a folder, if it is there.
+fn remove(folder: &Path) -> Result<(), Failure> {
+    match fs::remove_dir_all(folder) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(failed("remove", folder)(error)),
+        _ => Ok(()),
+    }
+}
+
+/// Moves a file or a folder within one file system, if it is there.
+fn move_to(from: &Path, to: &Path) -> Result<(), Failure> {
+    match fs::rename(from, to) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(failed("move", from)(error)),
+        _ => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use diagnostics::ExitStatus;
+    use metadata_core::id::NodeId;
+    use metadata_core::log::MetadataLog as _;
+    use metadata_core::metadata_version::MetadataVersion;
+    use metadata_core::record::ZkMigrationState;
+    use store_kraft::{KraftLog, KraftLogOptions};
+
+    use super::*;
+
+    async fn open(dir: &Path) -> metadata_core::error::Result<KraftLog> {
+        KraftLog::open(KraftLogOptions::new(dir, NodeId(3000), "c")).await
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_directory_is_given_away_and_taken_back_as_it_was() {
+        let outer = tempfile::tempdir().unwrap();
+        let dir = outer.path().join("d");
+        KraftLog::format(&dir, NodeId(3000), "c", MetadataVersion::V3_9_IV0).unwrap();
+        let log = open(&dir).await.unwrap();
+        log.bootstrap(MetadataVersion::V3_9_IV0, ZkMigrationState::None).await.unwrap();
+        assert_eq!(HandOverRecord::hand_over(&dir).unwrap_err().exit(), ExitStatus::Blocked, "a process holds it");
+        let end = log.image().position().end_offset;
+        log.shutdown().await.unwrap();
+        HandOverRecord::check(&dir).unwrap();
+        assert!(!HandOverRecord::take_back(&dir).unwrap(), "it was ours all the time");
+        HandOverRecord::check(&dir).unwrap();
+
+        fs::create_dir(dir.join("cache.damaged-1")).unwrap();
+        let given = HandOverRecord::hand_over(&dir).unwrap();
+        assert_eq!(given.end_offset, end.0);
+        assert_eq!(HandOverRecord::hand_over(&dir).unwrap(), given);
+        for ours in ["raft", "cache", "cache.damaged-1"] {
+            assert!(!dir.join(ours).exists(), "{ours}");
+        }
+        assert_eq!(HandOverRecord::check(&dir).unwrap_err().exit(), ExitStatus::Blocked);
+        assert!(open(&dir).await.is_err(), "nor does it open without the check");
+
+        assert!(HandOverRecord::take_back(&dir).unwrap());
+        HandOverRecord::check(&dir).unwrap();
+        let log = open(&dir).await.unwrap();
+        assert!(log.image().position().end_offset > end, "a new epoch has begun");
+        log.shutdown().await.unwrap();
+        assert!(HandOverRecord::read(&dir).unwrap().unwrap().taken_back);
+        HandOverRecord::forget(&dir).unwrap();
+        assert_eq!(HandOverRecord::read(&dir).unwrap(), None);
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn what_kafka_has_gone_on_with_is_not_taken_back() {
+        let outer = tempfile::tempdir().unwrap();
+        let dir = outer.path().join("d");
+        KraftLog::format(&dir, NodeId(3000), "c", MetadataVersion::V3_9_IV0).unwrap();
+        open(&dir).await.unwrap().shutdown().await.unwrap();
+        let given = HandOverRecord::hand_over(&dir).unwrap();
+        let file = dir.join("__cluster_metadata-0/quorum-state");
+        let text = fs::read_to_string(&file).unwrap();
+        let (old, new) = (format!("\"leaderEpoch\":{}", given.epoch), format!("\"leaderEpoch\":{}", given.epoch + 1));
+        assert!(text.contains(&old));
+        fs::write(&file, text.replace(&old, &new)).unwrap();
+        let refused = HandOverRecord::take_back(&dir).unwrap_err();
+        assert_eq!(refused.exit(), ExitStatus::Blocked);
+        assert!(refused.to_string().contains("has started on it"), "{refused}");
+        assert!(HandOverRecord::is_handed_over(&dir));
+    }
+}

@@ -1,0 +1,373 @@
+//! `rollback.json` in a data directory records that a rollback has begun or is done, with a copy of what it removed
+//! from ZooKeeper.
+//!
+//! While the file exists no controller starts in the directory, because a forgotten one must not claim ZooKeeper again.
+
+use std::collections::BTreeSet;
+use std::fs::{self, File};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::time::SystemTime;
+
+use async_trait::async_trait;
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use chrono::DateTime;
+use diagnostics::{Failure, NextStep, OperatorAction};
+use kafka_config::private_file::write_private;
+use metadata_core::error::{Error, ErrorKind, Result};
+use metadata_core::id::{NodeId, TimestampMs};
+use metadata_core::rollback::{RollbackKeeper, RollbackPlan, RollbackProgress, ZnodeBackup};
+use serde::{Deserialize, Serialize};
+
+/// The name of the file that seals a data directory.
+pub const ROLLBACK_FILE: &str = "rollback.json";
+
+/// The version of the file. A file of another version seals the directory as well.
+const VERSION: u32 = 1;
+
+/// A rollback of a data directory.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RollbackSeal {
+    version: u32,
+    /// When it began, in milliseconds since 1970.
+    pub begun_ms: i64,
+    /// When it was done, in milliseconds since 1970; `None` while it may be unfinished.
+    pub done_ms: Option<i64>,
+    /// The stage in which it was begun.
+    pub stage: String,
+    /// What `/controller_epoch` was set to.
+    pub raised_to: Option<i32>,
+    /// The ids of the quorum's controllers, because one of several can't open its log alone to look them up.
+    pub voters: Vec<i32>,
+    /// What each attempt removed.
+    pub kept: Vec<ZooKeeperBackup>,
+}
+
+/// What ZooKeeper held before an attempt.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ZooKeeperBackup {
+    /// When it was read, in milliseconds since 1970.
+    pub at_ms: i64,
+    /// The znodes, including `/controller_epoch`, which is changed but stays.
+    pub znodes: Vec<SavedZnode>,
+}
+
+/// A znode as it was before.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SavedZnode {
+    path: String,
+    /// The data if it is text, as Kafka's is.
+    text: Option<String>,
+    /// The data otherwise, in base64.
+    base64: Option<String>,
+    version: i32,
+    czxid: i64,
+    mzxid: i64,
+    ctime_ms: i64,
+    mtime_ms: i64,
+    ephemeral_owner: i64,
+}
+
+impl From<&ZnodeBackup> for SavedZnode {
+    fn from(entry: &ZnodeBackup) -> Self {
+        let text = String::from_utf8(entry.data.clone()).ok();
+        let base64 = text.is_none().then(|| STANDARD.encode(&entry.data));
+        Self {
+            path: entry.path.clone(),
+            text,
+            base64,
+            version: entry.zk_version.0,
+            czxid: entry.czxid,
+            mzxid: entry.mzxid,
+            ctime_ms: entry.ctime_ms,
+            mtime_ms: entry.mtime_ms,
+            ephemeral_owner: entry.ephemeral_owner,
+        }
+    }
+}
+
+impl RollbackSeal {
+    /// The seal of a directory; `None` without one.
+    ///
+    /// # Errors
+    /// The file exists but can't be read. The directory must not be taken for an unsealed one then.
+    pub fn read(data_dir: &Path) -> Result<Option<Self>, Failure> {
+        let file = data_dir.join(ROLLBACK_FILE);
+        match fs::read(&file) {
+            Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => Ok(None),
+            Err(error) => Err(explain_unreadable_seal(&file, &error, |path| path.symlink_metadata().is_ok())),
+            Ok(bytes) => serde_json::from_slice(&bytes).map(Some).map_err(|error| {
+                Failure::damaged(format!("{} is damaged", file.display())).because(&error).next(
+                    "a rollback of this data directory was begun: roll back again after the file is restored, or use a new data \
+                     directory",
+                )
+            }),
+        }
+    }
+
+    /// Whether the rollback is known to be done.
+    pub fn is_done(&self) -> bool {
+        self.done_ms.is_some()
+    }
+
+    /// The seal in a sentence.
+    pub fn describe(&self) -> String {
+        match self.done_ms {
+            Some(done) => format!("rolled back at {}; a new migration needs a new data directory", utc(done)),
+            None => format!("a rollback was begun at {} and may not be finished", utc(self.begun_ms)),
+        }
+    }
+
+    /// Refuses to start in a sealed directory. One of several controllers (`of_several`) may start if a rollback was
+    /// only begun, because finishing it takes a majority. Meanwhile the quorum's log records how far it got, and keeps
+    /// every controller from becoming active.
+    ///
+    /// # Errors
+    /// Blocked, if it is sealed.
+    pub fn check(data_dir: &Path, of_several: bool) -> Result<(), Failure> {
+        let Some(seal) = Self::read(data_dir)? else { return Ok(()) };
+        if of_several && !seal.is_done() {
+            return Ok(());
+        }
+        let path = data_dir.display();
+        let next = if seal.is_done() {
+            "name a new one in log.dirs; this one may be kept for its log, or removed".into()
+        } else {
+            NextStep::by(OperatorAction::RollBackWith(data_dir.to_owned()), "finish it")
+        };
+        Err(Failure::blocked(format!("no controller may start in {path}")).why(seal.describe()).next(next))
+    }
+
+    fn write(&self, data_dir: &Path) -> io::Result<()> {
+        write_private(&data_dir.join(ROLLBACK_FILE), &serde_json::to_string_pretty(self)?)
+    }
+}
+
+/// Why a seal can't be read. Only if the file itself `is_seen` is it certain that a rollback was begun, because this
+/// user may lack access to a folder above it.
+fn explain_unreadable_seal(file: &Path, error: &io::Error, is_seen: impl Fn(&Path) -> bool) -> Failure {
+    let seen = file.ancestors().find(|path| is_seen(path)).unwrap_or(file);
+    match error.kind() {
+        io::ErrorKind::PermissionDenied if seen != file => {
+            Failure::failed(format!("{} can't be entered", seen.display())).because(error)
+        }
+        _ if seen != file => Failure::failed(format!("{} can't be read", file.display())).because(error),
+        _ => Failure::failed(format!("{} can't be read", file.display()))
+            .because(error)
+            .why("it exists, so a rollback of this data directory was begun"),
+    }
+    .next(match error.kind() {
+        io::ErrorKind::PermissionDenied => "run this as the user who runs the controller, or give this user access",
+        _ => "fix the problem, then run this again",
+    })
+}
+
+/// Formats milliseconds since 1970 as a date.
+fn utc(ms: i64) -> String {
+    let time = DateTime::from_timestamp_millis(ms).unwrap_or_default();
+    time.format("%Y-%m-%d %H:%M:%S UTC").to_string()
+}
+
+/// Records a rollback in the directory that this process holds.
+#[derive(Debug, Clone)]
+pub struct SealKeeper {
+    data_dir: PathBuf,
+    voters: BTreeSet<NodeId>,
+}
+
+impl SealKeeper {
+    /// Keeps the seal in `data_dir`, for a quorum of these voters.
+    pub fn new(data_dir: &Path, voters: BTreeSet<NodeId>) -> Self {
+        Self { data_dir: data_dir.to_owned(), voters }
+    }
+
+    fn present(&self) -> Result<Option<RollbackSeal>> {
+        RollbackSeal::read(&self.data_dir)
+            .map_err(|failure| Error::not_applied(ErrorKind::Corrupt, failure.to_string()))
+    }
+
+    fn write(&self, seal: &RollbackSeal) -> Result<()> {
+        seal.write(&self.data_dir).map_err(|error| self.unwritten(error))
+    }
+
+    fn unwritten(&self, error: io::Error) -> Error {
+        let file = self.data_dir.join(ROLLBACK_FILE);
+        Error::not_applied(
+            ErrorKind::Unavailable,
+            format!(
+                "{} can't be written; free space, or fix the permissions, then run the rollback again",
+                file.display()
+            ),
+        )
+        .with_source(error)
+    }
+
+    /// Seals the directory after another controller of the quorum has rolled back. Copies from this controller's own
+    /// attempts are kept. Blocks on the disk.
+    pub fn seal_after_another(&self) -> Result<()> {
+        self.mark_done("BY_ANOTHER_CONTROLLER")
+    }
+
+    fn mark_done(&self, stage: &str) -> Result<()> {
+        let seal = self.read_or_new_seal(stage)?;
+        if seal.is_done() {
+            return Ok(());
+        }
+        self.write(&RollbackSeal { done_ms: Some(TimestampMs::from(SystemTime::now()).0), ..seal })
+    }
+
+    /// The present seal, or else a new one that begins in `stage`.
+    fn read_or_new_seal(&self, stage: &str) -> Result<RollbackSeal> {
+        let fresh = || RollbackSeal {
+            version: VERSION,
+            begun_ms: TimestampMs::from(SystemTime::now()).0,
+            done_ms: None,
+            stage: stage.to_owned(),
+            raised_to: None,
+            voters: self.voters.iter().map(|id| id.0).collect(),
+            kept: Vec::new(),
+        };
+        Ok(self.present()?.unwrap_or_else(fresh))
+    }
+}
+
+#[async_trait]
+impl RollbackKeeper for SealKeeper {
+    async fn read_progress(&self) -> Result<RollbackProgress> {
+        Ok(match self.present()? {
+            None => RollbackProgress::NotBegun,
+            Some(seal) if seal.is_done() => RollbackProgress::Sealed,
+            Some(_) => RollbackProgress::Begun,
+        })
+    }
+
+    async fn begin(&self, plan: &RollbackPlan) -> Result<()> {
+        let mut seal = self.read_or_new_seal(plan.stage.name())?;
+        let znodes = plan.epoch_znode.iter().chain(&plan.deleted).map(SavedZnode::from).collect();
+        seal.kept.push(ZooKeeperBackup { at_ms: TimestampMs::from(SystemTime::now()).0, znodes });
+        seal.raised_to = plan.raise.map(|raise| raise.raised.0);
+        seal.done_ms = None;
+        self.write(&seal)
+    }
+
+    async fn abandon(&self) -> Result<()> {
+        let removed = fs::remove_file(self.data_dir.join(ROLLBACK_FILE));
+        let removed = removed.and_then(|()| File::open(&self.data_dir)?.sync_all());
+        removed
+            .or_else(|error| if error.kind() == io::ErrorKind::NotFound { Ok(()) } else { Err(self.unwritten(error)) })
+    }
+
+    async fn seal(&self, plan: &RollbackPlan) -> Result<()> {
+        self.mark_done(plan.stage.name())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use diagnostics::ExitStatus;
+    use metadata_core::id::{ZkControllerEpoch, ZkVersion};
+    use metadata_core::rollback::{PartitionSurvey, RaisedEpoch, RollbackStage};
+
+    use super::*;
+
+    fn plan(marker: &[u8]) -> RollbackPlan {
+        let entry = ZnodeBackup {
+            path: "/migration".into(),
+            data: marker.to_vec(),
+            zk_version: ZkVersion(33),
+            czxid: 5,
+            mzxid: 6,
+            ctime_ms: 7,
+            mtime_ms: 8,
+            ephemeral_owner: 0,
+        };
+        let raise =
+            RaisedEpoch { present: ZkControllerEpoch(7), zk_version: ZkVersion(9), raised: ZkControllerEpoch(8) };
+        RollbackPlan {
+            stage: RollbackStage::Migrating,
+            raise: Some(raise),
+            epoch_zk_version: Some(ZkVersion(9)),
+            deleted: vec![entry],
+            epoch_znode: None,
+            unfinished: None,
+            position: None,
+            partitions: PartitionSurvey::default(),
+            restarts: Vec::new(),
+            marked_for_deletion: Vec::new(),
+        }
+    }
+
+    #[tokio::test]
+    async fn what_goes_is_kept_before_and_the_directory_is_closed_from_then_on() {
+        let dir = tempfile::tempdir().unwrap();
+        let keeper = SealKeeper::new(dir.path(), [NodeId(3000)].into());
+        RollbackSeal::check(dir.path(), false).unwrap();
+        keeper.begin(&plan(b"{\"a\":1}")).await.unwrap();
+        assert_eq!(keeper.read_progress().await.unwrap(), RollbackProgress::Begun);
+        let begun = RollbackSeal::check(dir.path(), false).unwrap_err();
+        RollbackSeal::check(dir.path(), true).unwrap();
+        assert_eq!(begun.exit(), ExitStatus::Blocked);
+        assert!(begun.to_string().contains("may not be finished"), "{begun}");
+        // An attempt whose answer was lost is repeated.
+        keeper.begin(&plan(&[0xff, 0])).await.unwrap();
+        keeper.seal(&plan(b"")).await.unwrap();
+        assert_eq!(keeper.read_progress().await.unwrap(), RollbackProgress::Sealed);
+        let seal = RollbackSeal::read(dir.path()).unwrap().unwrap();
+        assert_eq!((seal.raised_to, seal.kept.len()), (Some(8), 2));
+        let (first, second) = (&seal.kept[0].znodes[0], &seal.kept[1].znodes[0]);
+        assert_eq!((first.text.as_deref(), first.version, first.mtime_ms), (Some("{\"a\":1}"), 33, 8));
+        assert_eq!((second.text.as_deref(), second.base64.as_deref()), (None, Some("/wA=")));
+        let done = RollbackSeal::check(dir.path(), false).unwrap_err();
+        RollbackSeal::check(dir.path(), true).unwrap_err();
+        assert!(done.to_string().contains("needs a new data directory"), "{done}");
+        // A second seal changes nothing.
+        keeper.seal(&plan(b"")).await.unwrap();
+        assert_eq!(RollbackSeal::read(dir.path()).unwrap().unwrap(), seal);
+    }
+
+    #[tokio::test]
+    async fn a_rollback_that_certainly_wrote_nothing_leaves_the_directory_open() {
+        let dir = tempfile::tempdir().unwrap();
+        let keeper = SealKeeper::new(dir.path(), [NodeId(3000)].into());
+        keeper.begin(&plan(b"{}")).await.unwrap();
+        keeper.abandon().await.unwrap();
+        keeper.abandon().await.unwrap();
+        RollbackSeal::check(dir.path(), false).unwrap();
+    }
+
+    #[test]
+    fn a_rollback_is_said_to_be_begun_only_where_its_file_is_seen() {
+        let file = Path::new("/a/b/rollback.json");
+        let rows = [
+            ("/a", io::ErrorKind::PermissionDenied, "/a can't be entered", false),
+            ("/a/b/rollback.json", io::ErrorKind::PermissionDenied, "/a/b/rollback.json can't be read", true),
+            ("/a/b", io::ErrorKind::Other, "/a/b/rollback.json can't be read", false),
+        ];
+        for (seen, kind, what, begun) in rows {
+            let failure = explain_unreadable_seal(file, &kind.into(), |path| Path::new(seen).starts_with(path));
+            assert_eq!((failure.what(), failure.to_string().contains("begun")), (what, begun), "{seen} {kind}");
+        }
+    }
+
+    #[test]
+    fn a_damaged_seal_seals_too() {
+        let dir = tempfile::tempdir().unwrap();
+        fs::write(dir.path().join(ROLLBACK_FILE), "{\"version\":1,").unwrap();
+        let refused = RollbackSeal::check(dir.path(), false).unwrap_err();
+        assert_eq!(refused.exit(), ExitStatus::Damaged);
+        assert!(!refused.remedies().is_empty());
+    }
+
+    #[test]
+    fn times_are_told_as_dates() {
+        for (ms, text) in [
+            (0, "1970-01-01 00:00:00 UTC"),
+            (951_782_400_000, "2000-02-29 00:00:00 UTC"),
+            (1_709_251_199_999, "2024-02-29 23:59:59 UTC"),
+            (4_107_542_400_000, "2100-03-01 00:00:00 UTC"),
+        ] {
+            assert_eq!(utc(ms), text);
+        }
+    }
+}

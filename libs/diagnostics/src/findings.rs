@@ -1,0 +1,24 @@
+//! Turns findings into a refusal.
+
+use std::collections::BTreeSet;
+
+use checks::{Finding, group_findings};
+
+use super::Failure;
+
+/// Fails with `what` if anything was found, and lists every cause and remedy once.
+///
+/// # Errors
+/// Blocked, if anything was found.
+pub fn refuse(found: &[Finding], what: &str) -> Result<(), Failure> {
+    if found.is_empty() {
+        return Ok(());
+    }
+    let groups = group_findings(found);
+    let failure =
+        Failure::blocked(what).whys(groups.iter().map(|it| format!("{}: {}", it.describe_subjects(), it.cause)));
+    // One remedy may fix several causes.
+    let mut told = BTreeSet::new();
+    let remedies = groups.iter().map(|it| it.remedy).filter(|remedy| told.insert(*remedy));
+    Err(remedies.fold(failure, Failure::next))
+}

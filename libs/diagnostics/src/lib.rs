@@ -1,0 +1,281 @@
+//! Why a command failed: what was not done, why, and the next step.
+
+mod blocking;
+mod exit;
+mod findings;
+mod plural;
+mod remedy;
+
+use std::error::Error as StdError;
+use std::path::Path;
+use std::{fmt, io};
+
+use kafka_config::ConfigError;
+use zk_session::{ConnectError, ZkCode, ZkError};
+
+pub use self::blocking::run_blocking;
+pub use self::exit::ExitStatus;
+pub use self::findings::refuse;
+pub use self::plural::counted;
+pub use self::remedy::{NextStep, OperatorAction, list_mending_steps};
+
+/// Keys and values of a JSON object.
+pub type FailureFields = serde_json::Map<String, serde_json::Value>;
+
+/// The next step when ZooKeeper refuses the credentials.
+pub const CHECK_CREDENTIALS: &str = "check the credentials for ZooKeeper in the configuration file: they must be the brokers'; if the \
+                                     brokers use a keytab, see docs/guides/kerberos.md";
+
+/// The failure of a command.
+///
+/// `Display` is one line: what, and why. With `{:#}` the texts of the remedies follow.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Failure {
+    exit: ExitStatus,
+    what: String,
+    reasons: Vec<String>,
+    remedies: Vec<NextStep>,
+    fields: FailureFields,
+}
+
+impl Failure {
+    fn new(exit: ExitStatus, what: impl Into<String>) -> Self {
+        Self { exit, what: what.into(), reasons: Vec::new(), remedies: Vec::new(), fields: FailureFields::new() }
+    }
+
+    /// It failed ([`ExitStatus::Failed`]). `what` names the problem, for example "can't write /var/lib/x".
+    pub fn failed(what: impl Into<String>) -> Self {
+        Self::new(ExitStatus::Failed, what)
+    }
+
+    /// [`Self::failed`] in the words of an error that names the problem by itself.
+    pub fn from_error(error: impl fmt::Display) -> Self {
+        Self::failed(error.to_string())
+    }
+
+    /// The failure that another process has reported with this code. An unknown one counts as [`ExitStatus::Failed`].
+    pub fn with_exit_code(code: u8, what: impl Into<String>) -> Self {
+        let known = [ExitStatus::Usage, ExitStatus::Blocked, ExitStatus::Divergent, ExitStatus::Damaged];
+        Self::new(known.into_iter().find(|exit| exit.code() == code).unwrap_or(ExitStatus::Failed), what)
+    }
+
+    /// A file could not be written.
+    pub fn unwritten(file: &Path) -> impl FnOnce(io::Error) -> Self {
+        let what = format!("can't write {}", file.display());
+        move |error| {
+            let step = match error.kind() {
+                io::ErrorKind::NotFound => "create its folder, or choose another one",
+                io::ErrorKind::PermissionDenied => {
+                    "choose a place where you may write, or run this as a user who may write there"
+                }
+                io::ErrorKind::AlreadyExists => "choose a new file",
+                io::ErrorKind::InvalidInput => "choose a regular file, or one that does not exist yet",
+                io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => {
+                    "free some space there, or choose another place"
+                }
+                _ => "choose another place, or fix the problem",
+            };
+            Self::failed(what).because(&error).next(step)
+        }
+    }
+
+    /// The command was used wrongly ([`ExitStatus::Usage`]); nothing was tried.
+    pub fn usage(what: impl Into<String>) -> Self {
+        Self::new(ExitStatus::Usage, what)
+    }
+
+    /// It must not be done now ([`ExitStatus::Blocked`]). Add every reason.
+    pub fn blocked(what: impl Into<String>) -> Self {
+        Self::new(ExitStatus::Blocked, what)
+    }
+
+    /// The two sides differ ([`ExitStatus::Divergent`]).
+    pub fn divergent(what: impl Into<String>) -> Self {
+        Self::new(ExitStatus::Divergent, what)
+    }
+
+    /// Data is damaged or an invariant is broken ([`ExitStatus::Damaged`]).
+    pub fn damaged(what: impl Into<String>) -> Self {
+        Self::new(ExitStatus::Damaged, what)
+    }
+
+    /// Adds a reason.
+    #[must_use]
+    pub fn why(mut self, reason: impl Into<String>) -> Self {
+        self.reasons.push(reason.into());
+        self
+    }
+
+    /// Adds several reasons.
+    #[must_use]
+    pub fn whys(mut self, reasons: impl IntoIterator<Item = String>) -> Self {
+        self.reasons.extend(reasons);
+        self
+    }
+
+    /// Adds an error and its chain of causes as reasons, in words.
+    #[must_use]
+    pub fn because(mut self, error: &(dyn StdError + 'static)) -> Self {
+        self.reasons.extend(describe_error_chain(error));
+        self
+    }
+
+    /// Adds a next step.
+    #[must_use]
+    pub fn next(mut self, step: impl Into<NextStep>) -> Self {
+        self.remedies.push(step.into());
+        self
+    }
+
+    /// Adds a next step that takes an action.
+    #[must_use]
+    pub fn next_by(self, action: OperatorAction, text: impl Into<String>) -> Self {
+        self.next(NextStep::by(action, text))
+    }
+
+    /// Adds a value for programs.
+    #[must_use]
+    pub fn field(mut self, key: &str, value: impl serde::Serialize) -> Self {
+        self.fields.insert(key.to_owned(), to_value(value));
+        self
+    }
+
+    /// Adds the fields of a report.
+    #[must_use]
+    pub fn fields(mut self, fields: impl IntoIterator<Item = (String, serde_json::Value)>) -> Self {
+        self.fields.extend(fields);
+        self
+    }
+
+    /// Puts `what` before the rest, as the context of the failure: the old `what` becomes the first reason.
+    #[must_use]
+    pub fn while_doing(mut self, what: impl Into<String>) -> Self {
+        let cause = std::mem::replace(&mut self.what, what.into());
+        self.reasons.insert(0, cause);
+        self
+    }
+
+    /// The exit code of the process.
+    pub fn exit(&self) -> ExitStatus {
+        self.exit
+    }
+
+    /// What was not done.
+    pub fn what(&self) -> &str {
+        &self.what
+    }
+
+    /// Why, the nearest cause first; for [`ExitStatus::Blocked`] every reason.
+    pub fn reasons(&self) -> &[String] {
+        &self.reasons
+    }
+
+    /// The next steps.
+    pub fn remedies(&self) -> &[NextStep] {
+        &self.remedies
+    }
+
+    /// The fields that were added.
+    pub fn details(&self) -> &FailureFields {
+        &self.fields
+    }
+}
+
+impl fmt::Display for Failure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.what)?;
+        if !self.reasons.is_empty() {
+            write!(f, ": {}", self.reasons.join("; "))?;
+        }
+        if f.alternate() {
+            self.remedies.iter().try_for_each(|remedy| write!(f, "; {}", remedy.text))?;
+        }
+        Ok(())
+    }
+}
+
+impl StdError for Failure {}
+
+/// An error and its causes in words, nearest first. A cause that the error before it already quotes is left out.
+pub fn describe_error_chain(error: &(dyn StdError + 'static)) -> Vec<String> {
+    let mut words: Vec<String> = Vec::new();
+    let mut next = Some(error);
+    while let Some(cause) = next {
+        let text = cause.to_string();
+        if words.last().is_none_or(|last| !last.contains(&text)) {
+            words.push(text);
+        }
+        next = cause.source();
+    }
+    words
+}
+
+/// The failure of a read from ZooKeeper.
+pub fn zookeeper_read_failure(error: metadata_core::error::Error) -> Failure {
+    let step = match error.kind() {
+        metadata_core::error::ErrorKind::Unauthorized => CHECK_CREDENTIALS,
+        _ => "check the log of the ZooKeeper server, then run the same command again",
+    };
+    Failure::from(error).while_doing("can't read ZooKeeper").next(step)
+}
+
+impl From<metadata_core::error::Error> for Failure {
+    fn from(error: metadata_core::error::Error) -> Self {
+        let mut words = describe_error_chain(&error).into_iter();
+        Self::new(error.kind().into(), words.next().unwrap_or_default()).whys(words)
+    }
+}
+
+impl From<ConfigError> for Failure {
+    fn from(error: ConfigError) -> Self {
+        Self::failed(error.to_string()).next("check ZooKeeper's address, and the file with the settings for it")
+    }
+}
+
+impl From<ConnectError> for Failure {
+    fn from(error: ConnectError) -> Self {
+        let failure = Self::failed("can't open a ZooKeeper session").because(&error);
+        match error {
+            ConnectError::Unreachable { .. } => {
+                failure.next("check that the servers run and that their address is right")
+            }
+            ConnectError::NoChroot { .. } => {
+                failure.next("take the chroot from the brokers' zookeeper.connect, after the last server")
+            }
+            _ => failure.next("check the credentials, the TLS settings and the servers in the configuration file"),
+        }
+    }
+}
+
+impl From<ZkError> for Failure {
+    fn from(error: ZkError) -> Self {
+        let failure = Self::failed("a ZooKeeper request failed").because(&error);
+        match error.code() {
+            Some(ZkCode::NoAuth | ZkCode::InvalidAcl) => failure.next(CHECK_CREDENTIALS),
+            _ => failure.next("check the log of the ZooKeeper server, then try again"),
+        }
+    }
+}
+
+/// Returns null for a value that JSON can't hold, for example a map whose keys are not strings.
+fn to_value(value: impl serde::Serialize) -> serde_json::Value {
+    serde_json::to_value(value).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use metadata_core::error::{Error, ErrorKind};
+
+    use super::*;
+
+    #[test]
+    fn causes_are_told_once_and_in_words() {
+        let io = std::io::Error::new(std::io::ErrorKind::NotFound, "no such thing");
+        let inner = Error::not_applied(ErrorKind::Unavailable, "the log can't be read: no such thing").with_source(io);
+        let outer = Error::not_applied(ErrorKind::Corrupt, "can't open the store").with_source(inner);
+        assert_eq!(describe_error_chain(&outer), ["can't open the store", "the log can't be read: no such thing"]);
+        let failure = Failure::from(outer);
+        assert_eq!((failure.exit(), failure.what()), (ExitStatus::Damaged, "can't open the store"));
+        assert_eq!(failure.reasons(), ["the log can't be read: no such thing"]);
+    }
+}

@@ -1,0 +1,104 @@
+//! What an operator can do about a failure.
+
+use std::path::PathBuf;
+
+use checks::Acceptance;
+use serde::{Deserialize, Serialize};
+
+/// A next step.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NextStep {
+    /// The step in words. It names no command of the program around the controller, and makes sense without one.
+    pub text: String,
+    /// What that program has to be asked for, if anything. It can show its command for that after `text`.
+    pub action: Option<OperatorAction>,
+}
+
+impl NextStep {
+    /// A step that takes this action.
+    pub fn by(action: OperatorAction, text: impl Into<String>) -> Self {
+        Self { text: text.into(), action: Some(action) }
+    }
+}
+
+impl From<String> for NextStep {
+    fn from(text: String) -> Self {
+        Self { text, action: None }
+    }
+}
+
+impl From<&str> for NextStep {
+    fn from(text: &str) -> Self {
+        text.to_owned().into()
+    }
+}
+
+/// Something that an operator asks of the program that runs the controllers.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum OperatorAction {
+    /// Show the status of the controllers.
+    ShowStatus,
+    /// Show the status of the one with this data directory.
+    ShowStatusOf(PathBuf),
+    /// Show the records in this data directory or file.
+    DumpLog(PathBuf),
+    /// Take the brokers over.
+    TakeOver,
+    /// Take them over, except for some.
+    TakeOverWithoutBroker,
+    /// Wait until a restarted broker is back.
+    AwaitBroker,
+    /// Compare ZooKeeper with the log.
+    Verify,
+    /// Bring ZooKeeper in line with the log.
+    Mend,
+    /// Finalize the migration.
+    Finalize,
+    /// Hand the log over to Apache Kafka's controllers.
+    HandOver,
+    /// Call off a hand-over that is under way.
+    CallOffHandOver,
+    /// Take this data directory back from Kafka.
+    TakeBack(PathBuf),
+    /// Hand over this data directory, whose controller has missed the hand-over.
+    HandOverLeftBehind(PathBuf),
+    /// Go on with the migration from wherever it is.
+    Migrate,
+    /// Go forward again although a rollback has begun.
+    CancelRollback,
+    /// Roll the migration back.
+    RollBack,
+    /// Roll it back with the log in this data directory.
+    RollBackWith(PathBuf),
+    /// Only plan the rollback.
+    PlanRollback,
+    /// Repeat the request, and accept these findings.
+    Accept(Vec<Acceptance>),
+    /// Start a controller with `ControllerOptions::overrule_zk_governed`.
+    OverruleZooKeeper,
+    /// Start a controller with `ControllerOptions::unserved_brokers`.
+    ServeNoBrokers,
+    /// Check a hand-over with a login at the brokers.
+    LogInAtBrokers,
+}
+
+impl OperatorAction {
+    /// Go on in spite of these findings.
+    pub fn accept(all: impl IntoIterator<Item = Acceptance>) -> Self {
+        Self::Accept(all.into_iter().collect())
+    }
+
+    /// Accepts a finding for each of these things.
+    pub fn accept_for(code: checks::Code, things: impl IntoIterator<Item: std::fmt::Display>) -> Self {
+        Self::accept(things.into_iter().map(|it| Acceptance::new(code, it)))
+    }
+}
+
+/// The steps for a ZooKeeper that differs from the log.
+pub fn list_mending_steps() -> [NextStep; 2] {
+    [
+        NextStep::by(OperatorAction::Verify, "see where ZooKeeper differs from the log"),
+        NextStep::by(OperatorAction::Mend, "make it equal to the log"),
+    ]
+}

@@ -1,0 +1,103 @@
+//! Gives each restarted broker its partitions back. Every controller follows the restarts, so that the next leader can finish one.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use broker_service::write::MetadataWriter;
+use decisions::ControllerResult;
+use decisions::elect_leaders::return_partitions;
+use decisions::elections::ClusterFitness;
+use metadata_core::id::NodeId;
+use metadata_core::image::MetadataImage;
+use metadata_core::log::MetadataLog;
+use metadata_core::record::ZkMigrationState;
+use migration::gate::WriteClass;
+use parking_lot::{Mutex, MutexGuard};
+use tokio::time::{Instant, sleep};
+
+use super::former_leaders::FormerLeaders;
+use super::{LedgerKeeper, RestartTracker};
+use crate::verdict::RestartPeriods;
+
+const UPDATED_EVERY: Duration = Duration::from_millis(250);
+
+/// The pause while a broker's listeners don't answer as before, or the partitions can't be returned.
+const RETRIED_AFTER: Duration = Duration::from_secs(2);
+
+/// The [`FormerLeaders`] of one controller.
+pub struct LeadershipKeeper {
+    log: Arc<dyn MetadataLog>,
+    ledger: Arc<LedgerKeeper>,
+    former: Mutex<FormerLeaders>,
+    unreachable: Mutex<BTreeSet<NodeId>>,
+}
+
+impl LeadershipKeeper {
+    /// A keeper for the restarts that `ledger` permits.
+    pub fn new(log: Arc<dyn MetadataLog>, ledger: Arc<LedgerKeeper>) -> Self {
+        Self { log, ledger, former: Mutex::default(), unreachable: Mutex::default() }
+    }
+
+    /// The permits are read under the lock, because older ones would seem to have ended unused.
+    fn update(&self) -> MutexGuard<'_, FormerLeaders> {
+        let mut former = self.former.lock();
+        let (ledger, image) = (self.ledger.read(), self.log.image());
+        if let Ok(ledger) = ledger {
+            // A permit before the takeover is for a cluster of which the log knows nothing.
+            let is_migrating = image.zk_migration_state() == ZkMigrationState::Migration;
+            let permitted = ledger.holders().into_keys().filter(|_| is_migrating).map(NodeId).collect();
+            former.update(&permitted, &image, Instant::now());
+        }
+        former
+    }
+
+    /// The brokers that are back and in sync, and don't lead their partitions yet.
+    pub fn list_due_brokers(&self) -> BTreeSet<NodeId> {
+        self.update().list_due().map(|(id, _)| id).collect()
+    }
+
+    /// Those of these whose listeners don't answer as before, so that clients could not reach their partitions.
+    pub fn list_unreachable_brokers(&self) -> BTreeSet<NodeId> {
+        self.unreachable.lock().clone()
+    }
+
+    /// When brokers were being restarted.
+    pub(crate) fn read_periods(&self) -> RestartPeriods {
+        self.update().periods.clone()
+    }
+
+    /// Runs until it is dropped.
+    pub async fn run(self: Arc<Self>, restarts: Arc<RestartTracker>, writer: MetadataWriter) {
+        loop {
+            let due = Vec::from_iter(self.update().list_due().map(|(id, partitions)| (id, partitions.to_vec())));
+            let (mut pause, mut withheld) = (UPDATED_EVERY, BTreeSet::new());
+            if !due.is_empty() && self.log.wait_for_leadership(None).await.is_ok_and(|it| it.active) {
+                let unreachable = restarts.check_listeners(&self.log.image()).await.worse_at;
+                for (id, partitions) in due {
+                    if unreachable.contains(&id.0) {
+                        self.former.lock().postpone(id);
+                        withheld.insert(id);
+                        pause = RETRIED_AFTER;
+                        continue;
+                    }
+                    let decide = |image: &MetadataImage| {
+                        let records = return_partitions(&ClusterFitness { image, in_zookeeper: None }, id, &partitions);
+                        Ok(ControllerResult { answer: records.len(), records })
+                    };
+                    match writer.write(WriteClass::LeaderAndIsr, decide).await {
+                        Ok(count @ 1..) => {
+                            tracing::info!(broker = %id, count, "a restarted broker leads its partitions again")
+                        }
+                        outcome => {
+                            tracing::debug!(broker = %id, ?outcome, "no partition was returned");
+                            pause = RETRIED_AFTER;
+                        }
+                    }
+                }
+            }
+            *self.unreachable.lock() = withheld;
+            sleep(pause).await;
+        }
+    }
+}

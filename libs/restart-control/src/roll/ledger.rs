@@ -1,0 +1,325 @@
+//! The direction in which operators move the cluster, and the restarts that they were allowed. A decision that an
+//! operator has made from an older look at the cluster is judged against this. Pure.
+//!
+//! | request | refused if |
+//! | --- | --- |
+//! | a permit | it is for the other direction, or another permit is open. A broker that is down may be started beside other restarts |
+//! | the takeover | the cluster is going back |
+//! | the finalization | the cluster is going back, or a permit is open |
+//! | the return of the controller role | a permit is open |
+//! | going back | the migration is finalized |
+//!
+//! A permit is open until its broker has registered again, its holder has returned it, or it has expired.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use diagnostics::{Failure, OperatorAction};
+use metadata_core::id::NodeId;
+use metadata_core::image::MetadataImage;
+use metadata_core::record::ZkMigrationState;
+use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
+
+/// How long a permit is valid, unless its holder asks for less. An operator who needs longer asks again.
+const PERMIT_VALIDITY: Duration = Duration::from_secs(600);
+
+/// The refusal of a restart while other operators have a permit. Each reason names one of them, and the broker.
+pub fn refuse_concurrent_restart(reasons: Vec<String>) -> Failure {
+    Failure::blocked("another broker is being restarted")
+        .whys(reasons)
+        .next_by(OperatorAction::AwaitBroker, "wait until it is back")
+        .next(format!(
+            "if it is not restarted after all, its permit expires within {} minutes",
+            PERMIT_VALIDITY.as_secs() / 60
+        ))
+}
+
+/// Where operators are taking the cluster.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum RollDirection {
+    /// To KRaft.
+    #[default]
+    Forward,
+    /// To ZooKeeper.
+    Back,
+}
+
+impl RollDirection {
+    /// Checks that a step in the direction `wanted` may be taken while this is the cluster's.
+    ///
+    /// # Errors
+    /// Blocked, with both ways on.
+    pub fn require(self, wanted: Self) -> Result<(), Failure> {
+        match (self, wanted) {
+            (Self::Back, Self::Forward) => Err(Failure::blocked("a rollback of this cluster has begun")
+                .next_by(OperatorAction::RollBack, "finish it")
+                .next_by(OperatorAction::CancelRollback, "or call it off, and go on to KRaft")),
+            (Self::Forward, Self::Back) => Err(Failure::blocked("another operator has called the rollback off")
+                .next_by(OperatorAction::RollBack, "agree on a direction; to go back after all")),
+            (Self::Forward, Self::Forward) | (Self::Back, Self::Back) => Ok(()),
+        }
+    }
+}
+
+/// What an operator wants to restart.
+#[derive(Debug, Clone, Copy)]
+pub struct PermitRequest<'a> {
+    /// The operator, as others will see the name.
+    pub holder: &'a str,
+    /// The brokers' ids.
+    pub brokers: &'a [i32],
+    /// The direction of the restart.
+    pub direction: RollDirection,
+    /// For a program that keeps renewing the permit: how long it may outlive that program. Ten minutes at most, and by
+    /// default.
+    pub valid_for: Option<Duration>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+struct RestartPermit {
+    holder: String,
+    direction: RollDirection,
+    /// `None` for a restart by hand.
+    seconds: Option<u64>,
+    /// Each broker's epoch when the permit was granted, if it was registered.
+    brokers: BTreeMap<i32, Option<i64>>,
+}
+
+/// When a leader has last heard from each holder. A new leader starts with none, and so counts every permit from its
+/// own first look: no clock of one machine is compared with another's.
+#[derive(Debug, Clone, Default)]
+pub struct PermitRenewals(BTreeMap<String, Instant>);
+
+impl PermitRenewals {
+    /// Notes that `holder` is still at work.
+    pub fn renew(&mut self, holder: &str, now: Instant) {
+        self.0.insert(holder.to_owned(), now);
+    }
+}
+
+/// The direction and the permits. Every controller has a copy.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RollLedger {
+    direction: RollDirection,
+    permits: Vec<RestartPermit>,
+}
+
+impl RollLedger {
+    /// The ledger without the permits that are no longer open. The other methods expect such a one.
+    #[must_use]
+    pub fn without_ended_permits(mut self, image: &MetadataImage, renewals: &mut PermitRenewals, now: Instant) -> Self {
+        self.permits.retain_mut(|RestartPermit { holder, direction, seconds, brokers }| {
+            brokers.retain(|id, epoch| {
+                let new_run = image.cluster().broker(NodeId(*id)).filter(|it| Some(it.epoch.0) != *epoch);
+                // A program still restarts a broker that has come back in its old mode by itself, whereas a person has
+                // given up.
+                new_run.is_none_or(|it| {
+                    seconds.is_some() && it.is_migrating_zk_broker != (*direction == RollDirection::Back)
+                })
+            });
+            let renewed = *renewals.0.entry(holder.clone()).or_insert(now);
+            !brokers.is_empty() && now - renewed < seconds.map_or(PERMIT_VALIDITY, Duration::from_secs)
+        });
+        self
+    }
+
+    /// Where operators are taking the cluster.
+    pub fn direction(&self) -> RollDirection {
+        self.direction
+    }
+
+    /// The brokers that may go down at any moment, each with its operator.
+    pub fn holders(&self) -> BTreeMap<i32, String> {
+        self.permits.iter().flat_map(|it| it.brokers.keys().map(|id| (*id, it.holder.clone()))).collect()
+    }
+
+    /// Whether this request was granted before.
+    pub fn has_granted(&self, request: &PermitRequest<'_>) -> bool {
+        let holders = self.holders();
+        let is_held = |id| holders.get(id).is_some_and(|it| it == request.holder);
+        self.direction == request.direction && !request.brokers.is_empty() && request.brokers.iter().all(is_held)
+    }
+
+    /// Adds a permit. The caller has checked that the cluster can spare these brokers, or that they `are_down`.
+    ///
+    /// # Errors
+    /// Blocked, by this module's table.
+    pub fn grant(&mut self, request: &PermitRequest<'_>, are_down: bool, image: &MetadataImage) -> Result<(), Failure> {
+        let PermitRequest { holder, brokers, direction, valid_for } = *request;
+        self.direction.require(direction)?;
+        check_possible(direction, image)?;
+        self.refuse_permits(|id, other| if brokers.contains(&id) { other != holder } else { !are_down })?;
+        let with_epoch = |id: &i32| (*id, image.cluster().broker(NodeId(*id)).map(|it| it.epoch.0));
+        self.permits.iter_mut().for_each(|it| it.brokers.retain(|id, _| !brokers.contains(id)));
+        self.permits.push(RestartPermit {
+            holder: holder.to_owned(),
+            direction,
+            seconds: valid_for.map(|it| it.min(PERMIT_VALIDITY).as_secs()),
+            brokers: brokers.iter().map(with_epoch).collect(),
+        });
+        Ok(())
+    }
+
+    /// Ends the permits of `holder`.
+    pub fn revoke(&mut self, holder: &str) {
+        self.permits.retain(|it| it.holder != holder);
+    }
+
+    /// Changes the direction. Permits stay open, because their restarts may have begun.
+    ///
+    /// # Errors
+    /// Blocked: there is no way back.
+    pub fn turn(&mut self, direction: RollDirection, image: &MetadataImage) -> Result<(), Failure> {
+        check_possible(direction, image).map(|()| self.direction = direction)
+    }
+
+    /// Checks that the migration may be finalized.
+    ///
+    /// # Errors
+    /// Blocked, by this module's table.
+    pub fn check_may_finalize(&self) -> Result<(), Failure> {
+        self.direction.require(RollDirection::Forward).and_then(|()| self.check_no_permits())
+    }
+
+    /// Checks that no restart is under way.
+    ///
+    /// # Errors
+    /// Blocked, with the restarts.
+    pub fn check_no_permits(&self) -> Result<(), Failure> {
+        self.refuse_permits(|_, _| true)
+    }
+
+    fn refuse_permits(&self, is_in_the_way: impl Fn(i32, &str) -> bool) -> Result<(), Failure> {
+        let others = self.holders().into_iter().filter(|(id, holder)| is_in_the_way(*id, holder));
+        let reasons: Vec<_> = others.map(|(id, holder)| format!("{holder} restarts broker {id}")).collect();
+        if reasons.is_empty() { Ok(()) } else { Err(refuse_concurrent_restart(reasons)) }
+    }
+}
+
+fn check_possible(direction: RollDirection, image: &MetadataImage) -> Result<(), Failure> {
+    if direction == RollDirection::Back && image.zk_migration_state() == ZkMigrationState::PostMigration {
+        return Err(refuse_way_back());
+    }
+    Ok(())
+}
+
+/// The refusal of a rollback after the finalization.
+pub fn refuse_way_back() -> Failure {
+    Failure::blocked("there is no way back")
+        .why("the migration is finalized")
+        .next_by(OperatorAction::Migrate, "go on to its end")
+}
+
+#[cfg(test)]
+mod tests {
+    use metadata_core::id::BrokerEpoch;
+    use metadata_core::record::RegisterBrokerRecord;
+
+    use super::RollDirection::{Back, Forward};
+    use super::*;
+    use crate::roll::testkit::{broker, image};
+
+    const MINUTE: Duration = Duration::from_secs(60);
+    const REQUEST: PermitRequest<'_> =
+        PermitRequest { holder: "one@ops", brokers: &[2], direction: Forward, valid_for: Some(MINUTE) };
+
+    fn grant_first(request: &PermitRequest<'_>, image: &MetadataImage) -> RollLedger {
+        let mut ledger = RollLedger { direction: request.direction, permits: Vec::new() };
+        ledger.grant(request, false, image).unwrap();
+        ledger
+    }
+
+    #[test]
+    fn one_restart_at_a_time_is_allowed() {
+        let began = Instant::now();
+        // The minute in which an operator asks, for which brokers, whether they are down, which ones are back, and
+        // whether it is allowed.
+        type Row<'a> = (u32, &'a str, &'a [i32], bool, &'a [i32], bool);
+        let rows: [Row<'_>; 12] = [
+            (0, "one@ops", &[1], false, &[], true),
+            (1, "two@ops", &[2], false, &[], false),
+            (1, "one@ops", &[2], false, &[], false),
+            (1, "two@ops", &[1], false, &[], false),
+            (1, "two@ops", &[1], true, &[], false),
+            (1, "one@ops", &[1], true, &[], true),
+            (1, "two@ops", &[9], true, &[], true),
+            (2, "two@ops", &[2, 3], false, &[1, 9], true),
+            (3, "one@ops", &[4], false, &[1, 2, 9], false),
+            (3, "one@ops", &[4], false, &[1, 2, 3, 9], true),
+            (12, "two@ops", &[5], false, &[], false),
+            (13, "two@ops", &[5], false, &[], true),
+        ];
+        let (mut ledger, mut renewals) = (RollLedger::default(), PermitRenewals::default());
+        for (minute, holder, brokers, are_down, back, allowed) in rows {
+            let (now, image) = (began + MINUTE * minute, image(back.iter().map(|id| broker(*id, false, false))));
+            ledger = ledger.without_ended_permits(&image, &mut renewals, now);
+            let given = ledger.grant(&PermitRequest { holder, brokers, valid_for: None, ..REQUEST }, are_down, &image);
+            assert_eq!(
+                given.map(|()| renewals.renew(holder, now)).is_ok(),
+                allowed,
+                "minute {minute}, {holder}, {brokers:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_permit_expires_unless_it_is_renewed_and_a_new_leader_counts_anew() {
+        let (began, image) = (Instant::now(), image([]));
+        let (ledger, mut renewals) = (grant_first(&REQUEST, &image), PermitRenewals::default());
+        let is_open = |renewals: &mut _, seconds| {
+            ledger
+                .clone()
+                .without_ended_permits(&image, renewals, began + Duration::from_secs(seconds))
+                .has_granted(&REQUEST)
+        };
+        assert_eq!([0, 59, 60].map(|it| is_open(&mut renewals, it)), [true, true, false]);
+        renewals.renew("one@ops", began + MINUTE / 2);
+        assert_eq!([89, 90].map(|it| is_open(&mut renewals, it)), [true, false]);
+        let mut of_next_leader = PermitRenewals::default();
+        assert_eq!([80, 139, 140].map(|it| is_open(&mut of_next_leader, it)), [true, true, false]);
+    }
+
+    #[test]
+    fn a_permit_ends_with_the_run_that_it_was_for() {
+        let run = |epoch, is_migrating_zk_broker| {
+            let (broker_id, broker_epoch) = (NodeId(2), BrokerEpoch(epoch));
+            image([
+                RegisterBrokerRecord { broker_id, broker_epoch, is_migrating_zk_broker, ..Default::default() }.into()
+            ])
+        };
+        for (direction, valid_for, epoch, is_on_zookeeper, is_open) in [
+            (Forward, Some(MINUTE), 2, false, false),
+            (Forward, Some(MINUTE), 2, true, true),
+            (Forward, None, 2, true, false),
+            (Back, Some(MINUTE), 1, true, true),
+            (Back, Some(MINUTE), 2, false, true),
+            (Back, Some(MINUTE), 2, true, false),
+        ] {
+            let request = PermitRequest { direction, valid_for, ..REQUEST };
+            let ledger = grant_first(&request, &run(1, true)).without_ended_permits(
+                &run(epoch, is_on_zookeeper),
+                &mut PermitRenewals::default(),
+                Instant::now(),
+            );
+            assert_eq!(ledger.has_granted(&request), is_open, "{request:?}, {epoch}, {is_on_zookeeper}");
+        }
+    }
+
+    #[test]
+    fn after_a_turn_the_open_restart_ends_first_and_nothing_goes_forward() {
+        let (image, back) = (image([]), PermitRequest { holder: "two@ops", brokers: &[1], direction: Back, ..REQUEST });
+        let list_allowed = |it: &RollLedger| {
+            let [forward, back] = [REQUEST, back].map(|request| it.clone().grant(&request, false, &image));
+            [forward, back, it.check_may_finalize(), it.check_no_permits()].map(|it| it.is_ok())
+        };
+        assert_eq!(list_allowed(&RollLedger::default()), [true, false, true, true]);
+        let mut ledger = grant_first(&REQUEST, &image);
+        assert_eq!(list_allowed(&ledger), [true, false, false, false]);
+        ledger.turn(Back, &image).unwrap();
+        assert_eq!(list_allowed(&ledger), [false; 4]);
+        ledger.revoke("one@ops");
+        assert_eq!(list_allowed(&ledger), [false, true, false, true]);
+    }
+}

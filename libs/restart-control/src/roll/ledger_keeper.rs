@@ -1,0 +1,116 @@
+//! Keeps the [`RollLedger`] in the quorum, so that it outlives a leader.
+
+use std::sync::Arc;
+
+use diagnostics::Failure;
+use metadata_core::id::KRaftLeaderEpoch;
+use store_kraft::{QuorumLog, StandingOrder};
+use tokio::sync::{Mutex, MutexGuard};
+use tokio::time::Instant;
+
+use super::{PermitRenewals, RollLedger};
+
+/// One controller's access to the ledger.
+pub struct LedgerKeeper {
+    log: Arc<dyn QuorumLog>,
+    /// They count only within one epoch, because another leader may have heard from the holders in between.
+    renewals: parking_lot::Mutex<(KRaftLeaderEpoch, PermitRenewals)>,
+    decision_lock: Mutex<()>,
+}
+
+/// While this exists, the ledger changes only through it.
+pub struct LedgerGuard<'a> {
+    keeper: &'a LedgerKeeper,
+    _lock: MutexGuard<'a, ()>,
+}
+
+impl LedgerKeeper {
+    /// Keeps the ledger in this quorum.
+    pub fn new(log: Arc<dyn QuorumLog>) -> Self {
+        let renewals = (log.quorum().epoch, PermitRenewals::default()).into();
+        Self { log, renewals, decision_lock: Mutex::default() }
+    }
+
+    fn with_renewals<T>(&self, work: impl FnOnce(&mut PermitRenewals) -> T) -> T {
+        let (epoch, mut renewals) = (self.log.quorum().epoch, self.renewals.lock());
+        if renewals.0 != epoch {
+            *renewals = (epoch, PermitRenewals::default());
+        }
+        work(&mut renewals.1)
+    }
+
+    /// The direction, and the permits that are open.
+    ///
+    /// # Errors
+    /// Another version has written the ledger.
+    pub fn read(&self) -> Result<RollLedger, Failure> {
+        let Some(text) = self.log.ledger() else { return Ok(RollLedger::default()) };
+        let ledger: RollLedger = serde_json::from_str(text.as_str()).map_err(|error| {
+            Failure::failed("the permits for restarts can't be read")
+                .because(&error)
+                .next("run the same version on all controllers")
+        })?;
+        Ok(self.with_renewals(|it| ledger.without_ended_permits(&self.log.image(), it, Instant::now())))
+    }
+
+    /// Keeps the open permits of `holder` from expiring.
+    pub fn renew(&self, holder: &str) -> Result<(), Failure> {
+        if self.read()?.holders().values().any(|it| it == holder) {
+            self.with_renewals(|it| it.renew(holder, Instant::now()));
+        }
+        Ok(())
+    }
+
+    /// Waits for earlier decisions.
+    pub async fn lock(&self) -> LedgerGuard<'_> {
+        LedgerGuard { keeper: self, _lock: self.decision_lock.lock().await }
+    }
+}
+
+impl LedgerGuard<'_> {
+    /// Changes the ledger, and returns once a majority has it.
+    ///
+    /// # Errors
+    /// That of `change`; or the quorum has not answered, and then the change may take effect all the same.
+    pub async fn update(&self, change: impl FnOnce(&mut RollLedger) -> Result<(), Failure>) -> Result<(), Failure> {
+        let mut ledger = self.keeper.read()?;
+        let before = ledger.holders();
+        change(&mut ledger)?;
+        let text = encode(&ledger)
+            .ok_or_else(|| Failure::blocked("too many brokers would be restarted at once").next("restart fewer"))?;
+        for (_, holder) in ledger.holders().iter().filter(|(id, _)| !before.contains_key(id)) {
+            self.keeper.with_renewals(|it| it.renew(holder, Instant::now()));
+        }
+        self.keeper.log.set_ledger(text).await.map_err(|error| Failure::from(error).next("run the same command again"))
+    }
+}
+
+/// JSON in which every character is escaped that the quorum can't keep, such as a space in an operator's name. `None`
+/// if it is too long.
+fn encode(ledger: &RollLedger) -> Option<StandingOrder> {
+    let escape = |unit: u16| match u8::try_from(unit) {
+        Ok(byte) if byte.is_ascii_graphic() => char::from(byte).to_string(),
+        _ => format!("\\u{unit:04x}"),
+    };
+    StandingOrder::new(serde_json::to_string(ledger).ok()?.encode_utf16().map(escape).collect::<String>())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::roll::testkit::image;
+    use crate::roll::{PermitRequest, RollDirection};
+
+    #[test]
+    fn a_ledger_is_read_back_whatever_an_operator_is_called() {
+        let (mut ledger, brokers) = (RollLedger::default(), Vec::from_iter(1000..1040));
+        let request = PermitRequest {
+            holder: "zoë \"𝄞\" (process 7)",
+            brokers: &brokers,
+            direction: RollDirection::Forward,
+            valid_for: None,
+        };
+        ledger.grant(&request, false, &image([])).unwrap();
+        assert_eq!(serde_json::from_str::<RollLedger>(encode(&ledger).unwrap().as_str()).unwrap(), ledger);
+    }
+}

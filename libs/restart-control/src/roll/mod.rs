@@ -1,0 +1,26 @@
+//! The roll of the brokers into KRaft mode or back, one after the other: which of them may be restarted now, and what each must
+//! have kept afterwards.
+
+mod downtime;
+mod end_offset_files;
+mod end_offsets;
+mod former_leaders;
+mod gate;
+mod leadership;
+mod ledger;
+mod ledger_keeper;
+mod report;
+mod restarts;
+mod schedule;
+#[cfg(any(test, feature = "testkit"))]
+pub mod testkit;
+
+pub use self::gate::check_retirement;
+pub use self::leadership::LeadershipKeeper;
+pub use self::ledger::{
+    PermitRenewals, PermitRequest, RollDirection, RollLedger, refuse_concurrent_restart, refuse_way_back,
+};
+pub use self::ledger_keeper::LedgerKeeper;
+pub use self::report::{RollQuestion, RollReport, RollStage, list_lagging_brokers};
+pub use self::restarts::{RestartBaseline, RestartTracker};
+pub use self::schedule::{RestartSchedule, schedule};

@@ -1,0 +1,445 @@
+//! What a restart into KRaft mode must preserve: the settings with which a broker runs, how its listeners answer, and
+//! the messages that only it has.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use checks::{AcceptedFindings, Code, MissingFact};
+use futures::future::join_all;
+use kafka_config::BrokerRelease;
+use kafka_config::kraft_mode::needed_at_start;
+use kafka_wire::client::{
+    ChannelSecurity, ListenerAnswer, PartitionName, read_end_offsets, read_start_settings, try_listener,
+};
+use kafka_wire::error::ChannelError;
+use kafka_wire::network::NetworkTransport;
+use metadata_core::id::{IncarnationId, NodeId};
+use metadata_core::image::{BrokerRegistration, ListenerEndpoint, MetadataImage};
+use metadata_core::log::MetadataLog;
+use metadata_core::record::ZkMigrationState;
+use parking_lot::{Mutex, MutexGuard};
+use serde::{Deserialize, Serialize};
+use tokio::time::{Instant, sleep, timeout};
+
+use super::downtime::{DowntimeTracker, is_refusing_connections};
+use super::end_offset_files::EndOffsetFiles;
+use super::end_offsets::{EndOffsetComparison, EndOffsets, LeaderEpochs, sole_replicas};
+use super::{LedgerKeeper, RollDirection};
+
+/// How often the listeners of fenced brokers are tried.
+const TRIED_EVERY: Duration = Duration::from_secs(1);
+
+/// How often end offsets are noted, besides just before a restart.
+const NOTED_EVERY: Duration = Duration::from_secs(30);
+
+/// Partitions that seem to be empty are asked for after each pause, because an emptied directory would not show in them.
+/// The pause is at least `EMPTY_PAUSE`, and `EMPTY_PAUSE_TIMES` times as long as the last look.
+const EMPTY_PAUSE: Duration = Duration::from_secs(1);
+const EMPTY_PAUSE_TIMES: u32 = 20;
+
+/// The pause after a failure is longer, because repeated logins with wrong credentials may lock an account.
+const NOTED_AFTER_FAILURE: Duration = Duration::from_secs(300);
+
+/// How long a broker may take to report end offsets.
+const ANSWERED_WITHIN: Duration = Duration::from_secs(5);
+
+/// What the active controller knows of a broker that is about to be restarted. It has no `Debug`, because it may contain
+/// passwords.
+#[derive(Serialize, Deserialize)]
+pub struct RestartBaseline {
+    /// Dynamic configs that a broker in KRaft mode must have in its file, passwords included.
+    pub needed_at_start: BTreeMap<String, String>,
+    /// The settings with which the broker was started, without secrets; or why they are not known.
+    pub started_with: Result<BTreeMap<String, Option<String>>, MissingFact>,
+    /// The configuration with which the controller would continue as Apache Kafka's. It shows how brokers in KRaft mode
+    /// reach the controllers. Or why it can't be read.
+    pub controller: Result<String, MissingFact>,
+    /// Listeners and end offsets that can't be compared after the restart, because there is no answer now: a sentence
+    /// for each.
+    pub silent: Vec<String>,
+    /// The oldest release that was taken over, if the broker needs the Java agent because of it.
+    pub old_release: Option<BrokerRelease>,
+    /// The broker's replicas, as in `orders-0`, if they may lack their topic's id on disk. Kafka 2.8 leaves it behind when it moves a
+    /// replica to another disk, and writes it again at its controller's next request.
+    pub replicas_to_check: BTreeSet<String>,
+    /// The level of the log's `metadata.version`, if the log has one yet.
+    pub metadata_level: Option<i16>,
+}
+
+/// How the listeners of a broker answered.
+#[derive(Clone)]
+struct ListenerBaseline {
+    /// Those that can be compared.
+    before: BTreeMap<String, ListenerAnswer>,
+    /// The process whose listeners have answered as before, and how.
+    proved: Option<(IncarnationId, ListenerComparison)>,
+}
+
+/// Remembers how brokers were before their restart. Only the controller that was asked knows their listeners; end
+/// offsets and downtimes are observed by every controller, so that the next leader has them too.
+pub struct RestartTracker {
+    ledger: Arc<LedgerKeeper>,
+    security: ChannelSecurity,
+    inter_broker_listener: String,
+    listener_baselines: Mutex<BTreeMap<NodeId, ListenerBaseline>>,
+    end_offsets: EndOffsetFiles,
+    downtimes: Mutex<DowntimeTracker>,
+}
+
+/// How the listeners of restarted brokers answer now.
+#[derive(Default)]
+pub struct ListenerStatus {
+    /// What clients can't do any more: a sentence for each listener.
+    pub(super) worse: Vec<String>,
+    /// The brokers with such a listener.
+    pub(super) worse_at: Vec<i32>,
+    /// Listeners with another certificate than before: a sentence for each.
+    pub(super) renewed: Vec<String>,
+    /// The listeners that answer as before, by broker.
+    pub(super) as_before: BTreeMap<i32, Vec<String>>,
+}
+
+/// Whether restarted brokers still have the messages that only they had.
+#[derive(Default)]
+pub struct MessageRetention {
+    /// The result for each broker that can be compared.
+    pub(super) compared: Vec<(NodeId, EndOffsetComparison)>,
+    /// Brokers in KRaft mode with such partitions whose end offsets this controller does not know from before.
+    pub(super) unmeasured: Vec<i32>,
+}
+
+fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock()
+}
+
+impl RestartTracker {
+    /// End offsets are kept in `folder`.
+    pub fn new(
+        security: ChannelSecurity,
+        inter_broker_listener: String,
+        folder: PathBuf,
+        ledger: Arc<LedgerKeeper>,
+    ) -> Self {
+        Self {
+            ledger,
+            security,
+            inter_broker_listener,
+            listener_baselines: Mutex::default(),
+            end_offsets: EndOffsetFiles::new(folder),
+            downtimes: Mutex::default(),
+        }
+    }
+
+    fn is_going_back(&self) -> bool {
+        self.ledger.read().is_ok_and(|it| it.direction() == RollDirection::Back)
+    }
+
+    /// Whether a broker runs in the mode that the cluster is moving to. Its end offsets are noted before that, and compared afterwards.
+    fn has_arrived(&self, image: &MetadataImage, id: NodeId) -> bool {
+        image.cluster().broker(id).is_some_and(|it| !it.fenced && it.is_migrating_zk_broker == self.is_going_back())
+    }
+
+    fn lock_listener_baselines(&self) -> MutexGuard<'_, BTreeMap<NodeId, ListenerBaseline>> {
+        locked(&self.listener_baselines)
+    }
+
+    /// Observes the brokers in ZooKeeper mode during dual-write: which are down, and how far the partitions are written
+    /// that only one of them has. Runs until it is dropped.
+    pub async fn observe(self: Arc<Self>, log: Arc<dyn MetadataLog>) {
+        let network = self.security.network();
+        let downtimes = async {
+            loop {
+                let image = log.image();
+                let tried = in_dual_write(&image)
+                    .filter(|(_, broker)| broker.is_migrating_zk_broker && broker.fenced)
+                    .map(async |(id, _)| {
+                        is_refusing_connections(&*network, self.endpoint(&image, id)?).await.then_some(id)
+                    });
+                let refusing = join_all(tried.collect::<Vec<_>>()).await;
+                locked(&self.downtimes).record(refusing.into_iter().flatten(), Instant::now());
+                drop(image);
+                sleep(TRIED_EVERY).await;
+            }
+        };
+        tokio::join!(downtimes, self.observe_end_offsets(log.as_ref()));
+    }
+
+    async fn observe_end_offsets(&self, log: &dyn MetadataLog) {
+        // Per broker incarnation: when all its partitions are next queried, and whether it has failed to answer.
+        let mut rounds: BTreeMap<(NodeId, IncarnationId), (Instant, bool)> = BTreeMap::new();
+        loop {
+            let (image, began) = (log.image(), Instant::now());
+            let running = in_dual_write(&image).filter(|(_, broker)| !broker.fenced);
+            let mut running: Vec<_> = running.map(|(id, broker)| (id, broker.incarnation_id)).collect();
+            rounds.retain(|run, _| running.contains(run));
+            // For a broker that was restarted it is too late, but one without an entry gets an empty one while it needs none.
+            let known: BTreeSet<NodeId> = self.end_offsets.load_all().await.keys().copied().collect();
+            running.retain(|(id, _)| !self.has_arrived(&image, *id) || !known.contains(id));
+            let mut sole = if running.is_empty() { BTreeMap::new() } else { sole_replicas(&image) };
+            for run @ (id, _) in running {
+                let Some(mut epochs) = sole.remove(&id) else {
+                    if !known.contains(&id) {
+                        self.end_offsets.update(id, |_| {}).await;
+                    }
+                    continue;
+                };
+                let (due, has_failed) = rounds.entry(run).or_insert((began, false));
+                if self.has_arrived(&image, id) || *has_failed && began < *due {
+                    continue;
+                }
+                if began >= *due {
+                    (*due, *has_failed) = (began + NOTED_EVERY, false);
+                } else if let Some(known) = self.end_offsets.load_all().await.get(&id) {
+                    epochs = known.still_empty(&image, epochs);
+                }
+                if !epochs.is_empty()
+                    && let Err(reason) = self.note_end_offsets(&image, id, &epochs).await
+                {
+                    tracing::debug!(broker = %id, %reason, "end offsets were not noted");
+                    (*due, *has_failed) = (began + NOTED_AFTER_FAILURE, true);
+                }
+            }
+            drop(image);
+            sleep((began.elapsed() * EMPTY_PAUSE_TIMES).clamp(EMPTY_PAUSE, NOTED_EVERY)).await;
+        }
+    }
+
+    /// Whether a broker's listener has refused every connection for some time.
+    pub fn is_down(&self, id: NodeId) -> bool {
+        locked(&self.downtimes).is_down(id)
+    }
+
+    fn endpoint<'a>(&self, image: &'a MetadataImage, id: NodeId) -> Option<&'a ListenerEndpoint> {
+        image.cluster().broker(id)?.endpoints.get(&self.inter_broker_listener)
+    }
+
+    async fn read_ends(
+        &self,
+        image: &MetadataImage,
+        id: NodeId,
+        epochs: &LeaderEpochs,
+    ) -> Result<BTreeMap<PartitionName, i64>, ChannelError> {
+        let endpoint = self
+            .endpoint(image, id)
+            .ok_or_else(|| ChannelError::transient(format!("it has no listener {}", self.inter_broker_listener)))?;
+        let late = |_| format!("it did not respond within {} s", ANSWERED_WITHIN.as_secs());
+        timeout(ANSWERED_WITHIN, read_end_offsets(endpoint, &self.security, epochs)).await.map_err(late)?
+    }
+
+    /// Returns for how many of the partitions the broker has no end offset.
+    async fn note_end_offsets(
+        &self,
+        image: &MetadataImage,
+        id: NodeId,
+        epochs: &LeaderEpochs,
+    ) -> Result<usize, ChannelError> {
+        let ends = self.read_ends(image, id, epochs).await;
+        match ends.as_ref().ok().filter(|ends| !ends.is_empty()) {
+            Some(ends) => self.end_offsets.update(id, |known| known.record(image, epochs, ends)).await,
+            None => self.end_offsets.forget_if_empty(id).await,
+        }
+        Ok(epochs.len().saturating_sub(ends?.len()))
+    }
+
+    /// Compares the end offsets of restarted brokers with those from before, of each until it has shown that it has
+    /// everything.
+    pub async fn compare_end_offsets(&self, image: &MetadataImage) -> MessageRetention {
+        let (restarted, unmeasured) = {
+            let known = self.end_offsets.load_all().await;
+            let restarted =
+                known.iter().filter(|(id, _)| self.has_arrived(image, **id)).map(|(id, it)| (*id, it.clone()));
+            // A lack of knowledge never keeps a cluster from going back.
+            let is_unknown =
+                |id: &NodeId| !self.is_going_back() && self.has_arrived(image, *id) && !known.contains_key(id);
+            let mut unmeasured: BTreeSet<_> = in_dual_write(image).map(|(id, _)| id).filter(is_unknown).collect();
+            if !unmeasured.is_empty() {
+                unmeasured = &unmeasured & &sole_replicas(image).into_keys().collect();
+            }
+            (restarted.collect::<Vec<_>>(), unmeasured.iter().map(|id| id.0).collect())
+        };
+        let mut compared = Vec::new();
+        for (id, before) in restarted {
+            let mut ends = BTreeMap::new();
+            for (leader, epochs) in before.epochs_by_leader(image) {
+                match self.read_ends(image, leader, &epochs).await {
+                    Ok(more) => ends.extend(more),
+                    Err(reason) => tracing::debug!(broker = %leader, %reason, "end offsets can't be compared now"),
+                }
+            }
+            let comparison = before.compare(image, id, &ends);
+            if comparison == EndOffsetComparison::default() {
+                self.end_offsets.update(id, |known| *known = EndOffsets::default()).await;
+            }
+            compared.push((id, comparison));
+        }
+        MessageRetention { compared, unmeasured }
+    }
+
+    /// Takes the listeners and the partitions of restarted brokers as they are now, as far as that is accepted.
+    pub async fn accept(&self, image: &MetadataImage, accepted: &AcceptedFindings) {
+        let is_changed = |id| running_kraft_broker(image, id).is_some() && accepted.covers(Code::ListenerChanged, id);
+        self.lock_listener_baselines().retain(|id, _| !is_changed(*id));
+        let brokers = image.cluster().brokers().map(|(id, _)| id);
+        let restarted = Vec::from_iter(
+            brokers.filter(|id| accepted.covers(Code::MessagesLost, id) && self.has_arrived(image, *id)),
+        );
+        for id in restarted {
+            self.end_offsets.update(id, |known| *known = EndOffsets::default()).await;
+        }
+    }
+
+    /// Looks at a broker that may be restarted next, and remembers its listeners and its end offsets. A
+    /// broker that does not run can't be asked. `controller` is the controller's configuration.
+    pub async fn record_baseline(
+        &self,
+        image: &MetadataImage,
+        id: NodeId,
+        controller: Result<String, MissingFact>,
+        old_release: Option<BrokerRelease>,
+    ) -> RestartBaseline {
+        let needed_at_start = needed_at_start(image, id);
+        let topics = (old_release == Some(BrokerRelease::V2_8)).then(|| image.topics());
+        let own =
+            topics.iter().flat_map(|it| it.all_partitions()).filter(|(_, partition)| partition.replicas.contains(&id));
+        let replicas_to_check =
+            own.filter_map(|(key, _)| Some(format!("{}-{}", topics?.name(key.topic_id)?, key.partition))).collect();
+        let metadata_level = image.features().metadata_version().map(|it| it.level());
+        let registered = image.cluster().broker(id);
+        let endpoint = registered.and_then(|broker| broker.endpoints.get(&self.inter_broker_listener));
+        let Some(broker) = registered.filter(|broker| !broker.fenced) else {
+            let started_with = Err(MissingFact::new("the broker is not running"));
+            return RestartBaseline {
+                needed_at_start,
+                started_with,
+                controller,
+                silent: Vec::new(),
+                old_release,
+                replicas_to_check,
+                metadata_level,
+            };
+        };
+        let mut before = try_listeners(&*self.security.network(), broker, |_| true).await;
+        let silent = before.iter().filter_map(|(listener, answer)| {
+            let refusal = answer.refusal.as_ref().filter(|_| !answer.is_comparable())?;
+            Some(format!("listener {listener} of broker {id} can't be compared after the restart: {refusal}"))
+        });
+        let mut silent: Vec<_> = silent.collect();
+        before.retain(|_, answer| answer.is_comparable());
+        if broker.is_migrating_zk_broker {
+            self.lock_listener_baselines().insert(id, ListenerBaseline { before, proved: None });
+        }
+        if !self.has_arrived(image, id)
+            && let Some(epochs) = sole_replicas(image).remove(&id)
+            && let Some(why) = match self.note_end_offsets(image, id, &epochs).await {
+                Ok(unknown) => (unknown > 0).then(|| format!("it has none for {unknown} of them")),
+                Err(why) => Some(why.to_string()),
+            }
+        {
+            silent.push(format!(
+                "the end offsets of partitions that only broker {id} has can't be compared after the restart: {why}"
+            ));
+        }
+        let started_with = match endpoint {
+            Some(endpoint) => read_start_settings(endpoint, id, &self.security).await.map_err(MissingFact::new),
+            None => Err(MissingFact::new(format!("it has no listener {}", self.inter_broker_listener))),
+        };
+        RestartBaseline {
+            needed_at_start,
+            started_with,
+            controller,
+            silent,
+            old_release,
+            replicas_to_check,
+            metadata_level,
+        }
+    }
+
+    /// Tries the listeners of restarted brokers, of each process until they have answered as before.
+    pub async fn check_listeners(&self, image: &MetadataImage) -> ListenerStatus {
+        let mut answering = ListenerStatus::default();
+        let restarted: Vec<_> = {
+            let tried = self.lock_listener_baselines();
+            let back = tried
+                .iter()
+                .filter_map(|(id, tried)| Some((*id, running_kraft_broker(image, *id)?.clone(), tried.clone())));
+            back.collect()
+        };
+        for (id, broker, tried) in restarted {
+            let judged = match tried.proved {
+                Some((incarnation, judged)) if incarnation == broker.incarnation_id => judged,
+                _ => {
+                    let now =
+                        try_listeners(&*self.security.network(), &broker, |name| tried.before.contains_key(name)).await;
+                    let judged = ListenerComparison::of(id, &tried.before, &now);
+                    if judged.worse.is_empty()
+                        && let Some(tried) = self.lock_listener_baselines().get_mut(&id)
+                    {
+                        tried.proved = Some((broker.incarnation_id, judged.clone()));
+                    }
+                    judged
+                }
+            };
+            if judged.worse.is_empty() {
+                answering.as_before.insert(id.0, tried.before.into_keys().collect());
+            } else {
+                answering.worse_at.push(id.0);
+            }
+            answering.worse.extend(judged.worse);
+            answering.renewed.extend(judged.renewed);
+        }
+        answering
+    }
+}
+
+/// The registered brokers during dual-write; none before and afterwards.
+fn in_dual_write(image: &MetadataImage) -> impl Iterator<Item = (NodeId, &Arc<BrokerRegistration>)> {
+    let is_migrating = image.zk_migration_state() == ZkMigrationState::Migration;
+    image.cluster().brokers().filter(move |_| is_migrating)
+}
+
+/// The broker, if it is back in KRaft mode.
+fn running_kraft_broker(image: &MetadataImage, id: NodeId) -> Option<&BrokerRegistration> {
+    let broker = image.cluster().broker(id)?;
+    (!broker.fenced && !broker.is_migrating_zk_broker).then_some(broker)
+}
+
+/// How the listeners of one broker answer, compared with before.
+#[derive(Clone, Default)]
+struct ListenerComparison {
+    worse: Vec<String>,
+    renewed: Vec<String>,
+}
+
+impl ListenerComparison {
+    fn of(id: NodeId, before: &BTreeMap<String, ListenerAnswer>, now: &BTreeMap<String, ListenerAnswer>) -> Self {
+        let mut judged = Self::default();
+        for (listener, before) in before {
+            let worse = match now.get(listener) {
+                Some(now) if now.worse_than(before).is_none() && now.has_other_certificate(before) => {
+                    judged.renewed.push(format!(
+                        "listener {listener} of broker {id} presents another certificate than before the restart: check \
+                         that its clients trust it"
+                    ));
+                    None
+                }
+                Some(now) => now.worse_than(before),
+                None => Some("is gone".to_owned()),
+            };
+            judged.worse.extend(worse.map(|worse| format!("listener {listener} of broker {id} {worse}")));
+        }
+        judged
+    }
+}
+
+/// Tries the listeners that are wanted.
+async fn try_listeners(
+    network: &dyn NetworkTransport,
+    broker: &BrokerRegistration,
+    is_wanted: impl Fn(&String) -> bool,
+) -> BTreeMap<String, ListenerAnswer> {
+    let wanted = broker.endpoints.iter().filter(|(name, _)| is_wanted(name));
+    let tried = wanted.map(async |(name, endpoint)| (name.clone(), try_listener(network, endpoint).await));
+    join_all(tried).await.into_iter().collect()
+}

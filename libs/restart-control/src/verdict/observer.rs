@@ -1,0 +1,216 @@
+//! Keeps asking the brokers what their clients do, from the takeover until the finalization.
+
+mod broker_line;
+mod history;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
+use checks::AcceptedFindings;
+use decisions::trigger_alter_partition::proof_topics;
+use futures::future::join_all;
+use kafka_wire::client::ChannelSecurity;
+use metadata_core::foreign_text::abbreviate_list;
+use metadata_core::id::{NodeId, PartitionId, TimestampMs};
+use metadata_core::image::MetadataImage;
+use metadata_core::log::MetadataLog;
+use metadata_core::record::ZkMigrationState;
+use parking_lot::Mutex;
+use tokio::time::{Instant, sleep};
+
+use self::broker_line::{BrokerLine, DeniedNames};
+use super::cadence::PATIENCE;
+use super::requests::PartitionsByTopic;
+use super::topics::TransactionStatus;
+use super::watch::{ClientWatch, ClusterActivity, RollPosition};
+use super::{ClientVerdict, RestartPeriods};
+use crate::roll::LeadershipKeeper;
+
+/// The pause between two looks while a verdict is due, and at other times. It is also at least `PAUSE_TIMES` times as long as a look
+/// takes, up to `PAUSE_MAX`.
+const SHORT_PAUSE: Duration = Duration::from_secs(1);
+const LONG_PAUSE: Duration = Duration::from_secs(10);
+const PAUSE_TIMES: u32 = 10;
+const PAUSE_MAX: Duration = Duration::from_secs(30);
+/// The longest pause while a restart waits for the baseline.
+const LEARNING_PAUSE_MAX: Duration = Duration::from_secs(3);
+const TICK: Duration = Duration::from_millis(250);
+
+/// For how long after a restart a verdict is due.
+const JUDGED_WITHIN: Duration = Duration::from_secs(150);
+
+/// The most partitions that are watched. Topics are taken whole, in the order of their ids, which are random.
+const WATCHED_MAX: usize = 50_000;
+
+type BrokerLines = BTreeMap<NodeId, BrokerLine>;
+
+/// The [`ClientWatch`] of one controller. Every controller has its own, so that the next leader has a baseline too.
+pub struct ClientObserver {
+    log: Arc<dyn MetadataLog>,
+    leadership: Arc<LeadershipKeeper>,
+    security: ChannelSecurity,
+    inter_broker_listener: String,
+    watch: Mutex<ClientWatch>,
+}
+
+fn read_clock() -> i64 {
+    TimestampMs::from(SystemTime::now()).0
+}
+
+/// The topics that are watched, and the partitions of these by leader.
+fn choose_partitions(image: &MetadataImage) -> (BTreeSet<Arc<str>>, BTreeMap<NodeId, PartitionsByTopic>) {
+    let (own, mut count) = (BTreeSet::from_iter(proof_topics(image)), 0);
+    let (mut watched, mut by_leader) = (BTreeSet::new(), BTreeMap::<_, PartitionsByTopic>::new());
+    for (id, name) in image.topics().iter().filter(|(id, _)| !own.contains(id)) {
+        if count >= WATCHED_MAX {
+            break;
+        }
+        watched.insert(Arc::clone(name));
+        for (number, partition) in image.topics().partitions(id) {
+            count += 1;
+            if let Some(leader) = partition.leader {
+                by_leader.entry(leader).or_default().entry(Arc::clone(name)).or_default().push(number);
+            }
+        }
+    }
+    (watched, by_leader)
+}
+
+impl ClientObserver {
+    /// An observer that has seen nothing yet.
+    pub fn new(
+        log: Arc<dyn MetadataLog>,
+        leadership: Arc<LeadershipKeeper>,
+        security: ChannelSecurity,
+        inter_broker_listener: String,
+    ) -> Self {
+        Self { log, leadership, security, inter_broker_listener, watch: Mutex::default() }
+    }
+
+    /// The verdict by the latest look. After the finalization there is none.
+    pub fn judge(&self, accepted: &AcceptedFindings) -> ClientVerdict {
+        let (restarts, image) = (self.leadership.read_periods(), self.log.image());
+        if image.zk_migration_state() != ZkMigrationState::Migration {
+            return ClientVerdict::default();
+        }
+        let (remaining, migrated): (Vec<_>, Vec<_>) =
+            image.cluster().brokers().partition(|(_, it)| it.is_migrating_zk_broker);
+        let latest = migrated.iter().max_by_key(|(_, it)| it.epoch).map(|(id, _)| *id);
+        self.watch.lock().judge(
+            RollPosition { latest, has_remaining: !remaining.is_empty() },
+            &restarts,
+            accepted,
+            Instant::now(),
+        )
+    }
+
+    /// The verdict on the last restart once it is known, or as it stands after a few minutes.
+    pub async fn await_verdict(&self, accepted: &AcceptedFindings) -> ClientVerdict {
+        let deadline = Instant::now() + JUDGED_WITHIN;
+        loop {
+            let verdict = self.judge(accepted);
+            let is_due = verdict.is_compared && verdict.faults.is_empty() && !verdict.awaited.is_empty();
+            if !is_due || Instant::now() > deadline {
+                return verdict;
+            }
+            sleep(TICK).await;
+        }
+    }
+
+    /// Runs until it is dropped.
+    pub async fn run(self: Arc<Self>) {
+        let (mut lines, mut denied) = (BrokerLines::new(), DeniedNames::default());
+        // When the last look ended, and how long it took.
+        let mut last = None::<(Instant, Duration)>;
+        loop {
+            sleep(TICK).await;
+            if self.log.image().zk_migration_state() != ZkMigrationState::Migration {
+                lines.clear();
+                continue;
+            }
+            let (restarts, began) = (self.leadership.read_periods(), Instant::now());
+            let (shortest, longest) = match restarts.last_end() {
+                _ if self.watch.lock().is_learning() => (SHORT_PAUSE, LEARNING_PAUSE_MAX),
+                Some(end) if began - end < JUDGED_WITHIN => (SHORT_PAUSE, PAUSE_MAX),
+                _ => (LONG_PAUSE, PAUSE_MAX),
+            };
+            let pause = |took: Duration| (took * PAUSE_TIMES).clamp(shortest, longest);
+            // A look during a restart is slow if a broker hangs, which must not delay the verdict.
+            if last.is_none_or(|(end, took)| began - end >= pause(took) || restarts.last_end() > Some(end - took)) {
+                self.look(&mut lines, &mut denied, &restarts, began).await;
+                last = Some((Instant::now(), began.elapsed()));
+            }
+        }
+    }
+
+    async fn look(&self, lines: &mut BrokerLines, denied: &mut DeniedNames, restarts: &RestartPeriods, now: Instant) {
+        let image = self.log.image();
+        let (watched, mut by_leader) = choose_partitions(&image);
+        lines.retain(|id, line| image.cluster().broker(*id).is_some_and(|it| !it.fenced && it.epoch == line.epoch));
+        for (id, broker) in image.cluster().brokers().filter(|(_, it)| !it.fenced) {
+            if let Some(endpoint) = broker.endpoints.get(&self.inter_broker_listener) {
+                lines.entry(id).or_insert_with(|| BrokerLine::new(broker, endpoint, &self.security));
+            }
+        }
+        denied.forget_old(now);
+        let is_judging = restarts.last_end().is_some_and(|end| now - end < JUDGED_WITHIN);
+        let steady_groups = &self.watch.lock().list_steady_groups();
+        let reads = lines.iter_mut().map(|(id, line)| {
+            let (partitions, denied) = (by_leader.remove(id).unwrap_or_default(), &*denied);
+            async move { (*id, line.read_activity(partitions, denied, steady_groups, is_judging).await) }
+        });
+        let answers = join_all(reads).await;
+        let mut seen =
+            ClusterActivity { has_all_groups: image.cluster().brokers().count() == lines.len(), ..Default::default() };
+        for (id, answer) in answers {
+            match answer {
+                Some(answer) => answer.add_to(id, &mut seen, denied),
+                None => {
+                    seen.has_all_groups = false;
+                    seen.silent.insert(id);
+                }
+            }
+        }
+        let mut silent = BTreeMap::<_, Vec<_>>::new();
+        lines
+            .iter()
+            .filter_map(|(id, line)| Some((line.find_lasting_failure()?, id)))
+            .for_each(|(why, id)| silent.entry(why).or_default().push(id));
+        seen.unseen.extend(
+            silent
+                .iter()
+                .map(|(why, ids)| format!("the clients of broker {} ({why})", abbreviate_list(ids, 3, ids.len()))),
+        );
+        seen.unseen.extend(denied.describe());
+        seen.unseen.extend(
+            (image.topics().partition_count() > WATCHED_MAX)
+                .then(|| format!("the topics beyond a sample with {WATCHED_MAX} partitions")),
+        );
+        self.watch.lock().note(seen, |name| watched.contains(name) && !denied.has_topic(name), now, restarts);
+        if !restarts.is_under_way() {
+            history::examine_silences(&self.watch, lines, &image, restarts).await;
+            self.examine_transactions(lines, image.cluster().brokers().count()).await;
+        }
+    }
+
+    /// Asks the coordinators about transactions that have been open for long, if there are any.
+    async fn examine_transactions(&self, lines: &mut BrokerLines, brokers: usize) {
+        let now = Instant::now();
+        if !self.watch.lock().topics.values().any(|it| it.has_unexamined_transaction(now)) {
+            return;
+        }
+        // Half of their age leaves room for clocks that differ.
+        let began_before = read_clock() - i64::try_from(PATIENCE.as_millis() / 2).unwrap_or_default();
+        let asked = lines.values_mut().map(|line| line.list_partitions_in_transactions(began_before));
+        let answers = Vec::from_iter(join_all(asked).await.into_iter().flatten());
+        let others = if answers.len() == brokers { TransactionStatus::Abandoned } else { TransactionStatus::Unknown };
+        let mut ongoing = BTreeMap::<Arc<str>, BTreeSet<PartitionId>>::new();
+        answers.into_iter().flatten().for_each(|(topic, number)| _ = ongoing.entry(topic).or_default().insert(number));
+        self.watch
+            .lock()
+            .topics
+            .iter_mut()
+            .for_each(|(name, topic)| topic.note_transactions(ongoing.get(name), others, now));
+    }
+}
