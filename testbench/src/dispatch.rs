@@ -1,8 +1,8 @@
 //! The verbs of `cargo xtask` that are not a program of their own.
 
 use clap::Subcommand;
+use terminal::{Shell, VerbResult};
 use testbed::seed;
-use zk2kraft::cli::{Shell, VerbResult};
 use zk2kraft::program::{VerbSet, on_tokio};
 
 use crate::verb::{add_user, bless, fetch, interop, kraft_controller, tour, twin, zookeeper};

@@ -8,10 +8,10 @@ mod custom_controller;
 mod embedded;
 
 use broker_registry::BrokerServiceKind;
+use terminal::{InterruptSignal, ProgressDisplay};
 use testbed::seed::{self, ClusterBlueprint, PASSWORD_ENCODER_SECRET, SeedOptions};
 use zk_servers::{start_shared_server, unique_path};
 use zk_session::config::ZkClientConfig;
-use zk2kraft::cli::{InterruptSignal, ProgressDisplay};
 
 #[tokio::test]
 async fn it_moves_a_cluster_and_a_second_log_is_refused() {

@@ -7,11 +7,11 @@ use std::process::{Command, Output};
 use std::sync::Arc;
 
 use serde_json::Value;
+use terminal::{InterruptSignal, ProgressDisplay};
 use testbed::seed::{self, ClusterBlueprint, HeldBrokers, SeedManifest, SeedOptions};
 use zk_servers::{start_shared_server, unique_path};
 use zk_session::ZkSession;
 use zk_session::config::ZkClientConfig;
-use zk2kraft::cli::{InterruptSignal, ProgressDisplay};
 
 const SMALL: [&str; 4] = ["--topics", "20", "--partitions-per-topic", "3"];
 

@@ -1,11 +1,11 @@
 //! Checks our rules for a broker's configuration in KRaft mode: Kafka's own classes judge the same files.
 
+use deployment::restart::validate_config_with_kafka;
 use futures::{StreamExt as _, stream};
 use kafka_config::kraft_mode::find_refusals;
 use kafka_config::{BrokerConfig, Properties};
 use metadata_core::id::NodeId;
 use testbed::kafka::{KafkaInstallation, TestedRelease};
-use zk2kraft::restart::validate_config_with_kafka;
 
 /// A configuration that every release accepts.
 const GOOD: &str = "process.roles=broker\nnode.id=1\ncontroller.quorum.voters=3000@localhost:1\nlog.dirs=/nowhere\n\

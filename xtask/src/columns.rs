@@ -1,1 +1,1 @@
-../../zk2kraft/src/cli/columns.rs
+../../libs/terminal/src/columns.rs

@@ -33,7 +33,7 @@ const DOCUMENTS: [&str; 9] = [
     "LICENSE",
     "SECURITY.md",
     "docs",
-    "zk2kraft/agent",
+    "libs/deployment/agent",
     "zk2kraft/package",
 ];
 

@@ -6,11 +6,12 @@ use std::sync::Arc;
 
 use diagnostics::{Failure, zookeeper_read_failure};
 use kafka_config::Properties;
+use terminal::Shell;
 use zk_session::config::{PasswordEncoderSettings, ZkSettings};
 use zk_session::fake::FakeZooKeeper;
 use znodes::backup::{BackupOrigin, ZkBackup};
 
-use crate::cli::{Shell, ZooKeeperArgs, ZooKeeperTarget};
+use crate::cli::{ZooKeeperArgs, ZooKeeperTarget};
 
 /// Opens the ZooKeeper that the flags name: a live one, or a backup file.
 ///

@@ -7,9 +7,8 @@ use std::time::Duration;
 use clap::error::ErrorKind;
 use clap::{ArgMatches, Args, Command, FromArgMatches, Subcommand};
 use diagnostics::{ExitStatus, Failure};
-
-use crate::cli::{LogFormat, Shell, VerbResult, start_logging};
-use crate::wording::FailureText as _;
+use terminal::wording::FailureText as _;
+use terminal::{LogFormat, Shell, VerbResult, start_logging};
 
 /// The verbs of a program.
 pub trait VerbSet: Subcommand {

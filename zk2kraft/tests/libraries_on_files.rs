@@ -5,13 +5,22 @@
 use std::fs;
 use std::path::Path;
 
-const LIBRARIES: [&str; 10] = [
+const LIBRARIES: [&str; 19] = [
     "broker-registry",
+    "fencing",
     "libs/broker-service",
     "libs/connection-slots",
     "libs/controller",
-    "fencing",
+    "libs/data-directory",
+    "libs/decisions",
+    "libs/diagnostics",
+    "libs/kafka-common",
     "libs/kafka-config",
+    "libs/kafka-log",
+    "libs/kafka-wire",
+    "libs/restart-control",
+    "libs/zk-session",
+    "libs/znodes",
     "metadata-core",
     "migration",
     "store-kraft",

@@ -24,7 +24,7 @@ use std::path::Path;
 use crash_points::{CrashPoint, CrashStep, CrashTiming};
 use diagnostics::Failure;
 use serde_json::{Value, json};
-use zk2kraft::cli::{Shell, VerbOutcome, VerbResult, columns};
+use terminal::{Shell, VerbOutcome, VerbResult, columns};
 
 use self::life::{ClusterLife, ClusterStory, LifeEnd, must_leave};
 use super::ChaosArgs;

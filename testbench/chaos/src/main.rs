@@ -13,6 +13,7 @@ use std::time::{Duration, Instant};
 use diagnostics::Failure;
 use kafka_config::Properties;
 use serde_json::Value;
+use terminal::{InterruptSignal, Shell, VerbOutcome, VerbResult};
 use testbed::change::{make_change, make_random_changes, quota_change};
 use testbed::seed::{SeedOptions, SeededRandom};
 use testbed::subprocess::{
@@ -20,7 +21,7 @@ use testbed::subprocess::{
 };
 use testbed::zookeeper::open_or_start;
 use tokio::process::{Child, Command};
-use zk2kraft::cli::{InterruptSignal, Shell, VerbOutcome, VerbResult, ZooKeeperArgs};
+use zk2kraft::cli::ZooKeeperArgs;
 
 #[derive(clap::Args)]
 pub(crate) struct ChaosArgs {

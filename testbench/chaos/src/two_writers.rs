@@ -16,6 +16,7 @@ use diagnostics::Failure;
 use kafka_config::Properties;
 use local_process::free_port;
 use parking_lot::{Mutex, MutexGuard};
+use terminal::{Shell, VerbOutcome, VerbResult};
 use testbed::change::make_change;
 use testbed::contested_setting::ContestedSetting;
 use testbed::seed::SeededRandom;
@@ -28,7 +29,6 @@ use tokio::process::Child;
 use tokio::time::sleep;
 use zk_session::config::ZkClientConfig;
 use zk_session::{CreateMode, OpResult, ZkAcl, ZkConnector, ZkError, ZkOp, ZkSession};
-use zk2kraft::cli::{Shell, VerbOutcome, VerbResult};
 
 use super::{ChaosArgs, ChaosCluster, spawn};
 

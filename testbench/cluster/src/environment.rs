@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use diagnostics::{Failure, run_blocking};
 use tempfile::TempDir;
+use terminal::Shell;
 use testbed::kafka::{KafkaInstallation, KafkaProgram, TestedRelease};
 use testbed::zookeeper::start_zookeeper;
 use tokio::time::{Instant, sleep};
 use zk_servers::ZooKeeperRelease;
 use zk_servers::server::{ServerOptions, ZkServer};
 use zk_session::config::ZkCredentials;
-use zk2kraft::cli::Shell;
 
 /// The environment of one run. Its folder is deleted with it.
 pub struct InteropLab {

@@ -10,9 +10,9 @@ use std::time::Instant;
 
 use diagnostics::Failure;
 use serde::Serialize;
+use terminal::Shell;
 use testbed::kafka::TestedRelease;
 use testbed::subprocess::find_own_program;
-use zk2kraft::cli::Shell;
 
 use crate::InteropLab;
 

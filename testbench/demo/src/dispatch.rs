@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use clap::Subcommand;
 use random_changes::RandomChanges;
-use zk2kraft::cli::{Shell, VerbResult};
+use terminal::{Shell, VerbResult};
 use zk2kraft::program::{VerbSet, on_tokio};
 
 use crate::{DemoArgs, run};

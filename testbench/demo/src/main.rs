@@ -13,12 +13,13 @@ use diagnostics::Failure;
 use kafka_config::Properties;
 use metadata_core::id::NodeId;
 use metadata_core::metadata_version::MetadataVersion;
+use terminal::follow::{FollowEnd, FollowGoal, follow, manifest};
+use terminal::wording::describe_comparison;
+use terminal::{InterruptSignal, Shell, VerbOutcome, VerbResult};
 use testbed::seed::{ClusterBlueprint, HeldBrokers, PASSWORD_ENCODER_SECRET, SeedManifest, SeedOptions, write_seed};
 use testbed::zookeeper::{for_large_work, open_or_start};
 use zk_session::config::{PasswordEncoderSettings, ZkSettings};
-use zk2kraft::cli::{InterruptSignal, Shell, VerbOutcome, VerbResult, ZooKeeperArgs, ZooKeeperTarget};
-use zk2kraft::follow::{FollowEnd, FollowGoal, follow, manifest};
-use zk2kraft::wording::describe_comparison;
+use zk2kraft::cli::{ZooKeeperArgs, ZooKeeperTarget};
 
 use self::story::{StoryReport, run_story};
 

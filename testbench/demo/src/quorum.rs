@@ -5,18 +5,19 @@ use std::time::{Duration, Instant};
 
 use controller::control::{ChangeReport, ControlRequest, ask};
 use controller::{StatusReport, VerifyReport};
+use deployment::fleet::{FleetView, compare_logs, members_in};
 use diagnostics::Failure;
 use kafka_config::Properties;
 use metadata_core::id::NodeId;
 use serde::Serialize;
 use serde_json::Value;
+use terminal::wording::describe_comparison;
+use terminal::{InterruptSignal, Shell, VerbOutcome, VerbResult};
 use testbed::local_quorum::{LocalQuorum, LocalQuorumSpec};
 use testbed::seed::{ClusterBlueprint, HeldBrokers, SeedOptions};
 use testbed::subprocess;
 use testbed::zookeeper::{for_large_work, open_or_start, within};
-use zk2kraft::cli::{InterruptSignal, Shell, VerbOutcome, VerbResult, ZooKeeperTarget};
-use zk2kraft::fleet::{FleetView, compare_logs, members_in};
-use zk2kraft::wording::describe_comparison;
+use zk2kraft::cli::ZooKeeperTarget;
 
 use super::story::build_named_changes;
 use super::{DemoArgs, NODE_ID, interrupted, password_encoder, seed};
@@ -211,7 +212,7 @@ async fn run_story(args: &DemoArgs, fleet: &mut LocalQuorum, shell: &Shell) -> R
 }
 
 fn leads_in(view: &FleetView, state: &str) -> bool {
-    view.leader().is_some_and(|(_, status)| zk2kraft::wording::name_state(status) == state)
+    view.leader().is_some_and(|(_, status)| terminal::wording::name_state(status) == state)
 }
 
 fn wait_for_leader(view: &FleetView) -> Result<(NodeId, StatusReport), Failure> {
@@ -236,9 +237,9 @@ async fn kill_leader(
     shell: &Shell,
 ) -> Result<LeaderKill, Failure> {
     let (killed, status) = wait_for_leader(view)?;
-    if zk2kraft::wording::name_state(&status) != during {
+    if terminal::wording::name_state(&status) != during {
         return Err(Failure::failed(format!("the leader could not be killed in {during}"))
-            .why(format!("it was in {} already", zk2kraft::wording::name_state(&status)))
+            .why(format!("it was in {} already", terminal::wording::name_state(&status)))
             .next("use more --topics, so that it takes longer"));
     }
     fleet.kill(killed);

@@ -11,9 +11,9 @@ use controller::control::ProgressReporter;
 use controller::{ComparisonDetail, Controller, CopyReport, StatusReport, VerifyReport};
 use data_directory::random_ids::generate_bytes;
 use diagnostics::Failure;
+use terminal::{Shell, ShownProgress, show_while};
 use testbed::seed::{RecordCounts, SeedManifest};
 use zk_session::{ReadOutcome, ZkConnector, ZkRead};
-use zk2kraft::cli::{Shell, ShownProgress, show_while};
 
 /// Bytes of a znode to show at most.
 const SHOWN_MAX: usize = 110;

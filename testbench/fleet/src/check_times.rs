@@ -10,10 +10,10 @@ use std::time::Instant;
 use diagnostics::Failure;
 use serde::Serialize;
 use serde_json::Value;
+use terminal::{InterruptSignal, Shell, VerbOutcome, VerbResult};
 use testbed::fake_machines::FakeMachines;
 use testbed::seed::PASSWORD_ENCODER_SECRET;
 use testbed::subprocess::{find_tested_program, run_to_success};
-use zk2kraft::cli::{InterruptSignal, Shell, VerbOutcome, VerbResult};
 
 use crate::{ClusterSize, FleetArgs, StandInCluster, start_cluster};
 

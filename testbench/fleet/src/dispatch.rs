@@ -1,7 +1,7 @@
 //! The verb of this program, and those of the processes that it starts.
 
 use clap::Subcommand;
-use zk2kraft::cli::{Shell, VerbResult};
+use terminal::{Shell, VerbResult};
 use zk2kraft::program::{VerbSet, on_tokio};
 
 use crate::{FleetArgs, run};

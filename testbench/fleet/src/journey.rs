@@ -7,9 +7,9 @@ use std::time::{Duration, Instant};
 use diagnostics::{Failure, run_blocking};
 use rollout::StageName;
 use serde_json::Value;
+use terminal::Shell;
 use testbed::stand_in::{MetadataLag, StandIns};
 use tokio::time::sleep;
-use zk2kraft::cli::Shell;
 
 use super::controllers::{FleetControllers, FleetLeader, IDS};
 use super::ports::FleetPorts;

@@ -29,12 +29,13 @@ use std::str::FromStr;
 use std::sync::Arc;
 
 use diagnostics::Failure;
+use terminal::{InterruptSignal, Shell, VerbOutcome, VerbResult};
 use testbed::ControllerKind;
 use testbed::seed::{ClusterBlueprint, SeedOptions, write_seed};
 use testbed::stand_in::StandIns;
 use testbed::zookeeper::{HEAP, TICK, for_large_work, start_zookeeper};
 use zk_servers::server::{ServerOptions, ZkServer};
-use zk2kraft::cli::{InterruptSignal, Shell, VerbOutcome, VerbResult, ZooKeeperArgs, ZooKeeperTarget};
+use zk2kraft::cli::{ZooKeeperArgs, ZooKeeperTarget};
 
 use self::controllers::FleetControllers;
 use self::journey::{FleetMigration, PATIENCE_AT_FIRST};

@@ -9,6 +9,7 @@ use async_trait::async_trait;
 use controller::BrokerModes;
 use controller::control::{ControlRequest, ask};
 use data_directory::hand_over::HandOverOutcome;
+use deployment::fleet::{ControllerClient, ControllersArgs, data_dir};
 use diagnostics::Failure;
 use kafka_config::kraft_mode::KafkaRelease;
 use metadata_core::id::NodeId;
@@ -18,7 +19,6 @@ use rollout::port::{
     ZooKeeperHealth, ZooKeeperState,
 };
 use rollout::{MigrationRoute, Rollout, RolloutOptions, RolloutPorts};
-use zk2kraft::fleet::{ControllerClient, ControllersArgs, data_dir};
 
 use crate::controllers::{FleetControllers, IDS};
 use crate::journey::FleetMigration;

@@ -1,8 +1,8 @@
 //! The figures of a fleet.
 
 use serde::Serialize;
+use terminal::columns;
 use testbed::ControllerKind;
-use zk2kraft::cli::columns;
 
 use super::soak::SoakReport;
 

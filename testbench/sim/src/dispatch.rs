@@ -1,7 +1,7 @@
 //! The verb of this program.
 
 use clap::Subcommand;
-use zk2kraft::cli::{Shell, VerbResult};
+use terminal::{Shell, VerbResult};
 use zk2kraft::program::VerbSet;
 
 use crate::verb::{SimArgs, run};

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use diagnostics::Failure;
 use rollout_sim::{RolloutHistory, list_event_kinds, list_sweep_seeds, run_history};
-use zk2kraft::cli::{Shell, VerbOutcome, VerbResult};
+use terminal::{Shell, VerbOutcome, VerbResult};
 
 use crate::verb::not_run;
 

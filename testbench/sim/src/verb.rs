@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use diagnostics::Failure;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
-use zk2kraft::cli::{Shell, VerbOutcome, VerbResult};
+use terminal::{Shell, VerbOutcome, VerbResult};
 
 use crate::{EventCoverage, HistoryKind, HistoryResult, SimMutant};
 

@@ -31,8 +31,8 @@ use std::path::PathBuf;
 use cluster::{InteropLab, ScenarioRun};
 use diagnostics::Failure;
 use futures::{StreamExt as _, stream};
+use terminal::Shell;
 use testbed::kafka::TestedRelease;
-use zk2kraft::cli::Shell;
 
 pub(crate) use self::announced_differences::differences_as_markdown;
 use self::clients::TwinClients;

@@ -3,8 +3,8 @@
 use std::fs;
 
 use diagnostics::Failure;
+use terminal::{VerbOutcome, VerbResult};
 use testbed::repository_root;
-use zk2kraft::cli::{VerbOutcome, VerbResult};
 
 use crate::fragment::fragments;
 

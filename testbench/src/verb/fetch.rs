@@ -2,9 +2,9 @@
 
 use clap::ValueEnum;
 use diagnostics::Failure;
+use terminal::{Shell, VerbOutcome, VerbResult};
 use testbed::kafka::{KafkaInstallation, TestedRelease};
 use zk_servers::{ZooKeeperRelease, find_zookeeper};
-use zk2kraft::cli::{Shell, VerbOutcome, VerbResult};
 
 #[derive(clap::Args)]
 pub(crate) struct FetchArgs {

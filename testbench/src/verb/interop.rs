@@ -8,10 +8,10 @@ use clap::{Parser as _, Subcommand};
 use cluster::InteropLab;
 use diagnostics::{Failure, FailureFields};
 use serde::Serialize;
+use terminal::wording::FailureText as _;
+use terminal::{InterruptSignal, Shell, VerbOutcome, VerbResult, columns};
 use testbed::kafka::TestedRelease;
 use testbed::repository_root;
-use zk2kraft::cli::{InterruptSignal, Shell, VerbOutcome, VerbResult, columns};
-use zk2kraft::wording::FailureText as _;
 
 use crate::interop::{CapturedFile, InteropPart, PartFindings, RunVerdict, capture};
 

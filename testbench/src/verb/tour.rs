@@ -1,7 +1,7 @@
 //! `cargo xtask demo --to-kafka`. The other demos need no real brokers, and are a program of their own.
 
 use diagnostics::Failure;
-use zk2kraft::cli::{InterruptSignal, Shell, VerbOutcome, VerbResult};
+use terminal::{InterruptSignal, Shell, VerbOutcome, VerbResult};
 
 use crate::interop::run_tour;
 
@@ -16,7 +16,7 @@ pub(crate) struct TourArgs {
 pub(crate) async fn run(shell: &Shell) -> VerbResult {
     let interrupt = InterruptSignal::listen()?;
     let tour = interrupt.run_unless_requested(run_tour(shell)).await?;
-    let fields = zk2kraft::cli::fields_of(&tour);
+    let fields = terminal::fields_of(&tour);
     let table = tour.lines();
     if !tour.holds() {
         let failure =

@@ -4,8 +4,8 @@ use std::num::NonZeroUsize;
 use std::path::PathBuf;
 
 use diagnostics::Failure;
+use terminal::{InterruptSignal, Shell, VerbOutcome, VerbResult, fields_of};
 use testbed::kafka::TestedRelease;
-use zk2kraft::cli::{InterruptSignal, Shell, VerbOutcome, VerbResult, fields_of};
 
 use crate::twin::{self, TwinOptions};
 

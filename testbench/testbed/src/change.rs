@@ -5,9 +5,9 @@ use std::path::Path;
 use controller::change::{MetadataChange, QuotaOwner};
 use controller::control::{ChangeReport, ControlRequest, ask};
 use data_directory::data_dir::not_running;
+use deployment::fleet::find_leader_dir;
 use diagnostics::Failure;
 use tokio::time::timeout;
-use zk2kraft::fleet::find_leader_dir;
 
 use crate::subprocess::RUN_MAX;
 

@@ -11,8 +11,8 @@ use controller::change::{
     AclBinding, AclOperation, AclPatternType, AclPermission, AclResourceType, SaltedPassword, Secret,
 };
 use diagnostics::ExitStatus;
+use terminal::wording::FailureText as _;
 use testbed::change::{quota_change, topic_creation};
-use zk2kraft::wording::FailureText as _;
 
 use super::harness::{Cluster, RunningController, xtask};
 

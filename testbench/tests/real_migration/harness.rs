@@ -12,6 +12,7 @@ use diagnostics::Failure;
 use kafka_config::Properties;
 use serde_json::Value;
 use tempfile::TempDir;
+use terminal::{InterruptSignal, ProgressDisplay};
 use testbed::change::{make_change, make_random_changes};
 use testbed::local_quorum::write_controller_file;
 use testbed::seed::{self, ClusterBlueprint, HeldBrokers, PASSWORD_ENCODER_SECRET, SeedManifest, SeedOptions};
@@ -20,7 +21,6 @@ use zk_servers::server::{ServerOptions, ZkServer};
 use zk_servers::{start_shared_server, unique_path};
 use zk_session::config::{Secret, ZkClientConfig, ZkCredentials};
 use zk_session::{ZkConnector, ZkSession};
-use zk2kraft::cli::{InterruptSignal, ProgressDisplay};
 
 /// How long a test waits for any event.
 const PATIENCE: Duration = Duration::from_secs(60);

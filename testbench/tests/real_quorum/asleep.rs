@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use controller::control::{ChangeReport, ControlRequest, ask};
 use controller::{RollbackReport, StatusReport, VerifyReport};
+use deployment::fleet::{FleetView, compare_logs, find_leader_dir, members_in};
 use metadata_core::id::NodeId;
 use testbed::local_quorum::{LocalQuorum, LocalQuorumSpec};
 use testbed::seed::PASSWORD_ENCODER_SECRET;
 use zk_servers::server::ZkServer;
-use zk2kraft::fleet::{FleetView, compare_logs, find_leader_dir, members_in};
 
 use super::trio::{IDS, PATIENCE, judged, seeded, topic_named};
 

@@ -10,6 +10,7 @@ use controller::change::MetadataChange;
 use controller::control::ProgressReporter;
 use controller::{ComparisonDetail, Controller, ControllerOptions, StatusReport, VerifyReport, inspect_cluster};
 use data_directory::data_dir::DataDir;
+use deployment::fleet::{FleetMember, compare_logs};
 use diagnostics::Failure;
 use kafka_config::Properties;
 use local_process::free_port;
@@ -17,6 +18,7 @@ use metadata_core::id::NodeId;
 use metadata_core::metadata_version::MetadataVersion;
 use store_kraft::{PeerOptions, QuorumTimeouts};
 use tempfile::TempDir;
+use terminal::{InterruptSignal, ProgressDisplay};
 use testbed::seed::{self, ClusterBlueprint, PASSWORD_ENCODER_SECRET, SeedOptions};
 use testbench::zk_history::{HistoryVerdict, ZkHistory};
 use tokio::time::{sleep, timeout};
@@ -24,8 +26,6 @@ use zk_servers::proxy::FaultProxy;
 use zk_servers::server::{ServerOptions, ZkServer};
 use zk_session::ZkSession;
 use zk_session::config::{ZkClientConfig, ZkSettings};
-use zk2kraft::cli::{InterruptSignal, ProgressDisplay};
-use zk2kraft::fleet::{FleetMember, compare_logs};
 
 use crate::proxy::Route;
 

@@ -22,7 +22,7 @@ const TEST_BENCH: [(&str, &str); 10] = [
 ];
 
 /// All our other crates, each with those of our crates that it may use. Development dependencies count.
-const ARROWS: [(&str, &str); 30] = [
+const ARROWS: [(&str, &str); 33] = [
     ("connection-slots", ""),
     ("launch", ""),
     ("local-process", ""),
@@ -68,10 +68,21 @@ const ARROWS: [(&str, &str); 30] = [
     ("fuzz", "controller kafka-config kafka-log kafka-wire metadata-core store-kraft store-zk znodes"),
     ("rollout", "controller data-directory diagnostics kafka-config metadata-core restart-control"),
     ("rollout-sim", "controller data-directory diagnostics kafka-config metadata-core restart-control rollout"),
+    ("terminal", "checks controller diagnostics metadata-core migration restart-control rollout store-zk"),
+    (
+        "deployment",
+        "checks controller data-directory decisions diagnostics kafka-config kafka-log kafka-wire launch \
+         metadata-core migration restart-control rollout store-kraft terminal zk-session",
+    ),
+    (
+        "planning",
+        "checks controller data-directory deployment diagnostics kafka-config kafka-log metadata-core migration \
+         restart-control rollout terminal zk-session znodes",
+    ),
     (
         "zk2kraft",
-        "broker-registry broker-service checks controller data-directory decisions diagnostics fencing kafka-config \
-         kafka-log kafka-wire launch metadata-core migration restart-control rollout store-kraft store-zk \
+        "broker-service checks controller data-directory deployment diagnostics fencing kafka-config kafka-log \
+         kafka-wire launch metadata-core migration planning restart-control rollout store-kraft store-zk terminal \
          zk-session znodes",
     ),
 ];

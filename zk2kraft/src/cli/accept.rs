@@ -1,8 +1,7 @@
 //! The one flag with which an operator goes on in spite of a finding.
 
 use checks::{Acceptance, AcceptedFindings};
-
-use crate::setup::MigrationFile;
+use deployment::setup::{MigrationFile, MigrationSetup};
 
 /// `--accept`.
 #[derive(Debug, Clone, Default, clap::Args)]
@@ -14,6 +13,12 @@ pub(crate) struct AcceptArgs {
 }
 
 impl AcceptArgs {
+    /// `setup`, with these accepted for this command.
+    pub(crate) fn add_to(&self, mut setup: MigrationSetup) -> MigrationSetup {
+        setup.file.accept = self.with_file(Some(&setup.file));
+        setup
+    }
+
     /// These, and what the file accepts.
     pub(crate) fn with_file(&self, file: Option<&MigrationFile>) -> AcceptedFindings {
         file.iter().flat_map(|it| it.accept.iter()).chain(&self.accept).cloned().collect()

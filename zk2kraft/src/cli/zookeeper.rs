@@ -6,16 +6,16 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use clap::Args;
+use controller::inspect_cluster;
+use deployment::machine::ContainerTunnel;
+use deployment::setup::MigrationSetup;
 use diagnostics::Failure;
 use kafka_config::controller_config::QuorumConfig;
 use kafka_config::{ConfigError, Properties};
 use kafka_wire::client::ChannelSecurity;
+use terminal::Shell;
 use zk_session::ZkConnector;
 use zk_session::config::{ConnectString, ZkSettings};
-
-use super::shell::Shell;
-use crate::machine::ContainerTunnel;
-use crate::setup::MigrationSetup;
 
 /// Where the ZooKeeper is.
 #[derive(Debug, Clone, Default, Args)]
@@ -57,6 +57,22 @@ impl ZooKeeperTarget {
 }
 
 impl ZooKeeperArgs {
+    /// The flags that name the ZooKeeper of `zk2kraft.toml`.
+    ///
+    /// # Errors
+    /// That ZooKeeper can't be reached, or has another cluster.
+    pub(crate) async fn of_setup(setup: &MigrationSetup) -> Result<Self, Failure> {
+        let path = setup.folder.write_local_file(&setup.file, &setup.missing)?;
+        let args = Self { tunnel: setup.file.open_tunnel()?, ..Self::in_file(path) };
+        let found = inspect_cluster(args.open_quietly()?.connector.as_ref()).await?;
+        if found.cluster_id != setup.file.cluster {
+            return Err(setup
+                .file
+                .wrong_cluster_failure(&found.cluster_id, &format!("ZooKeeper at {}", found.connect_string)));
+        }
+        Ok(Self { setup: Some(Box::new(setup.clone())), ..args })
+    }
+
     /// Only a file, which names the ZooKeeper.
     pub fn in_file(path: PathBuf) -> Self {
         Self { zookeeper_config: Some(path), ..Self::default() }
@@ -210,8 +226,9 @@ fn read(file: &Path) -> Result<String, Failure> {
 
 #[cfg(test)]
 mod tests {
+    use terminal::wording::FailureText as _;
+
     use super::*;
-    use crate::wording::FailureText as _;
 
     fn args(zookeeper: Option<&str>, config: Option<&Path>) -> ZooKeeperArgs {
         ZooKeeperArgs {

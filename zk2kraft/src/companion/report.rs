@@ -2,12 +2,12 @@
 
 use diagnostics::Failure;
 use serde::Serialize;
+use terminal::wording::counted;
 
 use super::directory::KafkaDir;
 use super::inspection::inspect_zookeeper;
 use super::status::{CompanionStatus, RegistrationPlace, assess};
 use crate::cli::ZooKeeperTarget;
-use crate::wording::counted;
 
 /// The status of a migration by Kafka's own controllers.
 #[derive(Debug, Clone, PartialEq, Serialize)]

@@ -12,6 +12,7 @@ use data_directory::data_dir::DataDir;
 use diagnostics::ExitStatus;
 use metadata_core::id::NodeId;
 use metadata_core::metadata_version::MetadataVersion;
+use planning::rehearse::{ControllerCandidate, wait_until_in_step};
 use zk_session::fake::FakeZooKeeper;
 use zk_session::{ZkConnector, ZkOp};
 use znodes::backup::ZkBackup;
@@ -21,7 +22,6 @@ use znodes::znode::path;
 use super::*;
 use crate::backup::load_in_memory;
 use crate::cli::{ZooKeeperArgs, ZooKeeperTarget};
-use crate::rehearse::{ControllerCandidate, wait_until_in_step};
 
 const CAPTURED: &str = "libs/znodes/testdata/captured/kafka-3.9.2.jsonl";
 const SHOWING: ComparisonDetail = ComparisonDetail { differences_max: 10, secrets: false };

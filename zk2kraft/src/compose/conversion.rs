@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use controller::{ClusterInventory, read_client_security};
+use deployment::machine::ContainerTunnel;
 use diagnostics::{ExitStatus, Failure};
 use kafka_config::SecurityProtocol;
 use kafka_config::private_file::write_private;
@@ -15,13 +16,13 @@ use metadata_core::id::NodeId;
 use metadata_core::image::ListenerEndpoint;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use terminal::wording::failure_of_object;
+use terminal::{Shell, VerbOutcome, VerbResult};
 use tokio::time::{Instant, sleep};
 
 use super::docker::{attempt_docker, reach_service, run_docker};
 use super::{ConversionRequest, FOLDER, OVERRIDE_FILE, WORK_FOLDER};
-use crate::cli::{Shell, VerbOutcome, VerbResult, ZooKeeperArgs, read_channel_security};
-use crate::machine::ContainerTunnel;
-use crate::wording::failure_of_object;
+use crate::cli::{ZooKeeperArgs, read_channel_security};
 
 /// The file in [`WORK_FOLDER`] with the logins at ZooKeeper and at the brokers.
 pub(super) const ZOOKEEPER_FILE: &str = "logins.properties";

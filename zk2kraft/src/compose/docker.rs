@@ -3,11 +3,10 @@
 use std::collections::BTreeSet;
 use std::process::{Output, Stdio};
 
+use deployment::containers::{ContainerDefinition, list_called_programs};
+use deployment::machine::RemoteMachine;
 use diagnostics::Failure;
 use serde_json::Value;
-
-use crate::containers::{ContainerDefinition, list_called_programs};
-use crate::machine::RemoteMachine;
 
 /// Ctrl-C does not reach it.
 pub(super) async fn attempt_docker(arguments: &[&str]) -> Result<Output, Failure> {

@@ -9,6 +9,9 @@ use checks::{
     AcceptedFindings, CheckStage, ClusterFacts, FactSource, MachineFault, Severity, check_part, group_findings,
 };
 use data_directory::data_dir::create_private_dir;
+use deployment::containers::{ContainerBroker, ContainerFiles, TriedImage};
+use deployment::hosts::describe_settings_changes;
+use deployment::setup::{ControllerDraft, SECRETS, generate_digits};
 use diagnostics::{Failure, refuse};
 use futures::future::try_join_all;
 use kafka_config::controller_config::keys::CLIENT_PREFIX;
@@ -16,16 +19,14 @@ use kafka_config::kraft_mode::needed_at_start;
 use kafka_config::{Properties, QuorumVoters};
 use launch::CONTAINER_FOLDER;
 use serde_json::{Value, json};
+use terminal::Shell;
 
 use super::conversion::{BrokerAddress, SavedConversion, ZOOKEEPER_FILE};
 use super::docker::{ServiceContainer, TrialContainer, reach_service, read_json};
 use super::node::{QuorumLogin, derive_admin_settings, derive_node};
 use super::{FOLDER, OVERRIDE_FILE, WORK_FOLDER};
-use crate::cli::{Shell, ZooKeeperArgs};
-use crate::containers::{ContainerBroker, ContainerFiles, TriedImage};
-use crate::hosts::describe_settings_changes;
+use crate::cli::ZooKeeperArgs;
 use crate::preflight::gather;
-use crate::setup::{ControllerDraft, SECRETS, generate_digits};
 
 /// The first port that a controller may get.
 const FIRST_PORT: u16 = 9093;

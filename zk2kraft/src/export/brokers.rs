@@ -3,21 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
+use deployment::restart::disks::BrokerLogs;
 use kafka_log::{BrokerDir, MetaProperties, MetaPropertiesVersion, ReplicaDir};
 use metadata_core::id::{DirectoryId, NodeId, PartitionId, TopicId};
 use metadata_core::image::MetadataImage;
 use metadata_core::uuid::Uuid;
 use sha2::{Digest as _, Sha256};
 use znodes::znode::path;
-
-/// The log directories of one broker.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct BrokerLogs {
-    /// The broker's id.
-    pub id: NodeId,
-    /// The directories in its `log.dirs`, as far as they were named.
-    pub dirs: Vec<BrokerDir>,
-}
 
 /// A log directory, and what KRaft needs in it.
 #[derive(Debug, Clone, PartialEq, Eq)]

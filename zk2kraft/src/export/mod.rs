@@ -12,9 +12,7 @@ mod prepare;
 mod volumes;
 
 pub(crate) use self::brokers::derive_directory_id;
-pub use self::brokers::{
-    BrokerLogs, CheckedBrokers, DirectoryConversion, TopicIdToWrite, check_brokers, known_topic_ids,
-};
+pub use self::brokers::{CheckedBrokers, DirectoryConversion, TopicIdToWrite, check_brokers, known_topic_ids};
 pub use self::guard::{StoppedCluster, check_no_migration, check_stopped};
 pub use self::prepare::{
     EPOCH, ExportMetadata, LOWEST_METADATA_VERSION, assign_directories, prepare, supported_version,

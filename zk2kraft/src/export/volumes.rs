@@ -6,6 +6,7 @@
 
 use std::path::{Path, PathBuf};
 
+use deployment::restart::disks::BrokerLogs;
 use kafka_log::{
     BrokerDir, convert, remove_metadata_log, remove_topic_id, restore_meta_properties, write_metadata_log,
     write_topic_id,
@@ -15,7 +16,7 @@ use metadata_core::id::NodeId;
 use metadata_core::image::MetadataImage;
 use znodes::import::derived_topic_id;
 
-use super::{BrokerLogs, CheckedBrokers, DirectoryConversion, TopicIdToWrite};
+use super::{CheckedBrokers, DirectoryConversion, TopicIdToWrite};
 
 /// A change of one log directory. Each can be repeated.
 #[derive(Debug, Clone, Copy)]

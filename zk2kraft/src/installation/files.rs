@@ -1,15 +1,14 @@
 //! The folder `installation`, with a copy of each file that stays on the machines, and a page about them.
 
+use deployment::hosts::{locate_kafka_unit, locate_starter};
+use deployment::machine::{RemoteMachine, ShellScript, is_shell_safe};
+use deployment::setup::MigrationSetup;
 use diagnostics::Failure;
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use launch::{CONFIG_FILE, ENVIRONMENT_FILE};
 use metadata_core::id::NodeId;
 use metadata_core::shell_command;
 use rollout::PARALLEL_MACHINES_MAX;
-
-use crate::hosts::{locate_kafka_unit, locate_starter};
-use crate::machine::{RemoteMachine, ShellScript, is_shell_safe};
-use crate::setup::MigrationSetup;
 
 pub(super) const FUNCTIONS: &str = include_str!("installation.sh");
 const FOLDER: &str = "installation";

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use deployment::machine::{RemoteMachine, ShellScript};
+use deployment::setup::{MigrationFile, MigrationSetup};
 use diagnostics::Failure;
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use launch::{ENVIRONMENT_FILE, ServiceUnit, find_old_release, list_mentions};
@@ -9,12 +11,10 @@ use metadata_core::foreign_text::ShellCommand;
 use metadata_core::id::NodeId;
 use metadata_core::shell_command;
 use rollout::PARALLEL_MACHINES_MAX;
+use terminal::{Shell, VerbOutcome, VerbResult};
 
 use super::files::FUNCTIONS;
-use crate::cli::{Shell, VerbOutcome, VerbResult};
-use crate::machine::{RemoteMachine, ShellScript};
 use crate::preflight::{CheckArgs, list_znodes_outside_chroot};
-use crate::setup::{MigrationFile, MigrationSetup};
 
 /// What needs ZooKeeper and what needs the old release on a broker's machine, in sentences.
 async fn inspect_machine(file: &MigrationFile, id: NodeId, host: &str) -> Result<[Vec<String>; 2], Failure> {

@@ -1,6 +1,8 @@
 //! Brokers under systemd, or under the operator's commands.
 
 use async_trait::async_trait;
+use deployment::hosts::{BrokerHost, BrokerPlace, BrokerSwitch};
+use deployment::restart::prepare::{PreparedConfig, prepare_on_machine};
 use diagnostics::Failure;
 use kafka_config::Properties;
 use kafka_config::kraft_mode::in_kraft_mode;
@@ -10,8 +12,6 @@ use rollout::broker_file::select_migration_settings;
 use rollout::port::{BrokerServers, BrokerState, ErrorCounts, KraftConfig, PreparedSwitch, SwitchOrder, SwitchTarget};
 
 use super::MachinePorts;
-use crate::hosts::{BrokerHost, BrokerPlace, BrokerSwitch};
-use crate::restart::prepare::{PreparedConfig, prepare_on_machine};
 
 #[async_trait(?Send)]
 impl BrokerServers for MachinePorts<'_> {

@@ -10,6 +10,7 @@ use rollout::port::{CheckVerdict, ClusterInspector, ZooKeeperHealth, ZooKeeperSt
 
 use super::MachinePorts;
 use crate::backup;
+use crate::cli::ZooKeeperArgs;
 use crate::export::check_no_migration;
 use crate::preflight::{CheckArgs, CheckSummary, save_remedies};
 
@@ -20,7 +21,7 @@ const UNSAFE_TO_RESTART: [Code; 4] =
 #[async_trait(?Send)]
 impl ClusterInspector for MachinePorts<'_> {
     async fn read_zookeeper(&self) -> Result<ZooKeeperState, Failure> {
-        let connector = self.setup.open_zookeeper().await?.connector;
+        let connector = ZooKeeperArgs::of_setup(self.setup).await?.open_quietly()?.connector;
         let (traces, summary) =
             tokio::try_join!(check_no_migration(connector.as_ref()), inspect_cluster(connector.as_ref()))?;
         Ok(ZooKeeperState {
@@ -74,7 +75,7 @@ impl ClusterInspector for MachinePorts<'_> {
 
     async fn save_backup(&self) -> Result<String, Failure> {
         let name = format!("zookeeper-{}.backup", Utc::now().format("%Y%m%d-%H%M%S"));
-        let (saved, _) = backup::read_until_stable(&self.setup.open_zookeeper().await?).await?;
+        let (saved, _) = backup::read_until_stable(&ZooKeeperArgs::of_setup(self.setup).await?.open_quietly()?).await?;
         self.setup.folder.write_secret(&name, &saved.to_text()).map(|()| format!("secrets/{name}"))
     }
 }

@@ -4,9 +4,9 @@ use async_trait::async_trait;
 use controller::audit::operator;
 use diagnostics::Failure;
 use rollout::port::OperatorConsole;
+use terminal::confirm;
 
 use super::MachinePorts;
-use crate::cli::confirm;
 
 const REPORT: &str = "report.html";
 

@@ -5,6 +5,9 @@ use std::time::Duration;
 use async_trait::async_trait;
 use controller::{BrokerModes, RollbackReport, StatusReport};
 use data_directory::hand_over::HandOverOutcome;
+use deployment::hosts::{ControllerHost, OwnProgram};
+use deployment::kubernetes::ControllerPods;
+use deployment::machine::name_pod;
 use diagnostics::Failure;
 use futures::future::OptionFuture;
 use kafka_config::kraft_mode::KafkaRelease;
@@ -15,9 +18,6 @@ use rollout::port::{ControllerServers, ControllerState, DataDirState, OutdatedFi
 use serde::de::DeserializeOwned;
 
 use super::MachinePorts;
-use crate::hosts::{ControllerHost, OwnProgram};
-use crate::kubernetes::ControllerPods;
-use crate::machine::name_pod;
 
 /// How long Kafka's controllers may take to read the log, and to elect a leader.
 const KAFKA_LEADER_TIMEOUT_SECONDS: &str = "300";

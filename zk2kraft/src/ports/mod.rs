@@ -5,20 +5,18 @@ mod brokers;
 mod cluster;
 mod console;
 mod controllers;
-mod leader;
 #[cfg(test)]
 mod on_files;
 
 use std::cell::OnceCell;
 
+use deployment::fleet::{ControllerClient, ControllersArgs};
+use deployment::hosts::{OwnProgram, TriedBrokers};
+use deployment::kubernetes::BrokerPods;
+use deployment::setup::MigrationSetup;
 use rollout::port::BrokerServers;
 use rollout::{MigrationRoute, Rollout, RolloutOptions, RolloutPorts};
-
-use crate::cli::{InterruptSignal, Shell};
-use crate::fleet::{ControllerClient, ControllersArgs};
-use crate::hosts::{OwnProgram, TriedBrokers};
-use crate::kubernetes::BrokerPods;
-use crate::setup::MigrationSetup;
+use terminal::{InterruptSignal, Shell};
 
 /// Servers on machines that a command such as `ssh` reaches, or in pods, and an operator at a terminal.
 pub(crate) struct MachinePorts<'a> {

@@ -5,13 +5,13 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
+use deployment::setup::{CommandsSection, MigrationFolder, example_file};
 use diagnostics::Failure;
 use rollout::broker_file::ConfigFile;
 use rollout::contract::{BrokerProbe, MachineProbe};
 use rollout::port::{BrokerServers, ControllerServers};
 
 use super::*;
-use crate::setup::{CommandsSection, MigrationFolder, example_file};
 
 /// `start NAME RELEASE ARGUMENTS..` and `stop NAME`. Both return once `ps` shows the result.
 const SERVER: &str = r#"

@@ -5,12 +5,14 @@ use std::path::{Path, PathBuf};
 
 use checks::{BrokerFile, Code, ControllerFacts, Finding, MigrationProcedure, check_all};
 use controller::{describe_controllers, read_client_security};
+use deployment::setup::MigrationSetup;
 use diagnostics::Failure;
 use kafka_config::BrokerConfig;
 use kafka_wire::client::ChannelSecurity;
 use metadata_core::id::NodeId;
 use metadata_core::metadata_version::MetadataVersion;
 use store_zk::access_lists::PARTITIONS_READ_MAX;
+use terminal::Shell;
 
 use super::changes::describe_changes;
 use super::gather::list_znodes_outside_chroot;
@@ -18,8 +20,7 @@ use super::machines::add_machines;
 use super::second_reading::confirm_differences;
 use super::{ZooKeeperCluster, gather};
 use crate::backup;
-use crate::cli::{AcceptArgs, Shell, ZooKeeperArgs, ZooKeeperTarget, read_channel_security, unusable_file};
-use crate::setup::MigrationSetup;
+use crate::cli::{AcceptArgs, ZooKeeperArgs, ZooKeeperTarget, read_channel_security, unusable_file};
 
 /// What to check.
 #[derive(clap::Args)]
@@ -109,7 +110,8 @@ impl CheckArgs {
     /// # Errors
     /// Its ZooKeeper can't be reached, or has another cluster.
     pub(crate) async fn from_setup(setup: MigrationSetup) -> Result<Self, Failure> {
-        let (zookeeper, metadata_version) = (setup.zookeeper_args().await?, MetadataVersion::LATEST_PRODUCTION);
+        let (zookeeper, metadata_version) =
+            (ZooKeeperArgs::of_setup(&setup).await?, MetadataVersion::LATEST_PRODUCTION);
         Ok(Self {
             zookeeper,
             from: None,

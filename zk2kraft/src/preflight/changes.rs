@@ -1,8 +1,7 @@
 //! What will change on each kind of machine. Pure.
 
 use checks::{FindingSubject, MachineFacts, summarize_subjects};
-
-use crate::setup::MigrationFile;
+use deployment::setup::MigrationFile;
 
 /// The lines of a diff, in which brokers that are alike are shown once.
 pub(crate) fn describe_changes(file: &MigrationFile, machines: &[MachineFacts]) -> Vec<String> {
@@ -55,7 +54,7 @@ mod tests {
             ..MachineFacts::new("host", Some(NodeId(id)))
         });
         assert_eq!(
-            describe_changes(&crate::setup::example_file(), &machines)[..5],
+            describe_changes(&deployment::setup::example_file(), &machines)[..5],
             ["what will change for broker 1, broker 3:", "  a", "", "what will change for broker 2:", "  b"]
         );
     }

@@ -1,11 +1,11 @@
 //! Compares the brokers' log directories on this machine with the metadata.
 
 use checks::{BrokerFile, LogDirectoryFacts};
+use deployment::restart::disks::{BrokerDisks, BrokerLogs};
 use kafka_log::BrokerDir;
 use metadata_core::image::MetadataImage;
 
-use crate::export::{BrokerLogs, check_brokers};
-use crate::restart::disks::BrokerDisks;
+use crate::export::check_brokers;
 
 pub(super) fn compare_log_directories(
     image: &MetadataImage,

@@ -1,28 +1,25 @@
 //! Looks at the machines of `zk2kraft.toml`. Only a copy of this program is brought to the controllers' machines, to
 //! try their ports, and it is deleted as soon as it runs.
 
-use std::collections::BTreeMap;
-
 use checks::{BrokerFile, ClusterFacts, FactSource, MachineFacts, MachineFault};
+use deployment::hosts::{BrokerHost, ControllerHost, OwnProgram, describe_failure, describe_first_restart};
+use deployment::kubernetes::BrokerPods;
+use deployment::restart::broker_facts::{
+    InspectedBroker, convert_settings, find_changed_settings, ignore_partial_zk_outage,
+};
+use deployment::restart::disks::BrokerLogs;
+use deployment::setup::{FILE_NAME, MigrationSetup, QUORUM};
 use diagnostics::Failure;
 use futures::future::join_all;
 use futures::stream::{self, StreamExt as _};
-use kafka_config::kraft_mode::{in_kraft_mode, needed_at_start};
-use kafka_config::{BrokerConfig, BrokerRelease, ConfigError, Properties, SecurityProtocol, differences};
-use kafka_wire::client::{ChannelSecurity, read_start_settings};
+use kafka_config::Properties;
+use kafka_config::kraft_mode::needed_at_start;
+use kafka_wire::client::ChannelSecurity;
 use metadata_core::id::NodeId;
-use metadata_core::image::ListenerEndpoint;
 use rollout::PARALLEL_MACHINES_MAX;
 use rollout::broker_file::select_migration_settings;
 
 use super::log_directories::check_log_directories;
-use crate::export::BrokerLogs;
-use crate::hosts::{BrokerHost, ControllerHost, OwnProgram, describe_failure, describe_first_restart};
-use crate::kubernetes::BrokerPods;
-use crate::setup::{FILE_NAME, MigrationSetup, QUORUM};
-
-/// A broker's machine, and its file and its log directories if those were read.
-pub(crate) type InspectedBroker = (MachineFacts, Option<(BrokerFile, BrokerLogs)>);
 
 /// Adds the facts of every machine, with the brokers' files and log directories. `security` is for the connections to
 /// brokers.
@@ -104,46 +101,6 @@ async fn inspect_all(
         tokio::join!(join_all(hosts.iter().zip(&listeners).map(inspect)), brokers.collect::<Vec<_>>());
     join_all(listening().map(ControllerHost::stop_listening)).await.into_iter().collect::<Result<(), _>>()?;
     Ok((machines, brokers))
-}
-
-/// Keeps ZooKeeper's closed ports only if all are closed: a server may be down.
-pub(crate) fn ignore_partial_zk_outage(mut machine: MachineFacts, servers: &[String]) -> MachineFacts {
-    let closed: Vec<_> = servers.iter().cloned().map(MachineFault::ClosedPort).collect();
-    if !closed.iter().all(|it| machine.faults.contains(it)) {
-        machine.faults.retain(|it| !closed.contains(it));
-    }
-    machine
-}
-
-/// A broker's settings for KRaft mode, beside controllers with the file `controller`.
-pub(crate) fn convert_settings(
-    id: NodeId,
-    old: &BrokerConfig,
-    dynamic: &BTreeMap<String, String>,
-    controller: &Properties,
-    old_release: Option<BrokerRelease>,
-) -> Result<Properties, ConfigError> {
-    let mut new = in_kraft_mode(id, &old.clone().with_settings(dynamic), controller)?;
-    old_release.into_iter().for_each(|release| old.keep_behaviour_of(release, &mut new));
-    Ok(new)
-}
-
-/// Where a broker runs with other settings than its `file` has. One that does not answer at this `listener` has its own finding.
-pub(crate) async fn find_changed_settings(
-    id: NodeId,
-    file: &BrokerConfig,
-    listener: &str,
-    facts: &ClusterFacts,
-    security: &ChannelSecurity,
-) -> Vec<MachineFault> {
-    let registered = facts.zookeeper.registrations.get(&id).filter(|_| facts.brokers.settings.contains_key(&id));
-    let endpoint = registered.and_then(|it| it.endpoints.get(listener)).and_then(|it| {
-        let security_protocol = it.security_protocol.parse::<SecurityProtocol>().ok()?.number();
-        Some(ListenerEndpoint { host: it.host.clone()?, port: it.port.try_into().ok()?, security_protocol })
-    });
-    let Some(endpoint) = endpoint else { return Vec::new() };
-    let running = read_start_settings(&endpoint, id, security).await;
-    running.iter().flat_map(|it| differences(file, it)).map(|it| MachineFault::ChangedFile(it.to_string())).collect()
 }
 
 /// What the look at each broker's machine needs.

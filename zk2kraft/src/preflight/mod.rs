@@ -17,6 +17,5 @@ mod verdict;
 pub(crate) use self::args::{CheckArgs, CheckResults, WayArgs};
 pub(crate) use self::gather::list_znodes_outside_chroot;
 pub use self::gather::{ZooKeeperCluster, gather, gather_from_brokers, gather_without_metadata, read_dynamic_configs};
-pub(crate) use self::machines::{InspectedBroker, convert_settings, find_changed_settings, ignore_partial_zk_outage};
 pub use self::remaining_steps::check_remaining_steps;
 pub(crate) use self::verdict::{CheckSummary, mention_unasked_brokers, save_remedies, summarize_by_severity};

@@ -2,6 +2,10 @@
 //! difference between the two counts only if both, read once more, show it again.
 
 use checks::ClusterFacts;
+use deployment::hosts::BrokerHost;
+use deployment::kubernetes::BrokerPods;
+use deployment::restart::disks::BrokerLogs;
+use deployment::setup::MigrationSetup;
 use diagnostics::Failure;
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use kafka_log::BrokerDir;
@@ -11,10 +15,6 @@ use super::ZooKeeperCluster;
 use super::gather::read_image;
 use super::log_directories::{check_log_directories, compare_log_directories};
 use crate::cli::ZooKeeperTarget;
-use crate::export::BrokerLogs;
-use crate::hosts::BrokerHost;
-use crate::kubernetes::BrokerPods;
-use crate::setup::MigrationSetup;
 
 /// Without a `setup` the log directories are on this machine.
 ///

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use checks::{BrokerFacts, Finding, FindingGroup, Severity, group_findings};
+use deployment::setup::MigrationFolder;
 use diagnostics::Failure;
+use terminal::wording::counted;
 
 use super::CheckResults;
-use crate::setup::MigrationFolder;
-use crate::wording::counted;
 
 /// How many groups are shown for a code; `--json` has all findings.
 const SHOWN_MAX: usize = 10;

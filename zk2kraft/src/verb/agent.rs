@@ -2,8 +2,8 @@
 
 use std::path::PathBuf;
 
-use crate::cli::{VerbOutcome, VerbResult};
-use crate::restart::find_libs;
+use deployment::restart::find_libs;
+use terminal::{VerbOutcome, VerbResult};
 
 #[derive(clap::Args)]
 pub struct AgentArgs {
@@ -17,7 +17,7 @@ pub struct AgentArgs {
 }
 
 pub(crate) fn run(args: &AgentArgs) -> VerbResult {
-    let jar = crate::agent::build(&find_libs(&args.kafka)?, &args.to)?.display().to_string();
+    let jar = deployment::agent::build(&find_libs(&args.kafka)?, &args.to)?.display().to_string();
     Ok(VerbOutcome::done()
         .add_line(format!("built {jar}; it works with the release in {}", args.kafka.display()))
         .add_line(format!("until the migration is finalized, start each broker in KRaft mode with this first in KAFKA_OPTS: -javaagent:{jar}"))

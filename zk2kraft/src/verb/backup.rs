@@ -2,9 +2,11 @@
 
 use std::path::PathBuf;
 
+use terminal::{Shell, VerbOutcome, VerbResult};
+
 use super::output::OutputTarget;
 use crate::backup;
-use crate::cli::{Shell, VerbOutcome, VerbResult, ZooKeeperArgs};
+use crate::cli::ZooKeeperArgs;
 
 /// How many of the znodes that changed meanwhile are listed.
 const SHOWN_MAX: usize = 10;

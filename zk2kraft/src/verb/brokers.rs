@@ -2,13 +2,14 @@
 
 use std::time::Duration;
 
+use deployment::setup::MigrationSetup;
 use restart_control::roll::RollQuestion;
 use rollout::{RolloutOptions, StageName};
+use terminal::{InterruptSignal, Shell, VerbOutcome, VerbResult};
 
 use super::migrate::conclude;
-use crate::cli::{AcceptArgs, InterruptSignal, Shell, VerbOutcome, VerbResult};
+use crate::cli::AcceptArgs;
 use crate::ports::MachinePorts;
-use crate::setup::MigrationSetup;
 
 #[derive(clap::Args)]
 pub struct RollArgs {
@@ -47,7 +48,7 @@ impl RestartArgs {
 }
 
 pub(crate) async fn run(args: RollArgs, shell: &Shell) -> VerbResult {
-    let setup = MigrationSetup::require()?.accepting(&args.restarts.accept);
+    let setup = args.restarts.accept.add_to(MigrationSetup::require()?);
     let ports = MachinePorts::new(&setup, InterruptSignal::listen()?, shell);
     let options = RolloutOptions { is_confirmed: true, ..args.restarts.into_options() };
     let rollout = ports.begin(options.clone());

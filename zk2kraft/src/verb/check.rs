@@ -3,18 +3,19 @@
 use std::path::{Path, PathBuf};
 
 use checks::Code;
+use deployment::setup::MigrationSetup;
 use diagnostics::Failure;
+use planning::report::page;
 use rollout::RolloutOptions;
+use terminal::wording::counted;
+use terminal::{InterruptSignal, Shell, VerbOutcome, VerbResult};
 
 use super::output::OutputTarget;
 use super::report::{NightArgs, build_pre_migration_report};
-use crate::cli::{InterruptSignal, Shell, VerbOutcome, VerbResult};
+use crate::cli::ZooKeeperArgs;
 use crate::installation::report_remains;
 use crate::ports::MachinePorts;
 use crate::preflight::{CheckArgs, CheckSummary, save_remedies};
-use crate::report::page;
-use crate::setup::MigrationSetup;
-use crate::wording::counted;
 
 /// Where the plan is written beside `zk2kraft.toml`.
 const PLAN: &str = "plan.html";
@@ -62,7 +63,7 @@ pub(crate) async fn run(args: CheckVerbArgs, shell: &Shell) -> VerbResult {
 async fn check_before_or_after(mut args: CheckVerbArgs, shell: &Shell) -> VerbResult {
     if args.checks.from.is_none()
         && !args.checks.zookeeper.is_named()
-        && let Some(setup) = MigrationSetup::find()?.map(|it| it.accepting(&args.checks.accept))
+        && let Some(setup) = MigrationSetup::find()?.map(|it| args.checks.accept.add_to(it))
     {
         let ports = MachinePorts::new(&setup, InterruptSignal::never(), shell);
         let rollout = ports.begin(RolloutOptions::default());
@@ -73,7 +74,7 @@ async fn check_before_or_after(mut args: CheckVerbArgs, shell: &Shell) -> VerbRe
             survey.require_brokers_in_kraft_mode()?;
             return report_remains(&setup, shell).await;
         }
-        args.checks.zookeeper = setup.zookeeper_args().await?;
+        args.checks.zookeeper = ZooKeeperArgs::of_setup(&setup).await?;
     }
     check(&args, shell).await
 }
@@ -143,8 +144,9 @@ async fn check(args: &CheckVerbArgs, shell: &Shell) -> VerbResult {
 
 #[cfg(test)]
 mod tests {
+    use terminal::wording::FailureText as _;
+
     use super::*;
-    use crate::wording::FailureText as _;
 
     #[test]
     fn every_code_is_explained() {

@@ -2,7 +2,9 @@
 
 use std::path::PathBuf;
 
-use crate::cli::{AcceptArgs, InterruptSignal, Shell, VerbResult, confirm};
+use terminal::{InterruptSignal, Shell, VerbResult, confirm};
+
+use crate::cli::AcceptArgs;
 use crate::compose::{ConversionRequest, SavedConversion, prepare_conversion};
 
 #[derive(clap::Args)]
@@ -50,7 +52,7 @@ async fn convert(args: ComposeArgs, shell: &Shell) -> VerbResult {
         None => interrupt.run_unless_requested(prepare_conversion(&request, shell)).await?,
     };
     if dry_run {
-        return Ok(crate::cli::VerbOutcome::done()
+        return Ok(terminal::VerbOutcome::done()
             .add_line("this was a dry run: only the folder kraft was written")
             .field("dry_run", true));
     }

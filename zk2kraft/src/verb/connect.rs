@@ -5,10 +5,9 @@ use std::path::{Path, PathBuf};
 
 use controller::control;
 use diagnostics::Failure;
+use terminal::{VerbOutcome, VerbResult};
 use tokio::io::{AsyncWriteExt as _, copy, stdin, stdout};
 use tokio::net::UnixStream;
-
-use crate::cli::{VerbOutcome, VerbResult};
 
 #[derive(clap::Args)]
 pub struct ConnectArgs {

@@ -21,11 +21,12 @@ use kafka_config::controller_config::{ControllerConfig, keys};
 use metadata_core::metadata_version::MetadataVersion;
 use metadata_core::record::ZkMigrationState;
 use serde_json::Value;
+use terminal::follow::{FollowEnd, FollowGoal, follow, manifest};
+use terminal::wording::{counted, describe_completeness, name_state};
+use terminal::{InterruptSignal, Shell, VerbOutcome, VerbResult};
 use tokio::time::timeout;
 
-use crate::cli::{InterruptSignal, Shell, VerbOutcome, VerbResult, raise_open_files_limit, unusable_file};
-use crate::follow::{FollowEnd, FollowGoal, follow, manifest};
-use crate::wording::{counted, describe_completeness, name_state};
+use crate::cli::{raise_open_files_limit, unusable_file};
 
 /// How long a controller that can run without ZooKeeper waits for it at startup. Kept short, because the other
 /// controllers may need this one.
@@ -406,7 +407,7 @@ fn with_status(failure: Failure, last: &StatusReport) -> Failure {
 
 /// The fields of the verb's object: those of `status`, and the memory that this process used.
 fn fields(last: &StatusReport) -> Vec<(String, Value)> {
-    let mut fields = crate::cli::fields_of(last);
+    let mut fields = terminal::fields_of(last);
     fields.push(("peak_resident_bytes".to_owned(), peak_resident_bytes().into()));
     fields
 }

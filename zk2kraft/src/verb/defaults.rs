@@ -1,11 +1,11 @@
 //! Gives a verb what `zk2kraft.toml` says, unless its flags name the controllers or a ZooKeeper.
 
+use deployment::fleet::ControllersArgs;
+use deployment::setup::{FILE_NAME, MigrationFolder, MigrationSetup};
 use diagnostics::Failure;
 
 use super::{ProgramVerb, StepVerb, ToolVerb};
 use crate::cli::ZooKeeperArgs;
-use crate::fleet::ControllersArgs;
-use crate::setup::{FILE_NAME, MigrationFolder, MigrationSetup};
 
 /// The flags of a verb that the file can stand in for.
 enum DefaultableFlags<'a> {
@@ -45,7 +45,7 @@ impl ProgramVerb {
             }
             Some(DefaultableFlags::ZooKeeper(args)) if !args.is_named() => {
                 if let Some(setup) = MigrationSetup::find()? {
-                    *args = setup.zookeeper_args().await?;
+                    *args = ZooKeeperArgs::of_setup(&setup).await?;
                 }
             }
             _ => {}

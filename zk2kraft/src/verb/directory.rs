@@ -4,11 +4,12 @@ use std::path::Path;
 
 use controller::ClusterSummary;
 use data_directory::data_dir::DataDir;
+use deployment::fleet::ControllersArgs;
 use diagnostics::Failure;
+use terminal::Shell;
 
-use crate::cli::{Shell, ZooKeeperArgs, ZooKeeperTarget};
+use crate::cli::{ZooKeeperArgs, ZooKeeperTarget};
 use crate::companion::KafkaDir;
-use crate::fleet::ControllersArgs;
 
 /// Opens the data directory that a verb was given.
 pub(super) fn open(data_dir: &Path) -> Result<DataDir, Failure> {

@@ -15,8 +15,7 @@ use kafka_log::{
 use metadata_core::foreign_text::PrintableText;
 use metadata_core::record::{FieldValue, NamedFields as RecordFields, RecordKind};
 use serde_json::{Map, Value, json};
-
-use crate::cli::{Shell, VerbOutcome, VerbResult};
+use terminal::{Shell, VerbOutcome, VerbResult};
 
 /// Stands for a secret.
 const REDACTED: &str = "[redacted]";
@@ -247,9 +246,9 @@ mod tests {
     use metadata_core::record::{
         ConfigRecord, LeaderChangeMessage, TopicRecord, UserScramCredentialRecord, VersionedRecord,
     };
+    use terminal::wording::FailureText as _;
 
     use super::*;
-    use crate::wording::FailureText as _;
 
     fn metadata(record: impl Into<metadata_core::record::MetadataRecord>) -> DumpedRecord {
         let content = Ok(RecordContent::Metadata(VersionedRecord::new(record, 0)));

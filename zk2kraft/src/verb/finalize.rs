@@ -9,17 +9,18 @@ use controller::control::ControlRequest;
 use controller::{Controller, ControllerOptions, FinalizeReport, inspect_cluster};
 use data_directory::data_dir::DataDir;
 use data_directory::on_disk::LogOnDisk;
+use deployment::fleet::{ControllersArgs, RequestOutcome};
+use deployment::setup::MigrationSetup;
 use diagnostics::Failure;
 use metadata_core::record::ZkMigrationState;
 use rollout::RolloutOptions;
 use rollout::wording::describe_finalization;
+use terminal::follow::{FollowEnd, FollowGoal, follow};
+use terminal::{InterruptSignal, Shell, VerbOutcome, VerbResult, confirm};
 
 use super::directory;
-use crate::cli::{AcceptArgs, InterruptSignal, Shell, VerbOutcome, VerbResult, ZooKeeperArgs, confirm};
-use crate::fleet::{ControllersArgs, RequestOutcome};
-use crate::follow::{FollowEnd, FollowGoal, follow};
+use crate::cli::{AcceptArgs, ZooKeeperArgs};
 use crate::ports::MachinePorts;
-use crate::setup::MigrationSetup;
 
 #[derive(clap::Args)]
 pub struct FinalizeArgs {
@@ -52,7 +53,7 @@ pub(crate) async fn run(args: FinalizeArgs, shell: &Shell) -> VerbResult {
     let interrupt = InterruptSignal::listen()?;
     let leaves_brokers = args.list_accepted().covers_all(Code::BrokerLeftBehind);
     let setup = args.controllers.from_file.as_ref().filter(|_| !leaves_brokers);
-    let setup = setup.map(|_| MigrationSetup::require().map(|it| it.accepting(&args.accept)));
+    let setup = setup.map(|_| MigrationSetup::require().map(|it| args.accept.add_to(it)));
     let setup = setup.transpose()?;
     let ports = setup.as_ref().map(|it| MachinePorts::new(it, interrupt.clone(), shell));
     let rollout = ports.as_ref().map(|it| it.begin(RolloutOptions::default()));
@@ -70,7 +71,7 @@ pub(crate) async fn run(args: FinalizeArgs, shell: &Shell) -> VerbResult {
             let outcome = lines.into_iter().fold(VerbOutcome::done(), VerbOutcome::add_line);
             return Ok(outcome
                 .add_line("This was a dry run: nothing was finalized.")
-                .fields(crate::cli::fields_of(&report)));
+                .fields(terminal::fields_of(&report)));
         }
         if !args.yes {
             lines.iter().for_each(|line| shell.note(line));
@@ -86,7 +87,7 @@ pub(crate) async fn run(args: FinalizeArgs, shell: &Shell) -> VerbResult {
     let outcome = VerbOutcome::done()
         .add_line(format!("{said}: the log is in state POST_MIGRATION and ends at offset {}", report.end_offset))
         .add_line("ZooKeeper is no longer written to and can be shut down. This cannot be undone.");
-    let fields = crate::cli::fields_of(&report);
+    let fields = terminal::fields_of(&report);
     Ok(outcome.fields(fields))
 }
 

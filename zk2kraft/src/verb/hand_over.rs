@@ -10,13 +10,14 @@ use data_directory::hand_over::{
     HandOverOutcome, HandOverRecord, HandedOverDirectories, KAFKA_PROPERTIES, SET_ASIDE_DIR, check_left_behind,
     confirm_hand_over,
 };
+use deployment::fleet::{ControllersArgs, find_leader_dir, members_in};
 use diagnostics::Failure;
 use kafka_config::kraft_mode::KafkaRelease;
 use kafka_wire::client::ChannelSecurity;
+use terminal::{Shell, VerbOutcome, VerbResult};
 
 use super::directory;
-use crate::cli::{AcceptArgs, Shell, VerbOutcome, VerbResult, read_channel_security};
-use crate::fleet::{ControllersArgs, find_leader_dir, members_in};
+use crate::cli::{AcceptArgs, read_channel_security};
 
 #[derive(clap::Args)]
 pub struct HandOverArgs {
@@ -158,7 +159,7 @@ async fn report_start(
         .add_line(format!("{partitions_online} of {partitions} partitions have a leader, as before, and the metadata is the same as at the hand-over"))
         .add_line(format!("you can delete {SET_ASIDE_DIR} in each controller's directory now"))
         .field("start", files);
-    Ok(outcome.fields(crate::cli::fields_of(&found)))
+    Ok(outcome.fields(terminal::fields_of(&found)))
 }
 
 /// The data directories at `path`: itself, or those of several controllers below it.
@@ -193,7 +194,7 @@ fn conclude(report: &HandOverReport) -> VerbOutcome {
             ids(&report.left_behind)
         ));
     }
-    outcome.fields(crate::cli::fields_of(report))
+    outcome.fields(terminal::fields_of(report))
 }
 
 /// The configuration files of Kafka's controllers on this machine.

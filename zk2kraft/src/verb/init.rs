@@ -6,6 +6,13 @@ use std::path::{Path, PathBuf};
 use checks::ClusterFacts;
 use controller::{describe_controllers, read_client_security};
 use data_directory::data_dir::create_private_dir;
+use deployment::hosts::{BrokerHost, controller_unit};
+use deployment::kubernetes::FoundStatefulSet;
+use deployment::machine::RemoteMachine;
+use deployment::setup::{
+    BROKER_DIRECTORY, BrokerMachine, BrokersSection, CommandsSection, ControllerDraft, ControllersSection, FILE_NAME,
+    FIRST_PORT, MigrationFile, MigrationFolder, MigrationSetup, SavedSetup, generate_digits,
+};
 use diagnostics::Failure;
 use futures::stream::{self, StreamExt as _};
 use kafka_config::controller_config::{QuorumConfig, keys};
@@ -13,19 +20,11 @@ use kafka_config::kraft_mode::TargetRelease;
 use kafka_config::private_file::write_private;
 use metadata_core::id::NodeId;
 use rollout::PARALLEL_MACHINES_MAX;
+use terminal::wording::counted;
+use terminal::{InterruptSignal, Shell, VerbOutcome, VerbResult, confirm};
 
-use crate::cli::{
-    InterruptSignal, Shell, VerbOutcome, VerbResult, ZooKeeperArgs, ZooKeeperTarget, confirm, unusable_file,
-};
-use crate::hosts::{BrokerHost, controller_unit};
-use crate::kubernetes::FoundStatefulSet;
-use crate::machine::RemoteMachine;
+use crate::cli::{ZooKeeperArgs, ZooKeeperTarget, unusable_file};
 use crate::preflight::{ZooKeeperCluster, gather_from_brokers, read_dynamic_configs};
-use crate::setup::{
-    BROKER_DIRECTORY, BrokerMachine, BrokersSection, CommandsSection, ControllerDraft, ControllersSection, FILE_NAME,
-    FIRST_PORT, MigrationFile, MigrationFolder, MigrationSetup, SavedSetup, generate_digits,
-};
-use crate::wording::counted;
 
 /// The first of the controllers' ports if one shares its machine with a broker, which may have 9092.
 const FIRST_PORT_BESIDE_BROKER: u16 = 19090;

@@ -4,8 +4,7 @@ use std::net::TcpListener;
 use std::time::Duration;
 
 use diagnostics::Failure;
-
-use crate::cli::{Shell, VerbOutcome, VerbResult};
+use terminal::{Shell, VerbOutcome, VerbResult};
 
 /// It ends by itself, in case `check` is killed.
 const LISTENS_FOR: Duration = Duration::from_secs(300);

@@ -7,10 +7,10 @@ use clap_complete::Shell as Kind;
 use clap_mangen::Man;
 use clap_mangen::roff::{Roff, bold, roman};
 use diagnostics::Failure;
+use terminal::{VerbOutcome, VerbResult};
 
 use super::ProgramVerb;
 use super::help::{DOCUMENTS, examples};
-use crate::cli::{VerbOutcome, VerbResult};
 use crate::program::{all_verbs, command_line};
 
 /// The name under which the program is installed.

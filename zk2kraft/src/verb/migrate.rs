@@ -1,13 +1,13 @@
 //! `zk2kraft migrate`: goes on from wherever the cluster is; and the steps that do one of its stages.
 
 use clap::builder::{PossibleValuesParser, TypedValueParser};
+use deployment::setup::MigrationSetup;
 use metadata_core::id::NodeId;
 use rollout::{ClusterSurvey, RolloutOptions, StageName};
+use terminal::{InterruptSignal, Shell, VerbOutcome, VerbResult};
 
 use super::brokers::RestartArgs;
-use crate::cli::{InterruptSignal, Shell, VerbOutcome, VerbResult};
 use crate::ports::MachinePorts;
-use crate::setup::MigrationSetup;
 
 #[derive(clap::Args)]
 pub struct MigrateArgs {
@@ -39,7 +39,7 @@ fn parse_stage() -> impl TypedValueParser<Value = StageName> {
 }
 
 pub(crate) async fn run(args: MigrateArgs, shell: &Shell) -> VerbResult {
-    let setup = MigrationSetup::require()?.accepting(&args.restarts.accept);
+    let setup = args.restarts.accept.add_to(MigrationSetup::require()?);
     let ports = MachinePorts::new(&setup, InterruptSignal::listen()?, shell);
     let rollout = ports.begin(RolloutOptions {
         is_confirmed: args.yes,

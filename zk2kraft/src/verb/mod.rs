@@ -37,11 +37,10 @@ use std::sync::Arc;
 use ::controller::PortInterceptor;
 use clap::Subcommand;
 use rollout::StageName;
-
-use crate::cli::{Shell, VerbOutcome, VerbResult};
-use crate::program::{VerbSet, on_tokio};
+use terminal::{Shell, VerbOutcome, VerbResult};
 
 pub use self::dump_log::record_fields;
+use crate::program::{VerbSet, on_tokio};
 
 /// The verbs of the command line.
 #[derive(Subcommand)]

@@ -7,21 +7,22 @@ use std::time::Duration;
 use checks::Code;
 use controller::audit::operator;
 use controller::control::ControlRequest;
+use deployment::fleet::{ControllerTarget, ControllersArgs};
+use deployment::hosts::BrokerHost;
+use deployment::restart::disks::BrokerDisks;
+use deployment::restart::prepare::{PreparedConfig, RestartGate, RestartOptions, describe_need_of_agent};
+use deployment::setup::MigrationFile;
 use diagnostics::{Failure, OperatorAction};
 use kafka_config::{BrokerConfig, Properties};
 use metadata_core::id::NodeId;
 use restart_control::roll::{RestartBaseline, RollQuestion, RollReport, RollStage, refuse_concurrent_restart};
 use rollout::roll::{NOT_REGISTERED, no_such_broker};
 use rollout::wording::too_few_replicas;
+use terminal::{Shell, VerbOutcome, VerbResult, fields_of};
 use tokio::time::{Instant, sleep};
 
 use super::output::OutputTarget;
-use crate::cli::{AcceptArgs, Shell, VerbOutcome, VerbResult, fields_of};
-use crate::fleet::{ControllerTarget, ControllersArgs};
-use crate::hosts::BrokerHost;
-use crate::restart::disks::BrokerDisks;
-use crate::restart::prepare::{PreparedConfig, RestartGate, RestartOptions, describe_need_of_agent};
-use crate::setup::MigrationFile;
+use crate::cli::AcceptArgs;
 
 #[derive(clap::Args)]
 pub struct NextArgs {

@@ -6,8 +6,7 @@ use std::path::Path;
 
 use diagnostics::Failure;
 use kafka_config::private_file::PrivateFile;
-
-use crate::cli::{Shell, VerbOutcome, VerbResult};
+use terminal::{Shell, VerbOutcome, VerbResult};
 
 /// Stands for standard output in place of a file.
 const STDOUT: &str = "-";
@@ -84,9 +83,9 @@ impl fmt::Display for OutputTarget<'_> {
 #[cfg(test)]
 mod on_files {
     use diagnostics::ExitStatus;
+    use terminal::wording::FailureText as _;
 
     use super::*;
-    use crate::wording::FailureText as _;
 
     #[test]
     fn what_can_not_be_written_is_told_before_the_work_and_leaves_nothing() {

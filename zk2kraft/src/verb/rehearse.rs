@@ -6,12 +6,13 @@ use checks::{Severity, check_part};
 use diagnostics::{Failure, refuse};
 use kafka_config::private_file::PrivateFile;
 use metadata_core::metadata_version::MetadataVersion;
+use planning::rehearse::{RehearsalContext, rehearse};
+use terminal::wording::counted;
+use terminal::{InterruptSignal, Shell, VerbOutcome, VerbResult, fields_of};
 
 use crate::backup;
-use crate::cli::{InterruptSignal, Shell, VerbOutcome, VerbResult, ZooKeeperArgs, fields_of};
+use crate::cli::ZooKeeperArgs;
 use crate::preflight::{WayArgs, gather_without_metadata, mention_unasked_brokers};
-use crate::rehearse::{RehearsalContext, rehearse};
-use crate::wording::counted;
 
 #[derive(clap::Args)]
 pub struct RehearseArgs {

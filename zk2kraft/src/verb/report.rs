@@ -5,21 +5,22 @@ use std::path::PathBuf;
 use checks::group_findings;
 use chrono::Utc;
 use controller::audit;
+use deployment::fleet::{find_leader_dir, members_in};
+use deployment::setup::MigrationSetup;
 use diagnostics::{Failure, run_blocking};
 use metadata_core::image::MetadataImage;
+use planning::plan::{OperatorChoices, Runbook, RunbookFacts};
+use planning::rehearse::{RehearsalContext as RehearsalStage, rehearse};
+use planning::report::{MigrationAccount, MigrationReport, ReportedStage, page};
+use terminal::{InterruptSignal, Shell, VerbOutcome, VerbResult};
 
 use super::directory;
 use super::output::OutputTarget;
 use crate::backup;
-use crate::cli::{InterruptSignal, Shell, VerbOutcome, VerbResult};
+use crate::cli::ZooKeeperArgs;
 use crate::companion::KafkaDir;
-use crate::fleet::{find_leader_dir, members_in};
-use crate::plan::{OperatorChoices, Runbook, RunbookFacts};
 use crate::ports::MachinePorts;
 use crate::preflight::{CheckArgs, CheckResults, check_remaining_steps, save_remedies, summarize_by_severity};
-use crate::rehearse::{RehearsalContext as RehearsalStage, rehearse};
-use crate::report::{MigrationAccount, MigrationReport, ReportedStage, page};
-use crate::setup::MigrationSetup;
 
 #[derive(clap::Args)]
 pub struct ReportArgs {
@@ -62,7 +63,7 @@ pub(crate) async fn run(mut args: ReportArgs, shell: &Shell) -> VerbResult {
     let CheckArgs { zookeeper, from, .. } = &args.examined;
     let is_unnamed = !zookeeper.is_named() && from.is_none() && args.data_dir.is_none();
     let making = async {
-        if is_unnamed && let Some(setup) = MigrationSetup::find()?.map(|it| it.accepting(&args.examined.accept)) {
+        if is_unnamed && let Some(setup) = MigrationSetup::find()?.map(|it| args.examined.accept.add_to(it)) {
             let ports = MachinePorts::new(&setup, interrupt.clone(), shell);
             let rollout = ports.begin(rollout::RolloutOptions::default());
             let survey = rollout.survey_controllers().await;
@@ -73,7 +74,7 @@ pub(crate) async fn run(mut args: ReportArgs, shell: &Shell) -> VerbResult {
                 let outcome = VerbOutcome::done().add_line(format!("the report is {output}"));
                 return output.write(&page, outcome, shell);
             }
-            args.examined.zookeeper = setup.zookeeper_args().await?;
+            args.examined.zookeeper = ZooKeeperArgs::of_setup(&setup).await?;
         }
         write_report(args, shell).await
     };
@@ -122,7 +123,7 @@ async fn write_report(args: ReportArgs, shell: &Shell) -> VerbResult {
             report.migration = prepared.map(|it| it.account);
         }
     }
-    let fields = crate::cli::fields_of(&report);
+    let fields = terminal::fields_of(&report);
     let outcome = VerbOutcome::done()
         .add_line(format!("{}; the report is {output}", summarize_by_severity(&group_findings(&report.findings))));
     output.write(&page(&report), outcome.fields(fields), shell)
@@ -205,10 +206,9 @@ mod on_files {
     use std::path::Path;
 
     use metadata_core::metadata_version::MetadataVersion;
+    use planning::report::TimelineEventKind;
 
     use super::*;
-    use crate::cli::ZooKeeperArgs;
-    use crate::report::TimelineEventKind;
 
     #[tokio::test]
     async fn what_was_done_is_told_by_the_log() {

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use diagnostics::Failure;
 use store_zk::backup::{RestorePlan, SkipReason, SkippedZnode, plan_restore};
+use terminal::{Shell, VerbOutcome, VerbResult};
 use zk_session::ZkOp;
 use znodes::backup::ZkBackup;
 use znodes::znode::controller::ControllerZnode;
@@ -11,7 +12,7 @@ use znodes::znode::path;
 use znodes::znode::path::ZnodeKind;
 
 use crate::backup;
-use crate::cli::{Shell, VerbOutcome, VerbResult, ZooKeeperArgs};
+use crate::cli::ZooKeeperArgs;
 
 #[derive(clap::Args)]
 pub struct RestoreArgs {

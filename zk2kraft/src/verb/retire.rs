@@ -1,11 +1,11 @@
 //! `zk2kraft step retire`: forgets a broker that is gone for good.
 
+use deployment::setup::{FILE_NAME, MigrationSetup};
 use metadata_core::id::NodeId;
 use rollout::RolloutOptions;
+use terminal::{InterruptSignal, Shell, VerbOutcome, VerbResult};
 
-use crate::cli::{InterruptSignal, Shell, VerbOutcome, VerbResult};
 use crate::ports::MachinePorts;
-use crate::setup::{FILE_NAME, MigrationSetup};
 
 #[derive(clap::Args)]
 pub struct RetireArgs {

@@ -11,18 +11,19 @@ use controller::{
     roll_back_on_disk,
 };
 use data_directory::data_dir::DataDir;
+use deployment::fleet::{ControllerTarget, ControllersArgs, RequestOutcome};
+use deployment::setup::MigrationSetup;
 use diagnostics::Failure;
 use metadata_core::rollback::RollbackStage;
 use metadata_core::shell_command;
 use rollout::{RolloutOptions, give_role_back_as_accepted};
+use terminal::wording::describe_rollback;
+use terminal::{InterruptSignal, Shell, VerbOutcome, VerbResult};
 
 use super::directory;
-use crate::cli::{AcceptArgs, InterruptSignal, Shell, VerbOutcome, VerbResult, ZooKeeperArgs};
+use crate::cli::{AcceptArgs, ZooKeeperArgs};
 use crate::companion;
-use crate::fleet::{ControllerTarget, ControllersArgs, RequestOutcome};
 use crate::ports::MachinePorts;
-use crate::setup::MigrationSetup;
-use crate::wording::describe_rollback;
 
 /// How long to wait for an election by default, in seconds.
 const ELECTION_SECONDS: u64 = 30;
@@ -61,7 +62,7 @@ pub struct RollbackArgs {
 
 /// Takes the cluster of `zk2kraft.toml` back, with its brokers.
 async fn roll_back_cluster(args: &RollbackArgs, shell: &Shell) -> VerbResult {
-    let (dry_run, setup) = (args.dry_run, MigrationSetup::require()?.accepting(&args.accept));
+    let (dry_run, setup) = (args.dry_run, args.accept.add_to(MigrationSetup::require()?));
     let ports = MachinePorts::new(&setup, InterruptSignal::listen()?, shell);
     let rollout = ports.begin(RolloutOptions {
         is_confirmed: args.yes,
@@ -167,7 +168,7 @@ async fn roll_back_standalone(
 
 /// The outcome, or a failure if the cluster is not healthy.
 fn conclude(report: &RollbackReport, retry_hint: &str, look_again: &str, shell: &Shell) -> VerbResult {
-    let fields = crate::cli::fields_of(report);
+    let fields = terminal::fields_of(report);
     if report.troubles.is_empty() {
         let outcome = describe_rollback(report)
             .into_iter()
@@ -209,9 +210,9 @@ fn verdict(report: &RollbackReport, retry_hint: &str) -> String {
 #[cfg(test)]
 mod tests {
     use diagnostics::ExitStatus;
+    use terminal::wording::FailureText as _;
 
     use super::*;
-    use crate::wording::FailureText as _;
 
     #[test]
     fn a_cluster_without_a_controller_is_a_failure_that_says_how_long() {

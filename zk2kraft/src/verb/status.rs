@@ -8,19 +8,20 @@ use controller::{BrokerModes, NOT_RUNNING, StatusReport, describe_rollback_seal}
 use data_directory::data_dir::{DataDir, describe_holder};
 use data_directory::hand_over::HandOverRecord;
 use data_directory::on_disk::{LogOnDisk, is_torn_end};
+use deployment::fleet::{ControllerTarget, ControllersArgs, MemberView, RequestOutcome, members_in, query_fleet};
+use deployment::setup::MigrationSetup;
 use diagnostics::{Failure, run_blocking};
 use metadata_core::id::TimestampMs;
 use metadata_core::record::ZkMigrationState;
 use migration::DriverState;
 use rollout::RolloutOptions;
+use terminal::wording::describe_status;
+use terminal::{InterruptSignal, Shell, VerbOutcome, VerbResult, fields_of};
 
 use super::{directory, watch};
-use crate::cli::{AcceptArgs, InterruptSignal, Shell, VerbOutcome, VerbResult, ZooKeeperArgs, fields_of};
+use crate::cli::{AcceptArgs, ZooKeeperArgs};
 use crate::companion::CompanionReport;
-use crate::fleet::{ControllerTarget, ControllersArgs, MemberView, RequestOutcome, members_in, query_fleet};
 use crate::ports::MachinePorts;
-use crate::setup::MigrationSetup;
-use crate::wording::describe_status;
 
 #[derive(clap::Args)]
 pub struct StatusArgs {
@@ -48,7 +49,7 @@ const LOOK_EVERY: Duration = Duration::from_secs(5);
 
 /// The stages of the migration in `zk2kraft.toml`.
 async fn show_stages(follows: bool, accept: &AcceptArgs, shell: &Shell) -> VerbResult {
-    let (setup, interrupt) = (MigrationSetup::require()?.accepting(accept), InterruptSignal::listen()?);
+    let (setup, interrupt) = (accept.add_to(MigrationSetup::require()?), InterruptSignal::listen()?);
     let ports = MachinePorts::new(&setup, interrupt.clone(), shell);
     let (rollout, mut last) = (ports.begin(RolloutOptions::default()), Vec::new());
     let showing = async {

@@ -2,11 +2,10 @@
 
 use controller::control::ControlRequest;
 use controller::{GoOrder, GoReport, describe_kept_topics};
+use deployment::fleet::ControllersArgs;
 use rollout::wording::describe_warnings;
-
-use crate::cli::{Shell, VerbOutcome, VerbResult};
-use crate::fleet::ControllersArgs;
-use crate::wording::counted;
+use terminal::wording::counted;
+use terminal::{Shell, VerbOutcome, VerbResult};
 
 #[derive(clap::Args)]
 pub struct TakeoverArgs {
@@ -34,7 +33,7 @@ pub(crate) async fn run(args: TakeoverArgs, _shell: &Shell) -> VerbResult {
         if dry_run { ControlRequest::CheckGo { without: order.without } } else { ControlRequest::Go { order } };
     let report = controllers.send_takeover_request(&request).await?;
     let outcome = if dry_run { describe_dry_run(&report, within) } else { describe_report(&report, trial) };
-    Ok(outcome.fields(crate::cli::fields_of(&report)).field("dry_run", dry_run))
+    Ok(outcome.fields(terminal::fields_of(&report)).field("dry_run", dry_run))
 }
 
 fn describe_dry_run(report: &GoReport, within: u64) -> VerbOutcome {

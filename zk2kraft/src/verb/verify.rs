@@ -7,15 +7,16 @@ use controller::control::{ControlRequest, ProgressReporter};
 use controller::{ComparisonDetail, ComparisonTarget, SyncedReport, VerifyReport, compare, inspect_cluster, zk_store};
 use data_directory::data_dir::DirectoryHold;
 use data_directory::on_disk::LogOnDisk;
+use deployment::fleet::{ControllerTarget, ControllersArgs, RequestOutcome};
 use diagnostics::{Failure, FailureFields};
 use metadata_core::id::Position;
 use metadata_core::store::MetadataStore as _;
+use terminal::wording::describe_comparison;
+use terminal::{Shell, ShownProgress, VerbOutcome, VerbResult, show_while as shown_while};
 
 use super::{directory, status};
-use crate::cli::{Shell, ShownProgress, VerbOutcome, VerbResult, ZooKeeperArgs, show_while as shown_while};
+use crate::cli::ZooKeeperArgs;
 use crate::companion;
-use crate::fleet::{ControllerTarget, ControllersArgs, RequestOutcome};
-use crate::wording::describe_comparison;
 
 /// How to make ZooKeeper equal to the log again.
 const MEND_HINT: &str = "to make ZooKeeper equal to the log again, run `step verify --mend` while a controller runs";
@@ -155,7 +156,7 @@ fn check_unchanged(before: Position, after: Position) -> Result<(), Failure> {
 
 /// The verdict. It always has all counts, because "divergent 0" means little if hardly anything was compared.
 pub(super) fn conclude(report: &VerifyReport, mend: &str, shell: &Shell) -> VerbResult {
-    let fields: FailureFields = crate::cli::fields_of(report).into_iter().collect();
+    let fields: FailureFields = terminal::fields_of(report).into_iter().collect();
     let total = report.total;
     let verdict = format!(
         "compared {} znodes at offset {}: divergent {}, masked {}, ignored {}",
@@ -181,9 +182,9 @@ pub(super) fn conclude(report: &VerifyReport, mend: &str, shell: &Shell) -> Verb
 mod tests {
     use controller::{DifferenceReport, FamilyReport};
     use diagnostics::ExitStatus;
+    use terminal::wording::FailureText as _;
 
     use super::*;
-    use crate::wording::FailureText as _;
 
     fn report(divergent: u64) -> VerifyReport {
         let total = FamilyReport { compared: 10, masked: 2, ignored: 3, divergent };

@@ -6,13 +6,12 @@ use clap::Subcommand;
 use controller::control::{ControlRequest, ask};
 use controller::{MemberReport, QuorumReport};
 use data_directory::data_dir::not_running;
+use deployment::fleet::find_leader_dir;
 use diagnostics::Failure;
 use kafka_config::{ConfigError, QuorumVoters, parse_host_port};
 use metadata_core::id::NodeId;
-
-use crate::cli::{VerbOutcome, VerbResult};
-use crate::fleet::find_leader_dir;
-use crate::wording::describe_quorum;
+use terminal::wording::describe_quorum;
+use terminal::{VerbOutcome, VerbResult};
 
 #[derive(clap::Args)]
 pub struct VoterArgs {
@@ -81,7 +80,7 @@ fn conclude(request: &ControlRequest, report: &QuorumReport) -> VerbOutcome {
     };
     let outcome = VerbOutcome::done().add_line(format!("{done}; the voters are {}", voters(&report.members)));
     let outcome = describe_quorum(report).into_iter().fold(outcome, VerbOutcome::add_line);
-    outcome.fields(crate::cli::fields_of(report))
+    outcome.fields(terminal::fields_of(report))
 }
 
 #[cfg(test)]

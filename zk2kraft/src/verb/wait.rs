@@ -4,13 +4,14 @@ use std::time::Duration;
 
 use checks::Code;
 use controller::control::ControlRequest;
+use deployment::fleet::ControllersArgs;
 use diagnostics::{ExitStatus, Failure, OperatorAction};
 use restart_control::roll::{RollQuestion, RollReport};
 use rollout::roll::list_unmet_conditions;
+use terminal::{Shell, VerbOutcome, VerbResult};
 use tokio::time::{Instant, sleep};
 
-use crate::cli::{AcceptArgs, Shell, VerbOutcome, VerbResult};
-use crate::fleet::ControllersArgs;
+use crate::cli::AcceptArgs;
 
 /// The pause between two looks is at least `PAUSE`, and `PAUSE_TIMES` times as long as the last look, because the
 /// controller goes through all under-replicated partitions for each.

@@ -5,17 +5,18 @@ use std::time::Duration;
 use clap::ValueEnum;
 use controller::StatusReport;
 use data_directory::rollback_seal::RollbackSeal;
+use deployment::fleet::{ControllersArgs, members_in};
 use diagnostics::{Failure, FailureFields};
 use migration::DriverState;
 use serde_json::json;
+use terminal::wording::{labelled_lines, name_state};
+use terminal::{InterruptSignal, Shell, VerbOutcome, VerbResult};
 use tokio::time::{Instant, sleep};
 
 use super::directory;
 use super::status::{StatusArgs, report_one};
-use crate::cli::{InterruptSignal, Shell, VerbOutcome, VerbResult, ZooKeeperTarget};
+use crate::cli::ZooKeeperTarget;
 use crate::companion::{CompanionReport, CompanionStage};
-use crate::fleet::{ControllersArgs, members_in};
-use crate::wording::{labelled_lines, name_state};
 
 /// The pause between two looks.
 const LOOK_EVERY: Duration = Duration::from_secs(1);

@@ -115,7 +115,7 @@ impl TestBroker {
 
     /// Builds the agent there, and leaves its source beside it.
     pub fn build_agent(&self) -> Result<(), Failure> {
-        zk2kraft::agent::build(&self.kraft_mode_release.folder().join("lib"), &self.agent_folder()).map(drop)
+        deployment::agent::build(&self.kraft_mode_release.folder().join("lib"), &self.agent_folder()).map(drop)
     }
 
     /// Its znode in ZooKeeper mode.

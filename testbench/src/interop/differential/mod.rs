@@ -22,8 +22,8 @@ use cluster::InteropLab;
 use diagnostics::Failure;
 use serde::Serialize;
 use serde_json::{Value, json};
+use terminal::wording::FailureText as _;
 use testbed::kafka::{KafkaInstallation, TestedRelease};
-use zk2kraft::wording::FailureText as _;
 
 use self::compare::{RecordDifference, compare};
 use self::content::{SeedRecipe, ZooKeeperContent};

@@ -11,8 +11,8 @@ use cluster::InteropLab;
 use diagnostics::Failure;
 use futures::{FutureExt as _, StreamExt as _, stream};
 use serde::Serialize;
-use zk2kraft::cli::columns;
-use zk2kraft::wording::FailureText as _;
+use terminal::columns;
+use terminal::wording::FailureText as _;
 
 use self::classes::{QUICK, classes};
 use self::results::{ClassResult, NamedTest};

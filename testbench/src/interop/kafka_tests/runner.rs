@@ -7,12 +7,12 @@ use std::time::Duration;
 use cluster::failed;
 use diagnostics::{Failure, run_blocking};
 use local_process::ChildProcess;
+use terminal::Shell;
 use testbed::kafka::compiler::{compile, compiler_artifact};
 use testbed::kafka::{Properties, TestedRelease, tail};
 use testbed::subprocess;
 use tokio::time::{Instant, sleep};
 use zk_servers::{JAVA_QUICK_START, MavenArtifact, class_path, find_java, maven_jars};
-use zk2kraft::cli::Shell;
 
 use super::ControllerUnderTest;
 use super::classes::TestExceptions;

@@ -1,7 +1,7 @@
 //! Compares several runs: what each phase and each failure cost, with our controllers and with Kafka's.
 
 use serde::Serialize;
-use zk2kraft::cli::columns;
+use terminal::columns;
 
 use super::phase::MigrationPhase;
 use super::report::{OnlineReport, PhaseReport};

@@ -182,7 +182,7 @@ impl OnlineMigration<'_> {
                 "{} {}: {}",
                 stage.name(),
                 waits_for.join("; "),
-                zk2kraft::wording::describe_comparison(&report).join("; ")
+                terminal::wording::describe_comparison(&report).join("; ")
             )
         };
         Ok((report.total.compared, odd.then(told)))

@@ -28,11 +28,11 @@ use std::time::Instant;
 use cluster::{ClusterSetup, InteropLab, SASL_LISTENER, ScenarioRun, TestBroker, TestCluster};
 use diagnostics::Failure;
 use serde::Serialize;
+use terminal::wording::FailureText as _;
 pub use testbed::ControllerKind;
 use testbed::kafka::{Properties, TestedRelease};
 use zk_servers::ZooKeeperRelease;
 use zk_session::config::{Secret, ZkCredentials};
-use zk2kraft::wording::FailureText as _;
 
 pub(super) use self::args::OnlineArgs;
 use self::changes::ChangeTools;

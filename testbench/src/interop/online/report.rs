@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use diagnostics::Failure;
 use serde::Serialize;
-use zk2kraft::cli::columns;
+use terminal::columns;
 
 use super::OnlineOptions;
 use super::franz_go::FranzGoResult;
@@ -131,7 +131,7 @@ impl OnlineReport {
             phases,
             seconds: took.as_secs_f64(),
             restarts,
-            ended_early: failures.iter().flat_map(zk2kraft::wording::FailureText::lines).collect(),
+            ended_early: failures.iter().flat_map(terminal::wording::FailureText::lines).collect(),
             clients,
             settings,
             stored: StorageReport::default(),

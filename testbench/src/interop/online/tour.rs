@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use cluster::{ClusterFixture as _, SASL_LISTENER, ScenarioRun, TestCluster, read_metadata_version};
 use diagnostics::Failure;
 use serde::Serialize;
+use terminal::{Shell, columns};
 use testbed::kafka::TestedRelease;
-use zk2kraft::cli::{Shell, columns};
 
 use super::workload::{ClientWorkload, WorkloadOutcome, WorkloadPlan, two_brokers_for_clients};
 use super::{PASSWORD, USER};

@@ -117,7 +117,7 @@ impl<Story> ScenarioCatalog<Story> {
 
 #[cfg(test)]
 mod tests {
-    use zk2kraft::wording::FailureText as _;
+    use terminal::wording::FailureText as _;
 
     use super::*;
     use crate::interop::applications::APPLICATIONS;

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use cluster::ScenarioCheck;
 use diagnostics::Failure;
 use serde::Serialize;
-use zk2kraft::cli::columns;
+use terminal::columns;
 
 use crate::interop::findings::{PartFindings, RunVerdict};
 

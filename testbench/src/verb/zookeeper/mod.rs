@@ -10,10 +10,10 @@ use std::time::Duration;
 
 use diagnostics::{Failure, describe_error_chain};
 use serde_json::json;
+use terminal::{InterruptSignal, Shell, VerbOutcome, VerbResult};
 use testbed::zookeeper::{HEAP, TICK, start_in_task};
 use tokio::net::TcpStream;
 use zk_servers::server::{ServerOptions, ZkEnsemble, ZkServer};
-use zk2kraft::cli::{InterruptSignal, Shell, VerbOutcome, VerbResult};
 
 use self::forward::PortForwarder;
 

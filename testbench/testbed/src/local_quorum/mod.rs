@@ -6,13 +6,13 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use deployment::fleet::{FleetView, MemberView, data_dir, query_member};
 use diagnostics::Failure;
 use kafka_config::controller_config::keys;
 use kafka_config::{Properties, QuorumVoters};
 use local_process::free_port;
 use metadata_core::id::NodeId;
 use tokio::time::{Instant, sleep, timeout};
-use zk2kraft::fleet::{FleetView, MemberView, data_dir, query_member};
 
 pub use self::member::MemberProcess;
 

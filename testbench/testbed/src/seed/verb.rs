@@ -5,8 +5,9 @@ use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
 use diagnostics::Failure;
+use terminal::{InterruptSignal, Shell, VerbOutcome, VerbResult};
 use zk_session::ZkConnector;
-use zk2kraft::cli::{InterruptSignal, Shell, VerbOutcome, VerbResult, ZooKeeperArgs, ZooKeeperTarget};
+use zk2kraft::cli::{ZooKeeperArgs, ZooKeeperTarget};
 
 use crate::repository_root;
 use crate::seed::{self, ClusterBlueprint, HeldBrokers, PASSWORD_ENCODER_SECRET, SeedManifest, SeedOptions};

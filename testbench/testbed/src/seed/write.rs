@@ -6,9 +6,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use diagnostics::Failure;
 use metadata_core::id::ZkVersion;
+use terminal::{InterruptSignal, ProgressDisplay};
 use zk_session::config::ZkClientConfig;
 use zk_session::{MULTI_FRAME_OVERHEAD, OpResult, UnknownCause, ZkAcl, ZkCode, ZkError, ZkFuture, ZkOp, ZkSession};
-use zk2kraft::cli::{InterruptSignal, ProgressDisplay};
 
 use super::node::SeedNode;
 use super::{ClusterBlueprint, SeedManifest};
@@ -302,9 +302,9 @@ mod tests {
 #[cfg(test)]
 mod on_the_fake {
     use diagnostics::ExitStatus;
+    use terminal::wording::FailureText as _;
     use zk_session::ZkConnector;
     use zk_session::fake::{FakeZooKeeper, InjectedFault};
-    use zk2kraft::wording::FailureText as _;
 
     use super::super::SeedOptions;
     use super::*;

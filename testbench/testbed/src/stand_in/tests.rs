@@ -5,10 +5,10 @@ mod on_the_fake {
     use std::time::Duration;
 
     use kafka_protocol::messages::{ApiKey, BrokerId, MetadataRequest, UpdateMetadataRequest};
+    use terminal::{InterruptSignal, ProgressDisplay};
     use tokio::time::{sleep, timeout};
     use zk_session::fake::FakeZooKeeper;
     use zk_session::{ZkAcl, ZkConnector as _, ZkOp};
-    use zk2kraft::cli::{InterruptSignal, ProgressDisplay};
 
     use super::super::{FaultBehaviour, FaultTrigger, StandIns};
     use crate::kafka::KafkaConnection;

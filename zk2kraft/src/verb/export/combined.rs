@@ -10,13 +10,13 @@ use kafka_config::kraft_mode::{format_redacted_lines, needed_at_start, propose_v
 use kafka_log::{BrokerDir, MetaPropertiesVersion, is_metadata_log_used};
 use metadata_core::id::NodeId;
 use metadata_core::image::MetadataImage;
+use terminal::wording::counted;
+use terminal::{VerbOutcome, VerbResult};
 
 use super::ExportArgs;
 use super::named_brokers::NamedBrokers;
 use super::plan::ExportPlan;
-use crate::cli::{VerbOutcome, VerbResult};
 use crate::export::{CheckedBrokers, VolumeStep, find_metadata_dirs, list_undo_steps};
-use crate::wording::counted;
 
 /// The controllers among the brokers.
 pub(super) struct CombinedQuorum {

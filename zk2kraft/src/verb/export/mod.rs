@@ -15,10 +15,11 @@ use kafka_config::{ConfigError, QuorumVoters, parse_host_port};
 use kafka_log::{BACKUP, convert, write_full_directory, write_topic_id};
 use metadata_core::id::NodeId;
 use metadata_core::metadata_version::MetadataVersion;
+use terminal::{InterruptSignal, Shell, VerbResult};
 
 use self::plan::{ExportPlan, plan};
 use self::report::{print_records, report};
-use crate::cli::{InterruptSignal, Shell, VerbResult, ZooKeeperArgs};
+use crate::cli::ZooKeeperArgs;
 use crate::export::{list_conversion_steps, supported_version};
 
 #[derive(clap::Args)]

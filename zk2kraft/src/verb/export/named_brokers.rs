@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::PathBuf;
 
+use deployment::restart::disks::BrokerLogs;
 use diagnostics::Failure;
 use kafka_config::{BrokerConfig, ConfigError};
 use kafka_log::BrokerDir;
@@ -11,7 +12,6 @@ use metadata_core::id::NodeId;
 use nix::unistd::geteuid;
 
 use super::ExportArgs;
-use crate::export::BrokerLogs;
 
 pub(super) struct NamedBrokers {
     /// Each broker's directories, in the order in which they were named.

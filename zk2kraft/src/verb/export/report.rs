@@ -13,11 +13,11 @@ use metadata_core::foreign_text::PrintableText;
 use metadata_core::id::{NodeId, Offset};
 use serde::Serialize;
 use serde_json::json;
+use terminal::VerbOutcome;
 
 use super::super::dump_log::record_line;
 use super::combined::describe_nodes;
 use super::{ExportArgs, ExportPlan};
-use crate::cli::VerbOutcome;
 use crate::export::DirectoryConversion;
 
 /// A log directory, for programs.

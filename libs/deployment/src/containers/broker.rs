@@ -1,0 +1,283 @@
+//! A broker that runs in a container.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+use std::time::SystemTime;
+
+use checks::{MachineFacts, MachineFault, MissingFact};
+use data_directory::on_disk::PARTITION_DIR;
+use diagnostics::Failure;
+use kafka_config::Properties;
+use kafka_config::kraft_mode::{PluginClass, allowed_urls_option, list_login_modules, list_plugins};
+use kafka_log::BrokerDir;
+use launch::{ContainerLaunch, ContainerTarget, CopiedPaths, JavaProcess, is_within, list_named_paths};
+use metadata_core::foreign_text::ShellCommand;
+use metadata_core::id::NodeId;
+use metadata_core::shell_command;
+use migration::propagate::PROOF_TOPIC_PREFIX;
+
+use super::pitfalls::{IMAGE_VOLUME, meets_image_volume};
+use super::{FUNCTIONS, TriedImage};
+use crate::hosts::counters::{BrokerCounters, read_metrics};
+use crate::hosts::inspection::{add_conditions, try_ports};
+use crate::hosts::log_listing::read_log_directory;
+use crate::hosts::{describe_failure, parse_process};
+use crate::machine::{RemoteMachine, ScriptOutput, ShellScript};
+use crate::restart::disks::{BrokerDisks, describe_leftover_log};
+use crate::setup::BrokerMachine;
+
+/// The functions of `container.sh`.
+pub(crate) fn begin_script() -> ShellScript {
+    ShellScript::new(FUNCTIONS).with("proof_prefix", PROOF_TOPIC_PREFIX)
+}
+
+/// What compose or Kubernetes gives a broker's container, whatever its image.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct ContainerDefinition {
+    /// Where any volume is mounted.
+    pub mounts: Vec<String>,
+    /// Those of these whose content outlives the container.
+    pub lasting_mounts: Vec<String>,
+    /// Its variables. One whose value comes from elsewhere has an empty one here.
+    pub variables: BTreeMap<String, String>,
+    /// The programs that its probes and hooks call.
+    pub programs: BTreeSet<String>,
+    /// Whether the next container has the same host name.
+    pub keeps_name: bool,
+}
+
+/// All that a broker needs in the new image. It has no `Debug`, because it has passwords.
+#[derive(Clone)]
+pub struct ContainerFiles {
+    /// Its settings, which name the copies.
+    pub settings: Properties,
+    /// How the new release is started with them.
+    pub launch: ContainerLaunch,
+    pub(crate) copied: CopiedPaths,
+    /// The content of each copy, by its name.
+    pub copies: BTreeMap<String, Vec<u8>>,
+    /// What it names in the old image, and what is too large to be copied; and the programs of its probes.
+    pub(crate) needed_in_image: BTreeSet<String>,
+    pub(crate) classes: BTreeSet<PluginClass>,
+}
+
+/// A broker, as its container showed it when it was read.
+pub struct ContainerBroker {
+    /// Its configuration, as it was found in the container.
+    pub found: BrokerMachine,
+    /// Its running process.
+    pub process: JavaProcess,
+    /// Its id and that of its cluster, from its disk, because ZooKeeper may have generated the first.
+    pub id: NodeId,
+    pub(crate) cluster: String,
+    /// The numbers of its user and its group.
+    pub owner: [u32; 2],
+    host_name: String,
+    addresses: Vec<String>,
+}
+
+impl ContainerBroker {
+    /// # Errors
+    /// The container can't be reached, no broker runs there, or its files can't be read.
+    pub async fn read(container: RemoteMachine) -> Result<Self, Failure> {
+        let name = container.host.clone();
+        let found = BrokerMachine::read(container, None).await.map_err(|failure| {
+            Failure::failed(format!("the broker in {name} can't be read"))
+                .because(&failure)
+                .next("see that it runs, then run the same command again")
+        })?;
+        let (pid, dirs) = (found.process.as_ref().map_or(0, |it| it.pid), found.list_log_dirs());
+        let reading = shell_command!(
+            "describe_container; emit_file meta-0 {}",
+            dirs.first().cloned().unwrap_or_default().join("meta.properties")
+        );
+        let output = found.machine.run(&begin_script().with("pid", pid.to_string()).then(reading)).await?;
+        let meta = read_log_directory(&output, 0, &PathBuf::new()).ok().and_then(|it| it.properties);
+        let Some((_, meta)) = meta else {
+            return Err(Failure::failed(format!(
+                "the first log directory of {name} has no meta.properties that can be read"
+            ))
+            .next("wait until that broker has started, then run the same command again"));
+        };
+        let status = output.text("status");
+        let number =
+            |field| status.lines().find_map(|it| it.strip_prefix(field)?.split_whitespace().next()?.parse().ok());
+        Ok(Self {
+            process: parse_process(&output).with_absolute_paths(),
+            id: meta.node_id,
+            cluster: meta.cluster_id,
+            owner: ["Uid:", "Gid:"].map(|field| number(field).unwrap_or_default()),
+            host_name: output.text("name"),
+            addresses: output
+                .text("addresses")
+                .lines()
+                .filter(|it| !it.starts_with("127."))
+                .map(str::to_owned)
+                .collect(),
+            found,
+        })
+    }
+
+    /// The name of its pod or its service.
+    pub fn name(&self) -> &str {
+        &self.found.machine.host
+    }
+
+    /// Whether this is a name or an address that its next container may not have.
+    pub fn is_passing_host(&self, host: &str, definition: &ContainerDefinition) -> bool {
+        self.addresses.iter().any(|it| it == host) || !definition.keeps_name && host == self.host_name
+    }
+
+    pub(crate) async fn call(&self, command: ShellCommand) -> Result<ScriptOutput, Failure> {
+        let pid = self.found.process.as_ref().map_or(0, |it| it.pid);
+        let script =
+            begin_script().with("pid", pid.to_string()).with("class_path", self.process.abbreviate_class_path());
+        self.found.machine.run(&script.then(command)).await
+    }
+
+    /// Its log directories as arguments, each after a space.
+    pub(crate) fn quote_log_dirs(&self) -> ShellCommand {
+        self.found.list_log_dirs().iter().map(|dir| shell_command!(" {}", dir)).collect()
+    }
+
+    /// Where it keeps its copy of the metadata log in KRaft mode.
+    pub(crate) fn locate_metadata_log(&self) -> PathBuf {
+        let own = self.found.config.get("metadata.log.dir").map(PathBuf::from);
+        own.or_else(|| self.found.list_log_dirs().into_iter().next()).unwrap_or_default().join(PARTITION_DIR)
+    }
+
+    /// # Errors
+    /// Why its counters can't be read.
+    pub async fn read_counters(&self) -> Result<BrokerCounters, MissingFact> {
+        match self.call(read_metrics()).await.map_err(MissingFact::new)? {
+            output if output.has("no-memory") => {
+                Err(MissingFact::new("its container has less than 200 MiB to spare for Kafka's JmxTool"))
+            }
+            output => BrokerCounters::of(&output),
+        }
+    }
+
+    /// Looks at its disks, and tries these addresses from there.
+    pub async fn inspect(
+        &self,
+        definition: &ContainerDefinition,
+        addresses: &[String],
+    ) -> (MachineFacts, Vec<BrokerDir>) {
+        let (mut facts, dirs, log) =
+            (MachineFacts::new(self.name(), Some(self.id)), self.found.list_log_dirs(), self.locate_metadata_log());
+        let listings: ShellCommand = dirs
+            .iter()
+            .enumerate()
+            .map(|(number, dir)| shell_command!("list_log_directory {} {}; ", number, dir))
+            .collect();
+        let look = shell_command!(
+            "{}list_metadata_log records {1}; release=/nowhere; inspect_machine {1}; {2}",
+            listings,
+            log,
+            try_ports(addresses)
+        );
+        let began = SystemTime::now();
+        let output = match self.call(look).await {
+            Ok(output) => output,
+            Err(failure) => return (facts.with(describe_failure(&failure)), Vec::new()),
+        };
+        add_conditions(&mut facts, &output, began);
+        let (mut listed, mut troubles) = (Vec::new(), Vec::new());
+        for (number, dir) in dirs.iter().enumerate() {
+            match read_log_directory(&output, number, dir) {
+                Ok(dir) => listed.push(BrokerDir { has_metadata_log: false, ..dir }),
+                Err(cause) => troubles.push((cause.to_string(), "repair it".to_owned())),
+            }
+        }
+        let written = self.found.config.log_dirs();
+        let is_lasting =
+            |dir: &&PathBuf| written.contains(dir) && is_within(&dir.to_string_lossy(), &definition.lasting_mounts);
+        troubles.extend(dirs.iter().filter(|dir| !is_lasting(dir)).map(|dir| {
+            let cause = format!(
+                "{} is not on a volume that a new container would get, or log.dirs does not name it by that path",
+                dir.display()
+            );
+            (
+                cause,
+                "move the data to a named volume or a claim first, and write its absolute path in log.dirs".to_owned(),
+            )
+        }));
+        troubles.extend(dirs.iter().filter(|dir| meets_image_volume(dir, &definition.mounts)).map(|dir| {
+            let cause = format!(
+                "Apache's image puts a volume of its own at {IMAGE_VOLUME}, which would hide or disturb {}",
+                dir.display()
+            );
+            (cause, "mount that volume at another path, such as /data, and change log.dirs to match".to_owned())
+        }));
+        if output.has("records") && self.found.config.get("process.roles").is_none() {
+            troubles.push(describe_leftover_log(&log, false));
+        }
+        troubles.extend(BrokerDisks::of(&listed).list_unformatted_dirs());
+        facts.faults.extend(troubles.into_iter().map(|(cause, remedy)| MachineFault::LogDirectory { cause, remedy }));
+        (facts, listed)
+    }
+
+    /// Reads the files that the broker names, and derives its launch with the settings `new`. `options` are those for Java to add, and to drop.
+    ///
+    /// # Errors
+    /// The container can't be reached.
+    pub async fn derive_files(
+        &self,
+        new: &Properties,
+        image: &TriedImage,
+        definition: &ContainerDefinition,
+        [added, dropped]: [&[String]; 2],
+    ) -> Result<ContainerFiles, Failure> {
+        let options =
+            self.process.options().into_iter().filter(|it| !dropped.iter().any(|begin| it.starts_with(begin)));
+        let values = new.iter().chain(self.found.config.written().iter()).map(|(_, value)| value);
+        let mut texts = Vec::from_iter(options.chain(values).map(str::to_owned));
+        let (mut copied, mut copies, mut needed_in_image) =
+            (CopiedPaths::default(), BTreeMap::new(), definition.programs.clone());
+        // A JAAS file may name a keytab.
+        for _ in 0..2 {
+            let named = texts.iter().flat_map(|it| list_named_paths(it));
+            let paths = BTreeSet::from_iter(
+                named
+                    .filter(|it| !is_within(it, &definition.lasting_mounts) && !copied.0.contains_key(*it))
+                    .map(str::to_owned),
+            );
+            let reading = paths
+                .iter()
+                .enumerate()
+                .map(|(number, path)| shell_command!("; read_named_file file-{} {}", number, path));
+            let output = self.call(shell_command!(":{}", reading.collect::<ShellCommand>())).await?;
+            texts.clear();
+            for (number, path) in paths.into_iter().enumerate() {
+                if let Some(bytes) = output.bytes(&format!("file-{number}")) {
+                    texts.extend(String::from_utf8(bytes.to_vec()).ok().filter(|it| it.contains("LoginModule")));
+                    copies.insert(copied.add(self.name(), &path), bytes.to_vec());
+                } else if output.has(&format!("large-file-{number}")) && !is_within(&path, &definition.mounts) {
+                    needed_in_image.insert(path);
+                }
+            }
+        }
+        for bytes in copies.values_mut() {
+            *bytes =
+                std::str::from_utf8(bytes).map_or_else(|_| bytes.clone(), |text| copied.redirect(text).into_bytes());
+        }
+        let settings = new.iter().fold(Properties::new(), |all, (key, value)| all.with(key, copied.redirect(value)));
+        let listeners =
+            Vec::from_iter(new.iter().filter(|(key, _)| ["listeners", "advertised.listeners"].contains(key)));
+        let target = ContainerTarget {
+            name: self.name(),
+            release: &image.release,
+            java_version: image.java_version,
+            mounts: &definition.mounts,
+            supplied: &definition.variables,
+            addresses: &self.addresses,
+            passing_name: (!definition.keeps_name).then_some(&self.host_name),
+            added_options: &Vec::from_iter(allowed_urls_option(new).into_iter().chain(added.iter().cloned())),
+            dropped_options: dropped,
+        };
+        let launch = ContainerLaunch::derive(&self.process, &copied, &listeners, &target);
+        let mut classes = list_plugins(&self.found.referenced.resolve(new));
+        classes.extend(list_login_modules(&self.found.read_jaas().await?));
+        Ok(ContainerFiles { settings, launch, copied, copies, needed_in_image, classes })
+    }
+}

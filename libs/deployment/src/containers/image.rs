@@ -1,0 +1,108 @@
+//! The new image, in a container that does nothing else.
+
+use checks::{MachineFacts, MachineFault};
+use diagnostics::Failure;
+use kafka_config::kraft_mode::KafkaRelease;
+use metadata_core::foreign_text::ShellCommand;
+use metadata_core::shell_command;
+
+use super::{ContainerFiles, begin_script};
+use crate::agent::{JAR, SOURCES, find_reason};
+use crate::hosts::inspection::{add_release, load_classes, validate_config_command};
+use crate::machine::{RemoteMachine, ScriptOutput, encode, read_release};
+
+/// What an image has.
+pub struct TriedImage {
+    pub(crate) container: RemoteMachine,
+    /// The folder of its Kafka.
+    pub release: String,
+    /// The release of Kafka in the image.
+    pub version: KafkaRelease,
+    pub(crate) java_version: u32,
+}
+
+impl TriedImage {
+    /// # Errors
+    /// The container can't be reached, or the image has no Kafka that a cluster can be migrated to.
+    pub async fn inspect(container: RemoteMachine, image: &str) -> Result<Self, Failure> {
+        let output = container.run(&begin_script().then(shell_command!("inspect_image"))).await?;
+        let version = read_release(&output).and_then(|it| it.parse().ok());
+        match (version, output.text("java-version").parse()) {
+            (Some(version), Ok(java_version)) => Ok(Self { container, release: output.text("release"), version, java_version }),
+            _ => Err(Failure::blocked(format!("the image {image} can't be used"))
+                .why("it must have Kafka 4 or 3.9 in one folder with bin/kafka-server-start.sh and libs, and a Java for that")
+                .next("take apache/kafka, or an image that is built on it")),
+        }
+    }
+
+    async fn call(&self, class_path: &str, command: ShellCommand) -> Result<ScriptOutput, Failure> {
+        let script = begin_script().with("class_path", class_path).then(shell_command!("inspect_image"));
+        self.container.run(&script.then(command)).await
+    }
+
+    /// Has the release read a broker's new file, and load its classes, and Java start with its options.
+    ///
+    /// # Errors
+    /// The container can't be reached.
+    pub async fn try_files(&self, files: &ContainerFiles, facts: &mut MachineFacts) -> Result<(), Failure> {
+        let variable = |name: &str| files.launch.variables.get(name).map_or("", String::as_str);
+        let as_arguments =
+            |words: Vec<&str>| words.iter().map(|it| shell_command!(" {}", it)).collect::<ShellCommand>();
+        let flags =
+            ["KAFKA_JVM_PERFORMANCE_OPTS", "KAFKA_OPTS"].into_iter().flat_map(|it| variable(it).split_whitespace());
+        // The files and variables that such a reference leads to are not in this container.
+        let has_references = files.settings.get("config.providers").is_some();
+        let trial = shell_command!(
+            "list_missing{}; try_options{}; {}; {}",
+            as_arguments(files.needed_in_image.iter().map(String::as_str).collect()),
+            as_arguments(flags.filter(|it| it.starts_with("-XX:")).collect()),
+            load_classes(&files.classes),
+            validate_config_command(&files.settings),
+        );
+        let output = self.call(variable("CLASSPATH"), trial).await?;
+        add_release(facts, &output, files.classes.clone());
+        if has_references {
+            facts.faults.retain(|it| !matches!(it, MachineFault::ConfigRefused(_)));
+            facts.faults.push(MachineFault::NotChecked("its new file, because that has config.providers".to_owned()));
+        }
+        facts.faults.extend(output.text("missing").lines().map(|name| MachineFault::Unusable {
+            cause: format!("the new image lacks {name}, which its options, its settings or a probe name"),
+            remedy:
+                "build an image that has it, or change the container's definition so that it does without".to_owned(),
+        }));
+        let mut stores = files.settings.iter().filter(|(key, _)| key.ends_with("store.location"));
+        let has_copied_store = stores.any(|(_, path)| files.copies.keys().any(|it| path.ends_with(it)));
+        facts.faults.extend(has_copied_store.then(|| MachineFault::LaunchChanges {
+            cause: "it will read copies of its certificates, which your renewals don't reach".to_owned(),
+            remedy: "before they expire, renew the copies too, or name a mounted store in the new settings".to_owned(),
+        }));
+        facts.faults.extend(output.has("refused-options").then(|| MachineFault::Unusable {
+            cause: format!(
+                "Java {} does not start with its options: {}",
+                self.java_version,
+                output.text("refused-options").replace('\n', " ")
+            ),
+            remedy: "take that option out of the container's definition".to_owned(),
+        }));
+        Ok(())
+    }
+
+    /// Builds the Java agent, or tries the one that is `supplied`. The inner error says why there is none.
+    ///
+    /// # Errors
+    /// The container can't be reached.
+    pub(crate) async fn build_agent(&self, supplied: Option<&[u8]>) -> Result<Result<Vec<u8>, String>, Failure> {
+        let [source, script] = SOURCES.map(|(_, text)| encode(text));
+        let place = supplied.map(|jar| shell_command!("decode {} >/tmp/{}; ", encode(jar), JAR)).unwrap_or_default();
+        let build =
+            shell_command!("{}agent=/tmp/agent; build_agent {} {}; decode \"$jar\" | emit jar", place, source, script);
+        let output = self.call("", build).await?;
+        Ok(match output.bytes("jar").filter(|_| output.has("agent-built")) {
+            Some(jar) => Ok(jar.to_vec()),
+            None => Err(format!(
+                "{}; if the image has no compiler, put the jar that `zk2kraft tool agent` builds into secrets/{JAR}",
+                find_reason(&output.text("agent-refused"))
+            )),
+        })
+    }
+}

@@ -1,0 +1,14 @@
+//! What compose and Kubernetes have in common: a broker is read in its running container (`broker`), and the new image is tried in another
+//! one (`image`). Nothing is concluded from variables, or from the name of an image.
+
+mod broker;
+mod image;
+mod pitfalls;
+
+pub(crate) use self::broker::begin_script;
+pub use self::broker::{ContainerBroker, ContainerDefinition, ContainerFiles};
+pub use self::image::TriedImage;
+pub use self::pitfalls::list_called_programs;
+
+const FUNCTIONS: &str =
+    concat!(include_str!("../machine/process.sh"), include_str!("../hosts/broker.sh"), include_str!("container.sh"));

@@ -1,0 +1,113 @@
+//! The active controller, at its control socket.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use controller::control::ControlRequest;
+use controller::{
+    AcceptedFindings, FinalizeReport, GoOrder, GoReport, HandOverOptions, HandOverReport, QuorumReport, RollbackOrder,
+    RollbackReport,
+};
+use diagnostics::Failure;
+use kafka_config::kraft_mode::KafkaRelease;
+use metadata_core::id::NodeId;
+use restart_control::roll::{RestartBaseline, RollDirection, RollQuestion, RollReport};
+use rollout::port::{ActiveController, RoleReturn};
+use terminal::wording::describe_rollback;
+
+use crate::fleet::ControllerClient;
+use crate::setup::{FILE_NAME, QUORUM};
+
+#[async_trait(?Send)]
+impl ActiveController for ControllerClient {
+    async fn check_takeover(&self) -> Result<GoReport, Failure> {
+        self.args.send_takeover_request(&ControlRequest::CheckGo { without: BTreeSet::new() }).await
+    }
+
+    async fn take_over(&self, order: GoOrder) -> Result<GoReport, Failure> {
+        self.args.send_takeover_request(&ControlRequest::Go { order }).await
+    }
+
+    async fn assess_roll(&self, question: &RollQuestion) -> Result<RollReport, Failure> {
+        self.ask(&ControlRequest::Roll(question.clone())).await
+    }
+
+    async fn record_baseline(&self, id: NodeId) -> Result<RestartBaseline, Failure> {
+        self.ask(&ControlRequest::BeforeRestart { broker: id.0 }).await
+    }
+
+    async fn allow_restart(&self, question: &RollQuestion, holder: &str, valid_for: Duration) -> Result<(), Failure> {
+        self.ask(&ControlRequest::AllowRestart {
+            question: question.clone(),
+            by: holder.to_owned(),
+            valid_for: Some(valid_for),
+        })
+        .await
+    }
+
+    async fn reserve_restart(&self, id: NodeId, holder: &str, valid_for: Duration) -> Result<(), Failure> {
+        self.ask(&ControlRequest::ReserveRestart { broker: id.0, by: holder.to_owned(), valid_for }).await
+    }
+
+    async fn renew_permits(&self, holder: &str) -> Result<(), Failure> {
+        self.ask(&ControlRequest::RenewPermits { by: holder.to_owned() }).await
+    }
+
+    async fn return_permits(&self, holder: &str) -> Result<(), Failure> {
+        self.ask(&ControlRequest::ReturnPermits { by: holder.to_owned() }).await
+    }
+
+    async fn set_direction(&self, direction: RollDirection) -> Result<(), Failure> {
+        self.ask(&ControlRequest::SetDirection { direction }).await
+    }
+
+    async fn retire_broker(&self, id: NodeId) -> Result<(), Failure> {
+        self.ask(&ControlRequest::RetireBroker { broker: id.0 }).await
+    }
+
+    async fn remove_voter(&self, id: NodeId) -> Result<(), Failure> {
+        self.ask::<QuorumReport>(&ControlRequest::RemoveVoter { id: id.0 }).await.map(drop)
+    }
+
+    async fn add_voter(&self, id: NodeId) -> Result<(), Failure> {
+        let unknown = || Failure::usage(format!("without {FILE_NAME} the address of controller {id} is not known"));
+        let file = self.args.from_file.as_ref().ok_or_else(unknown)?;
+        self.ask::<QuorumReport>(&ControlRequest::AddVoter { id: id.0, address: file.advertised_address(QUORUM, id) })
+            .await
+            .map(drop)
+    }
+
+    async fn check_finalization(&self, accepted: &AcceptedFindings) -> Result<FinalizeReport, Failure> {
+        self.ask(&ControlRequest::CheckFinalize { accepted: accepted.clone() }).await
+    }
+
+    async fn finalize(&self, accepted: &AcceptedFindings) -> Result<FinalizeReport, Failure> {
+        self.ask(&ControlRequest::Finalize { accepted: accepted.clone() }).await
+    }
+
+    async fn hand_over(&self, release: KafkaRelease, options: HandOverOptions) -> Result<HandOverReport, Failure> {
+        let HandOverOptions { dry_run, accepted } = options;
+        self.ask(&ControlRequest::HandOver { release, dry_run, accepted }).await
+    }
+
+    async fn give_role_back(&self, order: RollbackOrder) -> Result<RoleReturn, Failure> {
+        let RollbackOrder { dry_run, election_max, despite_brokers } = order;
+        let report: RollbackReport = self
+            .ask(&ControlRequest::Rollback { dry_run, election_seconds: election_max.as_secs(), despite_brokers })
+            .await?;
+        let is_plain = report.restart.is_empty()
+            && report.leftover_topics.is_empty()
+            && report.marked_for_deletion.is_empty()
+            && report.absent.is_empty()
+            && report.leftover_replicas.is_empty();
+        Ok(RoleReturn {
+            remarks: if is_plain {
+                Vec::new()
+            } else {
+                describe_rollback(&RollbackReport { steps: Vec::new(), ..report.clone() })
+            },
+            troubles: report.troubles,
+        })
+    }
+}

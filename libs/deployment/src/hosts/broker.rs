@@ -1,0 +1,563 @@
+//! A broker's machine.
+
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+use std::rc::Rc;
+use std::time::SystemTime;
+
+use checks::{MachineFacts, MachineFault, MissingFact};
+use data_directory::on_disk::PARTITION_DIR;
+use diagnostics::Failure;
+use futures::future::try_join;
+use kafka_config::kraft_mode::{PluginClass, list_appenders, list_login_modules, list_plugins};
+use kafka_config::{BrokerConfig, Properties};
+use kafka_log::BrokerDir;
+use launch::{INTERIM_DROP_IN, ServiceUnit};
+use metadata_core::foreign_text::ShellCommand;
+use metadata_core::id::NodeId;
+use metadata_core::shell_command;
+use tokio::time::Instant;
+
+use super::broker_place::{BrokerPlace, begin_script, locate_drop_in, locate_starter};
+use super::counters::{BrokerCounters, read_metrics};
+use super::inspection::{add_conditions, describe_failure, try_ports};
+use super::launch::INTERIM_ENVIRONMENT_FILE;
+use super::log_listing::read_log_directory;
+use super::release_trial::ReleaseTrial;
+use crate::machine::{ScriptOutput, ShellScript};
+use crate::restart::disks::{BrokerDisks, describe_leftover_log, has_migration_settings};
+use crate::setup::{BrokerMachine, FILE_NAME, MigrationFile};
+
+pub(super) const FUNCTIONS: &str = concat!(
+    include_str!("../machine/process.sh"),
+    include_str!("launch/trial.sh"),
+    include_str!("broker.sh"),
+    include_str!("switch.sh")
+);
+
+/// A broker, as its machine showed it when it was read.
+pub struct BrokerHost<'a> {
+    pub(super) file: &'a MigrationFile,
+    pub(crate) id: NodeId,
+    pub(super) found: BrokerMachine,
+    /// Its service, unless the operator's commands start it.
+    pub(super) unit: Option<ServiceUnit>,
+    /// Whether it needs the Java agent in KRaft mode.
+    pub(super) needs_agent: bool,
+    /// Its latest trial of the new release.
+    pub(super) trial: RefCell<Option<Rc<ReleaseTrial>>>,
+    /// The errors that it had counted on ZooKeeper at its latest inspection.
+    pub errors: RefCell<Option<rollout::port::ErrorCounts>>,
+    /// Why it would go down together with ZooKeeper.
+    zookeeper_dependency: Option<Failure>,
+    /// A second since 1970 that its machine's clock had reached by that moment of ours.
+    pub(super) clock: (u64, Instant),
+}
+
+impl<'a> BrokerHost<'a> {
+    /// Reads the machine that the file names for this broker. The host in its registration is not trusted, because the
+    /// machine receives passwords.
+    ///
+    /// # Errors
+    /// The file names no machine, that can't be reached, the file there is another broker's, or it is not known how to
+    /// restart the broker.
+    pub async fn read(file: &'a MigrationFile, id: NodeId) -> Result<Self, Failure> {
+        let place = BrokerPlace::find(file, id)?;
+        let found =
+            BrokerMachine::read_either(place.machine.clone(), Some(&place.config), &file.brokers.kraft_config_of(id))
+                .await
+                .map_err(|failure| place.doubt(failure))?;
+        place.check_id(&found.config)?;
+        let mut broker = Self {
+            file,
+            id,
+            found,
+            unit: None,
+            needs_agent: false,
+            trial: RefCell::default(),
+            errors: RefCell::default(),
+            zookeeper_dependency: None,
+            clock: (0, Instant::now()),
+        };
+        let output = broker.found.machine.run(&broker.script().then(shell_command!("read_service"))).await?;
+        broker.read_clock(&output);
+        broker.zookeeper_dependency = place.find_zookeeper_dependency(&output);
+        broker.unit = broker.read_unit(&output)?;
+        Ok(broker)
+    }
+
+    pub(super) fn read_clock(&mut self, output: &ScriptOutput) {
+        self.clock = (output.text("clock").parse().unwrap_or_default(), Instant::now());
+    }
+
+    /// The same broker, which in KRaft mode is started with the agent or without it.
+    pub fn with_agent(self, needs_agent: bool) -> Self {
+        Self { needs_agent, ..self }
+    }
+
+    fn read_unit(&self, output: &ScriptOutput) -> Result<Option<ServiceUnit>, Failure> {
+        let refusal = |why: String| {
+            Failure::failed(format!("it is not known how to restart broker {}", self.id))
+                .why(why)
+                .next(format!("name its systemd service in brokers.service of {FILE_NAME}; or name none, and add commands that stop and start it, as in docs/guides/machines.md"))
+        };
+        match self.file.brokers.service_of(self.id) {
+            None if self.file.commands.start_broker.is_some() => Ok(None),
+            None => Err(refusal("no service is named".to_owned())),
+            Some(service) if !output.has("unit") => Err(refusal(format!("its machine has no service {service}"))),
+            Some(service) if output.has("other-service") => {
+                Err(refusal(format!("it was not started by the service {service}, or that runs other programs too")))
+            }
+            Some(service) => Ok(Some(ServiceUnit::parse(&service, &output.text("unit")))),
+        }
+    }
+
+    /// The name of the broker's machine.
+    pub fn host(&self) -> &str {
+        &self.found.machine.host
+    }
+
+    /// The machine and the path of its file.
+    pub fn config_location(&self) -> String {
+        format!("{}:{}", self.host(), self.found.config_path)
+    }
+
+    /// Its file, with what its command line overrides.
+    pub fn config(&self) -> &BrokerConfig {
+        &self.found.config
+    }
+
+    /// Whether the broker's process was running when the machine was read.
+    pub fn is_running(&self) -> bool {
+        self.found.process.is_some()
+    }
+
+    pub(crate) fn runs_on_zookeeper(&self) -> bool {
+        self.found.process.as_ref().is_some_and(|it| it.has_old_file || self.config().get("process.roles").is_none())
+    }
+
+    pub(super) fn locate_starter(&self) -> String {
+        locate_starter(self.file, self.id)
+    }
+
+    /// Its log directories as arguments, each after a space.
+    pub(super) fn quote_log_dirs(&self) -> ShellCommand {
+        self.found.list_log_dirs().iter().map(|dir| shell_command!(" {}", dir.join(""))).collect()
+    }
+
+    /// Where it keeps its copy of the metadata log in KRaft mode.
+    pub(super) fn metadata_log(&self) -> PathBuf {
+        let own = self.config().get("metadata.log.dir").map(|dir| self.found.resolve(dir.as_ref()));
+        own.or_else(|| self.found.list_log_dirs().into_iter().next()).unwrap_or_default().join(PARTITION_DIR)
+    }
+
+    pub(super) fn script(&self) -> ShellScript {
+        begin_script(self.file, self.id)
+            .with("log_dir", self.found.list_log_dirs().into_iter().next().unwrap_or_default())
+            .with("pid", self.found.process.as_ref().map(|it| it.pid.to_string()).unwrap_or_default())
+    }
+
+    /// Looks for whatever would keep the broker from starting with its `new` file, and from reaching these addresses.
+    /// Changes nothing, and sends no password. A later call with the same file repeats everything but the
+    /// [`ReleaseTrial`].
+    pub async fn inspect(&self, new: Option<&Properties>, addresses: &[String]) -> (MachineFacts, Vec<BrokerDir>) {
+        let mut facts = MachineFacts::new(self.host(), Some(self.id));
+        facts.faults.extend(self.zookeeper_dependency.as_ref().map(describe_failure));
+        let dirs = self.found.list_log_dirs();
+        let logs: BTreeSet<_> = dirs.iter().map(|dir| dir.join(PARTITION_DIR)).chain([self.metadata_log()]).collect();
+        let mut script = self.script().then(shell_command!("inspect_machine \"$log_dir\"")).then(try_ports(addresses));
+        for (number, dir) in dirs.iter().enumerate() {
+            script = script.then(shell_command!("list_log_directory {} {}", number, dir));
+        }
+        for (number, log) in logs.iter().enumerate() {
+            script = script.then(shell_command!("list_metadata_log records-{} {}", number, log));
+        }
+        let runs_on_zookeeper = self.runs_on_zookeeper();
+        if runs_on_zookeeper {
+            script = script.then(shell_command!("find_brokers_java")).then(read_metrics());
+        }
+        let look = async {
+            let began = SystemTime::now();
+            let output = self.found.machine.run(&script).await?;
+            add_conditions(&mut facts, &output, began);
+            Ok(output)
+        };
+        let (output, trial) = match try_join(look, self.try_release_once(new)).await {
+            Ok(both) => both,
+            Err(failure) => return (facts.with(describe_failure(&failure)), Vec::new()),
+        };
+        trial.add_to(&mut facts);
+        let counters = (runs_on_zookeeper && trial.has_tools()).then(|| BrokerCounters::of(&output));
+        self.errors.replace(counters.iter().flatten().map(|it| it.errors.clone()).next());
+        facts.requests = counters.map(|it| it.map(|it| it.requests));
+        let listed = self.add_log_directories(&mut facts, &output, &logs);
+        (facts, listed)
+    }
+
+    /// Its log directories as they are now. One that can't be used is left out.
+    ///
+    /// # Errors
+    /// The machine can't be reached.
+    pub async fn list_log_directories(&self) -> Result<Vec<BrokerDir>, Failure> {
+        let dirs = self.found.list_log_dirs();
+        let calls =
+            dirs.iter().enumerate().map(|(number, dir)| shell_command!("list_log_directory {} {}", number, dir));
+        let output = self.found.machine.run(&calls.fold(self.script(), ShellScript::then)).await?;
+        Ok(dirs.iter().enumerate().filter_map(|(number, dir)| read_log_directory(&output, number, dir).ok()).collect())
+    }
+
+    /// Reads the listings of its log directories, and of the places of its metadata `logs`.
+    fn add_log_directories(
+        &self,
+        facts: &mut MachineFacts,
+        output: &ScriptOutput,
+        logs: &BTreeSet<PathBuf>,
+    ) -> Vec<BrokerDir> {
+        let mut listed = Vec::new();
+        for (number, dir) in self.found.list_log_dirs().iter().enumerate() {
+            match read_log_directory(output, number, dir) {
+                Ok(dir) => listed.push(dir),
+                Err(cause) => facts
+                    .faults
+                    .push(MachineFault::LogDirectory { cause: cause.to_string(), remedy: "repair it".to_owned() }),
+            }
+        }
+        let is_migrating = has_migration_settings(self.config());
+        let is_leftover = |name: String| output.has(&name) && !(is_migrating && output.text(&name).is_empty());
+        let is_converted = self.config().get("process.roles").is_some();
+        let leftover =
+            logs.iter().enumerate().filter(|(number, _)| !is_converted && is_leftover(format!("records-{number}")));
+        let troubles = leftover
+            .map(|(_, log)| describe_leftover_log(log, is_migrating))
+            .chain(BrokerDisks::of(&listed).list_unformatted_dirs());
+        facts.faults.extend(troubles.map(|(cause, remedy)| MachineFault::LogDirectory { cause, remedy }));
+        facts.faults.extend(self.find_other_owner(&listed));
+        listed
+    }
+
+    /// The classes that the broker will load: those in its new file, and in the files on its command line.
+    pub(super) async fn list_classes(&self, new: &Properties, facts: &mut MachineFacts) -> BTreeSet<PluginClass> {
+        let logging = match &facts.logging_file {
+            Some(path) if !path.ends_with(".xml") => self.found.read_properties(path).await,
+            _ => Ok(Properties::new()),
+        };
+        facts.faults.extend(logging.as_ref().ok().and_then(find_narrow_logger));
+        let mut classes = list_plugins(&self.found.referenced.resolve(new));
+        let unread = [
+            self.found.read_jaas().await.map(|it| classes.extend(list_login_modules(&it))).err().map(|it| ("JAAS", it)),
+            logging.map(|it| classes.extend(list_appenders(&it))).err().map(|it| ("logging", it)),
+        ];
+        let unchecked =
+            |(file, failure)| MachineFault::NotChecked(format!("the classes in its {file} file ({failure})"));
+        facts.faults.extend(unread.into_iter().flatten().map(unchecked));
+        classes
+    }
+
+    /// What the broker has counted since its start.
+    ///
+    /// # Errors
+    /// Why that can't be read.
+    pub async fn read_counters(&self) -> Result<BrokerCounters, MissingFact> {
+        if !self.is_running() {
+            return Err(MissingFact::new("it does not run"));
+        }
+        let script = self.script().then(shell_command!("find_brokers_java")).then(read_metrics());
+        BrokerCounters::of(&self.found.machine.run(&script).await.map_err(MissingFact::new)?)
+    }
+
+    /// For the routes that add lines to the operator's file. A broker that is restarted without them would speak
+    /// another protocol than the others, or would not register.
+    pub async fn inspect_configuration_management(&self) -> MachineFault {
+        let output =
+            match self.found.machine.run(&self.script().then(shell_command!("find_configuration_management"))).await {
+                Ok(output) => output,
+                Err(failure) => return describe_failure(&failure),
+            };
+        let cause = "for its extra restart on ZooKeeper, lines are added to its present file".to_owned();
+        let remedy = "pause your configuration management until the broker runs in KRaft mode".to_owned();
+        match output
+            .text("managers")
+            .lines()
+            .next()
+            .or(output.has("generated").then_some("the tool that generates that file"))
+        {
+            Some(manager) => {
+                MachineFault::LaunchUncertain { cause: format!("{cause}, and {manager} may take them out"), remedy }
+            }
+            None => MachineFault::LaunchChanges { cause, remedy },
+        }
+    }
+
+    fn begin_lock_out(&self) -> ShellScript {
+        self.script().then(shell_command!("lock_out_zookeeper_mode{}", self.quote_log_dirs()))
+    }
+
+    /// Changes `meta.properties` in each log directory, so that the broker can no longer start in ZooKeeper mode.
+    pub async fn lock_out_zookeeper_mode(&self) -> Result<(), Failure> {
+        self.found.machine.run(&self.begin_lock_out()).await.map(drop)
+    }
+
+    /// Does not touch the process that runs. Returns what is left to the operator.
+    pub async fn tidy_up_after_migration(&self) -> Result<Vec<String>, Failure> {
+        let interim = locate_drop_in(&self.file.brokers.service_of(self.id).unwrap_or_default(), INTERIM_DROP_IN);
+        let call = shell_command!("tidy_up_after_migration {} \"$home\"/{}", interim, INTERIM_ENVIRONMENT_FILE);
+        let script = self.begin_lock_out().then(shell_command!("delete_own_strays{}", self.quote_log_dirs()));
+        let output = self.found.machine.run(&script.then(call)).await?;
+        // It is not known what else names the agent, and a broker does not start without a jar that is named.
+        let left = self.file.brokers.agent.iter().filter(|_| output.has("agent-left"));
+        Ok(left
+            .map(|folder| format!("brokers no longer need the agent: take it out of whatever starts them, then delete {folder} on their machines"))
+            .collect())
+    }
+
+    /// Checks who owns the log directories, because the config file may have no broker id.
+    fn find_other_owner(&self, dirs: &[BrokerDir]) -> Option<MachineFault> {
+        let owners: Vec<_> = dirs.iter().filter_map(|dir| Some(&dir.properties.as_ref()?.1)).collect();
+        let is_own =
+            !owners.is_empty() && owners.iter().all(|it| it.node_id == self.id && it.cluster_id == self.file.cluster);
+        (!is_own).then(|| MachineFault::Unusable {
+            cause: format!("the log directories in {} are not those of this broker", self.found.config_path),
+            remedy: format!("correct brokers.config or brokers.hosts in {FILE_NAME}"),
+        })
+    }
+}
+
+/// Each release moves classes from the package `kafka` to `org.apache.kafka`.
+fn find_narrow_logger(logging: &Properties) -> Option<MachineFault> {
+    let with_appender = |logger| logging.get(logger).filter(|it| it.contains(','));
+    let value =
+        with_appender("log4j.logger.kafka").filter(|_| with_appender("log4j.logger.org.apache.kafka").is_none())?;
+    Some(MachineFault::LaunchChanges {
+        cause: "its file for Log4j has an appender only for the logger kafka, and the new release logs much as org.apache.kafka".to_owned(),
+        remedy: format!("add log4j.logger.org.apache.kafka={value} to that file; the broker need not be restarted"),
+    })
+}
+
+#[cfg(test)]
+mod on_files {
+    use std::fs;
+    use std::os::unix::fs::PermissionsExt as _;
+
+    use super::*;
+    use crate::hosts::inspection::validate_config_command;
+    use crate::machine::{RemoteMachine, encode};
+
+    /// The variables of a switch that may begin, for a broker without systemd.
+    fn begin_switch(config: &std::path::Path) -> ShellScript {
+        fs::write(config, "old").unwrap();
+        let mut file = crate::setup::example_file();
+        (file.brokers.config, file.brokers.service) = (config.display().to_string(), None);
+        file.brokers.directory = format!("{}-{{id}}", config.display());
+        begin_script(&file, NodeId(1))
+            .with("expected", crate::machine::checksum(b"old"))
+            .with("new_file", encode("new"))
+            .then(shell_command!("new_starter= stop=true start=true; lock"))
+    }
+
+    #[tokio::test]
+    async fn kafkas_tool_gets_the_brokers_variables() {
+        let folder = tempfile::tempdir().unwrap();
+        let tool = folder.path().join("bin/kafka-storage.sh");
+        fs::create_dir(folder.path().join("bin")).unwrap();
+        fs::write(&tool, "#!/bin/sh\necho \"$RACK\"").unwrap();
+        fs::set_permissions(&tool, fs::Permissions::from_mode(0o755)).unwrap();
+        let variables = [("RACK", "it's $(a) \"b\"")];
+        let broker =
+            tokio::process::Command::new("sleep").arg("60").envs(variables).kill_on_drop(true).spawn().unwrap();
+        let script = ShellScript::new(FUNCTIONS)
+            .with("release", folder.path())
+            .with("pid", broker.id().unwrap().to_string())
+            .then(shell_command!("service= user=$(id -un); find_java; pass_variable RACK; pass_variable OTHER"))
+            .then(validate_config_command(&Properties::new()));
+        let output = RemoteMachine::new("env", "b1").unwrap().run(&script).await.unwrap();
+        assert_eq!(output.text("kafka"), variables[0].1);
+        assert!(output.has("unset-OTHER") && !output.has("unset-RACK"));
+    }
+
+    #[tokio::test]
+    async fn only_an_old_release_is_not_returned_to_beside_a_replica_that_was_set_aside() {
+        for (replica, release, is_refused) in [
+            ("a-0.ID-stray", "2.8.2", true),
+            ("a-0.ID-stray", "3.5.2", true),
+            ("a-0.ID-stray", "unknown", true),
+            ("a-0.ID-stray", "3.6.0", false),
+            ("stray-0", "2.8.2", false),
+        ] {
+            let folder = tempfile::tempdir().unwrap();
+            fs::create_dir(folder.path().join(replica)).unwrap();
+            fs::create_dir(folder.path().join("libs")).unwrap();
+            fs::write(folder.path().join(format!("libs/kafka_2.13-{release}.jar")), "").unwrap();
+            let script = ShellScript::new(FUNCTIONS).with("old_release", folder.path());
+            let ran = RemoteMachine::new("env", "b1")
+                .unwrap()
+                .run(&script.then(shell_command!("refuse_strays {}", folder.path())))
+                .await;
+            assert_eq!(
+                ran.is_err_and(|failure| failure.reasons().concat().contains(replica)),
+                is_refused,
+                "{replica}, {release}"
+            );
+        }
+    }
+
+    #[tokio::test]
+    async fn an_empty_replica_of_the_proof_that_was_set_aside_neither_stays_nor_blocks_the_way_back() {
+        let proof = format!("{}1-0.ID", migration::propagate::PROOF_TOPIC_PREFIX);
+        for (replica, messages, is_kept, is_refused) in [
+            (format!("{proof}-stray"), "", false, false),
+            (format!("{proof}-stray"), "message", true, true),
+            (proof.clone(), "", true, false),
+            ("orders-0.ID-stray".to_owned(), "", true, true),
+        ] {
+            let folder = tempfile::tempdir().unwrap();
+            let path = folder.path().join(&replica);
+            fs::create_dir(&path).and(fs::write(path.join("0.log"), messages)).unwrap();
+            let call = shell_command!("switch_to_zookeeper_mode none {}", folder.path());
+            let script = begin_switch(&folder.path().join("file")).then(call);
+            let ran = RemoteMachine::new("env", "b1").unwrap().run(&script).await;
+            assert_eq!((path.exists(), ran.is_err()), (is_kept, is_refused), "{replica} with {messages:?}");
+        }
+    }
+
+    #[tokio::test]
+    async fn such_a_replica_does_not_outlast_the_migration_either() {
+        let (folder, mut file) = (tempfile::tempdir().unwrap(), crate::setup::example_file());
+        let at = |name: &str| folder.path().join(name).display().to_string();
+        let strays = [migration::propagate::PROOF_TOPIC_PREFIX, "orders"].map(|it| at(&format!("{it}1-0.ID-stray")));
+        strays.iter().for_each(|stray| fs::create_dir(stray).unwrap());
+        fs::write(at("file"), format!("process.roles=broker\nnode.id=1\nlog.dirs={}", at(""))).unwrap();
+        (file.reach, file.commands.start_broker) = ("env".to_owned(), Some("true".to_owned()));
+        (file.brokers.config, file.brokers.hosts) = (at("file"), [(1, "b1".to_owned())].into());
+        (file.brokers.service, file.brokers.directory, file.brokers.agent) = (None, at("own-{id}"), None);
+        BrokerHost::read(&file, NodeId(1)).await.unwrap().tidy_up_after_migration().await.unwrap();
+        assert_eq!(strays.map(|it| fs::exists(it).unwrap()), [false, true]);
+    }
+
+    #[tokio::test]
+    async fn a_broker_that_loses_a_topic_id_while_it_stops_keeps_its_old_file() {
+        for (stop, replicas, expected) in [("true", "a-0\nb-0", "new"), ("rm", "b-0\na-0", "old"), ("rm", "b-0", "new")]
+        {
+            let folder = tempfile::tempdir().unwrap();
+            let [config, id] = ["file", "a-0/partition.metadata"].map(|name| folder.path().join(name));
+            fs::create_dir(folder.path().join("a-0")).unwrap();
+            for file in [&config, &id, &folder.path().join("meta.properties")] {
+                fs::write(file, "old").unwrap();
+            }
+            let script = begin_switch(&config)
+                .with("log_dir", folder.path())
+                .with("stop", format!("{stop} {}", id.display()))
+                .then(shell_command!("switch_to_kraft_mode {} {}", encode(replicas), folder.path()));
+            let ran = RemoteMachine::new("env", "b1").unwrap().run(&script).await;
+            assert_eq!(
+                (
+                    fs::read_to_string(folder.path().join("file-1/server.properties"))
+                        .or(fs::read_to_string(config))
+                        .unwrap()
+                        .as_str(),
+                    ran.is_ok()
+                ),
+                (expected, expected == "new"),
+                "{stop} {replicas}"
+            );
+        }
+    }
+
+    #[tokio::test]
+    async fn an_upgrade_replaces_the_copy_of_one_that_was_undone() {
+        let folder = tempfile::tempdir().unwrap();
+        let [config, copy] = ["file", "file.before-upgrade"].map(|name| folder.path().join(name));
+
+        fs::write(&copy, "outdated").unwrap();
+        let script = begin_switch(&config).then(shell_command!("switch_to_interim_release ''"));
+        RemoteMachine::new("env", "b1").unwrap().run(&script).await.unwrap();
+        assert_eq!([copy, config].map(|it| fs::read_to_string(it).unwrap()), ["old", "new"]);
+    }
+
+    #[tokio::test]
+    async fn the_drop_in_for_kafka_3_9_is_only_removed_once_another_overrules_it() {
+        for is_overruled in [false, true] {
+            let folder = tempfile::tempdir().unwrap();
+            let [interim, last] = ["zy", "zz"].map(|name| folder.path().join(name));
+            [&interim].into_iter().chain(is_overruled.then_some(&last)).for_each(|it| fs::write(it, "").unwrap());
+            let call = shell_command!("tidy_up_after_migration {} none", interim);
+            let script = begin_switch(&folder.path().join("file")).with("starter", &last).then(call);
+            RemoteMachine::new("env", "b1").unwrap().run(&script).await.unwrap();
+            assert_eq!((interim.exists(), last.exists()), (!is_overruled, is_overruled));
+        }
+    }
+
+    #[tokio::test]
+    async fn only_a_broker_in_kraft_mode_has_the_old_release_locked_out() {
+        for (content, expected) in
+            [("old", "broker.id=1\nversion=0\n"), ("process.roles=broker", "node.id=1\nversion=1\n")]
+        {
+            let folder = tempfile::tempdir().unwrap();
+            let [config, meta] = ["file", "meta.properties"].map(|name| folder.path().join(name));
+            let script = begin_switch(&config).then(shell_command!("lock_out_zookeeper_mode {}", folder.path()));
+            fs::write(&config, content).and(fs::write(&meta, "broker.id=1\nversion=0\n")).unwrap();
+            let ran = RemoteMachine::new("env", "b1").unwrap().run(&script).await;
+            assert_eq!((fs::read_to_string(meta).unwrap().as_str(), ran.is_err()), (expected, content == "old"));
+        }
+    }
+
+    #[tokio::test]
+    async fn a_stopped_broker_that_was_switched_before_gets_a_new_metadata_log() {
+        let folder = tempfile::tempdir().unwrap();
+        let [home, log] = ["file-1", PARTITION_DIR].map(|name| folder.path().join(name));
+        fs::create_dir(&home).and(fs::create_dir(&log)).unwrap();
+        fs::write(folder.path().join("meta.properties"), "")
+            .and(fs::write(home.join("server.properties"), ""))
+            .unwrap();
+        let script = begin_switch(&folder.path().join("file"))
+            .with("log_dir", folder.path())
+            .with("metadata_log", &log)
+            .then(shell_command!("switch_to_kraft_mode ''"));
+        RemoteMachine::new("env", "b1").unwrap().run(&script).await.unwrap();
+        assert!(!log.exists());
+    }
+
+    #[tokio::test]
+    async fn a_way_back_leaves_the_same_meta_properties_on_every_disk() {
+        let folder = tempfile::tempdir().unwrap();
+        let disks = ["a", "b"].map(|name| folder.path().join(name));
+        for (disk, (key, version)) in disks.iter().zip([("broker", 0), ("node", 1)]) {
+            fs::create_dir(disk).unwrap();
+            fs::write(
+                disk.join("meta.properties"),
+                format!("{key}.id=1\ndirectory.id={}\nversion={version}\n", disk.display()),
+            )
+            .unwrap();
+        }
+
+        let call = shell_command!("switch_to_zookeeper_mode none {} {}", disks[0], disks[1]);
+        let script = begin_switch(&folder.path().join("file")).then(call);
+        RemoteMachine::new("env", "b1").unwrap().run(&script).await.unwrap();
+        assert_eq!(
+            disks.map(|it| fs::read_to_string(it.join("meta.properties")).unwrap()),
+            ["broker.id=1\nversion=0\n"; 2]
+        );
+    }
+
+    #[tokio::test]
+    async fn a_way_back_deletes_the_metadata_log_and_never_a_topic_of_that_name() {
+        for (id, records, is_kept) in [
+            (None, "", false),
+            (None, "messages", true),
+            (Some("AAAAAAAAAAAAAAAAAAAAAQ"), "metadata", false),
+            (Some("px2T8tQaQtyku9b1moS7dQ"), "", true),
+        ] {
+            let folder = tempfile::tempdir().unwrap();
+            let (log, config) = (folder.path().join(PARTITION_DIR), folder.path().join("file"));
+            fs::create_dir(&log).unwrap();
+            fs::write(log.join("0.log"), records).unwrap();
+
+            id.iter().for_each(|id| {
+                fs::write(log.join("partition.metadata"), format!("version: 0\ntopic_id: {id}")).unwrap()
+            });
+            let call = shell_command!("switch_to_zookeeper_mode {}", log);
+            RemoteMachine::new("env", "b1").unwrap().run(&begin_switch(&config).then(call)).await.unwrap();
+            assert_eq!(log.exists(), is_kept, "{id:?}");
+        }
+    }
+}

@@ -1,0 +1,167 @@
+//! Where `zk2kraft.toml` says that a broker is, and what can be done there with a single login.
+
+use checks::Code;
+use diagnostics::Failure;
+use kafka_config::BrokerConfig;
+use launch::{DROP_IN, ENVIRONMENT_FILE, LAUNCHER, list_losses, redact_output};
+use metadata_core::foreign_text::ShellCommand;
+use metadata_core::id::NodeId;
+use metadata_core::shell_command;
+use migration::propagate::PROOF_TOPIC_PREFIX;
+use rollout::broker_file::ConfigFile;
+use rollout::port::{BrokerState, UnusedFile};
+
+use super::broker::FUNCTIONS;
+use super::launch::parse_process;
+use crate::machine::{RemoteMachine, ScriptOutput, ShellScript};
+use crate::setup::{FILE_NAME, MigrationFile};
+
+/// The file that has a broker start the new release: the drop-in for its service, or else a script.
+pub fn locate_starter(file: &MigrationFile, id: NodeId) -> String {
+    match file.brokers.service_of(id) {
+        Some(service) => locate_drop_in(&service, DROP_IN),
+        None => format!("{}/{LAUNCHER}", file.brokers.directory_of(id)),
+    }
+}
+
+fn locate_copies(file: &MigrationFile, id: NodeId) -> String {
+    format!("{}/migration", file.brokers.directory_of(id))
+}
+
+pub(super) fn locate_drop_in(service: &str, name: &str) -> String {
+    format!("/etc/systemd/system/{service}.d/{name}")
+}
+
+/// The functions for a broker's machine, with the variables that need no look at it.
+pub(super) fn begin_script(file: &MigrationFile, id: NodeId) -> ShellScript {
+    let (brokers, home) = (&file.brokers, file.brokers.directory_of(id));
+    ShellScript::new(FUNCTIONS)
+        .with("config", brokers.config_of(id))
+        .with("kraft_config", brokers.kraft_config_of(id))
+        .with("environment", format!("{home}/{ENVIRONMENT_FILE}"))
+        .with("copies", locate_copies(file, id))
+        .with("home", home)
+        .with("starter", locate_starter(file, id))
+        .with("release", &brokers.release)
+        .with("named_java", brokers.java.as_deref().unwrap_or_default())
+        .with("agent", brokers.agent_of(id).unwrap_or_default())
+        .with("service", brokers.service_of(id).unwrap_or_default())
+        .with("proof_prefix", PROOF_TOPIC_PREFIX)
+}
+
+/// A broker's machine, and the path of its file there.
+pub struct BrokerPlace<'a> {
+    file: &'a MigrationFile,
+    id: NodeId,
+    pub(super) machine: RemoteMachine,
+    pub(super) config: String,
+}
+
+impl<'a> BrokerPlace<'a> {
+    /// # Errors
+    /// The file names no machine for this broker.
+    pub fn find(file: &'a MigrationFile, id: NodeId) -> Result<Self, Failure> {
+        let host = file.brokers.host_of(id).ok_or_else(|| {
+            Failure::failed(format!("{FILE_NAME} names no machine for broker {id}"))
+                .next(format!("if it is one of your brokers, add {id} = \"HOST\" under [brokers.hosts]"))
+                .next(format!("if it is not, find out who has written /brokers/ids/{id} in ZooKeeper"))
+        })?;
+        Ok(Self { file, id, machine: RemoteMachine::new(&file.reach, host)?, config: file.brokers.config_of(id) })
+    }
+
+    /// Adds that the broker may be elsewhere.
+    pub(super) fn doubt(&self, failure: Failure) -> Failure {
+        failure.next(format!(
+            "if it is not on {}, correct its line under [brokers.hosts] in {FILE_NAME}",
+            self.machine.host
+        ))
+    }
+
+    pub(super) fn check_id(&self, config: &BrokerConfig) -> Result<(), Failure> {
+        let Some(other) = config.id().filter(|other| *other != self.id) else { return Ok(()) };
+        let failure = Failure::failed(format!("{}:{} is the file of broker {other}", self.machine.host, self.config));
+        Err(self.doubt(failure.next("if brokers share a machine, write {id} for their ids in brokers.config")))
+    }
+
+    /// A drop-in can't take a dependency away, so only the operator can.
+    pub(super) fn find_zookeeper_dependency(&self, output: &ScriptOutput) -> Option<Failure> {
+        let (names, service) =
+            (output.text("zookeeper-services").replace('\n', ", "), self.file.brokers.service_of(self.id)?);
+        (!names.is_empty()).then(|| {
+            Failure::blocked(format!("{service} requires {names}, so shutting ZooKeeper down would stop the broker"))
+                .next(format!("take {names} out of Requires=, Requisite=, BindsTo= and PartOf= in {service}, and run `systemctl daemon-reload`; After= may stay, and the broker need not be restarted"))
+        })
+    }
+
+    /// Configuration management may purge drop-ins that it does not know.
+    fn explain_lost_drop_in(&self, is_migrating: bool) -> Failure {
+        let (host, starter) = (&self.machine.host, locate_starter(self.file, self.id));
+        let step = match is_migrating {
+            true => format!(
+                "if the broker runs on ZooKeeper again, run `zk2kraft migrate`. Otherwise put it back there with `install -D -m 600 {}/{DROP_IN} {starter}`",
+                locate_copies(self.file, self.id)
+            ),
+            false => format!("put it back from installation/{host} in this folder"),
+        };
+        Failure::blocked(format!(
+            "the next start of broker {} would not be in KRaft mode, because {host}:{starter} is gone or overruled",
+            self.id
+        ))
+        .next(format!("{step}, run `systemctl daemon-reload`, and have your configuration management leave it alone"))
+    }
+
+    pub(super) async fn call(&self, command: ShellCommand) -> Result<ScriptOutput, Failure> {
+        self.machine.run(&begin_script(self.file, self.id).then(command)).await
+    }
+
+    /// Reads whether the broker runs, and in which mode.
+    pub async fn read_state(&self) -> Result<BrokerState, Failure> {
+        let output = self.call(shell_command!("read_state")).await.map_err(|failure| self.doubt(failure))?;
+        let read = |name| output.bytes(name).map(ConfigFile::new);
+        let locate = |path: &str| format!("{}:{path}", self.machine.host);
+        let (location, file, unused_file) = match (read("kraft-config"), read("own-file")) {
+            (Some(file), own) => (
+                locate(&self.file.brokers.kraft_config_of(self.id)),
+                file,
+                Some(UnusedFile { location: locate(&self.config), file: own.unwrap_or_default() }),
+            ),
+            (None, own) => (locate(&self.config), own.unwrap_or_default(), None),
+        };
+        file.parse().map_or(Ok(()), |it| self.check_id(&it.into()))?;
+        // An operator who has moved on to files of their own has one for KRaft mode in the old place.
+        let has_lost_drop_in =
+            output.has("other-launch") && unused_file.as_ref().is_some_and(|it| !it.file.is_for_kraft_mode());
+        let [old, new] = ["old-process", "activity"].map(|it| parse_process(&output.nested(it).unwrap_or_default()));
+        let is_compared = !new.words.is_empty() && !self.file.accept.covers(Code::LaunchDiffers, self.id);
+        let old_settings = read("zookeeper-file").and_then(|it| it.parse().ok()).unwrap_or_default();
+        let listeners =
+            old.words.iter().rev().find_map(|it| it.strip_prefix("listeners=")).or(old_settings.get("listeners"));
+        Ok(BrokerState {
+            location,
+            file,
+            unused_file,
+            copies: locate(&locate_copies(self.file, self.id)),
+            losses: if is_compared {
+                list_losses(&old, &new, &self.file.brokers.drop_options, listeners.unwrap_or_default())
+            } else {
+                Vec::new()
+            },
+            zookeeper_file: read("zookeeper-file"),
+            kraft_file: read("kraft-file"),
+            has_original_file: output.has("original-file"),
+            has_leftovers: output.has("leftovers"),
+            is_running: output.has("running"),
+            is_switching: output.has("switching"),
+            has_failed: output.has("failed"),
+            journal: Some(redact_output(&output.text("journal"), &old)).filter(|it| !it.is_empty()),
+            service_fault: has_lost_drop_in
+                .then(|| self.explain_lost_drop_in(output.has("kraft-file")))
+                .or_else(|| Some(self.find_zookeeper_dependency(&output)?.while_doing(format!("broker {}", self.id)))),
+        })
+    }
+
+    /// Removes what the migration has put on the broker's machine.
+    pub async fn tidy_up_after_rollback(&self) -> Result<(), Failure> {
+        self.call(shell_command!("tidy_up_after_rollback")).await.map(drop)
+    }
+}

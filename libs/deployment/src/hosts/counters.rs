@@ -1,0 +1,144 @@
+//! What a broker has counted since its start, from the output of Kafka's JmxTool. Pure.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use checks::{MissingFact, RequestCounts};
+use metadata_core::foreign_text::ShellCommand;
+use metadata_core::shell_command;
+use rollout::port::ErrorCounts;
+
+use crate::machine::ScriptOutput;
+
+const BEANS: [&str; 5] = [
+    "java.lang:type=Runtime",
+    "kafka.network:type=RequestMetrics,name=RequestsPerSec,*",
+    "kafka.network:type=RequestMetrics,name=DeprecatedRequestsPerSec,*",
+    "kafka.network:type=RequestMetrics,name=ErrorsPerSec,*",
+    "kafka.server:type=socket-server-metrics,*",
+];
+
+const ATTRIBUTES: &str = "Uptime,Count,FifteenMinuteRate,OneMinuteRate,failed-authentication-total";
+
+/// What a broker knows of its clients.
+#[derive(Debug, Default, PartialEq)]
+pub struct BrokerCounters {
+    pub requests: RequestCounts,
+    pub errors: ErrorCounts,
+}
+
+/// The call that reports them.
+pub(crate) fn read_metrics() -> ShellCommand {
+    let beans: ShellCommand = BEANS.iter().map(|bean| shell_command!(" --object-name {}", bean)).collect();
+    shell_command!("read_metrics --attributes {}{}", ATTRIBUTES, beans)
+}
+
+impl BrokerCounters {
+    /// # Errors
+    /// Why they were not read.
+    pub(crate) fn of(output: &ScriptOutput) -> Result<Self, MissingFact> {
+        match output.has("metrics") {
+            true => Self::parse(&output.text("metrics")),
+            false => Err(MissingFact::new("its Java process offers no JMX on its machine")),
+        }
+    }
+
+    /// Each line has `DOMAIN:KEY=VALUE,..:ATTRIBUTE`, a tab, and a number.
+    fn parse(text: &str) -> Result<Self, MissingFact> {
+        let mut counters = Self::default();
+        text.lines().for_each(|line| _ = counters.add_line(line));
+        // Every broker has answered our own requests, so without any nothing was read.
+        if counters.requests.by_version.is_empty() || counters.requests.uptime.is_zero() {
+            let line = text.lines().find(|line| line.contains("Error") || line.contains("Exception"));
+            let line = line.filter(|line| !line.contains('\t')).unwrap_or("it has no counts of requests");
+            return Err(MissingFact::new(format!("Kafka's JmxTool has failed: {:.200}", line.trim())));
+        }
+        Ok(counters)
+    }
+
+    fn add_line(&mut self, line: &str) -> Option<()> {
+        let (name, value) = line.split_once('\t')?;
+        let (bean, attribute) = name.rsplit_once(':')?;
+        let tags: BTreeMap<_, _> = bean.split_once(':')?.1.split(',').filter_map(|tag| tag.split_once('=')).collect();
+        let tag = |key| tags.get(key).map(|value| value.trim_matches('"').to_owned());
+        let request = || Some((tag("request")?, tag("version")?.parse().ok()?));
+        // Sums are printed as `3.0` or `1.2E7`.
+        let total = || format!("{:.0}", value.parse::<f64>().ok()?).parse::<u64>().ok();
+        let error = || Some(format!("{}.{}", tag("request")?, tag("error").filter(|error| error != "NONE")?));
+        let (by_version, errors) = (&mut self.requests.by_version, &mut self.errors.by_kind);
+        match (tags.get("name").copied(), attribute) {
+            (None, "Uptime") => [self.requests.uptime, self.errors.uptime] = [Duration::from_millis(total()?); 2],
+            (None, "failed-authentication-total") => {
+                let logins = errors.entry("login".to_owned()).or_default();
+                logins.count = logins.count.saturating_add(total()?);
+            }
+            (Some("RequestsPerSec"), "Count") => by_version.entry(request()?).or_default().count = total()?,
+            (Some("RequestsPerSec"), "FifteenMinuteRate") => {
+                by_version.entry(request()?).or_default().rate = value.parse().ok()?;
+            }
+            (Some("DeprecatedRequestsPerSec"), "Count") => {
+                // Clients from before Kafka 2.4 send no name.
+                let name = tag("clientSoftwareName").filter(|name| name != "unknown")?;
+                let software = format!("{name} {}", tag("clientSoftwareVersion")?);
+                by_version.entry(request()?).or_default().software.insert(software);
+            }
+            (Some("ErrorsPerSec"), "Count") => errors.entry(error()?).or_default().count = total()?,
+            (Some("ErrorsPerSec"), "OneMinuteRate") => {
+                errors.entry(error()?).or_default().recent_rate = value.parse().ok()?
+            }
+            _ => {}
+        }
+        Some(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use checks::RequestCount;
+
+    use super::*;
+
+    const OUTPUT: &str = "Trying to connect to JMX url: service:jmx:rmi://127.0.0.1/stub/rO0A
+time\t1798557000000
+java.lang:type=Runtime:Uptime\t61000
+kafka.network:type=RequestMetrics,name=RequestsPerSec,request=Fetch,version=3:Count\t12
+kafka.network:type=RequestMetrics,name=RequestsPerSec,request=Fetch,version=3:FifteenMinuteRate\t1.5E-50
+kafka.network:type=RequestMetrics,name=DeprecatedRequestsPerSec,request=Fetch,version=3,clientSoftwareName=a,clientSoftwareVersion=1.5:Count\t5
+kafka.network:type=RequestMetrics,name=DeprecatedRequestsPerSec,request=Fetch,version=3,clientSoftwareName=unknown,clientSoftwareVersion=unknown:Count\t7
+kafka.network:type=RequestMetrics,name=ErrorsPerSec,request=Fetch,error=NONE:Count\t9
+kafka.network:type=RequestMetrics,name=ErrorsPerSec,request=Produce,error=INVALID_TIMESTAMP:Count\t3
+kafka.network:type=RequestMetrics,name=ErrorsPerSec,request=Produce,error=INVALID_TIMESTAMP:OneMinuteRate\t0.5
+kafka.server:type=socket-server-metrics,listener=A,networkProcessor=0:failed-authentication-total\t2.0
+kafka.server:type=socket-server-metrics,listener=A,networkProcessor=1:failed-authentication-total\t1.0E7";
+
+    #[test]
+    fn counts_are_read_by_request_and_version() {
+        let fetches = RequestCount { count: 12, rate: 1.5e-50, software: ["a 1.5".to_owned()].into() };
+        let expected = BrokerCounters {
+            requests: RequestCounts {
+                uptime: Duration::from_secs(61),
+                by_version: [(("Fetch".into(), 3), fetches)].into(),
+            },
+            errors: ErrorCounts {
+                uptime: Duration::from_secs(61),
+                by_kind: [("Produce.INVALID_TIMESTAMP", 3, 0.5), ("login", 10_000_002, 0.0)]
+                    .map(|(kind, count, recent_rate)| {
+                        (kind.to_owned(), rollout::port::ErrorCount { count, recent_rate })
+                    })
+                    .into(),
+            },
+        };
+        assert_eq!(BrokerCounters::parse(OUTPUT), Ok(expected));
+    }
+
+    #[test]
+    fn nothing_read_is_not_taken_for_no_old_clients() {
+        for (text, expected) in [
+            ("", "no counts"),
+            ("java.lang:type=Runtime:Uptime\t61000", "no counts"),
+            ("Trying\njava.lang.SecurityException: Credentials required\n at x", "Credentials required"),
+        ] {
+            assert!(BrokerCounters::parse(text).unwrap_err().to_string().contains(expected), "{text}");
+        }
+    }
+}

@@ -1,0 +1,65 @@
+//! Raises `metadata.version` and Kafka's other features, with Kafka's own tool.
+
+use std::time::Duration;
+
+use diagnostics::Failure;
+use kafka_config::kraft_mode::KafkaRelease;
+use kafka_wire::settings::client_settings_among_controllers;
+use metadata_core::shell_command;
+use tokio::time::{Instant, sleep};
+
+use super::ControllerHost;
+
+/// Kafka's controllers tell their leader which versions they support some seconds after their start, and it refuses
+/// until then.
+const FEATURE_UPGRADE_TIMEOUT: Duration = Duration::from_secs(45);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The finalized `metadata.version` in the output of `kafka-features.sh describe`.
+fn find_metadata_version(described: &str) -> Option<&str> {
+    let line = described.lines().find(|line| line.contains("metadata.version"))?;
+    line.split_once("FinalizedVersionLevel:")?.1.split_whitespace().next()
+}
+
+impl ControllerHost<'_> {
+    /// Raises `metadata.version` to that of `release`, with Kafka's own tool.
+    pub async fn raise_metadata_version(&self, release: KafkaRelease) -> Result<(), Failure> {
+        let failed = |why: String| {
+            Failure::failed(format!("metadata.version was not raised to {release} through {}", self.host()))
+                .why(why)
+                .next("every broker and controller must run, with that release; then run the same command again")
+                .next("remove a broker that has left for good with `kafka-cluster.sh unregister --id ID`")
+        };
+        let (protocol, client) = client_settings_among_controllers(&self.read_kafka_file().await?)
+            .map_err(|error| failed(error.to_string()))?;
+        let client = client.with("security.protocol", protocol);
+        let flag = if release.is_4() { "--release-version" } else { "--metadata" };
+        let (deadline, mut refusal) = (Instant::now() + FEATURE_UPGRADE_TIMEOUT, None);
+        loop {
+            let (_, described) = self.run_features_tool(&client, shell_command!("describe")).await?;
+            if find_metadata_version(&described).is_some_and(|it| it.starts_with(&format!("{release}-"))) {
+                return Ok(());
+            }
+            if let Some(refusal) = refusal.filter(|_| Instant::now() > deadline) {
+                return Err(failed(refusal));
+            }
+            let (is_raised, said) =
+                self.run_features_tool(&client, shell_command!("upgrade {} {}", flag, release.to_string())).await?;
+            refusal = Some(said);
+            if !is_raised {
+                sleep(POLL_INTERVAL).await;
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_finalized_level_counts_and_not_the_supported_one() {
+        let line = "Feature: metadata.version\tSupportedMinVersion: 3.3-IV3\tSupportedMaxVersion: 4.4-IV0\tFinalizedVersionLevel: 3.9-IV0\tEpoch: 9";
+        assert_eq!([line, "Timed out"].map(find_metadata_version), [Some("3.9-IV0"), None]);
+    }
+}

@@ -1,0 +1,130 @@
+//! Turns what `inspect_machine`, `run_kafka_tool` and `try_ports` report into facts.
+
+use std::collections::BTreeSet;
+use std::time::SystemTime;
+
+use checks::{MachineFacts, MachineFault};
+use diagnostics::Failure;
+use kafka_config::Properties;
+use kafka_config::kraft_mode::PluginClass;
+use metadata_core::foreign_text::ShellCommand;
+use metadata_core::shell_command;
+use terminal::wording::FailureText as _;
+
+use crate::machine::{ScriptOutput, encode, read_release};
+use crate::restart::parse_storage_tool_output;
+
+/// The command that makes the Kafka release validate a configuration, as `$user`.
+pub(crate) fn validate_config_command(config: &Properties) -> ShellCommand {
+    shell_command!("run_kafka_tool \"$user\" kafka-storage.sh {} 'info --config'", encode(config.text()))
+}
+
+/// The command that makes Java load each of these classes, as `$user`.
+pub(crate) fn load_classes(classes: &BTreeSet<PluginClass>) -> ShellCommand {
+    let load = |(number, it): (usize, &PluginClass)| {
+        shell_command!("; load_class class-{} \"$user\" {} {}", number, it.class_path, it.name)
+    };
+    shell_command!(":{}", classes.iter().enumerate().map(load).collect::<ShellCommand>())
+}
+
+/// Why Java could not load a class, by its output. A plug-in has no `main`, which Java notices only once it has loaded
+/// it.
+fn find_load_error(java_output: &str) -> Option<String> {
+    let last =
+        java_output.lines().rfind(|it| !it.starts_with("Picked up")).unwrap_or("Java did not answer within a minute");
+    (last != "loaded" && !java_output.contains("Main method"))
+        .then(|| last.trim().trim_start_matches("Caused by: ").to_owned())
+}
+
+pub(crate) fn try_ports(addresses: &[String]) -> ShellCommand {
+    let arguments = addresses.iter().map(|address| shell_command!(" {}", address.replace(['[', ']'], "")));
+    shell_command!("try_ports{}", arguments.collect::<ShellCommand>())
+}
+
+/// How many seconds a clock is off at least, if it was read between these two moments.
+fn find_skew(clock: u64, began: SystemTime, ended: SystemTime) -> u64 {
+    let [began, ended] =
+        [began, ended].map(|it| it.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().as_secs());
+    began.saturating_sub(clock).max(clock.saturating_sub(ended))
+}
+
+/// Adds the clock, the room and the closed ports that a script has reported, which started at `began`.
+pub(crate) fn add_conditions(facts: &mut MachineFacts, output: &ScriptOutput, began: SystemTime) {
+    facts.clock_skew_seconds = output.text("clock").parse().ok().map(|it| find_skew(it, began, SystemTime::now()));
+    facts.free_mib =
+        output.text("free-space").split_whitespace().nth(3).and_then(|kib| kib.parse::<u64>().ok()).map(|it| it / 1024);
+    facts.available_mib = output.text("available-mib").parse().ok();
+    match output.has("closed-ports") {
+        true => {
+            facts.faults.extend(output.text("closed-ports").lines().map(|it| MachineFault::ClosedPort(it.to_owned())))
+        }
+        false => {
+            facts.faults.push(MachineFault::NotChecked("its connections, because it lacks bash or timeout".to_owned()))
+        }
+    }
+}
+
+/// Adds what a script has reported of the release, of its Java, and of these `classes`.
+pub(crate) fn add_release(facts: &mut MachineFacts, output: &ScriptOutput, classes: BTreeSet<PluginClass>) {
+    facts.release = read_release(output);
+    if facts.release.is_none() {
+        return facts.faults.push(MachineFault::NoRelease);
+    }
+    if let Err(failure) = super::launch::parse_java(output) {
+        return facts.faults.push(describe_failure(&failure));
+    }
+    if !output.has("kafka") {
+        return;
+    }
+    match parse_storage_tool_output(&output.text("kafka")) {
+        Ok(refusal) => facts.faults.extend(refusal.map(MachineFault::ConfigRefused)),
+        Err(why) => return facts.faults.push(MachineFault::ReleaseDoesNotRun(why.to_string())),
+    }
+    add_unloaded_classes(&mut facts.faults, output, classes);
+}
+
+/// Adds a fault for each of the classes in [`load_classes`] that Java has not loaded.
+pub(crate) fn add_unloaded_classes(
+    faults: &mut Vec<MachineFault>,
+    output: &ScriptOutput,
+    classes: BTreeSet<PluginClass>,
+) {
+    for (number, class) in classes.into_iter().enumerate() {
+        let error = find_load_error(&output.text(&format!("class-{number}")));
+        faults.extend(error.map(|why| MachineFault::MissingClass(class, why)));
+    }
+}
+
+/// The fault of a machine that could not be looked at.
+pub fn describe_failure(failure: &Failure) -> MachineFault {
+    MachineFault::Unusable { cause: failure.to_string(), remedy: failure.steps().join("; ") }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+
+    #[test]
+    fn only_a_class_that_java_has_loaded_counts_as_present() {
+        let missing =
+            "Error: Could not find or load main class a.B\nCaused by: java.lang.NoClassDefFoundError: kafka/Gone";
+        for (said, expected) in [
+            ("Picked up JAVA_TOOL_OPTIONS: -Da=b\nloaded", None),
+            ("Picked up JAVA_TOOL_OPTIONS: -Da=b", Some("Java did not answer within a minute")),
+            ("", Some("Java did not answer within a minute")),
+            ("Error: Main method not found in class a.B, please define the main method as:\n   public static", None),
+            (missing, Some("java.lang.NoClassDefFoundError: kafka/Gone")),
+            ("timeout: failed to run command 'java'", Some("timeout: failed to run command 'java'")),
+        ] {
+            assert_eq!(find_load_error(said).as_deref(), expected, "{said}");
+        }
+    }
+
+    #[test]
+    fn a_slow_login_is_not_taken_for_a_wrong_clock() {
+        let at = |seconds| SystemTime::UNIX_EPOCH + Duration::from_secs(seconds);
+        assert_eq!([100, 150, 40, 200].map(|clock| find_skew(clock, at(100), at(160))), [0, 0, 60, 40]);
+    }
+}

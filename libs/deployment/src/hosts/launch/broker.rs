@@ -1,0 +1,160 @@
+//! Derives and tries the new launch of a broker.
+
+use checks::MachineFault;
+use diagnostics::Failure;
+use kafka_config::Properties;
+use kafka_config::kraft_mode::allowed_urls_option;
+use launch::{
+    BrokerService, ENVIRONMENT_FILE, JavaProcess, LaunchConcern, LaunchFinding, LaunchPlan, LaunchTarget,
+    ProcessContext, list_lost_options,
+};
+use metadata_core::shell_command;
+
+use super::trial::{TrialOutcome, try_launch};
+use super::{parse_java, parse_process};
+use crate::hosts::{BrokerHost, describe_failure};
+use crate::machine::{ScriptOutput, ShellScript, encode};
+use crate::setup::FILE_NAME;
+
+/// The variables for Kafka 3.9 on ZooKeeper. They outlast a rollback, as that release does.
+pub(crate) const INTERIM_ENVIRONMENT_FILE: &str = "kafka-3.9-env.sh";
+
+/// Which release a launch is for.
+#[derive(Clone, Copy)]
+pub(crate) enum LaunchedRelease<'a> {
+    /// Kafka 3.9 in this folder, with the broker's present file.
+    Interim(&'a str),
+    /// The new release, with these settings.
+    New(&'a Properties),
+}
+
+/// A launch, and the process from which it was derived.
+#[derive(Clone)]
+pub(crate) struct BrokerLaunch {
+    pub(crate) process: JavaProcess,
+    pub(crate) plan: LaunchPlan,
+    pub(crate) environment_file: String,
+    pub(super) release: String,
+    /// The file of variables that an earlier attempt has written, if the operator has repaired it since.
+    edited_environment: Option<String>,
+}
+
+impl BrokerHost<'_> {
+    /// The process that the broker has on ZooKeeper, or had before its switch; `None` if it is down and was not
+    /// switched.
+    pub(crate) async fn read_old_process(&self) -> Result<Option<JavaProcess>, Failure> {
+        let output = self.found.machine.run(&self.script().then(shell_command!("read_old_process"))).await?;
+        Ok(output.nested("old-process").as_ref().map(parse_process))
+    }
+
+    /// The Java that the new release will get.
+    pub async fn find_java(&self) -> Result<launch::JavaRuntime, Failure> {
+        parse_java(&self.found.machine.run(&self.script().then(shell_command!("find_brokers_java"))).await?)
+    }
+
+    /// Makes a folder for a trial with the settings of a service, or without any.
+    pub(super) fn begin_trial(&self, sandbox: &str) -> ShellScript {
+        let sandbox = self.unit.as_ref().map(|_| encode(format!("{sandbox}\n"))).unwrap_or_default();
+        self.script().with("sandbox", sandbox).then(shell_command!("begin_trial \"$home\"; find_user"))
+    }
+
+    /// Changes nothing. Returns `None` if the operator's command has a launch of its own.
+    ///
+    /// # Errors
+    /// The machine can't be reached or has no suitable Java, or the broker has no process to derive anything from.
+    pub(crate) async fn derive_launch(&self, launched: LaunchedRelease<'_>) -> Result<Option<BrokerLaunch>, Failure> {
+        let (brokers, old_config) = (&self.file.brokers, self.file.brokers.config_of(self.id));
+        let mut added_options = Vec::new();
+        let (release, java, config, environment_file) = match launched {
+            LaunchedRelease::Interim(release) if self.unit.is_some() => {
+                (release, None, old_config.clone(), INTERIM_ENVIRONMENT_FILE)
+            }
+            LaunchedRelease::New(settings) if self.unit.is_some() || self.file.commands.uses_launcher() => {
+                added_options.extend(allowed_urls_option(settings));
+                added_options.extend_from_slice(&brokers.add_options);
+                (brokers.release.as_str(), brokers.java.as_deref(), brokers.kraft_config_of(self.id), ENVIRONMENT_FILE)
+            }
+            _ => return Ok(None),
+        };
+        let programs = self.unit.as_ref().map(|it| it.list_programs()).unwrap_or_default();
+        let script = self.begin_trial(&self.unit.as_ref().map(|it| it.render_sandbox()).unwrap_or_default());
+        let mut script = script
+            .with("release", release)
+            .with("named_java", java.unwrap_or_default())
+            .then(shell_command!("read_launch {}", INTERIM_ENVIRONMENT_FILE));
+        for (number, program) in programs.iter().enumerate() {
+            script = script.then(shell_command!("emit_script script-{} {}", number, program));
+        }
+        let output = self.found.machine.run(&script).await?;
+        let process = output.nested("old-process").as_ref().map(parse_process).ok_or_else(|| {
+            Failure::failed("its new launch is derived from its running process, and it has none")
+                .next(format!("start broker {} as it was", self.id))
+        })?;
+        // The operator's own list of addresses may be longer than ours.
+        added_options.retain(|it| {
+            brokers.add_options.contains(it)
+                || it.split('=').next().and_then(|name| process.find_option(name)).is_none()
+        });
+        let environment_file = format!("{}/{environment_file}", brokers.directory_of(self.id));
+        let target = LaunchTarget {
+            earlier_environment: &output.text("interim-environment"),
+            release,
+            jars: &Vec::from_iter(output.text("jars").lines().map(str::to_owned)),
+            java: parse_java(&output)?,
+            config: &config,
+            old_config: &old_config,
+            environment_file: &environment_file,
+            added_options: &added_options,
+            dropped_options: &brokers.drop_options,
+        };
+        let plan = LaunchPlan::derive(&process, self.describe_service(programs, &output).as_ref(), &target);
+        let edited_environment = output.has("edited-environment").then(|| output.text("edited-environment"));
+        Ok(Some(BrokerLaunch { process, plan, environment_file, release: release.to_owned(), edited_environment }))
+    }
+
+    fn describe_service(&self, programs: Vec<String>, output: &ScriptOutput) -> Option<BrokerService> {
+        Some(BrokerService {
+            unit: self.unit.clone()?,
+            supplied: ProcessContext::parse(&output.text("environ"), &output.text("status")),
+            scripts: programs
+                .into_iter()
+                .enumerate()
+                .map(|(number, it)| (it, output.text(&format!("script-{number}"))))
+                .collect(),
+            stop_timeout_seconds: output.text("stop-timeout").strip_suffix('s').and_then(|it| it.parse().ok()),
+            has_neighbours: output.text("servers").lines().count() > 1,
+        })
+    }
+
+    /// Adds the findings of a launch and of its trial. Returns the command line that the start script has made.
+    pub(crate) async fn try_launch(
+        &self,
+        launch: &BrokerLaunch,
+        faults: &mut Vec<MachineFault>,
+    ) -> Option<JavaProcess> {
+        let BrokerLaunch { process, plan, release, edited_environment, .. } = launch;
+        faults.extend(plan.findings.iter().cloned().map(|LaunchFinding { concern, cause, remedy }| match concern {
+            LaunchConcern::Obstacle => MachineFault::Unusable { cause, remedy },
+            LaunchConcern::Doubt => MachineFault::LaunchUncertain { cause, remedy },
+            LaunchConcern::Change => MachineFault::LaunchChanges { cause, remedy },
+        }));
+        let start = shell_command!("{}/bin/kafka-server-start.sh trial", release);
+        let call = try_launch(process, edited_environment.as_ref().unwrap_or(&plan.environment), &start);
+        let report = self.found.machine.run(&self.begin_trial(&plan.sandbox).then(call)).await;
+        let report = report.map_err(|failure| faults.push(describe_failure(&failure))).ok()?;
+        let tried = Some(parse_process(&report)).filter(|it| !it.words.is_empty());
+        faults.extend(match TrialOutcome::of(&report, process) {
+            TrialOutcome::Launched(_) => None,
+            TrialOutcome::PortInUse => Some(MachineFault::NotChecked(
+                "the end of its new launch, because that needs a port which the broker has".to_owned(),
+            )),
+            TrialOutcome::Failed(why) => Some(MachineFault::Unusable {
+                cause: format!("its new launch was tried as {}, and has failed: {why}", process.context.user),
+                remedy: format!("that user must be able to read {release}, and to write its logs. To replace an option, use brokers.drop_options and brokers.add_options in {FILE_NAME}; the broker need not be restarted"),
+            }),
+        });
+        let lost = tried.iter().flat_map(|new| list_lost_options(process, new, &self.file.brokers.drop_options));
+        faults.extend(lost.map(MachineFault::LaunchLacks));
+        tried
+    }
+}

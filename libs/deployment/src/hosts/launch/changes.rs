@@ -1,0 +1,107 @@
+//! What will change on a broker's machine, as a diff without secrets. The broker's id and host are left out, so that
+//! machines which are alike have the same text.
+
+use kafka_config::Properties;
+use kafka_config::definitions::is_sensitive;
+use launch::{JavaProcess, redact_option};
+use metadata_core::image::ConfigResourceType;
+
+use super::BrokerLaunch;
+use crate::hosts::BrokerHost;
+
+/// The differences between a broker's old and new settings, as lines for the operator.
+pub fn describe_settings_changes(old: &Properties, new: &Properties) -> Vec<String> {
+    let list = |sign, these: &Properties, others: &Properties| -> Vec<_> {
+        let render = |(key, value)| match key {
+            "broker.id" | "node.id" => format!("  {sign} {key}=ID"),
+            _ if is_sensitive(ConfigResourceType::Broker, key) => format!("  {sign} {key}=..."),
+            _ => format!("  {sign} {key}={value}"),
+        };
+        these.iter().filter(|(key, value)| others.get(key) != Some(value)).map(render).collect()
+    };
+    let mut lines = [list('-', old, new), list('+', new, old)].concat();
+    lines.sort_by_cached_key(|it| it[4..].split('=').next().map(str::to_owned));
+    lines
+}
+
+fn compare_command_lines(launch: &BrokerLaunch, tried: &JavaProcess) -> Vec<String> {
+    let list = |process: &JavaProcess, release: &str| -> Vec<_> {
+        let words = process.words.first().map(String::as_str).into_iter().chain(process.options());
+        words.map(|it| launch.process.pin_to_release(it)).chain([format!("the jars of {release}")]).collect()
+    };
+    let (old, new) =
+        (list(&launch.process, launch.process.release_folder().unwrap_or("its release")), list(tried, &launch.release));
+    let (kept, removed): (Vec<_>, Vec<_>) = old.iter().partition(|it| new.contains(it));
+    let (shown, others): (Vec<&String>, Vec<_>) =
+        kept.into_iter().partition(|it| it.starts_with("-Xmx") || it.starts_with("-javaagent"));
+    let marked = [('-', removed), ('+', new.iter().filter(|it| !old.contains(it)).collect()), (' ', shown)];
+    let mut lines: Vec<_> = marked
+        .iter()
+        .flat_map(|(sign, words)| words.iter().map(move |it| format!("  {sign} {}", redact_option(it))))
+        .collect();
+    lines.extend(launch.plan.class_path.split_terminator(':').map(|it| format!("    the jars {it}")));
+    lines.push(format!("    and {} more as before", others.len()));
+    lines
+}
+
+/// The same for a restart on ZooKeeper, for which the operator's file gets the `added` settings.
+pub fn describe_first_restart(host: &BrokerHost<'_>, purpose: &str, added: &Properties) -> Vec<String> {
+    let path = host.file.brokers.config.replace("{id}", "ID");
+    [
+        vec![format!("first a restart {purpose}, for which {path} gets")],
+        describe_settings_changes(&Properties::new(), added),
+    ]
+    .concat()
+}
+
+/// `tried` is the command line of the trial.
+pub(crate) fn describe_changes(
+    host: &BrokerHost<'_>,
+    new: &Properties,
+    launch: Option<&BrokerLaunch>,
+    tried: Option<&JavaProcess>,
+) -> Vec<String> {
+    let (brokers, id) = (&host.file.brokers, host.id);
+    let is_extended = brokers.migration_mode || brokers.interim_release.is_some();
+    let rest = if is_extended { "" } else { ", which stays as it is" };
+    let mut lines = vec![format!("new {}, from {}{rest}", brokers.kraft_config_of(id), brokers.config_of(id))];
+    lines.extend(describe_settings_changes(host.config().written(), new));
+    let overrides = Vec::from_iter(host.found.process.iter().flat_map(|it| &it.overrides).map(|(key, _)| key.as_str()));
+    lines.extend((!overrides.is_empty()).then(|| format!("    and what --override has set: {}", overrides.join(", "))));
+    if let Some(launch) = launch {
+        let names = Some(launch.plan.variable_names.join(", ")).filter(|it| !it.is_empty());
+        lines.push(format!(
+            "new {}, which sets {}",
+            launch.environment_file,
+            names.as_deref().unwrap_or("no variable")
+        ));
+        lines.push(format!("new {}", host.locate_starter()));
+        lines.extend(launch.plan.describe_starter().iter().map(|it| format!("  + {it}")));
+        lines.extend(
+            tried
+                .iter()
+                .flat_map(|it| [vec!["its command line".to_owned()], compare_command_lines(launch, it)].concat()),
+        );
+    }
+    let general = |line: &String| {
+        let paths = [&brokers.directory, &brokers.config].into_iter().chain(&brokers.service);
+        let line = line.replace(&format!("://{}:", host.host()), "://HOST:");
+        paths.fold(line, |line, it| line.replace(&it.replace("{id}", &id.to_string()), &it.replace("{id}", "ID")))
+    };
+    lines.iter().map(general).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_changed_setting_is_shown_in_one_place_and_no_password_at_all() {
+        let old = Properties::parse("broker.id=1\nnum.io.threads=1\nlog.dirs=/a\nplugin.token=a").unwrap();
+        let new = Properties::parse("num.io.threads=2\nlog.dirs=/a\nlistener.name.c.plain.sasl.jaas.config=b").unwrap();
+        assert_eq!(
+            describe_settings_changes(&old, &new).concat(),
+            "  - broker.id=ID  + listener.name.c.plain.sasl.jaas.config=...  - num.io.threads=1  + num.io.threads=2  - plugin.token=..."
+        );
+    }
+}

@@ -1,0 +1,18 @@
+//! The edge of the crate [`launch`]: reads what it needs, and tries what it derives.
+//!
+//! - `process` turns the report of `process.sh` into a value, and `broker` makes a broker's new launch from that;
+//! - `trial` runs a launch beside the server that it will replace, and `way_back` does that for the old one;
+//! - `changes` words the difference, and `controller` has the service of Kafka's controller.
+
+mod broker;
+mod changes;
+mod controller;
+mod process;
+mod trial;
+mod way_back;
+
+pub(super) use self::broker::{BrokerLaunch, INTERIM_ENVIRONMENT_FILE, LaunchedRelease};
+pub(super) use self::changes::describe_changes;
+pub use self::changes::{describe_first_restart, describe_settings_changes};
+pub(super) use self::process::parse_java;
+pub(crate) use self::process::parse_process;

@@ -1,0 +1,35 @@
+//! What is read and done on the machines of `zk2kraft.toml`.
+//!
+//! - [`BrokerPlace`] takes a quick look at a broker's machine, and [`BrokerSwitch`] restarts the broker, in either direction;
+//! - [`BrokerHost`] takes a thorough look. `launch` is how it is started,
+//!   `log_listing` its log directories, `counters` what it knows of its clients, and `old_release` what it needs beside Kafka 2.8 to 3.4;
+//! - `release_trial` is the slow part of that look, and [`TriedBrokers`] keeps it until the broker's turn;
+//! - [`ControllerHost`] installs, starts and removes one of our controllers, and starts Kafka's in its place. `units` has their services;
+//! - `inspection` reads what the scripts report of any machine.
+//!
+//! The scripts are the `.sh` files here. Each of their functions can be run again after it was interrupted.
+
+mod broker;
+mod broker_place;
+mod controller;
+pub(crate) mod counters;
+mod features;
+pub(crate) mod inspection;
+mod launch;
+pub(crate) mod log_listing;
+mod old_release;
+mod plugin_trial;
+mod release_trial;
+mod switch;
+mod tried_brokers;
+mod units;
+
+pub use self::broker::BrokerHost;
+pub use self::broker_place::{BrokerPlace, locate_starter};
+pub use self::controller::{ControllerHost, OwnProgram};
+pub use self::inspection::describe_failure;
+pub(crate) use self::launch::parse_process;
+pub use self::launch::{describe_first_restart, describe_settings_changes};
+pub use self::switch::BrokerSwitch;
+pub use self::tried_brokers::TriedBrokers;
+pub use self::units::{controller_unit, locate_kafka_unit};

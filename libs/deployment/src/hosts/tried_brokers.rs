@@ -1,0 +1,115 @@
+//! Keeps the brokers whose new launch has been tried, so that each one's turn need not try it again.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use diagnostics::Failure;
+use metadata_core::id::NodeId;
+use metadata_core::shell_command;
+use tokio::time::Instant;
+
+use super::{BrokerHost, BrokerPlace};
+use crate::setup::MigrationFile;
+
+/// A fingerprint can't cover everything, such as a server that an agent connects to.
+const TRIAL_VALIDITY: Duration = Duration::from_secs(3600);
+
+struct TriedBroker<'a> {
+    host: BrokerHost<'a>,
+    /// What `fingerprint_launch` printed before the machine was read.
+    fingerprint: String,
+    read_at: Instant,
+}
+
+/// The brokers that have passed their checks in this run, as their machines showed them then.
+#[derive(Default)]
+pub struct TriedBrokers<'a>(RefCell<BTreeMap<NodeId, TriedBroker<'a>>>);
+
+impl<'a> TriedBrokers<'a> {
+    /// Applies `check` to a broker, and keeps the broker if it passes. One that was kept comes with its trial, unless
+    /// its process, its service or any of their files has changed since.
+    ///
+    /// # Errors
+    /// As [`BrokerHost::read`], or the check's.
+    pub async fn check<T>(
+        &self,
+        file: &'a MigrationFile,
+        id: NodeId,
+        needs_agent: bool,
+        check: impl AsyncFnOnce(&BrokerHost<'a>) -> Result<T, Failure>,
+    ) -> Result<T, Failure> {
+        let (earlier, place) = (self.0.borrow_mut().remove(&id), BrokerPlace::find(file, id)?);
+        let output = place.call(shell_command!("fingerprint_launch")).await.map_err(|it| place.doubt(it))?;
+        let fingerprint = output.text("fingerprint");
+        let is_valid = |it: &TriedBroker<'_>| {
+            !fingerprint.is_empty() && it.fingerprint == fingerprint && it.read_at.elapsed() < TRIAL_VALIDITY
+        };
+        let (host, read_at) = match earlier.filter(is_valid) {
+            Some(TriedBroker { mut host, read_at, .. }) => {
+                host.read_clock(&output);
+                (host, read_at)
+            }
+            None => (BrokerHost::read(file, id).await?, Instant::now()),
+        };
+        let host = host.with_agent(needs_agent);
+        let passed = check(&host).await?;
+        self.0.borrow_mut().insert(id, TriedBroker { host, fingerprint, read_at });
+        Ok(passed)
+    }
+
+    /// Hands a broker over to the switch that follows its check.
+    pub fn take(&self, id: NodeId) -> Option<BrokerHost<'a>> {
+        self.0.borrow_mut().remove(&id).map(|it| it.host)
+    }
+}
+
+#[cfg(test)]
+mod on_files {
+    use std::fs;
+    use std::process::Command;
+
+    use super::*;
+
+    const LAY_OUT: &str = r#"
+        mkdir -p logs release/bin release/libs plugins
+        touch logs/meta.properties release/bin/start release/libs/a.jar plugins/b.jar keystore gc.log
+        printf '%s\n' broker.id=1 "log.dirs=$PWD/logs" "ssl.keystore.location=$PWD/keystore" "a=$PWD/plugins/*,$PWD/gc.log" >file
+    "#;
+
+    #[tokio::test]
+    async fn a_trial_counts_until_something_that_it_depends_on_changes() {
+        for (change, is_kept) in [
+            ("true", true),
+            ("mkdir logs/orders-0; echo 1 >logs/checkpoint; echo pause >gc.log", true),
+            ("echo b=1 >>file", false),
+            ("rm release/libs/a.jar", false),
+            ("chmod 700 release/bin/start", false),
+            ("chmod 711 release", false),
+            ("echo new >plugins/b.jar", false),
+            ("rm keystore", false),
+            ("chmod 711 logs", false),
+            ("mkdir own-1; touch own-1/kafka-env.sh", false),
+        ] {
+            let (folder, mut file) = (tempfile::tempdir().unwrap(), crate::setup::example_file());
+            let at = |name: &str| fs::canonicalize(folder.path()).unwrap().join(name).display().to_string();
+            let run = |script| Command::new("sh").args(["-ec", script]).current_dir(at("")).status().unwrap().success();
+            assert!(run(LAY_OUT));
+            (file.reach, file.commands.start_broker) = ("env".to_owned(), Some("true".to_owned()));
+            (file.brokers.config, file.brokers.hosts) = (at("file"), [(1, "b1".to_owned())].into());
+            (file.brokers.service, file.brokers.directory) = (None, at("own-{id}"));
+            file.brokers.release = at("release");
+            let brokers = TriedBrokers::default();
+            let has_trial = async |host: &BrokerHost<'_>| {
+                let had_one = host.trial.borrow().is_some();
+                host.try_release_once(None).await.map(|_| had_one)
+            };
+            assert!(!brokers.check(&file, NodeId(1), false, has_trial).await.unwrap());
+            assert!(run(change));
+            assert_eq!(brokers.check(&file, NodeId(1), false, has_trial).await.unwrap(), is_kept, "{change}");
+
+            let refuse = async |_: &BrokerHost<'_>| Err::<(), _>(Failure::blocked("a blocker"));
+            assert!(brokers.check(&file, NodeId(1), false, refuse).await.is_err() && brokers.take(NodeId(1)).is_none());
+        }
+    }
+}

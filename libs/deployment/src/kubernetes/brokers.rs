@@ -1,0 +1,463 @@
+//! The port for brokers in a StatefulSet.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use diagnostics::Failure;
+use kafka_config::Properties;
+use launch::{JavaProcess, redact_output, remove_temporary_lines};
+use metadata_core::id::NodeId;
+use metadata_core::shell_command;
+use restart_control::roll::{RestartBaseline, RollDirection};
+use rollout::broker_file::ConfigFile;
+use rollout::port::{
+    BrokerServers, BrokerState, ErrorCounts, KraftConfig, PreparedSwitch, SwitchOrder, SwitchOutcome, SwitchTarget,
+    UnusedFile,
+};
+use serde_json::{Value, json};
+use tokio::sync::Mutex;
+use tokio::time::{Instant, sleep};
+
+use super::inspection::{ImageTrials, TriedBroker};
+use super::kubectl::is_hopeless;
+use super::managers::refuse_unfit;
+use super::manifests::remove_server_fields;
+use super::pod_line::{LineMove, PodLaunch};
+use super::snapshot::{OLD_STRATEGY, OLD_TEMPLATE, SetSnapshot};
+use super::{ControllerPods, StatefulSetSection, text};
+use crate::agent::JAR;
+use crate::containers::{ContainerBroker, begin_script};
+use crate::restart::checks::check_topic_ids;
+use crate::setup::{FILE_NAME, MigrationSetup};
+
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+const BROKERS_MANIFEST: &str = "manifests/brokers.yaml";
+
+/// Scripts of sed for `meta.properties`. ZooKeeper mode refuses version 1, which a chart for KRaft expects. Releases before 3.7 don't start
+/// unless all log directories have the same file.
+const LOCK_OUT: &str = r"s/^version=0/version=1/; s/^broker\.id=/node.id=/";
+const LET_IN: &str = r"/^directory\.id=/d; s/^version=1/version=0/; s/^node\.id=/broker.id=/";
+
+/// The brokers of `zk2kraft.toml`, each in its pod.
+pub struct BrokerPods<'a> {
+    pub(super) setup: &'a MigrationSetup,
+    pub(super) section: &'a StatefulSetSection,
+    /// The latest look, and when it began.
+    seen: Mutex<Option<(Instant, Rc<SetSnapshot<'a>>)>>,
+    /// Held from a look until the write that follows from it.
+    writing: Mutex<()>,
+    pub(super) trials: Mutex<ImageTrials<'a>>,
+    pub(super) tried: RefCell<BTreeMap<NodeId, Rc<TriedBroker>>>,
+}
+
+impl<'a> BrokerPods<'a> {
+    /// `None` if the brokers have machines.
+    pub fn of(setup: &'a MigrationSetup) -> Option<Self> {
+        let section = setup.file.statefulset.as_ref()?;
+        Some(Self {
+            setup,
+            section,
+            seen: Mutex::default(),
+            writing: Mutex::default(),
+            trials: Mutex::default(),
+            tried: RefCell::default(),
+        })
+    }
+
+    /// Callers that wait together share one look, so a survey of a hundred brokers takes two.
+    pub(super) async fn look(&self) -> Result<Rc<SetSnapshot<'a>>, Failure> {
+        let asked = Instant::now();
+        let mut seen = self.seen.lock().await;
+        match seen.clone().filter(|(began, _)| *began > asked) {
+            Some((_, snapshot)) => Ok(snapshot),
+            None => {
+                let (began, snapshot) = (Instant::now(), Rc::new(SetSnapshot::take(self.section).await?));
+                Ok(Rc::clone(&seen.insert((began, snapshot)).1))
+            }
+        }
+    }
+
+    pub(super) fn name_pod(&self, id: NodeId) -> Result<&'a str, Failure> {
+        self.setup.file.brokers.host_of(id).ok_or_else(|| {
+            Failure::failed(format!("{FILE_NAME} names no pod for broker {id}"))
+                .next(format!("if it is a pod of {}, add {id} = \"POD\" under [brokers.hosts]", self.section.name))
+                .next("all brokers must be in that one StatefulSet")
+        })
+    }
+
+    pub(super) async fn read_broker(&self, id: NodeId) -> Result<ContainerBroker, Failure> {
+        let broker = ContainerBroker::read(self.section.reach_pod(self.name_pod(id)?)?).await?;
+        match (broker.id == id, broker.cluster == self.setup.file.cluster) {
+            (true, true) => Ok(broker),
+            (_, false) => Err(self.setup.file.wrong_cluster_failure(&broker.cluster, broker.name())),
+            (false, _) => Err(Failure::failed(format!("{} has the data of broker {}", broker.name(), broker.id))
+                .next(format!("correct [brokers.hosts] in {FILE_NAME}"))),
+        }
+    }
+
+    async fn read_journal(&self, pod: &str, status: &Value) -> Option<String> {
+        let previous = format!("--previous={}", status["lastState"]["terminated"].is_object());
+        let logs = self
+            .section
+            .kubectl()
+            .run(&["logs", "--tail=12", &previous, pod, "--container", &self.section.container], b"")
+            .await;
+        let journal = logs.unwrap_or_else(|_| text(&status["state"]["waiting"]["message"]).to_owned());
+        Some(redact_output(journal.trim(), &JavaProcess::default())).filter(|it| !it.is_empty())
+    }
+
+    /// Writes a broker's files, and what the way back needs.
+    async fn save_files(&self, id: NodeId, order: &SwitchOrder, with_agent: bool) -> Result<Rc<TriedBroker>, Failure> {
+        let (pod, known) = (self.name_pod(id)?, self.tried.borrow().get(&id).cloned());
+        let tried = known.ok_or_else(|| Failure::failed(format!("the new image was not tried for broker {id}")))?;
+        let _turn = self.writing.lock().await;
+        let snapshot = self.look().await?;
+        let (mut secret, TriedBroker { files, way_back, agent, .. }) = (snapshot.secret.clone(), &*tried);
+        let old_file = files.copied.redirect(&String::from_utf8_lossy(&order.expected_file.to_bytes()));
+        let script = files.launch.render_for_migration(pod, way_back, with_agent.then_some(JAR));
+        secret.set(&format!("{pod}.properties"), order.new_file.to_bytes());
+        secret.set(&format!("{pod}.zookeeper"), old_file);
+        secret.set(&format!("{pod}.sh"), script);
+        files.copies.iter().for_each(|(name, bytes)| secret.set(name, bytes));
+        agent.iter().for_each(|jar| secret.set(JAR, jar));
+        secret.set(OLD_TEMPLATE, snapshot.find_own_template()?.to_string());
+        if secret.read(OLD_STRATEGY).is_none() {
+            secret.set(OLD_STRATEGY, snapshot.set["spec"]["updateStrategy"].to_string());
+        }
+        self.section.kubectl().write(&secret.0).await?;
+        self.setup.save_errors(id, tried.errors.take())?;
+        Ok(tried)
+    }
+
+    /// Refuses the first change while an evicted pod would come back from another revision than it has.
+    async fn require_settled(&self) -> Result<(), Failure> {
+        let snapshot = self.look().await?;
+        let unsettled = snapshot.list_pods_beside("currentRevision");
+        if unsettled.is_empty() || snapshot.read_line().current != PodLaunch::Own {
+            return Ok(());
+        }
+        // With OnDelete Kubernetes never notes that an update is complete.
+        if snapshot.set["spec"]["updateStrategy"]["type"] == "OnDelete" {
+            self.write_set(&snapshot, snapshot.template().clone(), roll_from(snapshot.name_pods().len())).await?;
+        }
+        Err(Failure::blocked(format!(
+            "the last update of {} is not complete: see {}",
+            self.section.name,
+            unsettled.join(", ")
+        )))
+    }
+
+    async fn write_set(&self, snapshot: &SetSnapshot<'_>, template: Value, strategy: Value) -> Result<(), Failure> {
+        let mut set = snapshot.set.clone();
+        (set["spec"]["template"], set["spec"]["updateStrategy"]) = (template, strategy);
+        if set == snapshot.set { Ok(()) } else { self.section.kubectl().write(&set).await }
+    }
+
+    /// The StatefulSet as it is meant to stay.
+    async fn save_manifest(&self) -> Result<(), Failure> {
+        let snapshot = self.look().await?;
+        let mut set = remove_server_fields(&snapshot.set);
+        snapshot.secret.read_json(OLD_STRATEGY).into_iter().for_each(|it| set["spec"]["updateStrategy"] = it);
+        self.setup.folder.write_nested(BROKERS_MANIFEST, self.section.kubectl().render(&[set]).await?.as_bytes())
+    }
+
+    /// Writes the manifests of what stays, and returns their folder.
+    pub async fn save_installation(&self) -> Result<String, Failure> {
+        self.save_manifest().await?;
+        if let Some(controllers) = ControllerPods::of(self.setup) {
+            self.setup
+                .folder
+                .write_nested("manifests/controllers.yaml", controllers.render_final().await?.as_bytes())?;
+        }
+        Ok("the folder manifests".to_owned())
+    }
+}
+
+fn roll_from(partition: usize) -> Value {
+    json!({"type": "RollingUpdate", "rollingUpdate": {"partition": partition}})
+}
+
+#[async_trait(?Send)]
+impl BrokerServers for BrokerPods<'_> {
+    fn list_brokers(&self) -> Vec<NodeId> {
+        self.setup.file.brokers.hosts.keys().copied().map(NodeId).collect()
+    }
+
+    fn unlist_broker(&self, id: NodeId) -> Result<(), Failure> {
+        self.setup.folder.unlist_broker(id)
+    }
+
+    async fn read_state(&self, id: NodeId) -> Result<BrokerState, Failure> {
+        let (pod, snapshot) = (self.name_pod(id)?, self.look().await?);
+        let launch = snapshot.find_launch(pod).ok_or_else(|| {
+            Failure::failed(format!("the StatefulSet {} has no pod {pod}", self.section.name)).next("scale it up again")
+        })?;
+        let [new, old] =
+            ["properties", "zookeeper"].map(|it| snapshot.secret.read(&format!("{pod}.{it}")).map(ConfigFile::new));
+        let (status, secret) = (snapshot.find_status(pod), self.section.name_secret());
+        let mut state = BrokerState {
+            location: format!("the pod {pod}"),
+            copies: format!("the Secret {secret}"),
+            zookeeper_file: old.clone(),
+            has_leftovers: snapshot.secret.exists() || snapshot.read_line().template != PodLaunch::Own,
+            is_running: snapshot.is_running(pod),
+            is_switching: snapshot.is_terminating(pod),
+            has_failed: is_hopeless(&status["state"]),
+            ..BrokerState::default()
+        };
+        if launch != PodLaunch::Own {
+            state.service_fault = snapshot.find_mixture();
+            (state.location, state.file) =
+                (format!("{pod}.properties in the Secret {secret}"), new.clone().unwrap_or_default());
+            state.unused_file = old.map(|file| UnusedFile { location: format!("the old file of {pod}"), file });
+        } else if state.is_running {
+            let output =
+                self.section.reach_pod(pod)?.run(&begin_script().then(shell_command!("read_running_file"))).await?;
+            (state.is_running, state.file) =
+                (output.has("file"), output.bytes("file").map(ConfigFile::new).or(old).unwrap_or_default());
+        } else {
+            state.file = old.unwrap_or_default();
+        }
+        // The operator's file is made by an image, so no edit of ours can be carried back there.
+        state.kraft_file = (launch != PodLaunch::Own && state.zookeeper_file.is_some()).then(|| state.file.clone());
+        if state.has_failed {
+            state.journal = self.read_journal(pod, status).await;
+        }
+        Ok(state)
+    }
+
+    async fn read_errors(&self, id: NodeId) -> Result<ErrorCounts, Failure> {
+        Ok(self.read_broker(id).await?.read_counters().await.map_err(Failure::from_error)?.errors)
+    }
+
+    fn recall_errors(&self, id: NodeId) -> Option<ErrorCounts> {
+        self.setup.recall_errors(id)
+    }
+
+    async fn derive_kraft_config(&self, id: NodeId, baseline: &RestartBaseline) -> Result<KraftConfig, Failure> {
+        self.pass_gate(id, baseline).await
+    }
+
+    async fn derive_migration_settings(&self, _: NodeId) -> Result<Properties, Failure> {
+        Err(Failure::usage("a StatefulSet has no migration mode")
+            .next(format!("remove brokers.migration_mode from {FILE_NAME}")))
+    }
+
+    async fn find_next_in_line(&self, direction: RollDirection) -> Result<Option<NodeId>, Failure> {
+        let (snapshot, hosts) = (self.look().await?, &self.setup.file.brokers.hosts);
+        let goal = if direction == RollDirection::Forward { PodLaunch::Kraft } else { PodLaunch::Own };
+        let Some(LineMove { ordinal, .. }) = snapshot.read_line().plan_move(goal) else { return Ok(None) };
+        let pod = &snapshot.name_pods()[ordinal];
+        let unlisted = || {
+            Failure::failed(format!("{pod} is next, and {FILE_NAME} does not name its broker under [brokers.hosts]"))
+        };
+        hosts.iter().find(|(_, it)| *it == pod).map(|(id, _)| Some(NodeId(*id))).ok_or_else(unlisted)
+    }
+
+    async fn prepare_switch<'a>(
+        &'a self,
+        id: NodeId,
+        order: SwitchOrder,
+    ) -> Result<Box<dyn PreparedSwitch + 'a>, Failure> {
+        let (pod, snapshot) = (self.name_pod(id)?, self.look().await?);
+        refuse_unfit(&snapshot.set)?;
+        let (launch, mut switch) = (
+            snapshot.find_launch(pod),
+            PodSwitch { pods: self, id, goal: PodLaunch::Own, owner: [0; 2], order: order.clone() },
+        );
+        if launch == Some(PodLaunch::Own) && order.expected_file.is_for_kraft_mode() {
+            return Err(
+                Failure::blocked(format!("{pod} runs in KRaft mode by your own manifests")).next("change it there")
+            );
+        }
+        match &order.target {
+            SwitchTarget::KraftMode { .. } if launch == Some(PodLaunch::Kraft) => switch.goal = PodLaunch::Kraft,
+            SwitchTarget::KraftMode { with_agent, .. } => {
+                (switch.goal, switch.owner) = (PodLaunch::Kraft, self.save_files(id, &order, *with_agent).await?.owner);
+                self.require_settled().await?;
+            }
+            SwitchTarget::ZooKeeperMode => {}
+            _ => {
+                return Err(Failure::usage("a StatefulSet has no restart before the takeover")
+                    .next(format!("remove brokers.interim_release from {FILE_NAME}")));
+            }
+        }
+        Ok(Box::new(switch))
+    }
+
+    async fn tidy_up_after_rollback(&self, id: NodeId) -> Result<(), Failure> {
+        let (pod, _turn) = (self.name_pod(id)?, self.writing.lock().await);
+        let snapshot = self.look().await?;
+        if snapshot.find_launch(pod) != Some(PodLaunch::Own) || snapshot.is_terminating(pod) {
+            return Err(Failure::failed(format!("{pod} is set up for KRaft mode")));
+        }
+        // The template and the Secret are shared, so they go with the last broker.
+        if snapshot.read_line().plan_move(PodLaunch::Own).is_some() {
+            return Ok(());
+        }
+        let strategy =
+            snapshot.secret.read_json(OLD_STRATEGY).unwrap_or_else(|| snapshot.set["spec"]["updateStrategy"].clone());
+        self.write_set(&snapshot, snapshot.find_own_template()?, strategy).await?;
+        self.section
+            .kubectl()
+            .run(&["delete", "--ignore-not-found", "secret", &self.section.name_secret()], b"")
+            .await
+            .map(drop)
+    }
+
+    async fn check_source(&self) -> Result<(), Failure> {
+        self.save_manifest().await?;
+        let refusal =
+            Failure::blocked("your own manifests could start the brokers on ZooKeeper again, so nothing was finalized");
+        let advise = |failure: Failure| {
+            failure
+                .next(format!("bring the template in {BROKERS_MANIFEST} into your chart, and name the command that renders it under [statefulset] in {FILE_NAME}, as in source = \"helm template kafka ./chart\""))
+                .next(format!("or make that file your source from now on, with source = \"cat {BROKERS_MANIFEST}\"; then never upgrade, roll back or uninstall a Helm release that has these brokers"))
+        };
+        let Some(source) = &self.section.source else {
+            return Err(advise(refusal.why("it is not known where they come from")));
+        };
+        let printed =
+            crate::machine::detached_shell(source).kill_on_drop(true).output().await.map_err(Failure::from_error)?;
+        if !printed.status.success() {
+            return Err(advise(
+                refusal.why(format!("`{source}` has failed: {:.300}", String::from_utf8_lossy(&printed.stderr).trim())),
+            ));
+        }
+        let rendered = self
+            .section
+            .kubectl()
+            .read(&["create", "--dry-run=client", "--validate=false", "--filename=-"], &printed.stdout)
+            .await?;
+        self.section.find_old_state(&rendered).map_or(Ok(()), |why| Err(advise(refusal.why(why))))
+    }
+
+    async fn lock_out_zookeeper_mode(&self, id: NodeId) -> Result<(), Failure> {
+        let broker = self.read_broker(id).await?;
+        if broker.found.config.get("process.roles").is_none() {
+            return Err(
+                Failure::blocked(format!("{} runs on ZooKeeper", broker.name())).next("run `zk2kraft migrate` again")
+            );
+        }
+        broker
+            .call(shell_command!("edit_meta_properties {0}{1}; tidy_up_strays{1}", LOCK_OUT, broker.quote_log_dirs()))
+            .await
+            .map(drop)
+    }
+
+    async fn tidy_up_after_migration(&self, id: NodeId) -> Result<Vec<String>, Failure> {
+        self.lock_out_zookeeper_mode(id).await?;
+        let _turn = self.writing.lock().await;
+        let snapshot = self.look().await?;
+        let mut secret = snapshot.secret.clone();
+        if let Some(strategy) = secret.read_json(OLD_STRATEGY) {
+            self.write_set(&snapshot, snapshot.template().clone(), strategy).await?;
+            for key in snapshot.name_pods().iter().map(|pod| format!("{pod}.sh")) {
+                secret.set(
+                    &key,
+                    remove_temporary_lines(&String::from_utf8_lossy(&secret.read(&key).unwrap_or_default())),
+                );
+            }
+            secret.retain(|key| ![OLD_STRATEGY, OLD_TEMPLATE, JAR].contains(&key) && !key.ends_with(".zookeeper"));
+            self.section.kubectl().write(&secret.0).await?;
+        }
+        Ok(vec![format!(
+            "each broker's settings are in the Secret {} now, and no longer in its variables",
+            self.section.name_secret()
+        )])
+    }
+}
+
+/// The replacement of one pod.
+struct PodSwitch<'a, 'b> {
+    pods: &'b BrokerPods<'a>,
+    id: NodeId,
+    goal: PodLaunch,
+    owner: [u32; 2],
+    order: SwitchOrder,
+}
+
+impl PodSwitch<'_, '_> {
+    /// What can only be done while the broker runs.
+    async fn prepare_disks(&self, launch: Option<PodLaunch>) -> Result<(), Failure> {
+        match (&self.order.target, launch) {
+            (SwitchTarget::KraftMode { replicas_to_check, .. }, Some(PodLaunch::Own))
+                if !replicas_to_check.is_empty() =>
+            {
+                check_topic_ids(self.id, &self.pods.list_log_directories(self.id).await?, replicas_to_check)
+            }
+            (SwitchTarget::ZooKeeperMode, Some(PodLaunch::Kraft)) => {
+                // One that keeps failing can't be entered, and must go back all the same.
+                let Ok(broker) = self.pods.read_broker(self.id).await else { return Ok(()) };
+                let output = broker.call(shell_command!("tidy_up_strays{}", broker.quote_log_dirs())).await?;
+                if self.pods.setup.file.brokers.agent.is_some() && !output.text("strays").is_empty() {
+                    return Err(Failure::failed("the old release does not start beside replicas that were set aside")
+                        .whys(output.text("strays").lines().map(str::to_owned))
+                        .next(format!("move these out of the log directories of {}", broker.name())));
+                }
+                broker
+                    .call(shell_command!("edit_meta_properties {}{}", LET_IN, broker.quote_log_dirs()))
+                    .await
+                    .map(drop)
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Changes the StatefulSet, if that is due. Returns the pod that must go.
+    async fn move_line(&self, pod: &str, stop_by: Instant) -> Result<Option<Value>, Failure> {
+        let (pods, section) = (self.pods, self.pods.section);
+        self.prepare_disks(pods.look().await?.find_launch(pod)).await?;
+        let state = pods.read_state(self.id).await?;
+        let snapshot = pods.look().await?;
+        if state.file != self.order.expected_file || state.is_switching || Instant::now() > stop_by {
+            return Err(Failure::failed(format!("{pod} has just changed, or the permit for its restart has expired"))
+                .next("run the same command again"));
+        }
+        let line = snapshot.read_line();
+        if snapshot.find_launch(pod) != Some(self.goal) {
+            let planned = line.plan_move(self.goal).filter(|it| snapshot.name_pods()[it.ordinal] == pod);
+            let LineMove { template, partition, .. } =
+                planned.ok_or_else(|| Failure::failed(format!("{pod} is not next in its StatefulSet")))?;
+            let template = match template {
+                _ if template == line.template => snapshot.template().clone(),
+                PodLaunch::Kraft => section.derive_kraft_template(&snapshot.find_own_template()?, self.owner),
+                _ => snapshot.find_own_template()?,
+            };
+            pods.write_set(&snapshot, template, roll_from(partition)).await?;
+        }
+        Ok(snapshot.find_pod(pod).cloned())
+    }
+
+    /// Kubernetes replaces a pod by itself only while all others are ready, and never one below the partition.
+    async fn replace(&self, pod: &str, old: Option<Value>) -> Result<(), Failure> {
+        let is_seen = |it: &SetSnapshot<'_>| it.set["status"]["observedGeneration"] == it.set["metadata"]["generation"];
+        while !is_seen(&*self.pods.look().await?) {
+            sleep(POLL_INTERVAL).await;
+        }
+        if let Some(old) = &old {
+            self.pods.section.kubectl().delete_pod(old).await?;
+        }
+        loop {
+            sleep(POLL_INTERVAL).await;
+            let Ok(snapshot) = self.pods.look().await else { continue };
+            let is_new = snapshot.find_pod(pod).map(|it| &it["metadata"]["uid"])
+                != old.as_ref().map(|it| &it["metadata"]["uid"]);
+            if is_new && (snapshot.is_running(pod) || is_hopeless(&snapshot.find_status(pod)["state"])) {
+                return Ok(());
+            }
+        }
+    }
+}
+
+#[async_trait(?Send)]
+impl PreparedSwitch for PodSwitch<'_, '_> {
+    async fn run(&self, stop_by: Instant) -> Result<SwitchOutcome, Failure> {
+        let pod = self.pods.name_pod(self.id)?;
+        let switching = async { self.replace(pod, self.move_line(pod, stop_by).await?).await };
+        Ok(switching.await.map_or_else(SwitchOutcome::Failed, |()| SwitchOutcome::Launched))
+    }
+}

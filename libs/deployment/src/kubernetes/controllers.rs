@@ -1,0 +1,188 @@
+//! The pods of the controllers. They run the new image from the start, and wait for files as a machine does.
+
+use std::collections::BTreeMap;
+
+use diagnostics::Failure;
+use metadata_core::shell_command;
+use serde_json::{Value, json};
+
+use super::StatefulSetSection;
+use super::kubectl::Kubectl;
+use super::manifests::TEMPORARY;
+use super::snapshot::SetSnapshot;
+use crate::containers::begin_script;
+use crate::machine::{encode, name_pod};
+use crate::setup::MigrationSetup;
+
+const SUPERVISOR: &str = include_str!("supervisor.sh");
+
+/// The commands for [`SUPERVISOR`]. `{config}` is the controller's file.
+pub(crate) const START_COMMAND: &str = "touch \"$(dirname {config})/enabled\"";
+pub(crate) const STOP_COMMAND: &str = "rm -f \"$(dirname {config})/enabled\"; pid=; \
+    while [ -e /tmp/controller.pid ]; do [ -n \"$pid\" ] || { pid=$(cat /tmp/controller.pid) && kill $pid; }; sleep 0.1; done";
+
+const DURING_MIGRATION: &str = "manifests/controllers-during-migration.yaml";
+
+/// Whether the controllers' StatefulSet has anything of ours.
+pub(super) fn is_ours(set: &Value) -> bool {
+    !set["metadata"]["annotations"][TEMPORARY].is_null()
+}
+
+/// The StatefulSet in whose pods the controllers run.
+pub struct ControllerPods<'a> {
+    setup: &'a MigrationSetup,
+    section: &'a StatefulSetSection,
+}
+
+impl<'a> ControllerPods<'a> {
+    /// `None` if the controllers have machines.
+    pub fn of(setup: &'a MigrationSetup) -> Option<Self> {
+        setup.file.statefulset.as_ref().map(|section| Self { setup, section })
+    }
+
+    fn kubectl(&self) -> Kubectl<'_> {
+        self.section.kubectl()
+    }
+
+    fn name_claims(&self) -> Vec<String> {
+        self.setup
+            .file
+            .controllers
+            .hosts
+            .iter()
+            .map(|host| format!("persistentvolumeclaim/data-{}", name_pod(host)))
+            .collect()
+    }
+
+    /// The StatefulSet; `None` if neither that nor a volume of it exists.
+    ///
+    /// # Errors
+    /// The API server can't be asked, or only the volumes are left.
+    async fn read(&self) -> Result<Option<Value>, Failure> {
+        let names = [vec![format!("statefulset/{}", self.section.name_controllers())], self.name_claims()].concat();
+        let mut found = self.kubectl().get(&Vec::from_iter(names.iter().map(String::as_str))).await?;
+        found.retain(|it| it["metadata"]["deletionTimestamp"].is_null());
+        match found.iter().find(|it| it["kind"] == "StatefulSet") {
+            None if !found.is_empty() => Err(Failure::failed(format!("the StatefulSet {} is gone, but its volumes are there", self.section.name_controllers()))
+                .next(format!("create it again with `kubectl apply`, from {DURING_MIGRATION}, or from manifests/controllers.yaml if that is there"))),
+            set => Ok(set.cloned()),
+        }
+    }
+
+    /// Whether the StatefulSet has been created.
+    pub async fn exists(&self) -> Result<bool, Failure> {
+        Ok(self.read().await?.is_some())
+    }
+
+    /// Whether anything of ours is left in the API server.
+    pub async fn has_traces(&self) -> Result<bool, Failure> {
+        Ok(self.read().await?.is_some_and(|it| is_ours(&it)))
+    }
+
+    async fn derive(&self, supervisor: Option<&str>) -> Result<[Value; 3], Failure> {
+        let brokers = SetSnapshot::take(self.section).await?;
+        Ok(self.section.derive_controllers(&self.setup.file, &brokers.template()["spec"], supervisor))
+    }
+
+    /// The objects as they stay.
+    pub(super) async fn render_final(&self) -> Result<String, Failure> {
+        self.kubectl().render(&self.derive(None).await?).await
+    }
+
+    async fn wait_for_pods(&self) -> Result<(), Failure> {
+        for host in &self.setup.file.controllers.hosts {
+            self.kubectl().wait_for_pod(name_pod(host)).await?;
+        }
+        Ok(())
+    }
+
+    /// Creates the pods unless they exist, and waits until they run. New ones that don't are removed again.
+    pub async fn create(&self) -> Result<(), Failure> {
+        if self.exists().await? {
+            return self.wait_for_pods().await;
+        }
+        let mut objects = self.derive(Some(SUPERVISOR)).await?;
+        objects[2]["metadata"]["annotations"][TEMPORARY] =
+            json!("zk2kraft removes this mark at the end of the migration");
+        self.setup.folder.write_nested(DURING_MIGRATION, self.kubectl().render(&objects).await?.as_bytes())?;
+        self.kubectl().apply(&objects).await?;
+        let started = self.wait_for_pods().await;
+        if started.is_err() {
+            self.remove().await?;
+        }
+        started
+    }
+
+    /// Deletes the pods with their volumes. The claims come first, because the StatefulSet shows that something is left.
+    pub async fn remove(&self) -> Result<(), Failure> {
+        let others = ["service", "poddisruptionbudget", "statefulset"]
+            .map(|kind| format!("{kind}/{}", self.section.name_controllers()));
+        let names = [self.name_claims(), others.to_vec()].concat();
+        let arguments = ["delete", "--ignore-not-found"].into_iter().chain(names.iter().map(String::as_str));
+        self.kubectl().run(&Vec::from_iter(arguments), b"").await?;
+        self.setup.folder.remove_nested(DURING_MIGRATION);
+        self.delete_trial_pods().await
+    }
+
+    async fn delete_trial_pods(&self) -> Result<(), Failure> {
+        self.kubectl()
+            .run(&["delete", "pods", &format!("--selector={TEMPORARY}={}", self.section.name)], b"")
+            .await
+            .map(drop)
+    }
+
+    /// Whether the files of Kafka's controllers have moved into their Secret.
+    pub async fn is_final(&self) -> Result<bool, Failure> {
+        Ok(self
+            .read()
+            .await?
+            .is_some_and(|it| !it["spec"]["template"].to_string().contains(&self.setup.file.controllers.program)))
+    }
+
+    /// Moves the files of Kafka's controllers into a Secret, and has Kubernetes restart them one by one, without our script.
+    pub async fn make_final(&self) -> Result<(), Failure> {
+        let (name, controllers) = (self.section.name_controllers(), &self.setup.file.controllers);
+        if !self.is_final().await? {
+            let mut files = BTreeMap::new();
+            for (id, host) in controllers.members() {
+                let paths = [self.setup.paths_for(id), vec![controllers.kafka_file(id)]].concat();
+                let script = paths
+                    .iter()
+                    .fold(begin_script(), |script, path| script.then(shell_command!("emit_file {0} {0}", path)));
+                let output = self.section.reach_pod(host)?.run(&script).await?;
+                files.extend(
+                    paths
+                        .iter()
+                        .filter_map(|path| Some((path.rsplit('/').next()?.to_owned(), encode(output.bytes(path)?)))),
+                );
+            }
+            self.kubectl()
+                .apply(&[json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": name}, "data": files})])
+                .await?;
+            let mut objects = self.derive(None).await?;
+            objects[2]["metadata"]["annotations"] =
+                self.read().await?.unwrap_or_default()["metadata"]["annotations"].take();
+            self.kubectl().apply(&objects).await?;
+        }
+        self.kubectl().run(&["rollout", "status", "--timeout=5m", &format!("statefulset/{name}")], b"").await?;
+        for host in &controllers.hosts {
+            self.section
+                .reach_pod(host)?
+                .run(&begin_script().then(shell_command!("rm -rf {}/files", controllers.data_directory)))
+                .await?;
+        }
+        self.delete_trial_pods().await?;
+        self.setup.folder.remove_nested(DURING_MIGRATION);
+        self.kubectl().run(&["annotate", "statefulset", &name, &format!("{TEMPORARY}-")], b"").await.map(drop)
+    }
+
+    /// The command that shows a controller's log.
+    pub fn name_log_command(&self, host: &str) -> String {
+        format!("kubectl --namespace {} logs {}", self.section.namespace, name_pod(host))
+    }
+
+    /// The last lines of this controller's log.
+    pub async fn read_journal(&self, host: &str) -> Result<String, Failure> {
+        self.kubectl().run(&["logs", "--tail=12", name_pod(host)], b"").await
+    }
+}

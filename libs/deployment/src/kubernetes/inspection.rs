@@ -1,0 +1,299 @@
+//! What is looked at and tried before a pod gets the new image.
+
+use std::cell::RefCell;
+use std::rc::Rc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use checks::{BrokerFile, ClusterFacts, MachineFacts, MachineFault};
+use diagnostics::Failure;
+use futures::stream::{self, StreamExt as _};
+use kafka_config::Properties;
+use kafka_config::kraft_mode::needed_at_start;
+use kafka_log::BrokerDir;
+use kafka_wire::client::ChannelSecurity;
+use launch::WayBack;
+use metadata_core::id::NodeId;
+use migration::propagate::PROOF_TOPIC_PREFIX;
+use restart_control::roll::RestartBaseline;
+use rollout::PARALLEL_MACHINES_MAX;
+use rollout::port::{BrokerServers as _, ErrorCounts, KraftConfig};
+
+use super::managers::refuse_unfit;
+use super::pod_line::PodLaunch;
+use super::trial::TrialPod;
+use super::{BrokerPods, text};
+use crate::agent::JAR;
+use crate::containers::{ContainerBroker, ContainerDefinition, ContainerFiles};
+use crate::hosts::{ControllerHost, OwnProgram, describe_failure, describe_settings_changes};
+use crate::restart::broker_facts::{
+    InspectedBroker, convert_settings, find_changed_settings, ignore_partial_zk_outage,
+};
+use crate::restart::disks::BrokerLogs;
+use crate::restart::prepare::{BrokerInspector, PreparedConfig, RestartGate, RestartOptions};
+
+/// A trial pod ends by itself after an hour.
+const TRIAL_POD_KEPT_FOR: Duration = Duration::from_secs(1800);
+
+/// The trial pod, and the agent that was built there. Brokers take turns, because each trial starts Java.
+#[derive(Default)]
+pub(super) struct ImageTrials<'a> {
+    pod: Option<Rc<TrialPod<'a>>>,
+    agent: Option<Result<Vec<u8>, String>>,
+}
+
+/// What a broker's switch needs from its latest trial.
+pub(super) struct TriedBroker {
+    pub(super) files: ContainerFiles,
+    pub(super) owner: [u32; 2],
+    pub(super) way_back: WayBack,
+    pub(super) agent: Option<Vec<u8>>,
+    pub(super) errors: RefCell<Option<ErrorCounts>>,
+    pub(super) facts: MachineFacts,
+}
+
+/// A broker that runs on ZooKeeper, in its pod.
+struct PodBroker<'a, 'b> {
+    pods: &'b BrokerPods<'a>,
+    broker: ContainerBroker,
+    definition: ContainerDefinition,
+    needs_agent: bool,
+    /// The addresses that it must reach.
+    addresses: Option<&'b [String]>,
+    /// What its StatefulSet shows.
+    risks: Vec<MachineFault>,
+}
+
+impl PodBroker<'_, '_> {
+    async fn try_image(&self, new: &Properties) -> Result<Rc<TriedBroker>, Failure> {
+        let (Self { pods, broker, .. }, setup) = (self, self.pods.setup);
+        let (trial, options) =
+            (pods.find_trial_pod().await?, [&setup.file.brokers.add_options[..], &setup.file.brokers.drop_options]);
+        let files = broker.derive_files(new, &trial.image, &self.definition, options).await?;
+        let earlier = pods.tried.borrow().get(&broker.id).cloned();
+        let (mut trials, mut facts) = (pods.trials.lock().await, MachineFacts::default());
+        match earlier
+            .filter(|it| it.files.settings == files.settings && it.files.launch.variables == files.launch.variables)
+        {
+            Some(earlier) => facts = earlier.facts.clone(),
+            None => trial.image.try_files(&files, &mut facts).await?,
+        }
+        if self.needs_agent && trials.agent.is_none() {
+            let supplied = setup.folder.read_nested(&format!("secrets/{JAR}"));
+            trials.agent = Some(trial.image.build_agent(supplied.as_deref()).await?);
+        }
+        facts.faults.retain(|it| !matches!(it, MachineFault::NoAgent(_)));
+        facts.faults.extend(trials.agent.clone().and_then(Result::err).map(MachineFault::NoAgent));
+        let major = if trial.image.version.is_4() { 4 } else { 3 };
+        let tried = Rc::new(TriedBroker {
+            files,
+            owner: broker.owner,
+            way_back: WayBack {
+                new_jar: format!("{}/libs/kafka-clients-{major}.*", trial.image.release),
+                metadata_log: broker.locate_metadata_log().display().to_string(),
+                log_dirs: broker.found.list_log_dirs().iter().map(|it| it.display().to_string()).collect(),
+                proof_prefix: PROOF_TOPIC_PREFIX.to_owned(),
+            },
+            agent: trials.agent.clone().and_then(Result::ok),
+            errors: RefCell::default(),
+            facts,
+        });
+        pods.tried.borrow_mut().insert(broker.id, Rc::clone(&tried));
+        Ok(tried)
+    }
+
+    fn describe_changes(&self, files: &ContainerFiles) -> Vec<String> {
+        let (section, name) = (self.pods.section, self.broker.name());
+        let mut lines = vec![
+            format!(
+                "its pod gets the image {}, and the command `bash {}/POD.sh`",
+                section.image,
+                launch::CONTAINER_FOLDER
+            ),
+            format!(
+                "new POD.properties in the Secret {}, from the file that it runs with; variables no longer count as settings",
+                section.name_secret()
+            ),
+        ];
+        lines.extend(describe_settings_changes(self.broker.found.config.written(), &files.settings));
+        lines.extend(files.copied.0.keys().map(|path| format!("{path} is copied into that Secret, so renew it there")));
+        lines.iter().map(|it| it.replace(name, "POD")).collect()
+    }
+}
+
+#[async_trait(?Send)]
+impl BrokerInspector for PodBroker<'_, '_> {
+    async fn inspect(&self, new: Option<&Properties>, addresses: &[String]) -> (MachineFacts, Vec<BrokerDir>) {
+        let looking = self.broker.inspect(&self.definition, self.addresses.unwrap_or(addresses));
+        let trying = async { Some(self.try_image(new?).await) };
+        let ((mut facts, dirs), counters, tried) = tokio::join!(looking, self.broker.read_counters(), trying);
+        facts.faults.extend(self.risks.iter().cloned());
+        match tried {
+            Some(Ok(tried)) => {
+                (facts.release, facts.changes) = (tried.facts.release.clone(), self.describe_changes(&tried.files));
+                facts.faults.extend(tried.facts.faults.iter().cloned());
+                tried.errors.replace(counters.as_ref().ok().map(|it| it.errors.clone()));
+            }
+            Some(Err(failure)) => facts.faults.push(describe_failure(&failure)),
+            None => {}
+        }
+        facts.requests = Some(counters.map(|it| it.requests));
+        (facts, dirs)
+    }
+
+    async fn list_log_directories(&self) -> Result<Vec<BrokerDir>, Failure> {
+        self.pods.list_log_directories(self.broker.id).await
+    }
+
+    fn runs_on_zookeeper(&self) -> bool {
+        self.broker.found.config.get("process.roles").is_none()
+    }
+
+    fn config_location(&self) -> String {
+        format!("{}:{}", self.broker.name(), self.broker.found.config_path)
+    }
+}
+
+impl<'a> BrokerPods<'a> {
+    async fn find_trial_pod(&self) -> Result<Rc<TrialPod<'a>>, Failure> {
+        let mut trials = self.trials.lock().await;
+        if let Some(pod) = trials.pod.clone().filter(|it| it.began.elapsed() < TRIAL_POD_KEPT_FOR) {
+            return Ok(pod);
+        }
+        let pod =
+            TrialPod::start(self.section, &self.look().await?.template()["spec"], &self.setup.file.controllers).await?;
+        Ok(Rc::clone(trials.pod.insert(Rc::new(pod))))
+    }
+
+    /// A broker's log directories as they are now.
+    pub async fn list_log_directories(&self, id: NodeId) -> Result<Vec<BrokerDir>, Failure> {
+        match self.read_broker(id).await?.inspect(&ContainerDefinition::default(), &[]).await {
+            (_, dirs) if dirs.is_empty() => {
+                Err(Failure::failed(format!("the log directories of broker {id} can't be read")))
+            }
+            (_, dirs) => Ok(dirs),
+        }
+    }
+
+    async fn read_pod<'b>(
+        &'b self,
+        id: NodeId,
+        needs_agent: bool,
+        addresses: Option<&'b [String]>,
+    ) -> Result<PodBroker<'a, 'b>, Failure> {
+        let (broker, snapshot) = tokio::try_join!(self.read_broker(id), self.look())?;
+        refuse_unfit(&snapshot.set)?;
+        let mut risks = self.section.find_risks(&snapshot.set);
+        let node = snapshot.find_pod(broker.name()).map_or("", |it| text(&it["status"]["hostIP"]));
+        let definition = self.section.describe_container(&snapshot.template()["spec"]);
+        let advertised = broker.found.config.get("advertised.listeners").unwrap_or_default();
+        risks.extend((advertised.contains(&format!("//{node}:")) && !broker.is_passing_host(node, &definition)).then(|| MachineFault::LaunchUncertain {
+            cause: "it advertises the address of its node, and its new file keeps that if the pod moves to another one".to_owned(),
+            remedy: "have it advertise a name, or make sure that any node forwards that port to it".to_owned(),
+        }));
+        let is_pending = snapshot.read_line().template == PodLaunch::Own
+            && snapshot.list_pods_beside("updateRevision").iter().any(|it| it == broker.name());
+        risks.extend(is_pending.then(|| MachineFault::Unusable {
+            cause: "its pod is older than the template of its StatefulSet".to_owned(),
+            remedy: "finish that update first, or undo it".to_owned(),
+        }));
+        Ok(PodBroker { pods: self, broker, definition, needs_agent, addresses, risks })
+    }
+
+    /// Converts a broker's settings, and applies every rule for its restart.
+    pub(super) async fn pass_gate(&self, id: NodeId, baseline: &RestartBaseline) -> Result<KraftConfig, Failure> {
+        let (file, pod) = (&self.setup.file, self.name_pod(id)?);
+        let snapshot = self.look().await?;
+        snapshot.find_mixture().map_or(Ok(()), Err)?;
+        // Its files have passed this gate, and its pod may keep failing.
+        if snapshot.find_launch(pod) == Some(PodLaunch::Kraft) {
+            return Ok(KraftConfig { settings: self.read_state(id).await?.file.parse()?, ..KraftConfig::default() });
+        }
+        let found = self.read_pod(id, baseline.old_release.is_some(), None).await?;
+        let (config, options) =
+            (&found.broker.found.config, RestartOptions { kafka: None, accepted: file.accept.clone() });
+        let PreparedConfig { new, remarks } =
+            RestartGate::new(id, baseline, options).pass_on_machine(file, &found, config).await?;
+        let settings = self.tried.borrow().get(&id).map_or(new, |it| it.files.settings.clone());
+        Ok(KraftConfig { settings, min_in_sync: config.min_in_sync(), remarks })
+    }
+
+    /// The facts of `check`. The trial pod stands in for the controllers, because it has their labels.
+    ///
+    /// # Errors
+    /// This program can't be read.
+    pub async fn inspect_all(
+        &self,
+        security: &ChannelSecurity,
+        facts: &ClusterFacts,
+    ) -> Result<(Vec<MachineFacts>, Vec<InspectedBroker>), Failure> {
+        let (file, program, first) =
+            (&self.setup.file, OwnProgram::read()?, NodeId(self.setup.file.controllers.first_id.into()));
+        let (name, controller) = (self.section.name_controllers(), self.setup.derive_kafka_file(first).ok());
+        let trial = match self.find_trial_pod().await {
+            Ok(trial) => trial,
+            Err(failure) => {
+                return Ok((vec![MachineFacts::new(&name, None).with(describe_failure(&failure))], Vec::new()));
+            }
+        };
+        let stand_in = ControllerHost::on(file, first, trial.image.container.clone());
+        let endpoints = facts.zookeeper.registrations.values().flat_map(|it| &it.endpoints);
+        let relayed =
+            endpoints.filter(|(name, _)| file.brokers.listeners.contains_key(*name)).map(|(_, it)| it.to_string());
+        let servers = file.zookeeper_servers();
+        let (machine, ports) = match stand_in.listen(&program).await {
+            Ok(()) => {
+                let is_for_brokers =
+                    |name: &str| name == file.controllers.listener || name == file.brokers.inter_broker_listener;
+                let ports = file
+                    .list_listeners()
+                    .filter(|(name, _)| is_for_brokers(name))
+                    .map(|(_, port)| format!("{}:{port}", trial.address));
+                (
+                    stand_in.inspect(controller.as_ref(), &Vec::from_iter(relayed.chain(servers.clone()))).await,
+                    ports.collect(),
+                )
+            }
+            Err(failure) => (MachineFacts::default().with(describe_failure(&failure)), Vec::new()),
+        };
+        let old_release = facts.brokers.old_release().filter(|it| it.is_migratable_with_agent());
+        let inspect = async |id: NodeId| {
+            let found = match self.read_pod(id, old_release.is_some(), Some(&ports)).await {
+                Ok(found) => found,
+                Err(failure) => {
+                    return (
+                        MachineFacts::new(self.name_pod(id).unwrap_or("unknown"), Some(id))
+                            .with(describe_failure(&failure)),
+                        None,
+                    );
+                }
+            };
+            let (config, dynamic) = (
+                &found.broker.found.config,
+                facts.image.as_ref().map(|it| needed_at_start(it, id)).unwrap_or_default(),
+            );
+            let new = controller.as_ref().map(|it| convert_settings(id, config, &dynamic, it, old_release));
+            let (mut machine, dirs) = found.inspect(new.as_ref().and_then(|it| it.as_ref().ok()), &[]).await;
+            machine
+                .faults
+                .extend(new.and_then(Result::err).map(|error| MachineFault::ConfigRefused(error.to_string())));
+            machine
+                .faults
+                .extend(find_changed_settings(id, config, &file.brokers.inter_broker_listener, facts, security).await);
+            let config = config.clone().with_settings(&[("broker.id".to_owned(), id.to_string())].into());
+            (machine, Some((BrokerFile { name: found.config_location(), config }, BrokerLogs { id, dirs })))
+        };
+        let brokers = stream::iter(facts.zookeeper.registrations.keys().copied().map(inspect))
+            .buffered(PARALLEL_MACHINES_MAX)
+            .collect()
+            .await;
+        // The node's memory and its disk are not those that a controller gets.
+        let machine = MachineFacts {
+            host: name,
+            available_mib: None,
+            free_mib: None,
+            ..ignore_partial_zk_outage(machine, &servers)
+        };
+        Ok((vec![machine], brokers))
+    }
+}

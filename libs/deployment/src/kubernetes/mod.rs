@@ -1,0 +1,38 @@
+//! Brokers in a StatefulSet, and controllers in a second one (`docs/design/kubernetes.md`).
+//!
+//! - `kubectl` is the only way to the API server, and `snapshot` one look at the brokers' objects;
+//! - `pod_line` decides which pod can change, `manifests` derives objects, and `managers` knows who else writes them. These are pure;
+//! - [`BrokerPods`] is the port for the brokers, with `inspection` for its checks. [`ControllerPods`] makes pods on which controllers are
+//!   installed as on any machine;
+//! - `trial` is a pod of the new image, and `setup` the part of `init`.
+
+mod brokers;
+#[cfg(test)]
+mod contract;
+mod controllers;
+mod inspection;
+mod kubectl;
+mod managers;
+mod manifests;
+mod pod_line;
+mod setup;
+mod snapshot;
+mod trial;
+
+use serde_json::Value;
+
+pub use self::brokers::BrokerPods;
+pub use self::controllers::ControllerPods;
+pub(crate) use self::controllers::{START_COMMAND, STOP_COMMAND};
+pub use self::setup::FoundStatefulSet;
+pub(crate) use self::setup::StatefulSetSection;
+
+/// The entries of a list that may be absent.
+fn list(value: &Value) -> impl Iterator<Item = &Value> {
+    value.as_array().into_iter().flatten()
+}
+
+/// A text that may be absent.
+fn text(value: &Value) -> &str {
+    value.as_str().unwrap_or_default()
+}

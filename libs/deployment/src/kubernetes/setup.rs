@@ -1,0 +1,152 @@
+//! `[statefulset]` in `zk2kraft.toml`, and how `init` finds what it says.
+
+use std::collections::BTreeMap;
+
+use diagnostics::Failure;
+use futures::future::try_join_all;
+use kafka_config::kraft_mode::TargetRelease;
+use metadata_core::foreign_text::ShellArgument as _;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use super::controllers::is_ours;
+use super::kubectl::Kubectl;
+use super::managers::refuse_unfit;
+use super::snapshot::SetSnapshot;
+use super::trial::TrialPod;
+use super::{list, text};
+use crate::containers::{ContainerBroker, begin_script};
+use crate::machine::RemoteMachine;
+use crate::setup::{ControllersSection, MigrationFile};
+
+/// The user of the controllers if the brokers run as root. Apache's image has that one.
+const USER_BESIDE_ROOT: u32 = 1000;
+const CONTROLLERS: usize = 3;
+
+/// The StatefulSet of the brokers.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct StatefulSetSection {
+    /// That of `kubectl`; empty for the current one.
+    pub(crate) context: String,
+    pub(crate) namespace: String,
+    pub(crate) name: String,
+    /// The name of the broker's container in each pod.
+    pub(crate) container: String,
+    /// The image that brokers and controllers will run.
+    pub image: String,
+    /// The memory of each controller, and the size and the class of its volume.
+    pub memory: String,
+    pub storage: String,
+    pub(crate) storage_class: Option<String>,
+    /// A command that prints the operator's manifests.
+    pub(crate) source: Option<String>,
+    /// What a test runs in place of `kubectl`.
+    #[serde(skip)]
+    pub(super) stand_in: Option<String>,
+}
+
+impl StatefulSetSection {
+    pub(super) fn kubectl(&self) -> Kubectl<'_> {
+        Kubectl {
+            program: self.stand_in.as_deref().unwrap_or("kubectl"),
+            context: &self.context,
+            namespace: &self.namespace,
+        }
+    }
+
+    /// The value of `reach`.
+    pub fn render_reach(&self) -> String {
+        let flags = String::from_iter(self.kubectl().list_flags().iter().map(|it| format!(" {}", it.quoted())));
+        format!("{}{flags} exec --stdin {{pod}} --container {} --", self.kubectl().program, self.container.quoted())
+    }
+
+    pub(super) fn reach_pod(&self, name: &str) -> Result<RemoteMachine, Failure> {
+        RemoteMachine::new(&self.render_reach(), name)
+    }
+
+    /// The name of the Secret with the brokers' new files.
+    pub(super) fn name_secret(&self) -> String {
+        format!("{}-kraft", self.name)
+    }
+
+    /// The name of the controllers' StatefulSet, Service and Secret.
+    pub fn name_controllers(&self) -> String {
+        format!("{}-controller", self.name)
+    }
+
+    /// The names at which the controllers are reached.
+    pub fn list_controller_hosts(&self) -> Vec<String> {
+        let name = self.name_controllers();
+        (0..CONTROLLERS).map(|ordinal| format!("{name}-{ordinal}.{name}.{}.svc", self.namespace)).collect()
+    }
+}
+
+/// What `init` learns from the API server and from the pods.
+pub struct FoundStatefulSet {
+    /// What `zk2kraft.toml` will say about it.
+    pub section: StatefulSetSection,
+    /// The pod of each broker, by its id.
+    pub pods: BTreeMap<i32, String>,
+    user: u32,
+    template: Value,
+}
+
+impl FoundStatefulSet {
+    /// `named` is `NAMESPACE/NAME`.
+    ///
+    /// # Errors
+    /// There is no such StatefulSet, it can't be migrated, or a pod has no broker that runs.
+    pub async fn read(named: &str, image: String) -> Result<Self, Failure> {
+        let (namespace, name) = named
+            .split_once('/')
+            .ok_or_else(|| Failure::usage("--statefulset can't be used").next("write it as NAMESPACE/NAME"))?;
+        let (namespace, name, memory, storage) =
+            (namespace.to_owned(), name.to_owned(), "1536Mi".to_owned(), "8Gi".to_owned());
+        let mut section = StatefulSetSection { namespace, name, image, memory, storage, ..Default::default() };
+        // Inside a pod there is none.
+        section.context =
+            section.kubectl().run(&["config", "current-context"], b"").await.unwrap_or_default().trim().to_owned();
+        let (set, names, has_secret) =
+            SetSnapshot::take(&section).await.map(|it| (it.set.clone(), it.name_pods(), it.secret.exists()))?;
+        refuse_unfit(&set)?;
+        let controllers = section.kubectl().get(&["statefulset", &section.name_controllers()]).await?;
+        if !controllers.iter().any(is_ours) && (has_secret || !controllers.is_empty()) {
+            return Err(Failure::blocked(format!(
+                "there is a Secret {} or a StatefulSet {} already",
+                section.name_secret(),
+                section.name_controllers()
+            ))
+            .next("the migration needs both names: if they are left from an earlier attempt, delete them"));
+        }
+        let (template, first) = (set["spec"]["template"].clone(), names.first().map_or("", String::as_str));
+        for container in list(&template["spec"]["containers"]) {
+            section.container = text(&container["name"]).to_owned();
+            let looking = begin_script().then(metadata_core::shell_command!("read_running_file"));
+            if section.reach_pod(first)?.run(&looking).await.is_ok_and(|it| it.has("file")) {
+                break;
+            }
+        }
+        section.storage_class =
+            set["spec"]["volumeClaimTemplates"][0]["spec"]["storageClassName"].as_str().map(str::to_owned);
+        let brokers =
+            try_join_all(names.iter().map(async |name| ContainerBroker::read(section.reach_pod(name)?).await)).await?;
+        let user = brokers.first().map(|it| it.owner[0]).filter(|it| *it != 0).unwrap_or(USER_BESIDE_ROOT);
+        Ok(Self { pods: brokers.iter().map(|it| (it.id.0, it.name().to_owned())).collect(), section, user, template })
+    }
+
+    /// Puts the controllers into pods, and takes the release from a pod of the image. Returns what that is.
+    ///
+    /// # Errors
+    /// Such a pod does not start, or the image can't be used.
+    pub async fn complete(&self, file: &mut MigrationFile) -> Result<TargetRelease, Failure> {
+        let ControllersSection { listen_host, program, data_directory, user, .. } = &mut file.controllers;
+        // A new pod's name is not known in DNS at once.
+        (*listen_host, *program, *user) =
+            (Some("0.0.0.0".to_owned()), format!("{data_directory}/zk2kraft"), self.user.to_string());
+        let trial = TrialPod::start(&self.section, &self.template["spec"], &file.controllers).await?;
+        file.brokers.release.clone_from(&trial.image.release);
+        (file.brokers.hosts, file.statefulset) = (self.pods.clone(), Some(self.section.clone()));
+        Ok(trial.image.version.target())
+    }
+}

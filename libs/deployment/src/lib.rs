@@ -1,0 +1,18 @@
+//! Reads and changes the operator's machines, containers and pods. It runs there as root, so every step can be repeated
+//! after an interruption.
+//!
+//! - [`setup`] is `zk2kraft.toml`, and the secrets beside it.
+//! - [`machine`] runs a shell script somewhere, and [`hosts`] has the scripts for brokers and controllers.
+//! - [`containers`] reads a broker in a container, and [`kubernetes`] changes a StatefulSet.
+//! - [`restart`] is the gate that a broker's settings for KRaft mode must pass.
+//! - [`agent`] builds what such a broker needs beside releases before 3.5.
+//! - [`fleet`] finds the controllers, and talks to them.
+
+pub mod agent;
+pub mod containers;
+pub mod fleet;
+pub mod hosts;
+pub mod kubernetes;
+pub mod machine;
+pub mod restart;
+pub mod setup;

@@ -1,0 +1,231 @@
+//! Runs scripts on another machine, with the operator's own command such as `ssh {host} sudo`.
+//!
+//! A script arrives as the standard input of `sh`. So nothing is quoted for a second shell, and no password is on a
+//! command line.
+
+mod login;
+mod script;
+mod tunnel;
+
+use std::io;
+use std::path::Path;
+use std::process::{Output, Stdio};
+use std::time::Duration;
+
+use diagnostics::Failure;
+use tokio::io::AsyncWriteExt as _;
+use tokio::process::Command;
+use tokio::time::timeout;
+
+pub(crate) use self::login::LOGINS;
+pub use self::script::ShellScript;
+pub(crate) use self::script::{ScriptOutput, checksum, encode, read_release};
+pub use self::tunnel::ContainerTunnel;
+
+/// A login with ssh can be slow, and so can the start of Java.
+const SCRIPT_TIMEOUT: Duration = Duration::from_secs(120);
+
+const UPLOAD_TIMEOUT: Duration = Duration::from_secs(480);
+
+/// Whether a name passes unchanged through `ssh`, which has a second shell split the command, and can't be taken for an
+/// option.
+pub fn is_shell_safe(text: &str, allowed: &str) -> bool {
+    !text.is_empty()
+        && !text.starts_with('-')
+        && text.chars().all(|it| it.is_ascii_alphanumeric() || allowed.contains(it))
+}
+
+/// A shell in a session of its own. So Ctrl-C does not reach it, and what asks for a password fails, because it has no
+/// terminal, and does not wait for ever.
+pub(crate) fn detached_shell(command: &str) -> Command {
+    let mut shell = Command::new("setsid");
+    shell.args(["sh", "-c", command]);
+    shell
+}
+
+/// The pod that has this name in DNS.
+pub fn name_pod(host: &str) -> &str {
+    host.split('.').next().unwrap_or(host)
+}
+
+/// The command `reach` for one machine.
+pub(crate) fn expand_reach(reach: &str, host: &str) -> String {
+    reach.replace("{host}", host).replace("{pod}", name_pod(host))
+}
+
+/// A machine on which we are root, or a container.
+#[derive(Debug, Clone)]
+pub struct RemoteMachine {
+    pub(crate) host: String,
+    /// What runs a command there.
+    reach: String,
+}
+
+impl RemoteMachine {
+    /// # Errors
+    /// A shell would not take `host` as one word.
+    pub fn new(reach: &str, host: &str) -> Result<Self, Failure> {
+        if !is_shell_safe(host, "._-@:") {
+            return Err(Failure::usage(format!("{host:?} is not the name of a machine")).next("correct it"));
+        }
+        Ok(Self { host: host.to_owned(), reach: expand_reach(reach, host) })
+    }
+
+    fn is_container(&self) -> bool {
+        ["kubectl ", "docker "].iter().any(|it| self.reach.starts_with(it))
+    }
+
+    /// Runs a script that may be stopped at any point.
+    ///
+    /// # Errors
+    /// The machine can't be reached, or the script fails or takes longer than two minutes.
+    pub async fn run(&self, script: &ShellScript) -> Result<ScriptOutput, Failure> {
+        let late = |_| {
+            Failure::failed(format!("a command on {} has not ended within {} s", self.host, SCRIPT_TIMEOUT.as_secs()))
+                .next("see whether that machine is overloaded, or the connection to it hangs; then run the same command again")
+        };
+        timeout(SCRIPT_TIMEOUT, self.pipe_to_shell(script, true)).await.map_err(late)??
+    }
+
+    /// Runs a script that goes on even if this process ends, because half of it would leave a server down.
+    ///
+    /// # Errors
+    /// The machine can't be reached, or the script fails.
+    pub(crate) async fn run_to_end(&self, script: &ShellScript) -> Result<ScriptOutput, Failure> {
+        self.deliver(script).await?
+    }
+
+    /// [`Self::run_to_end`] for a caller that must know whether the script has begun: if so, its own result is the
+    /// inner one.
+    ///
+    /// # Errors
+    /// The machine has not answered, so the script may still begin.
+    pub(crate) async fn deliver(&self, script: &ShellScript) -> Result<Result<ScriptOutput, Failure>, Failure> {
+        self.pipe_to_shell(script, false).await
+    }
+
+    async fn pipe_to_shell(
+        &self,
+        script: &ShellScript,
+        may_be_stopped: bool,
+    ) -> Result<Result<ScriptOutput, Failure>, Failure> {
+        let running = log_in(|| async {
+            let mut shell = detached_shell(&format!("{} sh", self.reach));
+            shell.kill_on_drop(may_be_stopped).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+            let mut child = shell.spawn()?;
+            if let Some(mut stdin) = child.stdin.take() {
+                // The command may have ended without reading it.
+                drop(stdin.write_all(script.text().as_bytes()).await);
+            }
+            child.wait_with_output().await
+        });
+        let output = running.await.map_err(|error| self.unreachable(error.to_string()))?;
+        match ScriptOutput::parse(&output.stdout) {
+            Some(parsed) if output.status.success() => Ok(Ok(parsed)),
+            Some(parsed) => {
+                let failure =
+                    Failure::failed(format!("a command on {} has failed", self.host)).whys(error_lines(&output));
+                Ok(Err(match parsed.text("user").as_str() {
+                    // In a container root is neither needed nor to be had.
+                    _ if self.is_container() => failure,
+                    "root" => failure,
+                    user => failure.next(format!(
+                        "it ran as the user {user}: have `reach` run commands as root, for example with sudo"
+                    )),
+                }))
+            }
+            None => Err(self.unreachable(error_lines(&output).join(" "))),
+        }
+    }
+
+    /// Copies a file of this machine to the plain path `to`, whose folder must exist. The caller checks that all of it
+    /// has arrived.
+    ///
+    /// # Errors
+    /// The machine can't be reached, or the file can't be read or written.
+    pub(crate) async fn upload(&self, from: &Path, to: &str) -> Result<(), Failure> {
+        let failed = || Failure::failed(format!("{} was not copied to {}:{to}", from.display(), self.host));
+        // ssh would split a quoted command again. And containerd ends the input of a command that closes its output, as dd does.
+        let copy =
+            if self.is_container() { format!("sh -c 'cat >{to} && true'") } else { format!("dd of={to} bs=1048576") };
+        let copying = log_in(|| async {
+            let mut shell = detached_shell(&format!("{} {copy}", self.reach));
+            shell.stdin(std::fs::File::open(from)?).kill_on_drop(true).output().await
+        });
+        let late = |_| {
+            failed().why(format!("that took more than {} s", UPLOAD_TIMEOUT.as_secs())).next("check the connection")
+        };
+        let output = timeout(UPLOAD_TIMEOUT, copying).await.map_err(late)?.map_err(|error| failed().because(&error))?;
+        if output.status.success() {
+            Ok(())
+        } else {
+            Err(failed()
+                .whys(error_lines(&output))
+                .next("check the free space there, and that `reach` runs commands as root"))
+        }
+    }
+
+    fn unreachable(&self, why: String) -> Failure {
+        Failure::failed(format!("{} can't be reached", self.host)).why(why).next(format!(
+            "check that name; then make this work without a password, or change `reach`: {} id",
+            self.reach
+        ))
+    }
+}
+
+/// Runs a command that logs in to a machine, and repeats it if sshd has turned it away.
+async fn log_in<F: Future<Output = io::Result<Output>>>(run: impl Fn() -> F) -> io::Result<Output> {
+    let mut failures = 0;
+    loop {
+        LOGINS.wait_for_turn().await;
+        let output = run().await?;
+        let has_begun = output.status.success() || !output.stdout.is_empty();
+        if has_begun || !LOGINS.wait_for_retry(&String::from_utf8_lossy(&output.stderr), &mut failures).await {
+            return Ok(output);
+        }
+    }
+}
+
+/// What a command has written to stderr, or else how it has ended.
+fn error_lines(output: &Output) -> Vec<String> {
+    let said = String::from_utf8_lossy(&output.stderr);
+    match said.trim() {
+        "" => vec![format!("it ended with {}", output.status)],
+        said => said.lines().map(str::to_owned).collect(),
+    }
+}
+
+#[cfg(test)]
+mod on_files {
+    use metadata_core::shell_command;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_greeting_is_ignored_and_a_failed_script_is_told_apart_from_a_failed_login() {
+        let script = ShellScript::new("").then(shell_command!("decode {} | emit name", encode(b"a'\n\xff")));
+        let run = async |reach, script: &ShellScript| RemoteMachine::new(reach, "b1").unwrap().run(script).await;
+        let output = run("echo name Zm9yZ2Vk; env HOST={host}", &script).await.unwrap();
+        assert_eq!(output.bytes("name"), Some(&b"a'\n\xff"[..]));
+
+        let failed = run("env", &ShellScript::new("").then(shell_command!("fail no space"))).await.unwrap_err();
+        assert_eq!(failed.to_string(), "a command on b1 has failed: no space");
+        let refused = run("echo denied >&2; false", &script).await.unwrap_err();
+        assert_eq!(refused.to_string(), "b1 can't be reached: denied");
+        assert!(
+            RemoteMachine::new("ssh {host}", "-oProxyCommand=x").is_err()
+                && RemoteMachine::new("ssh {host}", "a;b").is_err()
+        );
+    }
+
+    #[tokio::test]
+    async fn nothing_of_a_script_runs_unless_all_of_it_has_arrived() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join("touched");
+        let script = ShellScript::new("").then(shell_command!("touch {}", file)).then(shell_command!("true"));
+        for (missing, has_run) in [(13, false), (20, false), (0, true)] {
+            let machine = RemoteMachine::new(&format!("head -c {} |", script.text().len() - missing), "b1").unwrap();
+            assert_eq!((machine.run(&script).await.is_ok(), file.exists()), (has_run, has_run), "{missing}");
+        }
+    }
+}

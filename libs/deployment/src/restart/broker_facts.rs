@@ -1,0 +1,55 @@
+//! What `check` works out about a broker, whether it runs on a machine or in a pod.
+
+use std::collections::BTreeMap;
+
+use checks::{BrokerFile, ClusterFacts, MachineFacts, MachineFault};
+use kafka_config::kraft_mode::in_kraft_mode;
+use kafka_config::{BrokerConfig, BrokerRelease, ConfigError, Properties, SecurityProtocol, differences};
+use kafka_wire::client::{ChannelSecurity, read_start_settings};
+use metadata_core::id::NodeId;
+use metadata_core::image::ListenerEndpoint;
+
+use crate::restart::disks::BrokerLogs;
+
+/// A broker's machine, and its file and its log directories if those were read.
+pub type InspectedBroker = (MachineFacts, Option<(BrokerFile, BrokerLogs)>);
+
+/// Keeps ZooKeeper's closed ports only if all are closed: a server may be down.
+pub fn ignore_partial_zk_outage(mut machine: MachineFacts, servers: &[String]) -> MachineFacts {
+    let closed: Vec<_> = servers.iter().cloned().map(MachineFault::ClosedPort).collect();
+    if !closed.iter().all(|it| machine.faults.contains(it)) {
+        machine.faults.retain(|it| !closed.contains(it));
+    }
+    machine
+}
+
+/// A broker's settings for KRaft mode, beside controllers with the file `controller`.
+pub fn convert_settings(
+    id: NodeId,
+    old: &BrokerConfig,
+    dynamic: &BTreeMap<String, String>,
+    controller: &Properties,
+    old_release: Option<BrokerRelease>,
+) -> Result<Properties, ConfigError> {
+    let mut new = in_kraft_mode(id, &old.clone().with_settings(dynamic), controller)?;
+    old_release.into_iter().for_each(|release| old.keep_behaviour_of(release, &mut new));
+    Ok(new)
+}
+
+/// Where a broker runs with other settings than its `file` has. One that does not answer at this `listener` has its own finding.
+pub async fn find_changed_settings(
+    id: NodeId,
+    file: &BrokerConfig,
+    listener: &str,
+    facts: &ClusterFacts,
+    security: &ChannelSecurity,
+) -> Vec<MachineFault> {
+    let registered = facts.zookeeper.registrations.get(&id).filter(|_| facts.brokers.settings.contains_key(&id));
+    let endpoint = registered.and_then(|it| it.endpoints.get(listener)).and_then(|it| {
+        let security_protocol = it.security_protocol.parse::<SecurityProtocol>().ok()?.number();
+        Some(ListenerEndpoint { host: it.host.clone()?, port: it.port.try_into().ok()?, security_protocol })
+    });
+    let Some(endpoint) = endpoint else { return Vec::new() };
+    let running = read_start_settings(&endpoint, id, security).await;
+    running.iter().flat_map(|it| differences(file, it)).map(|it| MachineFault::ChangedFile(it.to_string())).collect()
+}

@@ -1,0 +1,125 @@
+//! What keeps a broker from starting in KRaft mode as it runs now. Each of these is for a person to put right.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use checks::{BrokerFile, ClusterFacts, Code, FactSource};
+use diagnostics::{Failure, OperatorAction};
+use kafka_config::controller_config::keys;
+use kafka_config::kraft_mode::PROTOCOL_MAP;
+use kafka_config::{BrokerConfig, Properties, differences};
+use kafka_log::{BrokerDir, ReplicaDir};
+use kafka_wire::client::BrokerSettings;
+use metadata_core::id::NodeId;
+use terminal::wording::counted;
+
+pub(crate) fn config_rejected_failure(id: NodeId, refusals: Vec<String>) -> Failure {
+    Failure::failed(format!("broker {id} would not start: Kafka refuses its new configuration")).whys(refusals).next_by(
+        OperatorAction::accept_for(Code::FileChanged, [id]),
+        "change that in the broker's current file, then run this again",
+    )
+}
+
+/// Refuses a file that is not the one with which the broker was started.
+pub(crate) fn check_started_with_file(
+    id: NodeId,
+    file: &BrokerConfig,
+    running: &BTreeMap<String, Option<String>>,
+) -> Result<(), Failure> {
+    let found = differences(file, running);
+    if found.is_empty() {
+        return Ok(());
+    }
+    Err(Failure::failed(format!("broker {id} was started with other settings than this file has"))
+        .whys(found.iter().map(ToString::to_string))
+        .next_by(
+            OperatorAction::accept_for(Code::FileChanged, [id]),
+            "write the settings that are right into the file, then go on",
+        ))
+}
+
+/// The facts for the restart of a broker with this file and these `dynamic` configs. Of the shared settings only those are
+/// compared that a running broker hides, such as `super.users`, because the controllers keep comparing the others.
+pub(crate) fn describe_settings(
+    id: NodeId,
+    file: &BrokerConfig,
+    dynamic: &BTreeMap<String, String>,
+    controller: &Properties,
+) -> ClusterFacts {
+    let hidden_part = |mut settings: BrokerSettings| {
+        settings.cluster = settings.cluster.hidden_part();
+        settings
+    };
+    let mut facts = ClusterFacts::default();
+    facts.controllers.file = hidden_part(BrokerSettings::of(controller.iter()));
+    facts.controllers.own_listener =
+        controller.get(keys::LISTENER_NAMES).unwrap_or(file.controllers_listener()).to_owned();
+    facts.brokers.settings.insert(id, hidden_part(BrokerSettings::of(file.all())));
+    facts.brokers.dynamic_protocol_maps.extend(dynamic.get(PROTOCOL_MAP).map(|map| (id, map.clone())));
+    // The file need not have the id.
+    let config = file.clone().with_settings(dynamic).with_settings(&[("broker.id".to_owned(), id.to_string())].into());
+    facts.brokers.files.push(BrokerFile { name: format!("broker {id}"), config });
+    facts.gathered.insert(FactSource::Settings);
+    facts
+}
+
+/// Refuses a broker with log directories that it could not use.
+pub(crate) fn check_disks_ready(id: NodeId, to_prepare: Vec<(String, String)>) -> Result<(), Failure> {
+    let or_else = "or take a disk that is broken out of log.dirs, if all its partitions have other replicas";
+    refuse_start(id, to_prepare).map_or(Ok(()), |failure| Err(failure.next(or_else)))
+}
+
+/// Those of `replicas` that a restart would set aside, because they lack their topic's id, or are about to lose it by a move to another disk.
+pub(crate) fn find_replicas_without_id(dirs: &[BrokerDir], replicas: &BTreeSet<String>) -> BTreeSet<String> {
+    let without_id = dirs.iter().flat_map(|dir| &dir.replicas).filter(|it| it.topic_id.is_none()).map(ReplicaDir::name);
+    let moving = dirs.iter().flat_map(|dir| &dir.marked).filter_map(|it| it.strip_suffix("-future")?.rsplit_once('.'));
+    without_id.chain(moving.map(|(name, _)| name.to_owned())).filter(|it| replicas.contains(it)).collect()
+}
+
+/// Refuses a restart that would set aside one of these `replicas`.
+pub(crate) fn check_topic_ids(id: NodeId, dirs: &[BrokerDir], replicas: &BTreeSet<String>) -> Result<(), Failure> {
+    let names = find_replicas_without_id(dirs, replicas);
+    let Some(first) = names.first() else { return Ok(()) };
+    Err(Failure::blocked(format!("in KRaft mode broker {id} would set aside {}, such as {first}", counted(names.len(), "replica")))
+        .why("Kafka 2.8 leaves partition.metadata behind when it moves a replica to another disk. It writes the file again when it or the leading controller is restarted")
+        .next("once no replica is being moved, restart the leading controller; if the broker is down, start it as it was"))
+}
+
+/// The failure for these reasons, each with its remedy, if there are any.
+pub(crate) fn refuse_start(id: NodeId, reasons: Vec<(String, String)>) -> Option<Failure> {
+    let failure =
+        (!reasons.is_empty()).then(|| Failure::failed(format!("broker {id} would not start in KRaft mode")))?;
+    Some(reasons.into_iter().fold(failure, |failure, (reason, step)| failure.why(reason).next(step)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_replica_that_lacks_its_id_or_is_being_moved_holds_the_restart_back_unless_it_is_a_leftover() {
+        let id = Some(metadata_core::id::TopicId(metadata_core::uuid::Uuid::from_u64_pair(1, 2)));
+        for (name, topic_id, is_refused) in [
+            ("a.b-0", id, false),
+            ("a.b-0", None, true),
+            ("a.b-0.1f-future", None, true),
+            ("a.b-0.1f-delete", None, false),
+            ("gone-0", None, false),
+        ] {
+            let dir = BrokerDir::of_listing("/logs".as_ref(), None, [(name, topic_id)].into_iter());
+            assert_eq!(check_topic_ids(NodeId(1), &[dir], &["a.b-0".to_owned()].into()).is_err(), is_refused, "{name}");
+        }
+    }
+
+    #[test]
+    fn a_restart_needs_the_brokers_super_users_on_the_controllers() {
+        let file = |users: &str| format!("authorizer.class.name=a.Authorizer\nsuper.users={users}\n");
+        let broker = BrokerConfig::parse(&format!("{}num.partitions=3", file("User:admin"))).unwrap();
+        let check = |users| {
+            let facts =
+                describe_settings(NodeId(1), &broker, &BTreeMap::new(), &Properties::parse(&file(users)).unwrap());
+            checks::check_part(checks::CheckStage::Restart, &[FactSource::Settings], &facts)
+        };
+        assert_eq!(check("User:controller;User:admin"), []);
+        assert!(check("User:controller")[0].remedy.contains("super.users=User:admin;User:controller"));
+    }
+}

@@ -1,0 +1,171 @@
+//! Log directories with which a broker starts in ZooKeeper mode, but not in KRaft mode.
+//!
+//! In ZooKeeper mode a broker creates `meta.properties` in a new directory itself. In KRaft mode it exits if a directory
+//! of `log.dirs` lacks that file, even if the broker has used its other directories for years.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+use data_directory::on_disk::PARTITION_DIR;
+use kafka_config::BrokerConfig;
+use kafka_log::{BrokerDir, MetaProperties, is_metadata_log};
+use metadata_core::error::Error;
+use metadata_core::foreign_text::ShellArgument as _;
+use metadata_core::id::NodeId;
+
+const META_PROPERTIES: &str = "meta.properties";
+
+/// The log directories of one broker, as far as this machine shows.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct BrokerDisks {
+    /// A directory that the broker has used.
+    pub used: Option<PathBuf>,
+    /// The broker's id, from that directory.
+    pub broker: Option<NodeId>,
+    /// Directories without `meta.properties`.
+    pub unused: Vec<PathBuf>,
+}
+
+impl BrokerDisks {
+    /// Looks at the directories.
+    ///
+    /// # Errors
+    /// A `meta.properties` can't be read.
+    pub fn inspect(dirs: &[PathBuf]) -> Result<Self, Error> {
+        let look = |dir: &PathBuf| {
+            Ok(BrokerDir::of_listing(dir, MetaProperties::read_versioned(&dir.join(META_PROPERTIES))?, [].into_iter()))
+        };
+        Ok(Self::of(&dirs.iter().map(look).collect::<Result<Vec<_>, Error>>()?))
+    }
+
+    /// Summarizes directories that were already read.
+    pub fn of(dirs: &[BrokerDir]) -> Self {
+        let used = dirs.iter().find_map(|dir| Some((dir.path.clone(), dir.properties.as_ref()?.1.node_id)));
+        let (used, broker) = used.unzip();
+        Self {
+            used,
+            broker,
+            unused: dirs.iter().filter(|dir| dir.properties.is_none()).map(|dir| dir.path.clone()).collect(),
+        }
+    }
+
+    /// Directories that would keep the broker from starting: a reason and a command for each. Empty if the directories
+    /// are on another machine, because then this machine has none of them.
+    pub fn list_unformatted_dirs(&self) -> Vec<(String, String)> {
+        let Some(used) = &self.used else { return Vec::new() };
+        let prepared = |dir: &PathBuf| {
+            let reason = format!(
+                "{} has no {META_PROPERTIES}, and a broker in KRaft mode does not start without it",
+                dir.display()
+            );
+            (reason, build_format_dir_command(used, dir))
+        };
+        self.unused.iter().map(prepared).collect()
+    }
+}
+
+/// What a migration that was rolled back has left in the log directories of a broker in ZooKeeper mode: a reason and a
+/// command for each. A broker with migration settings has an empty metadata log of its own.
+pub(crate) fn leftover_metadata_logs(broker: &BrokerConfig) -> Vec<(String, String)> {
+    let is_migrating = has_migration_settings(broker);
+    let dirs = broker.log_dirs().into_iter().chain(broker.get("metadata.log.dir").map(PathBuf::from));
+    let logs: BTreeSet<_> = dirs
+        .map(|dir| dir.join(PARTITION_DIR))
+        .filter(|log| is_metadata_log(log) && (!is_migrating || has_records(log)))
+        .collect();
+    logs.iter().map(|log| describe_leftover_log(log, is_migrating)).collect()
+}
+
+pub(crate) fn has_migration_settings(broker: &BrokerConfig) -> bool {
+    broker.get("zookeeper.metadata.migration.enable").is_some_and(|it| it.eq_ignore_ascii_case("true"))
+}
+
+/// The reason and the command for one such log.
+pub(crate) fn describe_leftover_log(log: &Path, has_migration_settings: bool) -> (String, String) {
+    // With migration settings it has the directory open, and shuts down at the next election if that is gone.
+    let when = if has_migration_settings { "is stopped" } else { "does not run in KRaft mode" };
+    let reason =
+        format!("{} is left from an earlier attempt, so the controllers would turn the broker away", log.display());
+    (reason, format!("as the broker's user, while it {when}: rm -r {}", log.quoted()))
+}
+
+fn has_records(log: &Path) -> bool {
+    std::fs::read_dir(log).into_iter().flatten().flatten().any(|file| {
+        let is_of_records = file.path().extension().is_some_and(|it| it == "log" || it == "checkpoint");
+        is_of_records && file.metadata().is_ok_and(|it| it.len() > 0)
+    })
+}
+
+/// The command that makes a new directory one of the broker's. Each directory has its own id, which the broker creates.
+fn build_format_dir_command(used: &Path, new: &Path) -> String {
+    let (used, new) = (used.join(META_PROPERTIES).quoted(), new);
+    format!(
+        "as the broker's user: mkdir -p {} && grep -v directory.id {used} > {}",
+        new.quoted(),
+        new.join(META_PROPERTIES).quoted()
+    )
+}
+
+/// The log directories of one broker.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct BrokerLogs {
+    /// The broker's id.
+    pub id: NodeId,
+    /// The directories in its `log.dirs`, as far as they were named.
+    pub dirs: Vec<BrokerDir>,
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+    use std::process::Command;
+
+    use super::*;
+
+    /// Follows the command that is shown, and looks again.
+    #[test]
+    fn a_new_disk_is_named_with_a_command_that_prepares_it() {
+        let root = tempfile::tempdir().unwrap();
+        let [old, new] = ["old", "new disk's"].map(|name| root.path().join(name));
+        fs::create_dir(&old).unwrap();
+        let written =
+            "version=0\nbroker.id=7\ncluster.id=p-qf8ihWRSyLB4e9oPMLgA\ndirectory.id=q-qf8ihWRSyLB4e9oPMLgA\n";
+        fs::write(old.join(META_PROPERTIES), written).unwrap();
+        let dirs = [old, new.clone()];
+        let disks = BrokerDisks::inspect(&dirs).unwrap();
+        assert_eq!((disks.broker, disks.unused.as_slice()), (Some(NodeId(7)), &[new.clone()][..]));
+        let (reason, step) = disks.list_unformatted_dirs().remove(0);
+        assert!(reason.contains("new disk's"), "{reason}");
+        let line = step.split_once(": ").unwrap().1;
+        assert!(Command::new("sh").args(["-c", line]).status().unwrap().success(), "{line}");
+        assert_eq!(BrokerDisks::inspect(&dirs).unwrap().list_unformatted_dirs(), []);
+        assert!(!fs::read_to_string(new.join(META_PROPERTIES)).unwrap().contains("directory.id"));
+    }
+
+    #[test]
+    fn a_metadata_log_is_left_over_unless_it_is_empty_and_the_broker_has_migration_settings() {
+        let root = tempfile::tempdir().unwrap();
+        let found = |more: &str| {
+            leftover_metadata_logs(
+                &BrokerConfig::parse(&format!("log.dirs={}\n{more}", root.path().display())).unwrap(),
+            )
+        };
+        fs::create_dir(root.path().join(PARTITION_DIR)).unwrap();
+        let id = "version: 0\ntopic_id: AAAAAAAAAAAAAAAAAAAAAQ";
+        fs::write(root.path().join(PARTITION_DIR).join("partition.metadata"), id).unwrap();
+        for (content, count) in [("", 0), ("records", 1)] {
+            fs::write(root.path().join(PARTITION_DIR).join("00000000000000000000.log"), content).unwrap();
+            assert_eq!(found("zookeeper.metadata.migration.enable=true").len(), count);
+        }
+        assert!(found("zookeeper.metadata.migration.enable=true")[0].1.contains("while it is stopped"));
+        let (_, step) = found("").remove(0);
+        assert!(Command::new("sh").args(["-c", step.split_once(": ").unwrap().1]).status().unwrap().success());
+        assert_eq!(found(""), []);
+    }
+
+    #[test]
+    fn directories_of_another_machine_say_nothing() {
+        let disks = BrokerDisks::inspect(&["/nowhere/at/all".into()]).unwrap();
+        assert_eq!((disks.broker, disks.list_unformatted_dirs()), (None, Vec::new()));
+    }
+}

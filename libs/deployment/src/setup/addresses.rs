@@ -1,0 +1,157 @@
+//! Where each controller listens, and what it advertises: `[controllers.addresses]` in `zk2kraft.toml`.
+
+use std::collections::BTreeSet;
+
+use kafka_config::{ConfigError, parse_host_port, split_address};
+use metadata_core::id::NodeId;
+use serde::Deserialize;
+
+use super::migration_file::{ControllerPort, MigrationFile};
+use crate::machine::is_shell_safe;
+
+/// The names of the two ports that are not Kafka listeners. Listener names are in upper case.
+pub const QUORUM: &str = "quorum";
+pub(crate) const METRICS: &str = "metrics";
+
+/// The addresses of one listener, where they are not the controller's host and its usual port.
+#[derive(Debug, Clone, PartialEq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ListenerAddresses {
+    listen: Option<AddressList>,
+    advertise: Option<AddressList>,
+}
+
+/// Each address is `HOST:PORT`, in which `{host}` stands for the controller's machine.
+#[derive(Debug, Clone, PartialEq, Deserialize)]
+#[serde(untagged, expecting = "write \"HOST:PORT\", or a list with one for each controller")]
+enum AddressList {
+    Shared(String),
+    InOrderOfHosts(Vec<String>),
+}
+
+impl MigrationFile {
+    /// The name of everything that a controller listens for, each with its usual port.
+    pub(crate) fn list_listeners(&self) -> impl Iterator<Item = (&str, u16)> {
+        let controllers = &self.controllers;
+        let own = [
+            (QUORUM, ControllerPort::Peers),
+            (METRICS, ControllerPort::Metrics),
+            (&controllers.listener, ControllerPort::Own),
+        ];
+        let own = own.map(|(name, port)| (name, controllers.port(port)));
+        own.into_iter().chain(self.relays().map(|(name, port)| (name.as_str(), port)))
+    }
+
+    /// The address at which controller `id` listens for one of these.
+    pub(crate) fn bound_address(&self, listener: &str, id: NodeId) -> String {
+        self.find_address(listener, id, |it| it.listen.as_ref(), self.controllers.listen_host.as_deref())
+    }
+
+    /// The address at which others reach it there.
+    pub fn advertised_address(&self, listener: &str, id: NodeId) -> String {
+        self.find_address(listener, id, |it| it.advertise.as_ref(), None)
+    }
+
+    /// The same for all controllers.
+    pub(crate) fn advertised_addresses(&self, listener: &str) -> Vec<String> {
+        self.controllers.members().map(|(id, _)| self.advertised_address(listener, id)).collect()
+    }
+
+    /// The hosts that the certificate of controller `id` must name.
+    pub(super) fn advertised_hosts(&self, id: NodeId) -> BTreeSet<String> {
+        let host_at = |(name, _)| Some(split_address(&self.advertised_address(name, id))?.0.to_owned());
+        self.list_listeners().filter_map(host_at).collect()
+    }
+
+    fn find_address(
+        &self,
+        listener: &str,
+        id: NodeId,
+        select: fn(&ListenerAddresses) -> Option<&AddressList>,
+        usual_host: Option<&str>,
+    ) -> String {
+        let (index, (_, host)) =
+            self.controllers.members().enumerate().find(|(_, it)| it.0 == id).unwrap_or((0, (id, "")));
+        let port = self.list_listeners().find(|(name, _)| *name == listener).map_or(0, |(_, port)| port);
+        match self.controllers.addresses.get(listener).and_then(select) {
+            Some(AddressList::Shared(address)) => address.replace("{host}", host),
+            Some(AddressList::InOrderOfHosts(all)) => {
+                all.get(index).map(|it| it.replace("{host}", host)).unwrap_or_default()
+            }
+            None => format!("{}:{port}", usual_host.unwrap_or(host)),
+        }
+    }
+
+    pub(super) fn validate_addresses(&self) -> Result<(), ConfigError> {
+        let controllers = &self.controllers;
+        if controllers.listen_host.as_ref().is_some_and(|host| !is_shell_safe(host, "._-")) {
+            return Err(ConfigError::new(
+                "controllers.listen_host: write a host name or an IPv4 address, such as 0.0.0.0",
+            ));
+        }
+        for (name, ListenerAddresses { listen, advertise }) in &controllers.addresses {
+            let wrong = |why: &str| Err(ConfigError::new(format!("controllers.addresses.{name}: {why}")));
+            if !self.list_listeners().any(|(it, _)| it == name) {
+                let names: Vec<_> = self.list_listeners().map(|(it, _)| it).collect();
+                return wrong(&format!("the controllers have only {}", names.join(", ")));
+            }
+            if advertise.is_some() && [QUORUM, METRICS].contains(&name.as_str()) {
+                return wrong("it can only have listen, because it is reached by controllers.hosts and first_port");
+            }
+            let is_short = |it: &AddressList| matches!(it, AddressList::InOrderOfHosts(all) if all.len() != controllers.hosts.len());
+            if listen.iter().chain(advertise).any(is_short) {
+                return wrong("a list must have one address for each of controllers.hosts");
+            }
+            let advertised = self.advertised_addresses(name);
+            let bound = controllers.members().map(|(id, _)| self.bound_address(name, id));
+            if let Some(odd) =
+                bound.chain(advertised.clone()).find(|it| !is_shell_safe(it, "._-:") || parse_host_port(it).is_err())
+            {
+                return wrong(&format!("{odd:?} is not HOST:PORT"));
+            }
+            if advertised.iter().collect::<BTreeSet<_>>().len() < advertised.len() {
+                return wrong(
+                    "clients must find the active controller, so each needs an address of its own in advertise",
+                );
+            }
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::setup::example_file as example;
+
+    fn parse(lines: &str) -> Result<MigrationFile, ConfigError> {
+        MigrationFile::parse(&example().text().replace("\n[brokers]", &format!("{lines}\n[brokers]")))
+    }
+
+    #[test]
+    fn each_listener_has_an_address_to_listen_at_and_one_to_advertise() {
+        let lines = "listen_host = \"0.0.0.0\"\n[controllers.addresses]\nquorum.listen = \"{host}:1\"\n\
+                     CLIENTS = { listen = \"10.0.0.1:2\", advertise = [\"lb:3\", \"lb:4\", \"lb:5\"] }";
+        let (file, id) = (parse(lines).unwrap(), NodeId(3001));
+        let found =
+            [QUORUM, "INTERNAL", "CLIENTS"].map(|it| [file.bound_address(it, id), file.advertised_address(it, id)]);
+        assert_eq!(found, [["b:1", "b:9090"], ["0.0.0.0:9092", "b:9092"], ["10.0.0.1:2", "lb:4"]]);
+        assert!(file.advertised_hosts(id).iter().eq(["b", "lb"]));
+    }
+
+    #[test]
+    fn addresses_that_could_not_work_are_refused() {
+        for (line, expected) in [
+            ("OTHER.listen = \"a:1\"", "only quorum, metrics, CONTROLLER, INTERNAL, CLIENTS"),
+            ("quorum.advertise = \"{host}:1\"", "only have listen"),
+            ("CLIENTS.advertise = [\"lb:1\"]", "one address for each"),
+            ("CLIENTS.advertise = \"lb:1\"", "an address of its own"),
+            ("CLIENTS.listen = \"a\"", "is not HOST:PORT"),
+            ("CLIENTS.listen = \"a;b:1\"", "is not HOST:PORT"),
+            ("CLIENTS.listen = 9094", "write \"HOST:PORT\""),
+        ] {
+            let error = parse(&format!("[controllers.addresses]\n{line}")).unwrap_err();
+            assert!(error.to_string().contains(expected), "{line}: {error}");
+        }
+    }
+}

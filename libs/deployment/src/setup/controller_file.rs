@@ -1,0 +1,138 @@
+//! Derives the file of each controller from `zk2kraft.toml`.
+
+use std::collections::BTreeSet;
+
+use checks::Code;
+use kafka_config::Properties;
+use kafka_config::controller_config::keys;
+use kafka_config::kraft_mode::PROTOCOL_MAP;
+use metadata_core::id::NodeId;
+
+use super::addresses::{METRICS, QUORUM};
+use super::migration_file::{ControllerPort, MigrationFile};
+
+/// In a setting, this and a name stand for the controller's copy of that file in the folder of secrets.
+pub const SECRETS: &str = "{secrets}/";
+
+pub(super) const QUORUM_AUTHORITY: &str = "quorum-ca.pem";
+
+/// Follows the host in the name of a keystore for listeners at which brokers have another certificate than between each other.
+pub(super) const FURTHER_KEYSTORE: &str = "-keystore";
+
+/// A controller's key and certificate for the other controllers.
+pub(super) fn quorum_keystore(host: &str) -> String {
+    format!("{host}-quorum.pem")
+}
+
+/// The configuration of one controller.
+pub(super) struct ControllerFile {
+    pub(super) properties: Properties,
+    /// The files in the folder of secrets that it needs.
+    pub(super) required_secret_files: BTreeSet<String>,
+}
+
+impl MigrationFile {
+    /// The file of controller `id` on `host`, whose copies of the files will be in `directory`. `secrets` are further lines.
+    pub(super) fn controller_file(
+        &self,
+        (id, host): (NodeId, &str),
+        secrets: &Properties,
+        directory: &str,
+    ) -> ControllerFile {
+        let Self { controllers, brokers, .. } = self;
+        let own = &controllers.listener;
+        let at = |listener: &str| {
+            let voters = controllers.members().map(|(id, _)| format!("{id}@{}", self.advertised_address(listener, id)));
+            voters.collect::<Vec<_>>().join(",")
+        };
+        let is_translated = |listener: &&str| self.bound_address(listener, id) != self.advertised_address(listener, id);
+        let bound =
+            [own.as_str()].into_iter().chain(self.relays().map(|(name, _)| name.as_str()).filter(is_translated));
+        let bound: Vec<_> = bound.map(|name| format!("{name}://{}", self.bound_address(name, id))).collect();
+        let protocols = brokers.listeners.iter().map(|(name, protocol)| format!(",{name}:{protocol}"));
+        let mut placed = Properties::new()
+            .with(keys::PROCESS_ROLES, "controller")
+            .with(keys::NODE_ID, id)
+            .with(keys::LOG_DIRS, controllers.data_dir(id))
+            .with("zookeeper.connect", &self.zookeeper)
+            .with(keys::LISTENER_NAMES, own)
+            .with(keys::LISTENERS, bound.join(","))
+            .with(keys::VOTERS, at(own))
+            .with(keys::INTER_BROKER_LISTENER, &brokers.inter_broker_listener)
+            .with(PROTOCOL_MAP, format!("{own}:{}{}", controllers.protocol, protocols.collect::<String>()))
+            .with(keys::METRICS_LISTENER, self.bound_address(METRICS, id))
+            .with(keys::PEER_VOTERS, at(QUORUM));
+        self.relays().for_each(|(listener, _)| placed.set(&keys::relay(listener), at(listener)));
+        if is_translated(&QUORUM) {
+            placed.set(keys::PEER_LISTENER, self.bound_address(QUORUM, id));
+        }
+        if self.accept.mentions(Code::NamedUsersOnly) {
+            placed.set(keys::NAMED_USERS_ONLY, true);
+        }
+        let quorum =
+            [(keys::PEER_KEYSTORE, quorum_keystore(host)), (keys::PEER_TRUSTSTORE, QUORUM_AUTHORITY.to_owned())];
+        let mut file = ControllerFile { properties: placed, required_secret_files: BTreeSet::new() };
+        for (key, value) in
+            quorum.into_iter().map(|(key, name)| (key, format!("{SECRETS}{name}"))).chain(self.settings())
+        {
+            let value = value.replace("{host}", host);
+            let names = value
+                .split(SECRETS)
+                .skip(1)
+                .filter_map(|rest| rest.split(|it: char| !it.is_ascii_alphanumeric() && !"._-".contains(it)).next());
+            file.required_secret_files.extend(names.map(str::to_owned));
+            file.properties.set(key, value.replace(SECRETS, &format!("{directory}/")));
+        }
+        // A password may contain anything, so nothing is replaced in these.
+        secrets.iter().for_each(|(key, value)| file.properties.set(key, value));
+        file
+    }
+
+    /// The brokers' listeners that the controllers stand in for, each with its port.
+    pub fn relays(&self) -> impl Iterator<Item = (&String, u16)> {
+        let (between, ports) = (&self.brokers.inter_broker_listener, &self.controllers);
+        let for_clients = self
+            .brokers
+            .listeners
+            .keys()
+            .filter(move |name| *name != between)
+            .zip(ports.port(ControllerPort::Clients)..);
+        [(between, ports.port(ControllerPort::InterBroker))]
+            .into_iter()
+            .chain(for_clients)
+            .filter(|_| !self.brokers.migration_mode)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kafka_config::controller_config::{ControllerConfig, PeerProtocol};
+
+    use super::*;
+    use crate::setup::example_file as example;
+
+    #[test]
+    fn each_controller_gets_a_file_that_it_can_read_and_only_its_own_keys() {
+        let mut file = example();
+        file.settings
+            .insert("some.jaas.config".into(), "keyTab=\"{secrets}/{host}.keytab\" principal=\"kafka/{host}\";".into());
+        let secrets = Properties::new().with("password.encoder.secret", "{host}{secrets}/x");
+        let ControllerFile { properties, required_secret_files: needs } =
+            file.controller_file((NodeId(3001), "b"), &secrets, "/etc");
+        assert_eq!(needs, ["b-quorum.pem", "b.keytab", "quorum-ca.pem"].map(str::to_owned).into());
+        assert_eq!(properties.get("some.jaas.config"), Some("keyTab=\"/etc/b.keytab\" principal=\"kafka/b\";"));
+        assert_eq!(properties.get("password.encoder.secret"), secrets.get("password.encoder.secret"));
+        let ControllerConfig { listener, peer_listener, metrics_listener, data_dir, quorum, .. } =
+            ControllerConfig::of(properties).unwrap();
+        let relays = ["INTERNAL", "CLIENTS"].map(|name| quorum.relays[name].0.get(&NodeId(3001)).cloned());
+        let [between, clients] = relays;
+        assert_eq!(
+            [peer_listener, metrics_listener, between, listener, clients],
+            [0, 1, 2, 3, 4].map(|it| Some(format!("b:909{it}")))
+        );
+        assert_eq!(data_dir.to_str(), Some("/var/lib/kafka-controller/3001"));
+        assert!(matches!(quorum.peer_protocol, PeerProtocol::Tls { .. }));
+        file.brokers.migration_mode = true;
+        assert_eq!(file.relays().count(), 0);
+    }
+}

@@ -1,0 +1,524 @@
+//! Concludes from a broker's configuration what the controllers need. Pure.
+
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use checks::BrokerFacts;
+use decisions::named_users::LOGIN;
+use kafka_config::address_limits::{AddressLimits, BROKERS_PREFIX};
+use kafka_config::cluster_settings::{
+    ClusterSettings, ConfigFix, MismatchKind, SUPER_USERS, SettingOwner, compare, role_of,
+};
+use kafka_config::controller_config::keys;
+use kafka_config::jaas::{self, JaasSections, LoginModule};
+use kafka_config::{BrokerConfig, Properties, SecurityProtocol, is_secret};
+use kafka_wire::client::keys::{
+    AUTHORIZER, CLIENT_AUTH, KERBEROS_RULES, KERBEROS_SERVICE, MECHANISM, MECHANISMS, PRINCIPAL_BUILDER,
+    PRINCIPAL_RULES, SET_ACL, VERIFY_HOST,
+};
+use kafka_wire::client::{BrokerSettings, OAUTHBEARER, key_at};
+use kafka_wire::kerberos::GSSAPI;
+use metadata_core::metadata_version::MetadataVersion;
+use metadata_core::secret::Secret;
+
+use super::controller_file::{FURTHER_KEYSTORE, SECRETS};
+
+/// Where a broker has certificates.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum CertificateStore {
+    /// In a setting.
+    Inline(String),
+    /// In a PEM file.
+    Pem(String),
+    /// In a JKS or PKCS12 file.
+    Java { path: String, password: Secret },
+}
+
+/// What the controllers need, as far as one broker shows it.
+#[derive(Clone)]
+pub struct ControllerDraft<'a> {
+    broker: &'a BrokerConfig,
+    jaas: &'a JaasSections,
+    broker_settings: BrokerSettings,
+    /// The lines for `zk2kraft.toml`.
+    pub settings: Properties,
+    /// The lines with secrets.
+    pub secrets: Properties,
+    /// Files for the folder of secrets, by name.
+    pub files: BTreeMap<String, Properties>,
+    /// Files there that get the certificates of these stores.
+    pub authorities: BTreeMap<String, Vec<CertificateStore>>,
+    /// The listeners that the controllers stand in for.
+    pub listeners: BTreeMap<String, SecurityProtocol>,
+    /// What the operator has to know or do, in sentences.
+    pub notes: Vec<String>,
+}
+
+fn secret_file(name: &str) -> String {
+    format!("{SECRETS}{name}")
+}
+
+impl<'a> ControllerDraft<'a> {
+    /// Derives the settings for connecting to ZooKeeper and the brokers, and for serving their listeners.
+    pub fn of(broker: &'a BrokerConfig, jaas: &'a JaasSections) -> Self {
+        let mut draft = Self {
+            broker,
+            jaas,
+            broker_settings: BrokerSettings::of(broker.all()),
+            settings: Properties::new(),
+            secrets: Properties::new(),
+            files: BTreeMap::new(),
+            authorities: BTreeMap::new(),
+            listeners: BTreeMap::new(),
+            notes: Vec::new(),
+        };
+        draft.add_zookeeper();
+        draft.add_listeners();
+        draft.add_certificates();
+        draft.add_keytabs();
+        draft.add_login_at_brokers();
+        draft.add_plugins();
+        draft
+    }
+
+    /// The name of the listener at which brokers reach each other.
+    pub fn inter_broker_listener(&self) -> String {
+        self.broker_settings.inter_broker_listener()
+    }
+
+    fn protocol_of(&self, listener: &str) -> SecurityProtocol {
+        self.broker_settings.protocol_of(listener).unwrap_or(SecurityProtocol::PLAINTEXT)
+    }
+
+    /// The controllers' own listener is as secure as the one between brokers. It has a login if anything depends on who calls.
+    pub fn own_protocol(&self) -> SecurityProtocol {
+        let between = self.inter_broker_listener();
+        let tls = self.protocol_of(&between).tls;
+        SecurityProtocol {
+            tls,
+            sasl: self.broker_settings.has_login_at(&between) || self.broker.get(AUTHORIZER).is_some(),
+        }
+    }
+
+    /// The key of a setting for the controllers' own listener.
+    fn own_key(&self, setting: &str) -> String {
+        key_at(self.broker.controllers_listener(), setting)
+    }
+
+    fn get_for_listener(&self, listener: &str, key: &str) -> Option<&'a str> {
+        self.broker.get(&key_at(listener, key)).or_else(|| self.broker.get(key))
+    }
+
+    /// A reference that only the broker can follow is left to the operator.
+    fn set(&mut self, key: &str, value: &str) {
+        if Properties::new().with(key, value).get_resolved(key).is_err() {
+            self.notes.push(format!("the broker takes the value for {key} from a config provider: add that line to secrets/controllers.properties"));
+        } else if is_secret(key) {
+            self.secrets.set(key, value);
+        } else {
+            self.settings.set(key, value);
+        }
+    }
+
+    fn copy(&mut self, key: &str) {
+        if let Some(value) = self.broker.get(key) {
+            self.set(key, value);
+        }
+    }
+
+    fn add_zookeeper(&mut self) {
+        let is_copied = |key: &str| {
+            key.starts_with("password.encoder.")
+                || [SET_ACL, "zookeeper.session.timeout.ms", "zookeeper.ssl.client.enable"].contains(&key)
+        };
+        self.broker.all().filter(|(key, _)| is_copied(key)).for_each(|(key, _)| self.copy(key));
+        self.settings.set(keys::BROKER_SESSION, self.broker.kraft_session().as_millis());
+        let login = self.jaas.get("Client").and_then(|modules| modules.first());
+        if login.is_some()
+            || (self.broker_settings.secures_znodes() && self.broker.get("zookeeper.ssl.keystore.location").is_none())
+        {
+            // The operator supplies the file if the brokers have a keytab in place of a password, or their JAAS file is not known.
+            self.settings.set("zookeeper.auth.sasl.file", secret_file("zookeeper-login"));
+            let option = |name: &str| login?.options.get(name);
+            if let (Some(user), Some(password)) = (option("username"), option("password")) {
+                self.files.insert(
+                    "zookeeper-login".into(),
+                    Properties::new().with("username", user).with("password", password),
+                );
+            }
+        }
+        if self.broker.get("zookeeper.ssl.client.enable").is_some_and(|it| it.eq_ignore_ascii_case("true")) {
+            let store = find_store("truststore", |key| self.broker.get(&format!("zookeeper.{key}")));
+            self.add_truststore("zookeeper.", "zookeeper-ca.pem", store);
+            if self.broker.get("zookeeper.ssl.keystore.location").is_some() {
+                self.set_store("zookeeper.", "keystore", "zookeeper.pem");
+            }
+        }
+    }
+
+    fn set_store(&mut self, prefix: &str, store: &str, name: &str) {
+        self.settings.set(&format!("{prefix}ssl.{store}.type"), "PEM");
+        self.settings.set(&format!("{prefix}ssl.{store}.location"), secret_file(name));
+    }
+
+    fn add_truststore(&mut self, prefix: &str, name: &str, stores: impl IntoIterator<Item = CertificateStore>) {
+        self.set_store(prefix, "truststore", name);
+        let known = self.authorities.entry(name.to_owned()).or_default();
+        for store in stores {
+            if !known.contains(&store) {
+                known.push(store);
+            }
+        }
+    }
+
+    fn add_listeners(&mut self) {
+        let (between, for_brokers): (_, Vec<_>) =
+            (self.inter_broker_listener(), self.broker_settings.listeners_for_controller().collect());
+        let names: Vec<_> =
+            self.broker.listeners().iter().filter_map(|it| Some(it.split_once("://")?.0.to_uppercase())).collect();
+        let has_any_login = names.iter().any(|name| self.broker_settings.has_login_at(name));
+        self.listeners = for_brokers.iter().map(|name| (name.clone(), self.protocol_of(name))).collect();
+        for name in names.into_iter().filter(|name| !for_brokers.contains(name)) {
+            let protocol = self.protocol_of(&name);
+            let why = if self.broker_settings.has_mtls_at(&name) {
+                "they authenticate with certificates, which a controller can't pass on".to_owned()
+            } else if self.broker_settings.is_on_loopback(&name) && !self.broker_settings.is_on_loopback(&between) {
+                "it is only for the broker's own machine".to_owned()
+            } else if has_any_login && !self.broker_settings.has_login_at(&name) {
+                format!(
+                    "it has no login, so the network must be what protects it. If that protects the controllers too, add \"{name}\" = \"{protocol}\" \
+                     to brokers.listeners"
+                )
+            } else {
+                self.notes.extend(self.broker_settings.translated_address(&name).map(|address| {
+                    format!(
+                        "clients of {name} reach this broker at {address}. Unless they can reach the controllers' hosts too, add {name} to \
+                         [controllers.addresses], as in docs/reference/cli/init.md"
+                    )
+                }));
+                self.listeners.insert(name, protocol);
+                continue;
+            };
+            self.notes.push(format!("clients at {name} can't create or delete topics from the takeover until the first broker is restarted, and may fail to until the last one is: {why}"));
+        }
+        if self.broker_settings.has_mtls_at(&between) && self.broker.get(AUTHORIZER).is_some() {
+            self.notes.push(
+                "the brokers will know each controller by its certificate: allow those users ClusterAction, Describe, DescribeConfigs and IdempotentWrite on the cluster"
+                    .to_owned(),
+            );
+        }
+    }
+
+    fn add_certificates(&mut self) {
+        let between = self.inter_broker_listener();
+        let mut with_tls: Vec<_> =
+            self.listeners.iter().filter(|(_, it)| it.tls).map(|(name, it)| (name.clone(), it.sasl)).collect();
+        with_tls.sort_by_key(|(name, _)| *name != between);
+        let mut keystores = Vec::new();
+        for (number, (name, has_sasl)) in (1..).zip(with_tls) {
+            let [keystore, truststore] =
+                ["keystore", "truststore"].map(|store| find_store(store, |key| self.get_for_listener(&name, key)));
+            let auth = match has_sasl {
+                true => self.broker_settings.client_auth_with_sasl(&name),
+                false => self.broker_settings.mtls_settings(&name).map_or_else(|| "none".to_owned(), |(auth, _)| auth),
+            };
+            if !keystores.contains(&keystore) {
+                keystores.push(keystore.clone());
+            }
+            // The brokers' truststore usually has the CA of their own certificates. Without one, their chain shows the CA.
+            let signers = truststore.clone().or_else(|| keystore.clone());
+            if number == 1 {
+                self.set_store("", "keystore", "{host}.pem");
+                self.add_truststore(keys::CLIENT_PREFIX, "brokers-ca.pem", signers.clone());
+            }
+            if name == between {
+                // Kafka's controllers will connect to each other with it.
+                self.add_truststore(&self.own_key(""), "controllers-ca.pem", signers);
+            }
+            // Its clients may trust another authority. One that vouches for them must not vouch for a broker.
+            if let Some(index @ 1..) = keystores.iter().position(|it| *it == keystore) {
+                self.set_store(&key_at(&name, ""), "keystore", &format!("{{host}}{FURTHER_KEYSTORE}{}.pem", index + 1));
+                self.add_truststore(
+                    keys::CLIENT_PREFIX,
+                    "brokers-ca.pem",
+                    keystore.into_iter().chain(truststore.clone().filter(|_| auth == "none")),
+                );
+            }
+            if auth != "none" {
+                // No more authorities than the broker has here may vouch for a client.
+                self.add_truststore(&key_at(&name, ""), &format!("clients-ca-{number}.pem"), truststore);
+                self.settings.set(&key_at(&name, CLIENT_AUTH), auth);
+                self.get_for_listener(&name, PRINCIPAL_RULES)
+                    .into_iter()
+                    .for_each(|rules| self.set(&key_at(&name, PRINCIPAL_RULES), rules));
+                self.set_store(keys::CLIENT_PREFIX, "keystore", "{host}.pem");
+            }
+        }
+        // Unlike for other keys, an empty value differs from a missing one.
+        if let Some(value) =
+            self.broker.written().get_for_listener(&between, VERIFY_HOST).filter(|_| !keystores.is_empty())
+        {
+            self.settings.set(&format!("{}{VERIFY_HOST}", keys::CLIENT_PREFIX), value.trim());
+            if self.protocol_of(&between).tls {
+                self.settings.set(&self.own_key(VERIFY_HOST), value.trim());
+            }
+        }
+    }
+
+    /// Whether a broker's dynamic config replaces a truststore in the file, whose authorities may then no longer count.
+    pub fn is_truststore_replaced_by(&self, key: &str, value: &str) -> bool {
+        const LOCATION: &str = "ssl.truststore.location";
+        let in_file = self.broker.get(key).or_else(|| self.broker.get(LOCATION));
+        key.ends_with("ssl.truststore.certificates") || (key.ends_with(LOCATION) && in_file != Some(value))
+    }
+
+    /// The broker's login module for a mechanism at a listener, from the places in which Kafka looks (`JaasContext.loadServerContext`).
+    fn login_module(&self, listener: &str, mechanism: &str) -> Option<LoginModule> {
+        if let Some(text) = self.get_for_listener(listener, &format!("{}.sasl.jaas.config", mechanism.to_lowercase())) {
+            return jaas::parse(text).ok();
+        }
+        let class = match mechanism {
+            GSSAPI => jaas::KERBEROS_MODULE,
+            OAUTHBEARER => jaas::OAUTH_MODULE,
+            "PLAIN" => jaas::PLAIN_MODULE,
+            _ => jaas::SCRAM_MODULE,
+        };
+        let section =
+            self.jaas.get(&format!("{}.KafkaServer", listener.to_lowercase())).or_else(|| self.jaas.get("KafkaServer"));
+        section?
+            .iter()
+            .find(|module| module.class == class)
+            .map(|it| LoginModule { class: it.class.clone(), options: it.options.clone() })
+    }
+
+    /// The first part of the brokers' principals, and a login module with which a controller is one more of them.
+    fn keytab_login(&self, listener: &str) -> (String, String) {
+        let options = self.login_module(listener, GSSAPI).map(|module| module.options).unwrap_or_default();
+        let principal = options.get("principal").map_or("", String::as_str);
+        let service =
+            self.get_for_listener(listener, KERBEROS_SERVICE).or(options.get("serviceName").map(String::as_str));
+        let service = service.or(principal.split_once('/').map(|(service, _)| service)).unwrap_or("kafka");
+        let realm = principal.rsplit_once('@').map(|(_, realm)| format!("@{realm}")).unwrap_or_default();
+        let (keytab, principal) = (secret_file("{host}.keytab"), format!("{service}/{{host}}{realm}"));
+        let options = [("useKeyTab", "true"), ("storeKey", "true"), ("keyTab", &keytab), ("principal", &principal)];
+        (service.to_owned(), LoginModule::new(jaas::KERBEROS_MODULE, options).text())
+    }
+
+    fn add_keytabs(&mut self) {
+        let has_kerberos = |name: &String| {
+            self.get_for_listener(name, MECHANISMS).unwrap_or(GSSAPI).split(',').any(|it| it.trim() == GSSAPI)
+        };
+        let names: Vec<_> = self
+            .listeners
+            .iter()
+            .filter(|(name, it)| it.sasl && has_kerberos(name))
+            .map(|(name, _)| name.clone())
+            .collect();
+        for name in names {
+            self.settings.set(&key_at(&name, "gssapi.sasl.jaas.config"), self.keytab_login(&name).1);
+            self.get_for_listener(&name, KERBEROS_RULES)
+                .into_iter()
+                .for_each(|rules| self.set(&key_at(&name, KERBEROS_RULES), rules));
+        }
+    }
+
+    /// The controllers log in as the brokers do, because that user has the rights of a controller already.
+    fn add_login_at_brokers(&mut self) {
+        let between = self.inter_broker_listener();
+        let (protocol, key) = (self.protocol_of(&between), |key: &str| format!("{}{key}", keys::CLIENT_PREFIX));
+        if !protocol.sasl {
+            return;
+        }
+        let mechanism = self.broker.get(MECHANISM).unwrap_or(GSSAPI);
+        self.settings.set(&key("security.protocol"), protocol);
+        self.settings.set(&key("sasl.mechanism"), mechanism);
+        if mechanism == GSSAPI {
+            let (service, login) = self.keytab_login(&between);
+            self.settings.set(&key(KERBEROS_SERVICE), service);
+            return self.settings.set(&key("sasl.jaas.config"), login);
+        }
+        const TOKEN_URL: &str = "sasl.oauthbearer.token.endpoint.url";
+        if let Some(url) = self
+            .get_for_listener(&between, &format!("oauthbearer.{TOKEN_URL}"))
+            .or(self.get_for_listener(&between, TOKEN_URL))
+            .filter(|_| mechanism == OAUTHBEARER)
+        {
+            self.set(&key(TOKEN_URL), url);
+        }
+        match self.login_module(&between, mechanism) {
+            Some(mut module) => {
+                // The passwords of all other users stay with the brokers.
+                module.options.retain(|name, _| !name.starts_with(jaas::USER_OPTION_PREFIX));
+                self.set(&key("sasl.jaas.config"), &module.text());
+            }
+            None => self.notes.push(format!(
+                "the broker's login with {mechanism} is in neither its file nor its JAAS file: add {} to secrets/controllers.properties",
+                key("sasl.jaas.config")
+            )),
+        }
+    }
+
+    /// The controllers can't run an authorizer or a principal builder, but must know of it, and hand it over with its settings.
+    fn add_plugins(&mut self) {
+        let with_builder: Vec<_> =
+            self.listeners.keys().filter(|it| self.broker_settings.foreign_builder_at(it).is_some()).cloned().collect();
+        if self.broker_settings.foreign_authorizer().is_none() && with_builder.is_empty() {
+            return;
+        }
+        self.copy(AUTHORIZER);
+        self.copy(PRINCIPAL_BUILDER);
+        self.listeners.clone().keys().for_each(|name| self.copy(&key_at(name, PRINCIPAL_BUILDER)));
+        // Nothing shows which of them are secret.
+        self.broker.list_plugin_keys().for_each(|key| self.copy_as_secret(key));
+        let user_at = |name: String| {
+            let kind = if with_builder.contains(&name) { LOGIN } else { "User" };
+            Some(format!("{kind}:{}", self.find_brokers_login(&name)?))
+        };
+        let users: Option<BTreeSet<_>> = self.broker_settings.listeners_for_controller().map(user_at).collect();
+        self.settings.set(keys::BROKER_USERS, Vec::from_iter(users.unwrap_or_default()).join(";"));
+        self.settings.set(keys::ADMIN_USERS, "");
+        self.notes.push(format!(
+            "the controllers can't run the brokers' authorizer or principal builder, so they serve only the users that you name in {}: \
+             see docs/guides/plug-ins.md",
+            keys::ADMIN_USERS
+        ));
+    }
+
+    fn copy_as_secret(&mut self, key: &str) {
+        self.copy(key);
+        if let Some(value) = self.settings.get(key) {
+            self.secrets.set(key, value);
+            self.settings.remove(key);
+        }
+    }
+
+    /// The name with which the broker logs in at this listener of the others, if its configuration shows that.
+    fn find_brokers_login(&self, listener: &str) -> Option<String> {
+        match self.broker.get(MECHANISM).unwrap_or(GSSAPI) {
+            _ if !self.protocol_of(listener).sasl => None,
+            GSSAPI => self.get_for_listener(listener, KERBEROS_RULES).is_none().then(|| self.keytab_login(listener).0),
+            mechanism => self.login_module(listener, mechanism)?.options.remove("username"),
+        }
+    }
+
+    /// Adds the settings that the controllers must share with these brokers. Where they disagree, `check` has the operator choose.
+    pub fn add_shared_settings(&mut self, brokers: &BrokerFacts, migration_mode: bool) {
+        let in_file = ClusterSettings::of_file(self.broker.all());
+        let mut all: Vec<_> = brokers.settings.values().cloned().collect();
+        if all.is_empty() {
+            all.push(self.broker_settings.clone());
+        }
+        let revealed: Vec<_> = all.iter().map(|it| it.cluster.clone().revealed_by(&in_file)).collect();
+        let revealed: Vec<_> = revealed.iter().map(|settings| ((), settings)).collect();
+        // A fix may bring up further settings, as the authorizer does its super users.
+        for _ in 0..2 {
+            let ours = ClusterSettings::of_file(self.settings.iter().chain(self.secrets.iter()));
+            for fix in compare(&revealed, &ours)
+                .into_iter()
+                .filter(|it| it.kind == MismatchKind::Differs)
+                .flat_map(|it| it.fixes)
+            {
+                match fix {
+                    ConfigFix::Add(line) => Properties::parse(&line)
+                        .unwrap_or_default()
+                        .iter()
+                        .for_each(|(key, value)| self.set(key, value)),
+                    ConfigFix::Copy(key) => self.copy(key),
+                    ConfigFix::Remove(key) => self.settings.remove(key),
+                }
+            }
+        }
+        self.notes.dedup();
+        if in_file.has_hidden() {
+            let is_needed = |key: &str| key == AUTHORIZER || role_of(key) == Some(SettingOwner::Hidden);
+            let hidden = self.broker.all().filter(|(key, _)| is_needed(key));
+            let copy = hidden.fold(
+                Properties::new().with("broker.id", self.broker.get("broker.id").unwrap_or("0")),
+                |all, (key, value)| all.with(key, value),
+            );
+            self.files.insert("broker.properties".into(), copy);
+            self.settings.set(keys::BROKER_FILE, secret_file("broker.properties"));
+        }
+        for broker in all.iter().filter(|_| !migration_mode) {
+            let in_effect = (!broker.protects_requests_of_brokers()).then(|| broker.address_limits());
+            for theirs in [&broker.static_address_limits].into_iter().chain(&in_effect) {
+                let lines =
+                    AddressLimits::read(BROKERS_PREFIX, |key| self.settings.get(key)).lines_to_match_broker(theirs);
+                Properties::parse(&lines.join("\n"))
+                    .unwrap_or_default()
+                    .iter()
+                    .for_each(|(key, value)| self.settings.set(key, value));
+            }
+        }
+        let limits = brokers.releases.values().filter_map(|release| release.highest_metadata_version());
+        limits.min().into_iter().for_each(|version| self.settings.set(keys::METADATA_VERSION, version));
+        if migration_mode {
+            self.settings.set(keys::BROKER_PROTOCOL_VERSION, MetadataVersion::LATEST_PRODUCTION);
+        }
+    }
+
+    /// Adds the users at the controllers' own listener, one for controllers and one for brokers, and makes them super users. Those in
+    /// `earlier` secrets are kept, because controllers may run with them. `generate_hex` returns random hexadecimal digits.
+    ///
+    /// # Errors
+    /// Those of `generate_hex`.
+    pub fn add_own_users<E>(
+        &mut self,
+        earlier: &Properties,
+        mut generate_hex: impl FnMut(usize) -> Result<String, E>,
+    ) -> Result<(), E> {
+        if !self.own_protocol().sasl {
+            return Ok(());
+        }
+        let key = self.own_key("plain.sasl.jaas.config");
+        let module = match earlier.get(&key).and_then(|text| jaas::parse(text).ok()) {
+            Some(module) => module,
+            None => {
+                // A client of the brokers with the same name would be a super user at the controllers.
+                let (suffix, passwords) = (generate_hex(8)?, [generate_hex(48)?, generate_hex(48)?]);
+                let [controller, broker] = ["controller", "broker"].map(|role| format!("{role}-{suffix}"));
+                let [as_controller, as_broker] =
+                    [&controller, &broker].map(|name| format!("{}{name}", jaas::USER_OPTION_PREFIX));
+                let options = [
+                    ("username", &controller),
+                    ("password", &passwords[0]),
+                    (&as_controller, &passwords[0]),
+                    (&as_broker, &passwords[1]),
+                ];
+                // A Java class has to know each of them, and only the controllers' user can be tried with it.
+                let count = options.len() - usize::from(self.settings.get(keys::ADMIN_USERS).is_some());
+                LoginModule::new(
+                    jaas::PLAIN_MODULE,
+                    options.map(|(name, value)| (name, value.as_str())).into_iter().take(count),
+                )
+            }
+        };
+        self.settings.set(&self.own_key(MECHANISMS), "PLAIN");
+        self.secrets.set(&key, module.text());
+        if self.settings.get(AUTHORIZER).is_some() {
+            let own = module
+                .options
+                .keys()
+                .filter_map(|option| option.strip_prefix(jaas::USER_OPTION_PREFIX))
+                .map(|name| format!("User:{name}"));
+            let users: Vec<_> = self.settings.get(SUPER_USERS).map(str::to_owned).into_iter().chain(own).collect();
+            self.settings.set(SUPER_USERS, users.join(";"));
+        }
+        Ok(())
+    }
+}
+
+/// The `keystore` or `truststore` among settings that `get` looks up. Kafka's default type is JKS.
+fn find_store<'a>(store: &str, get: impl Fn(&str) -> Option<&'a str>) -> Option<CertificateStore> {
+    let get = |key: &str| get(&format!("ssl.{store}.{key}"));
+    if let Some(text) = get("certificates").or_else(|| get("certificate.chain")) {
+        return Some(CertificateStore::Inline(text.to_owned()));
+    }
+    let path = get("location")?.to_owned();
+    Some(match get("type").map_or(path.ends_with(".pem"), |it| it.eq_ignore_ascii_case("PEM")) {
+        true => CertificateStore::Pem(path),
+        false => CertificateStore::Java { path, password: Secret::new(get("password").unwrap_or_default()) },
+    })
+}

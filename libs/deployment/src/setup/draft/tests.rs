@@ -1,0 +1,168 @@
+use checks::{BrokerFile, ClusterFacts, Code, Severity, check_all};
+use kafka_config::controller_config::ControllerConfig;
+use metadata_core::id::NodeId;
+
+use super::*;
+use crate::setup::example_file as example;
+
+const PASSWORD: &str = "hunter2";
+const SCRAM: &str =
+    "org.apache.kafka.common.security.scram.ScramLoginModule required username=\"kafka\" password=\"hunter2\";";
+const ACLS: &str = "authorizer.class.name=kafka.security.authorizer.AclAuthorizer\nsuper.users=User:kafka\n";
+
+/// Brokers' files, each with its JAAS file.
+fn shapes() -> Vec<(String, String)> {
+    let two = |protocols: &str, more: &str| {
+        format!(
+            "listeners=IN://:1,OUT://:2\ninter.broker.listener.name=IN\nlistener.security.protocol.map={protocols}\n{more}\n"
+        )
+    };
+    let stores = "ssl.keystore.location=/k.jks\nssl.keystore.password=hunter2\nssl.truststore.location=/t.jks\nssl.truststore.password=hunter2\n";
+    let scram = "sasl.enabled.mechanisms=SCRAM-SHA-512\nsasl.mechanism.inter.broker.protocol=SCRAM-SHA-512\n";
+    let plain = "sasl.enabled.mechanisms=PLAIN\nsasl.mechanism.inter.broker.protocol=PLAIN\n";
+    let kerberos = "com.sun.security.auth.module.Krb5LoginModule required useKeyTab=true storeKey=true keyTab=\"/k\" principal=\"mq/b1@A.COM\";";
+    [
+        ("num.partitions=4\nmin.insync.replicas=2\nmax.connections.per.ip.overrides=10.0.0.7:0".to_owned(), String::new()),
+        (format!("{ACLS}listeners=PLAINTEXT://:1,CONTROLLER://:2\nlistener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT"), String::new()),
+        (format!("{ACLS}delegation.token.secret.key=hunter2\npassword.encoder.secret=hunter2\nallow.everyone.if.no.acl.found=true"), String::new()),
+        (two("IN:SASL_PLAINTEXT,OUT:SASL_PLAINTEXT", &format!("{ACLS}{scram}listener.name.in.scram-sha-512.sasl.jaas.config={SCRAM}")), String::new()),
+        (
+            two("IN:SASL_SSL,OUT:SASL_SSL", &format!("{ACLS}{plain}{stores}zookeeper.set.acl=true\nlistener.name.out.ssl.client.auth=required")),
+            format!(
+                "KafkaServer {{ {} required username=\"kafka\" password=\"hunter2\" user_alice=\"other-secret\"; }};\n\
+                 Client {{ a.DigestLoginModule required username=\"kafka\" password=\"hunter2\"; }};",
+                jaas::PLAIN_MODULE
+            ),
+        ),
+        (two("IN:PLAINTEXT,OUT:SSL", &format!("{stores}control.plane.listener.name=OUT\nssl.client.auth=required")), String::new()),
+        (two("IN:SASL_SSL,OUT:SASL_SSL", &format!("{stores}control.plane.listener.name=OUT")), format!("KafkaServer {{ {kerberos} }};")),
+        (
+            two("IN:SASL_PLAINTEXT,OUT:SASL_PLAINTEXT", &format!("authorizer.class.name=a.Rules\nrules.bearer=hunter2\n{scram}")),
+            format!("KafkaServer {{ {SCRAM} }};"),
+        ),
+        (
+            two("IN:SASL_PLAINTEXT,OUT:SASL_PLAINTEXT", &format!("{ACLS}principal.builder.class=a.Names\n{scram}")),
+            format!("KafkaServer {{ {SCRAM} }};"),
+        ),
+        (two("IN:SSL,OUT:SSL", &format!("{ACLS}{stores}ssl.client.auth=required\nssl.principal.mapping.rules=RULE:^CN=(.*)$/$1/")), String::new()),
+        (two("IN:SASL_SSL,OUT:PLAINTEXT", &format!("{ACLS}{stores}sasl.kerberos.principal.to.local.rules=RULE:[2:$1]")), format!("KafkaServer {{ {kerberos} }};")),
+    ]
+    .into()
+}
+
+fn complete<'a>(broker: &'a BrokerConfig, jaas: &'a JaasSections, earlier: &Properties) -> ControllerDraft<'a> {
+    let mut draft = ControllerDraft::of(broker, jaas);
+    draft.add_shared_settings(&BrokerFacts::default(), false);
+    let mut counter = earlier.iter().count() * 100;
+    let fresh = |digits| {
+        counter += 1;
+        Ok::<_, ()>(format!("{counter:0digits$x}"))
+    };
+    draft.add_own_users(earlier, fresh).unwrap();
+    draft
+}
+
+#[test]
+fn no_rule_has_anything_against_what_is_drafted_and_no_secret_is_among_the_settings() {
+    for (text, jaas) in shapes() {
+        let (broker, jaas) =
+            (BrokerConfig::parse(&format!("broker.id=1\n{text}")).unwrap(), jaas::parse_file(&jaas).unwrap());
+        let draft = complete(&broker, &jaas, &Properties::new());
+        let mut file = example();
+        file.controllers.protocol = draft.own_protocol().to_string();
+        file.controllers.listener = broker.controllers_listener().into();
+        file.controllers.hosts = vec!["192.0.2.1".into()];
+        file.brokers.inter_broker_listener = draft.inter_broker_listener();
+        file.brokers.listeners = draft.listeners.iter().map(|(name, it)| (name.clone(), it.to_string())).collect();
+        file.set_settings(&draft.settings);
+        file.accept = "NAMED_USERS_ONLY:*".parse().unwrap();
+        assert!(!file.text().contains(PASSWORD) && !draft.secrets.text().contains("other-secret"), "{}", file.text());
+
+        let folder = tempfile::tempdir().unwrap();
+        draft.files.iter().for_each(|(name, content)| content.write(&folder.path().join(name)).unwrap());
+        let own = file.controller_file((NodeId(3000), "192.0.2.1"), &draft.secrets, folder.path().to_str().unwrap());
+        let controllers = controller::describe_controller(&ControllerConfig::of(own.properties).unwrap()).unwrap();
+        let mut facts = ClusterFacts { controllers, ..ClusterFacts::default() };
+        facts.zookeeper.guarded_resource = broker.get(AUTHORIZER).map(|_| "a topic".to_owned());
+        facts.brokers.files.push(BrokerFile { name: "file".into(), config: broker.clone() });
+        // These files are too short for a broker to start with.
+        let is_meant = |it: &checks::Finding| it.severity == Severity::Blocker && it.code != Code::BrokerConfigRefused;
+        assert_eq!(check_all(&facts).into_iter().filter(is_meant).collect::<Vec<_>>(), [], "{text}");
+        let logs_in = draft.protocol_of(&draft.inter_broker_listener()).sasl;
+        let login = "zk2kraft.client.sasl.jaas.config";
+        assert_eq!(draft.secrets.get(login).or(draft.settings.get(login)).is_some(), logs_in, "{text}");
+    }
+}
+
+#[test]
+fn the_users_of_the_controllers_listener_are_kept_when_it_is_written_again() {
+    let (broker, jaas) = (BrokerConfig::parse(ACLS).unwrap(), JaasSections::new());
+    let first = complete(&broker, &jaas, &Properties::new());
+    let second = complete(&broker, &jaas, &first.secrets);
+    assert_eq!(first.settings.get(SUPER_USERS), Some("User:kafka;User:broker-00000001;User:controller-00000001"));
+    assert_eq!((first.settings.text(), first.secrets.text()), (second.settings.text(), second.secrets.text()));
+}
+
+#[test]
+fn each_listener_has_the_certificate_and_the_authorities_of_the_brokers_listener_and_no_other() {
+    let text = "listeners=IN://:1,OUT://:2\ninter.broker.listener.name=IN\nlistener.security.protocol.map=IN:SSL,OUT:SASL_SSL\n\
+        sasl.enabled.mechanisms=PLAIN\nssl.truststore.type=PEM\nlistener.name.in.ssl.client.auth=required\n\
+        listener.name.in.ssl.truststore.location=/in\nlistener.name.out.ssl.truststore.location=/out\n\
+        listener.name.out.ssl.client.auth=required\nlistener.name.out.ssl.keystore.location=/outer.pem\nssl.endpoint.identification.algorithm=";
+    let (broker, jaas) = (BrokerConfig::parse(text).unwrap(), JaasSections::new());
+    let draft = ControllerDraft::of(&broker, &jaas);
+    let trusted_by = |prefix: &str| {
+        let file = draft.settings.get(&format!("{prefix}ssl.truststore.location")).unwrap();
+        draft.authorities[file.strip_prefix(SECRETS).unwrap()].clone()
+    };
+    let [inside, outside, outer_chain] =
+        ["/in", "/out", "/outer.pem"].map(|path| vec![CertificateStore::Pem(path.into())]);
+    assert_eq!(
+        [trusted_by("listener.name.in."), trusted_by("listener.name.controller.")],
+        [inside.clone(), inside.clone()]
+    );
+    assert_eq!(trusted_by("listener.name.out."), outside);
+    assert_eq!(trusted_by("zk2kraft.client."), [inside, outer_chain].concat());
+    assert_eq!(draft.settings.get("listener.name.out.ssl.keystore.location"), Some("{secrets}/{host}-keystore2.pem"));
+    assert_eq!(draft.settings.get(&key_at("CONTROLLER", VERIFY_HOST)), Some(""));
+    let is_replaced = |value| draft.is_truststore_replaced_by("listener.name.in.ssl.truststore.location", value);
+    assert_eq!([is_replaced("/in"), is_replaced("/new")], [false, true]);
+}
+
+#[test]
+fn a_listener_that_only_the_network_protects_is_not_opened_at_the_controllers() {
+    for (between, other, address, is_relayed) in [
+        ("PLAINTEXT", "PLAINTEXT", "", true),
+        ("PLAINTEXT", "SASL_PLAINTEXT", "b1", true),
+        ("SASL_PLAINTEXT", "PLAINTEXT", "", false),
+        ("PLAINTEXT", "PLAINTEXT", "localhost", false),
+        ("SASL_PLAINTEXT", "SASL_PLAINTEXT", "[::1]", false),
+    ] {
+        let text = format!(
+            "listeners=IN://:1,OUT://{address}:2\ninter.broker.listener.name=IN\nlistener.security.protocol.map=IN:{between},OUT:{other}"
+        );
+        let (broker, jaas) = (BrokerConfig::parse(&text).unwrap(), JaasSections::new());
+        let draft = ControllerDraft::of(&broker, &jaas);
+        assert_eq!(
+            (draft.listeners.contains_key("OUT"), draft.notes.concat().contains("clients at OUT")),
+            (is_relayed, !is_relayed),
+            "{text}"
+        );
+    }
+}
+
+#[test]
+fn what_only_the_broker_can_look_up_is_named_and_not_copied() {
+    let text = "config.providers=vault\nconfig.providers.vault.class=a.Vault\npassword.encoder.secret=${vault:kafka:secret}\n\
+                security.inter.broker.protocol=SASL_PLAINTEXT\nsasl.enabled.mechanisms=PLAIN\nsasl.mechanism.inter.broker.protocol=PLAIN";
+    let (broker, jaas) = (BrokerConfig::parse(text).unwrap(), JaasSections::new());
+    let draft = ControllerDraft::of(&broker, &jaas);
+    assert_eq!(draft.secrets.keys().count(), 0);
+    assert!(
+        ["password.encoder.secret", "zk2kraft.client.sasl.jaas.config"]
+            .iter()
+            .all(|key| draft.notes.concat().contains(key)),
+        "{:?}",
+        draft.notes
+    );
+}

@@ -1,0 +1,625 @@
+//! The format of `zk2kraft.toml`.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use checks::AcceptedFindings;
+use diagnostics::Failure;
+use kafka_config::controller_config::keys;
+use kafka_config::kraft_mode::TargetRelease;
+use kafka_config::{ConfigError, Properties, SecurityProtocol};
+use metadata_core::id::NodeId;
+use serde::Deserialize;
+use toml::Value;
+
+use super::addresses::ListenerAddresses;
+use crate::kubernetes::StatefulSetSection;
+use crate::machine::is_shell_safe;
+
+/// The default start of a controller's port range.
+pub const FIRST_PORT: u16 = 9090;
+/// The default place of the controllers' files.
+pub(super) const DIRECTORY: &str = "/etc/kafka-controller";
+
+/// The default place of each broker's new files. They stay, so it is not named after us.
+pub const BROKER_DIRECTORY: &str = "/etc/kafka-broker-{id}";
+
+/// The content of `zk2kraft.toml`.
+#[derive(Debug, Clone, PartialEq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct MigrationFile {
+    /// The cluster's id.
+    pub cluster: String,
+    /// The controllers' `zookeeper.connect`.
+    pub zookeeper: String,
+    /// What runs a command as root on the machine `{host}`.
+    pub reach: String,
+    /// The findings that the operator accepts: those in the file, and those of `--accept`.
+    #[serde(default)]
+    pub accept: AcceptedFindings,
+    /// The table `[controllers]`.
+    pub controllers: ControllersSection,
+    /// The table `[brokers]`.
+    pub brokers: BrokersSection,
+    /// The table `[commands]`.
+    #[serde(default)]
+    pub commands: CommandsSection,
+    /// If the brokers are its pods. Then the controllers get pods too.
+    pub statefulset: Option<StatefulSetSection>,
+    /// More lines for each controller's file.
+    #[serde(default)]
+    pub settings: BTreeMap<String, Value>,
+}
+
+/// Where the controllers run, and how they are reached.
+#[derive(Debug, Clone, PartialEq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ControllersSection {
+    /// Their machines, in the order of their ids.
+    pub hosts: Vec<String>,
+    /// The id of the first one. The others count up from it.
+    pub first_id: u16,
+    /// The lowest of their ports; [`ControllerPort`] has the order.
+    pub first_port: u16,
+    /// The host that they bind, if not their own.
+    pub(crate) listen_host: Option<String>,
+    /// The exceptions to their hosts and ports, by the name of the listener.
+    #[serde(default)]
+    pub addresses: BTreeMap<String, ListenerAddresses>,
+    /// The name of their own listener, which brokers must have for it too.
+    pub listener: String,
+    /// Its protocol.
+    pub(crate) protocol: String,
+    /// Where their files are.
+    pub directory: String,
+    /// The parent of their data directories.
+    pub data_directory: String,
+    /// Where this program is on their machines.
+    pub program: String,
+    /// The user as which they run, and Kafka's controllers after them.
+    pub user: String,
+}
+
+/// The operator's commands in place of systemd. Each runs on the server's machine, and does nothing if the server is in
+/// that state already.
+#[derive(Debug, Clone, Default, PartialEq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct CommandsSection {
+    /// Stops a broker.
+    pub stop_broker: Option<String>,
+    /// With the new release.
+    pub start_broker: Option<String>,
+    /// With the release that it had before, or with the interim release.
+    pub start_old_broker: Option<String>,
+    /// Starts one of our controllers.
+    pub start_controller: Option<String>,
+    /// Stops one of our controllers.
+    pub stop_controller: Option<String>,
+    /// Starts Kafka's controller after the hand-over.
+    pub start_kafka_controller: Option<String>,
+}
+
+impl CommandsSection {
+    /// Whether brokers without a service get a launch from us.
+    pub(crate) fn uses_launcher(&self) -> bool {
+        self.start_broker.as_ref().is_some_and(|it| it.contains("{launcher}"))
+    }
+}
+
+/// Where the brokers run, and which release they will get.
+#[derive(Debug, Clone, Default, PartialEq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct BrokersSection {
+    /// The path of each broker's file, in which `{id}` stands for its id.
+    pub config: String,
+    /// The name of their systemd service, likewise.
+    pub service: Option<String>,
+    /// The exceptions to `config`, by id.
+    #[serde(default)]
+    pub configs: BTreeMap<i32, String>,
+    /// The exceptions to `service`. A broker without a service has an empty name here, and gets the commands.
+    #[serde(default)]
+    pub services: BTreeMap<i32, String>,
+    /// The folder for each one's new files, with `{id}` in it.
+    pub directory: String,
+    /// The folder of the Java for the new release on all machines. Without it each machine's is looked for.
+    pub java: Option<String>,
+    /// Options for Java that they get with the new release.
+    #[serde(default)]
+    pub add_options: Vec<String>,
+    /// The beginnings of options that they lose with it.
+    #[serde(default)]
+    pub drop_options: Vec<String>,
+    /// Each one's machine, by id. No other machine is ever reached for a broker.
+    pub hosts: BTreeMap<i32, String>,
+    /// The folder of the release that they will run.
+    pub release: String,
+    /// The folder for the Java agent on their machines. Without it they never get the agent.
+    pub agent: Option<String>,
+    /// The folder of Kafka 3.9, into which releases before 3.5 are restarted first, in place of the agent.
+    pub interim_release: Option<String>,
+    /// Whether they get migration settings first. Then the controllers have no relays.
+    #[serde(default)]
+    pub migration_mode: bool,
+    /// The name of the listener at which brokers reach each other.
+    pub inter_broker_listener: String,
+    /// The listeners that the controllers stand in for, with their protocols.
+    pub listeners: BTreeMap<String, String>,
+}
+
+/// What a controller listens for. The order is that of its ports.
+#[derive(Debug, Clone, Copy)]
+pub enum ControllerPort {
+    /// For the other controllers.
+    Peers,
+    /// For Prometheus and health checks.
+    Metrics,
+    /// For brokers in ZooKeeper mode.
+    InterBroker,
+    /// The controllers' own listener, for brokers in KRaft mode.
+    Own,
+    /// The first of those for clients.
+    Clients,
+}
+
+impl BrokersSection {
+    /// The path of the operator's file.
+    pub(crate) fn config_of(&self, id: NodeId) -> String {
+        self.configs.get(&id.0).unwrap_or(&self.config).replace("{id}", &id.to_string())
+    }
+
+    /// The name of its service, with `.service`.
+    pub fn service_of(&self, id: NodeId) -> Option<String> {
+        let name = self.services.get(&id.0).or(self.service.as_ref()).filter(|it| !it.is_empty())?;
+        Some(format!("{}.service", name.trim_end_matches(".service").replace("{id}", &id.to_string())))
+    }
+
+    /// The folder for this broker's new files, on its machine.
+    pub fn directory_of(&self, id: NodeId) -> String {
+        self.directory.replace("{id}", &id.to_string())
+    }
+
+    pub(crate) fn kraft_config_of(&self, id: NodeId) -> String {
+        format!("{}/{}", self.directory_of(id), launch::CONFIG_FILE)
+    }
+
+    /// Files in `directory` are replaced and deleted, so it must be neither shared nor the operator's.
+    fn validate_launch(&self, commands: &CommandsSection) -> Result<(), ConfigError> {
+        let is_taken = |id: &i32| self.config_of(NodeId(*id)).starts_with(&(self.directory_of(NodeId(*id)) + "/"));
+        if !self.directory.ends_with("{id}") || self.hosts.keys().any(is_taken) {
+            return Err(ConfigError::new("brokers.directory: name a new folder whose name ends with {id}"));
+        }
+        if self.add_options.iter().chain(&self.drop_options).any(|it| it.len() < 2 || it.contains(char::is_whitespace))
+        {
+            return Err(ConfigError::new(
+                "brokers.add_options and brokers.drop_options: write each option as one word",
+            ));
+        }
+        if !commands.uses_launcher() && commands.start_broker.as_ref().is_some_and(|it| !it.contains("{config}")) {
+            return Err(ConfigError::new(
+                "commands.start_broker: it must contain {launcher}, as in docs/guides/machines.md, or {config}",
+            ));
+        }
+        Ok(())
+    }
+
+    /// The folder of one broker's agent, because brokers may share a machine.
+    pub(crate) fn agent_of(&self, id: NodeId) -> Option<String> {
+        self.agent.as_ref().map(|folder| format!("{folder}/{id}"))
+    }
+
+    /// The machine of this broker, if the file has it.
+    pub fn host_of(&self, id: NodeId) -> Option<&str> {
+        self.hosts.get(&id.0).map(String::as_str)
+    }
+}
+
+impl ControllersSection {
+    /// The usual places, and ids from `first_id` on.
+    pub fn with_defaults(
+        hosts: Vec<String>,
+        first_id: u16,
+        first_port: u16,
+        listener: &str,
+        protocol: SecurityProtocol,
+    ) -> Self {
+        Self {
+            hosts,
+            first_id,
+            first_port,
+            listen_host: None,
+            addresses: BTreeMap::new(),
+            listener: listener.to_owned(),
+            protocol: protocol.to_string(),
+            // Kafka's controllers stay in these places, so they are not named after us.
+            directory: DIRECTORY.to_owned(),
+            data_directory: "/var/lib/kafka-controller".to_owned(),
+            program: "/usr/local/libexec/zk2kraft".to_owned(),
+            user: "kafka".to_owned(),
+        }
+    }
+
+    /// Each controller's id and host.
+    pub fn members(&self) -> impl Iterator<Item = (NodeId, &str)> {
+        (i32::from(self.first_id)..).map(NodeId).zip(self.hosts.iter().map(String::as_str))
+    }
+
+    pub(crate) fn data_dir(&self, id: NodeId) -> String {
+        format!("{}/{id}", self.data_directory)
+    }
+
+    /// The file from which our controller is started.
+    pub(crate) fn own_file(&self, id: NodeId) -> String {
+        format!("{}/zk2kraft-{id}.properties", self.directory)
+    }
+
+    /// The file from which Kafka's controller is started.
+    pub fn kafka_file(&self, id: NodeId) -> String {
+        format!("{}/controller-{id}.properties", self.directory)
+    }
+
+    pub(crate) fn port(&self, port: ControllerPort) -> u16 {
+        self.first_port.saturating_add(port as u16)
+    }
+}
+
+/// What `{id}`, `{config}`, `{release}`, `{interim_release}`, `{program}` and `{user}` stand for in a command or a
+/// service.
+pub(crate) struct CommandPlaceholders<'a> {
+    pub(crate) file: &'a MigrationFile,
+    pub(crate) id: NodeId,
+    /// The path of the server's file.
+    pub(crate) config: &'a str,
+}
+
+impl CommandPlaceholders<'_> {
+    /// Every value is plain, so none is quoted.
+    pub(crate) fn substitute(&self, text: &str) -> String {
+        let Self { file: MigrationFile { controllers, brokers, .. }, id, config } = self;
+        let values = [
+            ("{config}", *config),
+            ("{release}", &brokers.release),
+            ("{interim_release}", brokers.interim_release.as_deref().unwrap_or_default()),
+            ("{program}", &controllers.program),
+            ("{user}", &controllers.user),
+        ];
+        values.iter().fold(text.replace("{id}", &id.to_string()), |text, (name, value)| text.replace(name, value))
+    }
+}
+
+impl MigrationFile {
+    /// Reads the text of a file.
+    ///
+    /// # Errors
+    /// The line or the key, and what is wrong there.
+    pub(crate) fn parse(text: &str) -> Result<Self, ConfigError> {
+        let file: Self = toml::from_str(text)
+            .map_err(|error| {
+                let line = error.span().map_or(0, |span| text[..span.start].matches('\n').count() + 1);
+                format!("line {line}: {}", error.message())
+            })
+            .map_err(ConfigError::new)?;
+        file.validate().map(|()| file)
+    }
+
+    /// Refuses values that can't work, by their key.
+    pub fn validate(&self) -> Result<(), ConfigError> {
+        let (Self { controllers, brokers, .. }, hosts) = (self, &self.controllers.hosts);
+        if let Some(odd) = hosts.iter().find(|host| !is_shell_safe(host, "._-")) {
+            return Err(ConfigError::new(format!("controllers.hosts: {odd:?} is not a host name or an IPv4 address")));
+        }
+        if hosts.len() % 2 == 0 || hosts.iter().collect::<BTreeSet<_>>().len() < hosts.len() {
+            return Err(ConfigError::new("controllers.hosts: name an odd number of different machines, usually three"));
+        }
+        let paths = [
+            ("controllers.directory", &controllers.directory),
+            ("controllers.data_directory", &controllers.data_directory),
+            ("controllers.program", &controllers.program),
+            ("brokers.config", &brokers.config.replace("{id}", "0")),
+            ("brokers.release", &brokers.release),
+            ("brokers.directory", &brokers.directory.replace("{id}", "0")),
+        ];
+        let paths = paths.into_iter().chain(brokers.configs.values().map(|it| ("brokers.configs", it)));
+        let optional = [
+            ("brokers.java", &brokers.java),
+            ("brokers.agent", &brokers.agent),
+            ("brokers.interim_release", &brokers.interim_release),
+        ];
+        let mut paths = paths.chain(optional.into_iter().filter_map(|(key, path)| Some((key, path.as_ref()?))));
+        if let Some((key, _)) = paths.find(|(_, path)| !path.starts_with('/') || !is_shell_safe(path, "/._-+@")) {
+            return Err(ConfigError::new(format!("{key}: write an absolute path of letters, digits and /._-+@")));
+        }
+        let service = brokers.service.as_ref().map(|it| ("brokers.service", it.replace("{id}", "0")));
+        if let Some((key, _)) = service
+            .into_iter()
+            .chain(brokers.services.values().filter(|it| !it.is_empty()).map(|it| ("brokers.services", it.clone())))
+            .chain([("controllers.user", controllers.user.clone())])
+            .find(|(_, name)| !is_shell_safe(name, "._-@"))
+        {
+            return Err(ConfigError::new(format!("{key}: write a name of letters, digits and ._-@")));
+        }
+        let CommandsSection {
+            stop_broker,
+            start_broker,
+            start_old_broker,
+            start_controller,
+            stop_controller,
+            start_kafka_controller,
+        } = &self.commands;
+        for (names, group) in [
+            ("stop_broker, start_broker and start_old_broker", [stop_broker, start_broker, start_old_broker]),
+            (
+                "start_controller, stop_controller and start_kafka_controller",
+                [start_controller, stop_controller, start_kafka_controller],
+            ),
+        ] {
+            if group.iter().any(|it| it.is_some()) && !group.iter().all(|it| it.is_some()) {
+                return Err(ConfigError::new(format!("commands: give all of {names} or none")));
+            }
+        }
+        if brokers.agent.is_some() && brokers.interim_release.is_some() {
+            return Err(ConfigError::new(
+                "brokers.interim_release: it is the way without the agent, so remove brokers.agent",
+            ));
+        }
+        for (name, command, placeholder, is_needed) in [
+            ("start_broker", start_broker, "{agent}", brokers.agent.is_some() && !self.commands.uses_launcher()),
+            ("start_old_broker", start_old_broker, "{interim_release}", brokers.interim_release.is_some()),
+        ] {
+            if is_needed && command.as_ref().is_some_and(|it| !it.contains(placeholder)) {
+                return Err(ConfigError::new(format!(
+                    "commands.{name}: it must contain {placeholder}, as in docs/guides/old-releases.md"
+                )));
+            }
+        }
+        if !self.reach.contains("{host}") && !self.reach.contains("{pod}") {
+            return Err(ConfigError::new("reach: it must contain {host}, as in \"ssh {host} sudo\""));
+        }
+        if usize::from(controllers.port(ControllerPort::Clients)) + brokers.listeners.len() > usize::from(u16::MAX) {
+            return Err(ConfigError::new("controllers.first_port: there are not enough ports after it"));
+        }
+        if !brokers.listeners.contains_key(&brokers.inter_broker_listener) {
+            return Err(ConfigError::new(format!(
+                "brokers.listeners: it lacks {}, the listener between brokers",
+                brokers.inter_broker_listener
+            )));
+        }
+        for (key, protocol) in brokers
+            .listeners
+            .values()
+            .map(|it| ("brokers.listeners", it))
+            .chain([("controllers.protocol", &controllers.protocol)])
+        {
+            protocol.parse::<SecurityProtocol>().map_err(|why| ConfigError::new(format!("{key}: {why}")))?;
+        }
+        self.validate_addresses()?;
+        brokers.validate_launch(&self.commands)?;
+        match self.settings.iter().find(|(_, value)| value.is_table() || value.is_array()) {
+            Some((key, _)) => Err(ConfigError::new(format!(
+                "settings: put the whole key in quotation marks, and give it one value: \"{key}...\" = \"VALUE\""
+            ))),
+            None => Ok(()),
+        }
+    }
+
+    /// The release that the controllers' file names. They refuse an invalid value.
+    pub(crate) fn target_release(&self) -> TargetRelease {
+        let named = self.settings().find(|(key, _)| *key == keys::TARGET_RELEASE);
+        named.and_then(|(_, value)| value.parse().ok()).unwrap_or_default()
+    }
+
+    /// The `host:port` of each of ZooKeeper's servers.
+    pub fn zookeeper_servers(&self) -> Vec<String> {
+        let servers = self.zookeeper.split('/').next().unwrap_or_default().split(',').map(str::trim);
+        servers.map(|it| if it.contains(':') { it.to_owned() } else { format!("{it}:2181") }).collect()
+    }
+
+    /// The failure if `who` belongs to the cluster `other`.
+    pub fn wrong_cluster_failure(&self, other: &str, who: &str) -> Failure {
+        Failure::failed(format!("zk2kraft.toml is for cluster {}, but {who} belongs to cluster {other}", self.cluster))
+            .next("check the addresses in it, or change into the folder of that cluster")
+    }
+
+    /// Replaces the settings.
+    pub fn set_settings(&mut self, settings: &Properties) {
+        self.settings = settings.iter().map(|(key, value)| (key.to_owned(), value.into())).collect();
+    }
+
+    /// The settings, each value as a text.
+    pub(super) fn settings(&self) -> impl Iterator<Item = (&str, String)> {
+        self.settings
+            .iter()
+            .map(|(key, value)| (key.as_str(), value.as_str().map_or_else(|| value.to_string(), str::to_owned)))
+    }
+
+    /// The file, with comments.
+    pub fn text(&self) -> String {
+        let Self { controllers, brokers, .. } = self;
+        // Unlike `Value`, JSON keeps every text on one line, and TOML reads it alike.
+        let quoted = |text: &str| serde_json::Value::from(text).to_string().replace('\u{7f}', "\\u007f");
+        let hosts: Vec<_> = controllers.hosts.iter().map(|host| quoted(host)).collect();
+        let listeners: Vec<_> = brokers
+            .listeners
+            .iter()
+            .map(|(name, protocol)| format!("{} = {}", quoted(name), quoted(protocol)))
+            .collect();
+        let machines: String = brokers.hosts.iter().map(|(id, host)| format!("{id} = {}\n", quoted(host))).collect();
+        let line = |comment: &str, key: &str, value: &Option<String>| {
+            value.as_ref().map(|it| format!("{comment}{key} = {}\n", quoted(it))).unwrap_or_default()
+        };
+        let exceptions = |key: &str, values: &BTreeMap<i32, String>| {
+            let pairs = Vec::from_iter(values.iter().map(|(id, it)| format!("{id} = {}", quoted(it)))).join(", ");
+            if pairs.is_empty() { pairs } else { format!("{key} = {{ {pairs} }}\n") }
+        };
+        let services = line("", "service", &brokers.service)
+            + &exceptions("configs", &brokers.configs)
+            + &exceptions("services", &brokers.services);
+        let about_agent = "# Beside Kafka 2.8 to 3.4 they need either `agent`, the folder for a Java agent that is removed at the end, or\n\
+                           # `interim_release`, the folder of Kafka 3.9 for one more restart: see docs/guides/old-releases.md.\n";
+        let for_old_releases = line(about_agent, "agent", &brokers.agent)
+            + &line(about_agent, "interim_release", &brokers.interim_release);
+        let listen_host = line("", "listen_host", &controllers.listen_host);
+        let statefulset = self.statefulset.as_ref().map_or_else(String::new, |it| {
+            let StatefulSetSection { context, namespace, name, container, image, memory, storage, .. } = it;
+            let names = [("context", context), ("namespace", namespace), ("name", name), ("container", container), ("image", image)];
+            let [names, sizes] = [&names[..], &[("memory", memory), ("storage", storage)]]
+                .map(|all| String::from_iter(all.iter().map(|(key, value)| format!("{key} = {}\n", quoted(value)))));
+            format!(
+                "\n[statefulset]\n{names}# For each controller.\n{sizes}{}# `finalize` needs a command that prints your own manifests, as in source = \"helm template kafka ./chart\".\n{}",
+                line("", "storage_class", &it.storage_class),
+                line("", "source", &it.source)
+            )
+        });
+        let settings: String =
+            self.settings().map(|(key, value)| format!("{} = {}\n", quoted(key), quoted(&value))).collect();
+        format!(
+            "# The migration of one Kafka cluster from ZooKeeper to KRaft. docs/reference/cli/init.md describes this file.
+# It has no secrets: those are in the folder beside it.
+
+# Any other cluster is refused.
+cluster = {}
+zookeeper = {}
+# Runs a command as root on the machine {{host}}.
+reach = {}
+
+[controllers]
+# Brokers and clients must reach them by these names.
+hosts = [{}]
+first_id = {}
+# This port is for each other. The next are for metrics, for brokers on ZooKeeper, for brokers in KRaft mode, and for each listener of clients.
+first_port = {}
+{listen_host}listener = {}
+protocol = {}
+directory = {}
+data_directory = {}
+# zk2kraft is copied there, and removed at the end.
+program = {}
+# It is created if it does not exist.
+user = {}
+
+[brokers]
+config = {}
+{}# Each broker's new files go there. The present ones stay as they are.
+directory = {}
+{}release = {}
+{for_old_releases}{}inter_broker_listener = {}
+# The controllers stand in for these.
+listeners = {{ {} }}
+
+# Each broker's machine, as `reach` finds it. Passwords are sent there, so all of these must be yours.
+[brokers.hosts]
+{machines}{statefulset}
+# Each controller gets these too. {{host}} stands for its machine, and {{secrets}}/NAME for its copy of that file.
+[settings]
+{settings}",
+            quoted(&self.cluster),
+            quoted(&self.zookeeper),
+            quoted(&self.reach),
+            hosts.join(", "),
+            controllers.first_id,
+            controllers.first_port,
+            quoted(&controllers.listener),
+            quoted(&controllers.protocol),
+            quoted(&controllers.directory),
+            quoted(&controllers.data_directory),
+            quoted(&controllers.program),
+            quoted(&controllers.user),
+            quoted(&brokers.config),
+            services,
+            quoted(&brokers.directory),
+            line("", "java", &brokers.java),
+            quoted(&brokers.release),
+            if brokers.migration_mode { "migration_mode = true\n" } else { "" },
+            quoted(&brokers.inter_broker_listener),
+            listeners.join(", "),
+        )
+    }
+}
+
+/// A file with two brokers and three controllers, for tests.
+#[cfg(any(test, feature = "testkit"))]
+pub fn example_file() -> MigrationFile {
+    let listeners =
+        [("CLIENTS", "SASL_SSL"), ("INTERNAL", "PLAINTEXT")].map(|(name, it)| (name.to_owned(), it.to_owned()));
+    MigrationFile {
+        cluster: "id".into(),
+        zookeeper: "zk:2181/kafka".into(),
+        reach: "ssh {host} sudo".into(),
+        accept: AcceptedFindings::default(),
+        controllers: ControllersSection::with_defaults(
+            ["a", "b", "c"].map(str::to_owned).into(),
+            3000,
+            9090,
+            "CONTROLLER",
+            SecurityProtocol::PLAINTEXT,
+        ),
+        brokers: BrokersSection {
+            config: "/etc/kafka/server.properties".into(),
+            service: Some("kafka".into()),
+            hosts: [(2, "b2".into()), (10, "b10".into())].into(),
+            release: "/opt/kafka_2.13-4.4.0".into(),
+            directory: BROKER_DIRECTORY.into(),
+            inter_broker_listener: "INTERNAL".into(),
+            listeners: listeners.into(),
+            ..BrokersSection::default()
+        },
+        commands: CommandsSection::default(),
+        statefulset: None,
+        settings: [("num.partitions".to_owned(), "4".into())].into(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_is_written_is_read_back_whatever_the_brokers_names_contain() {
+        let (mut file, odd) = (example_file(), "a\"\n[controllers]\\\u{1b}\u{7f}é");
+        file.brokers.migration_mode = true;
+        (file.brokers.configs, file.brokers.services) = ([(2, "/a".into())].into(), [(10, String::new())].into());
+        file.brokers.agent = Some("/opt/agent".into());
+        file.brokers.listeners.insert(odd.into(), "SSL".into());
+        file.settings.insert(odd.into(), odd.into());
+        file.cluster = odd.into();
+        assert_eq!(MigrationFile::parse(&file.text()), Ok(file));
+    }
+
+    #[test]
+    fn a_mistake_is_named_by_its_key_or_line() {
+        for (right, wrong, expected) in [
+            ("\"a\", \"b\", \"c\"", "\"a\", \"b\"", "controllers.hosts: name an odd number"),
+            ("\"a\", \"b\", \"c\"", "\"a\", \"b\", \"a\"", "controllers.hosts: name an odd number"),
+            ("\"a\", ", "\"-oProxyCommand\", ", "is not a host name"),
+            ("\"a\", ", "\"../a\", ", "is not a host name"),
+            ("/var/lib/kafka-controller", "/var/lib/my log", "controllers.data_directory"),
+            ("\"ssh {host} sudo", "\"ssh sudo", "reach"),
+            ("service = \"kafka", "service = \"a; b", "brokers.service"),
+            ("[settings]", "[commands]\nstop_broker = \"x\"\n[settings]", "give all of stop_broker"),
+            ("inter_broker_l", "agent = \"/a\"\ninterim_release = \"/b\"\ninter_broker_l", "remove brokers.agent"),
+            ("inter_broker_l", "agent = \"a b\"\ninter_broker_l", "brokers.agent: write an absolute path"),
+            (
+                "\n# Each broker's machine",
+                "agent = \"/a\"\n[commands]\nstop_broker = \"a\"\nstart_broker = \"b\"\nstart_old_broker = \"c\"\n#",
+                "it must contain {agent}",
+            ),
+            ("\n10 = ", "\nten = ", "line 38"),
+            ("/etc/kafka-broker-{id}", "/etc/kafka", "brokers.directory"),
+            (
+                "[settings]",
+                "[commands]\nstop_broker = \"a\"\nstart_broker = \"ln {release}\"\nstart_old_broker = \"c\"\n[settings]",
+                "{launcher}",
+            ),
+            ("[controllers]", "accept = [\"BROKER_ABSENT\"]\n[controllers]", "BROKER_ABSENT can't be accepted"),
+            ("9090", "65533", "controllers.first_port"),
+            ("first_id", "frist_id", "line 13: unknown field `frist_id`"),
+            ("\"INTERNAL\" = ", "\"OTHER\" = ", "it lacks INTERNAL"),
+            ("SASL_SSL", "SASL", "brokers.listeners"),
+            ("\"num.partitions\"", "num.partitions", "quotation marks"),
+        ] {
+            let error = MigrationFile::parse(&example_file().text().replace(right, wrong)).unwrap_err();
+            assert!(error.to_string().contains(expected), "{wrong}: {error}");
+        }
+        let number = MigrationFile::parse(&example_file().text().replace("\"4\"", "4")).unwrap();
+        assert!(number.settings().eq(example_file().settings()));
+    }
+}

@@ -1,0 +1,128 @@
+//! `zk2kraft.toml` together with its folder.
+
+use std::collections::BTreeMap;
+
+use data_directory::hand_over::SuccessorConfig;
+use diagnostics::Failure;
+use kafka_config::Properties;
+use kafka_config::controller_config::ControllerConfig;
+use metadata_core::id::NodeId;
+use rollout::port::ErrorCounts;
+
+use super::recovery::locate_copies;
+use super::{FILE_NAME, MigrationFile, MigrationFolder};
+use crate::machine::{ContainerTunnel, RemoteMachine};
+
+/// All that the operator has of a migration.
+#[derive(Debug, Clone)]
+pub struct MigrationSetup {
+    /// The folder with the file and the secrets.
+    pub folder: MigrationFolder,
+    /// The content of `zk2kraft.toml`.
+    pub file: MigrationFile,
+    /// The files that only the operator can supply, each with what to do.
+    pub missing: BTreeMap<String, String>,
+}
+
+fn name_baseline(id: NodeId) -> String {
+    format!("baselines/errors-of-broker-{id}.json")
+}
+
+impl MigrationFile {
+    /// The way to ZooKeeper and to the brokers, if they are in pods.
+    pub fn open_tunnel(&self) -> Result<Option<ContainerTunnel>, Failure> {
+        let pods = self.brokers.hosts.values().map(|pod| RemoteMachine::new(&self.reach, pod));
+        self.statefulset.as_ref().map(|_| pods.collect::<Result<Vec<_>, _>>().map(ContainerTunnel::through)).transpose()
+    }
+}
+
+impl MigrationSetup {
+    /// That of the working directory; `None` if it has no `zk2kraft.toml`. Keys and certificates that are due are made.
+    ///
+    /// # Errors
+    /// The file or a secret can't be read or used.
+    pub fn find() -> Result<Option<Self>, Failure> {
+        let folder = MigrationFolder::open_current()?;
+        folder.read()?.map(|file| Ok(Self { missing: folder.complete_secrets(&file)?, folder, file })).transpose()
+    }
+
+    /// # Errors
+    /// As [`Self::find`], or there is no such file.
+    pub fn require() -> Result<Self, Failure> {
+        Self::find()?.ok_or_else(|| {
+            Failure::usage(format!("there is no {FILE_NAME} in this folder"))
+                .next("change into the folder that has it, or run `zk2kraft init`")
+        })
+    }
+
+    /// Keeps the errors that a broker had counted before its restart, if they are known.
+    pub fn save_errors(&self, id: NodeId, errors: Option<ErrorCounts>) -> Result<(), Failure> {
+        let Some(errors) = errors else { return Ok(()) };
+        self.folder.write_nested(&name_baseline(id), &serde_json::to_vec(&errors).map_err(Failure::from_error)?)
+    }
+
+    /// What [`Self::save_errors`] has kept.
+    pub fn recall_errors(&self, id: NodeId) -> Option<ErrorCounts> {
+        serde_json::from_slice(&self.folder.read_nested(&name_baseline(id))?).ok()
+    }
+
+    fn member(&self, id: NodeId) -> (NodeId, &str) {
+        self.file.controllers.members().find(|(it, _)| *it == id).unwrap_or((id, ""))
+    }
+
+    /// The files that belong on a controller's machine, each by its path there.
+    ///
+    /// # Errors
+    /// One is missing, or can't be read.
+    pub fn collect_files_for(&self, id: NodeId) -> Result<BTreeMap<String, Vec<u8>>, Failure> {
+        if !self.missing.is_empty() {
+            let failure = Failure::blocked("files for the controllers are missing, or can't be used");
+            let failure = failure.whys(self.missing.iter().map(|(name, how)| format!("secrets/{name}: {how}")));
+            return Err(failure.next("do that, then run the same command again").field("missing", &self.missing));
+        }
+        self.folder.collect_files_for(&self.file, self.member(id))
+    }
+
+    /// Only their paths.
+    pub fn paths_for(&self, id: NodeId) -> Vec<String> {
+        let directory = &self.file.controllers.directory;
+        let needs = self.file.controller_file(self.member(id), &Properties::new(), directory).required_secret_files;
+        needs
+            .iter()
+            .map(|name| format!("{directory}/{name}"))
+            .chain([self.file.controllers.own_file(id)])
+            .chain(locate_copies(&self.file, id))
+            .collect()
+    }
+
+    /// What a controller's machine keeps beside those, so that this folder can be rebuilt.
+    ///
+    /// # Errors
+    /// A file can't be read.
+    pub fn collect_copies_for(&self, id: NodeId) -> Result<BTreeMap<String, String>, Failure> {
+        Ok(locate_copies(&self.file, id)
+            .into_iter()
+            .zip([self.folder.read_text()?, self.folder.read_secret_lines()?.text()])
+            .collect())
+    }
+
+    /// [`Self::derive_kafka_file`] with the paths of the controller's machine.
+    ///
+    /// # Errors
+    /// As that.
+    pub fn derive_remote_kafka_file(&self, id: NodeId) -> Result<Properties, Failure> {
+        let (here, there) =
+            (self.folder.secret("").display().to_string(), format!("{}/", self.file.controllers.directory));
+        let file = self.derive_kafka_file(id)?;
+        Ok(file.iter().fold(file.clone(), |file, (key, value)| file.with(key, value.replace(&here, &there))))
+    }
+
+    /// The file of Kafka's controller in the place of this one, with the paths of this machine.
+    ///
+    /// # Errors
+    /// A setting or a secret can't be used.
+    pub fn derive_kafka_file(&self, id: NodeId) -> Result<Properties, Failure> {
+        let config = ControllerConfig::of(self.folder.derive_local_file(&self.file, self.member(id))?)?;
+        Ok(SuccessorConfig::of(&config)?.properties().clone())
+    }
+}

@@ -1,0 +1,88 @@
+//! The facts from which a runbook is made.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use checks::ClusterFacts;
+use deployment::setup::MigrationFile;
+use kafka_config::{BrokerRelease, ProtocolVersion, SecurityProtocol};
+use restart_control::roll::{RestartSchedule, RollQuestion, schedule};
+
+/// What the operator has chosen.
+#[derive(Debug, Clone, Default)]
+pub struct OperatorChoices {
+    /// `zk2kraft.toml`, once it is written.
+    pub file: Option<MigrationFile>,
+    /// Whether each broker is first restarted with migration settings.
+    pub migration_mode: bool,
+    /// How many brokers may be restarted at the same time.
+    pub at_once: usize,
+    /// How long a restart takes, until the broker is back and in sync.
+    pub restart_minutes: u64,
+}
+
+/// What is known of a cluster before its migration.
+#[derive(Debug, Clone, Default)]
+pub struct RunbookFacts {
+    /// What the operator has chosen.
+    pub choices: OperatorChoices,
+    /// How many partitions there are.
+    pub partitions: usize,
+    /// The brokers' listeners, by name.
+    pub listeners: BTreeMap<String, SecurityProtocol>,
+    /// Those at which clients authenticate with mTLS alone.
+    pub mtls_listeners: BTreeSet<String>,
+    /// The brokers' `control.plane.listener.name`, in upper case.
+    pub control_plane_listener: Option<String>,
+    /// The listener between brokers; `None` if they have several, and did not say which one it is.
+    pub inter_broker_listener: Option<String>,
+    /// The address at that listener of each broker that runs.
+    pub addresses: BTreeMap<i32, String>,
+    /// The rack of each of them.
+    pub racks: BTreeMap<i32, Option<String>>,
+    /// The order of their restarts.
+    pub schedule: RestartSchedule,
+    /// The oldest of their releases, if it is before 3.5.
+    pub old_release: Option<BrokerRelease>,
+    /// The oldest `inter.broker.protocol.version`.
+    pub protocol: Option<ProtocolVersion>,
+    /// Brokers that have replicas, and are down.
+    pub down_brokers: Vec<i32>,
+}
+
+impl RunbookFacts {
+    /// What ZooKeeper and its brokers show.
+    pub fn of(facts: &ClusterFacts, choices: OperatorChoices) -> Self {
+        let (mut known, settings) = (Self { choices, ..Self::default() }, || facts.brokers.settings.values());
+        known.listeners =
+            facts.brokers.listeners.values().flatten().map(|(name, protocol)| (name.clone(), *protocol)).collect();
+        (known.old_release, known.protocol) =
+            (facts.brokers.old_release(), facts.brokers.protocols.values().min().copied());
+        let has_mtls = |name: &&String| settings().any(|broker| broker.has_mtls_at(name));
+        known.mtls_listeners = known.listeners.keys().filter(has_mtls).cloned().collect();
+        known.control_plane_listener = settings().find_map(|broker| broker.listeners_for_controller().nth(1));
+        let only = known.listeners.keys().next().filter(|_| known.listeners.len() == 1).cloned();
+        let reported_listener = settings().next().map(|broker| broker.inter_broker_listener());
+        known.inter_broker_listener = facts.controllers.inter_broker_listener.clone().or(reported_listener).or(only);
+        for (id, broker) in &facts.zookeeper.registrations {
+            let between = known.inter_broker_listener.as_ref().and_then(|name| broker.endpoints.get(name));
+            known.addresses.extend(between.or(broker.endpoints.values().next()).map(|at| (id.0, at.to_string())));
+            known.racks.insert(id.0, broker.rack.clone());
+        }
+        let Some(image) = &facts.image else {
+            // Without the partitions it is unknown which brokers may be down together.
+            known.schedule.groups = known.racks.keys().map(|id| vec![*id]).collect();
+            return known;
+        };
+        let question = RollQuestion {
+            at_once: known.choices.at_once,
+            min_in_sync: facts.brokers.min_in_sync(),
+            accepted: facts.accepted.clone(),
+            ..RollQuestion::default()
+        };
+        known.partitions = image.topics().partition_count();
+        known.schedule = schedule(image, &known.racks, &question);
+        known.down_brokers =
+            image.topics().tally().brokers().map(|id| id.0).filter(|id| !known.racks.contains_key(id)).collect();
+        known
+    }
+}

@@ -1,0 +1,54 @@
+//! The ports that a migration opens.
+
+use deployment::setup::{ControllerPort, FIRST_PORT};
+
+use super::RunbookFacts;
+
+impl RunbookFacts {
+    /// The listeners that the controllers relay, apart from the inter-broker listener. They can't pass a client's certificate on.
+    fn extra_relay_listeners(&self) -> Vec<&String> {
+        let between = self.inter_broker_listener.as_ref().filter(|_| !self.choices.migration_mode);
+        let served: Vec<_> = match &self.choices.file {
+            Some(file) => file.brokers.listeners.keys().collect(),
+            None => self
+                .listeners
+                .keys()
+                .filter(|name| !self.mtls_listeners.contains(*name) || self.is_control_plane(name))
+                .collect(),
+        };
+        served.into_iter().filter(|name| between.is_some_and(|between| between != *name)).collect()
+    }
+
+    fn is_control_plane(&self, listener: &str) -> bool {
+        self.control_plane_listener.as_deref() == Some(listener)
+    }
+
+    /// What firewalls must allow.
+    pub(super) fn describe_ports(&self) -> String {
+        let first = self.choices.file.as_ref().map_or(FIRST_PORT, |file| file.controllers.first_port);
+        let port = |port: ControllerPort| first.saturating_add(port as u16);
+        let between = self.inter_broker_listener.as_deref().unwrap_or("the inter-broker listener");
+        let mut ports = vec![
+            format!("{} for each other", port(ControllerPort::Peers)),
+            format!("{} for each other and for brokers", port(ControllerPort::Own)),
+        ];
+        if !self.choices.migration_mode {
+            ports.push(format!("{} for brokers and for clients of {between}", port(ControllerPort::InterBroker)));
+        }
+        ports.extend(self.extra_relay_listeners().into_iter().zip(port(ControllerPort::Clients)..).map(
+            |(name, port)| {
+                format!(
+                    "{port} for {} of {name}",
+                    if self.is_control_plane(name) { "brokers, in place" } else { "clients" }
+                )
+            },
+        ));
+        let has_exceptions = self.choices.file.as_ref().is_some_and(|file| !file.controllers.addresses.is_empty());
+        format!(
+            "on the controllers {}, {} for Prometheus{}. They connect to ZooKeeper, and to every listener of the brokers",
+            ports.join(", "),
+            port(ControllerPort::Metrics),
+            if has_exceptions { ", unless [controllers.addresses] has others" } else { "" }
+        )
+    }
+}

@@ -1,0 +1,81 @@
+use kafka_config::SecurityProtocol;
+use restart_control::roll::RestartSchedule;
+
+use super::*;
+
+/// Brokers 1 and 2 may be restarted together, and 3 after them.
+fn known() -> RunbookFacts {
+    let choices = OperatorChoices { restart_minutes: 25, at_once: 2, ..OperatorChoices::default() };
+    let tls = SecurityProtocol { tls: true, sasl: false };
+    RunbookFacts {
+        choices,
+        listeners: [("CLIENTS".to_owned(), tls), ("INTERNAL".to_owned(), SecurityProtocol::PLAINTEXT)].into(),
+        inter_broker_listener: Some("INTERNAL".to_owned()),
+        racks: [(1, None), (2, None), (3, None)].into(),
+        schedule: RestartSchedule { groups: vec![vec![1, 2], vec![3]], held_back: vec![] },
+        ..RunbookFacts::default()
+    }
+}
+
+fn in_migration_mode() -> RunbookFacts {
+    RunbookFacts { choices: OperatorChoices { migration_mode: true, ..known().choices }, ..known() }
+}
+
+#[test]
+fn the_night_is_as_long_as_its_restarts() {
+    for (known, time) in [(known(), "51 min"), (in_migration_mode(), "2 h 6 min")] {
+        assert_eq!(format_minutes(Runbook::of(&known).steps.iter().map(|step| step.minutes).sum()), time);
+    }
+}
+
+#[test]
+fn an_old_cluster_has_a_step_for_each_of_its_restarts() {
+    use kafka_config::BrokerRelease::{Before2_1, V2_1, V2_8};
+    let mut without_agent = deployment::setup::example_file();
+    without_agent.brokers.interim_release = Some("/opt/kafka_2.13-3.9.2".into());
+    for (old_release, protocol, file, restarts) in [
+        (None, (2, 8), None, 1),
+        (None, (2, 7), None, 2),
+        (Some(V2_8), (2, 8), None, 1),
+        (Some(V2_8), (2, 8), Some(without_agent), 2),
+        (Some(V2_1), (2, 4), None, 3),
+        (Some(Before2_1), (1, 1), None, 4),
+    ] {
+        let protocol = Some(kafka_config::ProtocolVersion(protocol.0, protocol.1));
+        let known =
+            RunbookFacts { old_release, protocol, choices: OperatorChoices { file, ..known().choices }, ..known() };
+        let steps = Runbook::of(&known).steps;
+        assert_eq!(steps.iter().filter(|it| it.what.contains("estart each")).count(), restarts, "{steps:#?}");
+    }
+}
+
+#[test]
+fn the_ports_are_those_of_this_clusters_listeners() {
+    let with_mtls = RunbookFacts { mtls_listeners: ["CLIENTS".to_owned()].into(), ..known() };
+    for (known, has_clients) in [(known(), true), (with_mtls, false), (in_migration_mode(), false)] {
+        assert_eq!(
+            known.describe_ports().contains("9094 for clients of CLIENTS"),
+            has_clients,
+            "{}",
+            known.describe_ports()
+        );
+    }
+    let control = RunbookFacts {
+        mtls_listeners: ["CLIENTS".to_owned()].into(),
+        control_plane_listener: Some("CLIENTS".into()),
+        ..known()
+    };
+    assert!(control.describe_ports().contains("9094 for brokers, in place of CLIENTS"), "{}", control.describe_ports());
+}
+
+#[test]
+fn a_name_from_zookeeper_is_never_shell_syntax() {
+    let host = "a;echo injected;#'$(echo injected)";
+    let known = RunbookFacts { addresses: [(1, format!("{host}:9092"))].into(), ..known() };
+    let commands = Runbook::of(&known).steps.into_iter().map(|step| step.command);
+    let script: Vec<_> = commands.map(|it| it.to_string()).collect();
+    let script = format!("zk2kraft() {{ printf '%s\\n' \"$@\"; }}\n{}", script.join("\n"));
+    let output = std::process::Command::new("sh").args(["-c", &script]).output().unwrap();
+    let words = String::from_utf8(output.stdout).unwrap();
+    assert_eq!(words.lines().filter(|word| word.contains("injected")).collect::<Vec<_>>(), [host]);
+}

@@ -1,0 +1,16 @@
+//! A whole migration of a copy of a cluster's metadata, in memory: nothing is written to its ZooKeeper, and its brokers
+//! don't notice.
+//!
+//! [`rehearse`] takes a [`ZkBackup`](znodes::backup::ZkBackup) and does with it what an operator would do with the cluster: copies it, changes
+//! metadata of each kind, lets another controller take over, rolls back, migrates again, finalizes. After each act both sides are compared.
+//! The controllers are the real ones; ZooKeeper and the brokers are simulated.
+
+mod brokers;
+mod changes;
+mod report;
+mod run;
+
+pub use self::brokers::ControllerCandidate;
+pub use self::report::{ActReport, RehearsalReport};
+pub use self::run::wait_until_in_step;
+pub use self::run::{RehearsalContext, rehearse};

@@ -1,0 +1,78 @@
+//! The report of a rehearsal.
+
+use controller::{CopyReport, DifferenceReport};
+use serde::Serialize;
+use terminal::wording::describe_copy;
+
+use crate::digest::FamilyDigest;
+
+/// A finished act of the rehearsal.
+#[derive(Debug, Clone, PartialEq, Serialize)]
+pub struct ActReport {
+    /// The act's name.
+    pub act: &'static str,
+    /// The result, in words.
+    pub told: String,
+    /// How long it took, the comparison after it included.
+    pub seconds: f64,
+    /// Znodes that were compared after it.
+    pub compared: u64,
+    /// Of them, those that differ.
+    pub divergent: u64,
+}
+
+impl ActReport {
+    /// The act as a line for people.
+    pub fn line(&self) -> String {
+        let Self { act, told, seconds, compared, divergent } = self;
+        let verdict = match (compared, divergent) {
+            (0, _) => String::new(),
+            (_, 0) => format!("; {compared} znodes compared, none differs"),
+            _ => format!("; {divergent} OF {compared} ZNODES DIFFER"),
+        };
+        format!("  {act:<16} {seconds:>5.1} s  {told}{verdict}")
+    }
+}
+
+/// The result of a rehearsal.
+#[derive(Debug, Clone, Default, PartialEq, Serialize)]
+pub struct RehearsalReport {
+    /// The cluster's id.
+    pub cluster_id: String,
+    /// How many brokers are registered.
+    pub brokers: usize,
+    /// How many topics ZooKeeper has.
+    pub topics: u64,
+    /// How many partitions were copied.
+    pub partitions: u64,
+    /// How many znodes are under Kafka's roots.
+    pub znodes: u64,
+    /// The metadata version of the log.
+    pub metadata_version: String,
+    /// The acts, in order.
+    pub acts: Vec<ActReport>,
+    /// The first copy: records by kind, warnings, what was left out.
+    pub copy: CopyReport,
+    /// The metadata in ZooKeeper at first, and in the log of the second migration.
+    pub families: Vec<FamilyDigest>,
+    /// The changes made during dual-write, a sentence each.
+    pub changes: Vec<String>,
+    /// How many znodes differed, in all acts.
+    pub divergent: u64,
+    /// The first hundred differences.
+    pub differences: Vec<DifferenceReport>,
+    /// The most memory that this process has ever had, in bytes; null where the system doesn't say.
+    pub peak_resident_bytes: Option<u64>,
+}
+
+impl RehearsalReport {
+    /// The lines for people, without those of the acts.
+    pub fn lines(&self) -> Vec<String> {
+        let mut lines = describe_copy(&self.copy);
+        for DifferenceReport { path, expected, found } in &self.differences {
+            let side = |text: &Option<String>| text.clone().unwrap_or_else(|| "(absent)".to_owned());
+            lines.push(format!("DIFFERS {path}: {} expected, {} found", side(expected), side(found)));
+        }
+        lines
+    }
+}

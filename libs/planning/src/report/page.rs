@@ -1,0 +1,349 @@
+//! The report as a page that needs nothing else: it runs no script, and fetches nothing. Marks have a shape and a word
+//! besides their colour. Each thing is said once, and long lists are folded away.
+
+use checks::{Finding, FindingGroup, FindingSubject, Severity, group_findings, summarize_subjects};
+use chrono::DateTime;
+use maud::{DOCTYPE, Markup, PreEscaped, html};
+use metadata_core::id::NodeId;
+use terminal::wording::counted;
+
+use super::operators::render_audit_log;
+use super::runbook::steps;
+use super::timeline::{TimelineEventKind, spans};
+use super::{MigrationAccount, MigrationReport, ReportedStage};
+use crate::digest::FamilyDigest;
+use crate::plan::{RETURN_BROKERS, ROLLBACK};
+use crate::rehearse::{ActReport, RehearsalReport};
+
+const STYLE: &str = include_str!("style.css");
+
+/// A longer list of things is folded away.
+const UNFOLDED_MAX: usize = 3;
+
+/// The page.
+pub fn page(report: &MigrationReport) -> String {
+    let MigrationReport { made, version, name, cluster_id, zookeeper, findings, rehearsal, migration, .. } = report;
+    // A `</script>` in the JSON would end its element.
+    let json = serde_json::to_string(report).unwrap_or_default().replace('<', "\\u003c");
+    let title = format!("From ZooKeeper to KRaft: {}", name.as_ref().unwrap_or(cluster_id));
+    // Before the copy everything is still ahead, whether the controllers run or not.
+    let begun = migration.as_ref().filter(|migration| migration.stage != ReportedStage::Prepared);
+    let body = html! {
+        p.soft {
+            "Cluster " code { (cluster_id) }
+            @if let Some(zookeeper) = zookeeper { ", ZooKeeper " code { (zookeeper) } }
+            ", " (made)
+        }
+        (verdict(report, begun))
+        @if let Some(migration) = begun {
+            (account(migration))
+            (render_audit_log(report))
+            (render_new_state(migration))
+            (render_remaining_work(migration, findings))
+            h2 { "The way back" }
+            p { (render_inline_code(&way_back(migration))) }
+        } @else {
+            h2 { "Findings" }
+            (render_findings(findings))
+            @if !report.deferred.is_empty() {
+                p { "Not judged yet, because there is no controllers' file: " (report.deferred.join(", ")) "." }
+            }
+            @if let Some(runbook) = &report.plan { (steps(runbook)) }
+            @if !report.changes.is_empty() {
+                h2 { "What changes on the machines" }
+                div.wide { pre.lines { (report.changes.join("\n")) } }
+            }
+            @if let Some(rehearsal) = rehearsal { (render_rehearsal(rehearsal)) }
+        }
+        footer { "Made by zk2kraft " (version) ". This file also has the report as JSON, in the element " code { "report" } "." }
+        script type="application/json" id="report" { (PreEscaped(json)) }
+    };
+    wrap_in_document(&title, &body)
+}
+
+/// A whole page around its body.
+fn wrap_in_document(title: &str, body: &Markup) -> String {
+    let markup = html! {
+        (DOCTYPE)
+        html lang="en" {
+            head {
+                meta charset="utf-8";
+                meta name="viewport" content="width=device-width, initial-scale=1";
+                title { (title) }
+                style { (PreEscaped(STYLE)) }
+            }
+            body {
+                h1 { (title) }
+                (body)
+            }
+        }
+    };
+    markup.into_string()
+}
+
+/// What a reader must know if this is all that is read.
+fn verdict(report: &MigrationReport, begun: Option<&MigrationAccount>) -> Markup {
+    let groups = group_findings(&report.findings);
+    let count = |severity| groups.iter().filter(|group| group.code.severity() == severity).count();
+    let (blockers, warnings) = (count(Severity::Blocker), count(Severity::Warning));
+    let differs = report.rehearsal.as_ref().is_some_and(|rehearsal| rehearsal.divergent > 0);
+    let (stop, text) = match (begun, &report.rehearsal) {
+        (Some(migration), _) => (blockers > 0, progress(migration)),
+        _ if blockers > 0 => (true, format!("✖ Not yet: {} must be fixed first.", counted(blockers, "blocker"))),
+        (_, Some(_)) if differs => (true, "✖ Not yet: something differed in the rehearsal.".to_owned()),
+        (_, Some(_)) => (false, "✔ This cluster can be migrated. The migration and the way back were rehearsed on a copy, and nothing was lost.".to_owned()),
+        _ => (false, "✔ Nothing blocks the migration. It was not rehearsed.".to_owned()),
+    };
+    let also = match (begun, blockers, warnings) {
+        (Some(_), 1.., _) => format!(" {} must be fixed before it can go on.", counted(blockers, "blocker")),
+        (None, _, 1..) => format!(" Also below: {}.", counted(warnings, "warning")),
+        _ => String::new(),
+    };
+    html! { div.verdict.stop[stop] { (text) (also) } }
+}
+
+/// How far a migration is, in a sentence.
+fn progress(migration: &MigrationAccount) -> String {
+    let at = |what: fn(TimelineEventKind) -> bool| {
+        migration
+            .find_last_event_ms(what)
+            .map_or_else(|| " an unknown time".to_owned(), |at| format!(" {}", format_utc(at, MINUTES)))
+    };
+    let brokers = |ids: &[i32]| {
+        let brokers: Vec<FindingSubject> = ids.iter().map(|id| NodeId(*id).into()).collect();
+        summarize_subjects(&brokers.iter().collect())
+    };
+    let done = match migration.in_kraft_mode.as_slice() {
+        [] => "No broker runs in KRaft mode yet".to_owned(),
+        done => format!("In KRaft mode: {}", brokers(done)),
+    };
+    let others = [("out of the cluster", &migration.fenced), ("to be restarted", &migration.remaining)];
+    let left: String = others
+        .iter()
+        .filter(|(_, ids)| !ids.is_empty())
+        .map(|(what, ids)| format!("; {what}: {}", brokers(ids)))
+        .collect();
+    match migration.stage {
+        ReportedStage::Prepared => "Prepared: nothing was copied yet.".to_owned(),
+        ReportedStage::UnderWay => {
+            format!("▶ Under way since{}. {done}{left}.", at(|what| matches!(what, TimelineEventKind::Copied(_))))
+        }
+        ReportedStage::Finished
+            if migration.find_last_event_ms(|what| what == TimelineEventKind::FeaturesRaised).is_some() =>
+        {
+            format!(
+                "✔ Finished at{}. The cluster runs nothing but Apache Kafka. {done}{left}.",
+                at(|what| what == TimelineEventKind::FeaturesRaised)
+            )
+        }
+        ReportedStage::Finished => format!(
+            "✔ Finalized at{}. ZooKeeper is no longer written to. {done}{left}.",
+            at(|what| what == TimelineEventKind::Finalized)
+        ),
+        ReportedStage::RollingBack => {
+            format!(
+                "✖ A rollback was begun at{}, and may not be finished.",
+                at(|what| what == TimelineEventKind::RollbackBegun)
+            )
+        }
+        ReportedStage::RolledBack => format!(
+            "↩ Rolled back at{}. The brokers have their controller in ZooKeeper again.",
+            at(|what| what == TimelineEventKind::RolledBack)
+        ),
+    }
+}
+
+/// How to go back from where a migration is.
+fn way_back(migration: &MigrationAccount) -> String {
+    match migration.stage {
+        ReportedStage::Prepared => "Stop the controllers: nothing was changed.".to_owned(),
+        ReportedStage::UnderWay if migration.in_kraft_mode.is_empty() => format!("To go back: {ROLLBACK}."),
+        ReportedStage::UnderWay => format!("To go back: {RETURN_BROKERS}."),
+        ReportedStage::Finished => "There is none since the migration was finalized.".to_owned(),
+        ReportedStage::RollingBack => "Run `zk2kraft rollback` again: it finishes what it began.".to_owned(),
+        ReportedStage::RolledBack => "This was done: the brokers are as they were before the migration.".to_owned(),
+    }
+}
+
+const MINUTES: &str = "%Y-%m-%d %H:%M UTC";
+pub(super) const SECONDS: &str = "%Y-%m-%d %H:%M:%S UTC";
+
+pub(super) fn format_utc(ms: i64, format: &str) -> String {
+    DateTime::from_timestamp_millis(ms).unwrap_or_default().format(format).to_string()
+}
+
+/// Text with the parts between backticks as code.
+pub(super) fn render_inline_code(text: &str) -> Markup {
+    html! { @for (number, part) in text.split('`').enumerate() { @if number % 2 == 1 { code { (part) } } @else { (part) } } }
+}
+
+pub(super) fn table<const N: usize>(head: &[&str; N], rows: &[[String; N]]) -> Markup {
+    html! {
+        div.wide { table.stacks {
+            thead { tr { @for cell in head { th { (cell) } } } }
+            tbody { @for row in rows { tr { @for (cell, name) in row.iter().zip(head) { td data-name=(name) { (render_inline_code(cell)) } } } } }
+        } }
+    }
+}
+
+/// What is left after `migrate`, which removes nothing that the operator owns.
+const REMAINING_STEPS: [&str; 4] = [
+    "Put the files in the folder `installation`, or `manifests` for a StatefulSet, under your configuration management.",
+    "Remove ZooKeeper, the old release and the brokers' old files once `zk2kraft check` says that they can go.",
+    "Look for folders that end in `-stray` in each broker's `log.dirs`. They are replicas that the metadata did not have, and nothing deletes them.",
+    "Delete the folder `secrets` last.",
+];
+
+/// How the cluster differs for its operators from now on.
+fn render_new_state(migration: &MigrationAccount) -> Markup {
+    let features = Vec::from_iter(migration.features.iter().map(|(name, level)| [format!("`{name}`"), level.clone()]));
+    html! {
+        @if migration.stage == ReportedStage::Finished {
+            h2 { "The features now" }
+            (table(&["Feature", "Level"], &features))
+            h2 { "What no longer counts" }
+            ul {
+                li { "Anything in ZooKeeper, and every tool that is given " code { "--zookeeper" } "." }
+                li { "The files that the brokers had on ZooKeeper. Each reads its file for KRaft mode, and settings such as " code { "num.partitions" } " count in the controllers' files." }
+                @if let Some(count) = &migration.min_in_sync { li {
+                    code { "min.insync.replicas" } " in any file. Kafka takes " (count) " from the cluster's dynamic configs, unless a topic has its own; "
+                    code { "kafka-configs.sh --entity-type brokers --entity-default" } " changes it."
+                } }
+            }
+        }
+    }
+}
+
+fn render_remaining_work(migration: &MigrationAccount, findings: &[Finding]) -> Markup {
+    let is_to_hand_over = migration.stage == ReportedStage::Finished && !migration.is_kafkas;
+    html! {
+        @if matches!(migration.stage, ReportedStage::UnderWay | ReportedStage::Finished) {
+            h2 { "What remains" }
+            @if is_to_hand_over {
+                p { "Hand the cluster over to Apache Kafka's own controllers, with " code { "zk2kraft migrate" } "." }
+            }
+            @if migration.stage == ReportedStage::Finished {
+                ul { @for step in REMAINING_STEPS { li { (render_inline_code(step)) } } }
+            }
+            @if migration.stage == ReportedStage::UnderWay || !findings.is_empty() { (render_findings(findings)) }
+        }
+    }
+}
+
+fn render_findings(findings: &[Finding]) -> Markup {
+    let mark = |severity| match severity {
+        Severity::Blocker => "✖ blocker",
+        Severity::Warning => "▲ warning",
+        Severity::Note => "● note",
+    };
+    let groups = group_findings(findings);
+    html! {
+        @if findings.is_empty() { p { "Nothing." } } @else {
+            div.wide { table.stacks.findings {
+                thead { tr { th { "" } th { "What" } th { "What to do" } } }
+                tbody { @for group @ FindingGroup { code, cause, remedy, .. } in &groups { tr {
+                    td.mark { (mark(code.severity())) " " code { (code.name()) } }
+                    td { strong { (group.describe_subjects()) } ": " (render_inline_code(cause)) (render_whole_list(group)) }
+                    td {
+                        (render_inline_code(remedy))
+                        @if let Some(acceptance) = group.describe_acceptance() { "\n" (render_inline_code(&acceptance)) }
+                    }
+                } } }
+            } }
+            @if findings.iter().any(|it| !it.files.is_empty()) {
+                p.soft { code { "zk2kraft check" } " writes the files in " code { "remedies" } ". " code { "admin.properties" } " stands for your own file with a login." }
+            }
+        }
+    }
+}
+
+/// Everything that a finding only counts.
+fn render_whole_list(FindingGroup { subjects, affected, .. }: &FindingGroup<'_>) -> Markup {
+    let subjects = subjects.iter().filter(|_| subjects.len() > UNFOLDED_MAX).map(ToString::to_string);
+    let all = Vec::from_iter(subjects.chain(affected.iter().map(|it| (*it).to_owned())));
+    html! { @if !all.is_empty() { details open[all.len() <= UNFOLDED_MAX] { summary { "the whole list (" (all.len()) ")" } (all.join(", ")) } } }
+}
+
+fn render_rehearsal(rehearsal: &RehearsalReport) -> Markup {
+    let seconds: f64 = rehearsal.acts.iter().map(|act| act.seconds).sum();
+    let row = |act: &ActReport| {
+        let compared = match (act.compared, act.divergent) {
+            (0, _) => String::new(),
+            (compared, 0) => format!("{compared} znodes, none differs"),
+            (compared, divergent) => format!("{divergent} of {compared} znodes differ"),
+        };
+        [act.act.to_owned(), act.told.clone(), compared]
+    };
+    html! {
+        h2 { "Result of the rehearsal" }
+        p {
+            "The metadata of " (rehearsal.topics) " topics with " (rehearsal.partitions) " partitions on " (rehearsal.brokers)
+            " brokers was copied into memory, and all this was done there, in " (format!("{seconds:.0}")) " s."
+        }
+        (table(&["Act", "Result", "Compared"], &rehearsal.acts.iter().map(row).collect::<Vec<_>>()))
+    }
+}
+
+fn account(migration: &MigrationAccount) -> Markup {
+    html! {
+        h2 { "What was done" }
+        div.wide { table.events {
+            tbody { @for span in spans(&migration.events) { tr {
+                td.mark {
+                    (format_utc(span.from_ms, SECONDS))
+                    @if span.to_ms != span.from_ms { br; "to " (format_utc(span.to_ms, SECONDS)) }
+                }
+                td { (span.what) }
+            } } }
+        } }
+        h2 { "What was compared" }
+        @match migration.stage {
+            ReportedStage::Finished if migration.is_compared => p {
+                "Right before the migration was finalized, every znode was compared with the log, and none differed."
+            },
+            ReportedStage::UnderWay => p { code { "verify" } " compares every znode with the log at any time, and so does " code { "finalize" } "." },
+            _ => {},
+        }
+        @if migration.families.is_empty() {
+            p { "The log no longer goes back to the copy." }
+        } @else { (families(&migration.families)) }
+    }
+}
+
+/// What was copied, and what people have changed since.
+fn families(families: &[FamilyDigest]) -> Markup {
+    html! {
+        div.wide { table {
+            thead { tr { th { "" } th { "As it was copied" } th { "As it is now" } th { "" } } }
+            tbody { @for it in families { tr {
+                td { (it.family) }
+                td { (it.count_before) " " code { (it.digest_before) } }
+                td { (it.count_after) " " code { (it.digest_after) } }
+                td.mark { @if it.same() { "✔ same" } @else { "changed since" } }
+            } } }
+        } }
+        p.soft { "Number and digest of each kind of metadata, without what brokers change by themselves, such as leaders, and without passwords. The hand-over writes a few configs itself." }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_are_text_and_nothing_is_fetched() {
+        let hostile = "</script><img src=x onerror=alert(1)>";
+        let report = MigrationReport {
+            name: Some(hostile.to_owned()),
+            cluster_id: hostile.to_owned(),
+            rehearsal: Some(RehearsalReport::default()),
+            ..MigrationReport::default()
+        };
+        let page = page(&report);
+        assert!(!page.contains("<img") && !page.contains("http"), "{page}");
+        assert_eq!(page.matches("</script>").count(), 1);
+        let json = page.split("id=\"report\">").nth(1).unwrap().split("</script>").next().unwrap();
+        assert_eq!(serde_json::from_str::<serde_json::Value>(json).unwrap()["cluster_id"], hostile);
+        assert!(page.contains("can be migrated"));
+    }
+}
