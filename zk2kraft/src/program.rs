@@ -39,16 +39,16 @@ pub fn all_verbs(program: &Command) -> impl Iterator<Item = (Vec<&str>, &Command
 #[derive(Args)]
 #[command(next_display_order = 100)]
 struct GlobalFlags {
-    /// Print one JSON object as the last line on stdout, and everything else on stderr
+    /// Print one JSON object on stdout, and the rest on stderr
     #[arg(long, global = true)]
     json: bool,
 
-    /// Log more; the environment variable RUST_LOG selects exactly what
+    /// Log more; RUST_LOG selects exactly what
     #[arg(long, short, global = true)]
     verbose: bool,
 
-    /// The format of stderr: text, or json for one object per line
-    #[arg(long, global = true, value_name = "FORMAT", default_value = "text")]
+    /// The format of stderr: text or json
+    #[arg(long, global = true, value_name = "FORMAT", default_value = "text", hide_possible_values = true)]
     log_format: LogFormat,
 }
 

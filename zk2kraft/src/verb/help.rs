@@ -1,6 +1,6 @@
-//! An example of each verb, for `--help` and the manual page.
+//! An example of each verb, for `--help` and the manual page, and the short help of the five commands.
 
-use clap::Command;
+use clap::{Arg, ArgAction, Command};
 
 use crate::program::VERB_GROUPS;
 
@@ -37,6 +37,47 @@ const EXAMPLES: [&str; 30] = [
     "tool manual",
 ];
 
+const ACCEPT: (&str, &str) = ("accept", "Go on in spite of a finding, as in TOO_FEW_REPLICAS:orders");
+
+/// The flags that `--help` explains for each of the five commands, in this order and in these words.
+const EVERYDAY_FLAGS: [(&str, &[(&str, &str)]); 5] = [
+    (
+        "init",
+        &[
+            ("broker", "The machine of any running broker"),
+            ("controllers", "The machines for the controllers, usually three"),
+            ("kafka", "The folder with the new Kafka release, on all machines"),
+            ("statefulset", "On Kubernetes, instead of those three: the brokers"),
+            ("image", "On Kubernetes: the image of Kafka 4"),
+            ("reach", "How to become root on a machine"),
+        ],
+    ),
+    (
+        "check",
+        &[
+            ("zookeeper", "The cluster to check, if you have not run `init`"),
+            ("explain", "Explain a finding, such as BROKER_ABSENT"),
+            ("accept", "Don't count this finding as a blocker"),
+        ],
+    ),
+    (
+        "migrate",
+        &[
+            ("trial", "Only take over for a minute, and restart no broker"),
+            ("brokers", "Restart only these brokers"),
+            ("until", "Stop after this stage, such as takeover or brokers"),
+            ("dry-run", "Check the next stage, and change nothing"),
+            ("yes", "Don't ask, and don't stop after the first broker"),
+            ACCEPT,
+        ],
+    ),
+    (
+        "status",
+        &[("follow", "Show it again whenever it changes"), ("details", "Show all that the active controller reports")],
+    ),
+    ("rollback", &[("dry-run", "Print the plan, and change nothing"), ("yes", "Don't ask for confirmation"), ACCEPT]),
+];
+
 /// Where to read on.
 pub(super) const DOCUMENTS: &str = "Pages such as docs/tutorial.md are in /usr/share/doc/zk2kraft, in share/doc of the archive, and in the repository.";
 
@@ -53,8 +94,28 @@ fn with_example(command: Command, words: &[&str], example: &str) -> Command {
     match words.split_first() {
         Some((word, rest)) => command
             .mut_subcommands(|verb| if verb.get_name() == *word { with_example(verb, rest, example) } else { verb }),
-        None => command.after_help(format!("Example:\n  {example}")),
+        None => shorten_help(command, &format!("Example:\n  {example}")),
     }
+}
+
+/// Ends the help with `example`. If the verb has everyday flags, the others move to `--help-all`.
+fn shorten_help(verb: Command, example: &str) -> Command {
+    let Some((_, everyday)) = EVERYDAY_FLAGS.iter().find(|(name, _)| *name == verb.get_name()) else {
+        return verb.after_help(example.to_owned());
+    };
+    let shorten = |flag: Arg| match everyday.iter().enumerate().find(|(_, (name, _))| flag.get_long() == Some(name)) {
+        Some((place, (_, brief))) => {
+            let whole = flag.get_help().cloned().unwrap_or_default();
+            flag.long_help(whole).help(*brief).display_order(place)
+        }
+        None => flag.hide_short_help(true).display_order(everyday.len()),
+    };
+    verb.mut_args(shorten)
+        .disable_help_flag(true)
+        .arg(Arg::new("help").short('h').long("help").action(ArgAction::HelpShort).hide(true))
+        .arg(Arg::new("help-all").long("help-all").action(ArgAction::HelpLong).hide(true))
+        .after_help(format!("{example}\n\nThese are the everyday flags. --help-all explains every flag."))
+        .after_long_help(example.to_owned())
 }
 
 /// Adds the examples, and where to read on.
@@ -70,6 +131,20 @@ mod tests {
     use crate::ProgramVerb;
     use crate::documents::assert_command_line_parses;
     use crate::program::{all_verbs, command_line};
+
+    #[test]
+    fn the_help_of_the_five_commands_fits_on_a_screen_and_the_whole_help_has_every_flag() {
+        let program = command_line::<ProgramVerb>("zk2kraft");
+        for (verb, everyday) in EVERYDAY_FLAGS {
+            let [short, whole] = ["--help", "--help-all"]
+                .map(|flag| program.clone().try_get_matches_from(["zk2kraft", verb, flag]).unwrap_err().to_string());
+            assert!(short.lines().map(|line| line.len().div_ceil(100).max(1)).sum::<usize>() <= 24, "{short}");
+            assert!(everyday.iter().all(|(_, brief)| short.contains(brief)), "{short}");
+            for flag in program.find_subcommand(verb).unwrap().get_arguments().filter(|it| !it.is_hide_set()) {
+                assert!(whole.contains(&format!("--{}", flag.get_long().unwrap())), "{whole}");
+            }
+        }
+    }
 
     #[test]
     fn ten_verbs_are_shown_and_every_verb_has_an_example_that_can_be_typed() {

@@ -11,8 +11,9 @@ use crate::ports::MachinePorts;
 
 #[derive(clap::Args)]
 pub struct MigrateArgs {
-    /// Stop once this stage is done
-    #[arg(long, value_name = "STAGE", default_value = "finish", value_parser = parse_stage())]
+    /// Stop once this stage is done: controllers, takeover, brokers, finalize, hand-over or finish; on some clusters
+    /// also upgrade or migration-mode
+    #[arg(long, hide_possible_values = true, value_name = "STAGE", default_value = "finish", value_parser = parse_stage())]
     until: StageName,
     /// Only try the takeover: stay in charge for a minute, or this long, then give the brokers their own controller back
     #[arg(long, value_name = "SECONDS", num_args = 0..=1, default_missing_value = "60", value_parser = clap::value_parser!(u64).range(..=86_400), conflicts_with_all = ["until", "brokers"])]

@@ -45,11 +45,11 @@ use crate::program::{VerbSet, on_tokio};
 /// The verbs of the command line.
 #[derive(Subcommand)]
 pub enum ProgramVerb {
-    /// Ask the cluster how it is set up, and write zk2kraft.toml and a folder of secrets. Other verbs find them by themselves
+    /// Ask the cluster how it is set up, and write zk2kraft.toml and its secrets
     Init(init::InitArgs),
-    /// Find what would delay the migration, make it fail, or surprise you; rehearse it; write the plan. Changes nothing in the cluster
+    /// Find what is in the way, rehearse, and write the plan. Changes nothing in the cluster
     Check(Box<check::CheckVerbArgs>),
-    /// Go on from wherever the cluster is, to Kafka's own controllers. Asks before the takeover, and before the point of no return
+    /// Migrate the cluster, from whichever stage it is in. Asks before it takes over or finalizes
     Migrate(migrate::MigrateArgs),
     /// Show how far the migration is, and whether it can still be undone
     Status(status::StatusArgs),

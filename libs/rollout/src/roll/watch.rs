@@ -276,7 +276,7 @@ impl<'a> RollWatch<'a> {
         self.uncompared.clear();
         self.machines.extend(states);
         refuse_all(
-            Failure::blocked("the roll has stopped, because a broker in KRaft mode needs your attention"),
+            Failure::blocked("the restarts have stopped, because a broker in KRaft mode needs your attention"),
             &objections,
         )?;
         if !unseen.is_empty() {
