@@ -36,6 +36,10 @@ pub trait BrokerProbe {
     fn count_stops(&self) -> usize;
     /// Whether the broker was last started with the new release.
     fn runs_new_release(&self) -> bool;
+    /// Whether `prepare_switch` may already refuse a switch, as that for pods does. On machines it must not fail.
+    fn refuses_while_preparing(&self) -> bool {
+        false
+    }
 }
 
 /// The same on machines, with a controller.
@@ -105,7 +109,8 @@ fn reverse(order: &SwitchOrder, target: SwitchTarget) -> SwitchOrder {
 async fn try_switch(probe: &dyn BrokerProbe, order: &SwitchOrder) -> Result<SwitchOutcome, Failure> {
     match probe.brokers().prepare_switch(BROKER, order.clone()).await {
         Ok(prepared) => prepared.run(Instant::now() + IN_TIME).await,
-        Err(failure) => Ok(SwitchOutcome::Failed(failure)),
+        Err(failure) if probe.refuses_while_preparing() => Ok(SwitchOutcome::Failed(failure)),
+        Err(failure) => Err(failure),
     }
 }
 

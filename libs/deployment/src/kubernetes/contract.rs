@@ -59,6 +59,10 @@ impl BrokerProbe for ModelledPod<'_> {
         serde_json::from_value(self.read_model()["stops"].take()).unwrap()
     }
 
+    fn refuses_while_preparing(&self) -> bool {
+        true
+    }
+
     fn runs_new_release(&self) -> bool {
         self.pods.section.find_container(&self.read_model()["Pod"]["spec"])["image"] == "new"
     }
