@@ -1,16 +1,14 @@
 //! The verbs of `cargo xtask` that are not a program of their own.
 
 use clap::Subcommand;
+use stand_ins::seed;
 use terminal::{Shell, VerbResult};
-use testbed::seed;
 use zk2kraft::program::{VerbSet, on_tokio};
 
-use crate::verb::{add_user, bless, fetch, interop, kraft_controller, tour, twin, zookeeper};
+use crate::verb::{add_user, bless, fetch, interop, kraft_controller, twin, zookeeper};
 
 #[derive(Subcommand)]
 pub(crate) enum TestbenchVerb {
-    /// Migrate a generated cluster from start to dual-write, and check every znode of it
-    Demo(tour::TourArgs),
     #[command(flatten)]
     Operators(zk2kraft::ProgramVerb),
     /// Write a realistic ZooKeeper-mode cluster into an empty ZooKeeper path
@@ -33,12 +31,11 @@ pub(crate) enum TestbenchVerb {
 }
 
 impl VerbSet for TestbenchVerb {
-    const ABOUT: &str = "Runs, tries and proves the migration from ZooKeeper to KRaft. There are also `cargo xtask sim`, \
-                         `chaos` and `fleet`, and for work on the repository `test`, `ci`, `prove`, `fix` and `codegen`";
+    const ABOUT: &str = "Runs, tries and proves the migration from ZooKeeper to KRaft. There are also `cargo xtask demo`, \
+                         `sim`, `chaos` and `fleet`, and for work on the repository `test`, `ci`, `prove`, `fix` and `codegen`";
 
     fn run(self, shell: &Shell) -> VerbResult {
         match self {
-            Self::Demo(_) => on_tokio(tour::run(shell)),
             Self::Operators(verb) => verb.run_with(Some(crash_points::read_interceptor()?), shell),
             Self::Seed(args) => on_tokio(seed::verb::run(args, shell)),
             Self::Interop(args) => on_tokio(interop::run(args, shell)),

@@ -8,8 +8,9 @@ mod custom_controller;
 mod embedded;
 
 use broker_registry::BrokerServiceKind;
+use stand_ins::seed;
+use stand_ins::seed::{ClusterBlueprint, PASSWORD_ENCODER_SECRET, SeedOptions};
 use terminal::{InterruptSignal, ProgressDisplay};
-use testbed::seed::{self, ClusterBlueprint, PASSWORD_ENCODER_SECRET, SeedOptions};
 use zk_servers::{start_shared_server, unique_path};
 use zk_session::config::ZkClientConfig;
 

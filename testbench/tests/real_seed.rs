@@ -7,8 +7,9 @@ use std::process::{Command, Output};
 use std::sync::Arc;
 
 use serde_json::Value;
+use stand_ins::seed;
+use stand_ins::seed::{ClusterBlueprint, HeldBrokers, SeedManifest, SeedOptions};
 use terminal::{InterruptSignal, ProgressDisplay};
-use testbed::seed::{self, ClusterBlueprint, HeldBrokers, SeedManifest, SeedOptions};
 use zk_servers::{start_shared_server, unique_path};
 use zk_session::ZkSession;
 use zk_session::config::ZkClientConfig;

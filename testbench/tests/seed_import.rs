@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use metadata_core::id::ZkVersion;
 use metadata_core::metadata_version::MetadataVersion;
-use testbed::seed::{ClusterBlueprint, PASSWORD_ENCODER_SECRET, SeedOptions};
+use stand_ins::seed::{ClusterBlueprint, PASSWORD_ENCODER_SECRET, SeedOptions};
 use znodes::import::{ImportContext, import_tree};
 use znodes::znode::Znode;
 use znodes::znode::password::PasswordSecret;

@@ -18,7 +18,7 @@ use metadata_core::record::{
     ClientQuotaRecord, ConfigRecord, MetadataRecord, QuotaEntityData, RemoveAccessControlEntryRecord, RemoveTopicRecord,
 };
 use migration::gate::WriteClass;
-use testbed::in_memory_cluster::{A_WHILE, InMemoryCluster, LeadingController, announce, create};
+use stand_ins::in_memory_cluster::{A_WHILE, InMemoryCluster, LeadingController, announce, create};
 use zk_session::fake::FakeZooKeeper;
 use zk_session::{SessionId, ZkAcl, ZkAclEntry, ZkOp, ZkPermissions};
 

@@ -1,8 +1,8 @@
 //! The verb of this program, and those of the processes that it starts.
 
 use clap::Subcommand;
+use stand_ins::seed;
 use terminal::{Shell, VerbResult};
-use testbed::seed;
 use zk2kraft::program::{VerbSet, on_tokio};
 
 use crate::{ChaosArgs, run};

@@ -13,9 +13,9 @@ use std::time::{Duration, Instant};
 use diagnostics::Failure;
 use kafka_config::Properties;
 use serde_json::Value;
+use stand_ins::change::{make_change, make_random_changes, quota_change};
+use stand_ins::seed::{SeedOptions, SeededRandom};
 use terminal::{InterruptSignal, Shell, VerbOutcome, VerbResult};
-use testbed::change::{make_change, make_random_changes, quota_change};
-use testbed::seed::{SeedOptions, SeededRandom};
 use testbed::subprocess::{
     ComparisonCounts, controller_command, counted, end, run_to_success, this_program, wait_for_dual_write,
 };

@@ -16,15 +16,15 @@ use diagnostics::Failure;
 use kafka_config::Properties;
 use local_process::free_port;
 use parking_lot::{Mutex, MutexGuard};
+use stand_ins::change::make_change;
+use stand_ins::contested_setting::ContestedSetting;
+use stand_ins::seed::SeededRandom;
+use stand_ins::stand_in::StandIns;
+use stand_ins::write_order::{SettingWrite, ValueOrigin, WriteEnd, origin};
 use terminal::{Shell, VerbOutcome, VerbResult};
-use testbed::change::make_change;
-use testbed::contested_setting::ContestedSetting;
-use testbed::seed::SeededRandom;
-use testbed::stand_in::StandIns;
 use testbed::subprocess::{
     ComparisonCounts, controller_command, end, run_to_success, wait_for_dual_write, wait_for_status,
 };
-use testbed::write_order::{SettingWrite, ValueOrigin, WriteEnd, origin};
 use tokio::process::Child;
 use tokio::time::sleep;
 use zk_session::config::ZkClientConfig;

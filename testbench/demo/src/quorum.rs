@@ -11,10 +11,10 @@ use kafka_config::Properties;
 use metadata_core::id::NodeId;
 use serde::Serialize;
 use serde_json::Value;
+use stand_ins::seed::{ClusterBlueprint, HeldBrokers, SeedOptions};
 use terminal::wording::describe_comparison;
 use terminal::{InterruptSignal, Shell, VerbOutcome, VerbResult};
 use testbed::local_quorum::{LocalQuorum, LocalQuorumSpec};
-use testbed::seed::{ClusterBlueprint, HeldBrokers, SeedOptions};
 use testbed::subprocess;
 use testbed::zookeeper::{for_large_work, open_or_start, within};
 use zk2kraft::cli::ZooKeeperTarget;
@@ -112,7 +112,7 @@ async fn run_round(
 
     std::fs::create_dir_all(folder).map_err(|error| Failure::failed("can't create a folder").because(&error))?;
     let config = folder.join("zookeeper.properties");
-    let text = testbed::seed::verb::properties(&zookeeper.connector.describe());
+    let text = stand_ins::seed::verb::properties(&zookeeper.connector.describe());
     std::fs::write(&config, text).map_err(|error| Failure::failed("can't write a file").because(&error))?;
     let program = subprocess::find_own_program()?;
     let spec = LocalQuorumSpec {

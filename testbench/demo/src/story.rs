@@ -11,8 +11,8 @@ use controller::control::ProgressReporter;
 use controller::{ComparisonDetail, Controller, CopyReport, StatusReport, VerifyReport};
 use data_directory::random_ids::generate_bytes;
 use diagnostics::Failure;
+use stand_ins::seed::{RecordCounts, SeedManifest};
 use terminal::{Shell, ShownProgress, show_while};
-use testbed::seed::{RecordCounts, SeedManifest};
 use zk_session::{ReadOutcome, ZkConnector, ZkRead};
 
 /// Bytes of a znode to show at most.

@@ -10,9 +10,9 @@ use std::time::Instant;
 use diagnostics::Failure;
 use serde::Serialize;
 use serde_json::Value;
+use stand_ins::seed::PASSWORD_ENCODER_SECRET;
 use terminal::{InterruptSignal, Shell, VerbOutcome, VerbResult};
 use testbed::fake_machines::FakeMachines;
-use testbed::seed::PASSWORD_ENCODER_SECRET;
 use testbed::subprocess::{find_tested_program, run_to_success};
 
 use crate::{ClusterSize, FleetArgs, StandInCluster, start_cluster};

@@ -12,13 +12,13 @@ use kafka_config::QuorumVoters;
 use kafka_config::controller_config::keys;
 use metadata_core::id::NodeId;
 use serde_json::Value;
+use stand_ins::seed::PASSWORD_ENCODER_SECRET;
+use stand_ins::stand_in::StandIns;
 use testbed::kafka::{
     ControllersSecurity, KafkaInstallation, KafkaProgram, KafkaServer, Properties, ServerSpec, TestedRelease,
     find_quorum_leader,
 };
 use testbed::local_quorum::{LocalQuorum, LocalQuorumSpec, MemberProcess};
-use testbed::seed::PASSWORD_ENCODER_SECRET;
-use testbed::stand_in::StandIns;
 use testbed::subprocess::{find_tested_program, run_to_success, this_program};
 use testbed::{ControllerKind, reserve_port};
 use tokio::time::timeout;

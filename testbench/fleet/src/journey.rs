@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 use diagnostics::{Failure, run_blocking};
 use rollout::StageName;
 use serde_json::Value;
+use stand_ins::stand_in::{MetadataLag, StandIns};
 use terminal::Shell;
-use testbed::stand_in::{MetadataLag, StandIns};
 use tokio::time::sleep;
 
 use super::controllers::{FleetControllers, FleetLeader, IDS};

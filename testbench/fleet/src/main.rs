@@ -29,10 +29,10 @@ use std::str::FromStr;
 use std::sync::Arc;
 
 use diagnostics::Failure;
+use stand_ins::seed::{ClusterBlueprint, SeedOptions, write_seed};
+use stand_ins::stand_in::StandIns;
 use terminal::{InterruptSignal, Shell, VerbOutcome, VerbResult};
 use testbed::ControllerKind;
-use testbed::seed::{ClusterBlueprint, SeedOptions, write_seed};
-use testbed::stand_in::StandIns;
 use testbed::zookeeper::{HEAP, TICK, for_large_work, start_zookeeper};
 use zk_servers::server::{ServerOptions, ZkServer};
 use zk2kraft::cli::{ZooKeeperArgs, ZooKeeperTarget};

@@ -17,7 +17,7 @@ use metadata_core::record::{ProducerIdsRecord, RegisterBrokerRecord, VersionedRe
 use metadata_core::store::TransactionPart;
 use metadata_core::uuid::Uuid;
 use migration::{DriverState, MigrationHandle};
-use testbed::seed::SeededRandom;
+use stand_ins::seed::SeededRandom;
 use zk_session::{ZkAcl, ZkOp};
 use znodes::znode::marker::SyncState;
 use znodes::znode::path;

@@ -2,7 +2,7 @@
 
 use diagnostics::Failure;
 use metadata_core::record::ZkMigrationState;
-use testbed::seed::SeededRandom;
+use stand_ins::seed::SeededRandom;
 use tokio::time::Instant;
 use zk_session::{ZkAcl, ZkOp};
 use znodes::znode::path;

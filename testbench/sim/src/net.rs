@@ -7,7 +7,7 @@ use std::time::Duration;
 use metadata_core::id::{NodeId, Position};
 use metadata_core::log::MetadataLog;
 use parking_lot::{Mutex, MutexGuard};
-use testbed::seed::SeededRandom;
+use stand_ins::seed::SeededRandom;
 use tokio::time::Instant;
 use zk_session::fake::FakeZooKeeper;
 use zk_session::{NodeData, SessionId};

@@ -13,8 +13,8 @@ use metadata_core::leadership::LogExtent;
 use metadata_core::log::{AppendRequest, LeaderAndEpoch, LogBatch, MetadataLog};
 use metadata_core::store::WriteReceipt;
 use parking_lot::{Mutex, MutexGuard};
+use stand_ins::seed::SeededRandom;
 use store_kraft::{QuorumSeal, StandingOrder};
-use testbed::seed::SeededRandom;
 use tokio::sync::{Notify, oneshot};
 
 use super::mutant::SimMutant;

@@ -14,8 +14,8 @@ use metadata_core::store::{
     StoreWriter, SyncReport, WriteReceipt,
 };
 use migration::{DriverState, MigrationStatus};
+use stand_ins::contested_setting::ContestedSetting;
 use store_zk::ZkStore;
-use testbed::contested_setting::ContestedSetting;
 use tokio::sync::watch;
 use zk_session::ZkOp;
 

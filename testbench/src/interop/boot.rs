@@ -1,7 +1,6 @@
 //! A KRaft cluster on directories that `export` wrote: a controller and brokers, with checks of their metadata and
 //! messages.
 
-use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use cluster::{SASL_LISTENER, TestCluster, failed};
@@ -14,9 +13,8 @@ use testbed::kafka::{
     KafkaInstallation, KafkaProgram, KafkaServer, PartitionMetadata, ServerSpec, TestedRelease, read_partitions,
 };
 use testbed::reserve_port;
-
-use super::view::{ClusterAddress, ClusterListing, write_login};
-use super::{CreatedMetadata, consume};
+use workload::populate::{CreatedMetadata, consume, first_user, owners};
+use workload::view::{ClusterAddress, ClusterListing, write_login};
 
 /// Number of tools that run at the same time.
 const TOOLS_AT_ONCE: usize = 3;
@@ -268,18 +266,6 @@ async fn find_leaderless(address: &str, absent: NodeId) -> Result<Vec<String>, F
         }
         tokio::time::sleep(SETTLED_POLL).await;
     }
-}
-
-/// The user that requests tokens.
-pub(super) fn first_user(made: &CreatedMetadata) -> Result<(String, String), Failure> {
-    let user =
-        made.users.first().ok_or_else(|| Failure::failed("no user was created, so authentication can't be tested"))?;
-    Ok((user.name.clone(), user.password.clone()))
-}
-
-pub(super) fn owners(made: &CreatedMetadata) -> Vec<String> {
-    let owners: BTreeSet<_> = made.tokens.iter().map(|token| token.owner.clone()).collect();
-    owners.into_iter().collect()
 }
 
 fn listeners(configs: &[BrokerConfig], scheme: &str) -> String {

@@ -10,12 +10,11 @@ use std::time::Duration;
 use cluster::{ClusterSetup, InteropLab, PASSWORD_ENCODER_SECRET, ScenarioRun, TestCluster};
 use diagnostics::Failure;
 use testbed::kafka::TestedRelease;
+use workload::populate::UNCLEAN_TOPIC;
+use workload::populate::{PopulateOptions, leave_half_done, populate};
 use zk_session::config::{Secret, ZkCredentials};
 use znodes::backup::{BackupOrigin, ZkBackup};
 use znodes::znode::path::{ZnodeFamily, ZnodeKind};
-
-use super::populate::UNCLEAN_TOPIC;
-use super::{PopulateOptions, leave_half_done, populate};
 
 /// How often to read a tree until it no longer changes, and the pause between two reads.
 const READS_MAX: u32 = 60;

@@ -23,26 +23,16 @@ mod kinds;
 mod offline;
 mod online;
 mod part;
-mod populate;
 mod reads_kafka;
 mod rollout;
 mod scenario;
 mod source;
-mod view;
 
 pub use self::boot::{BootSpec, BootedCluster};
 pub use self::capture::{CapturedFile, capture};
 pub(crate) use self::configurations::{SampleConfiguration, load_configurations};
 pub use self::findings::PartFindings;
 pub(crate) use self::findings::RunVerdict;
-pub use self::online::{
-    ControllerKind, LoginMechanism, MessageCounts, MigrationPhase, OnlineOptions, TourReport, run_tour,
-};
+pub use self::online::{ControllerKind, LoginMechanism, MigrationPhase, OnlineOptions};
 pub(crate) use self::part::InteropPart;
-pub use self::populate::{
-    AclGrant, CreatedAcl, CreatedMetadata, GrantPattern, GrantResource, PendingOperations, PopulateOptions,
-    PopulatedBrokerConfig, PopulatedQuota, PopulatedToken, PopulatedTopic, PopulatedUser, QuotaSubject, consume,
-    leave_half_done, populate,
-};
 use self::scenario::ScenarioOptions;
-pub use self::view::{ClusterAddress, ClusterListing, write_login};

@@ -11,15 +11,16 @@ use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 use testbed::kafka::{KafkaInstallation, TestedRelease};
 use testbed::subprocess::{run_for_output, run_to_success, this_program};
+use workload::populate::{CreatedMetadata, PopulateOptions, first_user, owners, populate};
+use workload::view::{ClusterAddress, ClusterListing, write_login};
 use zk_servers::ZooKeeperRelease;
 use zk_session::{ReadOutcome, ZkOp, ZkRead, ZkSession};
 use znodes::znode::path;
 use znodes::znode::path::ZnodeKind;
 use znodes::znode::topic::TopicZnode;
 
-use super::boot::{BootSpec, first_user, owners};
-use super::view::{ClusterAddress, ClusterListing, write_login};
-use super::{CreatedMetadata, PartFindings, PopulateOptions, populate};
+use super::PartFindings;
+use super::boot::BootSpec;
 
 /// The id of the controller that takes over.
 const NODE_ID: i32 = 3000;

@@ -251,7 +251,7 @@ impl TwinCluster<'_> {
             TwinRequest::AlterConfig { name, key, value, .. } => {
                 let config = json!({ "version": 1, "config": { *key: value } }).to_string();
                 let change = json!({ "version": 2, "entity_path": format!("topics/{name}") }).to_string();
-                let notification = testbed::in_memory_cluster::announce("/config/changes/config_change_", &change);
+                let notification = stand_ins::in_memory_cluster::announce("/config/changes/config_change_", &change);
                 (vec![ZkOp::set_data(format!("/config/topics/{name}"), config, None), notification], None)
             }
             TwinRequest::DeleteTopic { topic } => {

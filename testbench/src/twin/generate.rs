@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use stand_ins::seed::SeededRandom;
 use testbed::kafka::TestedRelease;
-use testbed::seed::SeededRandom;
 
 use super::history::{BROKERS, BrokerFault, HistoryStep, TwinHistory, TwinIncident, TwinStage};
 use super::request::{ClientLibrary, PASSWORD, RequestUser, RequestedReplicas, TwinRequest};

@@ -1,8 +1,8 @@
 //! The brokers' files: what one of `testbench/configurations` says about behaviour, and settings that a controller acts
 //! on.
 
+use stand_ins::seed::SeededRandom;
 use testbed::kafka::Properties;
-use testbed::seed::SeededRandom;
 use zk_servers::ZooKeeperRelease;
 
 use crate::interop::SampleConfiguration;

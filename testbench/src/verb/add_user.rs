@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use controller::change::{MetadataChange, SaltedPassword};
 use decisions::scram::ITERATIONS_MIN;
 use diagnostics::Failure;
+use stand_ins::change::make_change;
 use terminal::{VerbOutcome, VerbResult};
-use testbed::change::make_change;
 
 #[derive(clap::Args)]
 pub(crate) struct AddUserArgs {

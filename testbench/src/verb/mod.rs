@@ -5,6 +5,5 @@ pub(crate) mod bless;
 pub(crate) mod fetch;
 pub(crate) mod interop;
 pub(crate) mod kraft_controller;
-pub(crate) mod tour;
 pub(crate) mod twin;
 pub(crate) mod zookeeper;

@@ -1,24 +1,15 @@
 //! What all parts of the test bench stand on.
 //!
-//! - [`seed`] generates a cluster and writes it to a ZooKeeper, which [`zookeeper`] starts;
-//! - [`kafka`] runs Apache Kafka itself: real releases, their servers and tools;
-//! - [`stand_in`] has brokers that talk to controllers as Kafka's do, and misbehave on request;
-//! - [`subprocess`] runs zk2kraft's verbs, and [`local_quorum`] several controllers;
-//! - [`write_order`] decides whether the value of a [`contested_setting`] is consistent with the acknowledged changes.
+//! - [`kafka`] runs Apache Kafka itself: real releases, their servers and tools. [`zookeeper`] starts a ZooKeeper;
+//! - [`subprocess`] runs zk2kraft's verbs, and [`local_quorum`] several controllers.
 
-pub mod change;
-pub mod contested_setting;
 pub mod ctrl_c;
 pub mod fake_machines;
 pub mod files;
-pub mod in_memory_cluster;
 pub mod kafka;
 pub mod local_quorum;
 pub mod reference;
-pub mod seed;
-pub mod stand_in;
 pub mod subprocess;
-pub mod write_order;
 pub mod zookeeper;
 
 use std::fmt;

@@ -11,8 +11,8 @@ use controller::change::{
     AclBinding, AclOperation, AclPatternType, AclPermission, AclResourceType, SaltedPassword, Secret,
 };
 use diagnostics::ExitStatus;
+use stand_ins::change::{quota_change, topic_creation};
 use terminal::wording::FailureText as _;
-use testbed::change::{quota_change, topic_creation};
 
 use super::harness::{Cluster, RunningController, xtask};
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::process::Stdio;
 
 use serde_json::Value;
-use testbed::change::topic_creation;
+use stand_ins::change::topic_creation;
 use tokio::io::AsyncWriteExt as _;
 use tokio::process::Command;
 use zk_servers::server::ZkServer;

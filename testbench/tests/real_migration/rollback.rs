@@ -13,8 +13,8 @@ use metadata_core::metadata_version::MetadataVersion;
 use metadata_core::record::{FeatureLevelRecord, VersionedRecord, ZkMigrationState};
 use metadata_core::store::{MetadataStore as _, TransactionPart};
 use serde_json::Value;
+use stand_ins::change::topic_creation;
 use store_kraft::{KraftLog, KraftLogOptions};
-use testbed::change::topic_creation;
 use zk_session::{CreateMode, ZkAcl, ZkOp};
 use zk2kraft::cli::ZooKeeperArgs;
 

@@ -2,7 +2,7 @@
 
 use diagnostics::ExitStatus;
 use serde_json::Value;
-use testbed::change::topic_creation;
+use stand_ins::change::topic_creation;
 use zk_session::{ZkAcl, ZkOp};
 
 use super::harness::{Cluster, FinishedRun, RunningController};

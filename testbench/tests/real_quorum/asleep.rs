@@ -8,8 +8,8 @@ use controller::control::{ChangeReport, ControlRequest, ask};
 use controller::{RollbackReport, StatusReport, VerifyReport};
 use deployment::fleet::{FleetView, compare_logs, find_leader_dir, members_in};
 use metadata_core::id::NodeId;
+use stand_ins::seed::PASSWORD_ENCODER_SECRET;
 use testbed::local_quorum::{LocalQuorum, LocalQuorumSpec};
-use testbed::seed::PASSWORD_ENCODER_SECRET;
 use zk_servers::server::ZkServer;
 
 use super::trio::{IDS, PATIENCE, judged, seeded, topic_named};

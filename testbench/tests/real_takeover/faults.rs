@@ -16,9 +16,9 @@ use kafka_protocol::messages::{CreateTopicsRequest, DeleteTopicsRequest, TopicNa
 use kafka_protocol::protocol::StrBytes;
 use parking_lot::Mutex;
 use serde_json::json;
+use stand_ins::stand_in::FaultBehaviour::{Feigned, Ignored, Refused};
+use stand_ins::stand_in::{FaultBehaviour, FaultTrigger};
 use testbed::kafka::KafkaConnection;
-use testbed::stand_in::FaultBehaviour::{self, Feigned, Ignored, Refused};
-use testbed::stand_in::FaultTrigger;
 use tokio::time::sleep;
 use zk_session::{ZkAcl, ZkOp};
 

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use kafka_protocol::messages::ApiKey::{AlterPartition, ApiVersions};
 use serde_json::Value;
-use testbed::stand_in::FaultBehaviour::Ignored;
-use testbed::stand_in::FaultTrigger;
+use stand_ins::stand_in::FaultBehaviour::Ignored;
+use stand_ins::stand_in::FaultTrigger;
 use tokio::time::sleep;
 use zk_session::ZkOp;
 

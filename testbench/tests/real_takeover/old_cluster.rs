@@ -7,8 +7,8 @@ use std::time::Duration;
 use kafka_protocol::messages::ApiKey;
 use local_process::free_port;
 use serde_json::Value;
-use testbed::seed::SeedOptions;
-use testbed::stand_in::StandIns;
+use stand_ins::seed::SeedOptions;
+use stand_ins::stand_in::StandIns;
 use tokio::time::{sleep, timeout};
 
 use super::harness::{Cluster, RunningController, place};

@@ -17,7 +17,7 @@ use kafka_config::controller_config::ControllerConfig;
 use kafka_protocol::messages::ApiKey;
 use local_process::free_port;
 use restart_control::roll::RollQuestion;
-use testbed::stand_in::{FaultBehaviour, FaultTrigger};
+use stand_ins::stand_in::{FaultBehaviour, FaultTrigger};
 use zk_session::{ZkAcl, ZkAclEntry, ZkOp, ZkPermissions};
 
 use self::ClusterDefect::{BrokerLines, Deleted, ReadOnly, Refusing, Script, Topic, VersionsUpTo, Znode};

@@ -35,7 +35,8 @@ fn choose_package(arguments: &[OsString]) -> &'static str {
     let verb = verb(arguments).unwrap_or_default();
     // That demo needs real brokers.
     let is_tour = arguments.iter().any(|argument| argument == "--to-kafka");
-    match SEPARATE_VERBS.into_iter().find(|name| verb == *name && !is_tour) {
+    match SEPARATE_VERBS.into_iter().find(|name| verb == *name) {
+        Some("demo") if is_tour => "tour",
         Some(package) => package,
         None if TOOLS.iter().any(|name| verb == *name) => "xtask",
         None => "testbench",
@@ -208,7 +209,7 @@ mod tests {
             ("--help", "testbench"),
             ("demo", "demo"),
             ("--json demo --controllers 3", "demo"),
-            ("demo --to-kafka", "testbench"),
+            ("demo --to-kafka", "tour"),
             ("demo --help", "demo"),
             ("ci demo", "xtask"),
         ] {

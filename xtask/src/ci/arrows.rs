@@ -8,17 +8,20 @@ use serde_json::Value;
 use crate::cargo::PACKAGE_PREFIX;
 
 /// The crates of the test bench, each with the others of them that it may use, beside all of [`ARROWS`].
-const TEST_BENCH: [(&str, &str); 10] = [
+const TEST_BENCH: [(&str, &str); 13] = [
     ("trials", ""),
     ("random-changes", ""),
     ("crash-points", "random-changes"),
     ("testbed", ""),
+    ("stand-ins", "testbed"),
     ("cluster", "testbed"),
-    ("chaos", "crash-points testbed trials"),
-    ("demo", "random-changes testbed trials"),
-    ("fleet", "testbed trials"),
-    ("sim", "testbed trials"),
-    ("testbench", "cluster crash-points testbed trials"),
+    ("workload", "cluster testbed"),
+    ("tour", "cluster testbed trials workload"),
+    ("chaos", "crash-points stand-ins testbed trials"),
+    ("demo", "random-changes stand-ins testbed trials"),
+    ("fleet", "stand-ins testbed trials"),
+    ("sim", "stand-ins testbed trials"),
+    ("testbench", "cluster crash-points stand-ins testbed trials workload"),
 ];
 
 /// All our other crates, each with those of our crates that it may use. Development dependencies count.

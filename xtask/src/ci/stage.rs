@@ -264,8 +264,13 @@ async fn check_features() -> StageResult {
     let packages = libraries.map(|library| format!("{}{library}", crate::cargo::PACKAGE_PREFIX));
     let mut arguments = vec!["check", "--no-default-features", "--package", "zk2kraft"];
     arguments.extend(packages.iter().flat_map(|package| ["--package", package]));
-    // The installed program must build without the features for tests, and the demo as `cargo xtask demo` builds it.
-    for arguments in [arguments.as_slice(), &["check", "--package", "zk2kraft"], &["check", "--package", "demo"]] {
+    // The installed program must build without the features for tests, and the demos as `cargo xtask demo` builds them.
+    for arguments in [
+        arguments.as_slice(),
+        &["check", "--package", "zk2kraft"],
+        &["check", "--package", "demo"],
+        &["check", "--package", "tour"],
+    ] {
         let mut check = yielding(arguments);
         // Clippy has its own stage, and would only slow this one down.
         check.env_remove("RUSTC_WORKSPACE_WRAPPER");

@@ -8,7 +8,7 @@ use crash_points::{CrashPoint, CrashStep, CrashTiming, DIE_AT};
 use data_directory::on_disk::LogOnDisk;
 use diagnostics::Failure;
 use serde_json::Value;
-use testbed::seed::HeldBrokers;
+use stand_ins::seed::HeldBrokers;
 use testbed::subprocess::{ComparisonCounts, end, run_for_output, run_to_success, wait_for_dual_write};
 use tokio::process::Child;
 

@@ -9,7 +9,7 @@ use diagnostics::Failure;
 use kafka_log::{DumpItem, LogDump, RecordContent};
 use metadata_core::id::NodeId;
 use metadata_core::record::MetadataRecord;
-use testbed::seed::{ClusterBlueprint, HeldBrokers};
+use stand_ins::seed::{ClusterBlueprint, HeldBrokers};
 use testbed::subprocess::{RUN_MAX, end};
 use tokio::process::Child;
 use zk_session::config::ZkSettings;

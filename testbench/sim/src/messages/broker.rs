@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use kafka_common::KafkaError;
 use metadata_core::image::MetadataImage;
-use testbed::stand_in::{LogView, ProducerIds};
+use stand_ins::stand_in::{LogView, ProducerIds};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 use uuid::Uuid;

@@ -16,7 +16,7 @@ use metadata_core::contract::MemLog;
 use metadata_core::id::NodeId;
 use metadata_core::image::ListenerEndpoint;
 use metadata_core::log::MetadataLog as _;
-use testbed::seed::SeededRandom;
+use stand_ins::seed::SeededRandom;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 use zk_session::SessionId;

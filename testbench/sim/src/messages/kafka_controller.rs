@@ -7,7 +7,7 @@ use std::ops::Range;
 use futures::FutureExt as _;
 use kafka_common::KafkaError;
 use metadata_core::id::ZkVersion;
-use testbed::seed::{SeedBroker, controller};
+use stand_ins::seed::{SeedBroker, controller};
 use zk_session::{CreateMode, ZkAcl, ZkOp};
 use znodes::znode::path::PREFERRED_ELECTION;
 

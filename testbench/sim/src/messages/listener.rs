@@ -8,7 +8,7 @@ use kafka_common::KafkaError;
 use kafka_protocol::messages::*;
 use kafka_protocol::protocol::StrBytes;
 use kafka_wire::network::{ConnectionStream, NetworkTransport as _};
-use testbed::stand_in::{RequestFrame, api_versions, describe};
+use stand_ins::stand_in::{RequestFrame, api_versions, describe};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::task::JoinSet;
 use tokio::time::sleep;

@@ -37,7 +37,7 @@ use std::time::Duration;
 
 use diagnostics::Failure;
 use parking_lot::{Mutex, MutexGuard};
-use testbed::seed::SeededRandom;
+use stand_ins::seed::SeededRandom;
 use tokio::time::{Instant, sleep};
 use zk_session::fake::FakeZooKeeper;
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use kafka_wire::network::{ConnectionStream, NetworkListener, NetworkTransport};
-use testbed::seed::SeededRandom;
+use stand_ins::seed::SeededRandom;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream, ReadHalf, WriteHalf, duplex, split};
 use tokio::sync::mpsc;
 use tokio::time::sleep;

@@ -8,8 +8,8 @@ use controller::{Acceptance, Code, Controller, GoOrder, RollbackOrder};
 use diagnostics::Failure;
 use metadata_core::id::NodeId;
 use restart_control::roll::RollQuestion;
+use stand_ins::seed::SeededRandom;
 use store_kraft::QuorumSeal;
-use testbed::seed::SeededRandom;
 use tokio::time::sleep;
 
 use super::broker::SimBrokerMode;

@@ -8,8 +8,8 @@ use kafka_common::KafkaError;
 use kafka_protocol::messages::*;
 use kafka_protocol::protocol::Request;
 use metadata_core::id::{NodeId, PartitionId};
+use stand_ins::stand_in::{ControllerAddresses, registration};
 use testbed::kafka::KafkaConnection;
-use testbed::stand_in::{ControllerAddresses, registration};
 use tokio::time::{Instant, sleep, timeout};
 use uuid::Uuid;
 
@@ -253,7 +253,7 @@ fn proposals(run: &BrokerRun, mode: SimBrokerMode) -> AlterPartitionRequest {
             .with_leader_epoch(replica.state.leader_epoch)
             .with_partition_epoch(replica.state.partition_epoch)
             .with_new_isr_with_epochs(members.collect());
-        testbed::stand_in::push_to_topic(&mut topics, replica.state.topic_id, partition);
+        stand_ins::stand_in::push_to_topic(&mut topics, replica.state.topic_id, partition);
     }
     AlterPartitionRequest::default().with_broker_epoch(run.epoch).with_topics(topics)
 }

@@ -10,11 +10,11 @@ use testbed::kafka::{KafkaInstallation, Properties};
 use testbed::subprocess;
 use testbed::zookeeper::start_zookeeper;
 use tokio::time::{Instant, sleep};
+use workload::populate::{PopulateOptions, leave_half_done, populate};
 use zk_servers::server::{ServerOptions, ZkServer};
 use zk_session::config::ZkClientConfig;
 use zk_session::{ZkAcl, ZkCode, ZkOp};
 
-use super::super::populate::{PopulateOptions, leave_half_done, populate};
 use super::odd_znodes::ODD;
 
 /// The data folder of a ZooKeeper server, below its own folder.

@@ -8,9 +8,9 @@ use cluster::{InteropLab, TOKEN_SECRET, failed};
 use controller::inspect_cluster;
 use diagnostics::Failure;
 use metadata_core::metadata_version::MetadataVersion;
+use stand_ins::seed::{HeldBrokers, SeedBroker};
 use testbed::kafka::{KafkaInstallation, KafkaProgram, KafkaServer, Properties, ServerSpec, StandIn};
 use testbed::reserve_port;
-use testbed::seed::{HeldBrokers, SeedBroker};
 use zk_servers::server::ZkServer;
 
 use super::content::{ContentSize, ZooKeeperContent, client};

@@ -4,10 +4,10 @@ use cluster::{ClusterFixture as _, ClusterSetup, CommandOutput, SASL_LISTENER, T
 use diagnostics::Failure;
 use kafka_config::jaas::PLAIN_MODULE;
 use testbed::kafka::TestedRelease;
+use workload::clients::{ClientWorkload, WorkloadPlan, brokers_for_clients};
 use zk_servers::ZooKeeperRelease;
 
 use super::rights::{PASSWORD, PlainLogins};
-use crate::interop::online::workload::{ClientWorkload, WorkloadPlan, two_brokers_for_clients};
 
 /// The logins at a listener with PLAIN. Brokers are `kafka`.
 pub(super) fn plain_logins() -> String {
@@ -17,7 +17,7 @@ pub(super) fn plain_logins() -> String {
 
 /// Two brokers with ACLs, which log in at each other.
 pub(super) fn usual_setup(release: TestedRelease, zookeeper: ZooKeeperRelease) -> ClusterSetup {
-    two_brokers_for_clients(release)
+    brokers_for_clients(2, release)
         .zookeeper(zookeeper)
         .broker_setting("inter.broker.listener.name", SASL_LISTENER)
         .broker_setting("sasl.enabled.mechanisms", "PLAIN,SCRAM-SHA-512")

@@ -20,8 +20,6 @@ mod settings;
 mod storage_checks;
 mod strangers;
 mod tools;
-mod tour;
-pub(super) mod workload;
 
 use std::time::Instant;
 
@@ -31,6 +29,7 @@ use serde::Serialize;
 use terminal::wording::FailureText as _;
 pub use testbed::ControllerKind;
 use testbed::kafka::{Properties, TestedRelease};
+use workload::clients::{ClientWorkload, WorkloadPlan, WorkloadTopic};
 use zk_servers::ZooKeeperRelease;
 use zk_session::config::{Secret, ZkCredentials};
 
@@ -42,8 +41,6 @@ use self::report::{OnlineReport, PhaseReport};
 use self::settings::SettingsChurn;
 use self::storage_checks::OffsetCommitter;
 use self::tools::KafkaTools;
-pub use self::tour::{MessageCounts, TourReport, run_tour};
-use self::workload::{ClientWorkload, WorkloadPlan, WorkloadTopic};
 use super::PartFindings;
 use super::controllers_login::ControllersLogin;
 use super::issuer::{CredentialIssuer, OAuthProvider, TestKdc, WORKER as USER};

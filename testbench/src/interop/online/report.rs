@@ -5,13 +5,13 @@ use std::time::Duration;
 use diagnostics::Failure;
 use serde::Serialize;
 use terminal::columns;
+use workload::clients::{PhasePauses, WorkloadOutcome};
 
 use super::OnlineOptions;
 use super::franz_go::FranzGoResult;
 use super::settings::ChurnResults;
 use super::storage_checks::StorageReport;
 use super::tools::PartitionHealth;
-use super::workload::{PhasePauses, WorkloadOutcome};
 
 /// A phase, or a part of one.
 #[derive(Debug, Clone, Serialize)]

@@ -23,9 +23,9 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 use parking_lot::Mutex;
 use serde::Serialize;
+use stand_ins::write_order::{SettingWrite, ValueOrigin, WriteEnd, origin};
 use testbed::kafka::KafkaConnection;
 use testbed::kafka::acl::{ALLOW, LITERAL, READ, TOPIC};
-use testbed::write_order::{SettingWrite, ValueOrigin, WriteEnd, origin};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 

@@ -9,8 +9,7 @@ use diagnostics::Failure;
 use parking_lot::{Mutex, MutexGuard};
 use testbed::kafka::{KafkaInstallation, KafkaProgram, PartitionMetadata, read_partitions};
 use tokio::time::{Instant, sleep};
-
-use crate::interop::consume;
+use workload::populate::consume;
 
 /// How long it may take until all partitions are online, with all replicas in sync.
 const ONLINE_WITHIN: Duration = Duration::from_secs(90);

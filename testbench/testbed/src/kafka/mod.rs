@@ -8,7 +8,7 @@
 //! - [`read_partitions`] asks a broker for the leader and the replicas of each partition, and [`find_quorum_leader`] asks
 //!   controllers for their leader;
 //! - `OffsetLedger` commits offsets, and finds out whether they are still there;
-//! - [`StandIn`] only registers with a controller in place of a broker; those in [`crate::stand_in`] also answer;
+//! - [`StandIn`] only registers with a controller in place of a broker; those in the crate `stand-ins` also answer;
 //! - [`KafkaConnection`] sends requests to any server that speaks the protocol.
 
 pub mod acl;

@@ -7,9 +7,9 @@ use zk_session::config::{Secret, ZkCredentials};
 
 use super::WorkloadPlan;
 
-/// Either of them can be restarted while groups and transactions go on.
-pub(in crate::interop) fn two_brokers_for_clients(release: TestedRelease) -> ClusterSetup {
-    ClusterSetup::brokers(2)
+/// At least two brokers, any of which can be restarted while groups and transactions go on.
+pub fn brokers_for_clients(count: i32, release: TestedRelease) -> ClusterSetup {
+    ClusterSetup::brokers(count)
         .with_every_feature(release)
         .controllers(3)
         .chroot("/kafka")
@@ -20,7 +20,7 @@ pub(in crate::interop) fn two_brokers_for_clients(release: TestedRelease) -> Clu
 
 impl WorkloadPlan {
     /// Clients of the release `kafka` for such a cluster.
-    pub(in crate::interop) fn light(
+    pub fn light(
         cluster: &TestCluster<'_>,
         kafka: KafkaInstallation,
         user: &str,

@@ -8,8 +8,7 @@ use diagnostics::Failure;
 use kafka_common::KafkaError;
 use kafka_protocol::protocol::Request;
 use kafka_wire::network::NetworkTransport;
-
-use crate::kafka::KafkaConnection;
+use testbed::kafka::KafkaConnection;
 
 /// Marks an unknown leader.
 const NONE: i32 = -1;

@@ -8,12 +8,13 @@ use diagnostics::Failure;
 use serde::Serialize;
 use terminal::{Shell, columns};
 use testbed::kafka::TestedRelease;
+use workload::clients::{ClientWorkload, WorkloadOutcome, WorkloadPlan, brokers_for_clients};
+use workload::populate::{PopulateOptions, first_user, owners, populate};
+use workload::view::{ClusterAddress, ClusterListing, write_login};
 
-use super::workload::{ClientWorkload, WorkloadOutcome, WorkloadPlan, two_brokers_for_clients};
-use super::{PASSWORD, USER};
-use crate::interop::boot::{first_user, owners};
-use crate::interop::view::{ClusterAddress, ClusterListing, write_login};
-use crate::interop::{PopulateOptions, populate};
+/// The clients' login. It protects nothing.
+const USER: &str = "worker";
+const PASSWORD: &str = "workers-secret";
 
 /// Number of partitions of the largest topic.
 const PARTITIONS: i32 = 6;
@@ -22,48 +23,61 @@ const PARTITIONS: i32 = 6;
 /// and omits the second because there is only one message format left.
 const KAFKAS_OWN: [&str; 2] = [" min.insync.replicas=", " message.format.version="];
 
+/// The rows of the last table, each with the kinds of a [`ClusterListing`] that it counts.
+const TABLE_ROWS: [(&str, &[&str]); 5] = [
+    ("topics, partitions and their settings", &["topics"]),
+    ("dynamic broker settings", &["brokers"]),
+    ("access rights (ACLs)", &["acls"]),
+    ("quotas and SCRAM credentials", &["users", "clients", "users with clients", "addresses"]),
+    ("delegation tokens", &["tokens"]),
+];
+
 /// What the clients observed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub struct MessageCounts {
+pub(crate) struct MessageCounts {
     /// Number of messages that all in-sync replicas acknowledged.
-    pub acknowledged: u64,
+    pub(crate) acknowledged: u64,
     /// Number of these messages that exist at the end.
-    pub there: u64,
+    pub(crate) there: u64,
     /// Number of committed transactions.
-    pub transactions: u64,
+    pub(crate) transactions: u64,
     /// The longest time in which a partition got no acknowledged message, in milliseconds.
-    pub longest_pause_ms: u64,
+    pub(crate) longest_pause_ms: u64,
 }
 
 /// The results of the demonstration.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub struct TourReport {
+pub(crate) struct TourReport {
     /// Number of items that Kafka's tools showed before and after the migration, by kind.
-    pub shown: BTreeMap<&'static str, [usize; 2]>,
+    pub(crate) shown: BTreeMap<&'static str, [usize; 2]>,
     /// The differences between the two. There should be none.
-    pub differences: Vec<String>,
+    pub(crate) differences: Vec<String>,
     /// What the clients observed.
-    pub messages: MessageCounts,
+    pub(crate) messages: MessageCounts,
     /// Guarantees to the clients that were broken. There should be none.
-    pub broken: Vec<String>,
+    pub(crate) broken: Vec<String>,
     /// The final metadata.version.
-    pub metadata_version: String,
+    pub(crate) metadata_version: String,
 }
 
 impl TourReport {
     /// Whether nothing was lost.
-    pub fn holds(&self) -> bool {
+    pub(crate) fn holds(&self) -> bool {
         self.differences.is_empty() && self.broken.is_empty()
     }
 
     /// The table at the end.
-    pub fn lines(&self) -> Vec<String> {
+    pub(crate) fn lines(&self) -> Vec<String> {
         let MessageCounts { acknowledged, there, .. } = self.messages;
         let row = |what: &str, before: String, after: String| [what.to_owned(), before, after];
-        let mut rows = vec![row("", "ZooKeeper, Kafka 3.9".into(), format!("Kafka {}", TestedRelease::V4))];
-        rows.extend(self.shown.iter().map(|(kind, [before, after])| row(kind, before.to_string(), after.to_string())));
-        rows.push(row("messages sent meanwhile", acknowledged.to_string(), there.to_string()));
-        columns(&rows, 1)
+        let mut rows = vec![row("", "before: Kafka 3.9".into(), format!("after: Kafka {}", TestedRelease::V4))];
+        for (label, kinds) in TABLE_ROWS {
+            let sum = |at: usize| kinds.iter().filter_map(|kind| self.shown.get(kind)).map(|it| it[at]).sum::<usize>();
+            rows.push(row(label, sum(0).to_string(), sum(1).to_string()));
+        }
+        let messages =
+            format!("  During the migration {acknowledged} messages were acknowledged, and {there} are stored now.");
+        [columns(&rows, 1), vec![String::new(), messages]].concat()
     }
 }
 
@@ -71,17 +85,18 @@ impl TourReport {
 ///
 /// # Errors
 /// A server or a tool fails.
-pub async fn run_tour(shell: &Shell) -> Result<TourReport, Failure> {
+pub(crate) async fn run_tour(shell: &Shell) -> Result<TourReport, Failure> {
     let run = ScenarioRun::of_own_program(shell, "tour")?.quiet();
     let lab = &run.lab;
     let (old, new) = (lab.install_kafka(TestedRelease::V3_9).await?, lab.install_kafka(TestedRelease::V4).await?);
 
-    shell.print_line("A cluster of Kafka 3.9 on ZooKeeper: two brokers, every kind of metadata, messages");
-    let mut cluster = TestCluster::start(&run, two_brokers_for_clients(TestedRelease::V3_9)).await?;
+    shell.print_line("A cluster of Kafka 3.9 on ZooKeeper: three brokers, every kind of metadata, messages");
+    let setup = brokers_for_clients(3, TestedRelease::V3_9).demanding_spare_replicas();
+    let mut cluster = TestCluster::start(&run, setup).await?;
     let content = PopulateOptions { partitions: PARTITIONS, absent_broker: false, single_brokers: false };
     let made = populate(&cluster, &content).await?;
     let plan = WorkloadPlan::light(&cluster, old.clone(), USER, PASSWORD)?;
-    plan.prepare(4, 2).await?;
+    plan.prepare(4, 3).await?;
     let workload = ClientWorkload::start(plan).await?;
     workload.begin_phase("all the way");
     let (user, password) = first_user(&made)?;
@@ -101,7 +116,6 @@ pub async fn run_tour(shell: &Shell) -> Result<TourReport, Failure> {
     shell.print_line(
         "(All servers share this machine, so the demo now puts its own paths and commands into zk2kraft.toml.)",
     );
-    // One topic needs both of its replicas, so it pauses during a restart.
     let migrate = "migrate --yes";
     for words in ["check", &format!("{migrate} --brokers 0"), "status", migrate] {
         cluster.require(words).await?;

@@ -11,7 +11,7 @@ use super::verdict::{StoredMessages, WorkloadVerdict, copied, seen, sent};
 
 /// The topics of the workloads.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(in crate::interop) enum WorkloadTopic {
+pub enum WorkloadTopic {
     /// One producer writes to it continuously, and a consumer group reads it.
     Plain,
     /// Written in rounds, each with the messages that the round copies.
@@ -21,11 +21,11 @@ pub(in crate::interop) enum WorkloadTopic {
 }
 
 impl WorkloadTopic {
-    pub(in crate::interop) const ALL: [Self; 3] = [Self::Plain, Self::Input, Self::Output];
+    pub(crate) const ALL: [Self; 3] = [Self::Plain, Self::Input, Self::Output];
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::interop) enum EventSource {
+pub(crate) enum EventSource {
     /// The producer of the plain topic.
     Producer,
     /// A member of the group that reads the plain topic.
@@ -42,7 +42,7 @@ pub(in crate::interop) enum EventSource {
 
 /// Counts of events other than messages.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
-pub(in crate::interop) struct EventCounts {
+pub struct EventCounts {
     /// Number of times that consumers committed their position.
     pub commits: u64,
     /// Failed commits, with the reasons. The consumers continue, and may read the same messages again.
@@ -57,7 +57,7 @@ pub(in crate::interop) struct EventCounts {
 
 /// The longest pauses of each kind, by phase.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub(in crate::interop) struct AllPauses {
+pub struct AllPauses {
     /// Pauses between acknowledgements for the producer of the plain topic.
     pub acknowledgements: Vec<PhasePauses>,
     /// Pauses between messages that the consumer group read.
@@ -69,7 +69,7 @@ pub(in crate::interop) struct AllPauses {
 
 /// Everything that the clients reported.
 #[derive(Debug, Default)]
-pub(in crate::interop) struct ClientLedger {
+pub(crate) struct ClientLedger {
     acknowledged: BTreeMap<WorkloadTopic, Vec<PlacedMessage>>,
     not_sent: BTreeMap<WorkloadTopic, CountedExamples>,
     read: BTreeMap<WorkloadTopic, Vec<PlacedMessage>>,
@@ -86,7 +86,7 @@ pub(in crate::interop) struct ClientLedger {
 
 impl ClientLedger {
     /// Adds an event that a client reported at this time.
-    pub(in crate::interop) fn add_event(&mut self, source: EventSource, at: ElapsedMillis, said: ClientEvent) {
+    pub(crate) fn add_event(&mut self, source: EventSource, at: ElapsedMillis, said: ClientEvent) {
         match (source, said) {
             (EventSource::Producer, ClientEvent::Acknowledged(message)) => {
                 self.acknowledgements.add_event(at, message.partition);
@@ -145,14 +145,14 @@ impl ClientLedger {
         self.counts.in_transactions += more;
     }
 
-    pub(in crate::interop) fn begin_phase(&mut self, name: &str, at: ElapsedMillis) {
+    pub(crate) fn begin_phase(&mut self, name: &str, at: ElapsedMillis) {
         for pauses in [&mut self.acknowledgements, &mut self.reads, &mut self.committed_reads] {
             pauses.begin_phase(name, at);
         }
     }
 
     /// Ends the last phase: from now on, missing events are not a pause.
-    pub(in crate::interop) fn end_phases(&mut self, at: ElapsedMillis) {
+    pub(crate) fn end_phases(&mut self, at: ElapsedMillis) {
         // No messages are expected before the first one of a round was copied, nor after its last.
         let round_fed = Self::of(&self.acknowledged, WorkloadTopic::Input).last().map(|message| message.value.run());
         if round_fed > self.round_read || self.output_was_read() {
@@ -168,17 +168,17 @@ impl ClientLedger {
     }
 
     /// Number of acknowledged messages of the plain topic.
-    pub(in crate::interop) fn acknowledged(&self) -> usize {
+    pub(crate) fn acknowledged(&self) -> usize {
         Self::of(&self.acknowledged, WorkloadTopic::Plain).len()
     }
 
     /// Number of messages that the consumer group read, and of committed ones that were read from the output.
-    pub(in crate::interop) fn read(&self) -> (usize, usize) {
+    pub(crate) fn read(&self) -> (usize, usize) {
         (Self::of(&self.read, WorkloadTopic::Plain).len(), Self::of(&self.read, WorkloadTopic::Output).len())
     }
 
     /// Whether the group has read up to the last acknowledged message of each partition.
-    pub(in crate::interop) fn group_has_caught_up(&self) -> bool {
+    pub(crate) fn group_has_caught_up(&self) -> bool {
         let last = |messages| last_of_each(messages, |message: &PlacedMessage| message.offset);
         let read = last(Self::of(&self.read, WorkloadTopic::Plain));
         let sent = last(Self::of(&self.acknowledged, WorkloadTopic::Plain));
@@ -186,19 +186,19 @@ impl ClientLedger {
     }
 
     /// Whether the last acknowledged message of each partition of the input was read from the output.
-    pub(in crate::interop) fn output_was_read(&self) -> bool {
+    pub(crate) fn output_was_read(&self) -> bool {
         let last = |messages| last_of_each(messages, |message: &PlacedMessage| message.value);
         let read = last(Self::of(&self.read, WorkloadTopic::Output));
         let sent = last(Self::of(&self.acknowledged, WorkloadTopic::Input));
         sent.iter().all(|(partition, value)| read.get(partition) >= Some(value))
     }
 
-    pub(in crate::interop) fn counts(&self) -> &EventCounts {
+    pub(crate) fn counts(&self) -> &EventCounts {
         &self.counts
     }
 
     /// All pauses so far.
-    pub(in crate::interop) fn pauses(&self) -> AllPauses {
+    pub(crate) fn pauses(&self) -> AllPauses {
         AllPauses {
             acknowledgements: self.acknowledgements.phases().to_vec(),
             reads: self.reads.phases().to_vec(),
@@ -207,7 +207,7 @@ impl ClientLedger {
     }
 
     /// Evaluates everything, once each topic was read by its last reader.
-    pub(in crate::interop) fn evaluate(&self) -> WorkloadVerdict {
+    pub(crate) fn evaluate(&self) -> WorkloadVerdict {
         let [plain, input, output] = WorkloadTopic::ALL.map(|topic| StoredMessages::new(Self::of(&self.stored, topic)));
         let not_sent = |topic| self.not_sent.get(&topic).cloned().unwrap_or_default();
         WorkloadVerdict {

@@ -9,11 +9,11 @@ use kafka_protocol::messages::{
     AllocateProducerIdsRequest, AlterPartitionRequest, ApiKey, ApiVersionsRequest, ControlledShutdownRequest,
 };
 use kafka_protocol::protocol::Request;
+use testbed::kafka::KafkaConnection;
 use tokio::time::sleep;
 
 use super::StandInBroker;
 use super::fault::FaultBehaviour;
-use crate::kafka::KafkaConnection;
 
 /// How often a broker checks whether it needs to send a request. Followers fetch every half second, which shows that
 /// they keep up.

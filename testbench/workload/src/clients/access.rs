@@ -16,7 +16,7 @@ impl WorkloadPlan {
     ///
     /// # Errors
     /// A tool fails.
-    pub(in crate::interop) async fn prepare(&self, partitions: u32, replicas: u32) -> Result<(), Failure> {
+    pub async fn prepare(&self, partitions: u32, replicas: u32) -> Result<(), Failure> {
         self.run_calls(self.calls(partitions, replicas)).await
     }
 
@@ -24,7 +24,7 @@ impl WorkloadPlan {
     ///
     /// # Errors
     /// A tool fails.
-    pub(in crate::interop) async fn prepare_without_acls(&self, partitions: u32, replicas: u32) -> Result<(), Failure> {
+    pub async fn prepare_without_acls(&self, partitions: u32, replicas: u32) -> Result<(), Failure> {
         self.run_calls(
             self.calls(partitions, replicas)
                 .into_iter()

@@ -10,11 +10,11 @@ const NUMBER_BITS: u32 = 40;
 /// The value of a message: the run of the producer that sent it, and its sequence number within the run. Later messages
 /// have larger values.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(in crate::interop) struct MessageValue(u64);
+pub(crate) struct MessageValue(u64);
 
 /// A message at its position.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(in crate::interop) struct PlacedMessage {
+pub(crate) struct PlacedMessage {
     /// The partition that contains it.
     pub partition: u32,
     /// The message's offset.
@@ -25,19 +25,19 @@ pub(in crate::interop) struct PlacedMessage {
 
 impl MessageValue {
     /// The message `number` of `run`, both from 0, or `None` if they are larger than any that we send.
-    pub(in crate::interop) fn new(run: u32, number: u64) -> Option<Self> {
+    pub(crate) fn new(run: u32, number: u64) -> Option<Self> {
         let fits = run.leading_zeros() >= NUMBER_BITS - u32::BITS && number >> NUMBER_BITS == 0;
         fits.then(|| Self(u64::from(run) << NUMBER_BITS | number))
     }
 
     /// Parses a value as Kafka's `VerifiableProducer` writes it with a prefix: `RUN.NUMBER`.
-    pub(in crate::interop) fn parse(text: &str) -> Option<Self> {
+    pub(crate) fn parse(text: &str) -> Option<Self> {
         let (run, number) = text.split_once('.')?;
         Self::new(run.parse().ok()?, number.parse().ok()?)
     }
 
     /// The run of the producer that sent it.
-    pub(in crate::interop) fn run(self) -> u64 {
+    pub(crate) fn run(self) -> u64 {
         self.0 >> NUMBER_BITS
     }
 }
@@ -61,7 +61,7 @@ const EXAMPLES_MAX: usize = 5;
 
 /// Number of occurrences, with the first examples.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
-pub(in crate::interop) struct CountedExamples {
+pub struct CountedExamples {
     /// Number of occurrences.
     pub count: u64,
     /// The first examples.
@@ -70,7 +70,7 @@ pub(in crate::interop) struct CountedExamples {
 }
 
 impl CountedExamples {
-    pub(in crate::interop) fn add(&mut self, example: impl fmt::Display) {
+    pub(crate) fn add(&mut self, example: impl fmt::Display) {
         self.count += 1;
         if self.first.len() < EXAMPLES_MAX {
             self.first.push(example.to_string());
@@ -78,7 +78,7 @@ impl CountedExamples {
     }
 
     /// Whether there were no occurrences.
-    pub(in crate::interop) fn is_none(&self) -> bool {
+    pub(crate) fn is_none(&self) -> bool {
         self.count == 0
     }
 }
@@ -92,11 +92,11 @@ impl fmt::Display for CountedExamples {
 
 /// Time since the clients were started.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(in crate::interop) struct ElapsedMillis(pub u64);
+pub struct ElapsedMillis(pub u64);
 
 impl ElapsedMillis {
     /// The time since `earlier`, or 0 if threads reported their events in another order.
-    pub(in crate::interop) fn since(self, earlier: Self) -> u64 {
+    pub(crate) fn since(self, earlier: Self) -> u64 {
         self.0.saturating_sub(earlier.0)
     }
 }

@@ -77,7 +77,7 @@ impl StoredMessages {
 
 /// The fate of messages that an idempotent producer sent.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
-pub(in crate::interop) struct ProducerResults {
+pub struct ProducerResults {
     /// Number of acknowledged messages.
     pub acknowledged: u64,
     /// Number of stored messages.
@@ -98,7 +98,7 @@ pub(in crate::interop) struct ProducerResults {
 
 /// What consumers have read of a topic.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
-pub(in crate::interop) struct ConsumerResults {
+pub struct ConsumerResults {
     /// Number of messages that were read, including repetitions.
     pub read: u64,
     /// Number of repetitions, which are allowed when partitions are reassigned to other consumers.
@@ -111,7 +111,7 @@ pub(in crate::interop) struct ConsumerResults {
 
 /// The fate of messages that were copied in transactions.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
-pub(in crate::interop) struct CopyResults {
+pub struct CopyResults {
     /// Number of messages in the output.
     pub stored: u64,
     /// Messages of the input that are missing in the same partition of the output.
@@ -126,7 +126,7 @@ pub(in crate::interop) struct CopyResults {
 
 /// The complete evaluation.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
-pub(in crate::interop) struct WorkloadVerdict {
+pub struct WorkloadVerdict {
     /// Messages in the plain topic.
     pub plain: ProducerResults,
     /// What the consumer group of the plain topic read.
@@ -192,7 +192,7 @@ pub(super) fn copied(input: &StoredMessages, output: &StoredMessages) -> CopyRes
 
 impl WorkloadVerdict {
     /// The broken guarantees, one per line.
-    pub(in crate::interop) fn broken(&self) -> Vec<String> {
+    pub(crate) fn broken(&self) -> Vec<String> {
         let of_sent = |topic: &str, sent: &ProducerResults| {
             [
                 (format!("{topic}: acknowledged messages are lost"), sent.lost.clone()),

@@ -30,13 +30,14 @@ use serde::Serialize;
 use tokio::time::sleep;
 
 use self::client::{SharedLedger, WorkloadClient};
-pub(in crate::interop) use self::copying::RoundCounts;
+pub(crate) use self::copying::RoundCounts;
 use self::copying::TransactionalCopy;
-pub(in crate::interop) use self::ledger::{AllPauses, EventCounts, WorkloadTopic};
-pub(in crate::interop) use self::light_use::two_brokers_for_clients;
-pub(in crate::interop) use self::pauses::PhasePauses;
-pub(in crate::interop) use self::plan::WorkloadPlan;
-pub(in crate::interop) use self::verdict::WorkloadVerdict;
+pub use self::ledger::WorkloadTopic;
+pub(crate) use self::ledger::{AllPauses, EventCounts};
+pub use self::light_use::brokers_for_clients;
+pub use self::pauses::PhasePauses;
+pub use self::plan::WorkloadPlan;
+pub(crate) use self::verdict::WorkloadVerdict;
 
 /// How long it may take until all clients work.
 const STARTED_WITHIN: Duration = Duration::from_secs(120);
@@ -50,7 +51,7 @@ const CAUGHT_UP_WITHIN: Duration = Duration::from_secs(120);
 const POLL: Duration = Duration::from_millis(200);
 
 /// Running clients. Dropping it kills them; their files stay.
-pub(in crate::interop) struct ClientWorkload {
+pub struct ClientWorkload {
     plan: WorkloadPlan,
     heard: SharedLedger,
     producer: WorkloadClient,
@@ -60,7 +61,7 @@ pub(in crate::interop) struct ClientWorkload {
 
 /// The results of the workloads.
 #[derive(Debug, Clone, Serialize)]
-pub(in crate::interop) struct WorkloadOutcome {
+pub struct WorkloadOutcome {
     /// The evaluation of the messages.
     pub judgement: WorkloadVerdict,
     /// The longest pauses, by phase.
@@ -75,7 +76,7 @@ pub(in crate::interop) struct WorkloadOutcome {
 
 /// The progress of the clients.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
-pub(in crate::interop) struct WorkloadProgress {
+pub(crate) struct WorkloadProgress {
     /// Number of acknowledged messages of the plain topic.
     pub acknowledged: usize,
     /// Number of messages that the group has read.
@@ -91,7 +92,7 @@ impl ClientWorkload {
     ///
     /// # Errors
     /// One of them can't be started, ends, or gets no answer within two minutes.
-    pub(in crate::interop) async fn start(plan: WorkloadPlan) -> Result<Self, Failure> {
+    pub async fn start(plan: WorkloadPlan) -> Result<Self, Failure> {
         let logging = plan.logging_file();
         std::fs::write(&logging, plan::LOGGING)
             .map_err(|error| Failure::failed(format!("can't write {}", logging.display())).because(&error))?;
@@ -111,13 +112,13 @@ impl ClientWorkload {
     }
 
     /// Begins a phase. Pauses that end from now on belong to it.
-    pub(in crate::interop) fn begin_phase(&self, name: &str) {
+    pub fn begin_phase(&self, name: &str) {
         let at = self.heard.now();
         self.heard.ledger().begin_phase(name, at);
     }
 
     /// The clients' current progress.
-    pub(in crate::interop) fn progress(&self) -> WorkloadProgress {
+    pub(crate) fn progress(&self) -> WorkloadProgress {
         let ledger = self.heard.ledger();
         let (read, committed_read) = ledger.read();
         let transactions = ledger.counts().transactions;
@@ -128,7 +129,7 @@ impl ClientWorkload {
     ///
     /// # Errors
     /// A client ended by itself. The error contains its name and the end of its output.
-    pub(in crate::interop) fn check_running(&self) -> Result<(), Failure> {
+    pub fn check_running(&self) -> Result<(), Failure> {
         for client in self.readers.iter().chain([&self.producer]) {
             if let Some(status) = client.ended() {
                 return Err(client.ended_early(status));
@@ -163,7 +164,7 @@ impl ClientWorkload {
     ///
     /// # Errors
     /// A client had ended by itself or does not end, readers do not get to the end, or a topic can't be read again.
-    pub(in crate::interop) async fn stop(mut self) -> Result<WorkloadOutcome, Failure> {
+    pub async fn stop(mut self) -> Result<WorkloadOutcome, Failure> {
         self.check_running()?;
         let at = self.heard.now();
         self.heard.ledger().end_phases(at);

@@ -6,12 +6,12 @@ mod on_the_fake {
 
     use kafka_protocol::messages::{ApiKey, BrokerId, MetadataRequest, UpdateMetadataRequest};
     use terminal::{InterruptSignal, ProgressDisplay};
+    use testbed::kafka::KafkaConnection;
     use tokio::time::{sleep, timeout};
     use zk_session::fake::FakeZooKeeper;
     use zk_session::{ZkAcl, ZkConnector as _, ZkOp};
 
     use super::super::{FaultBehaviour, FaultTrigger, StandIns};
-    use crate::kafka::KafkaConnection;
     use crate::seed::{self, ClusterBlueprint, SeedOptions};
 
     async fn three() -> (FakeZooKeeper, StandIns) {

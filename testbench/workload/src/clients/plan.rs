@@ -30,7 +30,7 @@ const HEAP: &str = "-Xmx128m";
 
 /// The cluster, the user and the amount of work for the clients.
 #[derive(Debug, Clone)]
-pub(in crate::interop) struct WorkloadPlan {
+pub struct WorkloadPlan {
     /// The release of the client programs.
     pub kafka: KafkaInstallation,
     /// An existing folder for their settings and their output.
@@ -41,7 +41,7 @@ pub(in crate::interop) struct WorkloadPlan {
     /// for the copier, which accepts no settings.
     pub plain_bootstrap: String,
     /// A user with a SCRAM-SHA-512 password.
-    pub(in crate::interop) user: ZkCredentials,
+    pub user: ZkCredentials,
     /// The SASL settings with which that user authenticates, if not with the password.
     pub issued: Option<Properties>,
     /// The topics' common name, which is also the prefix of all groups and transactional ids.
@@ -75,7 +75,7 @@ enum ConsumerBehaviour {
 
 impl WorkloadPlan {
     /// The name of a topic.
-    pub(in crate::interop) fn topic(&self, topic: WorkloadTopic) -> String {
+    pub fn topic(&self, topic: WorkloadTopic) -> String {
         let word = match topic {
             WorkloadTopic::Plain => "plain",
             WorkloadTopic::Input => "input",
@@ -85,12 +85,12 @@ impl WorkloadPlan {
     }
 
     /// The group that reads the plain topic.
-    pub(in crate::interop) fn group(&self) -> String {
+    pub(crate) fn group(&self) -> String {
         format!("{}-group", self.topics)
     }
 
     /// The group in which the copiers store their position.
-    pub(in crate::interop) fn copiers_group(&self) -> String {
+    pub(crate) fn copiers_group(&self) -> String {
         format!("{}-copiers", self.topics)
     }
 
@@ -110,7 +110,7 @@ impl WorkloadPlan {
     }
 
     /// The settings with which the user authenticates.
-    pub(in crate::interop) fn login(&self) -> Properties {
+    pub fn login(&self) -> Properties {
         let quoted = |text: &str| text.replace('\\', "\\\\").replace('"', "\\\"");
         let (user, password) = (quoted(&self.user.user), quoted(self.user.password.expose()));
         let module = "org.apache.kafka.common.security.scram.ScramLoginModule required";

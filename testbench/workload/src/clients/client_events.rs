@@ -9,7 +9,7 @@ use super::message::{MessageValue, PlacedMessage};
 
 /// The event in a line.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(in crate::interop) enum ClientEvent {
+pub(crate) enum ClientEvent {
     /// A message was stored, at this position.
     Acknowledged(PlacedMessage),
     /// The producer gave up a message.
@@ -80,7 +80,7 @@ impl EventLine {
     }
 }
 
-pub(in crate::interop) fn to_event(line: &str) -> ClientEvent {
+pub(crate) fn to_event(line: &str) -> ClientEvent {
     serde_json::from_str::<EventLine>(line).ok().and_then(EventLine::parse_event).unwrap_or(ClientEvent::Strange)
 }
 

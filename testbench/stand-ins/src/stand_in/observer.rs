@@ -11,10 +11,10 @@ use kafka_protocol::messages::fetch_response::PartitionData;
 use kafka_protocol::messages::fetch_snapshot_request::{PartitionSnapshot, SnapshotId, TopicSnapshot};
 use kafka_protocol::messages::{BrokerId, FetchRequest, FetchSnapshotRequest, TopicName};
 use kafka_protocol::protocol::StrBytes;
+use testbed::kafka::KafkaConnection;
 use uuid::Uuid;
 
 use super::controllers::ControllerAddresses;
-use crate::kafka::KafkaConnection;
 
 /// `Topic.CLUSTER_METADATA_TOPIC_NAME`.
 const TOPIC: &str = "__cluster_metadata";

@@ -9,7 +9,7 @@ mod created_metadata;
 mod half_done;
 mod plan;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use cluster::{ClusterFixture as _, TestCluster, failed};
@@ -23,7 +23,7 @@ pub use self::created_metadata::{
     PopulatedToken, PopulatedTopic, PopulatedUser, QuotaSubject,
 };
 pub use self::half_done::{PendingOperations, leave_half_done};
-pub(super) use self::plan::UNCLEAN_TOPIC;
+pub use self::plan::UNCLEAN_TOPIC;
 
 /// Number of tools that run at the same time. Most of their time is the start of Java.
 const TOOLS_AT_ONCE: usize = 3;
@@ -155,4 +155,17 @@ async fn run_logged_in(kafka: &KafkaInstallation, call: &ToolInvocation) -> Resu
 /// Whether a release's tools use ZooKeeper for users, client ids and topic configs.
 fn over_zookeeper(release: TestedRelease) -> bool {
     release == TestedRelease::V2_4
+}
+
+/// The user that requests tokens.
+pub fn first_user(made: &CreatedMetadata) -> Result<(String, String), Failure> {
+    let user =
+        made.users.first().ok_or_else(|| Failure::failed("no user was created, so authentication can't be tested"))?;
+    Ok((user.name.clone(), user.password.clone()))
+}
+
+/// The owners of the delegation tokens.
+pub fn owners(made: &CreatedMetadata) -> Vec<String> {
+    let owners: BTreeSet<_> = made.tokens.iter().map(|token| token.owner.clone()).collect();
+    owners.into_iter().collect()
 }

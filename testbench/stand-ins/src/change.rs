@@ -7,9 +7,8 @@ use controller::control::{ChangeReport, ControlRequest, ask};
 use data_directory::data_dir::not_running;
 use deployment::fleet::find_leader_dir;
 use diagnostics::Failure;
+use testbed::subprocess::RUN_MAX;
 use tokio::time::timeout;
-
-use crate::subprocess::RUN_MAX;
 
 /// Makes a change, and returns once the log has it. `data_dir` is a controller's, or the folder of several.
 pub async fn make_change(data_dir: &Path, change: MetadataChange) -> Result<ChangeReport, Failure> {

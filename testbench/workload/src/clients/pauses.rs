@@ -11,7 +11,7 @@ const BEFORE: &str = "before";
 
 /// The longest pauses of a phase.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub(in crate::interop) struct PhasePauses {
+pub struct PhasePauses {
     /// The name of the phase.
     pub phase: String,
     /// When it began, measured from the start of the clients.
@@ -28,7 +28,7 @@ pub(in crate::interop) struct PhasePauses {
 
 /// Events of one kind. A pause only belongs to the phase in which it ends.
 #[derive(Debug, Clone)]
-pub(in crate::interop) struct PauseTracker {
+pub(crate) struct PauseTracker {
     phases: Vec<PhasePauses>,
     last: Option<ElapsedMillis>,
     of_partitions: BTreeMap<u32, ElapsedMillis>,
@@ -57,12 +57,12 @@ impl Default for PauseTracker {
 
 impl PauseTracker {
     /// A phase begins, and the one before it ends.
-    pub(in crate::interop) fn begin_phase(&mut self, name: &str, at: ElapsedMillis) {
+    pub(crate) fn begin_phase(&mut self, name: &str, at: ElapsedMillis) {
         self.phases.push(PhasePauses::new(name, at));
     }
 
     /// Adds an event. The first event ends no pause, because the client was still starting.
-    pub(in crate::interop) fn add_event(&mut self, at: ElapsedMillis, partition: u32) {
+    pub(crate) fn add_event(&mut self, at: ElapsedMillis, partition: u32) {
         let Some(phase) = self.phases.last_mut().filter(|_| !self.over) else { return };
         phase.events += 1;
         if let Some(last) = self.last.replace(at) {
@@ -74,13 +74,13 @@ impl PauseTracker {
     }
 
     /// No events are expected for now. Like the first event, the next one ends no pause.
-    pub(in crate::interop) fn suspend(&mut self) {
+    pub(crate) fn suspend(&mut self) {
         self.last = None;
         self.of_partitions.clear();
     }
 
     /// No events are expected from now on. The time since the last event also counts as a pause.
-    pub(in crate::interop) fn end(&mut self, at: ElapsedMillis) {
+    pub(crate) fn end(&mut self, at: ElapsedMillis) {
         let Some(phase) = self.phases.last_mut().filter(|_| !self.over) else { return };
         if let Some(last) = self.last {
             phase.longest_ms = phase.longest_ms.max(at.since(last));
@@ -92,7 +92,7 @@ impl PauseTracker {
     }
 
     /// The phases so far, in order.
-    pub(in crate::interop) fn phases(&self) -> &[PhasePauses] {
+    pub(crate) fn phases(&self) -> &[PhasePauses] {
         &self.phases
     }
 }

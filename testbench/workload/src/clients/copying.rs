@@ -30,7 +30,7 @@ const PAUSE: Duration = Duration::from_secs(1);
 
 /// Counts of the rounds.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
-pub(in crate::interop) struct RoundCounts {
+pub struct RoundCounts {
     /// Number of completed rounds, in which the whole input was copied.
     pub done: u32,
     /// Copiers that gave up, with the end of their output. Another one continued.

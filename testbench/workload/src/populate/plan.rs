@@ -18,7 +18,7 @@ const AWKWARD: &str = "a b/c@d";
 pub(super) const TRANSACTIONS: &str = "transactions";
 
 /// The topic that allows an unclean leader election.
-pub(in crate::interop) const UNCLEAN_TOPIC: &str = "audit-log";
+pub const UNCLEAN_TOPIC: &str = "audit-log";
 
 /// The id of a broker that does not exist.
 const ABSENT_BROKER: i32 = 7;

@@ -6,12 +6,12 @@ use std::path::{Path, PathBuf};
 
 use diagnostics::Failure;
 use terminal::{InterruptSignal, Shell, VerbOutcome, VerbResult};
+use testbed::repository_root;
+use testbed::zookeeper::{for_large_work, open_or_start};
 use zk_session::ZkConnector;
 use zk2kraft::cli::{ZooKeeperArgs, ZooKeeperTarget};
 
-use crate::repository_root;
 use crate::seed::{self, ClusterBlueprint, HeldBrokers, PASSWORD_ENCODER_SECRET, SeedManifest, SeedOptions};
-use crate::zookeeper::{for_large_work, open_or_start};
 
 /// The flags of `seed`.
 #[derive(clap::Args)]
