@@ -10,7 +10,6 @@ use metadata_core::metadata_version::{MetadataVersion, MetadataVersionRange};
 /// Why a controller keeps the migration waiting.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
-#[doc(hidden)]
 pub enum UnreadyControllerReason {
     /// It is a voter, but has not announced itself.
     NotAnnounced,
@@ -76,7 +75,6 @@ impl fmt::Display for UnreadyControllerReason {
 
 /// A controller that keeps the migration waiting.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[doc(hidden)]
 pub struct UnreadyController {
     /// The controller's id.
     pub id: NodeId,
@@ -92,7 +90,6 @@ impl fmt::Display for UnreadyController {
 
 /// What every controller must agree with.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[doc(hidden)]
 pub struct ControllerExpectations {
     /// This controller's id.
     pub id: NodeId,
@@ -105,7 +102,6 @@ pub struct ControllerExpectations {
 /// Every reason why the controllers are not ready to enter a migration, by id; empty if all are ready. `voters` comes
 /// from the port [`ControllerWatch`](metadata_core::controllers::ControllerWatch). An empty list of voters is not ready. Kafka
 /// 3.9 takes it for ready, although quorums of KIP-853 have no static list.
-#[doc(hidden)]
 pub fn unready_controllers(
     voters: &BTreeMap<NodeId, Option<ControllerAnnouncement>>,
     expected: &ControllerExpectations,
@@ -128,7 +124,6 @@ pub fn unready_controllers(
 
 /// The voters that announce other settings than voter `own`. Only the leader's settings are compared with the brokers',
 /// so this makes that comparison hold for whichever controller leads later.
-#[doc(hidden)]
 pub fn controllers_with_other_settings(
     voters: &BTreeMap<NodeId, Option<ControllerAnnouncement>>,
     own: NodeId,

@@ -9,8 +9,6 @@
 //! - `RunState` says whether a registration still belongs to the process that runs.
 //! - [`assess`] judges whether the migration may continue: which brokers are present, registered or missing, and why
 //!   it waits. `unready_controllers` does the same for the controllers.
-//!
-//! Names without a link serve only our own crates, and are left out of this documentation.
 
 mod controllers;
 mod facts;

@@ -30,7 +30,6 @@ pub struct OperatorsSettings {
 }
 
 /// Kafka's default of `reserved.broker.max.id`.
-#[doc(hidden)]
 pub const RESERVED_BROKER_MAX_ID: NodeId = NodeId(1000);
 
 impl OperatorsSettings {

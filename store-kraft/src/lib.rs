@@ -39,8 +39,8 @@
 //!
 //! # Modules
 //!
-//! - `batch`: builds and reads Kafka's record batches.
-//! - [`log`]: the files of a controller's `metadata.log.dir`, and `log::LogDump` to inspect them.
+//! Kafka's own formats are in [`kafka_log`].
+//!
 //! - `raftlog`: Raft's own log. `sidecar`: connects the two logs.
 //! - `fetch`: what brokers get from the log.
 //! - `peer`: communication between controllers.
@@ -48,14 +48,13 @@
 //! - `watermark`: what ZooKeeper has confirmed, as entries of Raft's log.
 //! - `cache`: the image in sled, never the only copy.
 //! - `supervision`: tasks that must not fail unnoticed. `own_threads`: the threads that only Raft uses.
-//! - `codec`: the only module that uses bincode. `disk`: all writes.
+//! - `codec`: the only module that uses bincode.
 
 mod cache;
 mod codec;
 mod fetch;
 mod format;
 #[cfg(feature = "fuzzing")]
-#[doc(hidden)]
 pub mod fuzzing;
 mod health;
 mod kraft_log;

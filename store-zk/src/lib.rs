@@ -1,12 +1,9 @@
 //! A Kafka cluster's metadata in ZooKeeper, as a [`MetadataStore`](metadata_core::store::MetadataStore).
 //!
-//! - [`znode`]: Kafka's formats of znodes. Users need only the cluster id, encrypted passwords, and the errors.
-//! - [`import`]: converts znodes to records. `project`: converts an image, or a change of it, to operations on
-//!   znodes. `compare`: decides which differences matter. All three are pure.
+//! The formats of the znodes are in [`znodes`], and the sessions in [`client`]. This crate has the protocols:
+//!
 //! - `chain`: the protocol for writing changes to ZooKeeper; whatever crashes, ZooKeeper holds a prefix of them.
-//! - [`client`]: the interface to ZooKeeper, one small trait; [`fake`]: a ZooKeeper in memory; `testkit` (feature):
-//!   real servers and faults.
-//! - `backup`: Kafka's part of a ZooKeeper as a file. `access_lists`: which clients may write there.
+//! - `backup`: reads and restores Kafka's znodes. `access_lists`: which clients may write there.
 //! - `rollback`: the rollback, in one multi ([`ControllerRole`](metadata_core::rollback::ControllerRole)).
 //! - [`ZkStore`] combines them; [`ZkBrokerIds`] watches `/brokers/ids`.
 //!
@@ -17,7 +14,7 @@
 //! use fencing::QuorumIdentity;
 //! use metadata_core::id::NodeId;
 //! use metadata_core::store::MetadataStore;
-//! use zk_session::config::ZkClientConfig;
+//! use store_zk::client::config::ZkClientConfig;
 //! use store_zk::{ZkStore, ZkStoreOptions};
 //!
 //! let config = ZkClientConfig::from_connect_string("zk1:2181,zk2:2181/kafka")?;
@@ -31,8 +28,6 @@
 //! # Ok(())
 //! # }
 //! ```
-//!
-//! Modules without a link serve only the program and its tests, and are left out of this documentation.
 
 pub mod access_lists;
 pub mod backup;

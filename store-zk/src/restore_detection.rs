@@ -53,8 +53,8 @@ pub(crate) fn is_behind_watermark(
             false
         }
         Some(marker) => marker.position.end_offset < confirmed.end_offset,
-        // Without permission the claim only succeeds while `/controller` is still ours. With it, this may be a backup
-        // from before the takeover, in which brokers have raised the epoch since.
+        // Unless the operator has allowed the log to overrule ZooKeeper, the claim only succeeds while `/controller` is
+        // still ours. Otherwise this may be a backup from before the takeover, in which brokers have raised the epoch.
         None => matches!(expected, ExpectedContent::LogOverruling(_)),
     };
     is_behind || epoch < confirmed.epoch

@@ -8,21 +8,19 @@
 //!      └──────────────────────── channel <── migration::propagate <──────────┘
 //! ```
 //!
-//! - [`wire`]: frames in, decoded requests to a service, responses out, with limits for all input.
-//! - [`decide`]: what the active controller decides, as pure functions over the image.
+//! - [`kafka_wire`]: frames in, decoded requests to a service, responses out, with limits for all input.
+//! - [`decisions`]: what the active controller decides, as pure functions over the image.
 //! - [`serve`]: the response to each request; the brokers' sessions; leader elections when brokers come and go.
 //! - [`settings`]: the relevant settings of Kafka's configuration files.
 //! - [`mod@write`]: the one way into the log, past the migration's gate.
 //! - [`channel`]: the requests to brokers in ZooKeeper mode, with a queue and a connection for each.
-//! - [`network`]: the port through which connections are opened and accepted.
-//! - [`kerberos`]: both sides of SASL GSSAPI (feature `kerberos`).
 //! - [`proof`]: whether such a broker works with this controller, according to its own behaviour.
 //!
-//! Brokers connect in clear text or over TLS ([`wire::ListenerSecurity`]). Connections to brokers use what the brokers'
-//! listeners require: clear text, TLS, SASL, or both ([`channel::ChannelSecurity`]). TLS needs the feature `tls`.
+//! Brokers connect in clear text or over TLS ([`kafka_wire::server::ListenerSecurity`]). Connections to brokers use what the brokers'
+//! listeners require: clear text, TLS, SASL, or both ([`kafka_wire::client::ChannelSecurity`]). TLS needs the feature `tls`.
 //!
 //! The crate serves the requests that brokers of Kafka 3.9 send to a controller, in ZooKeeper mode and in KRaft mode,
-//! including those that they forward for their clients; [`wire::APIS`] lists them.
+//! including those that they forward for their clients; [`kafka_wire::server::APIS`] lists them.
 
 pub mod channel;
 #[cfg(test)]

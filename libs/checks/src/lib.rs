@@ -25,7 +25,6 @@ mod throttles;
 
 pub use self::facts::{ControllerFacts, MigrationProcedure, MissingFact};
 pub use self::finding::{Acceptance, AcceptedFindings, InvalidAcceptance};
-#[doc(hidden)]
 pub use self::{
     facts::{
         BrokerFacts, BrokerFile, BrokerMode, ClusterFacts, ControllerRoleHolder, FactSource, LogDirectoryFacts,

@@ -7,14 +7,10 @@
 //!   for;
 //! - `audit` records which operator asked for which step;
 //! - [`MonitoringServer`] answers Prometheus and health checks;
-//! - `roll` finds which broker may be restarted into KRaft mode;
 //! - [`hand_over`] hands a cluster over to Apache Kafka's own controllers;
-//! - `LogOnDisk` reads the directory while no process holds it;
 //! - [`failure`] is how all of it reports what went wrong.
 //!
-//! It prints nothing, and knows no command line: where an operator has to ask for something, it names a [`diagnostics::OperatorAction`].
-//!
-//! Modules without a link serve only the program and its tests, and are left out of this documentation.
+//! It prints nothing, and knows no command line: where an operator has to ask for something, it names a [`failure::OperatorAction`].
 
 pub mod audit;
 pub mod change;

@@ -203,6 +203,3 @@ pub(super) fn new_partition(
     };
     Ok(record.into())
 }
-
-#[cfg(test)]
-mod tests;

@@ -6,15 +6,12 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
 
 /// The limit for addresses that have none of their own.
-#[doc(hidden)]
 pub const PER_IP: &str = "max.connections.per.ip";
 /// The limits for single hosts: `HOST:COUNT,..`.
-#[doc(hidden)]
 pub const PER_IP_OVERRIDES: &str = "max.connections.per.ip.overrides";
 
 /// With this prefix the controllers' file has the brokers' values of both settings. Without it they would also be copied for
 /// Kafka's controllers, which would then refuse each other.
-#[doc(hidden)]
 pub const BROKERS_PREFIX: &str = "zk2kraft.brokers.";
 
 /// The two settings as they are written; `None` where one is not set.
@@ -110,7 +107,6 @@ impl AddressLimits {
 }
 
 /// The address in an entry; `None` if it has a name. Java reads `127.0.0.010` as decimal, and the system's resolver would read it as octal.
-#[doc(hidden)]
 pub fn parse_address(host: &str) -> Option<IpAddr> {
     let octets: Option<Vec<u8>> = host.split('.').map(|part| part.parse().ok()).collect();
     match octets.and_then(|octets| <[u8; 4]>::try_from(octets).ok()) {

@@ -14,23 +14,17 @@
 //!
 //! Settings for a single subject are read by the crate that needs them: `zk_session::config` reads those for
 //! ZooKeeper, `kafka_wire::settings` those for serving brokers and clients.
-//!
-//! Modules without a link serve only the program and its tests, and are left out of this documentation.
 
 pub mod address_limits;
 mod broker_config;
 mod broker_release;
 pub mod cluster_settings;
 pub mod controller_config;
-#[doc(hidden)]
 pub mod definitions;
 mod error;
-#[doc(hidden)]
 pub mod jaas;
-#[doc(hidden)]
 pub mod kraft_mode;
 mod passwords;
-#[doc(hidden)]
 pub mod private_file;
 mod properties;
 mod providers;

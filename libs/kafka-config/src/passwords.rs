@@ -12,13 +12,11 @@ const PASSWORD_SUFFIXES: [&str; 7] = [
 ];
 
 /// Whether the values of a broker's config key are encrypted.
-#[doc(hidden)]
 pub fn is_password_key(key: &str) -> bool {
     PASSWORD_SUFFIXES.iter().any(|suffix| key.ends_with(suffix))
 }
 
 /// Whether the value of a setting must not be shown.
-#[doc(hidden)]
 pub fn is_secret(key: &str) -> bool {
     is_password_key(key) || ["password", "secret", "secret.key", "master.key"].iter().any(|end| key.ends_with(end))
 }

@@ -180,7 +180,6 @@ fn resolve_with(
 }
 
 /// The environment variables that a configuration refers to.
-#[doc(hidden)]
 pub fn list_variables(properties: &Properties) -> BTreeSet<String> {
     let is_variable = |(provider, it): &(_, ProviderReference<'_>)| {
         matches!(provider, ConfigProvider::Environment) && it.path.is_empty()
@@ -189,7 +188,6 @@ pub fn list_variables(properties: &Properties) -> BTreeSet<String> {
 }
 
 /// The files that it refers to.
-#[doc(hidden)]
 pub fn list_files(properties: &Properties) -> BTreeSet<PathBuf> {
     list_references(properties).filter_map(|(provider, it)| provider.find_file(&it)).collect()
 }

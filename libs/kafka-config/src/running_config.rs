@@ -10,7 +10,6 @@ use crate::providers::has_reference;
 
 /// A setting that differs between a running broker and its file.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[doc(hidden)]
 pub struct RunningDifference {
     /// The setting's name.
     pub name: String,
@@ -37,7 +36,6 @@ impl fmt::Display for RunningDifference {
 /// The settings that differ, by name. `running` has those with which the broker was started; `None` stands for a value
 /// that the broker keeps secret. Values that can't be compared are left out: secrets, settings that Kafka does not know,
 /// and references to the broker's environment.
-#[doc(hidden)]
 pub fn differences(file: &BrokerConfig, running: &BTreeMap<String, Option<String>>) -> Vec<RunningDifference> {
     let names: BTreeSet<&str> = file.all().map(|(name, _)| name).chain(running.keys().map(String::as_str)).collect();
     names.into_iter().filter_map(|name| difference(name, file, running)).collect()

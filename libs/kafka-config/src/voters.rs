@@ -39,7 +39,6 @@ impl fmt::Display for QuorumVoters {
 }
 
 /// The host, without the brackets of an IPv6 address, and the port; `None` unless the text has the form `host:port`.
-#[doc(hidden)]
 pub fn split_address(address: &str) -> Option<(&str, u16)> {
     let (host, port) = address.rsplit_once(':')?;
     Some((host.trim_matches(['[', ']']), port.parse().ok()?))
@@ -49,7 +48,6 @@ pub fn split_address(address: &str) -> Option<(&str, u16)> {
 ///
 /// # Errors
 /// The text has another form.
-#[doc(hidden)]
 pub fn parse_host_port(text: &str) -> Result<String, ConfigError> {
     let wrong = || ConfigError::new(format!("{text:?} is not an address: expected HOST:PORT"));
     let (host, port) = text.rsplit_once(':').ok_or_else(wrong)?;

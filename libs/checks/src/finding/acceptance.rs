@@ -28,7 +28,6 @@ pub struct InvalidAcceptance(String);
 
 impl Acceptance {
     /// The acceptance of `code` for a broker's id, a topic's name or the like.
-    #[doc(hidden)]
     pub fn new(code: Code, thing: impl fmt::Display) -> Self {
         Self { code, thing: thing.to_string() }
     }
@@ -96,32 +95,27 @@ impl AcceptedFindings {
     }
 
     /// [`Self::includes`] by code and thing.
-    #[doc(hidden)]
     pub fn covers(&self, code: Code, thing: impl fmt::Display) -> bool {
         self.mentions(code) && self.includes(&Acceptance::new(code, thing))
     }
 
     /// Whether `code` is accepted for everything, or else there are things, and it is accepted for each of them.
-    #[doc(hidden)]
     pub fn covers_each(&self, code: Code, things: impl IntoIterator<Item: fmt::Display>) -> bool {
         let mut things = things.into_iter().peekable();
         self.covers_all(code) || things.peek().is_some() && things.all(|it| self.covers(code, it))
     }
 
     /// Whether `code` is accepted for everything.
-    #[doc(hidden)]
     pub fn covers_all(&self, code: Code) -> bool {
         self.0.contains(&Acceptance::new(code, '*'))
     }
 
     /// Whether `code` is accepted for anything.
-    #[doc(hidden)]
     pub fn mentions(&self, code: Code) -> bool {
         self.0.iter().any(|it| it.code == code)
     }
 
     /// All but those of `code`.
-    #[doc(hidden)]
     #[must_use]
     pub fn without(&self, code: Code) -> Self {
         self.iter().filter(|it| it.code != code).cloned().collect()
@@ -150,41 +144,5 @@ impl FromStr for AcceptedFindings {
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         text.split_terminator(',').map(str::parse).collect()
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn an_acceptance_holds_for_its_own_code_and_thing_alone() {
-        let accepted: AcceptedFindings = "TOO_FEW_REPLICAS:tmp-*,TOO_FEW_REPLICAS:a,FILE_CHANGED:1".parse().unwrap();
-        for (code, thing, expected) in [
-            (Code::TooFewReplicas, "a", true),
-            (Code::TooFewReplicas, "ab", false),
-            (Code::TooFewReplicas, "tmp-7", true),
-            (Code::TooFewReplicas, "1", false),
-            (Code::FileChanged, "1", true),
-            (Code::FileChanged, "10", false),
-            (Code::MessagesLost, "1", false),
-        ] {
-            assert_eq!(accepted.covers(code, thing), expected, "{code:?} {thing}");
-        }
-        let each = |ids: &[i32]| accepted.covers_each(Code::FileChanged, ids);
-        assert_eq!([each(&[1]), each(&[1, 2]), each(&[])], [true, false, false]);
-    }
-
-    #[test]
-    fn a_text_without_a_thing_or_with_a_code_that_must_be_mended_is_refused() {
-        for (text, words) in [("FILE_CHANGED", "FILE_CHANGED:BROKER"), ("BROKER_ABSENT:4", "can't be accepted")] {
-            assert!(text.parse::<Acceptance>().unwrap_err().to_string().contains(words), "{text}");
-        }
-    }
-
-    #[test]
-    fn the_flag_is_one_word_of_a_shell() {
-        let all = ["a b", "c"].map(|group| Acceptance::new(Code::CommitsStopped, group));
-        assert_eq!(Acceptance::format_flag(&all), "`--accept 'COMMITS_STOPPED:a b,COMMITS_STOPPED:c'`");
     }
 }

@@ -157,6 +157,3 @@ fn check_successor(standing: &HandOverFacts<'_>, judgement: &mut HandOverVerdict
         .blockers
         .extend(found.iter().map(|it| format!("{}: {}, and restart them one by one", it.subject, it.sentence())));
 }
-
-#[cfg(test)]
-mod tests;

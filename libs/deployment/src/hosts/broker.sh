@@ -15,7 +15,7 @@ read_service() {
     list_zookeeper_services
 }
 
-# Prints the report of its process on ZooKeeper: the one that runs, or else the one that its switch has stopped.
+# Prints the report of the broker's process in ZooKeeper mode: the one that runs, or else the one that its switch has stopped.
 describe_old_process() (
     find_process "$config"
     if [ -n "$pid" ]; then describe_process; elif [ -f "$copies/process" ]; then cat "$copies/process"; fi

@@ -18,8 +18,8 @@ use tokio::process::Command;
 use tokio::time::timeout;
 
 pub(crate) use self::login::LOGINS;
-pub use self::script::ShellScript;
-pub(crate) use self::script::{ScriptOutput, checksum, encode, read_release};
+pub(crate) use self::script::{ScriptOutput, checksum, read_release};
+pub use self::script::{ShellScript, encode};
 pub use self::tunnel::ContainerTunnel;
 
 /// A login with ssh can be slow, and so can the start of Java.
@@ -200,23 +200,6 @@ mod on_files {
     use metadata_core::shell_command;
 
     use super::*;
-
-    #[tokio::test]
-    async fn a_greeting_is_ignored_and_a_failed_script_is_told_apart_from_a_failed_login() {
-        let script = ShellScript::new("").then(shell_command!("decode {} | emit name", encode(b"a'\n\xff")));
-        let run = async |reach, script: &ShellScript| RemoteMachine::new(reach, "b1").unwrap().run(script).await;
-        let output = run("echo name Zm9yZ2Vk; env HOST={host}", &script).await.unwrap();
-        assert_eq!(output.bytes("name"), Some(&b"a'\n\xff"[..]));
-
-        let failed = run("env", &ShellScript::new("").then(shell_command!("fail no space"))).await.unwrap_err();
-        assert_eq!(failed.to_string(), "a command on b1 has failed: no space");
-        let refused = run("echo denied >&2; false", &script).await.unwrap_err();
-        assert_eq!(refused.to_string(), "b1 can't be reached: denied");
-        assert!(
-            RemoteMachine::new("ssh {host}", "-oProxyCommand=x").is_err()
-                && RemoteMachine::new("ssh {host}", "a;b").is_err()
-        );
-    }
 
     #[tokio::test]
     async fn nothing_of_a_script_runs_unless_all_of_it_has_arrived() {

@@ -13,7 +13,7 @@ const COMMON: &str = include_str!("common.sh");
 const BEGIN: &str = "zk2kraft begins";
 
 /// Any bytes as one word, for the function `decode` in a script.
-pub(crate) fn encode(bytes: impl AsRef<[u8]>) -> String {
+pub fn encode(bytes: impl AsRef<[u8]>) -> String {
     STANDARD.encode(bytes)
 }
 

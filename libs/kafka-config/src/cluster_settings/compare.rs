@@ -23,7 +23,6 @@ use crate::kraft_mode::removed::advice;
 use crate::{Properties, is_secret};
 
 /// What to do about these settings, which are [`MismatchKind::Unverified`].
-#[doc(hidden)]
 pub fn how_to_verify(settings: &[&str]) -> String {
     let lines: Vec<_> = settings.iter().map(|setting| format!("{ACCEPT_PREFIX}{setting}=true")).collect();
     format!(
@@ -35,7 +34,6 @@ pub fn how_to_verify(settings: &[&str]) -> String {
 
 /// A setting on which the controllers would not act as the brokers do, or may not. It contains no secret.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[doc(hidden)]
 pub struct SettingMismatch<B> {
     /// The setting's name.
     pub setting: &'static str,
@@ -51,7 +49,6 @@ pub struct SettingMismatch<B> {
 
 /// What is wrong with a setting.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[doc(hidden)]
 pub enum MismatchKind {
     /// The controllers have another value than the brokers.
     Differs,
@@ -65,7 +62,6 @@ pub enum MismatchKind {
 
 /// A change to the controllers' file.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-#[doc(hidden)]
 pub enum ConfigFix {
     /// Add this line at the end, where it overrides an earlier one with the same key.
     Add(String),
@@ -93,7 +89,6 @@ impl fmt::Display for ConfigFix {
 
 /// Every mismatch between these brokers and the controllers, ordered by setting. `B` identifies a broker. Without
 /// brokers nothing is compared, so the caller must report those that it could not ask.
-#[doc(hidden)]
 pub fn compare<B: Clone>(brokers: &[(B, &ClusterSettings)], controllers: &ClusterSettings) -> Vec<SettingMismatch<B>> {
     let compared = SETTINGS.iter().filter(|setting| !controllers.accepts(setting));
     compared.filter_map(|setting| compare_setting(setting, brokers, controllers)).collect()

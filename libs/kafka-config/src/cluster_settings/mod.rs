@@ -8,7 +8,7 @@
 //! - [`ClusterSettings`]: the values of one broker or controller;
 //! - `compare`: where the controllers differ from the brokers, and how to fix that.
 //!
-//! `docs/reference/settings.md` explains this to operators. Names without a link serve only our own crates.
+//! `docs/reference/settings.md` explains this to operators.
 
 mod compare;
 mod role;

@@ -11,7 +11,6 @@ static ROLES: LazyLock<BTreeMap<&'static str, SettingRole>> =
 
 /// Which process acts on a broker setting.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[doc(hidden)]
 pub enum SettingOwner {
     /// The controller decides by it: ours, and then Kafka's.
     Controller,
@@ -46,7 +45,6 @@ impl SettingOwner {
 
 /// A row of the table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[doc(hidden)]
 pub struct SettingRole {
     /// The setting's name.
     pub name: &'static str,
@@ -57,19 +55,16 @@ pub struct SettingRole {
 }
 
 /// Every broker setting of Kafka 3.9, and those of its authorizers, ordered by name.
-#[doc(hidden)]
 pub fn roles() -> impl Iterator<Item = SettingRole> {
     ROLES.values().copied()
 }
 
 /// The role of the setting with exactly this name; `None` if Kafka 3.9 has no such setting.
-#[doc(hidden)]
 pub fn role_of(name: &str) -> Option<SettingOwner> {
     ROLES.get(name).map(|row| row.role)
 }
 
 /// Whether the controllers must have the brokers' value of this setting.
-#[doc(hidden)]
 pub fn is_compared(name: &str) -> bool {
     role_of(name).is_some_and(SettingOwner::is_compared)
 }

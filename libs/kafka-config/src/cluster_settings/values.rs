@@ -13,12 +13,10 @@ use crate::providers::has_reference;
 
 /// With this prefix before a setting's name, and the value `true`, the controllers' file accepts that its value of that
 /// setting is not the brokers'.
-#[doc(hidden)]
 pub const ACCEPT_PREFIX: &str = "zk2kraft.accept.";
 
 pub(super) const AUTHORIZER: &str = "authorizer.class.name";
 /// Kafka's setting for the users whom no ACL restricts, separated by semicolons.
-#[doc(hidden)]
 pub const SUPER_USERS: &str = "super.users";
 pub(super) const ALLOW_EVERYONE: &str = "allow.everyone.if.no.acl.found";
 const TIMESTAMP_DIFFERENCE: &str = "log.message.timestamp.difference.max.ms";

@@ -3,7 +3,6 @@
 //! [`QuorumConfig`] is the part that is the same for all controllers, and can be checked before any of them exists.
 //! [`ControllerConfig`] adds what belongs to one of them. Neither reads the certificates and other files that it names.
 
-#[doc(hidden)]
 pub mod keys;
 mod quorum;
 #[cfg(test)]

@@ -44,7 +44,6 @@ fn sets_listeners(name: &str) -> bool {
     name.starts_with("listener.name.") || ["listeners", "advertised.listeners", PROTOCOL_MAP].contains(&name)
 }
 
-#[doc(hidden)]
 impl BrokerConfig {
     /// This configuration with these settings in addition, which replace those of the same name.
     #[must_use]

@@ -91,7 +91,6 @@ pub const CHANGED_DEFAULTS: [ChangedDefault; 15] = [
     adopted("sasl.oauthbearer.expected.audience", "null", "\"\"", "both mean that none is named"),
 ];
 
-#[doc(hidden)]
 impl BrokerConfig {
     /// Adds the lines that keep the old defaults to `new`, which has this broker's other settings.
     pub(super) fn keep_defaults(&self, new: &mut Properties) {

@@ -12,7 +12,6 @@ use crate::{BrokerConfig, Properties, QuorumVoters, split_address};
 /// The usual port of the controllers.
 const FIRST_PORT: u16 = 9093;
 
-#[doc(hidden)]
 impl BrokerConfig {
     /// The configuration of this broker in KRaft mode, with the role of a controller too if it is among the voters.
     pub fn as_combined_node(&self, id: NodeId, voters: &QuorumVoters) -> Properties {

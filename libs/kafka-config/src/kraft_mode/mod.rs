@@ -77,7 +77,6 @@ pub struct QuorumAddresses {
     pub data_dir: PathBuf,
 }
 
-#[doc(hidden)]
 impl BrokerConfig {
     /// The broker's configuration in KRaft mode.
     pub fn as_broker(&self, id: NodeId, quorum: &QuorumAddresses) -> Properties {

@@ -21,7 +21,6 @@ pub(super) fn derive_listeners<'a>(get: impl Fn(&str) -> Option<&'a str>) -> (Op
     (derive(""), derive("advertised."))
 }
 
-#[doc(hidden)]
 impl BrokerConfig {
     /// Adds to `new` the lines with which a newer release behaves as `release` has with this file.
     pub fn keep_behaviour_of(&self, release: BrokerRelease, new: &mut Properties) {

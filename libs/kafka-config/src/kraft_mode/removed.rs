@@ -115,7 +115,6 @@ impl fmt::Display for SettingAdvice {
     }
 }
 
-#[doc(hidden)]
 impl BrokerConfig {
     /// Each setting that KRaft or Kafka 4.x no longer accepts, by name.
     pub fn advice(&self) -> Vec<SettingAdvice> {

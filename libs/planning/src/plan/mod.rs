@@ -7,14 +7,13 @@
 mod facts;
 mod ports;
 mod steps;
-#[cfg(test)]
-mod tests;
 
 use metadata_core::foreign_text::ShellCommand;
 use serde::{Serialize, Serializer};
 
 pub use self::facts::{OperatorChoices, RunbookFacts};
-pub(crate) use self::steps::{PAUSE_NOTE, RETURN_BROKERS, ROLLBACK, WORST_CASE, format_minutes};
+pub use self::steps::format_minutes;
+pub(crate) use self::steps::{PAUSE_NOTE, RETURN_BROKERS, ROLLBACK, WORST_CASE};
 pub(crate) use rollout::wording::ADMIN_CLIENTS;
 
 /// Everything that is done in a migration. Its texts have code between backticks.

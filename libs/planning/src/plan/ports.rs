@@ -24,7 +24,7 @@ impl RunbookFacts {
     }
 
     /// What firewalls must allow.
-    pub(super) fn describe_ports(&self) -> String {
+    pub fn describe_ports(&self) -> String {
         let first = self.choices.file.as_ref().map_or(FIRST_PORT, |file| file.controllers.first_port);
         let port = |port: ControllerPort| first.saturating_add(port as u16);
         let between = self.inter_broker_listener.as_deref().unwrap_or("the inter-broker listener");

@@ -22,7 +22,7 @@ const TAKEOVER_CLIENT_IMPACT: &str =
     "messages keep flowing; new topics and leader elections wait while the metadata is copied";
 
 /// Minutes in words, for example `5 h 20 min`.
-pub(crate) fn format_minutes(minutes: u64) -> String {
+pub fn format_minutes(minutes: u64) -> String {
     match (minutes / 60, minutes % 60) {
         (0, minutes) => format!("{minutes} min"),
         (hours, 0) => format!("{hours} h"),

@@ -1,11 +1,19 @@
-use metadata_core::image::MetadataImage;
-use metadata_core::metadata_version::MetadataVersion;
-use metadata_core::record::{FeatureLevelRecord, RegisterBrokerRecord, ZkMigrationState};
-use metadata_core::uuid::Uuid;
+//! Which topics are created, and where their replicas go.
 
-use super::*;
-use crate::mutation_quota::charge_nothing;
-use crate::testkit::{broker, ids, image, then};
+#![cfg(test)]
+
+use decisions::ControllerResult;
+use decisions::assignment::ManualAssignment;
+use decisions::create_topics::*;
+use decisions::elections::ClusterFitness;
+use decisions::mutation_quota::{MutationCharge, charge_nothing};
+use decisions::testkit::{broker, ids, image, then};
+use kafka_common::KafkaError;
+use metadata_core::id::{NodeId, PartitionId, TopicId};
+use metadata_core::image::{ConfigResource, MetadataImage};
+use metadata_core::metadata_version::MetadataVersion;
+use metadata_core::record::{FeatureLevelRecord, MetadataRecord, RegisterBrokerRecord, ZkMigrationState};
+use metadata_core::uuid::Uuid;
 
 fn cluster() -> MetadataImage {
     let fenced = RegisterBrokerRecord { fenced: true, ..broker(4) };

@@ -1,7 +1,10 @@
-use kafka_config::SecurityProtocol;
-use restart_control::roll::RestartSchedule;
+//! The steps of the plan for different clusters.
 
-use super::*;
+#![cfg(test)]
+
+use kafka_config::SecurityProtocol;
+use planning::plan::*;
+use restart_control::roll::RestartSchedule;
 
 /// Brokers 1 and 2 may be restarted together, and 3 after them.
 fn known() -> RunbookFacts {

@@ -1,14 +1,20 @@
+//! What stands in the way of a hand-over.
+
+#![cfg(test)]
+
+use data_directory::hand_over::*;
+use decisions::authorize::AclAuthorizer;
 use kafka_config::Properties;
 use kafka_config::controller_config::ControllerConfig;
+use kafka_config::kraft_mode::KafkaRelease;
 use metadata_core::id::{KRaftLeaderEpoch, NodeId, Offset, Position, TimestampMs, TopicId};
-use metadata_core::image::{ConfigResourceType, MetadataDelta};
+use metadata_core::image::{ConfigResourceType, MetadataDelta, MetadataImage};
 use metadata_core::metadata_version::MetadataVersion;
 use metadata_core::record::{
     ConfigRecord, FeatureLevelRecord, MetadataRecord, PartitionRecord, RegisterBrokerRecord, TopicRecord,
+    ZkMigrationState,
 };
 use metadata_core::uuid::Uuid;
-
-use super::*;
 
 const ORDERS: TopicId = TopicId(Uuid::from_u64_pair(1, 1));
 

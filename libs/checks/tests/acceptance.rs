@@ -1,0 +1,37 @@
+//! How an operator accepts a finding.
+
+#![cfg(test)]
+
+use checks::Code;
+use checks::*;
+
+#[test]
+fn an_acceptance_holds_for_its_own_code_and_thing_alone() {
+    let accepted: AcceptedFindings = "TOO_FEW_REPLICAS:tmp-*,TOO_FEW_REPLICAS:a,FILE_CHANGED:1".parse().unwrap();
+    for (code, thing, expected) in [
+        (Code::TooFewReplicas, "a", true),
+        (Code::TooFewReplicas, "ab", false),
+        (Code::TooFewReplicas, "tmp-7", true),
+        (Code::TooFewReplicas, "1", false),
+        (Code::FileChanged, "1", true),
+        (Code::FileChanged, "10", false),
+        (Code::MessagesLost, "1", false),
+    ] {
+        assert_eq!(accepted.covers(code, thing), expected, "{code:?} {thing}");
+    }
+    let each = |ids: &[i32]| accepted.covers_each(Code::FileChanged, ids);
+    assert_eq!([each(&[1]), each(&[1, 2]), each(&[])], [true, false, false]);
+}
+
+#[test]
+fn a_text_without_a_thing_or_with_a_code_that_must_be_mended_is_refused() {
+    for (text, words) in [("FILE_CHANGED", "FILE_CHANGED:BROKER"), ("BROKER_ABSENT:4", "can't be accepted")] {
+        assert!(text.parse::<Acceptance>().unwrap_err().to_string().contains(words), "{text}");
+    }
+}
+
+#[test]
+fn the_flag_is_one_word_of_a_shell() {
+    let all = ["a b", "c"].map(|group| Acceptance::new(Code::CommitsStopped, group));
+    assert_eq!(Acceptance::format_flag(&all), "`--accept 'COMMITS_STOPPED:a b,COMMITS_STOPPED:c'`");
+}
