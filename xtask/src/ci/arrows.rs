@@ -51,6 +51,7 @@ const ARROWS: [(&str, &str); 33] = [
         "broker-registry decisions kafka-common kafka-config kafka-log kafka-wire metadata-core migration pem-files \
          store-kraft",
     ),
+    ("fuzz", "kafka-config kafka-log kafka-wire metadata-core store-kraft store-zk znodes"),
     ("checks", "broker-service decisions kafka-common kafka-config kafka-wire launch metadata-core store-zk znodes"),
     ("diagnostics", "checks kafka-config metadata-core zk-session"),
     (
@@ -68,10 +69,9 @@ const ARROWS: [(&str, &str); 33] = [
          kafka-common kafka-config kafka-wire metadata-core migration restart-control store-kraft store-zk \
          zk-session znodes",
     ),
-    ("fuzz", "controller kafka-config kafka-log kafka-wire metadata-core store-kraft store-zk znodes"),
     ("rollout", "controller data-directory diagnostics kafka-config metadata-core restart-control"),
     ("rollout-sim", "controller data-directory diagnostics kafka-config metadata-core restart-control rollout"),
-    ("terminal", "checks controller diagnostics metadata-core migration restart-control rollout store-zk"),
+    ("terminal", "checks controller diagnostics metadata-core migration restart-control rollout"),
     (
         "deployment",
         "checks controller data-directory decisions diagnostics kafka-config kafka-log kafka-wire launch \
@@ -151,7 +151,7 @@ impl DependencyGraph {
         for user in &self.ours {
             let name = self.name(user);
             let Some((_, allowed)) = ARROWS.iter().chain(&TEST_BENCH).find(|(known, _)| *known == name) else {
-                wrong.push(format!("{name} is not among the crates that ARCHITECTURE.md names"));
+                wrong.push(format!("{name} has no row in xtask/src/ci/arrows.rs"));
                 continue;
             };
             let used = self.edges(user).iter().map(|(id, _)| id).filter(|id| *id != user && self.ours.contains(*id));
@@ -245,7 +245,7 @@ mod tests {
         assert_eq!(wrong(&[("testbed", "cluster", None)]), ["testbed must not use cluster"]);
         assert_eq!(wrong(&[("zk2kraft", "testbed", None)]), ["zk2kraft must not use testbed"]);
         let stranger = wrong_arrows(&metadata(&[], &["tools"])).unwrap();
-        assert_eq!(stranger, ["tools is not among the crates that ARCHITECTURE.md names"]);
+        assert_eq!(stranger, ["tools has no row in xtask/src/ci/arrows.rs"]);
     }
 
     #[test]

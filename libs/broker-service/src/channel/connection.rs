@@ -16,6 +16,7 @@ use migration::propagate::{self, ControllerMode, RequestReceiver};
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Instant, sleep};
 
+use super::broker_errors::ChannelErrors;
 use super::deletion::delete;
 use super::open_logs::{OpenedLogs, send_leader_and_isr};
 use super::queue::RequestQueue;
@@ -23,7 +24,6 @@ use super::release::{ControlVersions, check_release};
 use super::requests::leader_and_isr;
 use super::topic_ids;
 use super::update_encoding::QueuedMessage;
-use crate::channel::broker_errors::ChannelErrors;
 
 /// Requests of more than this many bytes need a permit: see [`LargeRequestLimiter`].
 const LARGE_REQUEST_BYTES: usize = 1 << 20;

@@ -8,8 +8,7 @@ use kafka_wire::error::ChannelError;
 use metadata_core::id::NodeId;
 use migration::propagate::{HostedTopics, RequestReceiver};
 
-use super::connection::connect;
-use crate::channel::connection::PROBE_TIMEOUT;
+use super::connection::{PROBE_TIMEOUT, connect};
 
 /// Every broker from 2.8 on supports it.
 const VERSION: i16 = 2;

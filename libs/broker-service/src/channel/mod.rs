@@ -40,6 +40,7 @@ use migration::propagate::{BrokerChannel, BrokerRequest, EnqueueOutcome, QueuePr
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
 
+use self::broker_errors::ChannelErrors;
 use self::connection::{BrokerRoute, LargeRequestLimiter, deliver};
 pub use self::delivery::DeliveryMonitor;
 use self::probe::ProbeCache;
@@ -47,7 +48,6 @@ pub use self::probe::SettingsRules;
 pub use self::queue::{DeliveryState, UnansweredRequest};
 use self::queue::{OpenQueue, RequestQueue};
 use self::update_encoding::EncodingCache;
-use crate::channel::broker_errors::ChannelErrors;
 
 /// The newest version of InitProducerId that Kafka 2.8 supports.
 pub(crate) const INIT_PRODUCER_ID_VERSION: i16 = 4;

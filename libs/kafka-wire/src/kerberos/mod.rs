@@ -1,7 +1,7 @@
 //! Both sides of Kerberos as Kafka uses it: SASL GSSAPI (RFC 4752), without a security layer.
 //!
 //! Messages, ciphers, keytabs and the exchanges with the KDC are those of `rskrb5`. The decision whether a ticket is
-//! accepted is ours (`accept.rs`); `ARCHITECTURE.md` explains why.
+//! accepted is ours (`accept.rs`); `docs/design/dependencies.md` explains why.
 
 #[cfg(not(feature = "kerberos"))]
 mod absent;
