@@ -199,7 +199,8 @@ mod tests {
         let log = MemLog::new();
         let epoch = log.elect(NodeId(3000)).epoch;
         let records = [bootstrap_records(version), vec![VersionedRecord::new(state.to_record(), 0)]].concat();
-        log.append(AppendRequest { epoch, expected: None, txn: TransactionPart::None, records }).await.unwrap();
+        let expected = Some(log.end().await.unwrap().end_offset);
+        log.append(AppendRequest { epoch, expected, txn: TransactionPart::None, records }).await.unwrap();
         log
     }
 

@@ -71,7 +71,7 @@ const ARROWS: [(&str, &str); 33] = [
     ),
     ("rollout", "controller data-directory diagnostics kafka-config metadata-core restart-control"),
     ("rollout-sim", "controller data-directory diagnostics kafka-config metadata-core restart-control rollout"),
-    ("terminal", "checks controller diagnostics metadata-core migration restart-control rollout"),
+    ("terminal", "checks controller diagnostics metadata-core migration restart-control rollout store-zk"),
     (
         "deployment",
         "checks controller data-directory decisions diagnostics kafka-config kafka-log kafka-wire launch \

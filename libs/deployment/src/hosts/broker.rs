@@ -160,7 +160,7 @@ impl<'a> BrokerHost<'a> {
 
     /// Looks for whatever would keep the broker from starting with its `new` file, and from reaching these addresses.
     /// Changes nothing, and sends no password. A later call with the same file repeats everything but the
-    /// [`ReleaseTrial`].
+    /// `ReleaseTrial`.
     pub async fn inspect(&self, new: Option<&Properties>, addresses: &[String]) -> (MachineFacts, Vec<BrokerDir>) {
         let mut facts = MachineFacts::new(self.host(), Some(self.id));
         facts.faults.extend(self.zookeeper_dependency.as_ref().map(describe_failure));

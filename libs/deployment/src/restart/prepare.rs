@@ -106,7 +106,7 @@ pub async fn prepare_on_machine(
     RestartGate::new(host.id, before, options).pass_on_machine(file, host, host.config()).await
 }
 
-/// What is known so far about the restart of one broker. Every way through it ends in [`Self::apply_rules`].
+/// What is known so far about the restart of one broker. Every way through it ends in `apply_rules`.
 pub struct RestartGate<'a> {
     id: NodeId,
     before: &'a RestartBaseline,

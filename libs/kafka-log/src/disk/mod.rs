@@ -247,6 +247,7 @@ impl DiskFile {
     }
 
     /// The current size in bytes.
+    #[expect(clippy::len_without_is_empty, reason = "as in std::fs::Metadata")]
     pub fn len(&self) -> DiskResult<u64> {
         Ok(self.file.metadata().context("look at", &self.path)?.len())
     }

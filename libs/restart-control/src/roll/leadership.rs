@@ -25,7 +25,7 @@ const UPDATED_EVERY: Duration = Duration::from_millis(250);
 /// The pause while a broker's listeners don't answer as before, or the partitions can't be returned.
 const RETRIED_AFTER: Duration = Duration::from_secs(2);
 
-/// The [`FormerLeaders`] of one controller.
+/// The `FormerLeaders` of one controller.
 pub struct LeadershipKeeper {
     log: Arc<dyn MetadataLog>,
     ledger: Arc<LedgerKeeper>,

@@ -1,5 +1,5 @@
 //! Images for tests.
-#![cfg_attr(not(test), expect(clippy::unwrap_used, reason = "only tests call this"))]
+#![expect(clippy::unwrap_used, reason = "only tests call this")]
 
 use metadata_core::id::{NodeId, PartitionId, Position, TimestampMs, TopicId};
 use metadata_core::image::{MetadataDelta, MetadataImage};

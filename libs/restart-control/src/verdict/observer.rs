@@ -45,7 +45,7 @@ const WATCHED_MAX: usize = 50_000;
 
 type BrokerLines = BTreeMap<NodeId, BrokerLine>;
 
-/// The [`ClientWatch`] of one controller. Every controller has its own, so that the next leader has a baseline too.
+/// The `ClientWatch` of one controller. Every controller has its own, so that the next leader has a baseline too.
 pub struct ClientObserver {
     log: Arc<dyn MetadataLog>,
     leadership: Arc<LeadershipKeeper>,

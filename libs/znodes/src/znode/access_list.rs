@@ -89,7 +89,7 @@ impl ZkAcl {
 
     /// Only the identities of the session that creates the node. Kafka's list for sensitive nodes in secure mode
     /// (`ZkData.defaultAcls`). ZooKeeper stores the identities, not this list; without any it refuses with
-    /// [`InvalidAcl`](zk_session::ZkCode::InvalidAcl).
+    /// `InvalidAcl`.
     pub fn creator_all() -> Self {
         Self(Cow::Borrowed(&CREATOR_ALL))
     }

@@ -7,8 +7,8 @@
 //!
 //! - [`WorkloadPlan`] defines the clients, and creates what they need;
 //! - [`ClientWorkload`] runs them;
-//! - [`ClientLedger`] stores their output in compact form, with the longest pauses of each phase;
-//! - [`WorkloadVerdict`] lists messages that were lost, moved, duplicated, only partly committed or never read, after every
+//! - `ClientLedger` stores their output in compact form, with the longest pauses of each phase;
+//! - `WorkloadVerdict` lists messages that were lost, moved, duplicated, only partly committed or never read, after every
 //!   topic was read again from its beginning.
 
 mod access;
