@@ -242,7 +242,7 @@ mod kafka {
         // A crashed process left its number in the file.
         std::fs::write(&path, "1").unwrap();
         let mut child = Command::new(std::env::current_exe().unwrap())
-            .args(["--exact", "log::lock::kafka::child_that_locks_as_java_does", "--nocapture"])
+            .args(["--exact", "lock::kafka::child_that_locks_as_java_does", "--nocapture"])
             .env(PATH, &path)
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
