@@ -125,7 +125,7 @@ pub(crate) fn writes_closed_failure() -> Failure {
 }
 
 /// The failure of an append, which says so if the change may have been made.
-pub fn append_failure(error: Error) -> Failure {
+pub(crate) fn append_failure(error: Error) -> Failure {
     let unknown = error.outcome() == WriteOutcome::Unknown;
     let failure = Failure::from(error);
     if unknown {

@@ -48,6 +48,8 @@ pub use self::compare::ComparisonDetail;
 pub use self::control::{ChangeReport, ProgressReporter, RequestProgress};
 pub use self::interceptor::PortInterceptor;
 pub use self::inventory::ClusterInventory;
+#[cfg(feature = "test-requests")]
+pub use self::log_entrance::LogEntrance;
 pub use self::options::{BrokerServiceOptions, ControllerOptions};
 pub use self::process::{Controller, GoReport, HandOverOptions, HandOverReport, MonitoringServer, roll_back_on_disk};
 pub use self::quorum::{MemberReport, QuorumReport};
@@ -64,8 +66,6 @@ pub use self::rollback::report::{RollbackReport, RollbackStep};
 pub use self::rollback::{RollbackOrder, ShutdownReason};
 pub use self::startup::inspection::{ClusterSummary, inspect_cluster};
 pub use self::takeover::GoOrder;
-#[cfg(feature = "test-requests")]
-pub use self::{changes::append_failure, log_entrance::LogEntrance};
 // What the program needs beyond that.
 pub use self::{
     compare::{ComparisonTarget, compare},

@@ -5,12 +5,13 @@ use std::sync::atomic::Ordering;
 
 use broker_service::write::{GATE_WAIT_MAX, WriteLocks};
 use diagnostics::Failure;
+use metadata_core::error::Error;
 use metadata_core::id::KRaftLeaderEpoch;
 use metadata_core::log::MetadataLog;
 use migration::gate::{Gate, WriteClass};
 use tokio::sync::MutexGuard;
 
-use crate::changes::{check_ready, gate_failure, writes_closed_failure};
+use crate::changes::{append_failure, check_ready, gate_failure, writes_closed_failure};
 
 /// The log, with the gate and the write lock that guard it. A writer may hold the lock for many changes, so that it can
 /// predict their offsets. It must not hold it while it waits at the gate, because other changes need not wait.
@@ -43,5 +44,10 @@ impl LogEntrance {
     /// Waits at the gate. Fails if it refuses changes, or stays closed for too long.
     pub async fn wait(&self) -> Result<(), Failure> {
         self.gate.pass(WriteClass::Administrative, GATE_WAIT_MAX).await.map(drop).map_err(gate_failure)
+    }
+
+    /// The failure for an error of an append, as for any other change.
+    pub fn explain_error(error: Error) -> Failure {
+        append_failure(error)
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::time::Instant;
 
-use controller::{ChangeReport, LogEntrance, PortInterceptor, ProgressReporter, append_failure};
+use controller::{ChangeReport, LogEntrance, PortInterceptor, ProgressReporter};
 use diagnostics::Failure;
 use futures::future::BoxFuture;
 use metadata_core::contract::ChangeWorkload;
@@ -111,7 +111,7 @@ pub async fn make_random(
     match failed {
         None => Ok(made),
         // Later changes were decided on the failed one, so they are refused as well. Their answers are not needed.
-        Some(error) => Err(add_progress_to_failure(append_failure(error), &made)),
+        Some(error) => Err(add_progress_to_failure(LogEntrance::explain_error(error), &made)),
     }
 }
 
