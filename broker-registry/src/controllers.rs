@@ -245,7 +245,7 @@ mod tests {
 
     /// Kafka checks a static list, and counts an empty one as ready (G27).
     #[test]
-    fn without_voters_nobody_is_ready() {
+    fn without_voters_this_controller_is_not_ready() {
         let unready = unready_controllers(&BTreeMap::new(), &expected());
         assert_eq!(
             unready.iter().map(ToString::to_string).collect::<Vec<_>>(),

@@ -102,7 +102,7 @@ fn event() -> impl Strategy<Value = Event> {
 
 proptest! {
     #[test]
-    fn whoever_claimed_last_writes_and_nobody_older_claims_again(events in prop::collection::vec(event(), 1..80)) {
+    fn the_last_claimant_writes_and_no_older_one_claims_again(events in prop::collection::vec(event(), 1..80)) {
         let epoch = ObservedControllerEpoch { epoch: ZkControllerEpoch(7), zk_version: ZkVersion(7) };
         let mut zookeeper = ZooKeeper(ZkFacts { controller_epoch: Some(epoch), controller: None, marker: None });
         let quorum = QuorumIdentity { cluster_id: "c".into(), log_id: "l".into() };

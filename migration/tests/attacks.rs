@@ -151,7 +151,7 @@ async fn a_flag_that_goes_before_the_claim_keeps_it_from_being_made() {
 
 /// Without news of the voters, nothing is started or finished, but what runs goes on.
 #[tokio::test(start_paused = true)]
-async fn voters_that_nobody_can_tell_keep_a_migration_from_starting_and_not_from_going_on() {
+async fn unreadable_voters_keep_a_migration_from_starting_but_not_from_going_on() {
     let cluster = Cluster::new();
     cluster.calls.voters_failing.store(usize::MAX, Ordering::SeqCst);
     let (handle, task) = cluster.start(BrokerServiceKind::None);

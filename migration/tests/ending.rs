@@ -93,7 +93,7 @@ async fn an_election_without_the_flag_neither_finalizes_nor_stops_dual_writing_w
 
 /// The flag may be missing on all controllers by mistake. An operator who restores it in time has lost nothing.
 #[tokio::test(start_paused = true)]
-async fn a_finalization_that_nobody_asked_for_is_announced_and_a_flag_calls_it_off() {
+async fn an_unrequested_finalization_is_announced_and_a_flag_calls_it_off() {
     let mut cluster = Cluster::new();
     cluster.migrated().await;
     cluster.options.migration_enable = false;

@@ -134,7 +134,7 @@ async fn a_session_that_ended_in_an_earlier_leadership_says_nothing_now() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn whoever_does_not_lead_keeps_no_sessions() {
+async fn a_follower_keeps_no_sessions() {
     let cluster = Cluster::new();
     cluster.migrated().await;
     let (handle, task) = cluster.start(BrokerServiceKind::Served);

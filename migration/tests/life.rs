@@ -243,7 +243,7 @@ async fn a_leader_elected_while_zookeeper_is_away_goes_on_once_it_is_back() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn live_brokers_that_nobody_serves_hold_the_claim_back_until_they_leave() {
+async fn unserved_live_brokers_hold_the_claim_back_until_they_leave() {
     let cluster = Cluster::new();
     cluster.watch_reports(broker(1));
     let (handle, task) = cluster.start(BrokerServiceKind::None);
@@ -317,7 +317,7 @@ async fn what_cannot_be_copied_is_found_before_anything_is_claimed() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_watch_that_fails_is_the_reason_and_nobody_is_taken_for_absent() {
+async fn a_watch_that_fails_is_the_reason_and_no_broker_is_taken_for_absent() {
     let cluster = Cluster::new();
     cluster.watch_reports(Err(ErrorKind::Unauthorized));
     let (handle, task) = cluster.start(BrokerServiceKind::None);
@@ -372,7 +372,7 @@ async fn brokers_that_come_while_everything_is_looked_at_hold_the_claim_back() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_zookeeper_lacks_and_whom_nobody_serves_is_told_while_it_cannot_be_written() {
+async fn the_lag_and_unserved_brokers_are_reported_while_zookeeper_cannot_be_written() {
     let cluster = Cluster::new();
     cluster.watch_reports(broker(4));
     let (handle, task) = cluster.start(BrokerServiceKind::UnservedAccepted);

@@ -90,7 +90,7 @@ async fn joins(cluster: &Cluster, handle: &MigrationHandle, id: i32) -> BrokerEp
 
 /// S4, S5, S40: a broker that starts during dual-write, and does not fit or does not know of KRaft.
 #[tokio::test(start_paused = true)]
-async fn whoever_joins_late_and_does_not_fit_leads_nothing_stops_nothing_and_is_named() {
+async fn an_unfit_broker_that_joins_late_leads_nothing_stops_nothing_and_is_named() {
     let cluster = Cluster::new();
     let (handle, task) = cluster.start(BrokerServiceKind::Served);
     cluster.log.elect(CONTROLLER);

@@ -205,7 +205,7 @@ async fn what_was_certainly_not_written_is_abandoned_and_what_may_have_been_is_n
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_cluster_that_elects_nobody_is_told_with_the_time_since() {
+async fn a_missing_election_is_reported_with_the_time_waited() {
     let script = Script::new(&[Answer::Done], u32::MAX);
     let done = roll_back(&ports(&script), None, options()).await.unwrap();
     assert_eq!(done.elected, None);

@@ -55,7 +55,7 @@ async fn a_candidate_with_a_shorter_log_costs_no_epoch() {
 
 /// A removed member no longer hears from the others, lacks entries, and asks for votes again and again.
 #[tokio::test(flavor = "multi_thread")]
-async fn who_was_removed_deposes_nobody() {
+async fn a_removed_voter_does_not_depose_the_leader() {
     let dir = tempfile::tempdir().unwrap();
     let logs = start_all(&three_voters(dir.path())).await;
     let leader = wait_for(|| leads(&logs)).await;

@@ -189,7 +189,7 @@ fn recover_directory(disk: &FileSystem, options: &KraftLogOptions) -> Result<Rec
     let mut raft_log = OpenedRaftLog::open(disk, &layout.raft(), RAFT_SEGMENT_BYTES)?;
     check_reaches_applied(&layout, &sidecar, &raft_log)?;
     check_vote(&layout, &raft_log, options.peers.is_some())?;
-    check_nobody_else_led(&layout, &raft_log)?;
+    check_no_foreign_leader(&layout, &raft_log)?;
     let kept =
         KnownLogState { end: Offset(sidecar.end_offset), epochs: &epochs, restarted_at: Offset(sidecar.restarted_at) };
     let (log, cut) = SegmentWriter::open(disk, &layout.partition(), segment_bytes, kept)?;
@@ -313,7 +313,7 @@ fn check_vote(layout: &DirectoryLayout, raft_log: &OpenedRaftLog, has_peers: boo
 
 /// If one of Kafka's KRaft controllers took over the directory, it may have written records that Raft's log does not
 /// contain, and that would be cut. It stores its epoch in `quorum-state` before it writes any record.
-fn check_nobody_else_led(layout: &DirectoryLayout, raft_log: &OpenedRaftLog) -> Result<()> {
+fn check_no_foreign_leader(layout: &DirectoryLayout, raft_log: &OpenedRaftLog) -> Result<()> {
     let path = layout.quorum_state();
     let Some(epoch) = QuorumState::read_epoch(&path)? else { return Ok(()) };
     let known = epoch_of(raft_log.term());

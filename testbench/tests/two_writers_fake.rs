@@ -177,7 +177,7 @@ impl Cluster {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_last_change_counts_whoever_made_it_and_whatever_fails_then() {
+async fn the_last_change_of_either_writer_counts_whatever_fails_then() {
     let pairs = [[What::Retention(2), What::Retention(3)], [What::Right(true), What::Right(false)]];
     for [first, last] in pairs {
         for fault in Fault::ALL {

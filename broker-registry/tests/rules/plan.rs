@@ -47,7 +47,7 @@ fn a_broker_in_zookeeper_is_registered_field_by_field_as_a_migrating_one() {
 }
 
 #[test]
-fn below_3_7_iv2_no_directories_are_written_and_nothing_is_claimed_that_nobody_said() {
+fn below_3_7_iv2_a_registration_has_no_directories_and_no_invented_features() {
     let mut world = World::at(MetadataVersion::V3_6_IV1, ZkMigrationState::PreMigration);
     world.come(1, 5);
     let written = records(&plan_registrations(&world.view()).changes, Offset(2), MetadataVersion::V3_6_IV1);
@@ -102,7 +102,7 @@ fn the_life_of_a_broker_that_never_asks() {
 }
 
 #[test]
-fn while_the_watch_is_blind_nobody_appears_and_nobody_vanishes() {
+fn while_the_watch_is_blind_no_broker_appears_or_vanishes() {
     let mut world = World::new();
     world.come(1, 5);
     world.settle();
@@ -138,7 +138,7 @@ fn nothing_is_written_because_of_zookeeper_unless_a_migration_goes_on() {
 /// S4, S5, S41, S42, S43, S45, S10: a broker that joins late and does not fit is reported and can do no harm; one that
 /// was registered before is fenced.
 #[test]
-fn whoever_does_not_fit_is_kept_out_or_fenced_and_named() {
+fn an_unfit_broker_is_kept_out_or_fenced_and_named() {
     type Change = fn(&mut World, &mut BrokerPresence);
     let table: Vec<(&str, Change, &str)> = vec![
         ("another cluster", |_, p| p.cluster_id = Some("other".into()), "belongs to cluster other (from /brokers/ids)"),
@@ -217,7 +217,7 @@ fn an_entry_that_can_not_be_understood_changes_nothing() {
 }
 
 #[test]
-fn a_listener_that_nobody_can_reach_is_named() {
+fn an_unreachable_listener_is_named() {
     for (host, port, protocol, reason) in [
         (None, 9092, "PLAINTEXT", "listener PLAINTEXT has no host"),
         (Some("h"), -1, "PLAINTEXT", "listener PLAINTEXT has port -1"),
@@ -387,7 +387,7 @@ fn a_broker_that_shuts_down_hands_over_and_goes_once_the_others_know() {
 
 /// Brokers in ZooKeeper mode learn about leaders from requests; in a quiet log they seem to lag for ever.
 #[test]
-fn nobody_waits_for_brokers_in_zookeeper_mode_to_read_the_log() {
+fn a_shutdown_does_not_wait_for_brokers_in_zookeeper_mode_to_read_the_log() {
     let mut world = World::at(MetadataVersion::V3_9_IV0, ZkMigrationState::Migration);
     (1..=3).for_each(|id| world.come(id, 5));
     let (mut world, [first, ..]) = led_by_the_first(world, zk_request);
@@ -517,7 +517,7 @@ fn a_kraft_broker_with_the_id_of_a_live_zookeeper_broker_is_fenced() {
 /// A broker of another cluster was configured with our controllers' addresses, or a configuration was copied: the
 /// broker that really has that id keeps working.
 #[test]
-fn whoever_asks_under_another_brokers_id_does_it_no_harm() {
+fn a_registration_under_another_brokers_id_does_that_broker_no_harm() {
     let elsewhere = |request: RegistrationRequest| {
         let endpoint = ListenerEndpoint { host: "elsewhere".into(), port: 9092, security_protocol: 0 };
         RegistrationRequest { listeners: [("PLAINTEXT".to_owned(), endpoint)].into(), ..request }

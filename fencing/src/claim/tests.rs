@@ -110,7 +110,7 @@ fn before_the_copy_no_kraft_controller_is_replaced_without_its_marker() {
 }
 
 #[test]
-fn a_foreign_marker_is_named_before_whoever_holds_the_role() {
+fn a_foreign_marker_is_named_before_the_holder_of_the_role() {
     let foreign =
         ObservedMarker { quorum: Some(QuorumIdentity { log_id: "other".into(), ..ours() }), ..marker(Some(150)) };
     for log in [log(), ExpectedContent::Nothing] {

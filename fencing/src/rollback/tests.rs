@@ -239,7 +239,7 @@ fn what_is_given_back_stays_so() {
 }
 
 #[test]
-fn an_epoch_that_a_rollback_by_hand_left_too_low_is_raised_while_nobody_governs() {
+fn an_epoch_that_a_rollback_by_hand_left_too_low_is_raised_while_there_is_no_controller() {
     let by_hand = |holder| {
         with(|zk| {
             (zk.facts.marker, zk.facts.controller) = (None, holder);
@@ -281,7 +281,7 @@ fn a_marker_that_a_rollback_by_hand_left_goes_and_the_governing_broker_is_not_di
 }
 
 #[test]
-fn a_broker_that_nobody_elected_is_refused() {
+fn a_broker_that_holds_the_role_without_an_election_is_refused() {
     let zk = with(|zk| zk.facts.controller = Some(controller(1, None)));
     assert_eq!(decide(&zk, &migrating()), Err(RollbackRefusal::NotElected { holder: NodeId(1) }));
 }

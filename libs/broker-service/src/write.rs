@@ -511,7 +511,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn whoever_holds_the_turn_keeps_all_others_from_writing_for_as_long_or_for_good() {
+    async fn a_held_turn_delays_other_writes_and_a_closed_one_refuses_them() {
         let (log, writer, turns) = led().await;
         assert_eq!(add(&writer, 1).await, Ok(1));
         let held = turns.turn.lock().await;

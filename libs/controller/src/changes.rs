@@ -209,7 +209,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_is_so_already_is_written_by_nobody() {
+    async fn a_change_without_effect_is_not_written() {
         let log = log(ZkMigrationState::Migration, MetadataVersion::V3_9_IV0).await;
         let gate = gate(&log, 0);
         let owner = QuotaOwner { user: Some(Some("ann".to_owned())), ..QuotaOwner::default() };

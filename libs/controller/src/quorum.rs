@@ -115,7 +115,7 @@ pub(crate) fn describe_seal(seal: QuorumSeal, is_taken_back: bool) -> Option<Str
 }
 
 /// Why there is no leader; `None` if there is one.
-pub(crate) fn why_nobody_leads(status: &QuorumStatus) -> Option<String> {
+pub(crate) fn explain_missing_leader(status: &QuorumStatus) -> Option<String> {
     if status.leader.is_some() {
         return None;
     }
@@ -156,7 +156,7 @@ pub(crate) async fn wait_until_active(log: &dyn QuorumLog) -> Result<(), Failure
     match timeout(LEADER_WITHIN, waiting).await {
         Ok(result) => result,
         Err(_) => Err(Failure::blocked("no controller leads")
-            .whys(why_nobody_leads(&log.quorum()))
+            .whys(explain_missing_leader(&log.quorum()))
             .why(format!("there was none for {} s", LEADER_WITHIN.as_secs()))
             .next("start the controllers that are missing, or fix the network between them, then try again")),
     }

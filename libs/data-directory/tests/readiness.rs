@@ -94,7 +94,7 @@ fn what_stands_in_the_way_is_told_with_what_to_do() {
 }
 
 #[test]
-fn what_is_worth_knowing_keeps_nobody() {
+fn notes_do_not_block_the_hand_over() {
     let fenced = RegisterBrokerRecord { broker_id: NodeId(7), fenced: true, ..Default::default() };
     let old = config(ConfigResourceType::Topic, "orders", "message.format.version", "2.4");
     let leaderless =

@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn a_directory_without_a_lock_is_held_by_nobody() {
+    fn a_directory_without_a_lock_has_no_holder() {
         let dir = tempfile::tempdir().unwrap();
         assert_eq!(DirectoryLock::held_by(dir.path()).unwrap(), None);
         assert!(std::fs::read_dir(dir.path()).unwrap().next().is_none(), "a look makes nothing");

@@ -51,7 +51,7 @@ macro_rules! log_contract_tests {
                 the_next_leader_discards_an_open_transaction
                 each_epoch_starts_where_its_leader_was_elected
                 reads_are_bounded_and_go_to_the_end
-                whoever_waits_for_more_is_woken_by_it
+                a_commit_wakes_a_caller_that_waits_for_it
                 an_image_at_most_is_not_past_its_offset
                 what_is_held_can_be_read
             );
@@ -97,7 +97,7 @@ cases![
     the_next_leader_discards_an_open_transaction,
     each_epoch_starts_where_its_leader_was_elected,
     reads_are_bounded_and_go_to_the_end,
-    whoever_waits_for_more_is_woken_by_it,
+    a_commit_wakes_a_caller_that_waits_for_it,
     an_image_at_most_is_not_past_its_offset,
     what_is_held_can_be_read,
 ];
@@ -395,7 +395,7 @@ async fn reads_are_bounded_and_go_to_the_end(harness: &mut dyn LogHarness) -> Lo
     Ok(())
 }
 
-async fn whoever_waits_for_more_is_woken_by_it(harness: &mut dyn LogHarness) -> LogCaseResult {
+async fn a_commit_wakes_a_caller_that_waits_for_it(harness: &mut dyn LogHarness) -> LogCaseResult {
     let led = ElectedLog::elect_again(harness).await;
     let seen = led.end().await?;
     let mut waiting = led.log.wait_for_commit(seen);

@@ -328,7 +328,7 @@ mod tests {
     }
 
     #[test]
-    fn voters_that_tell_nothing_agree_with_nobody() {
+    fn silent_voters_agree_with_neither_side() {
         let table = [
             (vec![], true, PeerFlags::Everywhere, vec![]),
             (vec![], false, PeerFlags::Nowhere, vec![]),

@@ -336,7 +336,7 @@ fn the_alarm_rings_once_and_tells_when_it_is_over() {
 }
 
 #[test]
-fn a_position_that_is_not_known_is_no_news_while_nobody_waits_for_it() {
+fn an_unknown_position_raises_no_alarm_until_a_write_waits_for_it() {
     let (at, unknown) = (Duration::from_secs, in_phase(LogPhase::Migration));
     let mut alarm = LagAlarm::default();
     for (now, waits, rings) in [(0, false, false), (60, false, false), (61, true, true), (62, true, false)] {

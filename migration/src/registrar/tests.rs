@@ -371,7 +371,7 @@ async fn what_the_log_refuses_is_reported_and_tried_again_when_something_changes
 
 /// A broker that does not fit stays in the report as long as that is so, and causes no appends.
 #[tokio::test(start_paused = true)]
-async fn whoever_is_kept_out_is_reported() {
+async fn a_broker_that_is_kept_out_is_reported() {
     let cluster = Cluster::start().await;
     cluster.settings.send_modify(|settings| settings.inter_broker_listener = Some("INTERNAL".into()));
     cluster.comes(1, 5);

@@ -229,7 +229,7 @@ fn happening() -> impl Strategy<Value = ClusterEvent> {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(400))]
     #[test]
-    fn slow_brokers_full_queues_and_a_failing_channel_leave_nobody_behind(
+    fn slow_brokers_full_queues_and_a_failing_channel_leave_no_broker_behind(
         seed in 1..u64::MAX,
         room in 2..12usize,
         happenings in proptest::collection::vec(happening(), 1..120),

@@ -455,7 +455,7 @@ fn a_broker_that_is_unregistered_is_gone_from_the_list_and_its_replicas_are_offl
 }
 
 #[test]
-fn what_touches_neither_topics_nor_brokers_is_told_to_nobody() {
+fn a_change_of_neither_topics_nor_brokers_is_not_sent() {
     let config = ConfigRecord {
         resource_type: 4,
         resource_name: "1".to_owned(),

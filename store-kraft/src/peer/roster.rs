@@ -522,7 +522,7 @@ mod tests {
     /// A leader that died before others had its first entry must be able to return, although another id was committed
     /// in the meantime.
     #[tokio::test]
-    async fn a_name_that_is_only_written_here_keeps_nobody_out() {
+    async fn a_name_that_is_only_written_here_keeps_no_peer_out() {
         let dirs: Vec<_> = (0..2).map(|_| tempfile::tempdir().unwrap()).collect();
         let (one, two) = (roster(dirs[0].path(), 1), roster(dirs[1].path(), 2));
         let mut other = named(&[1, 2, 3]);
@@ -535,7 +535,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn whoever_can_not_be_remembered_stays_a_stranger() {
+    async fn a_peer_that_cannot_be_remembered_stays_a_stranger() {
         let dirs: Vec<_> = (0..2).map(|_| tempfile::tempdir().unwrap()).collect();
         let gone = dirs[0].path().join("gone");
         std::fs::create_dir(&gone).unwrap();

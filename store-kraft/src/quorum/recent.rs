@@ -76,7 +76,7 @@ mod tests {
     }
 
     #[test]
-    fn the_newest_that_is_old_enough_is_found_and_what_nobody_needs_goes() {
+    fn the_newest_image_that_is_old_enough_is_found_and_unneeded_ones_go() {
         let recent = RecentImages::default();
         assert_eq!(at_most(&recent, 100), None);
         for end in [10, 20, 20, 30] {

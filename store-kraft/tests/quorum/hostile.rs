@@ -65,7 +65,7 @@ fn text(message: &[u8]) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_no_message_or_of_nobody_is_refused_and_the_quorum_goes_on() {
+async fn garbage_and_strangers_are_refused_and_the_quorum_goes_on() {
     let mut quorum = Quorum::of_three().await;
     let (leader, _) = quorum.leader().await;
     let own = leader.options().node_id;
@@ -170,7 +170,7 @@ fn find(bytes: &[u8], part: &[u8]) -> usize {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn many_connections_that_say_nothing_hinder_nobody_who_is_there() {
+async fn many_silent_connections_hinder_no_member() {
     let mut quorum = Quorum::of_three().await;
     let (leader, epoch) = quorum.leader().await;
     let mut flood = Vec::new();

@@ -193,7 +193,7 @@ async fn what_the_leader_holds_all_hold() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn on_a_sealed_log_whoever_acts_goes_on_and_no_later_leader_begins() {
+async fn on_a_sealed_log_the_active_leader_goes_on_and_no_later_one_begins() {
     use metadata_core::log::MetadataLog as _;
     use store_kraft::QuorumSeal;
 

@@ -62,7 +62,7 @@ fn files(of: &str) -> PeerTls {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_quorum_runs_over_tls_and_whoever_shows_no_certificate_of_ours_stays_out() {
+async fn a_quorum_runs_over_tls_and_a_peer_without_our_certificate_stays_out() {
     let mut quorum = Quorum::of(&[3000, 3001, 3002], &[3000, 3001, 3002]).await;
     quorum.tune = |options| options.peers.as_mut().unwrap().security = PeerSecurity::Tls(files("ours"));
     for id in ids(&[3000, 3001]) {

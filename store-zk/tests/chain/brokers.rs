@@ -189,7 +189,7 @@ fn real_changes_while_the_connection_or_the_session_is_lost_are_not_missed() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_end_of_an_outage_is_told_though_nobody_came_or_went() {
+async fn the_end_of_an_outage_is_reported_although_no_broker_came_or_went() {
     let (zookeeper, mut watch) = cluster().await;
     register(&zookeeper, 1);
     assert_eq!(next(&mut watch).await, [1]);

@@ -224,7 +224,7 @@ async fn without_the_controller_epoch_nothing_more_is_written() {
 }
 
 #[tokio::test]
-async fn a_controller_znode_that_is_deleted_by_hand_lets_brokers_in_and_nobody_else() {
+async fn a_controller_znode_that_is_deleted_by_hand_lets_only_brokers_in() {
     // No broker takes the role: we continue, and the next claim creates the node again.
     let (zookeeper, store) = cluster().await;
     let story = Story::new(106, 24);

@@ -259,7 +259,7 @@ async fn after_a_rollback_another_log_begins_anew() {
 /// A `/migration` without data counts as missing here too (KAFKA-19480): the role is given back, and the empty node
 /// stays.
 #[tokio::test]
-async fn an_empty_marker_keeps_nobody_from_going_back() {
+async fn an_empty_marker_does_not_block_a_rollback() {
     let (zookeeper, zk_store) = cluster().await;
     let story = Story::new(131, 12);
     let mut writer = story.begin(&zk_store, 1).await;

@@ -195,7 +195,7 @@ async fn what_a_broker_writes_and_tells_the_others_is_told() {
 
 /// A broker that crashes in between notifies no other broker.
 #[tokio::test(start_paused = true)]
-async fn what_nobody_was_told_of_is_found_by_whoever_looks_at_everything_and_by_the_next_leader() {
+async fn an_unannounced_write_is_found_by_a_full_read_and_by_the_next_leader() {
     for (what, write, _, records) in writes() {
         let mut governed = GovernedCluster::new().await;
         governed.zookeeper.foreign(vec![write]).expect("the write");

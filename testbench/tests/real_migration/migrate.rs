@@ -84,7 +84,7 @@ async fn a_killed_controller_goes_on_where_it_was() {
 }
 
 #[tokio::test]
-async fn status_names_the_brokers_that_nobody_serves() {
+async fn status_names_the_unserved_brokers() {
     let cluster = Cluster::seeded(3).await;
     let _running = RunningController::start(&cluster).await;
     assert_eq!(cluster.get("status", &[]).await["unserved_brokers"], serde_json::json!([]));

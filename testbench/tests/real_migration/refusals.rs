@@ -73,7 +73,7 @@ async fn credentials_that_are_refused_are_said_to_be() {
 }
 
 #[tokio::test]
-async fn brokers_that_nobody_would_serve_are_all_listed() {
+async fn brokers_that_would_be_unserved_are_all_listed() {
     let cluster = Cluster::seeded(23).await;
     // No broker is alive, but their replicas exist: the driver notices this before any claim.
     let missing = cluster.migrate(&[]).await;

@@ -231,7 +231,7 @@ async fn a_rollback_killed_at_any_moment_is_finished_by_the_next() {
 }
 
 #[tokio::test]
-async fn a_marker_that_somebody_forgot_goes_and_the_governing_broker_stays() {
+async fn a_forgotten_marker_goes_and_the_governing_broker_stays() {
     let cluster = Cluster::seeded(97).await;
     drop(RunningController::start(&cluster).await.stop().await);
     let session = cluster.session().await;
@@ -291,7 +291,7 @@ async fn what_must_not_be_rolled_back_is_refused_with_its_reason() {
 }
 
 #[tokio::test]
-async fn live_brokers_that_elect_nobody_are_told_of_and_the_next_run_sees_the_election() {
+async fn live_brokers_that_elect_no_controller_are_reported_and_the_next_run_sees_the_election() {
     let cluster = Cluster::seeded(99).await;
     drop(RunningController::start(&cluster).await.stop().await);
     // They keep their registrations, but none of them can be elected.

@@ -131,7 +131,7 @@ fn mortal(folder: &Path) -> PathBuf {
 /// After the claim, the brokers have no controllers but ours. So the remaining ones must continue, even if they never
 /// heard of the one that made the claim.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_leader_that_dies_while_it_copies_and_stays_dead_keeps_nobody_waiting() {
+async fn a_leader_that_dies_while_it_copies_and_stays_dead_does_not_hold_up_the_others() {
     let folder = tempfile::tempdir().unwrap();
     let (server, _) = seeded(423).await;
     std::fs::write(folder.path().join("fate"), "copy-read:before").unwrap();

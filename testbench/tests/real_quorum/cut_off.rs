@@ -68,7 +68,7 @@ async fn a_leader_that_is_cut_off_from_everything_is_replaced() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_follower_that_is_cut_off_keeps_nobody_waiting_and_catches_up() {
+async fn a_follower_that_is_cut_off_delays_no_write_and_catches_up() {
     for (number, from) in [(404, From::Peers), (405, From::ZooKeeper), (406, From::Both)] {
         let trio = Trio::dual_writing(number).await;
         let leader = trio.leader().await;
@@ -85,7 +85,7 @@ async fn a_follower_that_is_cut_off_keeps_nobody_waiting_and_catches_up() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn when_nobody_reaches_zookeeper_nobody_resigns_and_it_gets_everything_afterwards() {
+async fn when_no_controller_reaches_zookeeper_none_resigns_and_it_gets_everything_afterwards() {
     let trio = Trio::dual_writing(407).await;
     let leader = trio.leader().await;
     let epoch = trio.of(leader).read_status().await.quorum.unwrap().epoch;
@@ -139,7 +139,7 @@ async fn without_a_majority_nothing_is_written_and_the_reason_is_told() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_way_that_is_cut_in_one_direction_alone_stops_nobody_for_long() {
+async fn a_link_that_is_cut_in_one_direction_does_not_stop_the_quorum_for_long() {
     let trio = Trio::dual_writing(409).await;
     let leader = trio.leader().await;
     let follower = others(leader)[0];

@@ -178,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_leads_and_everything_else_stays() {
+    fn partitions_lose_their_leaders_and_everything_else_stays() {
         let ExportMetadata { image, config_changes } = prepared(MetadataVersion::V3_9_IV0);
         let (_, partition) = image.topics().all_partitions().next().unwrap();
         assert_eq!((partition.leader, partition.leader_epoch.0, partition.isr.len()), (None, 5, 2));

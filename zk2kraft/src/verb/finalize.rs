@@ -194,7 +194,7 @@ mod tests {
 
     /// This needs no ZooKeeper.
     #[tokio::test]
-    async fn a_directory_that_nobody_has_migrated_into_is_refused_before_anything_starts() {
+    async fn a_directory_without_a_migration_is_refused_before_anything_starts() {
         let outer = tempfile::tempdir().unwrap();
         let data_dir = outer.path().join("d");
         DataDir::prepare(&data_dir, NodeId(3000), "cluster", MetadataVersion::V3_9_IV0).unwrap();

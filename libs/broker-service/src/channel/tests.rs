@@ -275,7 +275,7 @@ async fn a_queue_that_is_opened_anew_holds_nothing_of_before() {
 
 /// S32: a broker that does not answer delays no other.
 #[tokio::test]
-async fn a_dead_broker_holds_up_nobody() {
+async fn a_dead_broker_does_not_hold_up_the_others() {
     let (listener, channel) = broker().await;
     let mut dead = receiver(listener.local_addr().unwrap().port());
     (dead.id, dead.endpoint) = (NodeId(2), None);
@@ -334,7 +334,7 @@ async fn answers(code: i16) -> (u16, Arc<std::sync::atomic::AtomicUsize>) {
 }
 
 #[tokio::test]
-async fn a_probe_tells_who_does_not_take_what_it_will_be_sent_and_asks_nobody_too_often() {
+async fn a_probe_finds_brokers_that_would_refuse_our_requests_and_is_not_repeated_too_often() {
     const STALE_BROKER_EPOCH: i16 = 77;
     const NOT_ALLOWED: i16 = 31;
     for (code, trouble) in [(STALE_BROKER_EPOCH, None), (NOT_ALLOWED, Some("ClusterAction"))] {

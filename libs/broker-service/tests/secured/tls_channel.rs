@@ -34,7 +34,7 @@ async fn tls_and_sasl_go_together() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn whoever_is_not_the_broker_is_told_nothing() {
+async fn a_server_with_the_wrong_certificate_is_sent_nothing() {
     for (shown_by_broker, authorities, verify_host) in [
         // From another authority, also if the host is not verified.
         ("stranger-here", "ours-ca", true),

@@ -154,7 +154,7 @@ async fn a_user_may_do_what_entries_allow_and_nothing_else() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_token_is_made_for_who_asks_and_not_for_nobody() {
+async fn a_token_is_made_for_the_requester_and_not_for_an_anonymous_client() {
     let served = with_an_authorizer().await;
     let mut client = served.client().await;
     joined(&served, &mut client, 1).await;
@@ -212,7 +212,7 @@ async fn what_can_not_be_read_is_answered_and_the_connection_lives() {
 
 /// So the broker keeps the client waiting, and finds the active controller, which is still one in ZooKeeper mode.
 #[tokio::test(flavor = "multi_thread")]
-async fn before_the_copy_whoever_forwards_a_change_is_told_to_look_for_the_controller() {
+async fn before_the_copy_a_forwarded_change_gets_not_controller() {
     const NOT_CONTROLLER: i16 = 41;
     let served = TestController::start_before_the_copy().await;
     let mut client = served.client().await;

@@ -90,7 +90,7 @@ async fn long_answers_say_how_far_they_are() {
 }
 
 #[tokio::test]
-async fn nobody_there_is_no_error() {
+async fn an_absent_controller_is_not_an_error() {
     let dir = tempfile::tempdir().unwrap();
     assert_eq!(ask::<Value>(dir.path(), &ControlRequest::Status, |_| {}).await.unwrap(), None);
     assert_eq!(ask::<Value>(&dir.path().join("absent"), &ControlRequest::Status, |_| {}).await.unwrap(), None);
@@ -99,7 +99,7 @@ async fn nobody_there_is_no_error() {
 }
 
 #[tokio::test]
-async fn what_is_no_request_is_refused_and_harms_nobody() {
+async fn a_malformed_request_is_refused_and_does_no_harm() {
     let dir = tempfile::tempdir().unwrap();
     let _server = ControlServer::start(dir.path(), Arc::new(Echo)).unwrap();
     let too_long = vec![b' '; REQUEST_BYTES_MAX + 1];
@@ -180,7 +180,7 @@ impl ControlHandler for TwoSteps {
 }
 
 #[tokio::test]
-async fn what_changes_something_is_done_to_its_end_whoever_goes() {
+async fn a_change_is_completed_even_if_its_caller_leaves() {
     let dir = tempfile::tempdir().unwrap();
     let handler = Arc::new(TwoSteps::default());
     let _server = ControlServer::start(dir.path(), Arc::<TwoSteps>::clone(&handler)).unwrap();

@@ -17,7 +17,7 @@ use znodes::project::ImageProjector;
 
 use super::Controller;
 use crate::compare::context;
-use crate::quorum::{QuorumReport, describe_seal, why_nobody_leads};
+use crate::quorum::{QuorumReport, describe_seal, explain_missing_leader};
 use crate::report::health::{HealthReport, IN_DOUBT, ServiceFacts};
 use crate::report::modes::BrokerModes;
 use crate::report::served_brokers::ServedReport;
@@ -67,7 +67,7 @@ impl Controller {
             reason: self
                 .why_sealed()
                 .or(status.reason.as_ref().map(ToString::to_string))
-                .or_else(|| why_nobody_leads(&quorum)),
+                .or_else(|| explain_missing_leader(&quorum)),
             remedies: match self.log.seal() {
                 Some(QuorumSeal::HandOverBegun) => vec![
                     NextStep::by(OperatorAction::HandOver, "finish the hand-over"),
@@ -183,7 +183,7 @@ impl Controller {
             .then(|| "the brokers and the controllers don't have the same settings".to_owned());
         let watch = self.watch();
         let status = watch.borrow();
-        let inactive = self.why_sealed().or_else(|| why_nobody_leads(&quorum));
+        let inactive = self.why_sealed().or_else(|| explain_missing_leader(&quorum));
         let in_doubt = || (status.authority == LeaderAuthority::InDoubt).then(|| IN_DOUBT.to_owned());
         let service = ServiceFacts {
             state: status.state,

@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_is_told_to_start_kafka_before_a_majority_has_everything() {
+    fn the_advice_to_start_kafka_needs_a_majority_with_the_whole_log() {
         for (kafkas, ours, starts, first) in [
             (3, 0, None, ""),
             (2, 1, Some(true), "once they run"),

@@ -93,7 +93,7 @@ fn what_is_given_as_a_whole_replaces_what_was_there() {
 }
 
 #[test]
-fn brokers_are_told_again_what_they_know_and_may_have_configs_that_nobody_knows() {
+fn a_brokers_config_is_written_even_if_it_is_unchanged_or_unknown() {
     let one = |ops: &[(&str, ConfigOp)]| alteration(ConfigResource::broker(Some(NodeId(1))), ops);
     assert_eq!(altered(&cluster(), one(&[("log.cleaner.threads", set("2"))])).unwrap().0, 1);
     assert_eq!(altered(&cluster(), one(&[("my.plugin.setting", set("x"))])).unwrap().0, 1);

@@ -99,7 +99,7 @@ fn hosts_are_compared_as_kafka_writes_them() {
 }
 
 #[test]
-fn whoever_is_denied_to_everybody_is_denied_to_those_too_who_are_not_users() {
+fn a_denial_for_all_users_also_covers_other_kinds_of_principal() {
     let allowed = (PermissionType::Allow, "Service:x", "*", Operation::Read, PatternType::Literal, "orders");
     let denied = (PermissionType::Deny, "User:*", "*", Operation::Read, PatternType::Literal, "orders");
     let service = KafkaPrincipal { kind: "Service".into(), name: "x".into() };

@@ -71,7 +71,7 @@ fn after(
 }
 
 #[test]
-fn the_first_replica_in_sync_leads_and_without_one_nobody_does() {
+fn the_first_replica_in_sync_leads_and_without_one_there_is_no_leader() {
     use ElectionScope::{Online, Preferred, Unclean};
     /// Replicas, ISR, leader, fitness, kind of election, and requested ISR.
     type Case = (&'static [i32], &'static [i32], i32, Fit, ElectionScope, &'static [i32]);
@@ -189,7 +189,7 @@ fn a_reassignment_is_complete_once_all_that_it_shall_have_are_in_sync() {
 }
 
 #[test]
-fn whoever_led_and_goes_is_followed_by_one_that_stays() {
+fn a_leader_that_is_removed_is_followed_by_a_replica_that_stays() {
     let mut now = registered(&[1, 2, 3, 4], &[1, 2], 1);
     now.adding_replicas = ids(&[3, 4]).into();
     now.removing_replicas = ids(&[1, 2]).into();

@@ -72,7 +72,7 @@ fn who_may_renews_and_ends_a_token() {
 }
 
 #[test]
-fn without_a_key_or_with_somebody_who_is_no_user_there_are_no_tokens() {
+fn tokens_need_a_key_and_principals_that_are_users() {
     let (image, token) = made();
     let none = create(&image, None, NOW, "x", &wanted()).unwrap_err();
     assert_eq!(none, KafkaError::DelegationTokenAuthDisabled);

@@ -152,7 +152,7 @@ fn what_is_refused_is_named_with_the_reason_and_what_to_do_instead() {
 }
 
 #[test]
-fn brokers_take_configs_that_nobody_knows_and_values_that_only_they_can_look_up() {
+fn brokers_take_unknown_configs_and_values_that_only_they_can_look_up() {
     let table = [
         ("my.plugin.setting", "anything", true),
         ("log.retention.ms", "soon", false),

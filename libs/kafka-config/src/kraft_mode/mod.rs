@@ -384,7 +384,7 @@ mod tests {
     }
 
     #[test]
-    fn where_there_is_an_authorizer_whoever_speaks_with_the_controllers_logs_in() {
+    fn with_an_authorizer_brokers_and_controllers_log_in_at_the_controllers() {
         let config = BrokerConfig::parse("authorizer.class.name=kafka.security.authorizer.AclAuthorizer\n").unwrap();
         for proposed in [config.as_broker(NodeId(1), &quorum()), config.as_controller(&quorum())] {
             let login = proposed.get("listener.name.controller.plain.sasl.jaas.config").unwrap();

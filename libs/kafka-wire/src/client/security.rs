@@ -271,7 +271,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_listener_takes_and_nobody_gave_is_named() {
+    fn missing_credentials_for_a_listener_are_named() {
         let security = ChannelSecurity::default();
         for (security_protocol, part) in [
             (0, None),

@@ -221,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn brokers_go_by_their_certificates_where_nobody_logs_in() {
+    fn brokers_go_by_their_certificates_on_a_listener_without_sasl() {
         let read = |text: &str| BrokersListener::read(&Properties::parse(text).unwrap(), "IN").unwrap();
         for (text, protocol, by_certificate) in [
             ("", None, false),

@@ -117,7 +117,7 @@ async fn a_broker_goes_by_the_subject_of_its_certificate() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn whoever_does_not_get_through_the_handshake_is_cut_off_and_nobody_else_notices() {
+async fn a_failed_handshake_closes_only_its_own_connection() {
     let clients = ClientCertificates::Required(file("ours-ca"));
     let mut listening = TestListener::start(clients, ListenerLimits::default()).await;
     let mut bystander = secured(listening.address(), Some("ours-here")).await.unwrap();

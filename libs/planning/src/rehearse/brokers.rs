@@ -74,7 +74,7 @@ mod on_the_fake {
     use super::*;
 
     #[tokio::test]
-    async fn a_broker_is_elected_whenever_nobody_is_the_controller() {
+    async fn a_broker_is_elected_whenever_there_is_no_controller() {
         let zookeeper = FakeZooKeeper::new();
         let create = |path, data: &'static str| ZkOp::create(path, data, ZkAcl::world_all());
         zookeeper.foreign(vec![create(path::CONTROLLER_EPOCH, "7"), create(path::CONTROLLER, "somebody")]).unwrap();

@@ -215,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn a_status_names_what_nobody_serves() {
+    fn a_status_names_unserved_brokers() {
         let status = StatusReport {
             direction: restart_control::roll::RollDirection::Forward,
             sealed: false,

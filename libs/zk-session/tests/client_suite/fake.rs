@@ -162,7 +162,7 @@ fn faults_hit_the_request_that_was_counted() {
 }
 
 #[test]
-fn the_history_tells_who_wrote_what_and_a_foreign_writer_is_nobody() {
+fn the_history_has_the_session_of_each_write_and_none_for_a_foreign_one() {
     run(async {
         let zookeeper = FakeZooKeeper::new();
         zookeeper.set_time_ms(1_000);

@@ -496,7 +496,7 @@ fn tokens_are_announced() {
 }
 
 #[test]
-fn nobody_is_told_when_there_is_nobody_to_tell() {
+fn without_brokers_no_notification_is_written() {
     let after = image([
         topic("t", 7),
         config(2, "t", "a", Some("1")),

@@ -93,7 +93,7 @@ fn full(log: &Arc<SlowLog>, writer: &mut Box<dyn StoreWriter>) -> Vec<WriteRecei
 }
 
 #[tokio::test]
-async fn room_for_one_more_comes_with_the_first_answer_whoever_holds_the_receipts() {
+async fn the_first_answer_frees_room_whether_or_not_receipts_are_kept() {
     for keep in [true, false] {
         let log = Arc::new(SlowLog::default());
         log.log.elect(NodeId(3000));

@@ -267,7 +267,7 @@ mod on_the_fake {
     }
 
     #[tokio::test]
-    async fn the_first_broker_is_the_controller_until_somebody_claims() {
+    async fn the_first_broker_is_the_controller_until_the_claim() {
         let zookeeper = zookeeper();
         zookeeper.foreign(vec![ZkOp::create(CONTROLLER_EPOCH, "7", ZkAcl::world_all())]).unwrap();
         let mut held = HeldBrokers::register(&zookeeper.connector(), brokers(), false).await.unwrap();

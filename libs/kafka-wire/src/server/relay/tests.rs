@@ -259,7 +259,7 @@ async fn while_no_broker_runs_a_client_is_disconnected_and_never_told_that_its_r
 }
 
 #[tokio::test]
-async fn a_broker_judges_the_login_and_whoever_it_lets_in_is_known_here() {
+async fn a_broker_judges_the_login_and_the_relay_learns_the_user() {
     let judge = |code: i16| {
         move |key: i16| {
             let mut body = BytesMut::new();
