@@ -10,7 +10,7 @@ use rollout::port::{CheckVerdict, ClusterInspector, ZooKeeperHealth, ZooKeeperSt
 
 use super::MachinePorts;
 use crate::backup;
-use crate::cli::ZooKeeperArgs;
+use crate::cli::{ZooKeeperArgs, ZooKeeperTarget};
 use crate::export::check_no_migration;
 use crate::preflight::{CheckArgs, CheckSummary, save_remedies};
 
@@ -18,10 +18,16 @@ use crate::preflight::{CheckArgs, CheckSummary, save_remedies};
 const UNSAFE_TO_RESTART: [Code; 4] =
     [Code::BrokerAbsent, Code::PartitionOffline, Code::PartitionUnderReplicated, Code::ReassignmentUnderWay];
 
+impl MachinePorts<'_> {
+    async fn open_zookeeper(&self) -> Result<ZooKeeperTarget, Failure> {
+        ZooKeeperArgs::of_setup(self.setup).await?.open_quietly()
+    }
+}
+
 #[async_trait(?Send)]
 impl ClusterInspector for MachinePorts<'_> {
     async fn read_zookeeper(&self) -> Result<ZooKeeperState, Failure> {
-        let connector = ZooKeeperArgs::of_setup(self.setup).await?.open_quietly()?.connector;
+        let connector = self.open_zookeeper().await?.connector;
         let (traces, summary) =
             tokio::try_join!(check_no_migration(connector.as_ref()), inspect_cluster(connector.as_ref()))?;
         Ok(ZooKeeperState {
@@ -75,7 +81,7 @@ impl ClusterInspector for MachinePorts<'_> {
 
     async fn save_backup(&self) -> Result<String, Failure> {
         let name = format!("zookeeper-{}.backup", Utc::now().format("%Y%m%d-%H%M%S"));
-        let (saved, _) = backup::read_until_stable(&ZooKeeperArgs::of_setup(self.setup).await?.open_quietly()?).await?;
+        let (saved, _) = backup::read_until_stable(&self.open_zookeeper().await?).await?;
         self.setup.folder.write_secret(&name, &saved.to_text()).map(|()| format!("secrets/{name}"))
     }
 }

@@ -116,6 +116,8 @@ pub struct Controller {
     relay_listeners: BTreeSet<String>,
     data_dir: DataDir,
     connector: Arc<dyn ZkConnector>,
+    #[cfg(feature = "test-requests")]
+    interceptor: Option<Arc<dyn crate::PortInterceptor>>,
     /// Everything that a rollback needs.
     rollback_context: RollbackContext,
     /// How the takeover of brokers without migration settings ended; `None` if this controller can't take any over.

@@ -41,9 +41,9 @@ impl ControlHandler for Controller {
             ControlRequest::Change { change } => to_value(self.change(&change).await?),
             #[cfg(feature = "test-requests")]
             ControlRequest::Random { count, seed } => {
-                let (entrance, interceptor) = (self.open_log_entrance().await?, &self.rollback_context.interceptor);
+                let entrance = self.open_log_entrance().await?;
                 let making =
-                    interceptor.as_ref().and_then(|it| it.make_random_changes(&entrance, count, seed, reporter));
+                    self.interceptor.as_ref().and_then(|it| it.make_random_changes(&entrance, count, seed, reporter));
                 to_value(making.ok_or_else(|| Failure::usage("this program makes no random changes"))?.await?)
             }
             ControlRequest::AddVoter { id, address } => to_value(self.add_voter(NodeId(id), &address).await?),

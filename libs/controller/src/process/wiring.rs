@@ -167,6 +167,8 @@ impl ControllerBuilder {
             writer,
             data_dir: self.data_dir,
             connector: self.options.connector,
+            #[cfg(feature = "test-requests")]
+            interceptor: self.options.interceptor,
             observers: self.observers,
             end_conditions,
             settings_check: self.settings_check,
