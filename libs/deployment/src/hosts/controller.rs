@@ -121,8 +121,13 @@ impl<'a> ControllerHost<'a> {
         let command = |own: &Option<String>, config, usual: String| {
             own.as_ref().map_or(usual, |it| CommandPlaceholders { file, id: *id, config }.substitute(it))
         };
-        let start = |service| format!("systemctl daemon-reload && systemctl enable --now {service}");
-        let stop = format!("[ ! -f {UNITS}/{service} ] || systemctl disable --now {service}");
+        let start = format!("systemctl daemon-reload && systemctl enable --now {service}");
+        // At the hand-over the cluster has no controller while these two run, and each reload takes up to a second.
+        let stop = format!("[ ! -f {UNITS}/{service} ] || systemctl disable --no-reload --now {service}");
+        let start_kafka = format!(
+            "{{ systemctl show --property NeedDaemonReload {kafka_service} | grep -q =no || systemctl daemon-reload; }} && \
+             systemctl enable --no-reload --now {kafka_service}"
+        );
         ShellScript::new(FUNCTIONS)
             .with("id", id.0)
             .with("data", file.controllers.data_dir(*id))
@@ -132,9 +137,9 @@ impl<'a> ControllerHost<'a> {
             .with("named_java", file.brokers.java.as_deref().unwrap_or_default())
             .with("kafka_file", &kafka_file)
             .with("own_file", &own_file)
-            .with_text("start", command(&commands.start_controller, &own_file, start(&service)))
+            .with_text("start", command(&commands.start_controller, &own_file, start))
             .with_text("stop", command(&commands.stop_controller, &own_file, stop))
-            .with_text("start_kafka", command(&commands.start_kafka_controller, &kafka_file, start(&kafka_service)))
+            .with_text("start_kafka", command(&commands.start_kafka_controller, &kafka_file, start_kafka))
             .with("service", if self.uses_systemd() { service.as_str() } else { "" })
     }
 
