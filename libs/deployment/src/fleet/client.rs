@@ -19,7 +19,7 @@ use tokio::time::timeout;
 
 use super::{STATUS_TIMEOUT, find_leader_dir};
 use crate::machine::{LOGINS, expand_reach, is_shell_safe};
-use crate::setup::MigrationFile;
+use crate::setup::{INSTALLED_PROGRAM, MigrationFile};
 
 /// How long a machine may take to answer: a login with ssh can be slow.
 const REMOTE_STATUS_TIMEOUT: Duration = Duration::from_secs(30);
@@ -105,6 +105,23 @@ impl ControllersArgs {
         Ok(Some(hosts.split(',').map(|host| ControllerTarget::remote(&self.reach, host, "zk2kraft", dir)).collect()))
     }
 
+    /// Asks for a controller's status, and returns the place that has answered. On a machine that `--data-dir` names,
+    /// the program may also be where `migrate` installs it, which is not on the PATH.
+    async fn read_status(&self, place: ControllerTarget) -> (Result<StatusReport, Failure>, ControllerTarget) {
+        let status = place.ask(&ControlRequest::Status).await;
+        if let (ControllerTarget::Remote { host, .. }, None, Some((_, dir))) =
+            (&place, &self.from_file, self.machines())
+            && status.as_ref().is_err_and(|it| it.what() == describe_silence(host))
+        {
+            let installed = ControllerTarget::remote(&self.reach, host, INSTALLED_PROGRAM, dir);
+            match installed.ask(&ControlRequest::Status).await {
+                Err(failure) if failure.what() == describe_silence(host) => {}
+                status => return (status, installed),
+            }
+        }
+        (status, place)
+    }
+
     /// The controller that leads. On this machine it may also be one that does not run.
     ///
     /// # Errors
@@ -113,10 +130,8 @@ impl ControllersArgs {
         let Some(places) = self.list_remote()? else {
             return Ok(ControllerTarget::Local(find_leader_dir(&self.data_dir).await?));
         };
-        let looks =
-            places.into_iter().map(async |place| (place.ask::<StatusReport>(&ControlRequest::Status).await, place));
         // The first that leads will do, because another machine may be off and answer late.
-        let mut looks: FuturesUnordered<_> = looks.collect();
+        let mut looks: FuturesUnordered<_> = places.into_iter().map(|place| self.read_status(place)).collect();
         let (mut reasons, mut steps) = (Vec::new(), Vec::new());
         while let Some((status, place)) = looks.next().await {
             match status {
@@ -294,8 +309,12 @@ async fn ask_remote<T: DeserializeOwned>(
     }
 }
 
+fn describe_silence(host: &str) -> String {
+    format!("the controller at {host} did not answer")
+}
+
 fn not_reached(host: &str, command: &str, reason: &str, stderr: String) -> Failure {
-    let failure = Failure::failed(format!("the controller at {host} did not answer")).why(reason);
+    let failure = Failure::failed(describe_silence(host)).why(reason);
     let failure = if stderr.is_empty() { failure } else { failure.whys(stderr.lines().map(str::to_owned)) };
     failure.next(format!("try this command, which must wait in silence until you press Ctrl-C: {command}"))
 }
@@ -336,6 +355,22 @@ mod on_files {
             .unwrap();
         for greeting in ["Welcome\n\n{}\n", "no line break"] {
             assert_eq!(refusal(&format!("{greeting}{line}"), 1).await.reasons()[0], "a: its answer");
+        }
+    }
+
+    #[tokio::test]
+    async fn the_program_is_found_on_the_path_and_where_migrate_installs_it() {
+        let line = controller::control::write_failure_line(&Failure::failed("its answer")).unwrap();
+        let line = String::from_utf8(line).unwrap();
+        for (program, reason) in
+            [("zk2kraft", "its answer"), (INSTALLED_PROGRAM, "its answer"), ("/elsewhere", "; zk2kraft: not found")]
+        {
+            let reach = format!(
+                "reach() {{ if [ $1 = {program} ]; then printf '%s' '{line}'; else echo $1: not found >&2; fi; }}; reach"
+            );
+            let args = ControllersArgs { from_file: None, data_dir: "a:/d".into(), reach };
+            let failure = args.find_leader().await.unwrap_err();
+            assert!(failure.reasons()[0].ends_with(reason), "{program}: {failure}");
         }
     }
 

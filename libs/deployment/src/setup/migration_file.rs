@@ -19,6 +19,8 @@ use crate::machine::is_shell_safe;
 pub const FIRST_PORT: u16 = 9090;
 /// The default place of the controllers' files.
 pub(super) const DIRECTORY: &str = "/etc/kafka-controller";
+/// The default place of zk2kraft on the controllers' machines.
+pub(crate) const INSTALLED_PROGRAM: &str = "/usr/local/libexec/zk2kraft";
 
 /// The default place of each broker's new files. They stay, so it is not named after us.
 pub const BROKER_DIRECTORY: &str = "/etc/kafka-broker-{id}";
@@ -233,7 +235,7 @@ impl ControllersSection {
             // Kafka's controllers stay in these places, so they are not named after us.
             directory: DIRECTORY.to_owned(),
             data_directory: "/var/lib/kafka-controller".to_owned(),
-            program: "/usr/local/libexec/zk2kraft".to_owned(),
+            program: INSTALLED_PROGRAM.to_owned(),
             user: "kafka".to_owned(),
         }
     }
