@@ -6,6 +6,7 @@
 //! others.
 
 pub mod judges;
+mod results_page;
 mod unmended;
 mod verb_run;
 
@@ -18,6 +19,7 @@ pub use libtest_mimic::Failed;
 use libtest_mimic::{Arguments, Completion, Trial};
 
 use self::judges::OutputJudge;
+use self::results_page::{ResultRow, ResultsPage};
 use self::verb_run::VerbRun;
 
 /// The tests of one program.
@@ -25,6 +27,8 @@ pub struct TrialList {
     program: &'static Path,
     arguments: Arguments,
     trials: Vec<Trial>,
+    /// Only with `prove --record`.
+    page: Option<ResultsPage>,
 }
 
 /// How a test has ended, if it has not failed.
@@ -38,7 +42,9 @@ enum TrialEnd {
 impl TrialList {
     /// An empty list for the program at this path in cargo's target folder.
     pub fn new(program: &'static str) -> Self {
-        Self { program: Path::new(program), arguments: Arguments::from_args(), trials: Vec::new() }
+        let file = repository_root().join("docs/evidence/results.md");
+        let page = std::env::var("PROVE_COMMIT").ok().map(|commit| ResultsPage { file, commit });
+        Self { program: Path::new(program), arguments: Arguments::from_args(), trials: Vec::new(), page }
     }
 
     /// Adds a test in which `line`, the words after `cargo xtask`, must succeed and satisfy `judge`.
@@ -94,24 +100,40 @@ impl TrialList {
     /// a machine busy.
     pub fn run(mut self) -> ExitCode {
         self.arguments.test_threads.get_or_insert(1);
+        let names = self.trials.iter().map(Trial::name).filter(|name| !name.starts_with("quick::"));
+        if let Some(Err(error)) = self.page.as_ref().map(|page| page.add_missing(names)) {
+            eprintln!("docs/evidence/results.md can't be written: {error}");
+            return ExitCode::FAILURE;
+        }
         libtest_mimic::run(&self.arguments, self.trials).exit_code()
     }
 
     fn is_chosen(&self, name: &str) -> bool {
         !self.arguments.is_filtered_out(&Trial::test(name, || Ok(())).with_ignored_flag(true))
+            && !self.page.as_ref().is_some_and(|page| page.has_passed(name))
     }
 
     fn push(&mut self, name: &str, test: impl FnOnce(&str) -> Result<TrialEnd, Failed> + Send + 'static) {
-        let (own_name, shows_output) = (name.to_owned(), self.arguments.show_output);
+        let (own_name, shows_output, page) = (name.to_owned(), self.arguments.show_output, self.page.clone());
+        // Decided now, as it is for the cases that share a run.
+        let has_passed = page.as_ref().is_some_and(|page| page.has_passed(name));
+        let build = self.program.parent().and_then(Path::file_name).unwrap_or_default().display().to_string();
         let trial = Trial::ignorable_test(name, move || {
+            if has_passed {
+                return Ok(Completion::ignored_with("it has already passed with this code"));
+            }
             let started = Instant::now();
             let (result, remark) = match test(&own_name) {
                 Ok(TrialEnd::Passed(shown)) => (Ok(Completion::Completed), format!("ok, {shown}")),
                 Ok(TrialEnd::NotRun(reason)) => (Ok(Completion::ignored_with(&reason)), format!("not run, {reason}")),
                 Err(failed) => (Err(failed), "FAILED".to_owned()),
             };
+            let seconds = started.elapsed().as_secs();
             if shows_output {
-                eprintln!("{own_name} ({} s): {remark}", started.elapsed().as_secs());
+                eprintln!("{own_name} ({seconds} s): {remark}");
+            }
+            if let Some(page) = page {
+                page.record(&own_name, &ResultRow { remark, seconds, build })?;
             }
             result
         });
@@ -141,7 +163,7 @@ mod on_files {
         fs::create_dir(target.path().join("debug")).unwrap();
         std::os::unix::fs::symlink(concat!(env!("CARGO_MANIFEST_DIR"), "/src/fake_bench.sh"), &program).unwrap();
         let arguments = Arguments::from_iter(format!("it --ignored --logfile /dev/null {filter}").split(' '));
-        let mut list = TrialList { program: program.leak(), arguments, trials: Vec::new() };
+        let mut list = TrialList { program: program.leak(), arguments, trials: Vec::new(), page: None };
         fill(&mut list);
         let end = libtest_mimic::run(&list.arguments, list.trials);
         let calls = fs::read_to_string(target.path().join("debug/bench.calls")).unwrap();
@@ -152,6 +174,18 @@ mod on_files {
     fn the_chosen_cases_share_one_run_and_each_has_its_own_result() {
         let (counts, calls) = run("--skip unwanted", |list| list.add_sharing("lab", "cases").unwrap());
         assert_eq!((counts, calls.as_str()), ([1, 2, 0], "cases --list\ncases good bad unreached --json\n"));
+    }
+
+    #[test]
+    fn a_recorded_run_repeats_only_what_has_not_passed_at_its_commit() {
+        let folder = tempfile::tempdir().unwrap();
+        for (commit, called) in [("a", "good bad"), ("a", "bad"), ("b", "good bad")] {
+            let (_, calls) = run("--skip unwanted --skip unreached", |list| {
+                list.page = Some(ResultsPage { file: folder.path().join("results.md"), commit: commit.to_owned() });
+                list.add_sharing("lab", "cases").unwrap();
+            });
+            assert_eq!(calls, format!("cases --list\ncases {called} --json\n"), "at {commit}");
+        }
     }
 
     #[test]

@@ -32,6 +32,8 @@ pub(crate) struct SuiteOptions {
     pub(crate) frozen_tree: bool,
     /// More arguments for `cargo test`.
     pub(crate) cargo_arguments: &'static [&'static str],
+    /// Has scenarios record their results for this commit, as `prove --record` does.
+    pub(crate) recorded_commit: Option<String>,
 }
 
 /// Test programs that are already built.
@@ -128,6 +130,7 @@ impl TestSuite {
         let mut command = command(&program.file);
         command.args(arguments).current_dir(&program.folder).env("CARGO_MANIFEST_DIR", &program.folder);
         command.envs(self.options.frozen_tree.then_some(("PROPTEST_DISABLE_FAILURE_PERSISTENCE", "true")));
+        command.envs(self.options.recorded_commit.iter().map(|commit| ("PROVE_COMMIT", commit)));
         command
     }
 

@@ -1,6 +1,12 @@
 //! `cargo xtask prove`: the long runs, started by hand before a large piece of work is finished.
 
+use std::path::Path;
+
+use anyhow::{Context as _, ensure};
+
+use crate::cargo::command;
 use crate::outcome::TaskOutcome;
+use crate::repository_root;
 use crate::suite::{SuiteOptions, TestSuite};
 
 #[derive(clap::Args)]
@@ -16,6 +22,11 @@ pub(crate) struct ProveArgs {
     #[arg(long)]
     list: bool,
 
+    /// Write each result into docs/evidence/results.md, and leave out those that have passed with the same code. So a
+    /// whole run can be done in parts
+    #[arg(long, conflicts_with = "list")]
+    record: bool,
+
     /// Use the build of `cargo xtask test`. It is too slow for the large fleet and for measurements
     #[arg(long)]
     unoptimized: bool,
@@ -26,7 +37,9 @@ pub(crate) async fn run(args: ProveArgs) -> anyhow::Result<TaskOutcome> {
         true => &["--test", "scenarios"],
         false => &["--test", "scenarios", "--profile", "optimized"],
     };
-    let suite = TestSuite::build(SuiteOptions { filter: None, frozen_tree: true, cargo_arguments }).await?;
+    let recorded_commit = args.record.then(|| find_commit_of_code(&repository_root())).transpose()?;
+    let suite =
+        TestSuite::build(SuiteOptions { filter: None, frozen_tree: true, cargo_arguments, recorded_commit }).await?;
     let skipped = args.skip.iter().map(String::as_str).chain(["quick::"]);
     let choice: Vec<_> = skipped.flat_map(|text| ["--skip", text]).chain(args.filter.as_deref()).collect();
     if args.list {
@@ -34,4 +47,40 @@ pub(crate) async fn run(args: ProveArgs) -> anyhow::Result<TaskOutcome> {
         return Ok(names.iter().fold(TaskOutcome::default(), TaskOutcome::add_line).field("scenarios", &names));
     }
     Ok(suite.run_scenarios("prove", &choice).await?.to_outcome())
+}
+
+/// The last commit that changed more than pages, so that committing the results does not make them stale.
+fn find_commit_of_code(checkout: &Path) -> anyhow::Result<String> {
+    let changed = run_git(checkout, "status --short -- . :!docs :!*.md")?;
+    ensure!(changed.is_empty(), "--record needs a commit to name: commit these changes first\n{changed}");
+    run_git(checkout, "log -1 --format=%h --abbrev=8 -- . :!docs :!*.md")
+}
+
+fn run_git(checkout: &Path, line: &str) -> anyhow::Result<String> {
+    let output = command("git").args(line.split(' ')).current_dir(checkout).output().context("git can't be run")?;
+    ensure!(output.status.success(), "git {line}: {}", String::from_utf8_lossy(&output.stderr).trim());
+    Ok(String::from_utf8_lossy(&output.stdout).trim_end().to_owned())
+}
+
+#[cfg(test)]
+mod on_files {
+    use super::*;
+
+    #[test]
+    fn pages_keep_the_commit_and_uncommitted_code_is_refused() {
+        let folder = tempfile::tempdir().unwrap();
+        let checkout = folder.path();
+        run_git(checkout, "init").unwrap();
+        let commit = |file: &str| {
+            std::fs::write(checkout.join(file), "").unwrap();
+            let before = find_commit_of_code(checkout);
+            run_git(checkout, "add .").unwrap();
+            run_git(checkout, "-c user.name=a -c user.email=a@b -c commit.gpgsign=false commit -m it").unwrap();
+            (before.map_err(|error| error.to_string()), find_commit_of_code(checkout).unwrap())
+        };
+        let (refused, first) = commit("a.rs");
+        assert!(refused.unwrap_err().contains("a.rs"));
+        assert_eq!(commit("results.md"), (Ok(first.clone()), first.clone()));
+        assert_ne!(commit("b.sh").1, first);
+    }
 }
