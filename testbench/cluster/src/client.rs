@@ -3,6 +3,7 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
+use std::convert::Infallible;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -39,6 +40,9 @@ const REQUEST_TIMEOUT_MS: i32 = 10_000;
 
 /// More than a scenario writes to a partition, so that one fetch returns all of it.
 const FETCH_BYTES_MAX: i32 = 8 << 20;
+
+const STEADY_BATCH_SIZE: u64 = 10;
+const STEADY_BATCH_INTERVAL: Duration = Duration::from_millis(500);
 
 /// A topic's name and a partition's number.
 type PartitionName = (String, i32);
@@ -224,6 +228,20 @@ impl TrackingClient {
         })
         .await;
         written.map_err(|reason| Failure::failed(format!("{topic}-{partition} takes no writes")).because(&reason))
+    }
+
+    /// Writes to each of the first `partitions` in turn, until it is dropped.
+    pub async fn write_steadily(&self, topic: &str, partitions: usize) -> Infallible {
+        loop {
+            for partition in (0..).take(partitions) {
+                for via in self.addresses.keys() {
+                    if self.try_write(*via, topic, partition, STEADY_BATCH_SIZE).await.is_ok() {
+                        break;
+                    }
+                }
+                tokio::time::sleep(STEADY_BATCH_INTERVAL).await;
+            }
+        }
     }
 
     /// Sets a dynamic config of a topic or a broker.

@@ -12,7 +12,7 @@ use self::story::run_tour;
 enum TourVerb {
     /// Show a migration
     Demo {
-        /// Take a small real cluster from ZooKeeper all the way to Apache Kafka 4, while clients produce and consume
+        /// Take a small real cluster from ZooKeeper all the way to Apache Kafka 4, while a client writes
         #[arg(long, required = true)]
         to_kafka: bool,
     },
@@ -49,10 +49,8 @@ async fn run(shell: &Shell) -> VerbResult {
     }
     let outcome = table.into_iter().fold(VerbOutcome::done().add_line(""), VerbOutcome::add_line);
     let outcome = outcome
-        .add_line(format!(
-            "  No partition paused for longer than {:.1} s.",
-            tour.messages.longest_pause_ms as f64 / 1000.0
-        ))
+        .add_line("")
+        .add_line(format!("  During the migration {} messages were acknowledged, and none is lost.", tour.acknowledged))
         .add_line(format!(
             "  The cluster runs on Apache Kafka's own controllers, at metadata.version {}.",
             tour.metadata_version

@@ -42,11 +42,13 @@ pub struct PopulateOptions {
     /// Whether to create settings for single brokers. Brokers in migration mode forward these requests to the active
     /// controller, which refuses them if there is no KRaft controller yet.
     pub single_brokers: bool,
+    /// Whether to create only a few items of each kind, because each takes a start of Java.
+    pub is_sample: bool,
 }
 
 impl Default for PopulateOptions {
     fn default() -> Self {
-        Self { partitions: 40, absent_broker: true, single_brokers: true }
+        Self { partitions: 40, absent_broker: true, single_brokers: true, is_sample: false }
     }
 }
 
@@ -59,6 +61,9 @@ pub async fn populate(cluster: &TestCluster<'_>, options: &PopulateOptions) -> R
     let kafka = &cluster.old_kafka;
     cluster.run.step(format_args!("making every kind of metadata with the tools of Kafka {}", kafka.release()));
     let mut made = plan::plan(kafka.release(), &cluster.broker_ids(), options);
+    if options.is_sample {
+        plan::reduce_to_sample(&mut made);
+    }
     let tools = ToolAddresses::of(cluster);
     run_all(kafka, tools.first(&made)).await?;
     run_all(kafka, tools.second(&made)).await?;
@@ -118,20 +123,20 @@ async fn make_tokens(
     made: &mut CreatedMetadata,
 ) -> Result<(), Failure> {
     let logins: BTreeMap<_, _> = made.users.iter().map(|user| (user.name.clone(), user.password.clone())).collect();
-    let login = |user: &str| -> Result<calls::ScramClientFile, Failure> {
-        let password = logins.get(user).map(String::as_str).unwrap_or_default();
-        calls::ScramClientFile::write(&cluster.run.folder, user, password)
-            .map_err(|error| Failure::failed(format!("can't write the login of {user}")).because(&error))
-    };
     for wanted in plan::tokens(cluster.old_kafka.release()) {
-        let call = tools.create_token(&login(wanted.requester)?, &wanted);
+        let user = wanted.requester;
+        // A sample lacks some users.
+        let Some(password) = logins.get(user) else { continue };
+        let login = calls::ScramClientFile::write(&cluster.run.folder, user, password)
+            .map_err(|error| Failure::failed(format!("can't write the login of {user}")).because(&error))?;
+        let call = tools.create_token(&login, &wanted);
         let printed = run_logged_in(&cluster.old_kafka, &call).await?;
         let token = wanted.made(&printed).ok_or_else(|| {
             // The output is not shown, because it contains the token's secret.
             Failure::failed("the tool of delegation tokens printed no token")
         })?;
         if wanted.renewed {
-            run_logged_in(&cluster.old_kafka, &tools.renew_token(&login(wanted.requester)?, &token)).await?;
+            run_logged_in(&cluster.old_kafka, &tools.renew_token(&login, &token)).await?;
         }
         made.tokens.push(token);
     }

@@ -2,11 +2,9 @@
 
 use std::cell::Cell;
 use std::convert::Infallible;
-use std::time::Duration;
 
 use diagnostics::{Failure, run_blocking};
 use testbed::kafka::TestedRelease;
-use tokio::time::sleep;
 use zk_servers::{ZooKeeperRelease, find_zookeeper};
 
 use super::machines::{DESK, LabMachines};
@@ -18,9 +16,6 @@ const BROKER_HOSTS: [&str; 5] = ["broker1", "broker2", "broker3", "broker4", "br
 
 /// The producer's topic. It has a partition for each broker.
 pub const ORDERS: &str = "orders";
-
-const BATCH_SIZE: u64 = 10;
-const BATCH_INTERVAL: Duration = Duration::from_millis(500);
 
 /// How a cluster is set up.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -160,16 +155,7 @@ impl SharedCluster {
 
     /// Writes to each partition in turn, with `acks=all`.
     pub async fn produce(&self) -> Infallible {
-        loop {
-            for (partition, _) in (0..).zip(self.layout.brokers()) {
-                for via in BROKERS {
-                    if self.client.try_write(via, ORDERS, partition, BATCH_SIZE).await.is_ok() {
-                        break;
-                    }
-                }
-                sleep(BATCH_INTERVAL).await;
-            }
-        }
+        self.client.write_steadily(ORDERS, self.layout.brokers().len()).await
     }
 
     /// Whether each broker answers, and shows every replica in sync.

@@ -48,6 +48,18 @@ pub(super) fn plan(release: TestedRelease, brokers: &[i32], options: &PopulateOp
     }
 }
 
+/// Leaves out messages and transactions too, because its user has a client of its own.
+pub(super) fn reduce_to_sample(made: &mut CreatedMetadata) {
+    made.topics.retain(|topic| topic.name != TRANSACTIONS);
+    made.users.truncate(1);
+    made.quotas.truncate(2);
+    made.grants.truncate(1);
+    made.former.clear();
+    made.messages.clear();
+    made.groups.clear();
+    made.transactional_ids.clear();
+}
+
 /// The replicas of each partition, distributed over the brokers.
 pub(super) fn spread(brokers: &[i32], partitions: i32, replicas: usize) -> Vec<Vec<i32>> {
     let replicas = replicas.min(brokers.len());
