@@ -9,6 +9,7 @@ install "$here"/kafka-*.sh "$bin"
 tools=org.apache.kafka.tools configs=kafka.admin
 ((major < 4)) || configs=$tools
 for program in storage:kafka.tools.StorageTool topics:$tools.TopicCommand features:$tools.FeatureCommand configs:$configs.ConfigCommand \
+    reassign-partitions:$tools.reassign.ReassignPartitionsCommand leader-election:$tools.LeaderElectionCommand \
     verifiable-producer:$tools.VerifiableProducer console-consumer:$tools.consumer.ConsoleConsumer; do
     install /dev/stdin "$bin/kafka-${program%:*}.sh" <<END
 #!/bin/sh
