@@ -49,11 +49,14 @@ pub(crate) async fn run(args: ProveArgs) -> anyhow::Result<TaskOutcome> {
     Ok(suite.run_scenarios("prove", &choice).await?.to_outcome())
 }
 
-/// The last commit that changed more than pages, so that committing the results does not make them stale.
+/// The files that scenarios run, as git takes them. Pages are left out, or committing the results would make them stale.
+const TESTED_FILES: &str = ". :!docs :!*.md :!.ci :!xtask";
+
+/// The last commit that changed one of [`TESTED_FILES`].
 fn find_commit_of_code(checkout: &Path) -> anyhow::Result<String> {
-    let changed = run_git(checkout, "status --short -- . :!docs :!*.md")?;
+    let changed = run_git(checkout, &format!("status --short -- {TESTED_FILES}"))?;
     ensure!(changed.is_empty(), "--record needs a commit to name: commit these changes first\n{changed}");
-    run_git(checkout, "log -1 --format=%h --abbrev=8 -- . :!docs :!*.md")
+    run_git(checkout, &format!("log -1 --format=%h --abbrev=8 -- {TESTED_FILES}"))
 }
 
 fn run_git(checkout: &Path, line: &str) -> anyhow::Result<String> {
