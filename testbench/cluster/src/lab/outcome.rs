@@ -8,7 +8,7 @@ use super::site::RolloutSite;
 use crate::{REACTION_MAX, STEP_MAX, holds_within};
 
 /// Prints the process id of Kafka's controller, if one runs.
-pub const FIND_KAFKA_CONTROLLER: &str = "pgrep --full 'kafka[.]Kafka /etc/kafka-controller' || true";
+pub const FIND_KAFKA_CONTROLLER: &str = "pgrep --full 'kafka[.]Kafka /[a-z/]*/kafka-controller' || true";
 
 /// The names of what a migration leaves on the machines for good, but a rollback must remove.
 const KRAFT_FILES: [&str; 6] = [

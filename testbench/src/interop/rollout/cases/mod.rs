@@ -6,6 +6,7 @@ mod endings;
 mod files;
 mod logins;
 mod losses;
+mod own_tool;
 mod services;
 mod two_operators;
 
@@ -64,6 +65,7 @@ pub(in crate::interop) const ROLLOUT: ScenarioCatalog<RolloutStory> = ScenarioCa
         case!("open-permit", WithAgent, two_operators::roll_back_before_restart),
         case!("interim-release", OLD_TUTORIALS, crossing::go_by_interim_release),
         case!("migration-mode", MigrationMode, crossing::go_back_and_on),
+        case!("own-tool", Usual, own_tool::go_back_and_on),
     ],
     sample: &["there-and-back"],
 };
