@@ -18,9 +18,8 @@ const TOPIC: &str = "orders";
 /// Number of partitions of the largest topic.
 const PARTITIONS: i32 = 6;
 
-/// Configs that Kafka 4 changes itself. It sets the first when it begins to keep eligible leader replicas (KIP-966),
-/// and omits the second because there is only one message format left.
-const KAFKAS_OWN: [&str; 2] = [" min.insync.replicas=", " message.format.version="];
+/// Kafka 4 sets this config itself when it begins to keep eligible leader replicas (KIP-966).
+const KAFKAS_OWN: &str = " min.insync.replicas=";
 
 /// The rows of the last table, each with the kinds of a [`ClusterListing`] that it counts.
 const TABLE_ROWS: [(&str, &[&str]); 5] = [
@@ -74,7 +73,7 @@ pub(crate) async fn run_tour(shell: &Shell) -> Result<TourReport, Failure> {
     let (old, new) = (lab.install_kafka(TestedRelease::V3_9).await?, lab.install_kafka(TestedRelease::V4).await?);
 
     shell.print_line(
-        "A cluster of Kafka 3.9 on ZooKeeper: three brokers, with topics, users, rights, quotas and tokens",
+        "A cluster of Kafka 3.9 on ZooKeeper: three brokers, with a topic, a user, rights, quotas and a token",
     );
     let setup = brokers_for_clients(3, TestedRelease::V3_9).demanding_spare_replicas();
     let mut cluster = TestCluster::start(&run, setup).await?;
@@ -107,7 +106,7 @@ pub(crate) async fn run_tour(shell: &Shell) -> Result<TourReport, Failure> {
 
     let mut after = ClusterListing::capture(&asked).await?;
     for view in [&mut before, &mut after] {
-        view.forget(|_, line| KAFKAS_OWN.iter().any(|config| line.contains(config)));
+        view.forget(|_, line| line.contains(KAFKAS_OWN));
     }
     let (before_counts, after_counts) = (before.counts(), after.counts());
     let count = |counts: &BTreeMap<&'static str, usize>, kind| counts.get(kind).copied().unwrap_or_default();
