@@ -38,3 +38,13 @@ fn the_doc_tests_run_once_and_end_before_a_check_compiles() {
     let calls = fs::read_to_string(target.path().join("calls")).unwrap();
     assert_eq!(calls, "the doc tests have ended\nrustdoc starts\n");
 }
+
+#[test]
+fn a_stage_that_ci_leaves_out_is_reported_as_not_run() {
+    let object: Value =
+        serde_json::from_slice(&xtask(&["ci", "--essential", "docs", "arrows", "--json"]).stdout).unwrap();
+    let results = Vec::from_iter(
+        object["stages"].as_array().unwrap().iter().map(|it| format!("{} {}", it["stage"], it["result"])),
+    );
+    assert_eq!(results, [r#""docs" "not run""#, r#""arrows" "passed""#]);
+}

@@ -1,4 +1,4 @@
-//! The checks of `.ci/run`: every check that the repository must pass. None of them writes to the source tree.
+//! Every check that the repository must pass; `.ci/run` has the essential ones. None of them writes to the source tree.
 //!
 //! - [`stage`]: the checks;
 //! - [`arrows`]: which crate may use which;
@@ -30,16 +30,20 @@ struct StageRow {
     detail: String,
 }
 
-/// Runs all of these stages, even if some fail, and prints the table.
+/// Runs these stages, even if some fail, and prints the table. With `only_essential` it lists the others as not run.
 ///
 /// # Errors
 /// The tests can't be built, but a stage needs them.
-pub(crate) async fn run(stages: &[CiStage]) -> anyhow::Result<TaskOutcome> {
+pub(crate) async fn run(stages: &[CiStage], only_essential: bool) -> anyhow::Result<TaskOutcome> {
     let start = InitialState::prepare(stages).await?;
     let began = Instant::now();
     let run_one = async |stage: CiStage| {
-        note(format_args!("== {}: {}", stage.name(), stage.what()));
         let started = Instant::now();
+        if only_essential && !stage.is_essential() {
+            let reason = format!("CI has no time for it: type `cargo xtask ci {}`", stage.name());
+            return row(stage, StageResult::NotRun(reason), started);
+        }
+        note(format_args!("== {}: {}", stage.name(), stage.what()));
         row(stage, run_stage(stage, &start).await, started)
     };
     let run = |lane: StageLane, at_once| {

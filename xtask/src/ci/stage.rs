@@ -57,8 +57,6 @@ pub(crate) enum CiStage {
     Faults,
     /// `cargo xtask interop`: Apache Kafka migrates the same content, reads our log, and starts from it
     Interop,
-    /// `cargo xtask interop rollout`: a cluster goes half-way, back, and to the end, over ssh and with systemd
-    Rollout,
     /// `cargo xtask fleet`: ten stand-in brokers move from ZooKeeper mode to KRaft mode, and always have the metadata
     /// that they need
     Fleet,
@@ -69,6 +67,8 @@ pub(crate) enum CiStage {
     Demo,
     /// `cargo xtask chaos`: random kills, some at specific steps of a migration, and no divergence at the end
     Chaos,
+    /// `cargo xtask interop rollout`: a cluster goes half-way, back, and to the end, over ssh and with systemd
+    Rollout,
     /// `cargo xtask twin`: clients see the same in a migrated cluster as in one that stays on ZooKeeper
     Twin,
     /// The source tree is unchanged
@@ -88,6 +88,12 @@ impl CiStage {
             Self::Tree => StageLane::End,
             _ => StageLane::Main,
         }
+    }
+
+    /// Whether `.ci/run` has it. Half an hour on two cores is 60 minutes of CPU time, and building and running the
+    /// tests take over 40. The rest goes to the operator's commands, and to faults that would lose messages.
+    pub(super) fn is_essential(self) -> bool {
+        !matches!(self, Self::Features | Self::Docs | Self::Interop | Self::Fleet | Self::Twin)
     }
 
     fn needs_the_tests(self) -> bool {

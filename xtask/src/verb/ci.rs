@@ -10,9 +10,13 @@ pub(crate) struct CiArgs {
     /// Run only these
     #[arg(value_enum)]
     stages: Vec<CiStage>,
+
+    /// Leave out features, docs, interop, fleet and twin, as `.ci/run` does
+    #[arg(long)]
+    essential: bool,
 }
 
 pub(crate) async fn run(args: CiArgs) -> anyhow::Result<TaskOutcome> {
     let stages = if args.stages.is_empty() { CiStage::value_variants() } else { &args.stages };
-    ci::run(stages).await
+    ci::run(stages, args.essential).await
 }
