@@ -351,6 +351,11 @@ impl PeerRoster {
         self.state().connections.iter().filter(|((of, _), _)| *of == id).map(|(_, count)| count).sum()
     }
 
+    /// How long ago the last message came from this controller; `None` if there never was one.
+    pub(crate) fn silence_of(&self, id: NodeId) -> Option<Duration> {
+        self.state().contacts.get(&id).map(|heard| heard.at.elapsed())
+    }
+
     /// What is known about each other member now.
     pub(crate) fn describe_members(&self) -> BTreeMap<NodeId, Option<PeerStatus>> {
         let state = self.state();

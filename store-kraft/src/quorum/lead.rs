@@ -39,7 +39,8 @@ pub(crate) struct LeadershipTracker {
     pub(crate) roster: Option<Arc<PeerRoster>>,
     /// The members of a new quorum, while there is none.
     pub(crate) configured: BTreeMap<NodeId, MemberAddress>,
-    /// A leader that has not been confirmed by a majority for this long steps down.
+    /// A leader that has not been confirmed by a majority for this long steps down, and a follower forgets a leader
+    /// that has been silent for this long.
     pub(crate) unconfirmed_max: Duration,
     /// The term in which this member should resign as leader.
     pub(crate) resigning: watch::Receiver<Option<u64>>,
@@ -82,7 +83,7 @@ impl LeadershipTracker {
         let mut snapshot = None;
         let mut changing: Option<JoinHandle<Result<(), RaftWriteError>>> = None;
         let mut resigned_in = None;
-        // Without updates from Raft, for example while its disk hangs, its last confirmation must still age.
+        // Without updates from Raft, for example while its disk hangs, the last confirmation or message must still age.
         let mut ageing = tokio::time::interval(self.unconfirmed_max / 8);
         ageing.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
@@ -159,7 +160,7 @@ impl LeadershipTracker {
                     }
                     true
                 }
-                _ = ageing.tick(), if seen.leads => true,
+                _ = ageing.tick(), if seen.leader.is_some() => true,
             };
             if !goes_on {
                 return;
@@ -251,7 +252,7 @@ impl LeadershipTracker {
         // work.
         let may_begin = named && !seen.members.sealed();
         let active = seen.leads && !alone && !resigns && begun && (may_begin || acts);
-        let leader = if alone || resigns { None } else { seen.leader };
+        let leader = seen.leader.filter(|id| !alone && !resigns && !self.is_silent(*id));
         let told = LeaderAndEpoch { leader, epoch, active };
         self.leadership.send_if_modified(|present| {
             // Epochs never go back, and metrics may lag behind what was already published.
@@ -264,6 +265,12 @@ impl LeadershipTracker {
             *present = told;
             true
         });
+    }
+
+    /// A refused pre-vote changes nothing, so without a majority openraft would name the last leader for ever.
+    fn is_silent(&self, leader: NodeId) -> bool {
+        let roster = self.roster.as_ref().filter(|_| leader != self.own);
+        roster.is_some_and(|roster| roster.silence_of(leader).is_none_or(|silence| silence > self.unconfirmed_max))
     }
 }
 

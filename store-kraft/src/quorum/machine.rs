@@ -289,6 +289,7 @@ impl MachineWorker {
     fn apply(&mut self, entries: Vec<RaftEntry>) -> Result<Vec<ApplyOutcome>, ApplyError> {
         let mut answers = Vec::with_capacity(entries.len());
         let mut members_changed = false;
+        let migration_state = self.state.image().zk_migration_state();
         for entry in entries {
             let bytes = entry_bytes(&entry);
             self.since_sidecar += bytes;
@@ -300,8 +301,10 @@ impl MachineWorker {
             }
             answers.push(answer);
         }
-        // Changes of the members are rare, and other code reads them from the file.
-        if members_changed || self.since_sidecar >= self.limits.sidecar_every {
+        // Changes of the members are rare, and other code reads them from the file. The migration's state is saved too,
+        // because a controller that comes back without a leader applies nothing, and must know whether it has the copy.
+        let has_advanced = self.state.image().zk_migration_state() != migration_state;
+        if members_changed || has_advanced || self.since_sidecar >= self.limits.sidecar_every {
             self.save()?;
         }
         self.publish();

@@ -10,7 +10,8 @@ use metadata_core::id::{DirectoryId, KRaftLeaderEpoch, NodeId, Offset};
 pub struct QuorumStatus {
     /// This controller's id.
     pub own: NodeId,
-    /// The leader, if known.
+    /// The leader, if it is known and has been heard from within
+    /// [`QuorumTimeouts::unconfirmed_max`](crate::QuorumTimeouts::unconfirmed_max).
     pub leader: Option<NodeId>,
     /// The newest epoch that this member has seen.
     pub epoch: KRaftLeaderEpoch,

@@ -109,6 +109,26 @@ async fn a_follower_that_is_cut_off_starts_no_epoch() {
     quorum.stop_all().await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_follower_names_its_leader_only_while_it_hears_from_it() {
+    let mut quorum = Quorum::of_three().await;
+    let (leader, epoch) = quorum.leader().await;
+    quorum.reaches(make_topics(&leader, epoch, 0..1).await).await;
+    let id = quorum.logs().map(|(id, _)| id).find(|id| *id != leader.options().node_id).unwrap();
+    drop(leader);
+    quorum.isolate(id);
+    until("it has no leader", || quorum.log(id).quorum().leader.is_none()).await;
+    quorum.join(id);
+    until("it has a leader again", || quorum.log(id).quorum().leader.is_some()).await;
+
+    // Its vote is on its disk.
+    quorum.stop_all().await;
+    quorum.start(id).await;
+    let_elections_pass().await;
+    assert_eq!(quorum.log(id).quorum().leader, None);
+    quorum.stop_all().await;
+}
+
 fn bytes_of_longest(quorum: &Quorum) -> Vec<u8> {
     quorum.bytes().into_values().max_by_key(Vec::len).unwrap()
 }
