@@ -456,7 +456,8 @@ impl<'a> ClusterPair<'a> {
         let mut deadline = None;
         loop {
             [self.partitions, _] = self.settle().await?;
-            let deadline = *deadline.get_or_insert_with(|| Instant::now() + AGREE_WITHIN);
+            // Decided before the questions, because on a busy machine one round of them can use up all of the time.
+            let is_last_round = Instant::now() > *deadline.get_or_insert_with(|| Instant::now() + AGREE_WITHIN);
             // One is asked at the listener for clients, the other at the listener between brokers.
             let user = if self.is_secured { RequestUser::Admin } else { RequestUser::Anonymous };
             let (java, librdkafka) = try_join(
@@ -467,7 +468,7 @@ impl<'a> ClusterPair<'a> {
             let (granted, beyond_brokers) = self.compare_access().await;
             let differences =
                 [java.1, librdkafka.1, beyond_brokers, self.compare_quotas_in_effect(), self.verify().await?].concat();
-            if self.sort_out(differences.clone(), None).1.is_empty() || Instant::now() > deadline {
+            if self.sort_out(differences.clone(), None).1.is_empty() || is_last_round {
                 self.tally.add("compared", "answers", java.0 + librdkafka.0);
                 self.tally.add("compared", "requests granted by a controller", granted);
                 let existing: BTreeSet<_> = self.partitions.iter().map(|it| &it.topic).collect();
