@@ -6,11 +6,14 @@
 use cluster::{ClusterFixture as _, ClusterSetup, ScenarioRun, TestCluster, wait_until};
 use diagnostics::Failure;
 
-const PROTOCOL: &str = "inter.broker.protocol.version";
+/// Only the broker's answer shows that the controllers lack it.
+const SETTING: &str = "delete.topic.enable";
 
 pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
-    let mut cluster = TestCluster::start(run, ClusterSetup::brokers(1).broker_setting(PROTOCOL, "2.8")).await?;
+    let mut cluster = TestCluster::start(run, ClusterSetup::brokers(1).broker_setting(SETTING, "false")).await?;
     cluster.fill_topic("orders", &[&[0]], 100).await?;
+    cluster.migrate("--until controllers").await?;
+    cluster.controllers.unset(SETTING)?;
     cluster.brokers[0].stop().await?;
     cluster.start_controllers().await?;
     wait_until("the controllers wait for the broker", async || cluster.read_status().await["reason"].is_string())
@@ -25,16 +28,13 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     run.check("the dry run refuses a broker that has not answered", dry_run.was_refused(), &dry_run);
 
     cluster.brokers[0].signal("CONT")?;
-    let names_the_protocol = async || cluster.read_status().await.to_string().contains(PROTOCOL);
-    wait_until("the controllers have the broker's answer", names_the_protocol).await?;
+    let names_the_setting = async || cluster.read_status().await.to_string().contains(SETTING);
+    wait_until("the controllers have the broker's answer", names_the_setting).await?;
     let dry_run = cluster.attempt_step("takeover --dry-run").await?;
-    run.check("it then refuses its protocol", dry_run.was_refused() && dry_run.text.contains(PROTOCOL), &dry_run);
+    run.check("it then names the setting", dry_run.was_refused() && dry_run.text.contains(SETTING), &dry_run);
 
-    run.step("the protocol is raised, as the refusal advises");
-    cluster.controllers.kill();
-    cluster.brokers[0].stop().await?;
-    cluster.brokers[0].settings.remove(PROTOCOL);
-    cluster.brokers[0].start().await?;
+    run.step("the controllers get the setting, as the refusal advises");
+    cluster.controllers.set(SETTING, "false")?;
     cluster.start_controllers().await?;
     let dry_run = cluster.attempt_step("takeover --dry-run").await?;
     run.check("it accepts a broker that is fit, also right after the start", dry_run.succeeded(), &dry_run);

@@ -382,6 +382,7 @@ pub(super) async fn run_with_forced_rollback(run: &ScenarioRun) -> Result<(), Fa
     let output = cluster.require_step("rollback --accept=BROKER_LEFT_BEHIND:* --json").await?.object();
     let named = &output["leftover_replicas"];
     run.check("its report names the replica", *named == json!({ "0": [SINGLE] }), named);
+    wait_until("the controller ends", async || !cluster.controllers.exit_codes().is_empty()).await?;
     let zookeeper = cluster.zookeeper.server.address();
     let again = cluster.require_step(&format!("rollback --zookeeper {zookeeper} --json")).await?.object();
     let named = &again["leftover_replicas"];

@@ -65,7 +65,7 @@ pub(super) async fn run_with_twin_topics(run: &ScenarioRun) -> Result<(), Failur
 pub(super) async fn run_with_same_epoch(run: &ScenarioRun) -> Result<(), Failure> {
     let setup = ClusterSetup::brokers(2).setting("auto.leader.rebalance.enable", "false");
     let mut cluster = TestCluster::start(run, setup).await?;
-    cluster.fill_topic("orders", &[&[0, 1]], 100).await?;
+    cluster.fill_topic("orders", &[&[1, 0]], 100).await?;
     cluster.migrate_broker(0, "").await?;
     cluster.require_step("verify").await?;
 
@@ -94,6 +94,7 @@ pub(super) async fn run_with_same_epoch(run: &ScenarioRun) -> Result<(), Failure
 
     overrule(run, &cluster, "orders-0 (broker 0 in the log, broker 1 in ZooKeeper)").await?;
     run.step("the broker of the other side leads");
+    cluster.client.reassign(1, "orders", &[0, 1]).await?;
     cluster.elect_preferred_leader("orders", 0).await?;
     cluster.check_works().await
 }

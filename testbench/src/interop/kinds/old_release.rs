@@ -1,6 +1,6 @@
 //! Brokers of Kafka 2.8 with two disks each, on their own release of ZooKeeper.
 
-use cluster::{ScenarioRun, TestCluster};
+use cluster::{ClusterFixture as _, ScenarioRun, TestCluster};
 use diagnostics::Failure;
 use testbed::kafka::TestedRelease;
 use zk_servers::ZooKeeperRelease;
@@ -15,7 +15,8 @@ async fn begin(run: &ScenarioRun) -> Result<ClusterInUse<'_>, Failure> {
 
 pub(super) async fn with_agent(run: &ScenarioRun) -> Result<(), Failure> {
     let in_use = begin(run).await?;
-    let check = in_use.check().await?;
+    // The terminal only counts such notes, and leaves their text to the plan.
+    let check = in_use.cluster.attempt("check --rehearse=false --json").await?;
     let is_told = check.succeeded() && ["OLD_RELEASE", "CLIENTS_COUNTED"].iter().all(|code| check.text.contains(code));
     run.check("`check` names the release, and has the brokers' counts of requests", is_told, &check);
     in_use.finish().await
