@@ -6,10 +6,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use metadata_core::id::{BrokerEpoch, NodeId};
+use metadata_core::id::NodeId;
 use metadata_core::image::{MetadataImage, PartitionRegistration, TopicPartition};
 use tokio::time::Instant;
 
+use super::broker_run::BrokerRun;
 use super::report::list_lagging_brokers;
 use crate::verdict::RestartPeriods;
 
@@ -19,8 +20,8 @@ const RETURNED_WITHIN: Duration = Duration::from_secs(120);
 /// What one broker is to get back.
 struct OwedPartitions {
     partitions: Vec<TopicPartition>,
-    /// Its epoch when it got its permit, if it was serving.
-    epoch: Option<BrokerEpoch>,
+    /// Its run when it got its permit, if it was serving.
+    run: Option<BrokerRun>,
     /// Since when it is back, and in sync.
     due_since: Option<Instant>,
 }
@@ -34,18 +35,17 @@ pub(super) struct FormerLeaders {
     pub(super) periods: RestartPeriods,
 }
 
-fn find_serving_epoch(image: &MetadataImage, id: NodeId) -> Option<BrokerEpoch> {
-    image.cluster().broker(id).filter(|it| !it.fenced && !it.in_controlled_shutdown).map(|it| it.epoch)
+fn find_serving_run(image: &MetadataImage, id: NodeId) -> Option<BrokerRun> {
+    image.cluster().broker(id).filter(|it| !it.fenced && !it.in_controlled_shutdown).map(|it| BrokerRun::of(it))
 }
 
 impl OwedPartitions {
     /// A broker that is down leads nothing, so it gets the partitions that prefer it.
     fn of(image: &MetadataImage, id: NodeId) -> Self {
-        let epoch = find_serving_epoch(image, id);
-        let leader =
-            |it: &PartitionRegistration| if epoch.is_some() { it.leader } else { it.replicas.first().copied() };
+        let run = find_serving_run(image, id);
+        let leader = |it: &PartitionRegistration| if run.is_some() { it.leader } else { it.replicas.first().copied() };
         let led = image.topics().all_partitions().filter(|(_, it)| leader(it) == Some(id));
-        Self { partitions: led.map(|(place, _)| place).collect(), epoch, due_since: None }
+        Self { partitions: led.map(|(place, _)| place).collect(), run, due_since: None }
     }
 
     fn is_any_missing(&self, image: &MetadataImage, id: NodeId) -> bool {
@@ -65,10 +65,10 @@ impl FormerLeaders {
                 .due_since = None;
         }
         let lagging = if self.owed.len() > permitted.len() { list_lagging_brokers(image) } else { BTreeSet::new() };
-        self.owed.retain(|id, owed| match find_serving_epoch(image, *id) {
+        self.owed.retain(|id, owed| match find_serving_run(image, *id) {
             _ if permitted.contains(id) => true,
             // The permit was not used.
-            epoch @ Some(_) if epoch == owed.epoch => false,
+            run @ Some(_) if run == owed.run => false,
             Some(_) if !lagging.contains(id) => {
                 now - *owed.due_since.get_or_insert(now) < RETURNED_WITHIN && owed.is_any_missing(image, *id)
             }
@@ -93,6 +93,7 @@ impl FormerLeaders {
 
 #[cfg(test)]
 mod tests {
+    use metadata_core::id::BrokerEpoch;
     use metadata_core::record::{MetadataRecord, RegisterBrokerRecord};
 
     use super::super::testkit::{image, partition};

@@ -21,6 +21,8 @@ use metadata_core::record::ZkMigrationState;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
+use super::broker_run::BrokerRun;
+
 /// How long a permit is valid, unless its holder asks for less. An operator who needs longer asks again.
 const PERMIT_VALIDITY: Duration = Duration::from_secs(600);
 
@@ -83,8 +85,8 @@ struct RestartPermit {
     direction: RollDirection,
     /// `None` for a restart by hand.
     seconds: Option<u64>,
-    /// Each broker's epoch when the permit was granted, if it was registered.
-    brokers: BTreeMap<i32, Option<i64>>,
+    /// Each broker's run when the permit was granted, if it was registered.
+    brokers: BTreeMap<i32, Option<BrokerRun>>,
 }
 
 /// When a leader has last heard from each holder. A new leader starts with none, and so counts every permit from its
@@ -111,8 +113,8 @@ impl RollLedger {
     #[must_use]
     pub fn without_ended_permits(mut self, image: &MetadataImage, renewals: &mut PermitRenewals, now: Instant) -> Self {
         self.permits.retain_mut(|RestartPermit { holder, direction, seconds, brokers }| {
-            brokers.retain(|id, epoch| {
-                let new_run = image.cluster().broker(NodeId(*id)).filter(|it| Some(it.epoch.0) != *epoch);
+            brokers.retain(|id, old_run| {
+                let new_run = image.cluster().broker(NodeId(*id)).filter(|it| Some(BrokerRun::of(it)) != *old_run);
                 // A program still restarts a broker that has come back in its old mode by itself, whereas a person has
                 // given up.
                 new_run.is_none_or(|it| {
@@ -151,13 +153,13 @@ impl RollLedger {
         self.direction.require(direction)?;
         check_possible(direction, image)?;
         self.refuse_permits(|id, other| if brokers.contains(&id) { other != holder } else { !are_down })?;
-        let with_epoch = |id: &i32| (*id, image.cluster().broker(NodeId(*id)).map(|it| it.epoch.0));
+        let with_run = |id: &i32| (*id, image.cluster().broker(NodeId(*id)).map(|it| BrokerRun::of(it)));
         self.permits.iter_mut().for_each(|it| it.brokers.retain(|id, _| !brokers.contains(id)));
         self.permits.push(RestartPermit {
             holder: holder.to_owned(),
             direction,
             seconds: valid_for.map(|it| it.min(PERMIT_VALIDITY).as_secs()),
-            brokers: brokers.iter().map(with_epoch).collect(),
+            brokers: brokers.iter().map(with_run).collect(),
         });
         Ok(())
     }
@@ -291,6 +293,8 @@ mod tests {
         };
         for (direction, valid_for, epoch, is_on_zookeeper, is_open) in [
             (Forward, Some(MINUTE), 2, false, false),
+            (Forward, Some(MINUTE), 1, false, false),
+            (Forward, None, 1, false, false),
             (Forward, Some(MINUTE), 2, true, true),
             (Forward, None, 2, true, false),
             (Back, Some(MINUTE), 1, true, true),

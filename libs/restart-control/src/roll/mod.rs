@@ -1,6 +1,7 @@
 //! The roll of the brokers into KRaft mode or back, one after the other: which of them may be restarted now, and what each must
 //! have kept afterwards.
 
+mod broker_run;
 mod downtime;
 mod end_offset_files;
 mod end_offsets;
