@@ -142,9 +142,14 @@ impl SimWorld {
             return (status.state == DriverState::ZkGoverned).then_some("ZK_GOVERNED, as it must be");
         }
         let mistake = self.mistake.map(|(_, mistake)| mistake);
+        let is_refused = status.state == DriverState::Blocked && status.blocked_by == Some(ErrorKind::Invalid);
         if self.decisive.marker == MarkerNode::Unreadable {
-            let named = status.state == DriverState::Blocked && status.blocked_by == Some(ErrorKind::Invalid);
-            return named.then_some("BLOCKED over an unreadable marker");
+            return is_refused.then_some("BLOCKED over an unreadable marker");
+        }
+        // Before the copy, only the marker shows that `/controller` is of this log, and which restarts it has seen.
+        if self.log.state() == ZkMigrationState::PreMigration && self.decisive.is_claimed_without_marker() && is_refused
+        {
+            return Some("BLOCKED over a claim whose marker was deleted");
         }
         if mistake == Some(OperatorMistake::OldCopy) {
             if status.state == DriverState::Blocked && status.blocked_by == Some(ErrorKind::Corrupt) {

@@ -58,6 +58,11 @@ impl ClaimTruth {
         }
     }
 
+    /// Whether a KRaft controller holds `/controller` although there is no `/migration`.
+    pub(super) fn is_claimed_without_marker(&self) -> bool {
+        self.marker == MarkerNode::Absent && matches!(self.controller, Some((_, Some(_))))
+    }
+
     /// Whether, after the copy, a controller that is not one of the voters is or was the active one in ZooKeeper.
     pub(super) fn is_governed_elsewhere(&self, voters: &BTreeSet<NodeId>) -> bool {
         match &self.marker {
