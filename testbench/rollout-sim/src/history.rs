@@ -169,7 +169,9 @@ async fn play_at_random(world: &RefCell<SimWorld>) {
 
 fn check_edits(world: &RefCell<SimWorld>) {
     let world = &mut *world.borrow_mut();
-    let lost = world.brokers.iter().find_map(|(id, broker)| {
+    // No command touches the machine of a broker that has died and was retired, so an edit stays where it was made.
+    let mut remaining = world.brokers.iter().filter(|(_, broker)| !broker.is_dead || broker.is_listed);
+    let lost = remaining.find_map(|(id, broker)| {
         let settings = broker.state.file.parse().unwrap_or_default();
         broker
             .edits

@@ -4,9 +4,16 @@
 
 use rollout_sim::{list_sweep_seeds, run_history};
 
+/// Seeds that have broken a rule before.
+const KEPT_SEEDS: [u64; 3] = [
+    2_293_736_082, // The old file of a broker is edited after its death, and then the broker is retired.
+    5_001_760,     // A rollback is called off while a controller has lost its log.
+    5_002_407,     // A rollback removes the only controller of a new log.
+];
+
 #[test]
 fn the_first_histories_of_both_kinds_break_no_rule() {
-    for seed in (0..30).chain(list_sweep_seeds().unwrap().into_iter().take(15)) {
+    for seed in (0..30).chain(KEPT_SEEDS).chain(list_sweep_seeds().unwrap().into_iter().take(15)) {
         assert_eq!(run_history(seed).unwrap().violation, None, "cargo xtask sim --rollout --seed {seed}");
     }
 }

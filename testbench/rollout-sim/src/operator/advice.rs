@@ -96,7 +96,10 @@ pub(super) fn find_command(
         }
         _ if is_bold && is_stuck => (FollowedAdvice::LeavingBehind, TypedCommand::RollbackDespiteBrokers),
         (Some(id), _) => (FollowedAdvice::Retirement, TypedCommand::Retire(id)),
-        (_, Some(id)) => (FollowedAdvice::LostLog, TypedCommand::ReplaceLog(id)),
+        (_, Some(id)) => {
+            let cancels_rollback = text.contains("--cancel-rollback --lost-log");
+            (FollowedAdvice::LostLog, TypedCommand::ReplaceLog { id, cancels_rollback })
+        }
         _ if advises(OperatorAction::RollBack) || text.contains("`zk2kraft rollback` re") => {
             (FollowedAdvice::RollbackFirst, TypedCommand::Rollback)
         }

@@ -34,7 +34,10 @@ pub(crate) enum TypedCommand {
     RollbackDespiteBrokers,
     Status,
     CancelRollback,
-    ReplaceLog(i32),
+    ReplaceLog {
+        id: i32,
+        cancels_rollback: bool,
+    },
     Retire(i32),
     StartControllers,
 }
@@ -140,7 +143,9 @@ impl SimOperator<'_> {
             }
             TypedCommand::Trial => options.trial_seconds = Some(1),
             TypedCommand::CancelRollback => options.cancels_rollback = true,
-            TypedCommand::ReplaceLog(id) => options.lost_logs.push(NodeId(id)),
+            TypedCommand::ReplaceLog { id, cancels_rollback } => {
+                (options.lost_logs, options.cancels_rollback) = (vec![NodeId(id)], cancels_rollback);
+            }
             _ => {}
         }
         let (route, began) = (self.world.borrow().route.clone(), Instant::now());

@@ -103,7 +103,9 @@ impl SimQuorum {
 
     /// Elects a leader if that is due, and brings its followers up to date.
     pub(crate) fn advance(&mut self) {
-        if self.phase == LogPhase::Waiting && self.known.iter().filter(|id| !self.has_log(**id)).count() >= 2 {
+        // A log is gone once most voters have lost it, or all that ever had it.
+        let lost = self.known.iter().filter(|id| !self.has_log(**id)).count();
+        if self.phase == LogPhase::Waiting && (lost >= 2 || lost > 0 && lost == self.known.len()) {
             self.begin_new_log();
         }
         for (id, machine) in &mut self.machines {

@@ -3,6 +3,7 @@
 use diagnostics::Failure;
 use futures::future::try_join_all;
 use metadata_core::id::NodeId;
+use restart_control::roll::RollDirection;
 
 use crate::port::timed::{LOOK, WORK};
 use crate::port::{DataDirState, OutdatedFiles};
@@ -42,7 +43,9 @@ pub(super) fn find_lost_logs<'a>(
     if empty.iter().all(|it| declared.contains(&it.id)) {
         return Ok(empty);
     }
-    let flags: String = empty.iter().map(|it| format!(" --lost-log {}", it.id)).collect();
+    // Each of the two flags alone would be refused, with the advice to use the other.
+    let turn = (survey.direction() == RollDirection::Back).then(|| " --cancel-rollback".to_owned());
+    let flags: String = turn.into_iter().chain(empty.iter().map(|it| format!(" --lost-log {}", it.id))).collect();
     Err(refusal.next(format!(
         "if the machine or its disk was replaced, `zk2kraft migrate{flags}` has it fetch the leader's log"
     )))
