@@ -21,31 +21,41 @@ fn find_metadata_version(described: &str) -> Option<&str> {
     line.split_once("FinalizedVersionLevel:")?.1.split_whitespace().next()
 }
 
+fn describe_refusal(host: &str, release: KafkaRelease, reason: String) -> Failure {
+    Failure::failed(format!("metadata.version was not raised to {release} through {host}"))
+        .why(reason)
+        .next("every broker and controller must run, with that release; then run the same command again")
+        .next("remove a broker that has left for good with `kafka-cluster.sh unregister --id ID`")
+}
+
+/// The controllers may lose their leader between the upgrade and the look at its result.
+fn describe_unconfirmed_upgrade(host: &str, release: KafkaRelease, described: String) -> Failure {
+    Failure::failed(format!("Kafka has accepted metadata.version {release}, but does not show it through {host} yet"))
+        .why(described)
+        .next("run the same command again")
+}
+
 impl ControllerHost<'_> {
     /// Raises `metadata.version` to that of `release`, with Kafka's own tool.
     pub async fn raise_metadata_version(&self, release: KafkaRelease) -> Result<(), Failure> {
-        let failed = |why: String| {
-            Failure::failed(format!("metadata.version was not raised to {release} through {}", self.host()))
-                .why(why)
-                .next("every broker and controller must run, with that release; then run the same command again")
-                .next("remove a broker that has left for good with `kafka-cluster.sh unregister --id ID`")
-        };
         let (protocol, client) = client_settings_among_controllers(&self.read_kafka_file().await?)
-            .map_err(|error| failed(error.to_string()))?;
+            .map_err(|error| describe_refusal(self.host(), release, error.to_string()))?;
         let client = client.with("security.protocol", protocol);
         let flag = if release.is_4() { "--release-version" } else { "--metadata" };
-        let (deadline, mut refusal) = (Instant::now() + FEATURE_UPGRADE_TIMEOUT, None);
+        let (deadline, mut last_try) = (Instant::now() + FEATURE_UPGRADE_TIMEOUT, None);
         loop {
             let (_, described) = self.run_features_tool(&client, shell_command!("describe")).await?;
             if find_metadata_version(&described).is_some_and(|it| it.starts_with(&format!("{release}-"))) {
                 return Ok(());
             }
-            if let Some(refusal) = refusal.filter(|_| Instant::now() > deadline) {
-                return Err(failed(refusal));
+            match last_try.filter(|_| Instant::now() > deadline) {
+                Some((true, _)) => return Err(describe_unconfirmed_upgrade(self.host(), release, described)),
+                Some((false, said)) => return Err(describe_refusal(self.host(), release, said)),
+                None => {}
             }
             let (is_raised, said) =
                 self.run_features_tool(&client, shell_command!("upgrade {} {}", flag, release.to_string())).await?;
-            refusal = Some(said);
+            last_try = Some((is_raised, said));
             if !is_raised {
                 sleep(POLL_INTERVAL).await;
             }
