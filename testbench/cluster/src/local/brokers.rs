@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use diagnostics::Failure;
 use testbed::kafka::log_dir::set_aside;
-use testbed::kafka::{KafkaInstallation, KafkaServer, LOCAL_JMX, Properties, ServerSpec};
+use testbed::kafka::{KafkaInstallation, KafkaProgram, KafkaServer, LOCAL_JMX, Properties, ServerSpec};
 use zk_session::ZkOp;
 
 use crate::{STEP_MAX, TestCluster, TestZooKeeper, ZooKeeperLink, failed, reserve_port};
@@ -250,6 +250,23 @@ impl TestBroker {
     pub fn read_synced_end(&self, partition: &str) -> Result<SyncedEnd, Failure> {
         let segment = self.find_replica_dir(partition)?.join("00000000000000000000.log");
         Ok(SyncedEnd { length: segment.metadata().map_err(Failure::unwritten(&segment))?.len(), segment })
+    }
+
+    /// What Kafka's JmxTool prints for the beans that match `object_name`. It needs [`crate::ClusterSetup::with_jmx`].
+    pub async fn read_beans(&self, object_name: &str) -> Result<String, Failure> {
+        let pid = self.server.borrow().as_ref().and_then(KafkaServer::pid).ok_or_else(|| not_running(self.id))?;
+        // Java publishes the address of its local connector among its performance counters.
+        let folders = std::fs::read_dir("/tmp").map_err(Failure::from_error)?.flatten();
+        let address = folders
+            .filter(|it| it.file_name().to_string_lossy().starts_with("hsperfdata_"))
+            .filter_map(|it| std::fs::read(it.path().join(pid.to_string())).ok())
+            .find_map(|counters| {
+                let address = counters.split(|byte| *byte == 0).find(|it| it.starts_with(b"service:jmx:"));
+                address.map(|it| String::from_utf8_lossy(it).into_owned())
+            })
+            .ok_or_else(|| Failure::failed(format!("broker {} offers no JMX", self.id)))?;
+        let arguments = ["--jmx-url", &address, "--one-time", "true", "--object-name", object_name];
+        self.last_release().run(KafkaProgram::Jmx, &arguments, "").await
     }
 
     /// Sends it a signal by name, for example `STOP`.

@@ -40,9 +40,9 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let has_stopped =
         cluster.broker_starts().len() == 1 && first.text.contains("clients after the restart of broker 0");
     run.check("`migrate` stops after the first broker, and shows its verdict on the clients", has_stopped, &first);
-    let reporters =
-        read_config(&cluster, (ConfigResourceType::Broker, "0"), "metric.reporters").await.unwrap_or_default();
-    run.check("that broker still has JmxReporter", reporters.contains("JmxReporter"), reporters);
+    let beans = cluster.brokers[0].read_beans("kafka.server:type=socket-server-metrics,*").await;
+    let has_reporter = beans.is_ok_and(|it| it.contains("failed-authentication-total"));
+    run.check("that broker still has JmxReporter", has_reporter, "by its count of failed logins");
     check_repeated_entry(&cluster).await?;
     run.step("the controller that was killed is started again");
     cluster.migrate("--until takeover").await?;
@@ -133,8 +133,14 @@ async fn check_tiny_segments(cluster: &TestCluster<'_>) -> Result<(), Failure> {
 /// Kafka 4 would ignore that default, and delete the messages of compacted topics.
 async fn check_repeated_entry(cluster: &TestCluster<'_>) -> Result<(), Failure> {
     let set = async |value| set_config(cluster, (ConfigResourceType::Broker, ""), "log.cleanup.policy", value).await;
+    let resource = DescribeConfigsResource::default().with_resource_type(ConfigResourceType::Topic.code());
+    let resource =
+        resource.with_resource_name("orders".into()).with_configuration_keys(Some(vec!["cleanup.policy".into()]));
+    let describe = DescribeConfigsRequest::default().with_resources(vec![resource]);
     let has_policy = async |policy: &str| {
-        read_config(cluster, (ConfigResourceType::Topic, "orders"), "cleanup.policy").await.as_deref() == Some(policy)
+        let answer = cluster.client.ask(0, &describe, 4).await;
+        answer
+            .is_ok_and(|it| it.results.iter().flat_map(|it| &it.configs).any(|it| it.value.as_deref() == Some(policy)))
     };
     set("compact").await?;
     wait_until("broker 0 compacts", async || has_policy("compact").await).await?;
@@ -200,19 +206,6 @@ async fn reports_tiny_segments(cluster: &TestCluster<'_>) -> bool {
 
 async fn set_segment_bytes(cluster: &TestCluster<'_>, bytes: &'static str) -> Result<(), Failure> {
     set_config(cluster, (ConfigResourceType::Topic, "orders"), "segment.bytes", bytes).await
-}
-
-/// The value that broker 0 shows.
-async fn read_config(
-    cluster: &TestCluster<'_>,
-    (kind, resource_name): (ConfigResourceType, &'static str),
-    name: &'static str,
-) -> Option<String> {
-    let resource = DescribeConfigsResource::default().with_resource_type(kind.code());
-    let resource = resource.with_resource_name(resource_name.into()).with_configuration_keys(Some(vec![name.into()]));
-    let answer =
-        cluster.client.ask(0, &DescribeConfigsRequest::default().with_resources(vec![resource]), 4).await.ok()?;
-    Some(answer.results.first()?.configs.first()?.value.as_deref()?.to_owned())
 }
 
 /// Asks broker 1, which writes that itself while it is in ZooKeeper mode.

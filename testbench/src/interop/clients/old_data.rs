@@ -54,9 +54,9 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     cluster.fill_topic("orders", &[&[0, 1], &[1, 0]], 10).await?;
     cluster.init().await?;
     let check = cluster.attempt("check --rehearse=false").await?;
-    let is_told = ["ignores message.format.version", "set message.timestamp.before.max.ms"]
-        .iter()
-        .all(|it| check.text.contains(it));
+    // The format leaves nothing to decide, so only the plan names it.
+    let is_told = check.text.contains("sets message.timestamp.before.max.ms")
+        && run.run_shell("cat plan.html")?.contains("ignores message.format.version");
     run.check("`check` names the configs that Kafka 4 ignores", check.succeeded() && is_told, check);
 
     let open = run.folder.join("open");

@@ -108,6 +108,8 @@ pub enum KafkaProgram {
     ConsumerGroups,
     /// `kafka-leader-election`
     LeaderElection,
+    /// `kafka-jmx`
+    Jmx,
     /// `kafka-features`
     Features,
     /// `kafka-metadata-quorum`
@@ -199,6 +201,8 @@ impl TestedRelease {
             (_, V2_8 | V3_0 | V3_1 | V3_2 | V3_3 | V3_4 | V3_5 | V3_6 | V3_7 | V3_8 | V4_0 | V4_1 | V4_2 | V4_3) => {
                 return None;
             }
+            (KafkaProgram::Jmx, V2_4) => "kafka.tools.JmxTool",
+            (KafkaProgram::Jmx, V3_9 | V4) => "org.apache.kafka.tools.JmxTool",
             (KafkaProgram::Storage | KafkaProgram::Features | KafkaProgram::Quorum | KafkaProgram::Cluster, V2_4) => {
                 return None;
             }
