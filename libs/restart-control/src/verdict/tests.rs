@@ -95,7 +95,7 @@ fn the_verdict_names_what_has_stopped_and_nothing_else() {
         ClientHistory { commits: ENDS_AT_RESTART, ..HEALTHY },
     );
     let ended = ClientHistory { writes: [ENDS_AT_RESTART; 2], ..silent };
-    let rows: [(&str, ClientHistory, usize, &[&str]); 19] = [
+    let rows: [(&str, ClientHistory, usize, &[&str]); 22] = [
         ("all goes on", HEALTHY, 10, &[]),
         ("the broker answers late", ClientHistory { answers_from: 110, ..HEALTHY }, 30, &[]),
         ("it never does", ClientHistory { answers_from: 999, ..HEALTHY }, 45, &[]),
@@ -131,7 +131,29 @@ fn the_verdict_names_what_has_stopped_and_nothing_else() {
             90,
             &["TRANSACTION_HANGS:t"],
         ),
-        ("the same under coordinators of 2.8", ClientHistory { status: Unknown, ..held }, 90, &["TRANSACTION_HANGS:t"]),
+        (
+            "transactions end until the producer has found the new coordinator",
+            ClientHistory { last_stable: Some(|at| (at - 1).min(82)), commits: IDLE, ..HEALTHY },
+            93,
+            &["TRANSACTION_HANGS:t"],
+        ),
+        ("they go on after that", ClientHistory { last_stable: Some(|at| at - 1), commits: IDLE, ..HEALTHY }, 7, &[]),
+        (
+            "the offset is seen late to have moved up to one that hangs",
+            ClientHistory {
+                last_stable: Some(|at| if at < 90 { (at - 1).min(80) } else { 82 }),
+                commits: IDLE,
+                ..HEALTHY
+            },
+            100,
+            &["TRANSACTION_HANGS:t"],
+        ),
+        (
+            "a marker is missing under coordinators of 2.8",
+            ClientHistory { status: Unknown, ..held },
+            90,
+            &["TRANSACTION_HANGS:t"],
+        ),
         ("a long transaction", ClientHistory { status: Ongoing, ..held }, 76, &[]),
         (
             "checkpoints every 30 s",

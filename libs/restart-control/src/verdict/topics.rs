@@ -12,6 +12,10 @@ use super::cadence::{Cadence, OffsetState, PATIENCE, PAUSE_MAX};
 /// Brokers allow a transaction 15 minutes by default (`transaction.max.timeout.ms`).
 const TRANSACTION_MAX: Duration = Duration::from_secs(16 * 60);
 
+/// How long producers may take after a restart to find the coordinator that has come back. Until then, their transactions
+/// may still be ended by another broker, and show nothing about the new one.
+const COORDINATOR_FOUND_WITHIN: Duration = Duration::from_secs(5);
+
 /// How often the coordinators are asked about a transaction that stays open.
 const EXAMINED_EVERY: Duration = Duration::from_secs(60);
 
@@ -72,8 +76,10 @@ impl PartitionWatch {
         };
         let (state, age) =
             (OffsetState::of_standstill(since.max(end), self.writes.seen_at, now), self.writes.seen_at - since);
+        // A single move may be the one up to a transaction that hangs.
+        let follows_ended_ones = self.releases.has_moved_twice_since(end + COORDINATOR_FOUND_WITHIN);
         // A busy partition always has a transaction open, so those that begin later don't hold the verdict up.
-        let is_ordinary = age <= PAUSE_MAX && (self.releases.has_moved_twice_since(end) || since > end + 2 * PAUSE_MAX);
+        let is_ordinary = age <= PAUSE_MAX && (follows_ended_ones || since > end + 2 * PAUSE_MAX);
         let is_expected_to_end = self.writes.is_steady() && !self.has_long_transactions || age >= TRANSACTION_MAX;
         match (state, examined.map(|(_, status)| status)) {
             _ if !restarts.has_any_preceded(since) => OffsetState::AsBefore,
