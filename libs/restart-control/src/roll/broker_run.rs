@@ -8,10 +8,10 @@ use serde::{Deserialize, Serialize};
 /// Its epoch alone would not do. That is a transaction id of ZooKeeper in one mode and an offset of the log in the other,
 /// and the two can be equal. The mode is kept as the sign, because the whole ledger must fit into 1,024 bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct BrokerRun(i64);
+pub(crate) struct BrokerRun(i64);
 
 impl BrokerRun {
-    pub(super) fn of(registration: &BrokerRegistration) -> Self {
+    pub(crate) fn of(registration: &BrokerRegistration) -> Self {
         Self(if registration.is_migrating_zk_broker { !registration.epoch.0 } else { registration.epoch.0 })
     }
 }

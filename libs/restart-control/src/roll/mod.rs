@@ -16,6 +16,7 @@ mod schedule;
 #[cfg(any(test, feature = "testkit"))]
 pub mod testkit;
 
+pub(crate) use self::broker_run::BrokerRun;
 pub use self::gate::check_retirement;
 pub use self::leadership::LeadershipKeeper;
 pub use self::ledger::{

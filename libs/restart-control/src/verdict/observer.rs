@@ -25,7 +25,7 @@ use super::requests::PartitionsByTopic;
 use super::topics::TransactionStatus;
 use super::watch::{ClientWatch, ClusterActivity, RollPosition};
 use super::{ClientVerdict, RestartPeriods};
-use crate::roll::LeadershipKeeper;
+use crate::roll::{BrokerRun, LeadershipKeeper};
 
 /// The pause between two looks while a verdict is due, and at other times. It is also at least `PAUSE_TIMES` times as long as a look
 /// takes, up to `PAUSE_MAX`.
@@ -147,7 +147,9 @@ impl ClientObserver {
     async fn look(&self, lines: &mut BrokerLines, denied: &mut DeniedNames, restarts: &RestartPeriods, now: Instant) {
         let image = self.log.image();
         let (watched, mut by_leader) = choose_partitions(&image);
-        lines.retain(|id, line| image.cluster().broker(*id).is_some_and(|it| !it.fenced && it.epoch == line.epoch));
+        lines.retain(|id, line| {
+            image.cluster().broker(*id).is_some_and(|it| !it.fenced && BrokerRun::of(it) == line.run)
+        });
         for (id, broker) in image.cluster().brokers().filter(|(_, it)| !it.fenced) {
             if let Some(endpoint) = broker.endpoints.get(&self.inter_broker_listener) {
                 lines.entry(id).or_insert_with(|| BrokerLine::new(broker, endpoint, &self.security));

@@ -1,4 +1,4 @@
-//! Histories of one topic with two partitions and one group, with a look each second. A broker is restarted from second 60 to 80.
+//! Histories of one topic with two partitions and one group, by default with a look each second. A broker is restarted from second 60 to 80.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -33,6 +33,8 @@ struct ClientHistory {
     has_paused_before: bool,
     /// The second from which the restarted broker answers. Both partitions are on others.
     answers_from: i64,
+    /// The seconds between two looks after the restart.
+    look_every: i64,
 }
 
 const HEALTHY: ClientHistory = ClientHistory {
@@ -43,6 +45,7 @@ const HEALTHY: ClientHistory = ClientHistory {
     status: TransactionStatus::Abandoned,
     has_paused_before: false,
     answers_from: 0,
+    look_every: 1,
 };
 
 impl ClientHistory {
@@ -53,6 +56,10 @@ impl ClientHistory {
         let judge_at = |at: i64| {
             let now = start + Duration::from_secs(at.cast_unsigned());
             restarts.note(RESTART.contains(&at), now);
+            let roll = RollPosition { latest: (at > RESTART.start).then_some(NodeId(1)), has_remaining: true };
+            if at > RESTART.end && (at - RESTART.end - 1) % self.look_every != 0 {
+                return watch.judge(roll, &restarts, accepted, now);
+            }
             let offsets = (0..).zip(self.writes).map(|(number, writes)| {
                 let last_stable = self.last_stable.filter(|_| number == 0).unwrap_or(writes)(at);
                 (PartitionId(number), PartitionOffsets { high_watermark: writes(at), last_stable })
@@ -73,7 +80,6 @@ impl ClientHistory {
             if watched.has_unexamined_transaction(now) {
                 watched.note_transactions(None, self.status, now);
             }
-            let roll = RollPosition { latest: (at > RESTART.start).then_some(NodeId(1)), has_remaining: true };
             watch.judge(roll, &restarts, accepted, now)
         };
         (0..seconds).map(judge_at).collect()
@@ -95,7 +101,9 @@ fn the_verdict_names_what_has_stopped_and_nothing_else() {
         ClientHistory { commits: ENDS_AT_RESTART, ..HEALTHY },
     );
     let ended = ClientHistory { writes: [ENDS_AT_RESTART; 2], ..silent };
-    let rows: [(&str, ClientHistory, usize, &[&str]); 22] = [
+    let short = ClientHistory { last_stable: Some(|at| at - 1), commits: IDLE, ..HEALTHY };
+    let hanging = ClientHistory { last_stable: Some(|at| (at - 1).min(82)), ..short };
+    let rows: [(&str, ClientHistory, usize, &[&str]); 24] = [
         ("all goes on", HEALTHY, 10, &[]),
         ("the broker answers late", ClientHistory { answers_from: 110, ..HEALTHY }, 30, &[]),
         ("it never does", ClientHistory { answers_from: 999, ..HEALTHY }, 45, &[]),
@@ -131,23 +139,11 @@ fn the_verdict_names_what_has_stopped_and_nothing_else() {
             90,
             &["TRANSACTION_HANGS:t"],
         ),
-        (
-            "transactions end until the producer has found the new coordinator",
-            ClientHistory { last_stable: Some(|at| (at - 1).min(82)), commits: IDLE, ..HEALTHY },
-            93,
-            &["TRANSACTION_HANGS:t"],
-        ),
-        ("they go on after that", ClientHistory { last_stable: Some(|at| at - 1), commits: IDLE, ..HEALTHY }, 7, &[]),
-        (
-            "the offset is seen late to have moved up to one that hangs",
-            ClientHistory {
-                last_stable: Some(|at| if at < 90 { (at - 1).min(80) } else { 82 }),
-                commits: IDLE,
-                ..HEALTHY
-            },
-            100,
-            &["TRANSACTION_HANGS:t"],
-        ),
+        ("transactions end until the producer has found the new coordinator", hanging, 93, &["TRANSACTION_HANGS:t"]),
+        ("that is seen after 10 s", ClientHistory { look_every: 10, ..hanging }, 101, &["TRANSACTION_HANGS:t"]),
+        ("it is seen after 31 s", ClientHistory { look_every: 31, ..hanging }, 125, &["TRANSACTION_HANGS:t"]),
+        ("they go on after that", short, 7, &[]),
+        ("they do, with a look every 31 s", ClientHistory { look_every: 31, ..short }, 63, &[]),
         (
             "a marker is missing under coordinators of 2.8",
             ClientHistory { status: Unknown, ..held },

@@ -46,6 +46,8 @@ struct PartitionWatch {
     releases: Cadence,
     /// Since when a transaction has kept that where it is, and what the coordinators have last said of it.
     held: Option<(Instant, Option<(Instant, TransactionStatus)>)>,
+    /// The look before the one that first saw that transaction. On a large cluster they are half a minute apart.
+    held_after: Instant,
     /// Whether one has ended by itself after a long time, as those of Flink do at each checkpoint.
     has_long_transactions: bool,
 }
@@ -59,6 +61,9 @@ impl PartitionWatch {
             // A restart explains a long one only if it has begun before that was long.
             self.has_long_transactions |=
                 self.writes.seen_at - since > PAUSE_MAX && !restarts.is_any_between(since, since + PAUSE_MAX);
+        }
+        if self.held.is_none() {
+            self.held_after = self.writes.seen_at;
         }
         self.held = (offsets.last_stable < offsets.high_watermark).then(|| self.held.unwrap_or((now, None)));
         self.releases.note(is_released, now, restarts);
@@ -79,7 +84,7 @@ impl PartitionWatch {
         // A single move may be the one up to a transaction that hangs.
         let follows_ended_ones = self.releases.has_moved_twice_since(end + COORDINATOR_FOUND_WITHIN);
         // A busy partition always has a transaction open, so those that begin later don't hold the verdict up.
-        let is_ordinary = age <= PAUSE_MAX && (follows_ended_ones || since > end + 2 * PAUSE_MAX);
+        let is_ordinary = age <= PAUSE_MAX && (follows_ended_ones || self.held_after > end + 2 * PAUSE_MAX);
         let is_expected_to_end = self.writes.is_steady() && !self.has_long_transactions || age >= TRANSACTION_MAX;
         match (state, examined.map(|(_, status)| status)) {
             _ if !restarts.has_any_preceded(since) => OffsetState::AsBefore,
@@ -132,6 +137,7 @@ impl TopicWatch {
                 writes: Cadence::new(now, steady_from),
                 releases: Cadence::new(now, steady_from),
                 held: None,
+                held_after: now,
                 has_long_transactions: false,
             };
             is_written |= self.partitions.entry(*number).or_insert_with(first).note(*offsets, now, restarts);

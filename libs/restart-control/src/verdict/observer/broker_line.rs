@@ -8,10 +8,11 @@ use kafka_protocol::ResponseError;
 use kafka_wire::client::{BrokerConnection, ChannelSecurity, PartitionName};
 use kafka_wire::error::ChannelError;
 use metadata_core::foreign_text::{abbreviate_list, excerpt};
-use metadata_core::id::{BrokerEpoch, NodeId};
+use metadata_core::id::NodeId;
 use metadata_core::image::{BrokerRegistration, ListenerEndpoint};
 use tokio::time::{Instant, timeout};
 
+use crate::roll::BrokerRun;
 use crate::verdict::groups::CommittedOffsets;
 use crate::verdict::requests::{self, ListedOffsets, OffsetKind, PartitionsByTopic};
 use crate::verdict::topics::PartitionOffsets;
@@ -91,7 +92,7 @@ impl BrokerActivity {
 
 /// One run of one broker.
 pub(super) struct BrokerLine {
-    pub(super) epoch: BrokerEpoch,
+    pub(super) run: BrokerRun,
     is_in_kraft_mode: bool,
     endpoint: ListenerEndpoint,
     security: ChannelSecurity,
@@ -110,7 +111,7 @@ async fn limit_time<T>(asking: impl Future<Output = Result<T, ChannelError>>) ->
 impl BrokerLine {
     pub(super) fn new(broker: &BrokerRegistration, endpoint: &ListenerEndpoint, security: &ChannelSecurity) -> Self {
         Self {
-            epoch: broker.epoch,
+            run: BrokerRun::of(broker),
             is_in_kraft_mode: !broker.is_migrating_zk_broker,
             endpoint: endpoint.clone(),
             security: security.clone(),
