@@ -9,6 +9,7 @@ use crate::context::for_each_broker;
 use crate::port::DataDirState;
 use crate::port::timed::WORK;
 use crate::stages::list_stages;
+use crate::survey::SurveyedMachine;
 use crate::waits::{POLL_INTERVAL, WaitTracker};
 use crate::wording::{advise_on_absent_broker, advise_on_leaving_behind, refuse_all};
 use crate::{ClusterSurvey, ControllerSurvey, Rollout};
@@ -18,6 +19,15 @@ fn are_logs_unknown(survey: &ControllerSurvey) -> bool {
     survey.can_be_undone().is_none()
         && survey.count_data_dirs(|it| it == DataDirState::RolledBack) == 0
         && !survey.has_majority(|it| it == DataDirState::Absent)
+}
+
+/// What is left to do if most logs are lost, or belong to an earlier attempt.
+fn advise_without_majority(survey: &ClusterSurvey) -> &'static str {
+    if survey.has_migration() == Ok(false) && !survey.seen_brokers().any(|(_, it)| it.is_switched()) {
+        "if most logs are lost or left from an earlier attempt, stop the controllers, move their data directories aside, and run the same command again"
+    } else {
+        "if most logs are lost or left from an earlier attempt, go back as in docs/guides/going-back.md, \"Without a data directory\""
+    }
 }
 
 impl Rollout<'_> {
@@ -98,7 +108,8 @@ impl Rollout<'_> {
         let mut survey = self.begin_rollback().await?;
         if are_logs_unknown(&survey.controllers) {
             self.console.print_event("starting the controllers");
-            self.start_until(|it| it.data_dir() == Some(DataDirState::Ours), |it| !are_logs_unknown(it)).await?;
+            let has_log = |it: &SurveyedMachine| it.data_dir() == Some(DataDirState::Ours);
+            self.start_until(has_log, |it| !are_logs_unknown(it), advise_without_majority(&survey)).await?;
             survey = self.survey().await;
         }
         if self.show_rollback_plan(&survey)? {

@@ -5,10 +5,11 @@
 use rollout_sim::{list_sweep_seeds, run_history};
 
 /// Seeds that have broken a rule before.
-const KEPT_SEEDS: [u64; 3] = [
+const KEPT_SEEDS: [u64; 4] = [
     2_293_736_082, // The old file of a broker is edited after its death, and then the broker is retired.
     5_001_760,     // A rollback is called off while a controller has lost its log.
     5_002_407,     // A rollback removes the only controller of a new log.
+    3_437_623_932, // One controller has missed a rollback, and another dies during the next attempt.
 ];
 
 #[test]

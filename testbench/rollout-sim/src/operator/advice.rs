@@ -44,6 +44,10 @@ pub(super) fn repair(failure: &Failure, world: &mut SimWorld) {
             world.boot(id);
         }
     }
+    let has_majority = 2 * CONTROLLER_IDS.iter().filter(|id| world.quorum.has_log(**id)).count() > CONTROLLER_IDS.len();
+    if text.contains("move their data directories aside") && !has_majority {
+        world.quorum.machines.values_mut().filter(|it| !it.is_off).for_each(SimController::set_log_aside);
+    }
     for id in BROKER_IDS {
         let says = |words: &str| text.contains(&words.replace("ID", &id.to_string()));
         let is_to_be_started = ["start broker ID", "start each broker", "start a broker", "start those that are down"]

@@ -47,6 +47,10 @@ impl SimController {
         !self.is_off && self.is_started && self.data_dir == Ours
     }
 
+    pub(crate) fn set_log_aside(&mut self) {
+        (self.data_dir, self.log, self.is_started) = (Absent, None, false);
+    }
+
     pub(crate) fn hand_over(&mut self) {
         (self.data_dir, self.has_files_set_aside, self.is_started) = (HandedOver, true, false);
     }

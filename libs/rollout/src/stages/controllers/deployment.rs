@@ -1,24 +1,24 @@
 //! Which machine gets new files when, so that the quorum never loses its majority or a vote that it has counted.
 
-use diagnostics::Failure;
+use diagnostics::{Failure, OperatorAction};
 use futures::future::try_join_all;
-use metadata_core::id::NodeId;
 use restart_control::roll::RollDirection;
 
+use super::startup::BEGIN_ANEW;
 use crate::port::timed::{LOOK, WORK};
 use crate::port::{DataDirState, OutdatedFiles};
 use crate::survey::SurveyedMachine;
-use crate::{ClusterSurvey, Rollout};
+use crate::{ClusterSurvey, Rollout, RolloutOptions};
 
 /// The machines that must join the quorum anew. After the finalization there are none, because the others hand over,
 /// and Kafka's controller there gets the log from Kafka's leader.
 ///
 /// # Errors
-/// Blocked: a log is outdated, most are lost, or the operator has not `declared` one lost. A disk that is not mounted
+/// Blocked: a log is outdated, most are lost, or the operator has not declared one lost. A disk that is not mounted
 /// looks the same.
 pub(super) fn find_lost_logs<'a>(
     survey: &'a ClusterSurvey,
-    declared: &[NodeId],
+    options: &RolloutOptions,
 ) -> Result<Vec<&'a SurveyedMachine>, Failure> {
     if let Some(machine) = survey.controllers.select(|it| it.data_dir == DataDirState::Outdated).first() {
         return Err(Failure::blocked(format!("{} has missed the last rollback, and still has that log", machine.host))
@@ -40,11 +40,15 @@ pub(super) fn find_lost_logs<'a>(
         return Err(refusal
             .next("if most logs are lost, go back as in docs/guides/going-back.md, \"Without a data directory\""));
     }
-    if empty.iter().all(|it| declared.contains(&it.id)) {
+    if empty.iter().all(|it| options.lost_logs.contains(&it.id)) {
         return Ok(empty);
     }
+    let is_going_back = survey.direction() == RollDirection::Back;
+    if is_going_back && !options.cancels_rollback {
+        return Err(refusal.next_by(OperatorAction::RollBack, "or finish the rollback, which needs only a majority"));
+    }
     // Each of the two flags alone would be refused, with the advice to use the other.
-    let turn = (survey.direction() == RollDirection::Back).then(|| " --cancel-rollback".to_owned());
+    let turn = is_going_back.then(|| " --cancel-rollback".to_owned());
     let flags: String = turn.into_iter().chain(empty.iter().map(|it| format!(" --lost-log {}", it.id))).collect();
     Err(refusal.next(format!(
         "if the machine or its disk was replaced, `zk2kraft migrate{flags}` has it fetch the leader's log"
@@ -55,7 +59,7 @@ impl Rollout<'_> {
     /// Writes what is missing or differs, and starts the controllers. Once brokers depend on them, they are restarted
     /// one by one.
     pub(super) async fn deploy_controllers(&self, survey: &ClusterSurvey) -> Result<(), Failure> {
-        let (controllers, lost) = (&survey.controllers, find_lost_logs(survey, &self.options.lost_logs)?);
+        let (controllers, lost) = (&survey.controllers, find_lost_logs(survey, &self.options)?);
         if controllers.is_finalized() && controllers.count_data_dirs(|it| it == DataDirState::Absent) > 0 {
             return self.start_controllers().await;
         }
@@ -64,8 +68,9 @@ impl Rollout<'_> {
         if !lost.is_empty() {
             // A controller that has forgotten its votes could elect a leader that lacks acknowledged changes, so it
             // leaves the quorum first.
-            let now =
-                self.start_until(|it| it.data_dir() == Some(DataDirState::Ours), |it| it.leader().is_some()).await?;
+            let now = self
+                .start_until(|it| it.data_dir() == Some(DataDirState::Ours), |it| it.leader().is_some(), BEGIN_ANEW)
+                .await?;
             for SurveyedMachine { id, .. } in lost.into_iter().filter(|it| now.find_member(it.id).is_some()) {
                 self.leader.call(format!("the removal of voter {id}"), 2 * LOOK, |it| it.remove_voter(*id)).await?;
             }

@@ -33,7 +33,7 @@ impl MigrationStage for ControllersStage {
 
     async fn check(&self, rollout: &Rollout<'_>, survey: &ClusterSurvey) -> Result<Vec<String>, Failure> {
         survey.controllers.require_all_machines()?;
-        deployment::find_lost_logs(survey, &rollout.options.lost_logs)?;
+        deployment::find_lost_logs(survey, &rollout.options)?;
         let is_left_behind = |it: &BrokerState| {
             it.is_switched() || it.file.has_migration_block() && !survey.controllers.has_log_of_ours()
         };

@@ -15,6 +15,9 @@ use crate::{ControllerSurvey, Rollout};
 /// A controller reads its whole log before it answers.
 const STARTED_WITHIN: Duration = Duration::from_secs(180);
 
+pub(super) const BEGIN_ANEW: &str =
+    "if one still has the log of an earlier attempt, `zk2kraft rollback` removes all, and you can begin anew";
+
 impl Rollout<'_> {
     pub(crate) async fn start_controller(
         &self,
@@ -49,7 +52,7 @@ impl Rollout<'_> {
         let do_all_run = |now: &ControllerSurvey| {
             now.leader().is_some() && now.machines.iter().all(|it| !is_wanted(it) || it.status().is_some())
         };
-        let now = self.start_until(is_wanted, |it| do_all_run(it) || it.is_any_handed_over()).await?;
+        let now = self.start_until(is_wanted, |it| do_all_run(it) || it.is_any_handed_over(), BEGIN_ANEW).await?;
         if now.is_any_handed_over() {
             return Ok(());
         }
@@ -59,14 +62,16 @@ impl Rollout<'_> {
                 .await?;
             self.console.print_event(&format!("controller {id} has the leader's log, and votes again"));
         }
-        self.start_until(is_wanted, |it| it.is_quorum_complete() || it.is_finalized()).await.map(drop)
+        self.start_until(is_wanted, |it| it.is_quorum_complete() || it.is_finalized(), BEGIN_ANEW).await.map(drop)
     }
 
     /// Repeatedly starts the selected controllers that are not running, because one that learns of a rollback stops.
+    /// The `last_resort` is advised if that is not enough, and no broker is known to depend on them.
     pub(crate) async fn start_until(
         &self,
         should_start: impl Fn(&SurveyedMachine) -> bool,
         is_enough: impl Fn(&ControllerSurvey) -> bool,
+        last_resort: &str,
     ) -> Result<ControllerSurvey, Failure> {
         let (deadline, mut has_tried) = (Instant::now() + STARTED_WITHIN, false);
         let mut waits = WaitTracker::begin(Instant::now());
@@ -80,7 +85,8 @@ impl Rollout<'_> {
             let due: Vec<_> =
                 stopped.iter().filter(|it| !has_tried || it.state.as_ref().is_ok_and(|it| !it.has_failed)).collect();
             if !stopped.is_empty() && due.is_empty() || Instant::now() > deadline {
-                return Err(self.explain_standstill(&survey, &stopped).await);
+                let failure = self.explain_standstill(&survey, &stopped).await;
+                return Err(if survey.is_in_charge() { failure } else { failure.next(last_resort) });
             }
             try_join_all(due.into_iter().map(|it| self.start_controller(it))).await?;
             has_tried = true;
@@ -93,13 +99,9 @@ impl Rollout<'_> {
         let explain = async |it: &&SurveyedMachine| {
             format!("controller {} on {} does not run\n{}", it.id, it.host, self.read_journal(it).await)
         };
-        let failure = describe_unready_quorum(survey)
+        describe_unready_quorum(survey)
             .whys(join_all(stopped.iter().map(explain)).await)
-            .next("fix that, in zk2kraft.toml if it is about a controller's file, then run the same command again");
-        match survey.is_in_charge() {
-            false => failure.next("if one still has the log of an earlier attempt, `zk2kraft rollback` removes all, and you can begin anew"),
-            true => failure,
-        }
+            .next("fix that, in zk2kraft.toml if it is about a controller's file, then run the same command again")
     }
 }
 
