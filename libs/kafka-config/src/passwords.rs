@@ -11,6 +11,10 @@ const PASSWORD_SUFFIXES: [&str; 7] = [
     "sasl.jaas.config",
 ];
 
+/// Other keys that hold secrets end like this, in Kafka and in common plug-ins.
+const SECRET_SUFFIXES: [&str; 8] =
+    ["password", "passphrase", "secret", "secret.key", "master.key", "credentials", "token", "user.info"];
+
 /// Whether the values of a broker's config key are encrypted.
 pub fn is_password_key(key: &str) -> bool {
     PASSWORD_SUFFIXES.iter().any(|suffix| key.ends_with(suffix))
@@ -18,7 +22,7 @@ pub fn is_password_key(key: &str) -> bool {
 
 /// Whether the value of a setting must not be shown.
 pub fn is_secret(key: &str) -> bool {
-    is_password_key(key) || ["password", "secret", "secret.key", "master.key"].iter().any(|end| key.ends_with(end))
+    is_password_key(key) || SECRET_SUFFIXES.iter().any(|end| key.ends_with(end))
 }
 
 #[cfg(test)]

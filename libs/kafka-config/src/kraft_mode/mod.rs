@@ -41,6 +41,7 @@ pub use self::startable::find_refusals;
 pub use self::voter::VoterListener;
 pub use self::with_controllers::in_kraft_mode;
 use crate::cluster_settings::{SUPER_USERS, SettingOwner, role_of};
+use crate::controller_config::keys::BROKER_SESSION;
 use crate::definitions::{ConfigDefs, ConfigType};
 use crate::{BrokerConfig, Properties, QuorumVoters, is_secret};
 
@@ -57,7 +58,7 @@ const PROTOCOLS: &str = "PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTE
 /// the first name already: Kafka refuses a name that stands for both.
 const CONTROLLER_LISTENERS: [&str; 2] = ["CONTROLLER", "KRAFT_CONTROLLER"];
 
-/// The user name with which brokers and controllers authenticate to it if there is an authorizer.
+/// The user name with which brokers and controllers authenticate to it, if they must.
 const CONTROLLER_USER: &str = "controller";
 
 /// The placeholder for a password in proposed configurations, which the operator replaces.
@@ -101,13 +102,14 @@ impl BrokerConfig {
             controller.set(key, value);
         }
         self.add_shared_settings(&mut controller, quorum);
+        controller.set(BROKER_SESSION, self.kraft_session().as_millis());
         self.add_controllers_user(&mut controller);
         controller
     }
 
     /// Controllers authorize requests, so they must be able to talk to each other first.
     fn add_controllers_user(&self, controller: &mut Properties) {
-        if self.adds_login() {
+        if self.adds_login() && self.has_authorizer() {
             let users = self.properties.get(SUPER_USERS).map(str::trim).filter(|users| !users.is_empty());
             let known = users.map(|users| format!("{users};")).unwrap_or_default();
             controller.set(SUPER_USERS, format!("{known}User:{CONTROLLER_USER}"));
@@ -158,10 +160,23 @@ impl BrokerConfig {
         own
     }
 
-    /// Whether there is an authorizer. If so, the controllers must authenticate their clients, because on an unsecured
-    /// listener every client is `User:ANONYMOUS`, who may do either nothing or everything.
     fn has_authorizer(&self) -> bool {
         self.properties.get("authorizer.class.name").is_some_and(|class| !class.trim().is_empty())
+    }
+
+    /// Whether the controllers must authenticate their clients. On an unsecured listener every client is
+    /// `User:ANONYMOUS`, who may do either nothing or everything, even if the brokers let no stranger in.
+    fn needs_login(&self) -> bool {
+        let map = self.properties.get(PROTOCOL_MAP).unwrap_or(PROTOCOLS);
+        let mut with_sasl =
+            map.split(',').filter_map(|it| it.split_once(':')).filter(|(_, it)| it.to_uppercase().contains("SASL"));
+        let listeners = self.listeners();
+        let names = Vec::from_iter(listeners.iter().filter_map(|it| Some(it.split_once("://")?.0)));
+        self.has_authorizer()
+            || with_sasl.any(|(name, _)| names.iter().any(|it| it.eq_ignore_ascii_case(name.trim())))
+            || self
+                .all()
+                .any(|(key, value)| key.ends_with("ssl.client.auth") && value.trim().eq_ignore_ascii_case("required"))
     }
 
     /// The name of the controllers' listener in the broker's new configuration.
@@ -192,7 +207,7 @@ impl BrokerConfig {
 
     /// Whether the proposed configuration has credentials for the controllers' listener, with [`PASSWORD_PLACEHOLDER`] in them.
     pub fn adds_login(&self) -> bool {
-        self.has_authorizer() && self.protocols_with_controllers().is_none()
+        self.needs_login() && self.protocols_with_controllers().is_none()
     }
 
     /// Settings that are the same on all nodes of a KRaft cluster.
@@ -205,7 +220,7 @@ impl BrokerConfig {
             return;
         }
         let protocols = self.properties.get(PROTOCOL_MAP).unwrap_or(PROTOCOLS);
-        let protocol = match (self.has_authorizer(), self.properties.get("ssl.keystore.location").is_some()) {
+        let protocol = match (self.needs_login(), self.properties.get("ssl.keystore.location").is_some()) {
             (false, _) => "PLAINTEXT",
             (true, false) => "SASL_PLAINTEXT",
             (true, true) => "SASL_SSL",
@@ -274,9 +289,12 @@ fn is_controller_setting(key: &str, has_plugin: bool) -> bool {
     }
 }
 
-/// The lines of a configuration for display, without secrets.
+/// The lines of a configuration for display, without secrets. A setting that Kafka does not know may be a plug-in's secret.
 pub fn format_redacted_lines(properties: &Properties) -> Vec<String> {
-    let is_shown = |key: &str, value: &str| !is_secret(key) || value.contains(PASSWORD_PLACEHOLDER);
+    let is_kafkas = |key: &str| {
+        role_of(key).is_some() || ConfigDefs::broker().resolve_name(key).is_some() || key == "config.providers"
+    };
+    let is_shown = |key: &str, value: &str| is_kafkas(key) && !is_secret(key) || value.contains(PASSWORD_PLACEHOLDER);
     let value = |key: &str, value: &str| if is_shown(key, value) { value } else { "[redacted]" }.to_owned();
     properties.iter().map(|(key, it)| format!("{key}={}", value(key, it))).collect()
 }
@@ -320,6 +338,7 @@ mod tests {
         assert_eq!(broker.get("log.message.timestamp.after.max.ms"), Some("5"));
         assert_eq!(controller.get("listeners"), Some("CONTROLLER://:9093"));
         assert_eq!(controller.get("log.dirs"), Some("/c"));
+        assert_eq!(controller.get(BROKER_SESSION), Some("18000"));
         assert_eq!(controller.get("log.retention.hours"), broker.get("log.retention.hours"), "topics inherit it");
         assert_eq!(controller.get("log.cleaner.threads"), None);
     }
@@ -381,6 +400,35 @@ mod tests {
                 .ends_with(",CONTROLLER:SSL,KRAFT_CONTROLLER:PLAINTEXT")
         );
         assert!(of("authorizer.class.name=X\nssl.keystore.location=/k\n").ends_with("CONTROLLER:SASL_SSL"));
+    }
+
+    #[test]
+    fn only_values_that_are_known_to_be_no_secret_are_shown() {
+        for (key, is_shown) in [
+            ("log.dirs", true),
+            ("super.users", true),
+            ("listener.name.in.ssl.keystore.location", true),
+            ("ldap.java.naming.security.credentials", false),
+            ("plugin.bind", false),
+        ] {
+            let lines = format_redacted_lines(&Properties::new().with(key, "value"));
+            assert_eq!(lines == [format!("{key}=value")], is_shown, "{key}");
+        }
+    }
+
+    #[test]
+    fn the_controllers_have_a_login_if_any_listener_has_one() {
+        for (file, has_login) in [
+            ("listeners=PLAINTEXT://:1,SSL://:2", false),
+            ("listeners=A://:1\nlistener.security.protocol.map=A:SSL,UNUSED:SASL_SSL", false),
+            ("listeners=SASL_SSL://:1", true),
+            ("listeners=A://:1,b://:2\nlistener.security.protocol.map=A:PLAINTEXT, B:sasl_plaintext", true),
+            ("listeners=SSL://:1\nlistener.name.ssl.ssl.client.auth=required", true),
+        ] {
+            let controller = BrokerConfig::parse(file).unwrap().as_controller(&quorum());
+            assert_eq!(controller.get(PROTOCOL_MAP).unwrap().contains("CONTROLLER:SASL"), has_login, "{file}");
+            assert_eq!(controller.get(SUPER_USERS), None, "{file}");
+        }
     }
 
     #[test]

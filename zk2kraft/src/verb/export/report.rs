@@ -1,13 +1,15 @@
 //! What an export wrote, or would write, for people and programs.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use checks::HOW_TO_RESTORE;
 use diagnostics::Failure;
-use kafka_config::QuorumVoters;
 use kafka_config::kraft_mode::removed::{SettingAdvice, advice_of_all};
-use kafka_config::kraft_mode::{PASSWORD_PLACEHOLDER, QuorumAddresses, format_redacted_lines, needed_at_start};
+use kafka_config::kraft_mode::{
+    PASSWORD_PLACEHOLDER, PluginClass, QuorumAddresses, format_redacted_lines, list_plugins, needed_at_start,
+};
+use kafka_config::{BrokerConfig, QuorumVoters};
 use kafka_log::{BACKUP, DumpedRecord, RecordContent, list_full_directory_files};
 use metadata_core::foreign_text::PrintableText;
 use metadata_core::id::{NodeId, Offset};
@@ -106,12 +108,10 @@ pub(super) fn report(args: &ExportArgs, plan: &ExportPlan) -> VerbOutcome {
         "settings that are no longer accepted",
         &mut advice.iter().map(SettingAdvice::to_string),
     ));
-    if plan.brokers.configs.iter().any(|(_, config)| config.adds_login()) {
-        lines.extend(format_section("before you use the configurations", &mut std::iter::once(format!(
-            "there is an authorizer, so brokers and controllers authenticate to the controllers, as user `controller`: put the same \
-             password in place of {PASSWORD_PLACEHOLDER} on all nodes; on a shared network, use SASL_SSL"
-        ))));
-    }
+    lines.extend(format_section(
+        "before you use the configurations",
+        &mut list_cautions(args, &plan.brokers.configs).into_iter(),
+    ));
     let proposals = if args.combined { BTreeMap::new() } else { proposals(args, plan) };
     for (name, config) in &proposals {
         lines.extend(format_section(&format!("configuration of {name}"), &mut config.iter().cloned()));
@@ -152,6 +152,34 @@ pub(super) fn report(args: &ExportArgs, plan: &ExportPlan) -> VerbOutcome {
         .field("warnings", &plan.warnings)
         .field("warning_count", plan.warning_count)
         .field("settings", settings)
+}
+
+/// What the operator must do before the proposed configurations work.
+pub(super) fn list_cautions(args: &ExportArgs, configs: &[(NodeId, BrokerConfig)]) -> BTreeSet<String> {
+    let is_local = !args.combined && args.quorum_voters.is_none();
+    let local_port = args.controller.strip_prefix("localhost:").filter(|_| is_local);
+    let mut cautions = BTreeSet::new();
+    for (id, config) in configs {
+        if config.adds_login() {
+            cautions.insert(format!(
+                "this cluster has logins or an authorizer, so all nodes log in at the controllers, as user `controller`: put the \
+                 same password in place of {PASSWORD_PLACEHOLDER} on all nodes; on a shared network, use SASL_SSL"
+            ));
+        }
+        cautions.extend(list_plugins(&config.without_zookeeper()).into_iter().map(
+            |PluginClass { name, setting, .. }| {
+                format!("{name} must work with the new release and without ZooKeeper, on every node that has {setting}")
+            },
+        ));
+        if let Some(port) =
+            local_port.filter(|port| config.listeners().iter().any(|it| it.ends_with(&format!(":{port}"))))
+        {
+            cautions.insert(format!(
+                "broker {id} has port {port} too: choose another for the controller with --controller"
+            ));
+        }
+    }
+    cautions
 }
 
 /// The directories that get a metadata log.

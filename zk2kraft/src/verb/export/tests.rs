@@ -283,3 +283,20 @@ fn flags_that_make_no_sense_are_refused() {
     assert_eq!(args.broker_dir, [(NodeId(1), PathBuf::from("/x=y"))]);
     assert_eq!(args.metadata_version, MetadataVersion::V3_9_IV0);
 }
+
+#[test]
+fn the_operator_is_told_what_the_proposed_files_lack() {
+    for (file, flags, expected) in [
+        ("listeners=PLAINTEXT://:9092", "", None),
+        ("listeners=SASL_SSL://:9092", "", Some("this cluster has logins")),
+        ("principal.builder.class=a.Builder", "", Some("a.Builder must work")),
+        ("listeners=SSL://:9093", "", Some("broker 1 has port 9093 too")),
+        ("listeners=SSL://:9093", " --controller other:9093", None),
+    ] {
+        let args = parse(&Vec::from_iter(format!("--data-dir c{flags}").split(' '))).unwrap();
+        let configs = [(metadata_core::id::NodeId(1), kafka_config::BrokerConfig::parse(file).unwrap())];
+        let cautions = Vec::from_iter(report::list_cautions(&args, &configs));
+        assert_eq!(cautions.len(), usize::from(expected.is_some()), "{file}: {cautions:?}");
+        assert!(cautions.concat().starts_with(expected.unwrap_or_default()), "{cautions:?}");
+    }
+}
