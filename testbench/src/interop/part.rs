@@ -102,6 +102,7 @@ impl InteropPart {
             Self::Installations(options) => INSTALLATIONS.choose(&resolve_shapes(options), quick),
             Self::Kinds(options) => KINDS.choose(options, quick),
             Self::Rollout(options) => ROLLOUT.choose(options, quick),
+            Self::Configurations { names } => configurations::choose(names, quick).map(|_| Vec::new()),
             Self::Online(args) => args.check().map(|()| Vec::new()),
             _ => Ok(Vec::new()),
         }

@@ -110,10 +110,6 @@ async fn a_zookeeper_that_went_back_in_time_is_noticed_by_former_followers_after
         }
     };
     tokio::time::timeout(PATIENCE, all_know).await.unwrap();
-    // The leader stops last. A successor could claim ZooKeeper, and the backup would not have that claim.
-    for id in IDS.into_iter().filter(|id| *id != leader) {
-        trio.stop(id).await;
-    }
     trio = trio.stopped().await;
     session.multi(vec![zk_session::ZkOp::set_data("/migration", backup, None)]).await.unwrap();
     for id in IDS.into_iter().filter(|id| *id != leader) {

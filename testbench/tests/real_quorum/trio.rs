@@ -161,10 +161,18 @@ impl Trio {
         self.controllers.remove(&id).unwrap().stop().await.unwrap();
     }
 
-    /// Stops all controllers, in whatever state they are.
+    /// Stops all controllers, in whatever state they are. The leader stops last, so that no successor claims ZooKeeper.
     pub(crate) async fn stopped(mut self) -> Self {
+        let mut leaders = Vec::new();
         for (_, controller) in std::mem::take(&mut self.controllers) {
-            controller.stop().await.unwrap();
+            if dual_writes(&controller.read_status().await) {
+                leaders.push(controller);
+            } else {
+                controller.stop().await.unwrap();
+            }
+        }
+        for leader in leaders {
+            leader.stop().await.unwrap();
         }
         self
     }

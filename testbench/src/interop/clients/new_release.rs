@@ -41,8 +41,9 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
         cluster.broker_starts().len() == 1 && first.text.contains("clients after the restart of broker 0");
     run.check("`migrate` stops after the first broker, and shows its verdict on the clients", has_stopped, &first);
     let beans = cluster.brokers[0].read_beans("kafka.server:type=socket-server-metrics,*").await;
-    let has_reporter = beans.is_ok_and(|it| it.contains("failed-authentication-total"));
-    run.check("that broker still has JmxReporter", has_reporter, "by its count of failed logins");
+    let has_reporter = beans.as_ref().is_ok_and(|it| it.contains("failed-authentication-total"));
+    let evidence = beans.map_or_else(|failure| format!("{failure:#}"), |_| "by its count of failed logins".to_owned());
+    run.check("that broker still has JmxReporter", has_reporter, evidence);
     check_repeated_entry(&cluster).await?;
     run.step("the controller that was killed is started again");
     cluster.migrate("--until takeover").await?;

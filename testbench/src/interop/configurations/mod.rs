@@ -43,13 +43,26 @@ pub(crate) fn load_configurations() -> Result<Vec<SampleConfiguration>, Failure>
     files.iter().map(|file| parse(file)).collect()
 }
 
-pub(super) async fn run(lab: &InteropLab, named: &[String], quick: bool) -> Result<PartFindings, Failure> {
+/// Those that are `named`, or else all, or the sample.
+///
+/// # Errors
+/// Wrong usage: no file has one of the names.
+pub(super) fn choose(named: &[String], quick: bool) -> Result<Vec<SampleConfiguration>, Failure> {
     let mut shapes = load_configurations()?;
+    if let Some(name) = named.iter().find(|name| shapes.iter().all(|it| it.name != **name)) {
+        return Err(Failure::usage(format!("there is no configuration {name}"))
+            .next("name a file in testbench/configurations, without its extension; you can add your own there"));
+    }
     if !named.is_empty() {
         shapes.retain(|shape| named.contains(&shape.name));
     } else if quick {
         shapes.retain(|shape| QUICK.contains(&shape.name.as_str()));
     }
+    Ok(shapes)
+}
+
+pub(super) async fn run(lab: &InteropLab, named: &[String], quick: bool) -> Result<PartFindings, Failure> {
+    let shapes = choose(named, quick)?;
     let tls = lab.create_folder("tls")?;
     ControllersLogin::set_up_tls(&tls)?;
     stores::write(&tls)?;
@@ -87,5 +100,16 @@ fn line(crossed: &CrossingResult) -> String {
             started.join(" and "),
             as_before.join(", ")
         ),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_unknown_name_is_refused_beside_a_known_one() {
+        assert_eq!(choose(&[QUICK[0].to_owned()], false).unwrap().len(), 1);
+        assert!(choose(&[QUICK[0], "nonsense"].map(str::to_owned), false).is_err());
     }
 }
