@@ -190,7 +190,8 @@ async fn migrate_fully(
     between.add_credentials(&mut settings, &config, &tools.tls);
     settings.write(&controllers).map_err(Failure::unwritten(&controllers))?;
     add_advised_lines(&file, &controllers).await?;
-    require_no_blocker(&file, &controllers).await?;
+    // `roll` follows the advice for that one, once the restart has been refused for it too.
+    require_blockers(&file, &controllers, changed.dynamic_map.then_some("DYNAMIC_PROTOCOL_MAP").as_slice()).await?;
     let mut controller = ControllerProcess::start(&folder, &controllers, &BrokerSettings::of(config.all()))?;
     let crossing = controller.roll(tools, (&file, &changed), &mut broker, crossed).await;
     end(&mut controller.child).await;
@@ -228,11 +229,17 @@ async fn add_advised_lines(file: &Path, controllers: &Path) -> Result<(), Failur
     add(controllers, &lines)
 }
 
-async fn require_no_blocker(file: &Path, controllers: &Path) -> Result<(), Failure> {
+async fn require_blockers(file: &Path, controllers: &Path, expected: &[&str]) -> Result<(), Failure> {
     let object = run_check(file, controllers).await?;
-    match object["blockers"] == 0 {
+    let blockers = object["findings"].as_array().into_iter().flatten().filter(|it| it["severity"] == "blocker");
+    match object["blockers"] == expected.len()
+        && blockers.map(|it| it["code"].as_str()).eq(expected.iter().map(|it| Some(*it)))
+    {
         true => Ok(()),
-        false => Err(Failure::failed("`check` should have found no blocker").why(object.to_string())),
+        false => {
+            Err(Failure::failed(format!("`check` should have found these blockers: {expected:?}"))
+                .why(object.to_string()))
+        }
     }
 }
 
