@@ -51,6 +51,10 @@ async fn check_roll_stops(cluster: &TestCluster<'_>) -> Result<(), Failure> {
 pub(super) async fn run_with_refused_markers(run: &ScenarioRun) -> Result<(), Failure> {
     let cluster = start_towards_4_2_0(run).await?;
     let payments = start_payments(&cluster).await?;
+    // If a coordinator moves just after it has written its markers, that producer is stuck with no transaction open in
+    // any partition. The verdict can't see that, so a second program makes sure that one hangs.
+    let others = RunningApplication::start_python(&cluster, "transact", &[TOPIC, "c", "d"]).await?;
+    others.wait_for_more("committed", 4).await?;
     payments.wait_for_more("committed", 4).await?;
     check_roll_stops(&cluster).await?;
     cluster.roll_back().await?;
