@@ -299,7 +299,8 @@ async fn ask_remote<T: DeserializeOwned>(
                 }
                 let failure = not_reached(host, command, &reason, stderr);
                 let unknown = "it may have done what you asked all the same: `zk2kraft status` shows it";
-                Err(if request.survives_disconnect() { failure.why(unknown) } else { failure })
+                let again = "if that controller has died, another one leads soon: run the same command again";
+                Err(if request.survives_disconnect() { failure.why(unknown).next(again) } else { failure })
             }
             Err(_) => {
                 let reason = format!("there was no answer within {} s", REMOTE_STATUS_TIMEOUT.as_secs());

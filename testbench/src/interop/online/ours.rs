@@ -61,7 +61,7 @@ impl<'a> OnlineMigration<'a> {
             self.survive_killed_leader(MigrationPhase::MigrationMode).await?;
             self.begin_part(format!("{}, the last broker", MigrationPhase::MigrationMode));
         }
-        self.cluster.finish(command).await?.require_success("migrate").map(drop)
+        self.finish_or_repeat(command, "--until takeover").await
     }
 
     async fn take_over(&mut self) -> Result<(), Failure> {
@@ -88,11 +88,16 @@ impl<'a> OnlineMigration<'a> {
             sleep(POLL).await;
         }
         self.report(|phase| phase.add_failover(began.elapsed(), began.elapsed()));
-        match self.cluster.finish(command).await?.require_success("migrate") {
-            // It says to run the same command again.
-            Err(_) if self.options.kill_leaders => self.migrate("--until hand-over").await,
-            ended => ended.map(drop),
+        self.finish_or_repeat(command, "--until hand-over").await
+    }
+
+    /// A command whose leader was killed before its answer may fail, if it says to run it again.
+    async fn finish_or_repeat(&self, command: RunningCommand<'a>, flags: &str) -> Result<(), Failure> {
+        let output = self.cluster.finish(command).await?;
+        if self.options.kill_leaders && !output.succeeded() && output.text.contains("run the same command again") {
+            return self.migrate(flags).await;
         }
+        output.require_success("migrate").map(drop)
     }
 
     /// Returns the command, and when it printed `moment`. If leaders are to be killed, the leading controller dies up
