@@ -61,7 +61,7 @@ impl<'a> OnlineMigration<'a> {
             self.survive_killed_leader(MigrationPhase::MigrationMode).await?;
             self.begin_part(format!("{}, the last broker", MigrationPhase::MigrationMode));
         }
-        self.finish_or_repeat(command, "--until takeover").await
+        self.cluster.finish(command).await?.require_success("migrate").map(drop)
     }
 
     async fn take_over(&mut self) -> Result<(), Failure> {
@@ -78,7 +78,7 @@ impl<'a> OnlineMigration<'a> {
             return self.migrate("--until takeover").await;
         }
         let (command, _) = self.migrate_with_kill("--until takeover", "taking over").await?;
-        self.cluster.finish(command).await?.require_success("migrate").map(drop)
+        self.finish_or_repeat(command, "--until takeover").await
     }
 
     async fn hand_over(&mut self) -> Result<(), Failure> {
