@@ -38,4 +38,18 @@ mod tests {
             assert!(!is_password_key(key), "{key}");
         }
     }
+
+    #[test]
+    fn the_secrets_of_plug_ins_are_known_by_their_ending_too() {
+        for (key, expected) in [
+            ("ldap.java.naming.security.credentials", true),
+            ("metrics.reporter.basic.auth.user.info", true),
+            ("vault.token", true),
+            ("signing.key.passphrase", true),
+            ("delegation.token.max.lifetime.ms", false),
+            ("basic.auth.credentials.source", false),
+        ] {
+            assert_eq!(is_secret(key), expected, "{key}");
+        }
+    }
 }

@@ -31,6 +31,11 @@ impl SecurityProtocol {
         Self::ALL.iter().find(|(_, protocol)| *protocol == self).map_or("PLAINTEXT", |(name, _)| name)
     }
 
+    /// Whether a listener with this protocol and this `ssl.client.auth` asks clients who they are, with SASL or mTLS.
+    pub fn has_login(self, client_auth: Option<&str>) -> bool {
+        self.sasl || self.tls && client_auth.is_some_and(|it| !it.eq_ignore_ascii_case("none"))
+    }
+
     /// Kafka's number of the protocol.
     pub fn number(self) -> i16 {
         i16::from(self.tls) + 2 * i16::from(self.sasl)

@@ -18,15 +18,9 @@ pub(super) struct QuorumLogin {
 /// The controllers' listener has TLS if the one between brokers has, and a login if any listener has one, or there is an authorizer.
 pub(super) fn derive_node(id: NodeId, broker: &BrokerConfig, voters: &QuorumVoters, login: &QuorumLogin) -> Properties {
     let (settings, own) = (BrokerSettings::of(broker.all()), broker.controllers_listener());
-    let (between, listeners) = (settings.inter_broker_listener(), broker.listeners());
-    let has_login = listeners
-        .iter()
-        .filter_map(|it| it.split_once("://"))
-        .any(|(name, _)| settings.has_login_at(&name.to_uppercase()));
-    let protocol = SecurityProtocol {
-        tls: settings.protocol_of(&between).is_some_and(|it| it.tls),
-        sasl: has_login || broker.get("authorizer.class.name").is_some(),
-    };
+    let between = settings.inter_broker_listener();
+    let protocol =
+        SecurityProtocol { tls: settings.protocol_of(&between).is_some_and(|it| it.tls), sasl: broker.needs_login() };
     // Without any setting of the broker this has Kafka's default, and an entry for the controllers that is replaced here.
     let unsecured = BrokerConfig::from(Properties::new()).as_combined_node(id, voters);
     let known = broker

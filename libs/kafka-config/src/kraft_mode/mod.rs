@@ -43,7 +43,7 @@ pub use self::with_controllers::in_kraft_mode;
 use crate::cluster_settings::{SUPER_USERS, SettingOwner, role_of};
 use crate::controller_config::keys::BROKER_SESSION;
 use crate::definitions::{ConfigDefs, ConfigType};
-use crate::{BrokerConfig, Properties, QuorumVoters, is_secret};
+use crate::{BrokerConfig, Properties, QuorumVoters, SecurityProtocol, is_secret};
 
 /// The minimum of `log.segment.bytes` in Kafka 4.x (KIP-1030).
 const SEGMENT_BYTES_MIN: i64 = 1 << 20;
@@ -66,6 +66,8 @@ pub const PASSWORD_PLACEHOLDER: &str = "CHANGE-THIS-PASSWORD";
 
 /// Kafka's setting that maps listener names to security protocols.
 pub const PROTOCOL_MAP: &str = "listener.security.protocol.map";
+
+const CLIENT_AUTH: &str = "ssl.client.auth";
 
 /// Where the controllers are, for the configurations that are proposed.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -124,10 +126,9 @@ impl BrokerConfig {
     }
 
     /// `new`, with [`PASSWORD_PLACEHOLDER`] in place of each secret that this file does not have. Kafka accepts that if it accepts `new`, because
-    /// it does not validate passwords when it reads a file. A setting that Kafka does not know may be a plug-in's secret.
+    /// it does not validate passwords when it reads a file.
     pub fn without_new_secrets(&self, new: &Properties) -> Properties {
         let is_known = |value: &str| self.written.iter().any(|(_, it)| it == value);
-        let may_be_secret = |key: &str| is_secret(key) || ConfigDefs::broker().resolve_name(key).is_none();
         new.iter().fold(Properties::new(), |all, (key, value)| {
             all.with(key, if may_be_secret(key) && !is_known(value) { PASSWORD_PLACEHOLDER } else { value })
         })
@@ -136,9 +137,8 @@ impl BrokerConfig {
     /// The keys that Kafka does not know, and that may therefore configure a plug-in.
     pub fn list_plugin_keys(&self) -> impl Iterator<Item = &str> {
         let is_kafkas = |key: &str| {
-            role_of(key).is_some()
+            is_kafka_setting(key)
                 || advice(key, "").is_some()
-                || ConfigDefs::broker().resolve_name(key).is_some()
                 || ["listener.name.", "config.providers"].iter().any(|prefix| key.starts_with(prefix))
         };
         self.properties.keys().filter(move |key| !is_kafkas(key))
@@ -166,17 +166,14 @@ impl BrokerConfig {
 
     /// Whether the controllers must authenticate their clients. On an unsecured listener every client is
     /// `User:ANONYMOUS`, who may do either nothing or everything, even if the brokers let no stranger in.
-    fn needs_login(&self) -> bool {
-        let map = self.properties.get(PROTOCOL_MAP).unwrap_or(PROTOCOLS);
-        let mut with_sasl =
-            map.split(',').filter_map(|it| it.split_once(':')).filter(|(_, it)| it.to_uppercase().contains("SASL"));
-        let listeners = self.listeners();
-        let names = Vec::from_iter(listeners.iter().filter_map(|it| Some(it.split_once("://")?.0)));
-        self.has_authorizer()
-            || with_sasl.any(|(name, _)| names.iter().any(|it| it.eq_ignore_ascii_case(name.trim())))
-            || self
-                .all()
-                .any(|(key, value)| key.ends_with("ssl.client.auth") && value.trim().eq_ignore_ascii_case("required"))
+    pub fn needs_login(&self) -> bool {
+        let has_login = |name: &str| {
+            let own = self.get(&format!("listener.name.{}.{CLIENT_AUTH}", name.to_lowercase()));
+            // A protocol that can't be read, for example behind a config provider, may be one with a login.
+            let protocol = SecurityProtocol::in_map(self.get(PROTOCOL_MAP), name).ok().flatten();
+            protocol.is_none_or(|it| it.has_login(own.or(self.get(CLIENT_AUTH))))
+        };
+        self.has_authorizer() || self.listeners().iter().filter_map(|it| it.split_once("://")).any(|it| has_login(it.0))
     }
 
     /// The name of the controllers' listener in the broker's new configuration.
@@ -289,12 +286,18 @@ fn is_controller_setting(key: &str, has_plugin: bool) -> bool {
     }
 }
 
-/// The lines of a configuration for display, without secrets. A setting that Kafka does not know may be a plug-in's secret.
+fn is_kafka_setting(key: &str) -> bool {
+    role_of(key).is_some() || ConfigDefs::broker().resolve_name(key).is_some() || key == "config.providers"
+}
+
+/// A setting that Kafka does not know may be a plug-in's secret.
+fn may_be_secret(key: &str) -> bool {
+    is_secret(key) || !is_kafka_setting(key)
+}
+
+/// The lines of a configuration for display, without anything that may be a secret.
 pub fn format_redacted_lines(properties: &Properties) -> Vec<String> {
-    let is_kafkas = |key: &str| {
-        role_of(key).is_some() || ConfigDefs::broker().resolve_name(key).is_some() || key == "config.providers"
-    };
-    let is_shown = |key: &str, value: &str| is_kafkas(key) && !is_secret(key) || value.contains(PASSWORD_PLACEHOLDER);
+    let is_shown = |key: &str, value: &str| !may_be_secret(key) || value.contains(PASSWORD_PLACEHOLDER);
     let value = |key: &str, value: &str| if is_shown(key, value) { value } else { "[redacted]" }.to_owned();
     properties.iter().map(|(key, it)| format!("{key}={}", value(key, it))).collect()
 }
@@ -424,6 +427,10 @@ mod tests {
             ("listeners=SASL_SSL://:1", true),
             ("listeners=A://:1,b://:2\nlistener.security.protocol.map=A:PLAINTEXT, B:sasl_plaintext", true),
             ("listeners=SSL://:1\nlistener.name.ssl.ssl.client.auth=required", true),
+            ("listeners=SSL://:1\nssl.client.auth=requested", true),
+            ("listeners=SSL://:1\nssl.client.auth=required\nlistener.name.ssl.ssl.client.auth=none", false),
+            ("listeners=PLAINTEXT://:1\nssl.client.auth=required", false),
+            ("listeners=A://:1\nlistener.security.protocol.map=A:${env:PROTOCOL}", true),
         ] {
             let controller = BrokerConfig::parse(file).unwrap().as_controller(&quorum());
             assert_eq!(controller.get(PROTOCOL_MAP).unwrap().contains("CONTROLLER:SASL"), has_login, "{file}");

@@ -192,7 +192,7 @@ impl BrokerSettings {
 
     /// Whether the listener with this name asks clients who they are, with SASL or mTLS.
     pub fn has_login_at(&self, listener: &str) -> bool {
-        self.protocol_of(listener).is_some_and(|it| it.sasl) || self.has_mtls_at(listener)
+        self.protocol_of(listener).is_some_and(|it| it.has_login(self.get_for_listener(listener, CLIENT_AUTH)))
     }
 
     /// Whether a client can be `User:ANONYMOUS` at the listener with this name. It can where a certificate is only `requested`.
