@@ -38,17 +38,25 @@ pub(super) enum TransactionStatus {
     Unknown,
 }
 
+/// A transaction that keeps the last stable offset of a partition where it is.
+#[derive(Debug, Clone, Copy)]
+struct OpenTransaction {
+    /// The look that first saw it.
+    since: Instant,
+    /// The look before that one. On a large cluster they are half a minute apart.
+    begun_after: Instant,
+    /// When the coordinators were last asked about it, and their answer.
+    examined: Option<(Instant, TransactionStatus)>,
+}
+
 #[derive(Debug)]
 struct PartitionWatch {
     offsets: PartitionOffsets,
     writes: Cadence,
     /// The moves of the last stable offset.
     releases: Cadence,
-    /// Since when a transaction has kept that where it is, and what the coordinators have last said of it.
-    held: Option<(Instant, Option<(Instant, TransactionStatus)>)>,
-    /// The look before the one that first saw that transaction. On a large cluster they are half a minute apart.
-    held_after: Instant,
-    /// Whether one has ended by itself after a long time, as those of Flink do at each checkpoint.
+    held: Option<OpenTransaction>,
+    /// Whether a transaction has ended by itself after a long time, as those of Flink do at each checkpoint.
     has_long_transactions: bool,
 }
 
@@ -57,26 +65,25 @@ impl PartitionWatch {
     fn note(&mut self, offsets: PartitionOffsets, now: Instant, restarts: &RestartPeriods) -> bool {
         let before = std::mem::replace(&mut self.offsets, offsets);
         let is_released = offsets.last_stable != before.last_stable;
-        if let Some((since, _)) = self.held.take_if(|_| is_released) {
+        if let Some(OpenTransaction { since, .. }) = self.held.take_if(|_| is_released) {
             // A restart explains a long one only if it has begun before that was long.
             self.has_long_transactions |=
                 self.writes.seen_at - since > PAUSE_MAX && !restarts.is_any_between(since, since + PAUSE_MAX);
         }
-        if self.held.is_none() {
-            self.held_after = self.writes.seen_at;
-        }
-        self.held = (offsets.last_stable < offsets.high_watermark).then(|| self.held.unwrap_or((now, None)));
+        let new = OpenTransaction { since: now, begun_after: self.writes.seen_at, examined: None };
+        self.held = (offsets.last_stable < offsets.high_watermark).then(|| self.held.unwrap_or(new));
         self.releases.note(is_released, now, restarts);
         self.writes.note(offsets.high_watermark != before.high_watermark, now, restarts);
         self.writes.moved_at == now && self.writes.moves > 0
     }
 
     fn held_for(&self) -> Option<Duration> {
-        self.held.map(|(since, _)| self.writes.seen_at - since)
+        self.held.map(|it| self.writes.seen_at - it.since)
     }
 
     fn judge_transaction(&self, restarts: &RestartPeriods, now: Instant) -> OffsetState {
-        let (Some(end), Some((since, examined))) = (restarts.last_end(), self.held) else {
+        let (Some(end), Some(OpenTransaction { since, begun_after, examined })) = (restarts.last_end(), self.held)
+        else {
             return OffsetState::AsBefore;
         };
         let (state, age) =
@@ -84,7 +91,7 @@ impl PartitionWatch {
         // A single move may be the one up to a transaction that hangs.
         let follows_ended_ones = self.releases.has_moved_twice_since(end + COORDINATOR_FOUND_WITHIN);
         // A busy partition always has a transaction open, so those that begin later don't hold the verdict up.
-        let is_ordinary = age <= PAUSE_MAX && (follows_ended_ones || self.held_after > end + 2 * PAUSE_MAX);
+        let is_ordinary = age <= PAUSE_MAX && (follows_ended_ones || begun_after > end + 2 * PAUSE_MAX);
         let is_expected_to_end = self.writes.is_steady() && !self.has_long_transactions || age >= TRANSACTION_MAX;
         match (state, examined.map(|(_, status)| status)) {
             _ if !restarts.has_any_preceded(since) => OffsetState::AsBefore,
@@ -137,7 +144,6 @@ impl TopicWatch {
                 writes: Cadence::new(now, steady_from),
                 releases: Cadence::new(now, steady_from),
                 held: None,
-                held_after: now,
                 has_long_transactions: false,
             };
             is_written |= self.partitions.entry(*number).or_insert_with(first).note(*offsets, now, restarts);
@@ -179,11 +185,13 @@ impl TopicWatch {
 
     /// The partitions whose transaction has hung since before the first restart, as far as that is known.
     pub(super) fn list_hanging_before(&self, restarts: &RestartPeriods) -> impl Iterator<Item = PartitionId> {
-        let is_hanging = |it: &PartitionWatch| match it.held {
-            Some((since, _)) if restarts.has_any_preceded(since) => false,
-            Some((_, Some((_, TransactionStatus::Abandoned)))) => true,
-            Some((_, Some((_, TransactionStatus::Unknown)))) => it.held_for() >= Some(TRANSACTION_MAX),
-            _ => false,
+        let is_hanging = |it: &PartitionWatch| {
+            let earlier = it.held.filter(|held| !restarts.has_any_preceded(held.since));
+            match earlier.and_then(|held| held.examined) {
+                Some((_, TransactionStatus::Abandoned)) => true,
+                Some((_, TransactionStatus::Unknown)) => it.held_for() >= Some(TRANSACTION_MAX),
+                _ => false,
+            }
         };
         self.partitions.iter().filter(move |(_, it)| is_hanging(it)).map(|(number, _)| *number)
     }
@@ -213,7 +221,7 @@ impl TopicWatch {
     /// Whether the coordinators should be asked about a transaction.
     pub(super) fn has_unexamined_transaction(&self, now: Instant) -> bool {
         self.partitions.values().any(|it| {
-            let examined_at = it.held.and_then(|(_, examined)| examined).map(|(at, _)| at);
+            let examined_at = it.held.and_then(|held| held.examined).map(|(at, _)| at);
             it.held_for() >= Some(PATIENCE) && examined_at.is_none_or(|at| now - at >= EXAMINED_EVERY)
         })
     }
@@ -229,7 +237,7 @@ impl TopicWatch {
             let is_ongoing = ongoing.is_some_and(|it| it.contains(number));
             partition.has_long_transactions |= is_ongoing;
             let status = if is_ongoing { TransactionStatus::Ongoing } else { others };
-            partition.held = partition.held.map(|(since, _)| (since, Some((now, status))));
+            partition.held = partition.held.map(|held| OpenTransaction { examined: Some((now, status)), ..held });
         }
     }
 }
