@@ -11,7 +11,7 @@ use crate::port::timed::WORK;
 use crate::stages::list_stages;
 use crate::survey::SurveyedMachine;
 use crate::waits::{POLL_INTERVAL, WaitTracker};
-use crate::wording::{advise_on_absent_broker, advise_on_leaving_behind, refuse_all};
+use crate::wording::{GO_BACK_BY_HAND, advise_on_absent_broker, advise_on_leaving_behind, refuse_all};
 use crate::{ClusterSurvey, ControllerSurvey, Rollout};
 
 /// Until the controllers run, it is not known what their logs have. ZooKeeper may have been restored from a backup.
@@ -22,12 +22,13 @@ fn are_logs_unknown(survey: &ControllerSurvey) -> bool {
 }
 
 /// What is left to do if most logs are lost, or belong to an earlier attempt.
-fn advise_without_majority(survey: &ClusterSurvey) -> &'static str {
-    if survey.has_migration() == Ok(false) && !survey.seen_brokers().any(|(_, it)| it.is_switched()) {
-        "if most logs are lost or left from an earlier attempt, stop the controllers, move their data directories aside, and run the same command again"
+fn advise_without_majority(survey: &ClusterSurvey) -> String {
+    let step = if survey.has_migration() == Ok(false) && !survey.seen_brokers().any(|(_, it)| it.is_switched()) {
+        "stop the controllers, move their data directories aside, and run the same command again"
     } else {
-        "if most logs are lost or left from an earlier attempt, go back as in docs/guides/going-back.md, \"Without a data directory\""
-    }
+        GO_BACK_BY_HAND
+    };
+    format!("if most logs are lost or left from an earlier attempt, {step}")
 }
 
 impl Rollout<'_> {
@@ -109,7 +110,7 @@ impl Rollout<'_> {
         if are_logs_unknown(&survey.controllers) {
             self.console.print_event("starting the controllers");
             let has_log = |it: &SurveyedMachine| it.data_dir() == Some(DataDirState::Ours);
-            self.start_until(has_log, |it| !are_logs_unknown(it), advise_without_majority(&survey)).await?;
+            self.start_until(has_log, |it| !are_logs_unknown(it), &advise_without_majority(&survey)).await?;
             survey = self.survey().await;
         }
         if self.show_rollback_plan(&survey)? {

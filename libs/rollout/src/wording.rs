@@ -15,6 +15,9 @@ pub const ADMIN_CLIENTS: &str = "Until the last broker is restarted, an admin cl
                                  of such changes. It is worse at a listener for mTLS. Migration mode has no such failures, and takes a second restart: \
                                  see docs/guides/kafka-4.md.";
 
+/// The way back when most of the controllers' logs are lost.
+pub(crate) const GO_BACK_BY_HAND: &str = "go back as in docs/guides/going-back.md, \"Without a data directory\"";
+
 /// The flag that accepts a finding for each of these things.
 pub fn format_accept_flag(code: Code, things: impl IntoIterator<Item: Display>) -> String {
     Acceptance::format_flag(&Vec::from_iter(things.into_iter().map(|it| Acceptance::new(code, it))))

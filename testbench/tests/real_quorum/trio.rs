@@ -165,7 +165,7 @@ impl Trio {
     pub(crate) async fn stopped(mut self) -> Self {
         let mut leaders = Vec::new();
         for (_, controller) in std::mem::take(&mut self.controllers) {
-            if dual_writes(&controller.read_status().await) {
+            if leads(&controller.read_status().await) {
                 leaders.push(controller);
             } else {
                 controller.stop().await.unwrap();
@@ -378,6 +378,9 @@ pub(crate) fn topic_named(name: &str) -> MetadataChange {
 
 /// Whether it leads, as far as it knows, and ZooKeeper is up to date.
 pub(crate) fn dual_writes(status: &StatusReport) -> bool {
-    let leads = status.quorum.as_ref().is_some_and(|quorum| quorum.leader == Some(status.node_id));
-    leads && status.driver_state == Some(migration::DriverState::DualWrite) && status.lag_records == Some(0)
+    leads(status) && status.driver_state == Some(migration::DriverState::DualWrite) && status.lag_records == Some(0)
+}
+
+fn leads(status: &StatusReport) -> bool {
+    status.quorum.as_ref().is_some_and(|quorum| quorum.leader == Some(status.node_id))
 }

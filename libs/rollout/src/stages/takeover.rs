@@ -12,7 +12,7 @@ use super::{MigrationStage, StageName, StageResult, describe_unless_done};
 use crate::port::DataDirState;
 use crate::port::timed::BULK_WORK;
 use crate::waits::{POLL_INTERVAL, WaitTracker};
-use crate::wording::describe_warnings;
+use crate::wording::{GO_BACK_BY_HAND, describe_warnings};
 use crate::{ClusterSurvey, ControllerSurvey, Rollout};
 
 const IN_CHARGE: &str = "the controllers are in charge, and every change goes to ZooKeeper as well";
@@ -110,7 +110,7 @@ impl MigrationStage for TakeoverStage {
             return Err(Failure::blocked("the migration has begun, and no controller leads")
                 .whys(survey.controllers.require_all_machines().err().map(|it| it.to_string()))
                 .next("start the machines that are down, and mount their disks; then run the same command again")
-                .next("if most logs are lost, go back as in docs/guides/going-back.md, \"Without a data directory\""));
+                .next(format!("if most logs are lost, {GO_BACK_BY_HAND}")));
         }
         Ok(vec!["A broker will be the controller again.".to_owned()])
     }

@@ -8,6 +8,7 @@ use super::startup::BEGIN_ANEW;
 use crate::port::timed::{LOOK, WORK};
 use crate::port::{DataDirState, OutdatedFiles};
 use crate::survey::SurveyedMachine;
+use crate::wording::GO_BACK_BY_HAND;
 use crate::{ClusterSurvey, Rollout, RolloutOptions};
 
 /// The machines that must join the quorum anew. After the finalization there are none, because the others hand over,
@@ -37,8 +38,7 @@ pub(super) fn find_lost_logs<'a>(
         .whys(empty.iter().map(|it| format!("controller {} on {} has none", it.id, it.host)))
         .next("if a disk is not mounted, mount it, then run the same command again");
     if !has_quorum {
-        return Err(refusal
-            .next("if most logs are lost, go back as in docs/guides/going-back.md, \"Without a data directory\""));
+        return Err(refusal.next(format!("if most logs are lost, {GO_BACK_BY_HAND}")));
     }
     if empty.iter().all(|it| options.lost_logs.contains(&it.id)) {
         return Ok(empty);
