@@ -15,7 +15,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use kafka_protocol::messages::AlterPartitionRequest;
-use metadata_core::log::MetadataLog as _;
+use metadata_core::log::{LeaderAndEpoch, MetadataLog as _};
 use metadata_core::record::ZkMigrationState;
 use tokio::time::Instant;
 use uuid::Uuid;
@@ -120,6 +120,8 @@ pub(super) struct MessageChecker {
     holder: RoleHolder,
     /// Since when a controller has been working without a break.
     working_since: Option<Instant>,
+    /// The quorum's leader, and when it was first seen as such.
+    leadership: Option<(LeaderAndEpoch, Instant)>,
     /// The brokers that a controller may still react to, each with the last moment of its trouble.
     suspects: BTreeMap<i32, Instant>,
     /// Since when each broker has not replicated, because it is down or paused.
@@ -147,6 +149,7 @@ impl MessageChecker {
             decided,
             holder: RoleHolder::Vacant,
             working_since: None,
+            leadership: None,
             halted: BTreeMap::new(),
             permitted: None,
             proposed: BTreeSet::new(),
@@ -334,6 +337,12 @@ impl SimCluster {
                     .report(MessageRule::BelowMinimum, format!("broker {id} may restart, and {other} is not back yet"));
             }
         }
+        // A leader can't have had a heartbeat from a broker that was down before its election.
+        let is_unheard = |other: &i32| {
+            let is_kraft = self.brokers.get(other).is_some_and(|broker| broker.configured == SimBrokerMode::KRaft);
+            let times = self.judge.halted.get(other).zip(self.judge.leadership);
+            is_kraft && times.is_some_and(|(halted, (_, elected))| *halted < elected)
+        };
         let is_out = |other: &i32, place: &PartitionKey| {
             let offline = self.brokers.get(other).and_then(|broker| broker.offline_since(place));
             offline
@@ -341,8 +350,8 @@ impl SimCluster {
                 .is_some_and(|since| is_handled(self.judge.working_since, since))
         };
         let needy = self.judge.decided.iter().find(|(place, state)| {
-            let (others, least) =
-                (state.replicas.iter().filter(|it| **it != id && !is_out(it, place)), min_in_sync(&place.0));
+            let others = state.replicas.iter().filter(|it| **it != id && !is_out(it, place) && !is_unheard(it));
+            let least = min_in_sync(&place.0);
             state.replicas.len() > least
                 && state.replicas.contains(&id)
                 && !is_out(&id, place)
@@ -370,6 +379,9 @@ impl SimCluster {
             RoleHolder::Vacant => false,
         };
         self.judge.working_since = is_working.then(|| self.judge.working_since.unwrap_or_else(Instant::now));
+        let elected = controllers.quorum.leader();
+        self.judge.leadership.take_if(|(known, _)| *known != elected);
+        self.judge.leadership.get_or_insert((elected, Instant::now()));
         self.follow_brokers();
         let mut is_healthy = None;
         let mut is_healthy = || {

@@ -36,6 +36,8 @@ enum FaultKind {
     /// The operator starts a broker in KRaft mode without a permit, when it could do harm.
     StartedByHand,
     KilledLeader,
+    /// A machine dies that has the leader and a broker in KRaft mode, at a moment when a permit is due.
+    KilledMachine,
     PausedLeader,
     KilledQuorum,
     /// None of our controllers reaches ZooKeeper.
@@ -68,6 +70,7 @@ const FAULTS: [(FaultKind, &str, usize); 15] = [
 ];
 
 const PAUSED_LEADERS: &str = "paused leaders";
+const KILLED_MACHINES: &str = "leaders killed with a broker";
 const REWRITTEN_ID: &str = "rewritten topic ids";
 pub(super) const SECOND_MIGRATION: &str = "second migrations";
 const RESTORE: &str = "restores of ZooKeeper";
@@ -76,6 +79,7 @@ const UNANSWERED_ROLLBACK: &str = "unanswered rollbacks";
 /// The events that a long run must have covered.
 pub(crate) fn kinds() -> impl Iterator<Item = &'static str> {
     FAULTS.into_iter().map(|(_, name, _)| name).chain([
+        KILLED_MACHINES,
         REWRITTEN_ID,
         RESTORE,
         SECOND_MIGRATION,
@@ -84,6 +88,12 @@ pub(crate) fn kinds() -> impl Iterator<Item = &'static str> {
         "finalized",
         "given back",
     ])
+}
+
+/// Whether the history is made to ask a new leader for a permit within the session of a broker that has died. A draw does
+/// that about once in 500 histories.
+pub(super) fn kills_machines(seed: u64) -> bool {
+    seed % 20 == 9
 }
 
 /// A fault that is not cured yet.
@@ -133,6 +143,9 @@ impl FaultInjector {
         if seed % 20 == 11 {
             cluster.has_old_protocol = true;
             repertoire.fill((FaultKind::PausedLeader, PAUSED_LEADERS));
+        }
+        if kills_machines(seed) {
+            repertoire = vec![(FaultKind::KilledMachine, KILLED_MACHINES)];
         }
         Self {
             repertoire,
@@ -207,6 +220,7 @@ impl FaultInjector {
         let leader = controllers.leader().map(|(id, _)| id);
         // With one broker in trouble at a time, Kafka loses nothing that has a second replica.
         let is_free = cluster.is_sound(id) && self.incidents.iter().all(|it| !cluster.brokers.contains_key(&it.node));
+        let is_settled = cluster.unsettled().next().is_none();
         let broker = cluster.brokers.get_mut(&id)?;
         match fault {
             FaultKind::KilledLeader => {
@@ -242,6 +256,10 @@ impl FaultInjector {
                 cluster.cut_power(id, Duration::from_secs(1));
             }
             FaultKind::KilledBroker => cluster.end_run(id, false, lasts),
+            FaultKind::KilledMachine if is_settled && broker.configured == SimBrokerMode::KRaft => {
+                controllers.kill(leader?, lasts);
+                cluster.end_run(id, false, lasts);
+            }
             FaultKind::PausedBroker => broker.awake()?.process.pause(),
             // Until the log knows the directory of each replica, Kafka's broker would shut down instead.
             FaultKind::FailedDisk if !unknown_assignments(broker).directories.is_empty() => return None,
@@ -257,15 +275,16 @@ impl FaultInjector {
                 broker.configured = SimBrokerMode::KRaft;
                 cluster.end_run(id, true, Duration::from_secs(1));
             }
-            FaultKind::RemovedController
-                if self.incidents.is_empty() && is_in_step && cluster.unsettled().count() == 0 =>
-            {
+            FaultKind::RemovedController if self.incidents.is_empty() && is_in_step && is_settled => {
                 let nodes = cluster.net.zookeeper.dump().into_keys().rev();
                 let doomed = nodes.filter(|it| it == CONTROLLER || it.starts_with("/controller/"));
                 cluster.net.zookeeper.foreign(doomed.map(|it| ZkOp::delete(it, None)).collect()).ok()?;
                 cluster.has_two_controllers = true;
             }
-            FaultKind::StartedByHand | FaultKind::RemovedController | FaultKind::RestoredZooKeeper => return None,
+            FaultKind::KilledMachine
+            | FaultKind::StartedByHand
+            | FaultKind::RemovedController
+            | FaultKind::RestoredZooKeeper => return None,
         }
         Some(id)
     }

@@ -15,6 +15,7 @@ use tokio::time::sleep;
 use super::broker::SimBrokerMode;
 use super::cluster::{ROUND, SimCluster};
 use super::controllers::SimControllers;
+use super::faults::kills_machines;
 use super::znodes::RoleHolder;
 use super::{SharedState, draw_one, draw_seconds};
 
@@ -33,6 +34,8 @@ pub(super) struct SimOperator {
     controllers: SharedState<SimControllers>,
     random: SeededRandom,
     goal: OperatorGoal,
+    /// Whether the next permit is always asked for at once.
+    is_hurried: bool,
     /// The last refusal, so that the trace has each only once.
     refusal: String,
 }
@@ -55,8 +58,10 @@ impl SimOperator {
         use OperatorGoal::{Finalized, Rollback, Trial};
 
         let mut random = SeededRandom::of(seed, "sim operator", 0);
-        let goal = random.pick([Finalized, Finalized, Finalized, Trial, Rollback(0), Rollback(1), Rollback(2)]);
-        Self { cluster, controllers, random, goal, refusal: String::new() }
+        let drawn = random.pick([Finalized, Finalized, Finalized, Trial, Rollback(0), Rollback(1), Rollback(2)]);
+        let is_hurried = kills_machines(seed);
+        let goal = if is_hurried { Finalized } else { drawn };
+        Self { cluster, controllers, random, goal, is_hurried, refusal: String::new() }
     }
 
     /// Returns where the cluster has ended.
@@ -202,7 +207,7 @@ impl SimOperator {
     }
 
     async fn pause(&mut self) {
-        if self.random.draw_chance(50) {
+        if !self.is_hurried && self.random.draw_chance(50) {
             sleep(draw_seconds(&mut self.random, 0, 70)).await;
         }
     }
