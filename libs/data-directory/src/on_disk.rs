@@ -18,6 +18,7 @@ use metadata_core::record::{ControlRecord, VersionedRecord};
 
 /// Kafka's directory of the metadata topic's only partition.
 pub const PARTITION_DIR: &str = "__cluster_metadata-0";
+const FIRST_SEGMENT: &str = "00000000000000000000.log";
 /// How many bytes of a torn end are read: more than any batch has.
 const TAIL_BYTES_MAX: u64 = 16 << 20;
 
@@ -152,6 +153,17 @@ pub fn is_torn_end(damage: &FileDamage) -> bool {
     read.is_ok() && RecordBatch::parse(&tail).map_or_else(|flaw| flaw.is_truncation(), |_| true)
 }
 
+/// Whether the log no longer has the image at this offset, because a later snapshot has replaced its beginning.
+pub(crate) fn is_cleaned_past(data_dir: &Path, at: Offset) -> bool {
+    let dir = data_dir.join(PARTITION_DIR);
+    !dir.join(FIRST_SEGMENT).exists() && list_snapshots(&dir).min().is_some_and(|(id, _)| id.end_offset > at)
+}
+
+fn list_snapshots(dir: &Path) -> impl Iterator<Item = (SnapshotId, PathBuf)> {
+    let entries = fs::read_dir(dir).into_iter().flatten().flatten();
+    entries.filter_map(|entry| Some((SnapshotId::from_file_name(entry.file_name().to_str()?)?, entry.path())))
+}
+
 fn has_segments(dir: &Path) -> bool {
     fs::read_dir(dir)
         .into_iter()
@@ -189,11 +201,7 @@ fn decode_metadata(batch: &DumpedBatch) -> Result<Vec<VersionedRecord>, Failure>
 
 /// The image of the newest snapshot at or below `at`, or the empty one.
 fn load_newest_snapshot(dir: &Path, at: Option<Offset>) -> Result<MetadataImage, Failure> {
-    let entries = fs::read_dir(dir).into_iter().flatten().flatten();
-    let newest = entries
-        .filter_map(|entry| Some((SnapshotId::from_file_name(entry.file_name().to_str()?)?, entry.path())))
-        .filter(|(id, _)| at.is_none_or(|at| id.end_offset <= at))
-        .max();
+    let newest = list_snapshots(dir).filter(|(id, _)| at.is_none_or(|at| id.end_offset <= at)).max();
     let Some((id, path)) = newest else { return Ok(MetadataImage::empty()) };
     let empty = MetadataImage::empty();
     let mut delta = MetadataDelta::new(&empty);
@@ -287,6 +295,26 @@ mod tests {
         assert!(LogOnDisk::read(&dir, Some(past)).unwrap_err().to_string().contains("there is no image"));
     }
 
+    #[test]
+    fn an_image_is_gone_once_nothing_before_it_is_left() {
+        const EARLIER: &str = "00000000000000000010-0000000001.checkpoint";
+        const LATER: &str = "00000000000000000090-0000000002.checkpoint";
+        const SEGMENT: &str = "00000000000000000005.log";
+        for (files, expected) in [
+            (&[FIRST_SEGMENT][..], false),
+            (&[FIRST_SEGMENT, LATER], false),
+            (&[SEGMENT, EARLIER, LATER], false),
+            (&[SEGMENT], false),
+            (&[SEGMENT, LATER], true),
+        ] {
+            let data_dir = tempfile::tempdir().unwrap();
+            let dir = data_dir.path().join(PARTITION_DIR);
+            fs::create_dir(&dir).unwrap();
+            files.iter().for_each(|name| fs::write(dir.join(name), "").unwrap());
+            assert_eq!(is_cleaned_past(data_dir.path(), Offset(10)), expected, "{files:?}");
+        }
+    }
+
     #[tokio::test(flavor = "multi_thread")]
     async fn a_torn_end_is_reported_and_what_is_before_it_counts() {
         let outer = tempfile::tempdir().unwrap();
@@ -299,7 +327,7 @@ mod tests {
         change(&log, 2, 1).await;
         log.shutdown().await.unwrap();
 
-        let segment = dir.join("__cluster_metadata-0/00000000000000000000.log");
+        let segment = dir.join(PARTITION_DIR).join(FIRST_SEGMENT);
         let length = fs::metadata(&segment).unwrap().len();
         fs::File::options().write(true).open(&segment).unwrap().set_len(length - 3).unwrap();
         let found = LogOnDisk::read(&dir, None).unwrap();

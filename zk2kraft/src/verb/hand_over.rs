@@ -156,7 +156,7 @@ async fn report_start(
     let HandOverOutcome { leader, epoch, led_after_seconds, partitions, partitions_online } = &found;
     let outcome = outcome
         .add_line(format!("Kafka's controller {leader} leads in epoch {epoch}, after {led_after_seconds:.1} s"))
-        .add_line(format!("{partitions_online} of {partitions} partitions have a leader, as before, and the metadata is the same as at the hand-over"))
+        .add_line(format!("{partitions_online} of {partitions} partitions have a leader, as before"))
         .add_line(format!("you can delete {SET_ASIDE_DIR} in each controller's directory now"))
         .field("start", files);
     Ok(outcome.fields(terminal::fields_of(&found)))

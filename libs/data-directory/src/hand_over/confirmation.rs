@@ -8,17 +8,22 @@ use diagnostics::{Failure, OperatorAction};
 use kafka_config::{Properties, QuorumVoters};
 use kafka_protocol::messages::{MetadataRequest, MetadataResponse};
 use kafka_wire::client::{BrokerConnection, ChannelSecurity};
+use kafka_wire::convert::from_kafka;
 use kafka_wire::error::ChannelError;
-use metadata_core::id::{NodeId, Offset};
-use metadata_core::image::{ListenerEndpoint, MetadataImage};
+use metadata_core::foreign_text::abbreviate_list;
+use metadata_core::id::{NodeId, Offset, PartitionId, TopicId};
+use metadata_core::image::{ListenerEndpoint, MetadataImage, TopicPartition, TopicsImage};
 use serde::Serialize;
 use tokio::time::{Instant, sleep};
 
 use super::directory::{HandOverRecord, read_quorum_state};
 use super::successor::{KAFKA_PROPERTIES, VOTERS};
-use crate::on_disk::LogOnDisk;
+use crate::on_disk::{LogOnDisk, is_cleaned_past};
 
 const LOOK_EVERY: Duration = Duration::from_millis(200);
+
+/// How many partitions a failure names.
+const NAMED_MAX: usize = 5;
 
 /// A version of the Metadata request that every broker with KRaft supports.
 const METADATA_VERSION: i16 = 12;
@@ -42,7 +47,8 @@ pub struct HandOverOutcome {
 struct HandOverBaseline {
     directory: PathBuf,
     record: HandOverRecord,
-    image: MetadataImage,
+    /// `None` once Kafka has cleaned that part of the log up. `migrate` may be continued weeks after the hand-over.
+    image: Option<MetadataImage>,
 }
 
 impl HandOverBaseline {
@@ -50,8 +56,21 @@ impl HandOverBaseline {
         let given = HandOverRecord::read(directory)?.ok_or_else(|| {
             Failure::failed(format!("{} was not handed over", directory.display())).next("check that path")
         })?;
-        let image = LogOnDisk::read(directory, Some(Offset(given.end_offset)))?.image;
+        let end = Offset(given.end_offset);
+        let image =
+            if is_cleaned_past(directory, end) { None } else { Some(LogOnDisk::read(directory, Some(end))?.image) };
         Ok(Self { directory: directory.to_owned(), record: given, image })
+    }
+
+    /// Refuses a log in which Kafka's leader has replaced what was handed over.
+    fn check_unchanged(&self) -> Result<(), Failure> {
+        let Some((before, now)) = self.image.as_ref().zip(Self::read(&self.directory)?.image) else { return Ok(()) };
+        if now.same_metadata(before) {
+            return Ok(());
+        }
+        Err(Failure::damaged("Kafka's log is not the one that was handed over")
+            .why(format!("its records below offset {} differ", self.record.end_offset))
+            .next(format!("stop Kafka's controllers, and keep {} as it is", self.directory.display())))
     }
 
     /// Refuses a leader that was elected by other voters than those to which the log was handed over, because the rest
@@ -92,7 +111,8 @@ impl HandOverBaseline {
 }
 
 /// Waits until Kafka's controllers lead and every partition that had a leader has one, as the brokers report to
-/// clients.
+/// clients. A topic that Kafka's log has deleted since does not count. If that log no longer reaches back to the hand-over,
+/// the brokers are compared with its end.
 ///
 /// # Errors
 /// This does not happen `within` that time, or the metadata is not what was handed over. The failure names what is
@@ -122,47 +142,62 @@ pub async fn confirm_hand_over(
     };
     let led_after_seconds = began.elapsed().as_secs_f64();
     before.check_voters(leader)?;
-    let now = LogOnDisk::read(directory, Some(Offset(before.record.end_offset)))?.image;
-    if !now.same_metadata(&before.image) {
-        return Err(Failure::damaged("Kafka's log is not the one that was handed over")
-            .why(format!("its records below offset {} differ", before.record.end_offset))
-            .next(format!("stop Kafka's controllers, and keep {} as it is", directory.display())));
-    }
-    let expected = before.image.topics().all_partitions().filter(|(_, partition)| partition.leader.is_some()).count();
+    before.check_unchanged()?;
+    let expected = match before.image {
+        Some(image) => image,
+        None => LogOnDisk::read(directory, None)?.image,
+    };
+    let (partitions, partitions_online) =
+        count_partitions(&wait_for_leaders(directory, &expected, security, leader, deadline).await?);
+    Ok(HandOverOutcome { leader: leader.0, epoch, led_after_seconds, partitions, partitions_online })
+}
+
+/// Returns the first answer of a broker that lacks none of the leaders in `before`.
+async fn wait_for_leaders(
+    directory: &Path,
+    before: &MetadataImage,
+    security: &ChannelSecurity,
+    controller: NodeId,
+    deadline: Instant,
+) -> Result<MetadataResponse, Failure> {
+    let mut newest = before.clone();
     loop {
-        let asked = fetch_metadata(&before.image, security).await;
-        let told = asked.as_ref().map(count_partitions);
-        match told {
-            Ok((partitions, online)) if online >= expected => {
-                return Ok(HandOverOutcome {
-                    leader: leader.0,
-                    epoch,
-                    led_after_seconds,
-                    partitions,
-                    partitions_online: online,
-                });
+        let failure = match fetch_metadata(&newest, security).await {
+            Ok(answer) => {
+                let leaderless = list_leaderless(before.topics(), newest.topics(), &answer);
+                if leaderless.is_empty() {
+                    return Ok(answer);
+                }
+                let names = abbreviate_list(&leaderless, NAMED_MAX, leaderless.len());
+                Failure::failed(format!("controller {controller} leads, but not every partition has a leader"))
+                    .why(format!("these had one before: {names}"))
+                    .next("start the brokers that have their replicas, then run the same command again")
             }
-            told if Instant::now() > deadline => {
-                return Err(match told {
-                    Ok((partitions, online)) => {
-                        Failure::failed(format!("controller {leader} leads, but not every partition has a leader"))
-                            .why(format!("{online} of {partitions} have one, but {expected} had one before"))
-                            .next("`kafka-topics --describe --unavailable-partitions` names them")
-                    }
-                    Err(reason) => {
-                        Failure::failed(format!("controller {leader} leads, but the partitions can't be checked"))
-                            .why(format!("no broker answers: {reason}"))
-                            .next("check that brokers run")
-                            .next_by(
-                                OperatorAction::LogInAtBrokers,
-                                "if they need TLS or a login, name a file with those settings",
-                            )
-                    }
-                });
+            Err(reason) => {
+                Failure::failed(format!("controller {controller} leads, but the partitions can't be checked"))
+                    .why(format!("no broker answers: {reason}"))
+                    .next("check that brokers run")
+                    .next_by(
+                        OperatorAction::LogInAtBrokers,
+                        "if they need TLS or a login, name a file with those settings",
+                    )
             }
-            _ => sleep(LOOK_EVERY).await,
+        };
+        if Instant::now() > deadline {
+            return Err(failure);
         }
+        sleep(LOOK_EVERY).await;
+        // Topics may have been deleted, and brokers replaced. Kafka is writing these files, so a single read can fail.
+        newest = LogOnDisk::read_async(directory, None).await.map_or(newest, |log| log.image);
     }
+}
+
+/// The names of the partitions that had a leader `before`, still exist `now`, and have no leader in a broker's answer. That
+/// a topic is missing from the answer does not show that it is deleted.
+fn list_leaderless(before: &TopicsImage, now: &TopicsImage, answer: &MetadataResponse) -> Vec<String> {
+    let led = BTreeSet::from_iter(list_led_partitions(answer));
+    let lost = before.all_partitions().filter(|(key, partition)| partition.leader.is_some() && !led.contains(key));
+    lost.filter_map(|(key, _)| Some(format!("{}-{}", now.name(key.topic_id)?, key.partition))).collect()
 }
 
 /// The metadata that the first broker to answer reports to clients. Its most complete answer counts, because on some listeners we are a user
@@ -193,9 +228,77 @@ async fn fetch_metadata(image: &MetadataImage, security: &ChannelSecurity) -> Re
     Err(ChannelError::transient(reason))
 }
 
+fn list_led_partitions(answer: &MetadataResponse) -> impl Iterator<Item = TopicPartition> {
+    answer.topics.iter().flat_map(|topic| {
+        let topic_id = TopicId(from_kafka(topic.topic_id));
+        let led = topic.partitions.iter().filter(|it| it.error_code == 0 && it.leader_id.0 >= 0);
+        led.map(move |it| TopicPartition { topic_id, partition: PartitionId(it.partition_index) })
+    })
+}
+
 /// How many partitions there are, and how many have a leader.
 fn count_partitions(answer: &MetadataResponse) -> (usize, usize) {
-    let partitions = || answer.topics.iter().flat_map(|topic| &topic.partitions);
-    let led = partitions().filter(|partition| partition.error_code == 0 && partition.leader_id.0 >= 0);
-    (partitions().count(), led.count())
+    (answer.topics.iter().map(|topic| topic.partitions.len()).sum(), list_led_partitions(answer).count())
+}
+
+#[cfg(test)]
+mod tests {
+    use kafka_protocol::messages::BrokerId;
+    use kafka_protocol::messages::metadata_response::{MetadataResponsePartition, MetadataResponseTopic};
+    use metadata_core::image::MetadataDelta;
+    use metadata_core::record::{PartitionRecord, TopicRecord};
+    use uuid::Uuid;
+
+    use super::*;
+
+    /// Topics with one partition: the name, a number for the id, and the leader.
+    type TopicRows<'a> = &'a [(&'a str, u64, i32)];
+
+    fn make_topics(rows: TopicRows<'_>) -> TopicsImage {
+        let mut delta = MetadataDelta::new(&MetadataImage::empty());
+        for (name, id, leader) in rows {
+            let (topic_id, replicas) =
+                (TopicId(from_kafka(Uuid::from_u64_pair(1, *id))), || [NodeId(1)].into_iter().collect());
+            delta.replay(&TopicRecord { name: (*name).into(), topic_id, ..TopicRecord::default() }.into()).unwrap();
+            let partition = PartitionRecord {
+                topic_id,
+                partition_id: PartitionId(0),
+                replicas: replicas(),
+                isr: replicas(),
+                leader: NodeId(*leader),
+                ..Default::default()
+            };
+            delta.replay(&partition.into()).unwrap();
+        }
+        delta.image().topics().clone()
+    }
+
+    fn make_answer(rows: TopicRows<'_>) -> MetadataResponse {
+        let topics = rows.iter().map(|(_, id, leader)| {
+            let partition = MetadataResponsePartition::default().with_leader_id(BrokerId(*leader));
+            MetadataResponseTopic::default().with_topic_id(Uuid::from_u64_pair(1, *id)).with_partitions(vec![partition])
+        });
+        MetadataResponse::default().with_topics(topics.collect())
+    }
+
+    #[test]
+    fn each_partition_that_had_a_leader_needs_one_unless_the_log_has_deleted_it() {
+        let before: TopicRows<'_> = &[("a", 1, 1), ("offline", 2, -1)];
+        let (replaced, beside_new): (TopicRows<'_>, TopicRows<'_>) = (&[("a", 3, 1)], &[("a", 1, -1), ("new", 3, 1)]);
+        let cases: [(&str, TopicRows<'_>, TopicRows<'_>, &[&str]); 6] = [
+            ("nothing has changed", before, before, &[]),
+            ("it is deleted", &[], &[], &[]),
+            ("it is deleted and created again", replaced, replaced, &[]),
+            ("only the broker lacks it", before, &[], &["a-0"]),
+            ("the broker has another topic with its name", before, replaced, &["a-0"]),
+            ("a new topic does not make up for it", beside_new, beside_new, &["a-0"]),
+        ];
+        for (case, log, broker, expected) in cases {
+            assert_eq!(
+                list_leaderless(&make_topics(before), &make_topics(log), &make_answer(broker)),
+                expected,
+                "{case}"
+            );
+        }
+    }
 }
