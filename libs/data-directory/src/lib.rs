@@ -6,3 +6,4 @@ pub mod hand_over;
 pub mod on_disk;
 pub mod random_ids;
 pub mod rollback_seal;
+mod set_aside;

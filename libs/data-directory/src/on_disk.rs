@@ -14,7 +14,9 @@ use metadata_core::id::{KRaftLeaderEpoch, Offset, Position, TimestampMs};
 use metadata_core::image::{ImageLoader, MetadataDelta, MetadataImage};
 use metadata_core::leadership::LogExtent;
 use metadata_core::log::LogBatch;
-use metadata_core::record::{ControlRecord, VersionedRecord};
+use metadata_core::record::{ControlRecord, VersionedRecord, ZkMigrationState, ZkMigrationStateRecord};
+
+use crate::set_aside::is_handed_over;
 
 /// Kafka's directory of the metadata topic's only partition.
 pub const PARTITION_DIR: &str = "__cluster_metadata-0";
@@ -47,7 +49,7 @@ impl LogOnDisk {
     }
 
     /// Reads the log of a data directory. With `at`, the image is the one at this offset (exclusive end), which takes a
-    /// snapshot below it or a log that begins at 0.
+    /// snapshot below it or a log that begins at 0. Without it, a directory that was handed over always reads as finalized.
     ///
     /// # Errors
     /// The log can't be read, contradicts itself, or has no image at `at`.
@@ -83,6 +85,7 @@ impl LogOnDisk {
             }
         }
         let image = match wanted {
+            None if is_handed_over(data_dir) => mark_finalized(loader.image())?,
             None => loader.image().clone(),
             Some((_, Some(image))) => image,
             Some((at, None)) => {
@@ -151,6 +154,17 @@ pub fn is_torn_end(damage: &FileDamage) -> bool {
     });
     // If the batch is complete by now, it was still being written at the first look.
     read.is_ok() && RecordBatch::parse(&tail).map_or_else(|flaw| flaw.is_truncation(), |_| true)
+}
+
+/// Kafka 4 leaves the migration state out of its snapshots, but only a finalized log is ever handed over.
+fn mark_finalized(image: &MetadataImage) -> Result<MetadataImage, Failure> {
+    let state =
+        ZkMigrationStateRecord { zk_migration_state: ZkMigrationState::PostMigration.code(), ..Default::default() };
+    let mut delta = MetadataDelta::new(image);
+    delta
+        .replay(&state.into())
+        .map_err(|error| Failure::failed("the log can't be read as finalized").because(&error))?;
+    Ok(delta.apply(image.position(), image.timestamp()))
 }
 
 /// Whether the log no longer has the image at this offset, because a later snapshot has replaced its beginning.
@@ -233,7 +247,6 @@ mod tests {
     use metadata_core::id::NodeId;
     use metadata_core::log::{AppendRequest, MetadataLog as _};
     use metadata_core::metadata_version::MetadataVersion;
-    use metadata_core::record::ZkMigrationState;
     use metadata_core::store::TransactionPart;
     use store_kraft::{KraftLog, KraftLogOptions};
 

@@ -3,7 +3,7 @@
 //! Our own files in it, above all the Raft log, are moved to one folder, which may be deleted once Kafka leads. Moving
 //! the Raft log is what makes the directory Kafka's: a single rename, so that there is no state in between.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::{fs, io};
 
 use diagnostics::{Failure, OperatorAction};
@@ -14,14 +14,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::data_dir::{AUDIT_FILE, DirectoryHold};
 use crate::on_disk::LogOnDisk;
-
-/// The folder for our own files after a hand-over.
-pub const SET_ASIDE_DIR: &str = "before-hand-over";
+use crate::set_aside::{self, RAFT, set_aside_dir};
 
 /// The file that holds the `HandOverRecord`.
 const RECORD_FILE: &str = "hand-over.json";
-/// The Raft log, without which none of our controllers starts.
-const RAFT: &str = "raft";
 /// The cache, which can be rebuilt. Damaged ones that were set aside have the same prefix.
 const CACHE: &str = "cache";
 
@@ -34,10 +30,6 @@ pub struct HandOverRecord {
     pub epoch: i32,
     /// Whether the directory was taken back.
     pub taken_back: bool,
-}
-
-fn set_aside_dir(data_dir: &Path) -> PathBuf {
-    data_dir.join(SET_ASIDE_DIR)
 }
 
 fn failed(what: &str, path: &Path) -> impl Fn(io::Error) -> Failure {
@@ -69,7 +61,7 @@ impl HandOverRecord {
 
     /// Whether the directory is Kafka's now.
     pub fn is_handed_over(data_dir: &Path) -> bool {
-        set_aside_dir(data_dir).join(RAFT).exists()
+        set_aside::is_handed_over(data_dir)
     }
 
     /// Refuses to start one of our controllers in a directory that is Kafka's.

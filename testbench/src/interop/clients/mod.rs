@@ -5,6 +5,7 @@ mod after_hand_over;
 mod new_release;
 mod old_clients;
 mod old_data;
+mod paused_migration;
 mod programs;
 
 use super::scenario::{ScenarioCatalog, scenario};
@@ -17,6 +18,7 @@ pub(super) const CLIENTS: ScenarioCatalog = ScenarioCatalog {
         scenario!("new-release", new_release::run),
         scenario!("old-data", old_data::run),
         scenario!("after-hand-over", after_hand_over::run),
+        scenario!("paused-migration", paused_migration::run),
         scenario!("same-nodes", admin_half_way::compare_nodes),
         scenario!("admin-of-three", admin_half_way::run, 3, &[1]),
         scenario!("admin-of-nine", admin_half_way::run, 9, &[1, 8]),

@@ -1,0 +1,50 @@
+//! The operator stops after the hand-over, and goes on when the cluster has changed and Kafka has cleaned up its log.
+
+use cluster::{ClusterFixture as _, ClusterSetup, FIRST_CONTROLLER, ScenarioRun, TestCluster, wait_until};
+use data_directory::on_disk::PARTITION_DIR;
+use diagnostics::Failure;
+use kafka_protocol::messages::DeleteTopicsRequest;
+use metadata_core::id::NodeId;
+use testbed::kafka::{Properties, check_code, topic_name};
+
+const CONTROLLER: NodeId = NodeId(FIRST_CONTROLLER);
+
+/// With its defaults Kafka keeps a week of its metadata log.
+const SHORT_RETENTION: [&str; 3] =
+    ["metadata.log.segment.ms", "metadata.log.max.snapshot.interval.ms", "metadata.max.retention.ms"];
+
+pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
+    let mut cluster = TestCluster::start(run, ClusterSetup::brokers(1)).await?;
+    cluster.fill_topic("orders", &[&[0]], 10).await?;
+    cluster.client.create_topic(0, "doomed", &[&[0]]).await?;
+    cluster.migrate("--until hand-over").await?;
+
+    run.step("a topic is deleted");
+    let delete = DeleteTopicsRequest::default().with_topic_names(vec![topic_name("doomed")]).with_timeout_ms(30_000);
+    cluster
+        .client
+        .ask_controller(0, &delete, 5)
+        .await?
+        .responses
+        .iter()
+        .try_for_each(|it| check_code(it.error_code))?;
+    let output = cluster.attempt_step("hand-over --to 4.4 --wait 30").await?;
+    run.check("its partition is not missed", output.succeeded(), output);
+
+    run.step("Kafka deletes the log that was handed over");
+    restart_with_short_retention(&mut cluster).await?;
+    let first_segment = cluster.controllers.data_dir(CONTROLLER).join(PARTITION_DIR).join("00000000000000000000.log");
+    wait_until("the first segment is gone", async || !first_segment.exists()).await?;
+    let output = cluster.attempt("migrate --yes").await?;
+    run.check("`migrate` finishes", output.succeeded(), output);
+    cluster.check_works().await
+}
+
+async fn restart_with_short_retention(cluster: &mut TestCluster<'_>) -> Result<(), Failure> {
+    let file = cluster.controllers.kafkas_file_of(CONTROLLER);
+    let settings = SHORT_RETENTION.iter().fold(Properties::read(&file)?, |all, key| all.with(key, 5000));
+    settings.write(&file).map_err(Failure::unwritten(&file))?;
+    cluster.controllers.stop_kafkas(|_| true).await?;
+    cluster.controllers.launch_kafkas(CONTROLLER, file)?;
+    cluster.controllers.wait_for_kafkas().await
+}
