@@ -518,25 +518,28 @@ mod on_files {
     }
 
     #[tokio::test]
-    async fn a_way_back_leaves_the_same_meta_properties_on_every_disk() {
-        let folder = tempfile::tempdir().unwrap();
-        let disks = ["a", "b"].map(|name| folder.path().join(name));
-        for (disk, (key, version)) in disks.iter().zip([("broker", 0), ("node", 1)]) {
-            fs::create_dir(disk).unwrap();
-            fs::write(
-                disk.join("meta.properties"),
-                format!("{key}.id=1\ndirectory.id={}\nversion={version}\n", disk.display()),
-            )
-            .unwrap();
-        }
+    async fn a_way_back_leaves_the_same_meta_properties_on_every_disk_unless_the_broker_has_migration_settings() {
+        for (has_migration_settings, expected) in [
+            ("", ["broker.id=1\nversion=0\n"; 2]),
+            ("yes", ["broker.id=1\ndirectory.id=0\nversion=0\n", "broker.id=1\ndirectory.id=1\nversion=0\n"]),
+        ] {
+            let folder = tempfile::tempdir().unwrap();
+            let disks = ["a", "b"].map(|name| folder.path().join(name));
+            for (disk, (key, number)) in disks.iter().zip([("broker", 0), ("node", 1)]) {
+                fs::create_dir(disk).unwrap();
+                fs::write(
+                    disk.join("meta.properties"),
+                    format!("{key}.id=1\ndirectory.id={number}\nversion={number}\n"),
+                )
+                .unwrap();
+            }
 
-        let call = shell_command!("switch_to_zookeeper_mode none {} {}", disks[0], disks[1]);
-        let script = begin_switch(&folder.path().join("file")).then(call);
-        RemoteMachine::new("env", "b1").unwrap().run(&script).await.unwrap();
-        assert_eq!(
-            disks.map(|it| fs::read_to_string(it.join("meta.properties")).unwrap()),
-            ["broker.id=1\nversion=0\n"; 2]
-        );
+            let call = shell_command!("switch_to_zookeeper_mode none {} {}", disks[0], disks[1]);
+            let script =
+                begin_switch(&folder.path().join("file")).with("has_migration_settings", has_migration_settings);
+            RemoteMachine::new("env", "b1").unwrap().run(&script.then(call)).await.unwrap();
+            assert_eq!(disks.map(|it| fs::read_to_string(it.join("meta.properties")).unwrap()), expected);
+        }
     }
 
     #[tokio::test]

@@ -156,6 +156,7 @@ impl PreparedSwitch for BrokerSwitch<'_> {
             .with("expected", checksum(&expected))
             .with("new_file", if self.order.writes_file() { encode(new_file.to_bytes()) } else { String::new() })
             .with("old_release", &self.old_release)
+            .with("has_migration_settings", if new_file.has_migration_settings() { "yes" } else { "" })
             .with("metadata_log", self.host.metadata_log())
             .with("stop_by", stop_by.to_string())
             .then(shell_command!("lock; require_turn"))

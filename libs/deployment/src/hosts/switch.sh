@@ -244,13 +244,16 @@ refuse_strays() {
 }
 
 # KRaft mode has given each of these log directories an id, and releases before 3.7 don't start unless all have the same meta.properties.
+# A broker with migration settings keeps the ids: it would register new ones, and the controller would take its replicas for lost.
 # A disk that was formatted for KRaft mode has version 1 of that file, which ZooKeeper mode refuses.
 stage_meta_properties() {
+    drop_id='/^directory\.id=/d;'
+    [ -z "${has_migration_settings:-}" ] || drop_id=
     for directory; do
         file=$directory/meta.properties
         rm -f "$file.$staged"*
-        if grep -qs '^version=1' "$file" || { [ $# -gt 1 ] && grep -qs '^directory\.id=' "$file"; }; then
-            stage_like "$file" "$file" "$(sed '/^directory\.id=/d; s/^version=1/version=0/; s/^node\.id=/broker.id=/' "$file" | base64)"
+        if grep -qs '^version=1' "$file" || { [ $# -gt 1 ] && [ -n "$drop_id" ] && grep -qs '^directory\.id=' "$file"; }; then
+            stage_like "$file" "$file" "$(sed "$drop_id"'s/^version=1/version=0/; s/^node\.id=/broker.id=/' "$file" | base64)"
         fi
     done
 }

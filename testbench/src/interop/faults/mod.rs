@@ -32,6 +32,7 @@ mod refused_log;
 mod regranted_right;
 mod removed_flag;
 mod restored_zookeeper;
+mod returned_disks;
 mod two_leaders;
 mod unanswered_rollback;
 mod undone_hand_over;
@@ -95,6 +96,7 @@ const SCENARIOS: &[NamedScenario] = &[
     scenario!("rolled-back-deletion", lagging_deletion::run_with_rollback),
     scenario!("hidden-replica", lagging_deletion::run_with_failed_disk),
     scenario!("returned-replica", lagging_deletion::run_with_returned_disk),
+    scenario!("returned-disks", returned_disks::run),
     scenario!("forced-deletion", lagging_deletion::run_with_forced_rollback),
     scenario!("trial-deletion", lagging_deletion::run_with_trial),
     scenario!("drained-broker", lagging_deletion::run_with_drained_broker),
