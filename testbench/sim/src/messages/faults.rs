@@ -90,8 +90,8 @@ pub(crate) fn kinds() -> impl Iterator<Item = &'static str> {
     ])
 }
 
-/// Whether the history is made to ask a new leader for a permit within the session of a broker that has died. A draw does
-/// that about once in 500 histories.
+/// Whether the history is made to ask a new leader for a permit within the session of a broker that has died. A draw
+/// hardly ever does that.
 pub(super) fn kills_machines(seed: u64) -> bool {
     seed % 20 == 9
 }
