@@ -9,6 +9,8 @@ use super::clients::AnswerMap;
 
 /// In place of the answer of a cluster that does not have the thing.
 pub(super) const ABSENT: &str = "nothing";
+/// Between the answers of two brokers that list the same transaction (`Survey.java`).
+const AND_AGAIN: &str = ", and again ";
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub(super) struct AnswerDifference {
@@ -50,6 +52,15 @@ impl AnswerDifference {
         [&self.reference, &self.migrated].into_iter().any(is_from_brokers) && keys.iter().any(is_about)
     }
 
+    /// Whether it is only that one cluster lists a group or a transaction twice.
+    pub(super) fn is_repeated_listing(&self) -> bool {
+        let is_repeated =
+            |twice: &str, once: &str| twice.split_once(AND_AGAIN).is_some_and(|(a, b)| a == once || b == once);
+        self.question == "cluster: group listed twice"
+            || is_repeated(&self.reference, &self.migrated)
+            || is_repeated(&self.migrated, &self.reference)
+    }
+
     /// The question without its subject.
     pub(super) fn about(&self) -> &str {
         self.question.split_once(": ").map_or("", |(_, about)| about)
@@ -81,6 +92,21 @@ mod tests {
         let found = AnswerDifference::all_between("Java", [&reference, &migrated]);
         let found: Vec<_> = found.iter().map(|it| (it.subject(), &*it.reference, &*it.migrated)).collect();
         assert_eq!(found, [("b", "1", "2"), ("c", "1", ABSENT), ("d", ABSENT, "2")]);
+    }
+
+    #[test]
+    fn a_repeated_listing_excuses_no_other_state() {
+        for (question, answers, expected) in [
+            ("transaction t: state", ["Empty, and again Empty", "Empty"], true),
+            ("transaction t: state", ["Empty", "Ongoing, and again Empty"], true),
+            ("transaction t: state", ["Empty, and again Empty", "Ongoing"], false),
+            ("transaction t: state", ["Empty, and again Empty", ABSENT], false),
+            ("transaction t: state", ["Empty", "Ongoing"], false),
+            ("cluster: group listed twice", ["g", ABSENT], true),
+        ] {
+            let difference = AnswerDifference::between("Java", question, answers).unwrap();
+            assert_eq!(difference.is_repeated_listing(), expected, "{difference}");
+        }
     }
 
     #[test]

@@ -284,6 +284,9 @@ impl<'a> ClusterPair<'a> {
         };
         let mut names = BTreeSet::new();
         differences.retain(|it| !self.diverged.contains(it.subject()) && !it.is_inherited_from(&self.diverged_configs));
+        // In ZooKeeper mode a broker ignores the request to give up a partition on its failed disk, so it goes on listing
+        // what it coordinated there. Which cluster that hits depends on where the internal topics were placed.
+        differences.retain(|it| !(fault == Some(BrokerFault::FailedDisk) && it.is_repeated_listing()));
         differences.retain(|it| explain(it, &circumstances).map(|name| names.insert(name)).is_none());
         (names, differences)
     }
