@@ -9,7 +9,10 @@ use std::path::{Path, PathBuf};
 
 use diagnostics::{Failure, OperatorAction, run_blocking};
 use kafka_log::batch::RecordBatch;
-use kafka_log::{DumpItem, DumpedBatch, FileDamage, LogDump, RecordContent, SnapshotId};
+pub use kafka_log::layout::PARTITION_DIR;
+use kafka_log::snapshot::list_snapshots;
+use kafka_log::writer::list_segments;
+use kafka_log::{DumpItem, DumpedBatch, FileDamage, LogDump, RecordContent};
 use metadata_core::id::{KRaftLeaderEpoch, Offset, Position, TimestampMs};
 use metadata_core::image::{ImageLoader, MetadataDelta, MetadataImage};
 use metadata_core::leadership::LogExtent;
@@ -18,9 +21,6 @@ use metadata_core::record::{ControlRecord, VersionedRecord, ZkMigrationState, Zk
 
 use crate::set_aside::is_handed_over;
 
-/// Kafka's directory of the metadata topic's only partition.
-pub const PARTITION_DIR: &str = "__cluster_metadata-0";
-const FIRST_SEGMENT: &str = "00000000000000000000.log";
 /// How many bytes of a torn end are read: more than any batch has.
 const TAIL_BYTES_MAX: u64 = 16 << 20;
 
@@ -60,7 +60,7 @@ impl LogOnDisk {
         let mut loader = ImageLoader::new(image);
         let mut wanted = at.map(|at| (at, (end.end_offset == at).then(|| loader.image().clone())));
         let (mut damage, mut epochs) = (None, Vec::new());
-        if has_segments(&dir) {
+        if list_segments(&dir).is_ok_and(|bases| !bases.is_empty()) {
             for item in LogDump::open(&dir).map_err(Failure::from)? {
                 let batch = match item.map_err(Failure::from)? {
                     DumpItem::Batch(batch) => batch,
@@ -170,20 +170,8 @@ fn mark_finalized(image: &MetadataImage) -> Result<MetadataImage, Failure> {
 /// Whether the log no longer has the image at this offset, because a later snapshot has replaced its beginning.
 pub(crate) fn is_cleaned_past(data_dir: &Path, at: Offset) -> bool {
     let dir = data_dir.join(PARTITION_DIR);
-    !dir.join(FIRST_SEGMENT).exists() && list_snapshots(&dir).min().is_some_and(|(id, _)| id.end_offset > at)
-}
-
-fn list_snapshots(dir: &Path) -> impl Iterator<Item = (SnapshotId, PathBuf)> {
-    let entries = fs::read_dir(dir).into_iter().flatten().flatten();
-    entries.filter_map(|entry| Some((SnapshotId::from_file_name(entry.file_name().to_str()?)?, entry.path())))
-}
-
-fn has_segments(dir: &Path) -> bool {
-    fs::read_dir(dir)
-        .into_iter()
-        .flatten()
-        .flatten()
-        .any(|entry| entry.path().extension().is_some_and(|it| it == "log"))
+    let (Ok(segments), Ok(snapshots)) = (list_segments(&dir), list_snapshots(&dir)) else { return false };
+    !segments.contains(&Offset::ZERO) && snapshots.first().is_some_and(|oldest| oldest.end_offset > at)
 }
 
 fn replay(loader: &mut ImageLoader, batch: &DumpedBatch) -> Result<(), Failure> {
@@ -215,8 +203,10 @@ fn decode_metadata(batch: &DumpedBatch) -> Result<Vec<VersionedRecord>, Failure>
 
 /// The image of the newest snapshot at or below `at`, or the empty one.
 fn load_newest_snapshot(dir: &Path, at: Option<Offset>) -> Result<MetadataImage, Failure> {
-    let newest = list_snapshots(dir).filter(|(id, _)| at.is_none_or(|at| id.end_offset <= at)).max();
-    let Some((id, path)) = newest else { return Ok(MetadataImage::empty()) };
+    let snapshots = list_snapshots(dir).unwrap_or_default();
+    let newest = snapshots.into_iter().rfind(|id| at.is_none_or(|at| id.end_offset <= at));
+    let Some(id) = newest else { return Ok(MetadataImage::empty()) };
+    let path = dir.join(id.file_name());
     let empty = MetadataImage::empty();
     let mut delta = MetadataDelta::new(&empty);
     let mut time = TimestampMs(0);
@@ -251,6 +241,8 @@ mod tests {
     use store_kraft::{KraftLog, KraftLogOptions};
 
     use super::*;
+
+    const FIRST_SEGMENT: &str = "00000000000000000000.log";
 
     const CLUSTER: &str = "a-cluster";
 

@@ -5,10 +5,11 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use data_directory::hand_over::HandOverRecord;
+use data_directory::hand_over::is_handed_over;
 use data_directory::on_disk::LogOnDisk;
 use diagnostics::Failure;
 use fencing::{FixedQuorum, QuorumIdentity, QuorumMembership};
+use kafka_log::layout::RAFT_DIR;
 use kafka_log::{DirectoryLock, FoundQuorumState};
 use metadata_core::id::{NodeId, Offset};
 use metadata_core::image::MetadataImage;
@@ -18,8 +19,6 @@ use tokio::time::{sleep, timeout};
 
 /// The file in which Kafka's controllers keep the state of the quorum. zk2kraft's controllers have it, too.
 const QUORUM_STATE: &str = "__cluster_metadata-0/quorum-state";
-/// A directory that only zk2kraft's controllers have.
-const RAFT: &str = "raft";
 
 /// How often to try to read a log, because Kafka may delete old segments and snapshots meanwhile.
 const READS_MAX: u32 = 5;
@@ -49,7 +48,7 @@ impl KafkaDir {
     /// It is one, but can't be read.
     pub fn open(path: &Path) -> Result<Option<Self>, Failure> {
         let state = path.join(QUORUM_STATE);
-        if path.join(RAFT).exists() || HandOverRecord::is_handed_over(path) || !state.exists() {
+        if path.join(RAFT_DIR).exists() || is_handed_over(path) || !state.exists() {
             return Ok(None);
         }
         let unreadable = |error| Failure::from(error).while_doing(format!("can't read {}", path.display()));

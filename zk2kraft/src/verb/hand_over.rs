@@ -8,7 +8,7 @@ use controller::control::{ControlRequest, RequestProgress, ask};
 use data_directory::data_dir::describe_holder;
 use data_directory::hand_over::{
     HandOverOutcome, HandOverRecord, HandedOverDirectories, KAFKA_PROPERTIES, SET_ASIDE_DIR, check_left_behind,
-    confirm_hand_over,
+    confirm_hand_over, is_handed_over,
 };
 use deployment::fleet::{ControllersArgs, find_leader_dir, members_in};
 use diagnostics::Failure;
@@ -75,7 +75,7 @@ pub(crate) async fn run(args: HandOverArgs, shell: &Shell) -> VerbResult {
     }
     let leader = find_leader_dir(data_dir).await?;
     directory::open(&leader)?;
-    if HandOverRecord::is_handed_over(&leader) {
+    if is_handed_over(&leader) {
         before.check()?;
     }
     let request = ControlRequest::HandOver {

@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime};
 use controller::control::ControlRequest;
 use controller::{BrokerModes, NOT_RUNNING, StatusReport, describe_rollback_seal};
 use data_directory::data_dir::{DataDir, describe_holder};
-use data_directory::hand_over::HandOverRecord;
+use data_directory::hand_over::is_handed_over;
 use data_directory::on_disk::{LogOnDisk, is_torn_end};
 use deployment::fleet::{ControllerTarget, ControllersArgs, MemberView, RequestOutcome, members_in, query_fleet};
 use deployment::setup::MigrationSetup;
@@ -166,7 +166,7 @@ async fn read_from_disk(data_dir: &Path) -> Result<ControllerStatus, Failure> {
         driver_state: None,
         migration_state: image.zk_migration_state(),
         reason: Some(match (describe_holder(&path), describe_rollback_seal(&path)) {
-            (_, None) if HandOverRecord::is_handed_over(&path) => {
+            (_, None) if is_handed_over(&path) => {
                 "handed over: Apache Kafka's controller continues with this log".to_owned()
             }
             (None, Some(sealed)) => sealed,

@@ -22,6 +22,10 @@ use crate::on_disk::{LogOnDisk, is_cleaned_past};
 
 const LOOK_EVERY: Duration = Duration::from_millis(200);
 
+/// Reading a large log takes seconds, on the machine where Kafka's controller has just started. So the next reading begins
+/// only after this many times as long as the last one took.
+const READING_INTERVAL_FACTOR: u32 = 10;
+
 /// How many partitions a failure names.
 const NAMED_MAX: usize = 5;
 
@@ -64,7 +68,8 @@ impl HandOverBaseline {
 
     /// Refuses a log in which Kafka's leader has replaced what was handed over.
     fn check_unchanged(&self) -> Result<(), Failure> {
-        let Some((before, now)) = self.image.as_ref().zip(Self::read(&self.directory)?.image) else { return Ok(()) };
+        let Some(before) = &self.image else { return Ok(()) };
+        let Some(now) = Self::read(&self.directory)?.image else { return Ok(()) };
         if now.same_metadata(before) {
             return Ok(());
         }
@@ -161,6 +166,7 @@ async fn wait_for_leaders(
     deadline: Instant,
 ) -> Result<MetadataResponse, Failure> {
     let mut newest = before.clone();
+    let mut next_reading = Instant::now();
     loop {
         let failure = match fetch_metadata(&newest, security).await {
             Ok(answer) => {
@@ -187,8 +193,12 @@ async fn wait_for_leaders(
             return Err(failure);
         }
         sleep(LOOK_EVERY).await;
-        // Topics may have been deleted, and brokers replaced. Kafka is writing these files, so a single read can fail.
-        newest = LogOnDisk::read_async(directory, None).await.map_or(newest, |log| log.image);
+        let began = Instant::now();
+        if began >= next_reading {
+            // Topics may have been deleted, and brokers replaced. Kafka is writing these files, so a single read can fail.
+            newest = LogOnDisk::read_async(directory, None).await.map_or(newest, |log| log.image);
+            next_reading = began + began.elapsed() * READING_INTERVAL_FACTOR;
+        }
     }
 }
 

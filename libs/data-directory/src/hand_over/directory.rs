@@ -9,17 +9,16 @@ use std::{fs, io};
 use diagnostics::{Failure, OperatorAction};
 use kafka_config::private_file::write_private;
 use kafka_log::FoundQuorumState;
+use kafka_log::layout::{CACHE_DIR, RAFT_DIR};
 use metadata_core::id::{KRaftLeaderEpoch, Position};
 use serde::{Deserialize, Serialize};
 
 use crate::data_dir::{AUDIT_FILE, DirectoryHold};
 use crate::on_disk::LogOnDisk;
-use crate::set_aside::{self, RAFT, set_aside_dir};
+use crate::set_aside::{is_handed_over, set_aside_dir};
 
 /// The file that holds the `HandOverRecord`.
 const RECORD_FILE: &str = "hand-over.json";
-/// The cache, which can be rebuilt. Damaged ones that were set aside have the same prefix.
-const CACHE: &str = "cache";
 
 /// The state of the log when it was handed over.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -59,17 +58,12 @@ impl HandOverRecord {
         }
     }
 
-    /// Whether the directory is Kafka's now.
-    pub fn is_handed_over(data_dir: &Path) -> bool {
-        set_aside::is_handed_over(data_dir)
-    }
-
     /// Refuses to start one of our controllers in a directory that is Kafka's.
     ///
     /// # Errors
     /// Blocked, if it is.
     pub fn check(data_dir: &Path) -> Result<(), Failure> {
-        if !Self::is_handed_over(data_dir) {
+        if !is_handed_over(data_dir) {
             return Ok(());
         }
         let path = data_dir.display();
@@ -85,18 +79,19 @@ impl HandOverRecord {
     /// A process holds it, or it can't be changed. Then it is still ours.
     pub fn hand_over(data_dir: &Path) -> Result<Self, Failure> {
         let _hold = DirectoryHold::take(data_dir)?;
-        if let (true, Some(noted)) = (Self::is_handed_over(data_dir), Self::read(data_dir)?) {
+        if let (true, Some(noted)) = (is_handed_over(data_dir), Self::read(data_dir)?) {
             return Ok(noted);
         }
         let noted = Self::capture(data_dir)?;
         noted.write(data_dir)?;
         for entry in fs::read_dir(data_dir).map_err(failed("read", data_dir))? {
             let entry = entry.map_err(failed("read", data_dir))?;
-            if entry.file_name().to_string_lossy().starts_with(CACHE) {
+            // Damaged caches that were set aside have the same prefix.
+            if entry.file_name().to_string_lossy().starts_with(CACHE_DIR) {
                 remove(&entry.path())?;
             }
         }
-        move_to(&data_dir.join(RAFT), &set_aside_dir(data_dir).join(RAFT))?;
+        move_to(&data_dir.join(RAFT_DIR), &set_aside_dir(data_dir).join(RAFT_DIR))?;
         move_to(&data_dir.join(AUDIT_FILE), &set_aside_dir(data_dir).join(AUDIT_FILE))?;
         Ok(noted)
     }
@@ -110,14 +105,14 @@ impl HandOverRecord {
     pub fn take_back(data_dir: &Path) -> Result<bool, Failure> {
         Self::check_take_back(data_dir)?;
         let _hold = DirectoryHold::take(data_dir)?;
-        let given = Self::is_handed_over(data_dir);
+        let given = is_handed_over(data_dir);
         let noted = match Self::read(data_dir)? {
             Some(noted) => noted,
             None => Self::capture(data_dir)?,
         };
         Self { taken_back: true, ..noted }.write(data_dir)?;
         move_to(&set_aside_dir(data_dir).join(AUDIT_FILE), &data_dir.join(AUDIT_FILE))?;
-        move_to(&set_aside_dir(data_dir).join(RAFT), &data_dir.join(RAFT))?;
+        move_to(&set_aside_dir(data_dir).join(RAFT_DIR), &data_dir.join(RAFT_DIR))?;
         Ok(given)
     }
 
@@ -128,7 +123,7 @@ impl HandOverRecord {
     pub fn check_take_back(data_dir: &Path) -> Result<(), Failure> {
         let _hold = DirectoryHold::take(data_dir)?;
         let path = data_dir.display();
-        if let (true, Some(noted)) = (Self::is_handed_over(data_dir), Self::read(data_dir)?) {
+        if let (true, Some(noted)) = (is_handed_over(data_dir), Self::read(data_dir)?) {
             let now = Self::capture(data_dir)?;
             if now.end_offset != noted.end_offset || now.epoch != noted.epoch {
                 return Err(Failure::blocked(format!("{path} can't be taken back: Apache Kafka has started on it"))
@@ -257,6 +252,6 @@ mod tests {
         let refused = HandOverRecord::take_back(&dir).unwrap_err();
         assert_eq!(refused.exit(), ExitStatus::Blocked);
         assert!(refused.to_string().contains("has started on it"), "{refused}");
-        assert!(HandOverRecord::is_handed_over(&dir));
+        assert!(is_handed_over(&dir));
     }
 }

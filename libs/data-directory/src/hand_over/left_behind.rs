@@ -26,10 +26,11 @@ use metadata_core::record::ZkMigrationState;
 use tokio::time::{Instant, sleep};
 
 use super::ask_controllers::ControllerQuery;
-use super::directory::{HandOverRecord, read_quorum_state};
+use super::directory::read_quorum_state;
 use super::successor::{KAFKA_PROPERTIES, VOTERS};
 use crate::data_dir::DataDir;
 use crate::on_disk::LogOnDisk;
+use crate::set_aside::is_handed_over;
 
 /// How long Kafka's controllers may take to elect a leader after their start.
 const LED_WITHIN: Duration = Duration::from_secs(15);
@@ -80,7 +81,7 @@ pub(super) enum KafkasLog {
 /// # Errors
 /// Blocked, with what answers instead; or the configuration for Kafka's controller can't be read.
 pub async fn check_left_behind(data_dir: &DataDir) -> Result<(), Failure> {
-    if HandOverRecord::is_handed_over(&data_dir.path) {
+    if is_handed_over(&data_dir.path) {
         return Ok(());
     }
     let path = data_dir.path.join(KAFKA_PROPERTIES);

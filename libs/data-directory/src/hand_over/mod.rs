@@ -29,4 +29,4 @@ pub use self::ownership::HandedOverDirectories;
 pub use self::readiness::{HandOverFacts, HandOverVerdict, assess_hand_over};
 pub use self::reopen::reopen_log;
 pub use self::successor::{KAFKA_PROPERTIES, OwnPrincipal, SuccessorConfig, find_own_principal, find_uncertified_host};
-pub use crate::set_aside::SET_ASIDE_DIR;
+pub use crate::set_aside::{SET_ASIDE_DIR, is_handed_over};

@@ -10,9 +10,9 @@ use std::time::Duration;
 use diagnostics::{Failure, OperatorAction};
 use tokio::time::{Instant, sleep};
 
-use super::directory::HandOverRecord;
 use super::successor::KAFKA_PROPERTIES;
 use crate::data_dir::describe_holder;
+use crate::set_aside::is_handed_over;
 
 /// How long controllers on this machine may take to stop and hand their directories over.
 const GIVEN_WITHIN: Duration = Duration::from_secs(60);
@@ -32,7 +32,7 @@ pub struct HandedOverDirectories {
 impl HandedOverDirectories {
     /// Sorts these directories by owner.
     pub fn of(directories: &[PathBuf]) -> Self {
-        let (kafkas, ours) = directories.iter().cloned().partition(|dir| HandOverRecord::is_handed_over(dir));
+        let (kafkas, ours) = directories.iter().cloned().partition(|dir| is_handed_over(dir));
         Self { handed_over: kafkas, ours }
     }
 

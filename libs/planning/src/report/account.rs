@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use data_directory::hand_over::HandOverRecord;
+use data_directory::hand_over::is_handed_over;
 use data_directory::on_disk::LogOnDisk;
 use data_directory::rollback_seal::RollbackSeal;
 use diagnostics::Failure;
@@ -115,7 +115,7 @@ impl MigrationAccount {
             in_kraft_mode,
             fenced,
             remaining,
-            is_kafkas: is_kafkas || HandOverRecord::is_handed_over(data_dir),
+            is_kafkas: is_kafkas || is_handed_over(data_dir),
             features,
             min_in_sync,
             log_end_offset: now.end.end_offset.0,

@@ -18,6 +18,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 
 use super::*;
+use crate::hand_over::HandOverRecord;
 
 fn ids(ids: &[i32]) -> BTreeSet<NodeId> {
     ids.iter().copied().map(NodeId).collect()
