@@ -173,6 +173,11 @@ fn next(stage: CompanionStage, image: &MetadataImage, brokers: &[CompanionBroker
     let in_zookeeper_mode: Vec<_> =
         brokers.iter().filter(|it| it.mode != RegistrationPlace::Kraft).map(|it| it.id.to_string()).collect();
     match stage {
+        CompanionStage::NotMigrating if brokers.iter().any(|it| it.mode == RegistrationPlace::Kraft) => vec![
+            "these controllers have brokers in KRaft mode, so keep their metadata directories; a finished migration looks like this, \
+             too, because Kafka 4 keeps no record of it"
+                .to_owned(),
+        ],
         CompanionStage::NotMigrating => vec![
             "controllers that were started once without zookeeper.metadata.migration.enable can't migrate with this log: if it holds nothing \
              yet, stop all of them, delete their metadata directories, and format them again with the setting in place"
@@ -247,6 +252,14 @@ mod tests {
             delta.replay(&record).unwrap();
         }
         delta.image().clone()
+    }
+
+    #[test]
+    fn only_a_log_without_brokers_may_be_deleted() {
+        for (brokers, advice) in [(&[][..], "delete their metadata"), (&[(1, false)], "keep their metadata")] {
+            let next = assess(&image(ZkMigrationState::None, brokers, false), None).next;
+            assert!(matches!(&next[..], [only] if only.contains(advice)), "{next:?}");
+        }
     }
 
     #[test]

@@ -77,9 +77,15 @@ impl MigrationAccount {
     /// Apache Kafka's own controllers did the migration, which compare nothing.
     ///
     /// # Errors
-    /// It can't be read.
+    /// It can't be read, or it is Kafka's and has no record of a migration.
     pub fn read(data_dir: &Path, is_kafkas: bool) -> Result<(Self, MetadataImage), Failure> {
         let now = LogOnDisk::read(data_dir, None)?;
+        let state = now.image.zk_migration_state();
+        if is_kafkas && state == ZkMigrationState::None {
+            return Err(Failure::failed(format!("{} has no record of a migration", data_dir.display()))
+                .why("its controllers never had one, or it is over: Kafka 4 leaves it out of its snapshots")
+                .next("if `migrate` has finished this cluster, use the report that it wrote at its end"));
+        }
         let seal = RollbackSeal::read(data_dir)?;
         let timeline = TimelineBuilder::read(data_dir)?;
         let copied_at = timeline.copy_end_offset();
@@ -102,7 +108,6 @@ impl MigrationAccount {
             let offset = now.end.end_offset.0;
             events.extend(rollback.map(|(at_ms, what)| TimelineEvent { at_ms, offset, what }));
         }
-        let state = now.image.zk_migration_state();
         let RollReport { in_kraft_mode, remaining, serving, .. } =
             RollReport::of(&now.image, [], &RollQuestion::default());
         let (in_kraft_mode, fenced) = in_kraft_mode.iter().partition(|id| serving.contains(id));

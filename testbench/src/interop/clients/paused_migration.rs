@@ -1,10 +1,12 @@
 //! The operator stops after the hand-over, and goes on when the cluster has changed and Kafka has cleaned up its log.
 
 use cluster::{ClusterFixture as _, ClusterSetup, FIRST_CONTROLLER, ScenarioRun, TestCluster, wait_until};
-use data_directory::on_disk::PARTITION_DIR;
 use diagnostics::Failure;
+use kafka_log::layout::PARTITION_DIR;
+use kafka_log::writer::list_segments;
 use kafka_protocol::messages::DeleteTopicsRequest;
-use metadata_core::id::NodeId;
+use metadata_core::id::{NodeId, Offset};
+use metadata_core::shell_command;
 use testbed::kafka::{Properties, check_code, topic_name};
 
 const CONTROLLER: NodeId = NodeId(FIRST_CONTROLLER);
@@ -33,10 +35,18 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
 
     run.step("Kafka deletes the log that was handed over");
     restart_with_short_retention(&mut cluster).await?;
-    let first_segment = cluster.controllers.data_dir(CONTROLLER).join(PARTITION_DIR).join("00000000000000000000.log");
-    wait_until("the first segment is gone", async || !first_segment.exists()).await?;
+    let log = cluster.controllers.data_dir(CONTROLLER).join(PARTITION_DIR);
+    let is_cleaned = async || list_segments(&log).is_ok_and(|bases| !bases.contains(&Offset::ZERO));
+    wait_until("the first segment is gone", is_cleaned).await?;
     let output = cluster.attempt("migrate --yes").await?;
     run.check("`migrate` finishes", output.succeeded(), output);
+
+    run.step("the operator asks about the directory, whose snapshot says nothing of a migration");
+    let data_dir = shell_command!("--data-dir {}", cluster.controllers.data_dir(CONTROLLER));
+    let status = cluster.attempt(&format!("status {data_dir}")).await?;
+    run.check("`status` says to keep it", status.text.contains("keep their metadata directories"), status);
+    let report = cluster.attempt(&format!("report --to - {data_dir}")).await?;
+    run.check("`report` says why it can't", report.text.contains("has no record of a migration"), report);
     cluster.check_works().await
 }
 
