@@ -67,7 +67,8 @@ pub const PASSWORD_PLACEHOLDER: &str = "CHANGE-THIS-PASSWORD";
 /// Kafka's setting that maps listener names to security protocols.
 pub const PROTOCOL_MAP: &str = "listener.security.protocol.map";
 
-const CLIENT_AUTH: &str = "ssl.client.auth";
+/// Kafka's setting for whether clients need a certificate.
+pub const CLIENT_AUTH: &str = "ssl.client.auth";
 
 /// Where the controllers are, for the configurations that are proposed.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -15,6 +15,8 @@ use self::keys::{
 
 /// The keys that [`BrokerSettings`] keeps.
 pub mod keys {
+    pub use kafka_config::kraft_mode::{CLIENT_AUTH, PROTOCOL_MAP};
+
     /// The protocol between brokers.
     pub const PROTOCOL_VERSION: &str = "inter.broker.protocol.version";
     /// The default for the format of topics' messages.
@@ -31,8 +33,6 @@ pub mod keys {
     pub const ADVERTISED_LISTENERS: &str = "advertised.listeners";
     /// If empty, a certificate need not name its host.
     pub const VERIFY_HOST: &str = "ssl.endpoint.identification.algorithm";
-    /// The protocol of each listener.
-    pub const PROTOCOL_MAP: &str = "listener.security.protocol.map";
     /// How brokers log in at each other.
     pub const MECHANISM: &str = "sasl.mechanism.inter.broker.protocol";
     /// How clients may log in.
@@ -41,8 +41,6 @@ pub mod keys {
     pub const KERBEROS_RULES: &str = "sasl.kerberos.principal.to.local.rules";
     /// The first part of the brokers' Kerberos principals.
     pub const KERBEROS_SERVICE: &str = "sasl.kerberos.service.name";
-    /// Whether clients need a certificate.
-    pub const CLIENT_AUTH: &str = "ssl.client.auth";
     /// How certificates become users.
     pub const PRINCIPAL_RULES: &str = "ssl.principal.mapping.rules";
     /// The class that names users.
