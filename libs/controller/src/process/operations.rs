@@ -28,7 +28,7 @@ use crate::report::{FinalizeChecks, FinalizeReport, SyncedReport, VerifyReport};
 const SETTLE_MAX: Duration = Duration::from_secs(60);
 /// How many settings are compared again, because brokers may change them during a comparison.
 const CHANGING_MAX: usize = 10_000;
-/// How often they are compared again. A setting that a broker changes every few milliseconds still differs then.
+/// How often they are compared again. A setting that a broker changes during each comparison still differs then.
 const SETTINGS_RECHECKS_MAX: u32 = 10;
 
 /// How long it may take to bring ZooKeeper in line with the log.
