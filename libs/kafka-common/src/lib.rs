@@ -3,8 +3,10 @@
 
 mod error;
 mod principal;
+mod retriable;
 mod scram_hash;
 
 pub use error::{ApiError, KafkaError};
 pub use principal::{KafkaPrincipal, NoPrincipal};
+pub use retriable::is_retriable;
 pub use scram_hash::ScramHash;
