@@ -80,6 +80,13 @@ macro_rules! apis {
                 }
             }
 
+            /// Whether clients or tools send this request, once they have logged in.
+            pub fn is_sent_by_clients(&self) -> bool {
+                match self {
+                    $(Self::$name(_) => matches!(RequestAudience::$who, RequestAudience::Clients | RequestAudience::Tools)),+
+                }
+            }
+
             /// Kafka's number of the request.
             pub(super) fn key(&self) -> i16 {
                 match self {

@@ -19,6 +19,7 @@ use super::api::{
 };
 use super::lanes::{CallerKind, RequestLanes};
 use super::login::{OwnLogin, log_in};
+use super::refusal::ListenerRefusal;
 use crate::error::ConnectionError;
 use crate::frame::{FrameStart, encode_frame};
 
@@ -54,6 +55,9 @@ pub trait RequestHandler: Send + Sync + 'static {
     async fn find_ban(&self, _address: IpAddr, _is_among_brokers: bool) -> Option<HostBan> {
         None
     }
+
+    /// Learns of a client that was turned away without [`Self::answer`]. It must be cheap. By default nothing is done.
+    fn note_refusal(&self, _refusal: ListenerRefusal) {}
 }
 
 /// What an address that the brokers refuse may not do at a controller.
@@ -155,11 +159,31 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> RequestExchange<'a, S> {
         caller: Option<&RequestCaller>,
     ) -> Result<Option<PendingRequest<'a>>, ConnectionError> {
         while let Some(frame) = self.read_frame(caller).await? {
-            if let Some(pending) = self.decode(frame).await? {
+            let bytes = frame.bytes.clone();
+            if let Some(pending) = self.decode(frame).await.inspect_err(|_| self.note_unserved(&bytes, caller))? {
                 return Ok(Some(pending));
             }
         }
         Ok(None)
+    }
+
+    /// Reports a frame that can't be decoded to the service. `caller` is `None` before the login.
+    pub(super) fn note_unserved(&self, frame: &[u8], caller: Option<&RequestCaller>) {
+        if let Some(refusal) = ListenerRefusal::of_unserved(frame, self.address.ip(), caller.map(|it| &it.principal)) {
+            self.service.note_refusal(refusal);
+        }
+    }
+
+    /// Reports a frame to the service that only a broker could answer, and that is not relayed.
+    pub(super) fn note_not_relayed(&self, frame: &[u8], caller: &RequestCaller) {
+        if let Some(refusal) = ListenerRefusal::of_request_for_broker(frame, caller) {
+            self.service.note_refusal(refusal);
+        }
+    }
+
+    /// Reports a login that has ended before any credentials were checked to the service.
+    pub(super) fn note_failed_login(&self) {
+        self.service.note_refusal(ListenerRefusal::of_login(self.address.ip()));
     }
 
     /// Decodes a frame; `None` if it was an unknown version of ApiVersions, which is answered here.

@@ -10,6 +10,7 @@ use kafka_protocol::protocol::Decodable as _;
 
 use super::api::{Request, Response, ResponseContext};
 use super::connection::RequestCaller;
+use super::refusal::ListenerRefusal;
 use crate::guard::CheckedBytes;
 
 /// The version of the encoded principal.
@@ -46,6 +47,13 @@ impl ForwardedRequest {
         let client_id = heading.client_id.clone();
         let caller = RequestCaller { address: SocketAddr::new(ip, 0), principal, token_authenticated, client_id };
         Ok(Self { heading, request, caller })
+    }
+
+    /// The client and its request in an envelope that [`Self::open`] refuses with UNSUPPORTED_VERSION; `None` if no client
+    /// sends such a request.
+    pub fn describe_unserved(envelope: &EnvelopeRequest) -> Option<ListenerRefusal> {
+        let (principal, _) = principal(envelope.request_principal.clone()?)?;
+        ListenerRefusal::of_unserved(&envelope.request_data, address(&envelope.client_host_address)?, Some(&principal))
     }
 
     /// The version of the request.

@@ -40,7 +40,7 @@ pub(super) async fn log_in<S: AsyncRead + AsyncWrite + Unpin>(
         Err(why) => Err(why),
     };
     if let Err(reason) = &user {
-        record_failed_login(exchange.address, GSSAPI, None, &reason.to_string());
+        record_failed_login(exchange.service, exchange.address, GSSAPI, None, &reason.to_string());
         tokio::time::sleep(FAILED_LOGIN_DELAY).await;
     }
     // The reason may name files and keys, which an unauthenticated client must not learn.
@@ -55,6 +55,7 @@ async fn read_message<S: AsyncRead + AsyncWrite + Unpin>(
     let late = |_| ConnectionError::new(format!("it did not authenticate within {} s", LOGIN_WITHIN.as_secs()));
     let asked = tokio::time::timeout(LOGIN_WITHIN, exchange.read_request(None)).await.map_err(late)??;
     let asked = asked.ok_or_else(|| {
+        exchange.note_failed_login();
         ConnectionError::new("it gave up its Kerberos login, as clients do that get no ticket for this host")
     })?;
     match asked.request {

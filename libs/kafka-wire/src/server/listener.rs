@@ -217,7 +217,7 @@ async fn serve(
     let caller = |principal| RequestCaller { address, principal, token_authenticated: false, client_id: String::new() };
     #[cfg(feature = "tls")]
     if let Some(tls) = &manner.security.tls {
-        let (stream, principal) = tls.accept(exchange.stream, address).await?;
+        let (stream, principal) = tls.accept(exchange.stream, address, exchange.service).await?;
         let exchange = RequestExchange { stream: Box::new(stream) as Box<dyn ConnectionStream>, ..exchange };
         return manner.converse(exchange, caller(principal)).await;
     }

@@ -17,7 +17,8 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::timeout;
 
 use super::api::{Request, Response};
-use super::connection::{PendingRequest, RequestCaller, RequestExchange};
+use super::connection::{PendingRequest, RequestCaller, RequestExchange, RequestHandler};
+use super::refusal::ListenerRefusal;
 use crate::convert::text;
 use crate::error::ConnectionError;
 use crate::kerberos::{GSSAPI, TicketAcceptor};
@@ -84,10 +85,17 @@ impl PlainUsers {
     }
 }
 
-/// Logs a failed login. `user` must not be text that a client has typed unchecked, because it may be a misplaced password.
-pub(super) fn record_failed_login(address: SocketAddr, mechanism: &str, user: Option<&str>, reason: &str) {
+/// Logs a failed login, and reports it to the service. `user` must not be text that a client has typed unchecked, because it may be a misplaced password.
+pub(super) fn record_failed_login(
+    service: &dyn RequestHandler,
+    address: SocketAddr,
+    mechanism: &str,
+    user: Option<&str>,
+    reason: &str,
+) {
     let (mechanism, reason) = (excerpt(mechanism), excerpt(reason));
     tracing::warn!(target: SECURITY_LOG, %address, mechanism, user, reason, "authentication failed");
+    service.note_refusal(ListenerRefusal::of_login(address.ip()));
 }
 
 /// Compares in constant time.
@@ -121,6 +129,9 @@ pub(super) async fn log_in<S: AsyncRead + AsyncWrite + Unpin>(
                         drop(permit);
                         return super::gssapi::log_in(exchange, &heading, acceptor).await.map(Some);
                     }
+                    if !agreed {
+                        exchange.note_failed_login();
+                    }
                     let code = if agreed { 0 } else { KafkaError::UnsupportedSaslMechanism.code() };
                     Response::SaslHandshake(
                         SaslHandshakeResponse::default().with_error_code(code).with_mechanisms(vec![text(mechanism)]),
@@ -131,7 +142,13 @@ pub(super) async fn log_in<S: AsyncRead + AsyncWrite + Unpin>(
                 {
                     let who = users.authenticate(auth_bytes);
                     if let Err(reason) = who {
-                        record_failed_login(exchange.address, PLAIN, users.known_name(auth_bytes), reason);
+                        record_failed_login(
+                            exchange.service,
+                            exchange.address,
+                            PLAIN,
+                            users.known_name(auth_bytes),
+                            reason,
+                        );
                         tokio::time::sleep(FAILED_LOGIN_DELAY).await;
                     }
                     exchange.answer(&heading, &Response::SaslAuthenticate(authenticate_response(who))).await?;
@@ -139,7 +156,12 @@ pub(super) async fn log_in<S: AsyncRead + AsyncWrite + Unpin>(
                         .map(|name| Some(KafkaPrincipal::user(name)))
                         .map_err(|why| ConnectionError::new(format!("authentication failed: {why}")));
                 }
-                other => return Err(ConnectionError::new(format!("it sent {} before it authenticated", other.name()))),
+                other => {
+                    if other.is_sent_by_clients() {
+                        exchange.note_failed_login();
+                    }
+                    return Err(ConnectionError::new(format!("it sent {} before it authenticated", other.name())));
+                }
             };
             exchange.answer(&heading, &answer).await?;
         }

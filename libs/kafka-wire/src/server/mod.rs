@@ -13,7 +13,9 @@ mod listener;
 mod login;
 #[cfg(feature = "tls")]
 mod principal_rules;
+mod refusal;
 mod relay;
+mod response_errors;
 mod security;
 #[cfg(feature = "tls")]
 mod subject;
@@ -26,6 +28,7 @@ pub use envelope::ForwardedRequest;
 pub use error_responses::error_response;
 pub use listener::{ClientLogin, ListenerLimits, ListenerPort, listen, listen_among_brokers};
 pub use login::{PLAIN, PlainUsers};
+pub use refusal::ListenerRefusal;
 pub use relay::{RelayTargets, UpstreamConnection};
 pub use security::{
     ClientCertificates, ListenerFiles, ListenerSecurity, certificate_names_host, certificate_principal,

@@ -242,7 +242,9 @@ pub(super) async fn relay<S: AsyncRead + AsyncWrite + Unpin>(
         let scope = RequestScope::of_frame(&frame);
         let is_for_own_settings = known && !may_relay && asks_for_own_settings(&frame, relay_targets);
         if is_for_own_settings || route_request(&frame, known) == RequestTarget::Controller {
-            let (heading, request) = Request::read(frame.clone()).map_err(ConnectionError::new)?;
+            let (heading, request) = Request::read(frame.clone())
+                .inspect_err(|_| exchange.note_unserved(&frame, known.then_some(&caller)))
+                .map_err(ConnectionError::new)?;
             if !known {
                 let why = "a client that sends this to a controller must authenticate as a user that it can identify";
                 return Err(ConnectionError::new(format!("{} is not answered: {why}", request.name())));
@@ -258,7 +260,8 @@ pub(super) async fn relay<S: AsyncRead + AsyncWrite + Unpin>(
             if !has_session {
                 return Err(ConnectionError::new("its session has ended, and it has not authenticated again"));
             }
-            leave_to_brokers(&request, &caller.principal, relay_targets)?;
+            leave_to_brokers(&request, &caller.principal, relay_targets)
+                .inspect_err(|_| exchange.note_not_relayed(&frame, &caller))?;
             if !(may_relay && changes_brokers_configs(&request)) {
                 exchange.serve(&mut caller, PendingRequest { response_context: heading, request, permit }).await?;
                 continue;
@@ -266,14 +269,17 @@ pub(super) async fn relay<S: AsyncRead + AsyncWrite + Unpin>(
         }
         if !may_relay {
             let list = if known { answer_without_broker(&frame, relay_targets).await } else { None };
-            exchange
-                .send_raw_response(&list.ok_or_else(|| {
-                    ConnectionError::new("a request for a broker is not relayed, because an ACL may name a host")
-                })?)
-                .await?;
+            let Some(list) = list else {
+                exchange.note_not_relayed(&frame, &caller);
+                return Err(ConnectionError::new(
+                    "a request for a broker is not relayed, because an ACL may name a host",
+                ));
+            };
+            exchange.send_raw_response(&list).await?;
             continue;
         }
         if scope == RequestScope::NodeReplicas {
+            exchange.note_not_relayed(&frame, &caller);
             // Produce may not expect a response, and a client that knows the leaders sends none of these here.
             return Err(ConnectionError::new("a controller has no replicas, and does not accept messages"));
         }
@@ -339,7 +345,13 @@ pub(super) async fn relay<S: AsyncRead + AsyncWrite + Unpin>(
                 Some((heading, request)) => {
                     let answer = connected.read_response().await?;
                     if let Some(mechanism) = login.refused_mechanism(&request, heading.version, &answer) {
-                        record_failed_login(exchange.address, mechanism, None, &format!("broker {id} has refused it"));
+                        record_failed_login(
+                            exchange.service,
+                            exchange.address,
+                            mechanism,
+                            None,
+                            &format!("broker {id} has refused it"),
+                        );
                     }
                     login =
                         std::mem::take(&mut login).advance(&request, heading.version, &answer, relay_targets).await?;

@@ -17,6 +17,7 @@ use tokio_rustls::rustls::server::{ParsedCertificate, WebPkiClientVerifier};
 use tokio_rustls::rustls::{CertificateError, Error as TlsError, ServerConfig};
 use tokio_rustls::server::TlsStream;
 
+use super::connection::RequestHandler;
 use super::login::record_failed_login;
 use super::principal_rules::PrincipalRules;
 use super::security::{ClientCertificates, ListenerFiles};
@@ -131,13 +132,14 @@ impl ListenerTls {
         &self,
         plain: S,
         address: SocketAddr,
+        service: &dyn RequestHandler,
     ) -> std::result::Result<(TlsStream<S>, KafkaPrincipal), ConnectionError> {
         let stream = match timeout(HANDSHAKE_WITHIN, self.acceptor.current().accept(plain)).await {
             Ok(Ok(stream)) => stream,
             Ok(Err(error)) => {
                 // Other kinds mean that the client has gone, as a load balancer's probe does.
                 if error.kind() == std::io::ErrorKind::InvalidData {
-                    record_failed_login(address, "TLS", None, &error.to_string());
+                    record_failed_login(service, address, "TLS", None, &error.to_string());
                 }
                 return Err(ConnectionError::new(format!("its TLS handshake failed: {error}")));
             }
@@ -151,7 +153,7 @@ impl ListenerTls {
         let shown = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
         let principal = shown.map(|certificate| map_to_principal(certificate, &self.rules)).transpose();
         let principal =
-            principal.inspect_err(|reason| record_failed_login(address, "TLS", None, &reason.to_string()))?;
+            principal.inspect_err(|reason| record_failed_login(service, address, "TLS", None, &reason.to_string()))?;
         let principal = principal.unwrap_or_else(KafkaPrincipal::anonymous);
         Ok((stream, principal))
     }
@@ -164,6 +166,26 @@ mod tests {
     use tokio::io::AsyncReadExt as _;
 
     use super::*;
+    use crate::server::{ListenerRefusal, Request, RequestCaller, Response};
+
+    /// Records the kinds of refusals.
+    #[derive(Default)]
+    struct RefusalLog(parking_lot::Mutex<Vec<String>>);
+
+    #[async_trait::async_trait]
+    impl RequestHandler for RefusalLog {
+        async fn answer(&self, _: &RequestCaller, request: Request, _: i16) -> Response {
+            panic!("{}", request.name())
+        }
+
+        fn has_cluster_action(&self, _: &RequestCaller) -> bool {
+            false
+        }
+
+        fn note_refusal(&self, refusal: ListenerRefusal) {
+            self.0.lock().push(refusal.kind);
+        }
+    }
 
     fn tls(folder: &std::path::Path) -> ListenerTls {
         let line = "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 2 -subj /CN=own -keyout key.pem -out own.pem";
@@ -182,9 +204,24 @@ mod tests {
         for begun in [&b""[..], &[0x16, 3, 1, 0x0f, 0xff, 1, 0, 0, 9]] {
             let (ours, mut theirs) = tokio::io::duplex(64);
             tokio::io::AsyncWriteExt::write_all(&mut theirs, begun).await.unwrap();
-            let reason = tls.accept(ours, ([127, 0, 0, 1], 1).into()).await.map(|_| ()).unwrap_err();
+            let reason =
+                tls.accept(ours, ([127, 0, 0, 1], 1).into(), &RefusalLog::default()).await.map(|_| ()).unwrap_err();
             assert!(reason.to_string().contains("did not finish within 10 s"), "{reason}");
             assert_eq!(theirs.read(&mut [0; 8]).await.unwrap(), 0, "it is closed");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_refused_handshake_is_a_failed_login_and_a_probe_of_the_port_is_not() {
+        let folder = tempfile::tempdir().unwrap();
+        let tls = tls(folder.path());
+        for (sent, expected) in [(&b""[..], &[][..]), (b"not TLS at all", &["login"])] {
+            let (ours, mut theirs) = tokio::io::duplex(64);
+            tokio::io::AsyncWriteExt::write_all(&mut theirs, sent).await.unwrap();
+            drop(theirs);
+            let service = RefusalLog::default();
+            tls.accept(ours, ([127, 0, 0, 1], 1).into(), &service).await.map(|_| ()).unwrap_err();
+            assert_eq!(*service.0.lock(), expected);
         }
     }
 }

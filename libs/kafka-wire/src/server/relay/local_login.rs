@@ -11,7 +11,10 @@ use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::own_settings::is_only_about;
 use super::scope::RequestScope;
-use super::{RelayTargets, assumed_versions, is_controller_api, leave_to_brokers, merge_api_versions};
+use super::{
+    RelayTargets, RequestTarget, assumed_versions, is_controller_api, leave_to_brokers, merge_api_versions,
+    route_request,
+};
 use crate::convert::text;
 use crate::error::ConnectionError;
 use crate::server::connection::RequestExchange;
@@ -32,7 +35,12 @@ pub(in crate::server) async fn serve_without_relaying<S: AsyncRead + AsyncWrite 
             exchange.send_raw_response(&response).await?;
             continue;
         }
-        let Some(pending) = exchange.decode(frame).await? else { continue };
+        let bytes = frame.bytes.clone();
+        let decoded = exchange.decode(frame).await.inspect_err(|_| match route_request(&bytes, true) {
+            RequestTarget::Controller => exchange.note_unserved(&bytes, Some(&caller)),
+            RequestTarget::Brokers => exchange.note_not_relayed(&bytes, &caller),
+        });
+        let Some(pending) = decoded? else { continue };
         match &pending.request {
             Request::ApiVersions(_) => {
                 let theirs = match &versions {
@@ -46,10 +54,14 @@ pub(in crate::server) async fn serve_without_relaying<S: AsyncRead + AsyncWrite 
                 exchange.serve(&mut caller, pending).await?;
             }
             request if is_controller_api(request.key()) => {
-                leave_to_brokers(request, &caller.principal, neighbours)?;
+                leave_to_brokers(request, &caller.principal, neighbours)
+                    .inspect_err(|_| exchange.note_not_relayed(&bytes, &caller))?;
                 exchange.serve(&mut caller, pending).await?;
             }
-            request => return Err(ConnectionError::new(format!("{} is for a broker", request.name()))),
+            request => {
+                exchange.note_not_relayed(&bytes, &caller);
+                return Err(ConnectionError::new(format!("{} is for a broker", request.name())));
+            }
         }
     }
     Ok(())

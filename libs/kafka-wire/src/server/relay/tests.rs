@@ -19,9 +19,9 @@ use crate::convert::text;
 use crate::server::RequestHandler;
 use crate::server::lanes::RequestLanes;
 
-/// Records which client sent which request, and answers.
+/// Records which client sent which request, and answers. The second list has the kinds of refusals.
 #[derive(Default)]
-struct Controller(Mutex<Vec<String>>);
+struct Controller(Mutex<Vec<String>>, Mutex<Vec<String>>);
 
 #[async_trait]
 impl RequestHandler for Controller {
@@ -38,6 +38,10 @@ impl RequestHandler for Controller {
 
     fn has_cluster_action(&self, _: &RequestCaller) -> bool {
         false
+    }
+
+    fn note_refusal(&self, refusal: crate::server::ListenerRefusal) {
+        self.1.lock().push(refusal.kind);
     }
 }
 
@@ -395,6 +399,19 @@ async fn a_request_that_needs_the_brokers_classes_ends_the_connection() {
     assert_eq!(client.ask(&kafka_protocol::messages::IncrementalAlterConfigsRequest::default(), 1).await, None);
     assert!(relaying.await.unwrap().is_err_and(|why| why.to_string().contains("left to the brokers")));
     assert_eq!(*controller.0.lock(), ["CreateTopics by User:ANONYMOUS"]);
+}
+
+#[tokio::test]
+async fn a_closed_connection_is_reported_as_a_version_that_is_not_served_or_as_a_retriable_error() {
+    let port = broker(|_| None).await;
+    for (key, version, kind) in
+        [(ApiKey::CreateTopics, 9, "CreateTopics.v9"), (ApiKey::DescribeAcls, 1, "DescribeAcls.NETWORK_EXCEPTION")]
+    {
+        let (mut client, controller, relaying) = Client::of(One { authorizes_by_host: true, ..One::at(port) }, false);
+        client.0.write_all(&[0, 0, 0, 10, 0, key as u8, 0, version, 0, 0, 0, 0, 0, 0]).await.unwrap();
+        relaying.await.unwrap().unwrap_err();
+        assert_eq!(*controller.1.lock(), [kind]);
+    }
 }
 
 #[tokio::test]
