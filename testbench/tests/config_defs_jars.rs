@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use checks::OLDEST_VERSIONS;
 use kafka_config::kraft_mode::changed_defaults::CHANGED_DEFAULTS;
+use kafka_config::kraft_mode::in_metadata::DROPPED_TOPIC_CONFIGS;
 use kafka_config::kraft_mode::removed::{REMOVED, advice};
 use testbed::kafka::{KafkaInstallation, KafkaProgram, TestedRelease};
 
@@ -98,6 +99,18 @@ async fn what_kafka_4_no_longer_knows_is_named_with_what_takes_its_place() {
     let known = REMOVED.iter().map(|removed| removed.name).filter(|name| *name != "broker.id" && new.contains(*name));
     let known: Vec<_> = known.collect();
     assert!(known.is_empty(), "according to the table Kafka 4 does not know these, but it does: {known:#?}");
+}
+
+#[tokio::test]
+async fn the_dropped_topic_configs_are_those_that_kafka_4_no_longer_documents() {
+    let new = documented(TestedRelease::V4, KafkaProgram::TopicConfigs).await;
+    let mut dropped = Vec::new();
+    for [name, ..] in in_table("topic") {
+        if !new.iter().any(|it| it[0] == name) {
+            dropped.push(name);
+        }
+    }
+    assert_eq!(dropped, DROPPED_TOPIC_CONFIGS);
 }
 
 /// If this fails for a new release, decide whether the new default takes anything away, and add it to the table.

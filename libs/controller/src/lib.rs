@@ -53,6 +53,7 @@ pub use self::log_entrance::LogEntrance;
 pub use self::options::{BrokerServiceOptions, ControllerOptions};
 pub use self::process::{Controller, GoReport, HandOverOptions, HandOverReport, MonitoringServer, roll_back_on_disk};
 pub use self::quorum::{MemberReport, QuorumReport};
+pub use self::report::client_requests::{ClientRequestCounts, RequestTally};
 pub use self::report::health::HealthReport;
 pub use self::report::measured_store::CopyTimes;
 pub use self::report::modes::BrokerModes;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use decisions::named_users::as_login;
 use kafka_common::KafkaError;
-use kafka_wire::server::{HostBan, Request, RequestCaller, RequestHandler, Response, error_response};
+use kafka_wire::server::{HostBan, ListenerRefusal, Request, RequestCaller, RequestHandler, Response, error_response};
 
 use super::BrokerService;
 
@@ -23,7 +23,9 @@ impl RequestHandler for LoginService {
         match request {
             // It needs no right, and a broker would take the token's owner for the user of that name.
             Request::CreateDelegationToken(_) => {
-                error_response(&request, KafkaError::DelegationTokenRequestNotAllowed, version)
+                let answer = error_response(&request, KafkaError::DelegationTokenRequestNotAllowed, version);
+                self.0.note_answer(&with_login_principal(caller), &request, version, &answer);
+                answer
             }
             request => self.0.answer(&with_login_principal(caller), request, version).await,
         }
@@ -35,5 +37,9 @@ impl RequestHandler for LoginService {
 
     async fn find_ban(&self, address: IpAddr, is_among_brokers: bool) -> Option<HostBan> {
         self.0.find_ban(address, is_among_brokers).await
+    }
+
+    fn note_refusal(&self, refusal: ListenerRefusal) {
+        self.0.note_refusal(refusal);
     }
 }

@@ -2,6 +2,7 @@
 
 mod admin;
 mod admission;
+mod answer_observer;
 mod banned_hosts;
 mod controller_discovery;
 mod features;
@@ -32,8 +33,8 @@ use kafka_wire::convert::node;
 use kafka_wire::network::NetworkTransport;
 use kafka_wire::server as wire;
 use kafka_wire::server::{
-    ClientLogin, ForwardedRequest, HostBan, ListenerLimits, ListenerPort, ListenerSecurity, Request, RequestCaller,
-    RequestHandler, Response, error_response,
+    ClientLogin, ForwardedRequest, HostBan, ListenerLimits, ListenerPort, ListenerRefusal, ListenerSecurity, Request,
+    RequestCaller, RequestHandler, Response, error_response,
 };
 use metadata_core::brokers::BrokerPresence;
 use metadata_core::id::{BrokerEpoch, NodeId, TimestampMs};
@@ -46,6 +47,7 @@ use migration::gate::WriteClass;
 pub use self::admin::AdminOptions;
 use self::admin::AdminService;
 use self::admission::BrokerAdmission;
+pub use self::answer_observer::AnswerObserver;
 use self::banned_hosts::BannedHosts;
 use self::controller_discovery::{DiscoveryLog, DiscoveryTrigger, RequestKind, delete_topics_of_prompts};
 use self::features::api_versions;
@@ -112,6 +114,8 @@ pub struct ServeOptions {
     pub unreachable: CurrentBrokers,
     /// The oldest release among the brokers on ZooKeeper. It decides whether those in KRaft mode need the Java agent.
     pub oldest_release: OldestRelease,
+    /// Learns how the clients fare.
+    pub answer_observer: Arc<dyn AnswerObserver>,
 }
 
 /// How a controller acts as one of the brokers.
@@ -436,24 +440,51 @@ impl BrokerService {
         let refused =
             |error: KafkaError| EnvelopeResponse::default().with_error_code(error.code()).with_response_data(None);
         if !self.admin.authorize(caller, AclAction::on_cluster(Operation::ClusterAction)) {
+            self.note_refusal(ListenerRefusal::of_envelope(KafkaError::ClusterAuthorizationFailed, caller));
             return refused(KafkaError::ClusterAuthorizationFailed);
         }
-        let forwarded = match ForwardedRequest::open(envelope) {
+        let forwarded = match ForwardedRequest::open(envelope.clone()) {
             Ok(forwarded) => forwarded,
-            Err(error) => return refused(error),
+            Err(error) => {
+                let unserved = match error {
+                    KafkaError::UnsupportedVersion => ForwardedRequest::describe_unserved(&envelope),
+                    _ => None,
+                };
+                self.note_refusal(unserved.unwrap_or_else(|| ListenerRefusal::of_envelope(error, caller)));
+                return refused(error);
+            }
         };
         let ForwardedRequest { request, caller: client, .. } = &forwarded;
         tracing::debug!(principal = %client.principal, request = request.name(), "forwarded");
-        match self.answer_direct(client, request, forwarded.version()).await {
+        let answer = match self.answer_direct(client, request, forwarded.version()).await {
             // The client must not get this error: the broker finds the leader, and retries
             // (`RequestChannel.buildResponseSend`).
             Ok(Response::DescribeQuorum(answer)) if is_not_leader_response(&answer) => {
-                refused(KafkaError::NotController)
+                return refused(KafkaError::NotController);
             }
-            Ok(answer) => forwarded.wrap_response(&answer),
-            Err(KafkaError::NotController) => refused(KafkaError::NotController),
-            Err(error) => forwarded.wrap_response(&error_response(request, error, forwarded.version())),
+            Ok(answer) => answer,
+            Err(KafkaError::NotController) => return refused(KafkaError::NotController),
+            Err(error) => error_response(request, error, forwarded.version()),
+        };
+        self.note_answer(client, request, forwarded.version(), &answer);
+        forwarded.wrap_response(&answer)
+    }
+
+    /// Shows an answer to the observer, if it is for a client.
+    fn note_answer(&self, caller: &RequestCaller, request: &Request, version: i16, answer: &Response) {
+        if request.is_sent_by_clients() && !self.is_part_of_cluster(caller) {
+            self.options.answer_observer.note_answer(caller, request, version, answer);
         }
+    }
+
+    /// Whether a broker, a controller or our own program asks for itself, as a broker does that needs `__consumer_offsets`.
+    /// Their client id is their node id.
+    fn is_part_of_cluster(&self, caller: &RequestCaller) -> bool {
+        let Ok(id) = caller.client_id.parse().map(NodeId) else { return false };
+        let is_node = id == NodeId::NONE
+            || self.options.advertised.contains_key(&id)
+            || self.log.image().cluster().broker(id).is_some();
+        is_node && self.has_cluster_action(caller)
     }
 }
 
@@ -544,10 +575,12 @@ impl RequestHandler for BrokerService {
         tracing::trace!(address = %caller.address, request = request.name(), version, "asked");
         match request {
             Request::Envelope(envelope) => Response::Envelope(self.answer_forwarded(caller, envelope).await),
-            request => match self.answer_direct(caller, &request, version).await {
-                Ok(answer) => answer,
-                Err(error) => error_response(&request, error, version),
-            },
+            request => {
+                let answer = self.answer_direct(caller, &request, version).await;
+                let answer = answer.unwrap_or_else(|error| error_response(&request, error, version));
+                self.note_answer(caller, &request, version, &answer);
+                answer
+            }
         }
     }
 
@@ -557,6 +590,10 @@ impl RequestHandler for BrokerService {
 
     async fn find_ban(&self, address: IpAddr, is_among_brokers: bool) -> Option<HostBan> {
         self.banned_hosts.find_ban(&self.log.image(), address, is_among_brokers).await
+    }
+
+    fn note_refusal(&self, refusal: ListenerRefusal) {
+        self.options.answer_observer.note_refusal(refusal);
     }
 }
 

@@ -15,12 +15,13 @@ pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
 
 pub(crate) struct Client {
     pub(crate) stream: TcpStream,
+    pub(crate) client_id: &'static str,
     correlation_id: i32,
 }
 
 impl Client {
     pub(crate) async fn connect(to: SocketAddr) -> Self {
-        Self { stream: TcpStream::connect(to).await.unwrap(), correlation_id: 0 }
+        Self { stream: TcpStream::connect(to).await.unwrap(), client_id: "test", correlation_id: 0 }
     }
 
     pub(crate) async fn ask<R: Request>(&mut self, request: &R, version: i16) -> R::Response {
@@ -39,7 +40,7 @@ impl Client {
             .with_request_api_key(R::KEY)
             .with_request_api_version(version)
             .with_correlation_id(self.correlation_id)
-            .with_client_id(Some(StrBytes::from_static_str("test")));
+            .with_client_id(Some(StrBytes::from_static_str(self.client_id)));
         let mut frame = BytesMut::new();
         header.encode(&mut frame, R::header_version(version)).unwrap();
         request.encode(&mut frame, version).unwrap();

@@ -17,4 +17,6 @@ mod in_person;
 #[cfg(test)]
 mod logins;
 #[cfg(test)]
+mod observed;
+#[cfg(test)]
 mod test_controller;

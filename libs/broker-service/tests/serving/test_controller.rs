@@ -30,6 +30,7 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use crate::client::{Client, PATIENCE};
+use crate::observed::RecordingObserver;
 
 pub(crate) const CLUSTER: &str = "ZcQrXrnVQj-xXqg6iQ0pGg";
 pub(crate) const OWN: NodeId = NodeId(3000);
@@ -57,6 +58,7 @@ impl AssignedReplicas for NoBrokers {
 pub(crate) struct TestController {
     pub(crate) log: Arc<KraftLog>,
     pub(crate) address: SocketAddr,
+    pub(crate) observer: Arc<RecordingObserver>,
     gate: Gate,
     _serving: BrokerServer,
     _running: JoinSet<()>,
@@ -101,6 +103,7 @@ impl TestController {
         let (fed, status, followed) = (gate.clone(), handle.watch(), Arc::<KraftLog>::clone(&log));
         running.spawn(async move { drop(fed.follow(status, followed).await) });
         let listener = AdvertisedListener { listener: "CONTROLLER".into(), host: "localhost".into(), port: 9093 };
+        let observer = Arc::<RecordingObserver>::default();
         let options = ServeOptions {
             node_id: OWN,
             cluster_id: CLUSTER.into(),
@@ -117,12 +120,14 @@ impl TestController {
             uncompared: Arc::new(Default::default),
             unreachable: Arc::new(Default::default),
             oldest_release: Default::default(),
+            answer_observer: Arc::<RecordingObserver>::clone(&observer),
         };
         let writer = MetadataWriter::new(Arc::<KraftLog>::clone(&log), gate.clone(), WriteLocks::default());
         let observed = Arc::<KraftLog>::clone(&log);
         let (serving, following) = BrokerServer::start(observed, handle, writer, "127.0.0.1:0", options).await.unwrap();
         running.spawn(following);
-        let served = Self { log, address: serving.address, gate, _serving: serving, _running: running, _dir: dir };
+        let served =
+            Self { log, address: serving.address, observer, gate, _serving: serving, _running: running, _dir: dir };
         served.until("the log has its first records", |image| image.features().metadata_version().is_some()).await;
         served
     }

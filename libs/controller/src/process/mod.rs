@@ -46,6 +46,7 @@ use crate::end_conditions::EndConditions;
 use crate::monitoring::ScraperTracker;
 use crate::options::ControllerOptions;
 use crate::report::chronicle::StateChronicle;
+use crate::report::client_requests::ClientRequestCounter;
 use crate::report::measured_store::MeasuredStore;
 use crate::report::tool_requests::ToolRequests;
 use crate::rollback::RollbackContext;
@@ -105,6 +106,7 @@ pub struct Controller {
     handle: MigrationHandle,
     chronicle: StateChronicle,
     tool_requests: ToolRequests,
+    client_requests: Arc<ClientRequestCounter>,
     running: Mutex<Option<JoinHandle<metadata_core::error::Result<()>>>>,
     /// Decides what may be written now.
     gate: Gate,
@@ -251,6 +253,7 @@ impl Controller {
     async fn suspend(&self) {
         self.serving.lock().take();
         self.handle.stop();
+        self.client_requests.save().await;
         if let Some(running) = self.running.lock().await.take() {
             match running.await {
                 Ok(Ok(())) => {}

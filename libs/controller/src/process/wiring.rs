@@ -31,6 +31,7 @@ use crate::monitoring::ScraperTracker;
 use crate::options::{BrokerServiceOptions, ControllerOptions};
 use crate::replica_counter::ReplicaCounter;
 use crate::report::chronicle::StateChronicle;
+use crate::report::client_requests::ClientRequestCounter;
 use crate::report::measured_store::MeasuredStore;
 use crate::report::tool_requests::ToolRequests;
 use crate::rollback::{RollbackContext, follow_seal};
@@ -130,10 +131,13 @@ impl ControllerBuilder {
         let mut attended = self.spawn_log_tasks(&rollback_context, &gate)?;
         let writer = self.writer(&gate, &turns, &handle);
         attended.extend(self.spawn_broker_tasks(&writer));
+        let target = self.options.serving.admin.topics.target;
+        let client_requests = Arc::new(ClientRequestCounter::load(&self.log.raft_dir(), target));
         let serving = match &self.options.brokers {
-            Some(brokers) => Some(self.serve(brokers, &handle, &writer, deliveries).await?),
+            Some(brokers) => Some(self.serve(brokers, &handle, &writer, deliveries, &client_requests).await?),
             None => None,
         };
+        attended.push(self.log.attend("saving the counts of refusals", Arc::clone(&client_requests).keep_saved()));
         attended.push(self.log.attend(
             "finishing a rollback",
             rollback_context.clone().finish_interrupted_rollbacks(crate::takeover::StoredOrder::is_on_trial),
@@ -161,6 +165,7 @@ impl ControllerBuilder {
             handle,
             chronicle,
             tool_requests,
+            client_requests,
             running,
             gate,
             write_locks: turns,
@@ -345,6 +350,7 @@ impl ControllerBuilder {
         handle: &MigrationHandle,
         writer: &MetadataWriter,
         deliveries: DeliveryMonitor,
+        client_requests: &Arc<ClientRequestCounter>,
     ) -> Result<(BrokerServer, SupervisedTask), Failure> {
         let (ordered, compared) = (Arc::clone(&self.log), Arc::clone(&self.log));
         let leadership = self.observers.as_ref().map(|it| Arc::clone(&it.leadership));
@@ -368,6 +374,7 @@ impl ControllerBuilder {
                 leadership.as_ref().map(|it| it.list_unreachable_brokers()).unwrap_or_default()
             }),
             oldest_release: self.oldest_release(),
+            answer_observer: Arc::<ClientRequestCounter>::clone(client_requests),
         };
         let log = Arc::<dyn QuorumLog>::clone(&self.log);
         let serving = BrokerServer::start(log, handle.clone(), writer.clone(), &brokers.listen, options).await;

@@ -1,6 +1,7 @@
 //! The reports of a controller, as they go over the control socket and into `--json`.
 
 pub(crate) mod chronicle;
+pub(crate) mod client_requests;
 pub(crate) mod health;
 pub(crate) mod measured_store;
 pub(crate) mod modes;
@@ -22,6 +23,7 @@ use znodes::import::{ImportProblem, ImportResult};
 use znodes::znode::path::ZnodeKind;
 
 use crate::quorum::QuorumReport;
+use crate::report::client_requests::ClientRequestCounts;
 use crate::report::measured_store::CopyTimes;
 use crate::report::modes::BrokerModes;
 use crate::report::served_brokers::ServedReport;
@@ -98,6 +100,9 @@ pub struct StatusReport {
     /// What old tools have requested in ZooKeeper and is not carried out; empty unless this controller dual-writes.
     #[serde(default)]
     pub ignored_requests: Vec<IgnoredRequestReport>,
+    /// What this controller has refused its clients, and what Kafka 4 will refuse them. Each controller has its own totals.
+    #[serde(default)]
+    pub clients: ClientRequestCounts,
     /// How often this process found that another client had written where it was about to write.
     pub foreign_writes: u64,
     /// Whether the log is no longer kept back to ZooKeeper's position, so that the next resumption is a full sync.

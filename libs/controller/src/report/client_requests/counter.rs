@@ -1,0 +1,194 @@
+//! Keeps the [`ClientRequestCounts`] in a file, so that a restart of the controller does not hide a failure of the night.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+use std::{fs, io};
+
+use broker_service::serve::AnswerObserver;
+use kafka_common::KafkaError;
+use kafka_config::kraft_mode::TargetRelease;
+use kafka_config::private_file::write_private;
+use kafka_wire::server::{ListenerRefusal, Request, RequestCaller, Response};
+use metadata_core::id::TimestampMs;
+use tokio::sync::Notify;
+use tokio::task::spawn_blocking;
+
+use super::{ClientRequestCounts, add_request, describe_client, kafka_4};
+
+const FILE: &str = "client-requests.json";
+
+/// The least time between two writes, so that a flood of refusals does not keep the log's disk busy.
+const SAVE_PAUSE: Duration = Duration::from_secs(3);
+
+/// Counts what the service for brokers reports.
+pub(crate) struct ClientRequestCounter {
+    path: PathBuf,
+    target: TargetRelease,
+    counts: parking_lot::Mutex<ClientRequestCounts>,
+    changed: Notify,
+    /// What the file holds. It is locked during a write, so that older counts never replace newer ones.
+    saved: tokio::sync::Mutex<Option<ClientRequestCounts>>,
+}
+
+impl ClientRequestCounter {
+    /// Goes on from the file in `folder`, or begins now. The folder of the Raft log suits, because a rollback and a hand-over
+    /// take it out of the way.
+    pub(crate) fn load(folder: &Path, target: TargetRelease) -> Self {
+        let path = folder.join(FILE);
+        let saved = match read_counts(&path) {
+            Ok(counts) => Some(counts),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => None,
+            Err(error) => {
+                tracing::warn!(path = %path.display(), %error, "the counts of refused requests begin again from zero");
+                None
+            }
+        };
+        let counts = saved.clone().unwrap_or_else(|| ClientRequestCounts { since: now_ms(), ..Default::default() });
+        Self { path, target, counts: counts.into(), changed: Notify::new(), saved: saved.into() }
+    }
+
+    /// The present totals.
+    pub(crate) fn read(&self) -> ClientRequestCounts {
+        let mut counts = self.counts.lock().clone();
+        // The operator may have changed the target since these were counted.
+        if self.target != TargetRelease::Kafka4 {
+            counts.refused_by_kafka_4.clear();
+        }
+        counts
+    }
+
+    /// Saves the totals whenever they have changed. Runs until it is dropped.
+    pub(crate) async fn keep_saved(self: Arc<Self>) {
+        loop {
+            let is_saved = self.save().await;
+            tokio::time::sleep(SAVE_PAUSE).await;
+            if is_saved {
+                self.changed.notified().await;
+            }
+        }
+    }
+
+    /// Writes the file unless it is current, and returns whether it is now. A failure is logged.
+    pub(crate) async fn save(&self) -> bool {
+        let mut saved = self.saved.lock().await;
+        let counts = self.counts.lock().clone();
+        if saved.as_ref() == Some(&counts) {
+            return true;
+        }
+        let path = self.path.clone();
+        let writing = spawn_blocking(move || write_private(&path, serde_json::to_vec(&counts)?).map(|()| counts));
+        match writing.await.unwrap_or_else(|error| Err(io::Error::other(error))) {
+            Ok(counts) => {
+                *saved = Some(counts);
+                true
+            }
+            Err(error) => {
+                tracing::warn!(path = %self.path.display(), %error, "the counts of refused requests were not saved");
+                false
+            }
+        }
+    }
+}
+
+impl AnswerObserver for ClientRequestCounter {
+    fn note_answer(&self, client: &RequestCaller, request: &Request, version: i16, response: &Response) {
+        let error_codes = response.client_error_codes();
+        let reasons = match self.target {
+            TargetRelease::Kafka4 => kafka_4::find_reasons_to_refuse(request, version, response),
+            TargetRelease::Kafka3_9 => Default::default(),
+        };
+        if error_codes.is_empty() && reasons.is_empty() {
+            return;
+        }
+        let client = describe_client(client.address.ip(), Some(&client.principal));
+        let mut counts = self.counts.lock();
+        for code in error_codes {
+            let error = KafkaError::of_code(code).unwrap_or(KafkaError::UnknownServerError);
+            add_request(&mut counts.refused, &format!("{}.{error}", request.name()), &client, now_ms());
+        }
+        for reason in reasons {
+            add_request(&mut counts.refused_by_kafka_4, &format!("{}.{reason}", request.name()), &client, now_ms());
+        }
+        self.changed.notify_one();
+    }
+
+    fn note_refusal(&self, refusal: ListenerRefusal) {
+        let client = describe_client(refusal.address, refusal.principal.as_ref());
+        add_request(&mut self.counts.lock().refused, &refusal.kind, &client, now_ms());
+        self.changed.notify_one();
+    }
+}
+
+fn read_counts(path: &Path) -> io::Result<ClientRequestCounts> {
+    Ok(serde_json::from_slice(&fs::read(path)?)?)
+}
+
+fn now_ms() -> i64 {
+    TimestampMs::from(SystemTime::now()).0
+}
+
+#[cfg(test)]
+mod on_files {
+    use kafka_common::KafkaPrincipal;
+    use kafka_protocol::messages::create_topics_request::CreatableTopic;
+    use kafka_protocol::messages::create_topics_response::CreatableTopicResult;
+    use kafka_protocol::messages::{CreateTopicsRequest, CreateTopicsResponse};
+
+    use super::*;
+
+    /// Alice asks for three topics in version 1, and is denied two of them.
+    fn create_topics(counter: &ClientRequestCounter) {
+        let alice = RequestCaller {
+            address: ([10, 0, 0, 7], 0).into(),
+            principal: KafkaPrincipal::user("alice"),
+            token_authenticated: false,
+            client_id: String::new(),
+        };
+        let request = CreateTopicsRequest::default().with_topics(vec![CreatableTopic::default(); 3]);
+        let results = [0, 29, 29].map(|code| CreatableTopicResult::default().with_error_code(code));
+        let response = CreateTopicsResponse::default().with_topics(results.into());
+        counter.note_answer(&alice, &Request::CreateTopics(request), 1, &Response::CreateTopics(response));
+    }
+
+    #[tokio::test]
+    async fn the_next_process_goes_on_from_the_totals() {
+        let folder = tempfile::tempdir().unwrap();
+        let first = ClientRequestCounter::load(folder.path(), TargetRelease::Kafka4);
+        create_topics(&first);
+        assert!(first.save().await);
+
+        let second = ClientRequestCounter::load(folder.path(), TargetRelease::Kafka4);
+        assert_eq!(second.read(), first.read());
+        create_topics(&second);
+        let counts = second.read();
+        let denied = &counts.refused["CreateTopics.TOPIC_AUTHORIZATION_FAILED"];
+        assert_eq!(denied.count, 2);
+        assert_eq!(denied.clients, ["User:alice at 10.0.0.7".to_owned()].into());
+        assert_eq!(counts.refused_by_kafka_4["CreateTopics.v1"].count, 2);
+
+        let for_3_9 = ClientRequestCounter::load(folder.path(), TargetRelease::Kafka3_9);
+        create_topics(&for_3_9);
+        assert_eq!(for_3_9.read().refused_by_kafka_4, Default::default());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_change_is_saved_without_a_shutdown() {
+        let folder = tempfile::tempdir().unwrap();
+        let counter = Arc::new(ClientRequestCounter::load(folder.path(), TargetRelease::Kafka4));
+        let saving = tokio::spawn(Arc::clone(&counter).keep_saved());
+        for _ in 0..2 {
+            tokio::time::sleep(SAVE_PAUSE * 2).await;
+            assert_eq!(read_counts(&counter.path).unwrap(), counter.read());
+            create_topics(&counter);
+        }
+        saving.abort();
+    }
+
+    #[test]
+    fn after_a_damaged_file_counting_begins_again_and_says_so() {
+        let folder = tempfile::tempdir().unwrap();
+        fs::write(folder.path().join(FILE), r#"{"since": 5, "refused": {"#).unwrap();
+        assert!(ClientRequestCounter::load(folder.path(), TargetRelease::Kafka4).read().since > 5);
+    }
+}

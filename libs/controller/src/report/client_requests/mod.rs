@@ -1,0 +1,100 @@
+//! Totals of the requests that this controller has refused its clients, and of those that Kafka 4 will refuse.
+
+mod counter;
+mod kafka_4;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+
+use kafka_common::KafkaPrincipal;
+use metadata_core::foreign_text::{PrintableText, excerpt};
+use serde::{Deserialize, Serialize};
+
+pub(crate) use self::counter::ClientRequestCounter;
+
+/// How many kinds are counted by name. Any client can make up more.
+const KINDS_MAX: usize = 100;
+
+/// The kind under which all further ones are counted.
+const OTHER_KINDS: &str = "other";
+
+/// How many clients are named for each kind.
+const CLIENTS_MAX: usize = 5;
+
+/// How the clients of one controller have fared. The totals outlast its process, and end with its log.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ClientRequestCounts {
+    /// When counting began, in milliseconds since 1970; 0 if this is not the report of a controller that counts.
+    pub since: i64,
+    /// What it has refused, by kind:
+    ///
+    /// - `login`: a failed login or TLS handshake;
+    /// - `CreateTopics.TOPIC_AUTHORIZATION_FAILED`: an error in a response, with the names of a broker's metrics;
+    /// - `Produce.v2`: a request or a version that it does not serve;
+    /// - `DescribeAcls.NETWORK_EXCEPTION`: it could not relay the request, and closed the connection so that the client asks
+    ///   a broker;
+    /// - `other`: anything new once there are a hundred kinds.
+    pub refused: BTreeMap<String, RequestTally>,
+    /// What it has allowed and Kafka 4 will refuse, by the request and what is wrong with it, such as
+    /// `CreateTopics.message.format.version` or `CreateTopics.v1`. Empty if the target is Kafka 3.9.
+    pub refused_by_kafka_4: BTreeMap<String, RequestTally>,
+}
+
+/// The requests of one kind.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RequestTally {
+    /// How many there were. A request counts once, however many topics it names.
+    pub count: u64,
+    /// When the last one came, in milliseconds since 1970.
+    pub last_at: i64,
+    /// The first few clients: `User:alice at 10.0.0.7`, or only the address.
+    pub clients: BTreeSet<String>,
+}
+
+fn add_request(tallies: &mut BTreeMap<String, RequestTally>, kind: &str, client: &str, now_ms: i64) {
+    let has_room = tallies.len() < KINDS_MAX || tallies.contains_key(kind);
+    let kind = if has_room { kind } else { OTHER_KINDS };
+    let tally = tallies.entry(kind.to_owned()).or_default();
+    tally.count = tally.count.saturating_add(1);
+    tally.last_at = now_ms;
+    if tally.clients.len() < CLIENTS_MAX {
+        tally.clients.insert(client.to_owned());
+    }
+}
+
+fn describe_client(address: IpAddr, principal: Option<&KafkaPrincipal>) -> String {
+    let address = address.to_canonical();
+    match principal {
+        Some(principal) if *principal != KafkaPrincipal::anonymous() => {
+            format!("{} at {address}", excerpt(&PrintableText(principal).to_string()))
+        }
+        _ => address.to_string(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_flood_of_kinds_and_clients_is_counted_in_bounded_memory() {
+        let mut tallies = BTreeMap::new();
+        for number in 0..1000 {
+            add_request(&mut tallies, "login", &format!("client {number}"), number);
+            add_request(&mut tallies, &format!("Request{number}.v0"), "client", number);
+        }
+        assert_eq!(tallies.len(), KINDS_MAX + 1);
+        assert_eq!(tallies.values().map(|it| it.count).sum::<u64>(), 2000);
+        let clients = (0..CLIENTS_MAX).map(|number| format!("client {number}")).collect();
+        assert_eq!(tallies["login"], RequestTally { count: 1000, last_at: 999, clients });
+    }
+
+    #[test]
+    fn a_client_is_named_briefly_and_printably() {
+        let address = IpAddr::from([10, 0, 0, 7]);
+        assert_eq!(describe_client(address, Some(&KafkaPrincipal::user("alice"))), "User:alice at 10.0.0.7");
+        assert_eq!(describe_client(address, Some(&KafkaPrincipal::anonymous())), "10.0.0.7");
+        let hostile = describe_client(address, Some(&KafkaPrincipal::user("\u{1b}".repeat(30_000))));
+        assert!(hostile.len() < 400 && !hostile.contains('\u{1b}') && hostile.ends_with(" at 10.0.0.7"), "{hostile}");
+    }
+}
