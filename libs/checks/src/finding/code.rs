@@ -304,7 +304,7 @@ codes! {
     ZookeeperShared = "ZOOKEEPER_SHARED", Note,
         "znodes that are not Kafka's: other applications use this ZooKeeper";
     ConfigGone = "CONFIG_GONE", Note,
-        "a config of a topic or broker that Kafka 4 ignores";
+        "a config of a topic or broker that Kafka 4 ignores. It also refuses requests that set it for a topic (docs/reference/what-changes.md)";
     SettingGone = "SETTING_GONE", Note,
         "a setting that brokers in KRaft mode, or of Kafka 4, no longer accept";
 }

@@ -58,9 +58,18 @@ pub(super) fn ignored_configs(facts: &ClusterFacts) -> Vec<Finding> {
     let finding = |it: &TranslatedConfig| {
         let (name, kind) = (&it.original.name, ConfigResourceType::from_code(it.original.resource_type));
         let subject = config_resource_subject(kind, &it.original.resource_name);
+        // For brokers it accepts any name.
+        let refusal = match kind {
+            ConfigResourceType::Topic => {
+                "take it out of tools that create or configure topics, because Kafka 4 refuses requests that set it; "
+            }
+            _ => "",
+        };
         if !it.is_renamed() {
             // Afterwards kafka-configs.sh refuses that, because brokers of Kafka 4 don't show the config.
-            let remedy = "for a Kafka before 4.2.1, which refuses to change other configs beside it, delete it before the first restart";
+            let remedy = format!(
+                "{refusal}for a Kafka before 4.2.1, which refuses to change other configs beside it, delete it before the first restart"
+            );
             // If only the value changes, that is for `refused_configs`.
             let cause = it.replacements.is_empty().then(|| format!("Kafka 4 ignores {name}: {}", it.change.what))?;
             return Some(Finding::new(Code::ConfigGone, subject, cause, remedy));
@@ -76,7 +85,7 @@ pub(super) fn ignored_configs(facts: &ClusterFacts) -> Vec<Finding> {
                 Vec::new(),
             ),
         };
-        Some(Finding { files, ..Finding::new(Code::ConfigRenamed, subject, cause, remedy) })
+        Some(Finding { files, ..Finding::new(Code::ConfigRenamed, subject, cause, format!("{refusal}{remedy}")) })
     };
     translated.iter().filter_map(finding).collect()
 }
