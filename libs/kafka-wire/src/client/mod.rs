@@ -6,6 +6,7 @@ mod end_offsets;
 #[cfg(feature = "fuzzing")]
 pub(crate) mod fuzzing;
 mod link;
+mod list_offsets;
 mod listener_probe;
 mod release;
 pub(crate) mod sasl;
@@ -20,6 +21,7 @@ pub use self::describe::{
 };
 pub use self::end_offsets::{PartitionName, read_end_offsets};
 pub use self::link::BrokerLink;
+pub use self::list_offsets::{ListedOffsets, OffsetKind, PartitionsByTopic, list_offsets};
 pub use self::listener_probe::{ListenerAnswer, try_listener};
 pub use self::release::{ask_for_release, conclude_release};
 pub(crate) use self::sasl::ask_token_owner;

@@ -1,86 +1,29 @@
 //! The requests by which a controller sees what clients do. None of them returns a message.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use kafka_protocol::ResponseError;
-use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::{
-    ApiVersionsRequest, DescribeTransactionsRequest, GroupId, ListGroupsRequest, ListOffsetsRequest,
-    ListTransactionsRequest, OffsetFetchRequest, TopicName,
+    ApiVersionsRequest, DescribeTransactionsRequest, GroupId, ListGroupsRequest, ListTransactionsRequest,
+    OffsetFetchRequest,
 };
 use kafka_protocol::protocol::{Request as _, StrBytes};
 use kafka_wire::client::{BrokerConnection, PartitionName};
+pub(super) use kafka_wire::client::{ListedOffsets, OffsetKind, PartitionsByTopic, list_offsets};
 use kafka_wire::error::ChannelError;
 use metadata_core::id::PartitionId;
 
 use super::groups::CommittedOffsets;
 
 /// Every broker from 2.8 to 4.x supports these versions. The requests about transactions came with 3.0.
-const LIST_OFFSETS: i16 = 6;
 const LIST_GROUPS: i16 = 4;
 const OFFSET_FETCH: i16 = 7;
 
 /// How many transactions one request describes.
 const DESCRIBED_MAX: usize = 100;
 
-/// The partitions of one leader, by topic.
-pub(super) type PartitionsByTopic = BTreeMap<Arc<str>, Vec<PartitionId>>;
-
-/// Which offset of a partition is asked for.
-#[derive(Debug, Clone, Copy)]
-pub(super) enum OffsetKind {
-    HighWatermark,
-    LastStable,
-    LogStart,
-    /// That of the first message with this timestamp or a later one, in milliseconds since 1970.
-    FirstSince(i64),
-}
-
-/// A leader's answer for some partitions. One with another error than a missing right is left out.
-#[derive(Debug, Default)]
-pub(super) struct ListedOffsets {
-    /// Each offset, with its message's timestamp if one was asked for.
-    pub(super) offsets: BTreeMap<PartitionName, (i64, i64)>,
-    /// The topics that the controllers' user may not describe.
-    pub(super) denied: Vec<Arc<str>>,
-}
-
 fn text(text: &str) -> StrBytes {
     StrBytes::from_string(text.to_owned())
-}
-
-pub(super) async fn list_offsets(
-    broker: &mut BrokerConnection,
-    partitions: &PartitionsByTopic,
-    kind: OffsetKind,
-) -> Result<ListedOffsets, ChannelError> {
-    let (timestamp, isolation_level) = match kind {
-        OffsetKind::HighWatermark => (-1, 0),
-        OffsetKind::LastStable => (-1, 1),
-        OffsetKind::LogStart => (-2, 0),
-        OffsetKind::FirstSince(timestamp) => (timestamp, 0),
-    };
-    let partition =
-        |it: &PartitionId| ListOffsetsPartition::default().with_partition_index(it.0).with_timestamp(timestamp);
-    let topics = partitions.iter().map(|(name, numbers)| {
-        ListOffsetsTopic::default()
-            .with_name(TopicName(text(name)))
-            .with_partitions(numbers.iter().map(partition).collect())
-    });
-    let request = ListOffsetsRequest::default().with_replica_id((-1).into()).with_isolation_level(isolation_level);
-    let mut listed = ListedOffsets::default();
-    for topic in broker.ask(&request.with_topics(topics.collect()), LIST_OFFSETS).await?.topics {
-        let Some((name, _)) = partitions.get_key_value(topic.name.as_str()) else { continue };
-        if topic.partitions.iter().any(|it| it.error_code == ResponseError::TopicAuthorizationFailed.code()) {
-            listed.denied.push(Arc::clone(name));
-        }
-        let known = topic.partitions.iter().filter(|it| it.error_code == 0 && it.offset >= 0);
-        listed
-            .offsets
-            .extend(known.map(|it| ((Arc::clone(name), PartitionId(it.partition_index)), (it.offset, it.timestamp))));
-    }
-    Ok(listed)
 }
 
 /// The groups of a coordinator, those with members first; or Kafka's code for why the list is incomplete.

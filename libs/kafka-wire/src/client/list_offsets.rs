@@ -1,0 +1,77 @@
+//! Asks a leader for offsets of its partitions (ListOffsets). The response contains no message.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use kafka_protocol::ResponseError;
+use kafka_protocol::messages::ListOffsetsRequest;
+use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
+use metadata_core::id::PartitionId;
+
+use super::client_requests::BrokerConnection;
+use super::end_offsets::PartitionName;
+use crate::convert::topic_name;
+use crate::error::ChannelError;
+
+/// Every broker from 2.8 to 4.x supports it.
+const VERSION: i16 = 6;
+
+/// The partitions of one leader, by topic.
+pub type PartitionsByTopic = BTreeMap<Arc<str>, Vec<PartitionId>>;
+
+/// Which offset of a partition is asked for.
+#[derive(Debug, Clone, Copy)]
+pub enum OffsetKind {
+    /// The end of what is replicated.
+    HighWatermark,
+    /// The start of the oldest open transaction, or else the high watermark.
+    LastStable,
+    /// That of the oldest message.
+    LogStart,
+    /// That of the first message with this timestamp or a later one, in milliseconds since 1970.
+    FirstSince(i64),
+}
+
+/// A leader's answer for some partitions. One with another error than a missing right is left out.
+#[derive(Debug, Default)]
+pub struct ListedOffsets {
+    /// Each offset, with its message's timestamp if one was asked for.
+    pub offsets: BTreeMap<PartitionName, (i64, i64)>,
+    /// The topics that the controllers' user may not describe.
+    pub denied: Vec<Arc<str>>,
+}
+
+/// Asks for one kind of offset of these partitions.
+///
+/// # Errors
+/// As [`BrokerConnection::ask`].
+pub async fn list_offsets(
+    broker: &mut BrokerConnection,
+    partitions: &PartitionsByTopic,
+    kind: OffsetKind,
+) -> Result<ListedOffsets, ChannelError> {
+    let (timestamp, isolation_level) = match kind {
+        OffsetKind::HighWatermark => (-1, 0),
+        OffsetKind::LastStable => (-1, 1),
+        OffsetKind::LogStart => (-2, 0),
+        OffsetKind::FirstSince(timestamp) => (timestamp, 0),
+    };
+    let partition =
+        |it: &PartitionId| ListOffsetsPartition::default().with_partition_index(it.0).with_timestamp(timestamp);
+    let topics = partitions.iter().map(|(name, numbers)| {
+        ListOffsetsTopic::default().with_name(topic_name(name)).with_partitions(numbers.iter().map(partition).collect())
+    });
+    let request = ListOffsetsRequest::default().with_replica_id((-1).into()).with_isolation_level(isolation_level);
+    let mut listed = ListedOffsets::default();
+    for topic in broker.ask(&request.with_topics(topics.collect()), VERSION).await?.topics {
+        let Some((name, _)) = partitions.get_key_value(topic.name.as_str()) else { continue };
+        if topic.partitions.iter().any(|it| it.error_code == ResponseError::TopicAuthorizationFailed.code()) {
+            listed.denied.push(Arc::clone(name));
+        }
+        let known = topic.partitions.iter().filter(|it| it.error_code == 0 && it.offset >= 0);
+        listed
+            .offsets
+            .extend(known.map(|it| ((Arc::clone(name), PartitionId(it.partition_index)), (it.offset, it.timestamp))));
+    }
+    Ok(listed)
+}
