@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use broker_service::settings::ServingSettings;
@@ -13,7 +14,7 @@ use kafka_common::KafkaPrincipal;
 use kafka_config::cluster_settings::ClusterSettings;
 use kafka_config::kraft_mode::{PluginClass, TargetRelease};
 use kafka_config::{BrokerConfig, BrokerRelease, ProtocolVersion, SecurityProtocol};
-use kafka_wire::client::{BrokerSettings, SettingsDenied};
+use kafka_wire::client::{BrokerSettings, PartitionName, SettingsDenied};
 use kafka_wire::error::ChannelError;
 use kafka_wire::kerberos::KerberosService;
 use metadata_core::brokers::BrokerPresence;
@@ -40,6 +41,8 @@ pub struct ClusterFacts {
     pub image: Option<MetadataImage>,
     /// The brokers' log directories that were looked at, compared with the metadata.
     pub log_directories: LogDirectoryFacts,
+    /// What the leaders' offsets show about transactions. Only `check` reads them.
+    pub transactions: TransactionFacts,
     /// The machines of brokers and controllers; none without `zk2kraft.toml`.
     pub machines: Vec<MachineFacts>,
     /// The findings that the operator has accepted.
@@ -315,6 +318,17 @@ pub struct BrokerFacts {
     pub dynamic_protocol_maps: BTreeMap<NodeId, String>,
     /// Their configuration files, as far as they are known.
     pub files: Vec<BrokerFile>,
+}
+
+/// What two readings of the leaders' offsets show about transactions.
+#[derive(Debug, Clone, Default)]
+pub struct TransactionFacts {
+    /// The partitions in which an old transaction has stayed open, each with the offset at which it begins.
+    pub stuck: BTreeMap<PartitionName, i64>,
+    /// The leaders that did not answer, with the reason.
+    pub unread_brokers: BTreeMap<NodeId, String>,
+    /// The topics of partitions for which their leader gave no offsets.
+    pub unread_topics: BTreeSet<Arc<str>>,
 }
 
 /// A broker's configuration file.

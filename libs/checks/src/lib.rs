@@ -23,8 +23,10 @@ mod rules;
 mod spare_replicas;
 mod throttles;
 
+pub use self::facts::TransactionFacts;
 pub use self::facts::{ControllerFacts, MigrationProcedure, MissingFact};
 pub use self::finding::{Acceptance, AcceptedFindings, InvalidAcceptance};
+pub use self::rules::OPEN_TRANSACTION_AGE;
 pub use self::{
     facts::{
         BrokerFacts, BrokerFile, BrokerMode, ClusterFacts, ControllerRoleHolder, FactSource, LogDirectoryFacts,

@@ -49,6 +49,17 @@ impl KafkaTools {
         shell_command!("{} --election-type unclean --path-to-json-file {}", tool, file.path)
     }
 
+    pub(crate) fn abort_transaction(&self, topic: &str, partition: PartitionId, start_offset: i64) -> ShellCommand {
+        let tool = self.begin("kafka-transactions.sh", "--command-config");
+        shell_command!(
+            "{} abort --topic {} --partition {} --start-offset {}",
+            tool,
+            topic,
+            partition.0,
+            start_offset.to_string()
+        )
+    }
+
     /// `entity` is such as `--entity-type topics --entity-name orders`, and `change` such as `--delete-config retention.ms`.
     pub(crate) fn alter_configs(&self, entity: &ShellCommand, change: &ShellCommand) -> ShellCommand {
         shell_command!("{} --alter {} {}", self.begin("kafka-configs.sh", "--command-config"), entity, change)

@@ -207,16 +207,39 @@ impl TrackingClient {
         messages: BTreeSet<u64>,
         age: Duration,
     ) -> Result<(), Failure> {
-        let leader = self.find_leader(via, topic, partition).await?;
-        let data = PartitionProduceData::default().with_index(partition).with_records(Some(batch(&messages, age)?));
-        let data = TopicProduceData::default().with_name(topic_name(topic)).with_partition_data(vec![data]);
-        let request =
-            ProduceRequest::default().with_acks(-1).with_timeout_ms(REQUEST_TIMEOUT_MS).with_topic_data(vec![data]);
-        let response = self.ask(leader, &request, PRODUCE_VERSION).await?;
-        let answer = response.responses.first().and_then(|topic| topic.partition_responses.first());
-        check_code(answer.ok_or_else(|| Failure::failed("the response has no partition"))?.error_code)?;
+        self.send_batch(via, topic, partition, ProduceRequest::default(), batch(&messages, age, None)?).await?;
         self.acknowledged.borrow_mut().entry((topic.to_owned(), partition)).or_default().extend(messages);
         Ok(())
+    }
+
+    /// Writes a message of this age in a transaction that no coordinator knows, so that it never ends. Brokers refuse that from
+    /// Kafka 3.6 on.
+    ///
+    /// # Errors
+    /// As [`Self::try_write`].
+    pub async fn open_transaction(&self, via: i32, topic: &str, partition: i32, age: Duration) -> Result<(), Failure> {
+        const PRODUCER_ID: i64 = 1 << 40;
+        let message = self.next_message.replace(self.next_message.get() + 1);
+        let request =
+            ProduceRequest::default().with_transactional_id(Some(StrBytes::from_static_str("unknown").into()));
+        self.send_batch(via, topic, partition, request, batch(&[message].into(), age, Some(PRODUCER_ID))?).await
+    }
+
+    async fn send_batch(
+        &self,
+        via: i32,
+        topic: &str,
+        partition: i32,
+        request: ProduceRequest,
+        batch: Bytes,
+    ) -> Result<(), Failure> {
+        let leader = self.find_leader(via, topic, partition).await?;
+        let data = PartitionProduceData::default().with_index(partition).with_records(Some(batch));
+        let data = TopicProduceData::default().with_name(topic_name(topic)).with_partition_data(vec![data]);
+        let request = request.with_acks(-1).with_timeout_ms(REQUEST_TIMEOUT_MS).with_topic_data(vec![data]);
+        let response = self.ask(leader, &request, PRODUCE_VERSION).await?;
+        let answer = response.responses.first().and_then(|topic| topic.partition_responses.first());
+        check_code(answer.ok_or_else(|| Failure::failed("the response has no partition"))?.error_code)
     }
 
     /// As [`Self::try_write`], with retries as a producer makes them.
@@ -353,19 +376,19 @@ pub fn change_of_all_brokers(name: &'static str, value: &'static str) -> Increme
     IncrementalAlterConfigsRequest::default().with_resources(vec![resource.with_configs(vec![config])])
 }
 
-/// One record batch with these messages.
-fn batch(messages: &BTreeSet<u64>, age: Duration) -> Result<Bytes, Failure> {
+/// One record batch with these messages. With a producer's id it is the first of a transaction.
+fn batch(messages: &BTreeSet<u64>, age: Duration, producer_id: Option<i64>) -> Result<Bytes, Failure> {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let record = |(index, message): (i32, u64)| Record {
-        transactional: false,
+        transactional: producer_id.is_some(),
         control: false,
         partition_leader_epoch: NO_PARTITION_LEADER_EPOCH,
-        producer_id: NO_PRODUCER_ID,
-        producer_epoch: NO_PRODUCER_EPOCH,
+        producer_id: producer_id.unwrap_or(NO_PRODUCER_ID),
+        producer_epoch: if producer_id.is_some() { 0 } else { NO_PRODUCER_EPOCH },
         timestamp_type: TimestampType::Creation,
         offset: index.into(),
         // The encoder begins another batch wherever the sequence does not grow with the offset.
-        sequence: NO_SEQUENCE + index,
+        sequence: if producer_id.is_some() { index } else { NO_SEQUENCE + index },
         timestamp: now.saturating_sub(age).as_millis().try_into().unwrap_or_default(),
         key: None,
         value: Some(Bytes::copy_from_slice(&message.to_be_bytes())),

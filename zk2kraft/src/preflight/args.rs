@@ -18,6 +18,7 @@ use super::changes::describe_changes;
 use super::gather::list_znodes_outside_chroot;
 use super::machines::add_machines;
 use super::second_reading::confirm_differences;
+use super::transactions::FirstReading;
 use super::{ZooKeeperCluster, gather};
 use crate::backup;
 use crate::cli::{AcceptArgs, ZooKeeperArgs, ZooKeeperTarget, read_channel_security, unusable_file};
@@ -133,15 +134,18 @@ impl CheckArgs {
     /// ZooKeeper or a file on this machine can't be read.
     pub(crate) async fn examine(&self, shell: &Shell) -> Result<CheckResults, Failure> {
         let (zookeeper, mut cluster) = self.gather(shell).await?;
+        let security = self.way.read_security(&self.zookeeper)?;
+        let offsets = FirstReading::take(&cluster.facts, &security).await;
         if self.from.is_none() {
             cluster.facts.zookeeper.beside_chroot = list_znodes_outside_chroot(&zookeeper).await?;
         }
         if let Some(setup) = &self.zookeeper.setup {
-            add_machines(setup, &self.way.read_security(&self.zookeeper)?, &mut cluster.facts).await?;
+            add_machines(setup, &security, &mut cluster.facts).await?;
         }
         if self.from.is_none() {
             confirm_differences(&zookeeper, self.zookeeper.setup.as_deref(), &mut cluster).await?;
         }
+        cluster.facts.transactions = offsets.confirm(&security).await;
         let has_file = self.zookeeper.setup.is_some() || self.zookeeper.zookeeper_config.is_some();
         let (findings, deferred) = defer_file_findings(check_all(&cluster.facts), has_file);
         let changes =

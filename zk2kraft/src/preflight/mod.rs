@@ -12,6 +12,7 @@ mod remaining_steps;
 mod second_reading;
 #[cfg(test)]
 mod tests;
+mod transactions;
 mod verdict;
 
 pub(crate) use self::args::{CheckArgs, CheckResults, WayArgs};

@@ -252,6 +252,8 @@ codes! {
         "no broker can be restarted before the reassignment is complete";
     ThrottleLeft = "THROTTLE_LEFT", Warning,
         "a replication throttle is left from a reassignment. It does no harm while replicas are in sync, but a restarted broker may never catch up";
+    TransactionOpen = "TRANSACTION_OPEN", Warning,
+        "a transaction in these partitions has been open for over a minute. If it hangs, `read_committed` consumers and compaction stop there, with or without the migration";
     ConfigRenamed = "CONFIG_RENAMED", Warning,
         "Kafka 4 ignores a config of a topic or broker, and has others in its place. They are set at the hand-over, so restarted brokers don't apply it until then";
     OldClientsEarlier = "OLD_CLIENTS_EARLIER", Warning,
@@ -301,6 +303,8 @@ codes! {
         "the new release may not read all of a broker's file for Log4j 1";
     SecretReadable = "SECRET_READABLE", Note,
         "this password is encrypted in ZooKeeper, but not in KRaft's metadata log";
+    TransactionsUnknown = "TRANSACTIONS_UNKNOWN", Note,
+        "the offsets of some partitions could not be read, so a transaction may hang there unnoticed";
     ZookeeperShared = "ZOOKEEPER_SHARED", Note,
         "znodes that are not Kafka's: other applications use this ZooKeeper";
     ConfigGone = "CONFIG_GONE", Note,

@@ -13,10 +13,12 @@ mod old_releases;
 mod partitions;
 mod plugins;
 mod shared_settings;
+mod transactions;
 mod zookeeper;
 
 pub use self::broker_files::HOW_TO_RESTORE;
 pub use self::clients::OLDEST_VERSIONS;
+pub use self::transactions::OPEN_TRANSACTION_AGE;
 use crate::{ClusterFacts, Code, FactSource, Finding, FindingSubject};
 
 /// A moment at which a step checks the cluster again.
@@ -100,6 +102,8 @@ const RULES: &[(CheckRule, FactSource, &[CheckStage])] = {
         (partitions::unhealthy_partitions, Metadata, &[Report]),
         (partitions::too_few_replicas, Metadata, &[Report]),
         (partitions::forgotten_throttles, Metadata, &[Report]),
+        (transactions::stuck_transactions, Metadata, &[]),
+        (transactions::unread_offsets, Metadata, &[]),
         (metadata::dynamic_configs, Metadata, &[Report]),
         (metadata::ignored_configs, Metadata, &[Report]),
         (metadata::refused_configs, Metadata, &[Permit, HandOver, Report]),

@@ -132,15 +132,22 @@ pub async fn describe_broker(
     id: NodeId,
     security: &ChannelSecurity,
 ) -> Result<Result<BrokerSettings, SettingsDenied>, ChannelError> {
+    describe_broker_at(&endpoint_of(address)?, id, security).await
+}
+
+/// Where and how to connect to a listener that a broker has registered in ZooKeeper.
+///
+/// # Errors
+/// It has no host, an invalid port, or an unknown protocol.
+pub fn endpoint_of(address: &BrokerListener) -> Result<ListenerEndpoint, ChannelError> {
     let nowhere = || format!("it has no address at {address}");
     let port = u16::try_from(address.port).map_err(|_| nowhere())?;
     let host = address.host.clone().ok_or_else(nowhere)?;
     let protocol: SecurityProtocol = address.security_protocol.parse()?;
-    let endpoint = ListenerEndpoint { host, port, security_protocol: protocol.number() };
-    describe_broker_at(&endpoint, id, security).await
+    Ok(ListenerEndpoint { host, port, security_protocol: protocol.number() })
 }
 
-/// The same for a broker that is registered in the log.
+/// As [`describe_broker`], for a broker that is registered in the log.
 ///
 /// # Errors
 /// As [`describe_broker`].

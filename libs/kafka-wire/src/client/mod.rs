@@ -17,7 +17,8 @@ mod tls;
 
 pub use self::client_requests::{BrokerConnection, ask_broker};
 pub use self::describe::{
-    SettingsDenied, describe_broker, describe_broker_at, read_settings, read_start_settings, verify_broker_id,
+    SettingsDenied, describe_broker, describe_broker_at, endpoint_of, read_settings, read_start_settings,
+    verify_broker_id,
 };
 pub use self::end_offsets::{PartitionName, read_end_offsets};
 pub use self::link::BrokerLink;

@@ -4,6 +4,7 @@ mod admin_libraries;
 mod canary;
 mod duplicates;
 mod every_node;
+mod forgotten_transaction;
 mod neglected;
 mod platform;
 mod programs;
@@ -27,6 +28,7 @@ pub(super) const APPLICATIONS: ScenarioCatalog = ScenarioCatalog {
         scenario!("neglected-2.8", neglected::run, V2_8),
         scenario!("neglected-3.9", neglected::run, V3_9),
         scenario!("forgotten-throttle", neglected::run_with_throttle),
+        scenario!("forgotten-transaction", forgotten_transaction::run),
         scenario!("changing-topics", neglected::run_with_changing_topics),
         scenario!("platform-2.8", platform::run, V2_8),
         scenario!("platform-3.9", platform::run, V3_9),

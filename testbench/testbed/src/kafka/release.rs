@@ -108,6 +108,8 @@ pub enum KafkaProgram {
     ConsumerGroups,
     /// `kafka-leader-election`
     LeaderElection,
+    /// `kafka-transactions`
+    Transactions,
     /// `kafka-jmx`
     Jmx,
     /// `kafka-features`
@@ -232,6 +234,8 @@ impl TestedRelease {
             (KafkaProgram::ConsumerGroups, V3_9 | V4) => "org.apache.kafka.tools.consumer.group.ConsumerGroupCommand",
             (KafkaProgram::LeaderElection, V2_4) => "kafka.admin.LeaderElectionCommand",
             (KafkaProgram::LeaderElection, V3_9 | V4) => "org.apache.kafka.tools.LeaderElectionCommand",
+            (KafkaProgram::Transactions, V2_4) => return None,
+            (KafkaProgram::Transactions, V3_9 | V4) => "org.apache.kafka.tools.TransactionsCommand",
             (KafkaProgram::Features, V3_9 | V4) => "org.apache.kafka.tools.FeatureCommand",
             (KafkaProgram::Quorum, V3_9 | V4) => "org.apache.kafka.tools.MetadataQuorumCommand",
             (KafkaProgram::Cluster, V3_9 | V4) => "org.apache.kafka.tools.ClusterTool",
