@@ -2,6 +2,7 @@
 
 mod admin_libraries;
 mod canary;
+mod counted_refusals;
 mod duplicates;
 mod every_node;
 mod forgotten_transaction;
@@ -22,6 +23,7 @@ pub(super) const APPLICATIONS: ScenarioCatalog = ScenarioCatalog {
         scenario!("unannounced-partitions", transactions::run_with_unannounced_partitions),
         scenario!("canary", canary::run),
         scenario!("frequent-error", canary::run_with_frequent_error),
+        scenario!("counted-refusals", counted_refusals::run),
         scenario!("every-node", every_node::run),
         scenario!("kafkajs", admin_libraries::run, false),
         scenario!("kafkajs-in-migration-mode", admin_libraries::run, true),
