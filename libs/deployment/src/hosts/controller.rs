@@ -215,6 +215,8 @@ impl<'a> ControllerHost<'a> {
         Ok(OutdatedFiles {
             quorum_changes: changed.into_iter().chain(authority).collect(),
             paths: wanted.into_keys().collect(),
+            installed_settings: output.has("own").then_some(old),
+            new_settings: new,
         })
     }
 

@@ -6,6 +6,7 @@ use async_trait::async_trait;
 use controller::{BrokerModes, StatusReport};
 use data_directory::hand_over::HandOverOutcome;
 use diagnostics::Failure;
+use kafka_config::Properties;
 use kafka_config::kraft_mode::KafkaRelease;
 use metadata_core::id::NodeId;
 
@@ -59,6 +60,10 @@ pub struct OutdatedFiles {
     pub paths: Vec<String>,
     /// What differs of the things that all servers must agree on, such as the controllers' addresses, in sentences.
     pub quorum_changes: Vec<String>,
+    /// The controller's settings on the machine; `None` if it has none yet.
+    pub installed_settings: Option<Properties>,
+    /// Its settings as the folder gives them.
+    pub new_settings: Properties,
 }
 
 /// The controllers' machines. Every method fails if the machine can't be reached.

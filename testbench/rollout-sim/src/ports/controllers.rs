@@ -51,7 +51,7 @@ impl ControllerServers for SimPorts<'_> {
         self.call("find_outdated", |world| {
             Ok(OutdatedFiles {
                 paths: Vec::from_iter((!world.reach_controller(id.0)?.has_program).then(|| "program".to_owned())),
-                quorum_changes: Vec::new(),
+                ..OutdatedFiles::default()
             })
         })
         .await

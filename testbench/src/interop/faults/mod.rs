@@ -6,6 +6,7 @@
 
 mod awaited_topic;
 mod broker_configs;
+mod changed_login;
 mod deleted_controller;
 mod deleted_user;
 mod departed_isr;
@@ -115,6 +116,7 @@ const SCENARIOS: &[NamedScenario] = &[
     scenario!("refused-log", refused_log::run),
     scenario!("old-tools", old_tools::run),
     scenario!("written-file", written_file::run),
+    scenario!("changed-login", changed_login::run),
     scenario!("interrupted-migrate", written_file::run_interrupted),
     scenario!("lost-log", written_file::run_without_log, written_file::DiskState::Lost),
     scenario!("unmounted-log", written_file::run_without_log, written_file::DiskState::Unmounted),

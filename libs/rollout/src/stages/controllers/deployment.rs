@@ -4,6 +4,7 @@ use diagnostics::{Failure, OperatorAction};
 use futures::future::try_join_all;
 use restart_control::roll::RollDirection;
 
+use super::lockout::refuse_lockout;
 use super::startup::BEGIN_ANEW;
 use crate::port::timed::{LOOK, WORK};
 use crate::port::{DataDirState, OutdatedFiles};
@@ -65,6 +66,7 @@ impl Rollout<'_> {
         }
         let outdated = try_join_all(controllers.machines.iter().map(|it| self.find_outdated(it))).await?;
         refuse_quorum_changes(survey, &outdated)?;
+        refuse_lockout(survey, &outdated)?;
         if !lost.is_empty() {
             // A controller that has forgotten its votes could elect a leader that lacks acknowledged changes, so it
             // leaves the quorum first.

@@ -1,6 +1,7 @@
 //! The stage `controllers`: brings the program and the files to their machines, and has them run as one quorum.
 
 mod deployment;
+mod lockout;
 mod startup;
 
 use std::ops::ControlFlow;
