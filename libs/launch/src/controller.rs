@@ -1,16 +1,43 @@
 //! The service of Kafka's own controller.
 
+use std::net::IpAddr;
 use std::ops::RangeInclusive;
 
 use crate::{JavaProcess, file_name};
+
+/// The addresses at which an exporter listens. It keeps no text, because that comes from another machine, and goes into
+/// a unit.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum ExporterBinding {
+    Any,
+    Localhost,
+    Loopback(IpAddr),
+    /// One address or name of its machine.
+    Machine,
+}
+
+impl ExporterBinding {
+    /// `None` if the text is neither an address nor a name.
+    fn parse(host: &str) -> Option<Self> {
+        let address = host.strip_prefix('[').and_then(|it| it.strip_suffix(']')).unwrap_or(host);
+        match address.parse::<IpAddr>() {
+            Ok(address) if address.is_unspecified() => Some(Self::Any),
+            Ok(address) if address.is_loopback() => Some(Self::Loopback(address)),
+            Ok(_) => Some(Self::Machine),
+            Err(_) if !host.chars().all(|it| it.is_ascii_alphanumeric() || "._-".contains(it)) => None,
+            // Java also reads short forms, such as 127.1.
+            Err(_) if host == "localhost" || host.starts_with("127.") => Some(Self::Localhost),
+            Err(_) => Some(Self::Machine),
+        }
+    }
+}
 
 /// Prometheus' JMX exporter, as a broker runs it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MetricsExporter {
     /// The absolute path of its jar.
     pub jar: String,
-    /// The host that it binds, unless that is any.
-    pub host: Option<String>,
+    binding: ExporterBinding,
     /// The absolute path of its rules.
     pub rules: String,
 }
@@ -22,10 +49,10 @@ impl MetricsExporter {
             let (jar, arguments) = option.strip_prefix("-javaagent:")?.split_once('=')?;
             let (address, rules) = arguments.rsplit_once(':')?;
             let (host, port) = address.rsplit_once(':').map_or((None, address), |(host, port)| (Some(host), port));
-            let host = host.filter(|it| !["0.0.0.0", "[::]"].contains(it)).map(str::to_owned);
+            let binding = host.map_or(Some(ExporterBinding::Any), ExporterBinding::parse)?;
             (port.parse::<u16>().is_ok() && !file_name(jar).contains("jolokia")).then(|| Self {
                 jar: process.resolve(jar),
-                host,
+                binding,
                 rules: process.resolve(rules),
             })
         })
@@ -33,9 +60,13 @@ impl MetricsExporter {
 
     /// The option for a copy in `folder` on the machine `host`. It is no easier to reach than the broker's.
     pub fn render_option(&self, folder: &str, host: &str, port: u16) -> String {
-        let is_local = |it: &str| it.starts_with("127.") || ["localhost", "[::1]"].contains(&it);
-        let bound =
-            self.host.as_deref().map(|it| format!("{}:", if is_local(it) { it } else { host })).unwrap_or_default();
+        let bound = match self.binding {
+            ExporterBinding::Any => String::new(),
+            ExporterBinding::Localhost => "localhost:".to_owned(),
+            ExporterBinding::Loopback(IpAddr::V4(address)) => format!("{address}:"),
+            ExporterBinding::Loopback(IpAddr::V6(address)) => format!("[{address}]:"),
+            ExporterBinding::Machine => format!("{host}:"),
+        };
         format!("-javaagent:{folder}/exporter.jar={bound}{port}:{folder}/exporter.yml")
     }
 

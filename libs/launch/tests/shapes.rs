@@ -274,9 +274,18 @@ fn a_controller_gets_the_brokers_exporter_and_a_heap_that_fits() {
         ("7071:/r", Some("")),
         ("127.0.0.1:7071:/r", Some("127.0.0.1:")),
         ("b1:7071:/r", Some("c1:")),
+        ("10.0.0.1:7071:/r", Some("c1:")),
+        ("[::]:7071:/r", Some("")),
+        ("[::1]:7071:/r", Some("[::1]:")),
+        ("localhost:7071:/r", Some("localhost:")),
+        ("127.1:7071:/r", Some("localhost:")),
+        ("127.0.0.1\nExecStartPre=+/bin/true\n#:7071:/r", None),
+        ("127.0.0.1;id;:7071:/r", None),
+        ("127.$(id):7071:/r", None),
         ("port=1", None),
     ] {
-        let found = MetricsExporter::find(&process(&format!("-javaagent:/a.jar={arguments}"), ""));
+        let found =
+            MetricsExporter::find(&JavaProcess::of_command_line(&format!("java\0-javaagent:/a.jar={arguments}")));
         assert_eq!(
             found.map(|it| it.render_option("/c", "c1", 9091)),
             bound.map(|it| format!("-javaagent:/c/exporter.jar={it}9091:/c/exporter.yml"))

@@ -3,7 +3,7 @@
 use diagnostics::Failure;
 use launch::{ClassPathEntry, JavaProcess, JavaRuntime, OutputFile, ProcessContext};
 
-use crate::machine::ScriptOutput;
+use crate::machine::{ScriptOutput, is_shell_safe};
 use crate::setup::FILE_NAME;
 
 /// `O_APPEND` on Linux.
@@ -39,5 +39,13 @@ pub(crate) fn parse_java(report: &ScriptOutput) -> Result<JavaRuntime, Failure> 
         ))
         .next(format!("install one beside the present Java, and keep that as the default; if it is not found, name its folder in brokers.java of {FILE_NAME}"))
     })?;
-    Ok(JavaRuntime { home: report.text("java-home"), version, is_the_brokers: report.has("java-is-own") })
+    let home = report.text("java-home");
+    // The folder goes into units and scripts.
+    if !is_shell_safe(&home, "/._-+@") {
+        return Err(Failure::failed(format!(
+            "the folder of Java, {home:?}, has other characters than letters, digits and /._-+@"
+        ))
+        .next(format!("name another one in brokers.java of {FILE_NAME}")));
+    }
+    Ok(JavaRuntime { home, version, is_the_brokers: report.has("java-is-own") })
 }
