@@ -456,7 +456,7 @@ pub struct MachineFacts {
     pub available_mib: Option<u64>,
     /// The file for Log4j 1 that its broker keeps with the new release.
     pub logging_file: Option<String>,
-    /// What will change for its broker, as the lines of a diff. Brokers that are alike have the same.
+    /// What will change for its server, as the lines of a diff. Brokers that are alike have the same.
     pub changes: Vec<String>,
     /// What was tried there, and has failed.
     pub faults: Vec<MachineFault>,

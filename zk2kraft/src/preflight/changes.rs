@@ -6,7 +6,7 @@ use deployment::setup::MigrationFile;
 /// The lines of a diff, in which brokers that are alike are shown once.
 pub(crate) fn describe_changes(file: &MigrationFile, machines: &[MachineFacts]) -> Vec<String> {
     let mut kinds = Vec::<(&[String], Vec<FindingSubject>)>::new();
-    for machine in machines.iter().filter(|it| !it.changes.is_empty()) {
+    for machine in machines.iter().filter(|it| it.broker.is_some() && !it.changes.is_empty()) {
         let subjects = machine.broker.map(FindingSubject::from);
         match kinds.iter_mut().find(|(changes, _)| *changes == machine.changes) {
             Some((_, alike)) => alike.extend(subjects),
@@ -37,6 +37,9 @@ pub(crate) fn describe_changes(file: &MigrationFile, machines: &[MachineFacts]) 
     if file.commands.start_controller.is_none() {
         lines.push("  new service kafka-controller-ID, which logs into /var/log/kafka-controller-ID; until the hand-over zk2kraft-ID".to_owned());
     }
+    for machine in machines.iter().filter(|it| it.broker.is_none()) {
+        lines.extend(machine.changes.iter().map(|it| format!("  on {}: {it}", machine.host)));
+    }
     lines.extend([format!("  new {}, until the end", controllers.program), String::new()]);
     lines
 }
@@ -46,6 +49,13 @@ mod tests {
     use metadata_core::id::NodeId;
 
     use super::*;
+
+    #[test]
+    fn what_only_one_controller_gets_is_shown_with_its_machine() {
+        let machine = MachineFacts { changes: vec!["a jar".to_owned()], ..MachineFacts::new("c1", None) };
+        let lines = describe_changes(&deployment::setup::example_file(), &[machine]);
+        assert_eq!(Vec::from_iter(lines.iter().filter(|it| it.contains("a jar"))), ["  on c1: a jar"]);
+    }
 
     #[test]
     fn brokers_that_are_alike_are_shown_once() {

@@ -121,7 +121,8 @@ fn check_file(file: &BrokerFile, facts: &ClusterFacts) -> Vec<Finding> {
             )
         },
     );
-    let is_in_diff = facts.machines.iter().any(|it| it.broker == config.id() && !it.changes.is_empty());
+    let is_in_diff =
+        facts.machines.iter().any(|it| it.broker.is_some() && it.broker == config.id() && !it.changes.is_empty());
     let gone = config.advice().into_iter().filter(|_| !is_in_diff).map(|advice| {
         // Some replacements are for the operator to choose, so only those count that the converted file has.
         let is_in_file = |line: &String| converted.get(line.split('=').next().unwrap_or(line)).is_some();

@@ -321,7 +321,13 @@ impl<'a> ControllerHost<'a> {
                     facts.faults.extend(self.try_plugins(kafkas).await);
                 }
                 if self.uses_systemd() && facts.faults.is_empty() {
-                    facts.faults.extend(self.try_service().await.err().as_ref().map(describe_failure));
+                    match self.try_service().await {
+                        Ok(None) => {}
+                        Ok(Some(jar)) => facts.changes.push(format!(
+                            "new copy of {jar}, which Kafka's controller will run as its exporter; this check has run it there"
+                        )),
+                        Err(failure) => facts.faults.push(describe_failure(&failure)),
+                    }
                 }
                 facts
             }

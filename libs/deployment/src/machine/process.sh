@@ -64,6 +64,8 @@ describe_activity() {
 describe_process() {
     describe_activity
     owner=$(stat -c %U "/proc/$pid")
+    # A program with the setuid bit seems to be root's, but its real user is the one that has started it.
+    awk '$1 == "Uid:" { print $2 }' "/proc/$pid/status" | emit real-uid
     emit environ <"/proc/$pid/environ"
     { stat --printf 'User: %U\nGroup: %G\n' "/proc/$pid" && echo "Directory: $(readlink "/proc/$pid/cwd")" &&
         cat "/proc/$pid/status" "/proc/$pid/limits"; } | emit status

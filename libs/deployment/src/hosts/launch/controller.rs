@@ -6,22 +6,49 @@ use launch::{ControllerLaunch, JavaProcess, MetricsExporter};
 use metadata_core::id::NodeId;
 use metadata_core::shell_command;
 
-use super::parse_java;
 use super::trial::{TrialOutcome, try_launch};
+use super::{parse_java, parse_process};
 use crate::hosts::units::locate_kafka_unit;
 use crate::hosts::{BrokerHost, ControllerHost};
 use crate::machine::{ShellScript, encode, read_release};
 use crate::setup::ControllerPort;
 
-/// Files by their names.
-type NamedFiles = Vec<(&'static str, Vec<u8>)>;
+/// A broker's exporter with its files.
+struct CopiedExporter {
+    exporter: MetricsExporter,
+    /// The machine and the path of its jar.
+    origin: String,
+    /// The files by their names.
+    files: Vec<(&'static str, Vec<u8>)>,
+}
+
+/// The service of Kafka's controller, ready to be tried or written.
+struct DerivedService {
+    /// It writes the files that the service needs.
+    script: ShellScript,
+    variables: Vec<String>,
+    unit: String,
+    /// The machine and the path of the exporter's jar, if it has one.
+    exporter_origin: Option<String>,
+}
 
 impl BrokerHost<'_> {
     /// Reads as the broker's user, because that user has chosen the paths.
-    async fn fetch_exporter(&self) -> Result<Option<(MetricsExporter, NamedFiles)>, Failure> {
-        let Some(exporter) = self.read_old_process().await?.as_ref().and_then(MetricsExporter::find) else {
-            return Ok(None);
-        };
+    async fn fetch_exporter(&self) -> Result<Option<CopiedExporter>, Failure> {
+        let call = shell_command!(
+            "read_old_process; for dir in{}; do stat -L -c %u \"$dir/meta.properties\" 2>/dev/null || true; done | emit owners",
+            self.quote_log_dirs()
+        );
+        let output = self.found.machine.run(&self.script().then(call)).await?;
+        let Some(report) = output.nested("old-process") else { return Ok(None) };
+        let Some(exporter) = MetricsExporter::find(&parse_process(&report)) else { return Ok(None) };
+        // Any user can start a process that looks like a broker. The real one has written meta.properties.
+        let user = report.text("real-uid");
+        if !output.text("owners").lines().any(|owner| owner == user) {
+            return Err(Failure::blocked(format!("the exporter of broker {} is not copied from {}", self.id, self.host()))
+                .why(format!("its process was started by the user with the id {user}, who does not own the broker's meta.properties"))
+                .next("if that process is not the broker, end it; if it is, make its user the owner of meta.properties in its log directories"));
+        }
         let call = shell_command!(
             "find_user; run_as \"$user\" cat {} | emit jar; emit_file_as \"$user\" rules {}",
             exporter.jar,
@@ -29,19 +56,17 @@ impl BrokerHost<'_> {
         );
         let output = self.found.machine.run(&self.script().then(call)).await?;
         let rules = MetricsExporter::adapt_rules(&String::from_utf8_lossy(output.bytes("rules").unwrap_or_default()));
-        Ok(Some((
-            exporter,
-            vec![
-                ("exporter.jar", output.bytes("jar").unwrap_or_default().to_vec()),
-                ("exporter.yml", rules.into_bytes()),
-            ],
-        )))
+        let files = vec![
+            ("exporter.jar", output.bytes("jar").unwrap_or_default().to_vec()),
+            ("exporter.yml", rules.into_bytes()),
+        ];
+        Ok(Some(CopiedExporter { origin: format!("{}:{}", self.host(), exporter.jar), exporter, files }))
     }
 }
 
 impl ControllerHost<'_> {
     /// The exporter of the broker on this machine, or else that of the first one that can be read.
-    async fn fetch_exporter(&self) -> Result<Option<(MetricsExporter, NamedFiles)>, Failure> {
+    async fn fetch_exporter(&self) -> Result<Option<CopiedExporter>, Failure> {
         let (mut brokers, mut result) = (Vec::from_iter(&self.file.brokers.hosts), Ok(None));
         brokers.sort_by_key(|(_, host)| *host != self.host());
         for (id, _) in brokers {
@@ -53,15 +78,15 @@ impl ControllerHost<'_> {
         result
     }
 
-    /// Adds to `script` the writing of the service's files into `folder`, which the shell expands. Returns the launch's
-    /// variables and its unit too, or `None` if the machine has that unit already.
+    /// Adds to `script` the writing of the service's files into `folder`, which the shell expands. Returns `None` if the
+    /// machine has that unit already.
     async fn derive_service(
         &self,
         mut script: ShellScript,
         folder: &str,
         port: u16,
         partitions: u64,
-    ) -> Result<Option<(ShellScript, Vec<String>, String)>, Failure> {
+    ) -> Result<Option<DerivedService>, Failure> {
         let call = shell_command!(
             "inspect_services; inspect_machine \"$data\"; find_java; emit_presence unit {}",
             locate_kafka_unit(self.id)
@@ -70,7 +95,8 @@ impl ControllerHost<'_> {
         if output.has("unit") {
             return Ok(None);
         }
-        let (exporter, files) = self.fetch_exporter().await?.unzip();
+        let copied = self.fetch_exporter().await?;
+        let host = controllers.listen_host.as_deref().unwrap_or(self.host());
         let launch = ControllerLaunch {
             id: self.id.0,
             user: &controllers.user,
@@ -80,38 +106,46 @@ impl ControllerHost<'_> {
             config: &controllers.kafka_file(self.id),
             folder,
             data_dir: &controllers.data_dir(self.id),
-            exporter: exporter
-                .map(|it| it.render_option(folder, controllers.listen_host.as_deref().unwrap_or(self.host()), port)),
+            exporter: copied.as_ref().map(|it| it.exporter.render_option(folder, host, port)),
             partitions,
             available_mib: output.text("available-mib").parse().unwrap_or(u64::MAX),
         };
         let (name, logging) = launch.render_logging();
-        for (name, bytes) in files.into_iter().flatten().chain([(name, logging.into())]) {
+        let exporter_origin = copied.as_ref().map(|it| it.origin.clone());
+        for (name, bytes) in copied.into_iter().flat_map(|it| it.files).chain([(name, logging.into())]) {
             script = script.then(shell_command!("put \"$folder\"/{} \"$user\" 600 {}", name, encode(bytes)));
         }
-        Ok(Some((script, launch.list_variables(), launch.render_unit())))
+        Ok(Some(DerivedService {
+            script,
+            variables: launch.list_variables(),
+            unit: launch.render_unit(),
+            exporter_origin,
+        }))
     }
 
-    /// Tries the launch that [`Self::write_service`] will write, and changes nothing.
+    /// Tries the launch that [`Self::write_service`] will write, and changes nothing. Returns the machine and the path
+    /// of the exporter's jar, if it has run one.
     ///
     /// # Errors
     /// A machine can't be reached, or the launch fails.
-    pub(crate) async fn try_service(&self) -> Result<(), Failure> {
+    pub(crate) async fn try_service(&self) -> Result<Option<String>, Failure> {
         let begin = shell_command!(
             "inspect_services; sandbox=; begin_trial {}; folder=$trial; install -d -o \"$user\" \"$trial/logs\"",
             self.file.controllers.directory
         );
-        let Some((script, variables, _)) = self.derive_service(self.script().then(begin), "$trial", 0, 0).await? else {
-            return Ok(());
+        let Some(service) = self.derive_service(self.script().then(begin), "$trial", 0, 0).await? else {
+            return Ok(None);
         };
-        let (none, variables) = (JavaProcess::default(), format!("export {} LOG_DIR=$trial/logs", variables.join(" ")));
+        let none = JavaProcess::default();
+        // The shell must expand $trial in them. Whatever else they contain has been parsed, or checked to be plain.
+        let variables = format!("export \"{}\" LOG_DIR=$trial/logs", service.variables.join("\" \""));
         let call = try_launch(
             &none,
             &variables,
             &shell_command!("{}/bin/kafka-server-start.sh trial", self.file.brokers.release),
         );
-        let why = match TrialOutcome::of(&self.machine.run(&script.then(call)).await?, &none) {
-            TrialOutcome::Launched(_) => return Ok(()),
+        let why = match TrialOutcome::of(&self.machine.run(&service.script.then(call)).await?, &none) {
+            TrialOutcome::Launched(_) => return Ok(service.exporter_origin),
             TrialOutcome::PortInUse => {
                 "it needs a port that is in use, such as a JMX_PORT in the release's scripts".to_owned()
             }
@@ -119,6 +153,7 @@ impl ControllerHost<'_> {
         };
         Err(Failure::blocked(format!("the launch of Kafka's controller was tried on {}, and has failed", self.host()))
             .why(why)
+            .whys(service.exporter_origin.map(|it| format!("it was tried with a copy of {it}")))
             .next(format!(
                 "fix that there; or write your own {}, as in docs/guides/machines.md",
                 locate_kafka_unit(self.id)
@@ -128,7 +163,7 @@ impl ControllerHost<'_> {
     /// Writes the service unless the machine has one. Its exporter takes over the port of our controller's metrics.
     pub(crate) async fn write_service(&self, partitions: u64) -> Result<(), Failure> {
         let (folder, port) = (&self.file.controllers.directory, self.file.controllers.port(ControllerPort::Metrics));
-        let Some((script, _, unit)) =
+        let Some(DerivedService { script, unit, .. }) =
             self.derive_service(self.script().with("folder", folder), folder, port, partitions).await?
         else {
             return Ok(());
@@ -137,5 +172,39 @@ impl ControllerHost<'_> {
             .run(&script.then(shell_command!("put {} root 644 {}", locate_kafka_unit(self.id), encode(unit))))
             .await
             .map(drop)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+    use std::os::unix::fs::MetadataExt as _;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn only_a_process_of_the_brokers_user_chooses_the_jar_that_is_copied() {
+        let folder = tempfile::tempdir().unwrap();
+        let at = |name: &str| folder.path().join(name).display().to_string();
+        fs::write(at("file"), format!("broker.id=1\nlog.dirs={}", at(""))).unwrap();
+        fs::write(at("meta.properties"), "").unwrap();
+        fs::write(at("a.jar"), "code").unwrap();
+        fs::create_dir_all(at("own-1/migration")).unwrap();
+        let mut file = crate::setup::example_file();
+        file.reach = "env".to_owned();
+        file.commands.start_broker = Some("true".to_owned());
+        file.brokers.config = at("file");
+        file.brokers.hosts = [(1, "b1".to_owned())].into();
+        file.brokers.service = None;
+        file.brokers.directory = at("own-{id}");
+        let owner = fs::metadata(at("meta.properties")).unwrap().uid();
+        let words = format!("java\0-javaagent:{}=7071:/rules\0kafka.Kafka\0", at("a.jar"));
+        for (user, is_copied) in [(owner.to_string(), true), ((owner + 1).to_string(), false), (String::new(), false)] {
+            let report = format!("words {}\nreal-uid {}\n", encode(&words), encode(&user));
+            fs::write(at("own-1/migration/process"), report).unwrap();
+            let copied = BrokerHost::read(&file, NodeId(1)).await.unwrap().fetch_exporter().await;
+            let origin = copied.ok().map(|it| it.unwrap().origin);
+            assert_eq!(origin, is_copied.then(|| format!("b1:{}", at("a.jar"))), "{user}");
+        }
     }
 }
