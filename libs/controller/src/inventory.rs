@@ -24,13 +24,14 @@ const TOPIC_SOURCE: i8 = 1;
 const ANY: i8 = 1;
 
 /// Parts of the names of settings that KRaft mode or another image must spell differently. The rights show whether there is an authorizer.
-const RESPELLED: [&str; 7] = [
+const RESPELLED: [&str; 8] = [
     "listeners",
     "protocol.map",
     "authorizer.class.name",
     "metric.reporters",
     ".location",
     "broker.id",
+    "node.id",
     "log.segment.bytes",
 ];
 
@@ -206,6 +207,16 @@ mod tests {
             partitions: [("t-0".to_owned(), (vec![1], end))].into(),
             rights: [right.to_owned()].into(),
         }
+    }
+
+    /// Kafka shows `broker.id=-1` under both names.
+    #[test]
+    fn an_id_that_zookeeper_has_generated_is_not_a_difference() {
+        let with_id = |id: &str| {
+            let configs = ["broker.id", "node.id"].map(|key| (key.to_owned(), Some(id.to_owned())));
+            ClusterInventory { configs: [("broker 1001".to_owned(), configs.into())].into(), ..Default::default() }
+        };
+        assert_eq!(with_id("-1").list_differences(&with_id("1001")), [""; 0]);
     }
 
     #[test]
