@@ -21,6 +21,7 @@ use terminal::{Shell, VerbOutcome, VerbResult};
 use tokio::time::{Instant, sleep};
 
 use super::docker::{attempt_docker, reach_service, run_docker};
+use super::override_file::{has_override, withdraw_override, write_override};
 use super::{ConversionRequest, FOLDER, OVERRIDE_FILE, WORK_FOLDER};
 use crate::cli::{ZooKeeperArgs, read_channel_security};
 
@@ -101,7 +102,7 @@ impl SavedConversion {
 
     /// One that has stopped the brokers, and has not ended. Brokers that run again may have changed, so they are read anew.
     pub(crate) async fn find_interrupted() -> Result<Option<Self>, Failure> {
-        let Some(saved) = Self::require().ok().filter(|_| !Path::new(OVERRIDE_FILE).exists()) else { return Ok(None) };
+        let Some(saved) = Self::require().ok().filter(|_| !has_override(OVERRIDE_FILE)) else { return Ok(None) };
         Ok(saved.run_on_services(&["ps", "--quiet"]).await?.is_empty().then_some(saved))
     }
 
@@ -201,9 +202,7 @@ impl SavedConversion {
         self.run_export(&[]).await.map_err(|it| {
             it.next("the brokers are stopped: run the same command again, or `zk2kraft compose --undo`")
         })?;
-        let written = fs::write(format!("{OVERRIDE_FILE}.new"), &self.override_text)
-            .and_then(|()| fs::rename(format!("{OVERRIDE_FILE}.new"), OVERRIDE_FILE));
-        written.map_err(Failure::unwritten(Path::new(OVERRIDE_FILE)))?;
+        write_override(&self.override_text)?;
         Ok(VerbOutcome::done()
             .add_line(format!("converted the volumes, and wrote {OVERRIDE_FILE}; keep it, and the folder {FOLDER}"))
             .add_line("next: docker compose up --detach; then zk2kraft compose --verify. Until the first, `zk2kraft compose --undo` goes back"))
@@ -214,12 +213,12 @@ impl SavedConversion {
     pub(crate) async fn undo(self) -> VerbResult {
         // Without that file a start finds volumes that the old release refuses. With it, it could find some without their metadata.
         let text = fs::read(OVERRIDE_FILE).ok();
-        _ = fs::remove_file(OVERRIDE_FILE);
+        withdraw_override().await?;
         if let Err(failure) = self.run_export(&["--undo"]).await {
             let is_untouched = failure.exit() == ExitStatus::Blocked;
-            text.filter(|_| is_untouched)
-                .map_or(Ok(()), |it| fs::write(OVERRIDE_FILE, it))
-                .map_err(Failure::unwritten(Path::new(OVERRIDE_FILE)))?;
+            if is_untouched && let Some(text) = text {
+                write_override(text)?;
+            }
             return Err(failure);
         }
         for folder in self.services.iter().map(|it| Path::new(FOLDER).join(it)).chain([WORK_FOLDER.into()]) {
@@ -232,7 +231,7 @@ impl SavedConversion {
     /// # Errors
     /// Divergent: something differs. Or the nodes don't answer in time.
     pub(crate) async fn verify(self, shell: &Shell) -> VerbResult {
-        if !Path::new(OVERRIDE_FILE).exists() {
+        if !has_override(OVERRIDE_FILE) {
             return Err(Failure::blocked(format!("there is no {OVERRIDE_FILE}")).next("run `zk2kraft compose` again"));
         }
         let (before, mut deadline) = (self.before.clone().unwrap_or_default(), Instant::now() + STARTED_WITHIN);

@@ -1,11 +1,13 @@
 //! Brokers in a compose file become nodes with both roles, during a short stop (`docs/guides/containers.md`).
 //!
 //! `preparation` does all that can be done while they run, and writes the folder `kraft`. `conversion` stops them, has `export --combined`
-//! change their volumes, and compares the result. `node` derives a node's settings, and is pure.
+//! change their volumes, and compares the result. `node` derives a node's settings, and is pure. `override_file` sees to it that
+//! compose reads the result.
 
 mod conversion;
 mod docker;
 mod node;
+mod override_file;
 mod preparation;
 
 pub(crate) use self::conversion::SavedConversion;

@@ -24,6 +24,7 @@ use terminal::Shell;
 use super::conversion::{BrokerAddress, SavedConversion, ZOOKEEPER_FILE};
 use super::docker::{ServiceContainer, TrialContainer, reach_service, read_json};
 use super::node::{QuorumLogin, derive_admin_settings, derive_node};
+use super::override_file::{has_override, require_override_is_read};
 use super::{FOLDER, OVERRIDE_FILE, WORK_FOLDER};
 use crate::cli::ZooKeeperArgs;
 use crate::preflight::gather;
@@ -151,11 +152,12 @@ fn write_node(
 /// # Errors
 /// A broker or ZooKeeper can't be read, or there is a blocker.
 pub(crate) async fn prepare_conversion(request: &ConversionRequest, shell: &Shell) -> Result<SavedConversion, Failure> {
-    if let Some(name) = OVERRIDE_FILES.iter().find(|it| Path::new(it).exists()) {
+    if let Some(name) = OVERRIDE_FILES.iter().find(|it| has_override(it)) {
         return Err(Failure::blocked(format!("there is a {name} already"))
             .next("if `zk2kraft compose` has written it, go on with `docker compose up --detach`")
             .next("if it is yours, move its lines into your compose file, because compose reads only one such file"));
     }
+    require_override_is_read().await?;
     let declared = &read_json(&["compose", "config", "--format=json"]).await?["services"];
     let read = async |service: &String| {
         let container = ServiceContainer::read(service, &declared[service]).await?;
