@@ -19,9 +19,9 @@ tests:
         values: _x10 1x59 3x110 stale
       - series: zk2kraft_driver_state{job="kafka", instance="one"}
         values: 1x219 stale
-      # Before the takeover it does not matter that none of them leads for a while.
+      # Before the takeover none of them is the active controller.
       - series: kafka_controller_kafkacontroller_activecontrollercount{job="kafka", instance="one"}
-        values: 0x19 1x199 stale
+        values: 0x70 1x148 stale
       - series: kafka_controller_kafkacontroller_activecontrollercount{job="kafka", instance="two"}
         values: 0x219 stale
       # The controllers wait for `takeover`, then one broker after another is away for eight minutes.
@@ -56,7 +56,7 @@ tests:
       - series: zk2kraft_trial{job="kafka", instance="one"}
         values: 0x9 1x2 stale
       - series: kafka_controller_kafkacontroller_activecontrollercount{job="kafka", instance="one"}
-        values: 1x12 stale
+        values: 0x9 1x2 stale
     promql_expr_test:
       - expr: count_over_time(ALERTS{alertstate="firing"}[3h])
         eval_time: 3h

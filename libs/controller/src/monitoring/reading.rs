@@ -126,7 +126,7 @@ impl MetricsReading {
         vec![
             MetricFamily::gauge(
                 "kafka_controller_kafkacontroller_activecontrollercount",
-                "1 on the leader, which is the cluster's active controller from the takeover on",
+                "1 on the leader from the takeover on; 0 while a broker is the controller, as after a trial or a rollback",
                 acts,
             ),
             counted("kafka_controller_kafkacontroller_globaltopiccount", "Topics", |it| it.topics),

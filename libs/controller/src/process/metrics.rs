@@ -9,6 +9,24 @@ use super::Controller;
 use crate::monitoring::{MemberReading, MetadataCensus, MetricsReading, RaftRole, RateSample, RateWindow};
 use crate::takeover::StoredOrder;
 
+/// What decides whether a controller governs the brokers.
+#[derive(Debug)]
+struct ClusterRole {
+    leads: bool,
+    holds_role_in_zookeeper: bool,
+    metadata_type: Option<MetadataType>,
+    is_sealed: bool,
+}
+
+impl ClusterRole {
+    /// Alerts expect one active controller among brokers and controllers together. Before the takeover that is a broker,
+    /// and it is again after a rollback. On a sealed log no controller serves brokers.
+    fn is_active_controller(&self) -> bool {
+        let needs_no_zookeeper = self.metadata_type == Some(MetadataType::KRaft);
+        self.leads && !self.is_sealed && (self.holds_role_in_zookeeper || needs_no_zookeeper)
+    }
+}
+
 impl Controller {
     /// The totals so far, from which rates are calculated.
     pub(super) fn rate_sample(&self) -> RateSample {
@@ -33,8 +51,15 @@ impl Controller {
         let served = self.served();
         let lacking = served.iter().flatten().filter(|broker| !broker.lacks.is_empty()).count();
         let others = quorum.members.iter().filter(|member| member.id != self.data_dir.node_id);
+        let metadata_type = (log_end > 0).then(|| MetadataType::of(NodeKind::Controller, image.zk_migration_state()));
+        let cluster_role = ClusterRole {
+            leads: status.leadership.is_some(),
+            holds_role_in_zookeeper: status.holds_role,
+            metadata_type,
+            is_sealed: self.why_sealed().is_some(),
+        };
         MetricsReading {
-            is_active: status.leadership.is_some(),
+            is_active: cluster_role.is_active_controller(),
             role,
             leader: quorum.leader.map(|leader| leader.0),
             epoch: quorum.epoch.0,
@@ -44,8 +69,7 @@ impl Controller {
             fetch_rate: rates.records_per_second(false),
             commit_latency: rates.commit_latency(),
             migration_state: image.zk_migration_state().code(),
-            metadata_type: (log_end > 0)
-                .then(|| MetadataType::of(NodeKind::Controller, image.zk_migration_state()).code()),
+            metadata_type: metadata_type.map(MetadataType::code),
             on_trial: StoredOrder::is_on_trial(&*self.log),
             driver_state: status.state.to_string(),
             census: copied.then(|| MetadataCensus::of(&image)),
@@ -71,6 +95,29 @@ impl Controller {
                     silent: member.silent,
                 })
                 .collect(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_leader_is_the_active_controller_only_while_no_broker_can_be() {
+        use MetadataType::{Dual, KRaft, ZooKeeper};
+        for (when, holds_role_in_zookeeper, metadata_type, is_sealed, expected) in [
+            ("with an empty log", false, None, false, false),
+            ("before the takeover", false, Some(ZooKeeper), false, false),
+            ("during the copy", true, Some(ZooKeeper), false, true),
+            ("after the takeover", true, Some(Dual), false, true),
+            ("after a broker has taken the role", false, Some(Dual), false, false),
+            ("after a trial or a rollback", true, Some(Dual), true, false),
+            ("after the finalization", false, Some(KRaft), false, true),
+        ] {
+            let leader = ClusterRole { leads: true, holds_role_in_zookeeper, metadata_type, is_sealed };
+            assert_eq!(leader.is_active_controller(), expected, "{when}");
+            assert!(!ClusterRole { leads: false, ..leader }.is_active_controller(), "{when}");
         }
     }
 }
