@@ -74,10 +74,13 @@ async fn configs_and_entries_are_shown_as_the_log_has_them() {
     for (resource_type, name, error) in [
         (2, "nobody", KafkaError::UnknownTopicOrPartition),
         (4, "1", KafkaError::InvalidRequest),
-        (8, "3000", KafkaError::InvalidRequest),
+        (8, "1", KafkaError::InvalidRequest),
+        (8, "", KafkaError::InvalidRequest),
     ] {
         assert_eq!(tool.ask(&configs(resource_type, name), 4).await.results[0].error_code, error.code(), "{name}");
     }
+    let loggers = tool.ask(&configs(8, "3000"), 4).await.results.remove(0);
+    assert_eq!((loggers.error_code, loggers.configs.len()), (0, 0));
     let entry = AclCreation::default()
         .with_resource_type(2)
         .with_resource_name(text("ord"))

@@ -9,6 +9,9 @@ use crate::error::ConnectionError;
 use crate::frame::encode_frame;
 use crate::guard::{CheckedBytes, decode_request, decode_response};
 
+/// Kafka's code for the loggers of a node, as a resource in requests for configs (`ConfigResource.Type`). No metadata has it.
+pub const BROKER_LOGGER_RESOURCE: i8 = 8;
+
 /// A request that is served.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ServedApi {

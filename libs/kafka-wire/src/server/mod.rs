@@ -22,7 +22,7 @@ mod subject;
 #[cfg(feature = "tls")]
 mod tls;
 
-pub use api::{APIS, Request, Response, ServedApi, advertised_api_versions};
+pub use api::{APIS, BROKER_LOGGER_RESOURCE, Request, Response, ServedApi, advertised_api_versions};
 pub use connection::{HostBan, RequestCaller, RequestHandler};
 pub use envelope::ForwardedRequest;
 pub use error_responses::error_response;

@@ -16,7 +16,7 @@ use kafka_protocol::messages::{
     DescribeAclsRequest, DescribeAclsResponse, DescribeConfigsRequest, DescribeConfigsResponse,
 };
 use kafka_wire::convert::text;
-use kafka_wire::server::RequestCaller;
+use kafka_wire::server::{BROKER_LOGGER_RESOURCE, RequestCaller};
 use metadata_core::id::NodeId;
 use metadata_core::image::{ConfigResource, ConfigResourceType, MetadataImage};
 
@@ -124,13 +124,18 @@ impl AdminService {
                 }
                 Ok(of_topic(image, name, own, &self.options.topics.configs))
             }
-            ConfigResourceType::Broker => {
+            ConfigResourceType::Broker | ConfigResourceType::Unknown(BROKER_LOGGER_RESOURCE) => {
                 if !self.authorize(caller, AclAction::on_cluster(Operation::DescribeConfigs)) {
                     let why = "not allowed: DescribeConfigs on the cluster";
                     return Err(ApiError::new(KafkaError::ClusterAuthorizationFailed, why));
                 }
+                let asks_for_loggers = asked.resource_type == BROKER_LOGGER_RESOURCE;
                 match name.parse() {
-                    _ if name.is_empty() => Ok(dynamic_broker_configs(image, None, ConfigSource::AllBrokers)),
+                    // We have none of Kafka's loggers.
+                    Ok(id) if NodeId(id) == own && asks_for_loggers => Ok(Vec::new()),
+                    _ if name.is_empty() && !asks_for_loggers => {
+                        Ok(dynamic_broker_configs(image, None, ConfigSource::AllBrokers))
+                    }
                     Ok(id) if NodeId(id) == own => Ok(of_controller(image, own, &self.options.topics.configs)),
                     Ok(id) => invalid(format!("this is node {own}: ask node {id} for its configs")),
                     Err(_) => invalid(format!("{name:?} is not the id of a node")),

@@ -1,5 +1,7 @@
 //! DescribeConfigs for the controller's own id. Programs such as ksqlDB ask the first node in the list, or the controller, for a
 //! setting of the brokers. So a broker is asked for its own settings, and the client gets them under the id that it has named.
+//! A request for the controller's loggers goes the same way, so that the broker checks the right. But its list is dropped, because
+//! a controller has none of Kafka's loggers.
 
 use bytes::{Bytes, BytesMut};
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
@@ -10,13 +12,18 @@ use metadata_core::image::ConfigResourceType;
 
 use crate::convert::text;
 use crate::guard::{CheckedBytes, decode_response};
-use crate::server::Request;
+use crate::server::{BROKER_LOGGER_RESOURCE, Request};
 
 /// A broker's settings have 300 KiB with their documentation.
 pub(super) const RESPONSE_BYTES_MAX: usize = 2 << 20;
 
+/// Whether Kafka answers for this type of resource only at the node that is named (`ConfigHelper.describeConfigs`).
+fn is_of_one_node(resource_type: i8) -> bool {
+    resource_type == ConfigResourceType::Broker.code() || resource_type == BROKER_LOGGER_RESOURCE
+}
+
 fn names_node(resource: &DescribeConfigsResource, id: NodeId) -> bool {
-    resource.resource_type == ConfigResourceType::Broker.code() && *resource.resource_name == *id.to_string()
+    is_of_one_node(resource.resource_type) && *resource.resource_name == *id.to_string()
 }
 
 /// Whether the request asks for nothing but the settings of this node.
@@ -60,8 +67,11 @@ impl RedirectedRequest {
         let mut body = decode_response::<DescribeConfigsRequest>(rest.into_rest(), self.version).ok()?;
         let (own, broker) = (text(&self.own.to_string()), text(&self.broker.to_string()));
         for result in &mut body.results {
-            if result.resource_type == ConfigResourceType::Broker.code() && result.resource_name == broker {
+            if is_of_one_node(result.resource_type) && result.resource_name == broker {
                 result.resource_name = own.clone();
+                if result.resource_type == BROKER_LOGGER_RESOURCE {
+                    result.configs.clear();
+                }
                 let ids = result.configs.iter_mut().filter(|it| ["broker.id", "node.id"].contains(&it.name.as_str()));
                 ids.for_each(|it| it.value = Some(own.clone()));
             }

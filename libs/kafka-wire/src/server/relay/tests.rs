@@ -536,3 +536,30 @@ async fn the_controllers_settings_are_a_brokers_under_the_id_that_was_asked_for(
         assert_eq!(DescribeConfigsResponse::decode(&mut Bytes::from(answer), 1).unwrap(), response(id));
     }
 }
+
+#[test]
+fn a_broker_is_asked_for_its_own_loggers_and_the_controller_shows_none() {
+    use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
+    use kafka_protocol::messages::describe_configs_response::{DescribeConfigsResourceResult, DescribeConfigsResult};
+    use kafka_protocol::messages::{DescribeConfigsRequest, DescribeConfigsResponse, RequestHeader, ResponseHeader};
+    let request = |id: &str| {
+        let mut bytes = BytesMut::new();
+        let header = RequestHeader::default().with_request_api_key(32).with_request_api_version(1);
+        header.encode(&mut bytes, 1).unwrap();
+        let resource = DescribeConfigsResource::default().with_resource_type(8).with_resource_name(text(id));
+        DescribeConfigsRequest::default().with_resources(vec![resource]).encode(&mut bytes, 1).unwrap();
+        bytes.freeze()
+    };
+    let response = |id: &str, loggers: usize| {
+        let mut bytes = BytesMut::new();
+        ResponseHeader::default().encode(&mut bytes, 0).unwrap();
+        let result = DescribeConfigsResult::default().with_resource_type(8).with_resource_name(text(id));
+        let configs = vec![DescribeConfigsResourceResult::default().with_name(text("kafka")); loggers];
+        let body = DescribeConfigsResponse::default().with_results(vec![result.with_configs(configs)]);
+        body.encode(&mut bytes, 1).unwrap();
+        bytes.freeze()
+    };
+    let redirected = RedirectedRequest::of(&request("3000"), NodeId(3000), NodeId(1)).unwrap();
+    assert_eq!(redirected.frame, request("1"));
+    assert_eq!(redirected.rename_response(&response("1", 1)), Some(response("3000", 0)));
+}
