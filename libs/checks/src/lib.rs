@@ -16,6 +16,7 @@
 //! assert!(check_all(&facts).contains(&refused[0]));
 //! ```
 
+mod client_releases;
 mod facts;
 mod finding;
 mod remedies;
@@ -24,6 +25,7 @@ mod spare_replicas;
 mod throttles;
 
 pub use self::facts::TransactionFacts;
+pub use self::client_releases::{ClientLogin, Kafka4Support, predict_kafka_4_support};
 pub use self::facts::{ControllerFacts, MigrationProcedure, MissingFact};
 pub use self::finding::{Acceptance, AcceptedFindings, InvalidAcceptance};
 pub use self::rules::OPEN_TRANSACTION_AGE;
