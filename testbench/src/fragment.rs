@@ -9,7 +9,7 @@ use diagnostics::Failure;
 use kafka_config::cluster_settings::{SettingOwner, SettingRole, roles};
 use zk2kraft::program::{all_verbs, command_line};
 
-use crate::interop::{SampleConfiguration, load_configurations};
+use crate::interop::{SampleConfiguration, format_client_releases, load_configurations};
 
 /// Steps without flags, which the page of `migrate` describes.
 pub(crate) const SINGLE_STAGES: [&str; 3] = ["start-controllers", "start-kafka", "finish"];
@@ -40,6 +40,7 @@ pub(crate) fn fragments() -> Vec<GeneratedFragment> {
         fragment("docs/design/claim.md", "claim-table", |root| table_of(root, "fencing/src/claim.rs")),
         fragment("testbench/CONFIGURATIONS.md", "configurations", |_| configurations()),
         fragment("docs/reference/what-changes.md", "differences", |_| Ok(crate::twin::differences_as_markdown())),
+        fragment("docs/reference/clients.md", "client-releases", format_client_releases),
         fragment("docs/reference/monitoring.md", "metrics", |_| Ok(metrics())),
         fragment("docs/reference/settings.md", "decisive-settings", |_| Ok(decisive_settings())),
         fragment("docs/reference/settings.md", "topic-defaults", |_| Ok(settings_with(SettingOwner::TopicDefault))),

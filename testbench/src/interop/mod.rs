@@ -30,6 +30,7 @@ mod source;
 
 pub use self::boot::{BootSpec, BootedCluster};
 pub use self::capture::{CapturedFile, capture};
+pub(crate) use self::clients::format_client_releases;
 pub(crate) use self::configurations::{SampleConfiguration, load_configurations};
 pub use self::findings::PartFindings;
 pub(crate) use self::findings::RunVerdict;

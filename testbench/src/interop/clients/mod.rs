@@ -7,7 +7,9 @@ mod old_clients;
 mod old_data;
 mod paused_migration;
 mod programs;
+mod releases;
 
+pub(crate) use self::releases::format_client_releases;
 use super::scenario::{ScenarioCatalog, scenario};
 
 pub(super) const CLIENTS: ScenarioCatalog = ScenarioCatalog {
@@ -15,6 +17,7 @@ pub(super) const CLIENTS: ScenarioCatalog = ScenarioCatalog {
     scenarios: &[
         scenario!("old-clients", old_clients::run),
         scenario!("kafka-3-9", old_clients::run_to_3_9),
+        scenario!("releases", releases::run),
         scenario!("new-release", new_release::run),
         scenario!("old-data", old_data::run),
         scenario!("after-hand-over", after_hand_over::run),
