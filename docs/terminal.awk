@@ -1,10 +1,8 @@
 # Draws the text on stdin as a terminal, in SVG. terminal.svg has the output of a real migration, captured like this:
 #
-#   testbench/lab.sh up tutorial puppet puppet && testbench/lab.sh install PROGRAM
-#   testbench/lab.sh run zk2kraft init --broker broker1 --controllers broker1,broker2,broker3 --kafka /opt/kafka_2.13-4.4.0 --yes
-#   { echo '$ zk2kraft migrate --yes'; testbench/lab.sh run zk2kraft migrate --yes 2>&1; } >migrate.txt
+#   { echo '$ zk2kraft migrate --yes'; cargo xtask interop cost 2>&1 | sed -n '/checking the cluster/,/removed zk2kraft/p' | cut -c 9-; } >migrate.txt
 #
-# The overviews of the stages and the lines with "waiting" were cut out of that file. Then: fold -s -w 122 migrate.txt | awk -f docs/terminal.awk
+# The lines with "waiting" were cut out of that file. Then: fold -s -w 122 migrate.txt | awk -f docs/terminal.awk
 {
     if (length($0) > columns) columns = length($0)
     gsub(/&/, "\\&amp;"); gsub(/</, "\\&lt;"); gsub(/>/, "\\&gt;")

@@ -14,7 +14,7 @@ use kafka_common::KafkaPrincipal;
 use kafka_config::cluster_settings::ClusterSettings;
 use kafka_config::kraft_mode::{PluginClass, TargetRelease};
 use kafka_config::{BrokerConfig, BrokerRelease, ProtocolVersion, SecurityProtocol};
-use kafka_wire::client::{BrokerSettings, PartitionName, SettingsDenied};
+use kafka_wire::client::{BrokerSettings, GroupMembers, ListedGroup, PartitionName, SettingsDenied};
 use kafka_wire::error::ChannelError;
 use kafka_wire::kerberos::KerberosService;
 use metadata_core::brokers::BrokerPresence;
@@ -24,7 +24,7 @@ use metadata_core::metadata_version::MetadataVersion;
 use store_zk::access_lists::AccessLists;
 use znodes::import::{ImportProblem, ImportWarning};
 
-use crate::{AcceptedFindings, FindingSubject};
+use crate::{AcceptedFindings, ClientSoftware, FindingSubject};
 
 /// Everything that is known of a cluster and its controllers.
 #[derive(Debug, Clone, Default)]
@@ -318,6 +318,8 @@ pub struct BrokerFacts {
     pub dynamic_protocol_maps: BTreeMap<NodeId, String>,
     /// Their configuration files, as far as they are known.
     pub files: Vec<BrokerFile>,
+    /// The groups of each, if they were asked for.
+    pub groups: BTreeMap<NodeId, Result<CoordinatedGroups, MissingFact>>,
 }
 
 /// What two readings of the leaders' offsets show about transactions.
@@ -330,6 +332,9 @@ pub struct TransactionFacts {
     /// The topics of partitions for which their leader gave no offsets.
     pub unread_topics: BTreeSet<Arc<str>>,
 }
+
+/// The groups of one coordinator, each with its members if it was described.
+pub type CoordinatedGroups = Vec<(ListedGroup, Option<GroupMembers>)>;
 
 /// A broker's configuration file.
 #[derive(Debug, Clone)]
@@ -469,6 +474,8 @@ pub struct RequestCounts {
     pub uptime: Duration,
     /// By Kafka's name of the request, such as `Produce`, and its version.
     pub by_version: BTreeMap<(String, i16), RequestCount>,
+    /// The software that has connected, with the connections that it has now.
+    pub connections: BTreeMap<ClientSoftware, u64>,
 }
 
 /// The requests of one kind and version.

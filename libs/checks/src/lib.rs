@@ -19,22 +19,25 @@
 mod client_releases;
 mod facts;
 mod finding;
+mod inventory;
 mod remedies;
 mod rules;
 mod spare_replicas;
 mod throttles;
 
-pub use self::facts::TransactionFacts;
 pub use self::client_releases::{ClientLogin, Kafka4Support, predict_kafka_4_support};
+pub use self::facts::TransactionFacts;
 pub use self::facts::{ControllerFacts, MigrationProcedure, MissingFact};
 pub use self::finding::{Acceptance, AcceptedFindings, InvalidAcceptance};
 pub use self::rules::OPEN_TRANSACTION_AGE;
 pub use self::{
     facts::{
-        BrokerFacts, BrokerFile, BrokerMode, ClusterFacts, ControllerRoleHolder, FactSource, LogDirectoryFacts,
-        MachineFacts, MachineFault, MarkerState, MigrationTraces, RequestCount, RequestCounts, ZooKeeperFacts,
+        BrokerFacts, BrokerFile, BrokerMode, ClusterFacts, ControllerRoleHolder, CoordinatedGroups, FactSource,
+        LogDirectoryFacts, MachineFacts, MachineFault, MarkerState, MigrationTraces, RequestCount, RequestCounts,
+        ZooKeeperFacts,
     },
     finding::{Code, Finding, FindingGroup, FindingSubject, RemedyFile, Severity, group_findings, summarize_subjects},
+    inventory::{ClientInventory, ClientSoftware, GroupEntry, SoftwareEntry},
     rules::{CheckStage, HOW_TO_RESTORE, OLDEST_VERSIONS, check, check_all, check_part},
     spare_replicas::{MinInSync, without_spare_replica},
     throttles::list_throttled_topics,

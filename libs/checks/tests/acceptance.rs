@@ -32,6 +32,6 @@ fn a_text_without_a_thing_or_with_a_code_that_must_be_mended_is_refused() {
 
 #[test]
 fn the_flag_is_one_word_of_a_shell() {
-    let all = ["a b", "c"].map(|group| Acceptance::new(Code::CommitsStopped, group));
-    assert_eq!(Acceptance::format_flag(&all), "`--accept 'COMMITS_STOPPED:a b,COMMITS_STOPPED:c'`");
+    let all = ["a b", "c"].map(|group| Acceptance::new(Code::ClientsRefused, group));
+    assert_eq!(Acceptance::format_flag(&all), "`--accept 'CLIENTS_REFUSED:a b,CLIENTS_REFUSED:c'`");
 }

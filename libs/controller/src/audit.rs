@@ -15,6 +15,7 @@ use data_directory::hand_over::SET_ASIDE_DIR;
 use diagnostics::{Failure, run_blocking};
 use metadata_core::id::TimestampMs;
 use restart_control::roll::RollDirection;
+use restart_control::verdict::RollCall;
 use serde::{Deserialize, Serialize};
 
 use crate::control::ControlRequest;
@@ -32,6 +33,9 @@ pub struct AuditEntry {
     pub brokers: Vec<i32>,
     /// `done`, `permitted` for a restart, or what failed; `None` if the controller has not seen the end.
     pub result: Option<String>,
+    /// What the operator was shown of the clients. Only the command line writes such entries, for the report.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub roll_call: Option<RollCall>,
 }
 
 /// Who runs this process: `ZK2KRAFT_OPERATOR`, or else the user and the machine, for example `root@ops1`.
@@ -150,7 +154,7 @@ impl AuditLog {
         let Some(command) = describe_request(request) else { return work.await };
         let (at_ms, operator) =
             (TimestampMs::from(SystemTime::now()).0, operator.unwrap_or_else(|| "unknown".to_owned()));
-        let entry = AuditEntry { at_ms, operator, command, brokers: Vec::new(), result: None };
+        let entry = AuditEntry { at_ms, operator, command, brokers: Vec::new(), result: None, roll_call: None };
         if let ControlRequest::AllowRestart { question, .. } = request {
             // Refusals are left out, because `step brokers` asks twice a second until it may.
             let permit = work.await?;

@@ -177,6 +177,7 @@ impl Rollout<'_> {
         self.show(&survey);
         survey.require_controller()?;
         survey.roll().filter(|it| it.direction == RollDirection::Forward).map_or(Ok(()), |it| it.clients.check())?;
+        self.judge_surveyed_restart(&survey).await?;
         if survey.stage().is_none() {
             survey.require_brokers_in_kraft_mode()?;
         }

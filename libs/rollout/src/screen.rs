@@ -74,7 +74,7 @@ fn render_screen(
             lines.extend(roll.permitted.iter().map(|(id, holder)| format!("{INDENT}{holder} restarts broker {id}")));
             lines.extend(roll.waiting_for.iter().map(|reason| format!("{INDENT}{reason}")));
             let faults = roll.clients.faults.iter().filter(|_| direction == RollDirection::Forward);
-            lines.extend(faults.take(FAULTS_MAX).map(|fault| format!("{INDENT}NOT AS BEFORE: {}", fault.cause)));
+            lines.extend(faults.take(FAULTS_MAX).map(|fault| format!("{INDENT}HARMED: {}", fault.cause)));
         }
     }
     lines.extend(list_warnings(survey).iter().flat_map(|it| labelled_lines("WARNING: ", it)));

@@ -95,10 +95,31 @@ impl<'a> RunningCommand<'a> {
     }
 }
 
+fn list_texts(list: &Value) -> Vec<String> {
+    list.as_array().into_iter().flatten().filter_map(|it| it.as_str().map(str::to_owned)).collect()
+}
+
 impl CommandOutput {
     /// The object of `--json`, or null.
     pub fn object(&self) -> Value {
         self.text.lines().rev().find_map(|line| serde_json::from_str(line).ok()).unwrap_or_default()
+    }
+
+    fn list_roll_call_rows(&self) -> Vec<Value> {
+        self.object()["roll_call"]["rows"].as_array().cloned().unwrap_or_default()
+    }
+
+    /// What must be accepted because of the roll call in that object.
+    pub fn list_roll_call_blockers(&self) -> Vec<String> {
+        let rows = self.list_roll_call_rows();
+        rows.iter().filter(|row| row["is_accepted"] == false).flat_map(|row| list_texts(&row["accept"])).collect()
+    }
+
+    /// The names in its rows with this answer and this subject, such as `served` and `topic`.
+    pub fn list_roll_call_names(&self, answer: &str, subject: &str) -> Vec<String> {
+        let rows = self.list_roll_call_rows();
+        let meant = rows.iter().filter(|row| row["answer"] == answer && row["subject"] == subject);
+        meant.flat_map(|row| list_texts(&row["names"])).collect()
     }
 
     fn ended_with(&self, exit: ExitStatus) -> bool {

@@ -8,7 +8,9 @@ use kafka_config::Properties;
 use metadata_core::id::NodeId;
 use restart_control::roll::RestartBaseline;
 use rollout::broker_file::ConfigFile;
-use rollout::port::{BrokerServers, BrokerState, ErrorCounts, KraftConfig, PreparedSwitch, SwitchOrder, SwitchOutcome};
+use rollout::port::{
+    BrokerServers, BrokerState, ClientReading, KraftConfig, PreparedSwitch, SwitchOrder, SwitchOutcome,
+};
 use tokio::time::timeout;
 
 use crate::journey::FleetMigration;
@@ -86,12 +88,8 @@ impl BrokerServers for FleetPorts<'_> {
         refuse("unlist_broker")
     }
 
-    async fn read_errors(&self, _: NodeId) -> Result<ErrorCounts, Failure> {
-        refuse("read_errors")
-    }
-
-    fn recall_errors(&self, _: NodeId) -> Option<ErrorCounts> {
-        None
+    async fn read_clients(&self, _: NodeId) -> Result<ClientReading, Failure> {
+        refuse("read_clients")
     }
 
     async fn derive_migration_settings(&self, _: NodeId) -> Result<Properties, Failure> {

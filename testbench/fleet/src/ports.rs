@@ -12,7 +12,7 @@ use data_directory::hand_over::HandOverOutcome;
 use deployment::fleet::{ControllerClient, ControllersArgs, data_dir};
 use diagnostics::Failure;
 use kafka_config::kraft_mode::KafkaRelease;
-use metadata_core::id::NodeId;
+use metadata_core::id::{NodeId, TimestampMs};
 use restart_control::roll::RollQuestion;
 use rollout::port::{
     CheckVerdict, ClusterInspector, ControllerServers, ControllerState, DataDirState, OperatorConsole, OutdatedFiles,
@@ -54,7 +54,9 @@ impl<'a> FleetPorts<'a> {
     /// Begins a run that may restart these brokers.
     pub(super) fn begin(&self, brokers: &[i32]) -> Rollout<'_> {
         let route = MigrationRoute { cluster: self.fleet.brokers.cluster_id().to_owned(), ..MigrationRoute::default() };
-        let restarts = RollQuestion { among: brokers.iter().copied().collect(), ..RollQuestion::default() };
+        // Stand-ins have neither metrics nor logs.
+        let accepted = [controller::Acceptance::new(controller::Code::ClientsUnknown, '*')].into_iter().collect();
+        let restarts = RollQuestion { among: brokers.iter().copied().collect(), accepted, ..RollQuestion::default() };
         let options = RolloutOptions { restarts, within: self.fleet.patience, ..RolloutOptions::default() };
         Rollout::new(
             route,
@@ -73,6 +75,14 @@ pub(super) fn refuse<T>(call: &str) -> Result<T, Failure> {
 impl OperatorConsole for FleetPorts<'_> {
     fn name_run(&self) -> String {
         "fleet".to_owned()
+    }
+
+    fn name_operator(&self) -> String {
+        self.name_run()
+    }
+
+    fn read_clock(&self) -> TimestampMs {
+        std::time::SystemTime::now().into()
     }
 
     fn print(&self, line: &str) {
@@ -99,6 +109,15 @@ impl OperatorConsole for FleetPorts<'_> {
 
     fn save_audit_log(&self, _: &[u8]) -> Result<(), Failure> {
         refuse("save_audit_log")
+    }
+
+    fn save_client_record(&self, name: &str, json: &[u8]) -> Result<(), Failure> {
+        let path = self.folder.join(name);
+        std::fs::write(&path, json).map_err(Failure::unwritten(&path))
+    }
+
+    fn read_client_record(&self, name: &str) -> Option<Vec<u8>> {
+        std::fs::read(self.folder.join(name)).ok()
     }
 }
 

@@ -63,6 +63,13 @@ const BLOCKERS: &[(Code, BlockerCause, &str)] = &[
     (Code::BrokerUsersMissing, ControllerLines(&["authorizer.class.name=a.B"]), "who is a broker"),
     (Code::Orphaned, OwnerlessZnode("/brokers/ids/9"), "belongs to no session"),
     (Code::OldClients, OnMachine("sed -i s/version=12/version=3/ metrics"), "Fetch version 3"),
+    (
+        Code::ClientUnsupported,
+        OnMachine(
+            "printf 'kafka.server:clientSoftwareName=librdkafka,clientSoftwareVersion=1.6.1,listener=PLAINTEXT:connections\\t1\\n' >> metrics",
+        ),
+        "librdkafka before 1.8.0",
+    ),
     (Code::ClientsUnknown, OnMachine(": > metrics"), "JmxTool has failed"),
     (
         Code::ClientsUnknown,
@@ -106,8 +113,8 @@ const NOT_CAUSED: &[Code] = &[
     Code::MessagesLost,
     Code::ListenerChanged,
     Code::TransactionHangs,
-    Code::WritesStopped,
-    Code::CommitsStopped,
+    Code::ClientsRefused,
+    Code::KafkaWillRefuse,
     Code::CoordinatorLoading,
     Code::ErrorFrequent,
     // Their only entrance is `rollback`.

@@ -69,7 +69,7 @@ const ARROWS: [(&str, &str); 33] = [
          kafka-common kafka-config kafka-wire metadata-core migration restart-control store-kraft store-zk \
          zk-session znodes",
     ),
-    ("rollout", "controller data-directory diagnostics kafka-config metadata-core restart-control"),
+    ("rollout", "checks controller data-directory diagnostics kafka-common kafka-config metadata-core restart-control"),
     ("rollout-sim", "controller data-directory diagnostics kafka-config metadata-core restart-control rollout"),
     ("terminal", "checks controller diagnostics metadata-core migration restart-control rollout store-zk"),
     (

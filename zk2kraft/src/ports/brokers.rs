@@ -9,7 +9,9 @@ use kafka_config::kraft_mode::in_kraft_mode;
 use metadata_core::id::NodeId;
 use restart_control::roll::RestartBaseline;
 use rollout::broker_file::select_migration_settings;
-use rollout::port::{BrokerServers, BrokerState, ErrorCounts, KraftConfig, PreparedSwitch, SwitchOrder, SwitchTarget};
+use rollout::port::{
+    BrokerServers, BrokerState, ClientReading, KraftConfig, PreparedSwitch, SwitchOrder, SwitchTarget,
+};
 
 use super::MachinePorts;
 
@@ -27,19 +29,20 @@ impl BrokerServers for MachinePorts<'_> {
         BrokerPlace::find(&self.setup.file, id)?.read_state().await
     }
 
-    async fn read_errors(&self, id: NodeId) -> Result<ErrorCounts, Failure> {
-        Ok(BrokerHost::read(&self.setup.file, id).await?.read_counters().await.map_err(Failure::from_error)?.errors)
-    }
-
-    fn recall_errors(&self, id: NodeId) -> Option<ErrorCounts> {
-        self.setup.recall_errors(id)
+    async fn read_clients(&self, id: NodeId) -> Result<ClientReading, Failure> {
+        BrokerHost::read(&self.setup.file, id).await?.read_clients().await
     }
 
     async fn derive_kraft_config(&self, id: NodeId, baseline: &RestartBaseline) -> Result<KraftConfig, Failure> {
         let file = &self.setup.file;
         let check = async |host: &BrokerHost<'_>| {
             let PreparedConfig { new, remarks } = prepare_on_machine(file, host, baseline).await?;
-            Ok(KraftConfig { settings: new, min_in_sync: host.config().min_in_sync(), remarks })
+            Ok(KraftConfig {
+                settings: new,
+                min_in_sync: host.config().min_in_sync(),
+                remarks,
+                clients: host.clients.take(),
+            })
         };
         self.tried_brokers.check(file, id, baseline.old_release.is_some(), check).await
     }
@@ -60,7 +63,6 @@ impl BrokerServers for MachinePorts<'_> {
             Some(tried) if matches!(order.target, SwitchTarget::KraftMode { .. }) => tried,
             _ => BrokerHost::read(&self.setup.file, id).await?,
         };
-        self.setup.save_errors(id, host.errors.take())?;
         Ok(Box::new(BrokerSwitch::prepare(host, order).await?))
     }
 

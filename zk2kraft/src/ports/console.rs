@@ -1,8 +1,11 @@
 //! The terminal and the working directory.
 
+use std::time::SystemTime;
+
 use async_trait::async_trait;
 use controller::audit::operator;
 use diagnostics::Failure;
+use metadata_core::id::TimestampMs;
 use rollout::port::OperatorConsole;
 use terminal::confirm;
 
@@ -10,10 +13,21 @@ use super::MachinePorts;
 
 const REPORT: &str = "report.html";
 
+/// The folder with the records about the clients.
+const CLIENTS: &str = "clients";
+
 #[async_trait(?Send)]
 impl OperatorConsole for MachinePorts<'_> {
     fn name_run(&self) -> String {
         format!("{} (process {})", operator(), std::process::id())
+    }
+
+    fn name_operator(&self) -> String {
+        operator()
+    }
+
+    fn read_clock(&self) -> TimestampMs {
+        SystemTime::now().into()
     }
 
     fn print(&self, line: &str) {
@@ -38,5 +52,13 @@ impl OperatorConsole for MachinePorts<'_> {
 
     fn save_audit_log(&self, lines: &[u8]) -> Result<(), Failure> {
         self.setup.folder.append_audit_log(lines)
+    }
+
+    fn save_client_record(&self, name: &str, json: &[u8]) -> Result<(), Failure> {
+        self.setup.folder.write_nested(&format!("{CLIENTS}/{name}"), json)
+    }
+
+    fn read_client_record(&self, name: &str) -> Option<Vec<u8>> {
+        self.setup.folder.read_nested(&format!("{CLIENTS}/{name}"))
     }
 }

@@ -15,6 +15,7 @@ use store_zk::access_lists::PARTITIONS_READ_MAX;
 use terminal::Shell;
 
 use super::changes::describe_changes;
+use super::clients::read_groups;
 use super::gather::list_znodes_outside_chroot;
 use super::machines::add_machines;
 use super::second_reading::confirm_differences;
@@ -138,6 +139,7 @@ impl CheckArgs {
         let offsets = FirstReading::take(&cluster.facts, &security).await;
         if self.from.is_none() {
             cluster.facts.zookeeper.beside_chroot = list_znodes_outside_chroot(&zookeeper).await?;
+            cluster.facts.brokers.groups = read_groups(&cluster.facts, &security).await;
         }
         if let Some(setup) = &self.zookeeper.setup {
             add_machines(setup, &security, &mut cluster.facts).await?;

@@ -4,7 +4,9 @@
 //! [`check_remaining_steps`] is for a migration that has begun.
 
 mod args;
+mod broker_query;
 mod changes;
+mod clients;
 mod gather;
 mod log_directories;
 mod machines;
@@ -16,6 +18,7 @@ mod transactions;
 mod verdict;
 
 pub(crate) use self::args::{CheckArgs, CheckResults, WayArgs};
+pub(crate) use self::clients::format_inventory;
 pub(crate) use self::gather::list_znodes_outside_chroot;
 pub use self::gather::{ZooKeeperCluster, gather, gather_from_brokers, gather_without_metadata, read_dynamic_configs};
 pub use self::remaining_steps::check_remaining_steps;

@@ -10,20 +10,18 @@ use std::time::{Duration, SystemTime};
 use checks::{ClusterFacts, OPEN_TRANSACTION_AGE, TransactionFacts};
 use futures::future::join_all;
 use kafka_wire::client::{
-    BrokerConnection, ChannelSecurity, ListedOffsets, OffsetKind, PartitionName, PartitionsByTopic, endpoint_of,
-    list_offsets,
+    BrokerConnection, ChannelSecurity, ListedOffsets, OffsetKind, PartitionName, PartitionsByTopic, list_offsets,
 };
 use kafka_wire::error::ChannelError;
 use metadata_core::id::{NodeId, TimestampMs};
 use metadata_core::image::ListenerEndpoint;
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::time::{Instant, sleep_until};
+
+use super::broker_query::{ask_at_any_listener, limit_time};
 
 /// The least time between the readings if a transaction looks old. Producers may set old timestamps themselves, as Kafka
 /// Streams does, and then only the offset shows that their transactions end.
 const READINGS_APART: Duration = Duration::from_secs(10);
-
-/// How long a broker may take for one reading, without that pause.
-const ANSWERED_WITHIN: Duration = Duration::from_secs(10);
 
 /// The offsets at which open transactions begin.
 type OpenTransactions = BTreeMap<PartitionName, i64>;
@@ -46,7 +44,11 @@ impl FirstReading {
     /// Asks the brokers that have shown their settings. The others have a finding already.
     pub(super) async fn take(facts: &ClusterFacts, security: &ChannelSecurity) -> Self {
         let reading = list_partitions_by_leader(facts).into_iter().map(async |(id, partitions)| {
-            (id, read_at_any_listener(&list_endpoints(facts, id), security, &partitions).await)
+            (
+                id,
+                ask_at_any_listener(facts, id, async |endpoint| read_leader(endpoint, security, &partitions).await)
+                    .await,
+            )
         });
         let leaders = join_all(reading).await;
         Self { ended_at: Instant::now(), leaders }
@@ -84,34 +86,6 @@ fn list_partitions_by_leader(facts: &ClusterFacts) -> BTreeMap<NodeId, Partition
         }
     }
     by_leader
-}
-
-/// The listener that the controllers will use. If none is chosen yet, all that can be reached, with the one between brokers first.
-fn list_endpoints(facts: &ClusterFacts, id: NodeId) -> Vec<ListenerEndpoint> {
-    let Some(broker) = facts.zookeeper.registrations.get(&id) else { return Vec::new() };
-    if let Some(chosen) = facts.controllers.inter_broker_listener.as_ref().and_then(|name| broker.endpoints.get(name)) {
-        return endpoint_of(chosen).into_iter().collect();
-    }
-    let between_brokers = facts.brokers.settings.get(&id).map(|it| it.inter_broker_listener());
-    let mut listeners = Vec::from_iter(&broker.endpoints);
-    listeners.retain(|(_, it)| !facts.brokers.unreachable.iter().any(|(_, address, _)| *address == it.to_string()));
-    listeners.sort_by_key(|(name, _)| Some(*name) != between_brokers.as_ref());
-    listeners.into_iter().filter_map(|(_, it)| endpoint_of(it).ok()).collect()
-}
-
-async fn read_at_any_listener(
-    endpoints: &[ListenerEndpoint],
-    security: &ChannelSecurity,
-    partitions: &PartitionsByTopic,
-) -> Result<LeaderReading, ChannelError> {
-    let mut reason = ChannelError::transient("none of its listeners can be reached");
-    for endpoint in endpoints {
-        match limit_time(read_leader(endpoint, security, partitions)).await {
-            Ok(reading) => return Ok(reading),
-            Err(error) => reason = error,
-        }
-    }
-    Err(reason)
 }
 
 async fn read_leader(
@@ -191,11 +165,6 @@ async fn ask_about(
         partitions.entry(Arc::clone(topic)).or_default().push(*number);
     }
     limit_time(list_offsets(broker, &partitions, kind)).await
-}
-
-async fn limit_time<T>(asking: impl Future<Output = Result<T, ChannelError>>) -> Result<T, ChannelError> {
-    let late = |_| format!("it did not respond within {} s", ANSWERED_WITHIN.as_secs());
-    timeout(ANSWERED_WITHIN, asking).await.map_err(late)?
 }
 
 #[cfg(test)]

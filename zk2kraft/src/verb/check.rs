@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use checks::Code;
+use checks::{ClientInventory, Code};
 use deployment::setup::MigrationSetup;
 use diagnostics::Failure;
 use planning::report::page;
@@ -15,7 +15,7 @@ use super::report::{NightArgs, build_pre_migration_report};
 use crate::cli::ZooKeeperArgs;
 use crate::installation::report_remains;
 use crate::ports::MachinePorts;
-use crate::preflight::{CheckArgs, CheckSummary, save_remedies};
+use crate::preflight::{CheckArgs, CheckSummary, format_inventory, save_remedies};
 
 /// Where the plan is written beside `zk2kraft.toml`.
 const PLAN: &str = "plan.html";
@@ -89,9 +89,11 @@ async fn check(args: &CheckVerbArgs, shell: &Shell) -> VerbResult {
         .transpose()?;
     let examined = args.checks.examine(shell).await?;
     let (verdict, cluster) = (CheckSummary::of(&examined), &examined.cluster);
+    let clients = ClientInventory::of(&cluster.facts);
     examined
         .changes
         .iter()
+        .chain(&format_inventory(&clients))
         .chain(&verdict.lines)
         .chain(&save_remedies(&examined.findings))
         .for_each(|line| shell.print_line(line));
@@ -105,6 +107,7 @@ async fn check(args: &CheckVerbArgs, shell: &Shell) -> VerbResult {
         .field("blockers", verdict.blockers)
         .field("unasked_brokers", cluster.facts.brokers.query_failures.len())
         .field("findings", &examined.findings)
+        .field("clients", &clients)
         .field("changes", &examined.changes)
         .field("deferred", &examined.deferred);
     if let Some(output) = output {

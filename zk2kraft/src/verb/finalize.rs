@@ -61,11 +61,12 @@ pub(crate) async fn run(args: FinalizeArgs, shell: &Shell) -> VerbResult {
     if let Some(checked) = &report.checked {
         if let Some(rollout) = &rollout {
             rollout.survey().await.require_brokers_in_kraft_mode()?;
+            interrupt.run_unless_requested(rollout.show_last_roll_call()).await?;
         }
         let mut lines = describe_finalization(checked);
         lines.extend(
             leaves_brokers
-                .then(|| "WARNING: brokers that are not in KRaft mode will no longer get any metadata".to_owned()),
+                .then(|| "WARNING: brokers that are not in KRaft mode will no longer get any metadata, and no roll call of the clients is taken".to_owned()),
         );
         if args.dry_run {
             let outcome = lines.into_iter().fold(VerbOutcome::done(), VerbOutcome::add_line);

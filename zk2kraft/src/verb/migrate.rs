@@ -53,7 +53,8 @@ pub(crate) async fn run(args: MigrateArgs, shell: &Shell) -> VerbResult {
         rollout.check_stage(None).await?;
         return Ok(VerbOutcome::done().add_line("this was a dry run: nothing was changed").field("dry_run", true));
     }
-    Ok(conclude(&rollout.migrate(args.until).await?))
+    let survey = rollout.migrate(args.until).await?;
+    Ok(conclude(&survey).field("roll_call", rollout.read_latest_roll_call()))
 }
 
 pub(super) fn conclude(survey: &ClusterSurvey) -> VerbOutcome {

@@ -42,7 +42,7 @@ pub struct NextArgs {
     accept: AcceptArgs,
 }
 
-/// The verdict on the clients takes 90 s if something has stopped.
+/// The verdict on the clients takes 90 s if a transaction hangs.
 const VERDICT_TIMEOUT: Duration = Duration::from_secs(180);
 const VERDICT_POLL: Duration = Duration::from_millis(500);
 

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use checks::group_findings;
+use checks::{ClientInventory, group_findings};
 use chrono::Utc;
 use controller::audit;
 use deployment::fleet::{find_leader_dir, members_in};
@@ -156,6 +156,7 @@ pub(super) async fn build_pre_migration_report(
         zookeeper: Some(zookeeper.connector.describe()),
         plan: Some(Runbook::of(&RunbookFacts::of(&cluster.facts, choices))),
         findings: findings.clone(),
+        clients: Some(ClientInventory::of(&cluster.facts)),
         changes: changes.clone(),
         deferred: deferred.iter().copied().collect(),
         ..begin_report(checks, night)

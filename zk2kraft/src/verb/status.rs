@@ -63,7 +63,8 @@ async fn show_stages(follows: bool, accept: &AcceptArgs, shell: &Shell) -> VerbR
                 .field("can_be_undone", survey.controllers.can_be_undone());
             if !follows || survey.stage().is_none() {
                 lines.iter().for_each(|line| shell.print_line(line));
-                let clients = rollout.judge_surveyed_clients(&survey).await;
+                let clients = rollout.inquire_about_clients(&survey).await;
+                let outcome = outcome.field("roll_call", rollout.read_latest_roll_call());
                 return match controller.and(clients) {
                     Ok(()) => Ok(outcome),
                     Err(failure) => Err(failure.fields(outcome.into_fields().unwrap_or_default())),

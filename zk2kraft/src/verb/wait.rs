@@ -68,6 +68,8 @@ pub(crate) async fn run(args: WaitArgs, shell: &Shell) -> VerbResult {
                         .renewed
                         .iter()
                         .chain(&roll.clients.remarks)
+                        .cloned()
+                        .chain(roll.clients.unseen.iter().map(|it| format!("not seen: {it}")))
                         .fold(VerbOutcome::done(), VerbOutcome::add_line)
                         .add_line(format!("clients: {}", roll.clients.summarize()))
                         .add_line(back)

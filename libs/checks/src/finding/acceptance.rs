@@ -32,6 +32,11 @@ impl Acceptance {
         Self { code, thing: thing.to_string() }
     }
 
+    /// The finding that it accepts.
+    pub fn code(&self) -> Code {
+        self.code
+    }
+
     /// The flag that accepts all these, ready for a shell. A long list is cut short, with a hint.
     pub fn format_flag<'a>(all: impl IntoIterator<Item = &'a Self>) -> String {
         let all = Vec::from_iter(BTreeSet::from_iter(all).into_iter().map(ToString::to_string));

@@ -182,6 +182,8 @@ codes! {
         "the new release is Kafka 4.2.0, whose transactions hang beside older brokers, and stop `read_committed` consumers. Take 4.2.1 or later";
     OldClients = "OLD_CLIENTS", Blocker,
         "within the last day clients have sent requests in versions that Kafka 4 refuses, so they would fail at each restarted broker; see docs/guides/kafka-4.md";
+    ClientUnsupported = "CLIENT_UNSUPPORTED", Blocker,
+        "a client runs software that Kafka 4 was measured not to serve, with a login that its listener offers; see docs/reference/clients.md";
     ClientsUnknown = "CLIENTS_UNKNOWN", Blocker,
         "a broker's counts of requests can't be read, so it may have clients that Kafka 4 refuses; see docs/guides/kafka-4.md";
     TopicNameReserved = "TOPIC_NAME_RESERVED", Blocker,
@@ -218,10 +220,10 @@ codes! {
         "after a restart: a broker's listener no longer answers as before";
     TransactionHangs = "TRANSACTION_HANGS", Blocker,
         "after a restart: a transaction in this topic does not end, so `read_committed` consumers get nothing after it";
-    WritesStopped = "WRITES_STOPPED", Blocker,
-        "after a restart: a topic that was written steadily no longer is";
-    CommitsStopped = "COMMITS_STOPPED", Blocker,
-        "after a restart: a group that committed steadily no longer does, although it has new messages";
+    ClientsRefused = "CLIENTS_REFUSED", Blocker,
+        "after a restart: brokers or controllers have refused a login, a version or a request, of a kind or to a client that the cluster did not refuse before";
+    KafkaWillRefuse = "KAFKA_WILL_REFUSE", Blocker,
+        "before the finalization: our controllers have allowed a request that Kafka 4 will refuse, such as a topic with a config that it has dropped";
     CoordinatorLoading = "COORDINATOR_LOADING", Blocker,
         "after a restart: a broker has not loaded its groups or transactions within ten minutes";
     ErrorFrequent = "ERROR_FREQUENT", Blocker,
@@ -316,9 +318,10 @@ codes! {
 impl Code {
     /// The findings that an operator may accept, because only the operator can know that they do no harm; each with what it is
     /// accepted for.
-    pub const ACCEPTABLE: [(Self, &'static str); 18] = [
+    pub const ACCEPTABLE: [(Self, &'static str); 19] = [
         (Self::NamedUsersOnly, "CLASS"),
         (Self::OldClients, "REQUEST"),
+        (Self::ClientUnsupported, "NAME-VERSION"),
         (Self::ClientsUnknown, "BROKER"),
         (Self::LaunchUncertain, "BROKER"),
         (Self::LaunchDiffers, "BROKER"),
@@ -328,8 +331,8 @@ impl Code {
         (Self::MessagesLost, "BROKER"),
         (Self::ListenerChanged, "BROKER"),
         (Self::TransactionHangs, "TOPIC"),
-        (Self::WritesStopped, "TOPIC"),
-        (Self::CommitsStopped, "GROUP"),
+        (Self::ClientsRefused, "KIND@CLIENT"),
+        (Self::KafkaWillRefuse, "REQUEST.REASON"),
         (Self::CoordinatorLoading, "BROKER"),
         (Self::ErrorFrequent, "REQUEST.ERROR"),
         (Self::ReplicaOutOfSync, "BROKER"),

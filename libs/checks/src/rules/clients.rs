@@ -1,6 +1,6 @@
 //! Rules for the clients that Kafka 4 no longer serves (KIP-896).
 //!
-//! They are found by the requests that brokers have counted by version, which every release does. A broker's own list of deprecated
+//! Some are found by the name of their software, which `client_releases` judges. The others are found by the requests that brokers have counted by version, which every release does. A broker's own list of deprecated
 //! versions only adds the clients' software, because it has changed between releases: 3.7 deprecates versions that Kafka 4 has kept.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -10,7 +10,8 @@ use kafka_config::kraft_mode::TargetRelease;
 use metadata_core::foreign_text::PrintableText;
 use metadata_core::id::NodeId;
 
-use crate::{ClusterFacts, Code, Finding, FindingSubject, MissingFact, RequestCount, RequestCounts};
+use crate::inventory::{predict_logins, sum_connections};
+use crate::{ClusterFacts, Code, Finding, FindingSubject, Kafka4Support, MissingFact, RequestCount, RequestCounts};
 
 /// The requests of Kafka 3.9 whose first versions Kafka 4 refuses, each with the oldest that it accepts.
 /// `testbench/tests/config_defs_jars.rs` checks the table against both releases.
@@ -77,9 +78,39 @@ pub(super) fn old_clients(facts: &ClusterFacts) -> Vec<Finding> {
     found
 }
 
+/// Software without a connection counts too, because it may be a job that runs at night. The brokers don't show which of a listener's
+/// logins a client uses.
+pub(super) fn unsupported_software(facts: &ClusterFacts) -> Vec<Finding> {
+    let mut found = Vec::new();
+    if facts.controllers.target != TargetRelease::Kafka4 {
+        return found;
+    }
+    for (software, connections) in sum_connections(facts) {
+        let predictions = predict_logins(software, facts);
+        let refusal = predictions.iter().find_map(|(_, support)| match support {
+            Kafka4Support::Refused { reason, remedy } => Some((reason, remedy)),
+            _ => None,
+        });
+        let Some((reason, upgrade)) = refusal else { continue };
+        let mut cause = format!("it would fail with Kafka 4, because {reason}");
+        if predictions.iter().any(|(_, support)| !matches!(support, Kafka4Support::Refused { .. })) {
+            cause += ". The listener has other logins too, and the brokers don't show which one it uses";
+        }
+        if connections == 0 {
+            cause += ". It is not connected now, and may be a job";
+        }
+        let remedy = format!(
+            "{upgrade}. A broker remembers the old name until it is restarted, so accept this once you have upgraded every program that uses it, including jobs; {GO_TO_3_9}"
+        );
+        let finding = Finding::new(Code::ClientUnsupported, FindingSubject::Other(software.to_string()), cause, remedy);
+        found.push(finding.accepted_for([format!("{}-{}", software.name, software.version)]));
+    }
+    found
+}
+
 pub(super) fn unknown_clients(facts: &ClusterFacts) -> Vec<Finding> {
     let remedy = format!(
-        "let it offer JMX on its own machine, or look at the metric DeprecatedRequestsPerSec yourself; {GO_TO_3_9}"
+        "give it the variable JMX_PORT, which takes a restart, or look at its metrics yourself as docs/guides/troubleshooting.md shows; {GO_TO_3_9}"
     );
     let finding = |(id, counts): (NodeId, &Result<_, MissingFact>)| {
         let cause = format!("it is not known whether it has clients that Kafka 4 refuses: {}", counts.as_ref().err()?);
@@ -154,6 +185,7 @@ mod tests {
                 RequestCount { count: 7, rate, software: ["a\n1".into()].into() },
             )]
             .into(),
+            connections: BTreeMap::new(),
         });
         let machine = MachineFacts {
             requests: Some(counts.map_err(MissingFact::new)),
@@ -188,6 +220,46 @@ mod tests {
             assert_eq!(codes(&facts).is_empty(), expected.severity() == crate::Severity::Blocker, "{requests:?}");
             (facts.accepted, facts.controllers.target) = (Default::default(), TargetRelease::Kafka3_9);
             assert_eq!(codes(&facts), [], "{requests:?}");
+        }
+    }
+
+    #[test]
+    fn software_is_judged_by_the_logins_of_its_listener() {
+        let broker = kafka_wire::client::BrokerSettings::of([
+            ("listener.security.protocol.map", "OPEN:PLAINTEXT,SCRAM:SASL_SSL,BOTH:SASL_SSL,KERBEROS:SASL_SSL"),
+            ("listener.name.scram.sasl.enabled.mechanisms", "SCRAM-SHA-512"),
+            ("listener.name.both.sasl.enabled.mechanisms", "PLAIN, SCRAM-SHA-256"),
+        ]);
+        for (listener, version, connections, is_blocked, outlook) in [
+            ("SCRAM", "2.3.0", 3, true, "REFUSED"),
+            ("SCRAM", "2.3.0", 0, true, "REFUSED"),
+            ("BOTH", "2.3.0", 3, true, "REFUSED"),
+            ("UNHEARD_OF", "2.3.0", 3, true, "REFUSED"),
+            ("KERBEROS", "1.6.1", 3, true, "REFUSED"),
+            ("KERBEROS", "2.3.0", 3, false, "not measured"),
+            ("OPEN", "2.3.0", 3, false, "Kafka 4 serves it"),
+            ("SCRAM", "2.6.1", 3, false, "Kafka 4 serves it"),
+        ] {
+            let mut facts = facts_with(Ok(("Produce", 9, 1.0)));
+            facts.brokers.settings.insert(NodeId(1), broker.clone());
+            let software =
+                crate::ClientSoftware { listener: listener.into(), name: "librdkafka".into(), version: version.into() };
+            facts.machines[0].requests.as_mut().unwrap().as_mut().unwrap().connections.insert(software, connections);
+            let is_found = |facts: &ClusterFacts| {
+                check_part(CheckStage::Restart, &[FactSource::Requests], facts)
+                    .iter()
+                    .any(|it| it.code == Code::ClientUnsupported)
+            };
+            assert_eq!(is_found(&facts), is_blocked, "{version} at {listener}");
+            assert!(
+                crate::ClientInventory::of(&facts).software[0].outlook.starts_with(outlook),
+                "{version} at {listener}"
+            );
+            facts.accepted = format!("CLIENT_UNSUPPORTED:librdkafka-{version}").parse().unwrap();
+            assert!(!is_found(&facts));
+            facts.accepted = Default::default();
+            facts.controllers.target = TargetRelease::Kafka3_9;
+            assert!(!is_found(&facts));
         }
     }
 

@@ -84,6 +84,7 @@ const RULES: &[(CheckRule, FactSource, &[CheckStage])] = {
         (neighbours::zookeeper_users, Metadata, &[]),
         (neighbours::monitors, Metadata, &[]),
         (clients::old_clients, Requests, &[Restart]),
+        (clients::unsupported_software, Requests, &[Restart]),
         (clients::unknown_clients, Requests, &[Restart]),
         (brokers::registered_protocol_mismatches, Registrations, &[Start]),
         (brokers::unknown_settings, Settings, &[Takeover, InCharge]),

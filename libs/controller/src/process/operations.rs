@@ -96,7 +96,7 @@ impl Controller {
         self.gate.status()
     }
 
-    /// Finalizes the migration, once clients are known to be served as before the last restart. `BROKER_NOT_ASKED` accepts a broker that does
+    /// Finalizes the migration, unless a transaction or a coordinator holds clients up. `BROKER_NOT_ASKED` accepts a broker that does
     /// not answer, and `BROKER_LEFT_BEHIND:*` that brokers on ZooKeeper will no longer get any metadata.
     ///
     /// # Errors

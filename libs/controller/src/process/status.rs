@@ -109,7 +109,7 @@ impl Controller {
             held_back: Vec::new(),
             held_back_count: 0,
             ignored_requests: self.tool_requests.reports(),
-            clients: self.client_requests.read(),
+            client_requests: self.client_requests.read(),
             foreign_writes: self.store.foreign_writes(),
             hold_given_up: self.log.hold_given_up(),
             copy: CopyReport::of(

@@ -102,7 +102,7 @@ pub struct StatusReport {
     pub ignored_requests: Vec<IgnoredRequestReport>,
     /// What this controller has refused its clients, and what Kafka 4 will refuse them. Each controller has its own totals.
     #[serde(default)]
-    pub clients: ClientRequestCounts,
+    pub client_requests: ClientRequestCounts,
     /// How often this process found that another client had written where it was about to write.
     pub foreign_writes: u64,
     /// Whether the log is no longer kept back to ZooKeeper's position, so that the next resumption is a full sync.

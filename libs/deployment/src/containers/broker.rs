@@ -15,12 +15,14 @@ use metadata_core::foreign_text::ShellCommand;
 use metadata_core::id::NodeId;
 use metadata_core::shell_command;
 use migration::propagate::PROOF_TOPIC_PREFIX;
+use rollout::port::ClientReading;
 
 use super::pitfalls::{IMAGE_VOLUME, meets_image_volume};
 use super::{FUNCTIONS, TriedImage};
-use crate::hosts::counters::{BrokerCounters, read_metrics};
+use crate::hosts::counters::{BrokerCounters, assemble_reading, read_metrics};
 use crate::hosts::inspection::{add_conditions, try_ports};
 use crate::hosts::log_listing::read_log_directory;
+use crate::hosts::refusal_log::list_summaries;
 use crate::hosts::{describe_failure, parse_process};
 use crate::machine::{RemoteMachine, ScriptOutput, ShellScript};
 use crate::restart::disks::{BrokerDisks, describe_leftover_log};
@@ -29,6 +31,13 @@ use crate::setup::BrokerMachine;
 /// The functions of `container.sh`.
 pub(crate) fn begin_script() -> ShellScript {
     ShellScript::new(FUNCTIONS).with("proof_prefix", PROOF_TOPIC_PREFIX)
+}
+
+fn parse_counters(output: &ScriptOutput) -> Result<BrokerCounters, MissingFact> {
+    if output.has("no-memory") {
+        return Err(MissingFact::new("its container has less than 200 MiB to spare for Kafka's JmxTool"));
+    }
+    BrokerCounters::of(output)
 }
 
 /// What compose or Kubernetes gives a broker's container, whatever its image.
@@ -149,12 +158,23 @@ impl ContainerBroker {
     /// # Errors
     /// Why its counters can't be read.
     pub async fn read_counters(&self) -> Result<BrokerCounters, MissingFact> {
-        match self.call(read_metrics()).await.map_err(MissingFact::new)? {
-            output if output.has("no-memory") => {
-                Err(MissingFact::new("its container has less than 200 MiB to spare for Kafka's JmxTool"))
-            }
-            output => BrokerCounters::of(&output),
-        }
+        parse_counters(&self.call(read_metrics()).await.map_err(MissingFact::new)?)
+    }
+
+    /// Its counters, and all that it has recorded of its clients. `summarize_output` is for the log on its standard output.
+    ///
+    /// # Errors
+    /// The container can't be reached.
+    pub(crate) async fn read_clients(
+        &self,
+        summarize_output: impl Future<Output = Option<String>>,
+    ) -> Result<(Result<BrokerCounters, MissingFact>, ClientReading), Failure> {
+        let output = self.call(shell_command!("{}; read_refusals", read_metrics())).await?;
+        let mut summaries = list_summaries(&output);
+        summaries.extend(summarize_output.await);
+        let counters = parse_counters(&output);
+        let reading = assemble_reading(&output, &counters, &summaries, &self.addresses);
+        Ok((counters, reading))
     }
 
     /// Looks at its disks, and tries these addresses from there.

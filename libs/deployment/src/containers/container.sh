@@ -93,3 +93,12 @@ list_missing() { for name; do [ -e "$name" ] || command -v "$name" >/dev/null ||
 
 # Reports what Java says if it does not start with these options.
 try_options() { said=$("$java_home/bin/java" "$@" -Xms8m -Xmx64m -version 2>&1) || echo "$said" | head -n 2 | emit refused-options; }
+
+# For the operator's machine. Reports as `log-0` the summary of what a command prints, such as `kubectl logs`, unless that fails.
+summarize_command() {
+    cd "$OLDPWD" || return
+    failure=$(mktemp)
+    summary=$({ "$@" || echo failed >"$failure"; } | summarize_log)
+    [ -s "$failure" ] || echo "$summary" | emit log-0
+    rm -f "$failure"
+}

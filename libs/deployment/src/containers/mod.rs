@@ -10,5 +10,9 @@ pub use self::broker::{ContainerBroker, ContainerDefinition, ContainerFiles};
 pub use self::image::TriedImage;
 pub use self::pitfalls::list_called_programs;
 
-const FUNCTIONS: &str =
-    concat!(include_str!("../machine/process.sh"), include_str!("../hosts/broker.sh"), include_str!("container.sh"));
+const FUNCTIONS: &str = concat!(
+    include_str!("../machine/process.sh"),
+    include_str!("../hosts/broker.sh"),
+    include_str!("../hosts/refusal_log.sh"),
+    include_str!("container.sh")
+);

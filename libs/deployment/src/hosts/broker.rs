@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::rc::Rc;
 use std::time::SystemTime;
 
-use checks::{MachineFacts, MachineFault, MissingFact};
+use checks::{MachineFacts, MachineFault};
 use data_directory::on_disk::PARTITION_DIR;
 use diagnostics::Failure;
 use futures::future::try_join;
@@ -17,13 +17,15 @@ use launch::{INTERIM_DROP_IN, ServiceUnit};
 use metadata_core::foreign_text::ShellCommand;
 use metadata_core::id::NodeId;
 use metadata_core::shell_command;
+use rollout::port::ClientReading;
 use tokio::time::Instant;
 
 use super::broker_place::{BrokerPlace, begin_script, locate_drop_in, locate_starter};
-use super::counters::{BrokerCounters, read_metrics};
+use super::counters::{BrokerCounters, assemble_reading, read_metrics};
 use super::inspection::{add_conditions, describe_failure, try_ports};
 use super::launch::INTERIM_ENVIRONMENT_FILE;
 use super::log_listing::read_log_directory;
+use super::refusal_log::list_summaries;
 use super::release_trial::ReleaseTrial;
 use crate::machine::{ScriptOutput, ShellScript};
 use crate::restart::disks::{BrokerDisks, describe_leftover_log, has_migration_settings};
@@ -33,6 +35,7 @@ pub(super) const FUNCTIONS: &str = concat!(
     include_str!("../machine/process.sh"),
     include_str!("launch/trial.sh"),
     include_str!("broker.sh"),
+    include_str!("refusal_log.sh"),
     include_str!("switch.sh")
 );
 
@@ -47,8 +50,8 @@ pub struct BrokerHost<'a> {
     pub(super) needs_agent: bool,
     /// Its latest trial of the new release.
     pub(super) trial: RefCell<Option<Rc<ReleaseTrial>>>,
-    /// The errors that it had counted on ZooKeeper at its latest inspection.
-    pub errors: RefCell<Option<rollout::port::ErrorCounts>>,
+    /// What its latest inspection has read of its clients, if it ran on ZooKeeper.
+    pub clients: RefCell<Option<ClientReading>>,
     /// Why it would go down together with ZooKeeper.
     zookeeper_dependency: Option<Failure>,
     /// A second since 1970 that its machine's clock had reached by that moment of ours.
@@ -76,7 +79,7 @@ impl<'a> BrokerHost<'a> {
             unit: None,
             needs_agent: false,
             trial: RefCell::default(),
-            errors: RefCell::default(),
+            clients: RefCell::default(),
             zookeeper_dependency: None,
             clock: (0, Instant::now()),
         };
@@ -175,7 +178,7 @@ impl<'a> BrokerHost<'a> {
         }
         let runs_on_zookeeper = self.runs_on_zookeeper();
         if runs_on_zookeeper {
-            script = script.then(shell_command!("find_brokers_java")).then(read_metrics());
+            script = script.then(read_clients());
         }
         let look = async {
             let began = SystemTime::now();
@@ -189,7 +192,7 @@ impl<'a> BrokerHost<'a> {
         };
         trial.add_to(&mut facts);
         let counters = (runs_on_zookeeper && trial.has_tools()).then(|| BrokerCounters::of(&output));
-        self.errors.replace(counters.iter().flatten().map(|it| it.errors.clone()).next());
+        self.clients.replace(counters.as_ref().map(|it| assemble_reading(&output, it, &list_summaries(&output), &[])));
         facts.requests = counters.map(|it| it.map(|it| it.requests));
         let listed = self.add_log_directories(&mut facts, &output, &logs);
         (facts, listed)
@@ -254,16 +257,16 @@ impl<'a> BrokerHost<'a> {
         classes
     }
 
-    /// What the broker has counted since its start.
+    /// What the broker has recorded of its clients since its start.
     ///
     /// # Errors
-    /// Why that can't be read.
-    pub async fn read_counters(&self) -> Result<BrokerCounters, MissingFact> {
+    /// It does not run, or its machine can't be reached.
+    pub async fn read_clients(&self) -> Result<ClientReading, Failure> {
         if !self.is_running() {
-            return Err(MissingFact::new("it does not run"));
+            return Err(Failure::failed("it does not run"));
         }
-        let script = self.script().then(shell_command!("find_brokers_java")).then(read_metrics());
-        BrokerCounters::of(&self.found.machine.run(&script).await.map_err(MissingFact::new)?)
+        let output = self.found.machine.run(&self.script().then(read_clients())).await?;
+        Ok(assemble_reading(&output, &BrokerCounters::of(&output), &list_summaries(&output), &[]))
     }
 
     /// For the routes that add lines to the operator's file. A broker that is restarted without them would speak
@@ -321,6 +324,11 @@ impl<'a> BrokerHost<'a> {
             remedy: format!("correct brokers.config or brokers.hosts in {FILE_NAME}"),
         })
     }
+}
+
+/// The log is read last, so that it has the client of every refusal that the metrics have counted.
+fn read_clients() -> ShellCommand {
+    shell_command!("find_brokers_java; {}; read_refusals", read_metrics())
 }
 
 /// Each release moves classes from the package `kafka` to `org.apache.kafka`.

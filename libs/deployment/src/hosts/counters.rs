@@ -3,34 +3,51 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use checks::{MissingFact, RequestCounts};
-use metadata_core::foreign_text::ShellCommand;
+use checks::{ClientSoftware, MissingFact, RequestCounts};
+use metadata_core::foreign_text::{ShellCommand, excerpt};
 use metadata_core::shell_command;
-use rollout::port::ErrorCounts;
+use rollout::port::{ClientCounters, ClientReading, FAILED_LOGIN};
 
+use super::refusal_log::parse_summaries;
 use crate::machine::ScriptOutput;
 
-const BEANS: [&str; 5] = [
+const BEANS: [&str; 6] = [
     "java.lang:type=Runtime",
     "kafka.network:type=RequestMetrics,name=RequestsPerSec,*",
     "kafka.network:type=RequestMetrics,name=DeprecatedRequestsPerSec,*",
     "kafka.network:type=RequestMetrics,name=ErrorsPerSec,*",
+    "kafka.server:type=app-info,*",
     "kafka.server:type=socket-server-metrics,*",
 ];
 
-const ATTRIBUTES: &str = "Uptime,Count,FifteenMinuteRate,OneMinuteRate,failed-authentication-total";
+const ATTRIBUTES: &str = "Uptime,Version,Count,FifteenMinuteRate,OneMinuteRate,connections,failed-authentication-total,\
+    failed-authentication-rate,failed-reauthentication-total";
 
 /// What a broker knows of its clients.
 #[derive(Debug, Default, PartialEq)]
 pub struct BrokerCounters {
     pub requests: RequestCounts,
-    pub errors: ErrorCounts,
+    pub clients: ClientCounters,
 }
 
 /// The call that reports them.
 pub(crate) fn read_metrics() -> ShellCommand {
     let beans: ShellCommand = BEANS.iter().map(|bean| shell_command!(" --object-name {}", bean)).collect();
     shell_command!("read_metrics --attributes {}{}", ATTRIBUTES, beans)
+}
+
+/// Joins a broker's counters with the summaries of its logs. `output` is from a script that has called `read_refusals`.
+pub(crate) fn assemble_reading(
+    output: &ScriptOutput,
+    counters: &Result<BrokerCounters, MissingFact>,
+    summaries: &[String],
+    own_addresses: &[String],
+) -> ClientReading {
+    ClientReading {
+        process: output.text("process"),
+        counters: counters.as_ref().map(|it| it.clients.clone()).map_err(Clone::clone),
+        log: parse_summaries(summaries, own_addresses),
+    }
 }
 
 impl BrokerCounters {
@@ -53,6 +70,8 @@ impl BrokerCounters {
             let line = line.filter(|line| !line.contains('\t')).unwrap_or("it has no counts of requests");
             return Err(MissingFact::new(format!("Kafka's JmxTool has failed: {:.200}", line.trim())));
         }
+        counters.clients.uptime = counters.requests.uptime;
+        counters.clients.connections = counters.requests.connections.clone().into_iter().collect();
         Ok(counters)
     }
 
@@ -65,12 +84,29 @@ impl BrokerCounters {
         // Sums are printed as `3.0` or `1.2E7`.
         let total = || format!("{:.0}", value.parse::<f64>().ok()?).parse::<u64>().ok();
         let error = || Some(format!("{}.{}", tag("request")?, tag("error").filter(|error| error != "NONE")?));
-        let (by_version, errors) = (&mut self.requests.by_version, &mut self.errors.by_kind);
+        let rate = || value.parse::<f64>().ok().filter(|it| it.is_finite());
+        let by_version = &mut self.requests.by_version;
+        let errors = &mut self.clients.errors;
+        // Each network thread has its own bean for a listener.
         match (tags.get("name").copied(), attribute) {
-            (None, "Uptime") => [self.requests.uptime, self.errors.uptime] = [Duration::from_millis(total()?); 2],
-            (None, "failed-authentication-total") => {
-                let logins = errors.entry("login".to_owned()).or_default();
+            (None, "Uptime") => self.requests.uptime = Duration::from_millis(total()?),
+            (None, "Version") => value.trim().clone_into(&mut self.clients.release),
+            (None, "connections") => {
+                let software = ClientSoftware {
+                    listener: tag("listener")?,
+                    name: excerpt(&tag("clientSoftwareName")?).to_owned(),
+                    version: excerpt(&tag("clientSoftwareVersion")?).to_owned(),
+                };
+                let connections = self.requests.connections.entry(software).or_default();
+                *connections = connections.saturating_add(total()?);
+            }
+            (None, "failed-authentication-total" | "failed-reauthentication-total") if total()? > 0 => {
+                let logins = errors.entry(FAILED_LOGIN.to_owned()).or_default();
                 logins.count = logins.count.saturating_add(total()?);
+                self.clients.listeners_with_failed_logins.insert(tag("listener")?);
+            }
+            (None, "failed-authentication-rate") if rate()? > 0.0 => {
+                errors.entry(FAILED_LOGIN.to_owned()).or_default().minute_rate += rate()?;
             }
             (Some("RequestsPerSec"), "Count") => by_version.entry(request()?).or_default().count = total()?,
             (Some("RequestsPerSec"), "FifteenMinuteRate") => {
@@ -83,8 +119,9 @@ impl BrokerCounters {
                 by_version.entry(request()?).or_default().software.insert(software);
             }
             (Some("ErrorsPerSec"), "Count") => errors.entry(error()?).or_default().count = total()?,
-            (Some("ErrorsPerSec"), "OneMinuteRate") => {
-                errors.entry(error()?).or_default().recent_rate = value.parse().ok()?
+            (Some("ErrorsPerSec"), "OneMinuteRate") => errors.entry(error()?).or_default().minute_rate = rate()?,
+            (Some("ErrorsPerSec"), "FifteenMinuteRate") => {
+                errors.entry(error()?).or_default().quarter_hour_rate = rate()?
             }
             _ => {}
         }
@@ -108,24 +145,34 @@ kafka.network:type=RequestMetrics,name=DeprecatedRequestsPerSec,request=Fetch,ve
 kafka.network:type=RequestMetrics,name=ErrorsPerSec,request=Fetch,error=NONE:Count\t9
 kafka.network:type=RequestMetrics,name=ErrorsPerSec,request=Produce,error=INVALID_TIMESTAMP:Count\t3
 kafka.network:type=RequestMetrics,name=ErrorsPerSec,request=Produce,error=INVALID_TIMESTAMP:OneMinuteRate\t0.5
+kafka.server:type=app-info,id=1:Version\t3.9.2
+kafka.server:type=socket-server-metrics,clientSoftwareName=a,clientSoftwareVersion=1.5,listener=A,networkProcessor=0:connections\t2
+kafka.server:type=socket-server-metrics,clientSoftwareName=a,clientSoftwareVersion=1.5,listener=A,networkProcessor=1:connections\t1
+kafka.server:type=socket-server-metrics,cipher=TLS_AES_256_GCM_SHA384,protocol=TLSv1.3,listener=A,networkProcessor=1:connections\t9
+kafka.server:type=socket-server-metrics,listener=B,networkProcessor=2:failed-authentication-total\t0.0
 kafka.server:type=socket-server-metrics,listener=A,networkProcessor=0:failed-authentication-total\t2.0
 kafka.server:type=socket-server-metrics,listener=A,networkProcessor=1:failed-authentication-total\t1.0E7";
 
     #[test]
     fn counts_are_read_by_request_and_version() {
         let fetches = RequestCount { count: 12, rate: 1.5e-50, software: ["a 1.5".to_owned()].into() };
+        let software = ClientSoftware { listener: "A".into(), name: "a".into(), version: "1.5".into() };
+        let errors =
+            [("Produce.INVALID_TIMESTAMP", 3, 0.5), ("login", 10_000_002, 0.0)].map(|(kind, count, minute_rate)| {
+                (kind.to_owned(), rollout::port::ErrorCount { count, minute_rate, quarter_hour_rate: 0.0 })
+            });
         let expected = BrokerCounters {
             requests: RequestCounts {
                 uptime: Duration::from_secs(61),
                 by_version: [(("Fetch".into(), 3), fetches)].into(),
+                connections: [(software.clone(), 3)].into(),
             },
-            errors: ErrorCounts {
+            clients: ClientCounters {
                 uptime: Duration::from_secs(61),
-                by_kind: [("Produce.INVALID_TIMESTAMP", 3, 0.5), ("login", 10_000_002, 0.0)]
-                    .map(|(kind, count, recent_rate)| {
-                        (kind.to_owned(), rollout::port::ErrorCount { count, recent_rate })
-                    })
-                    .into(),
+                release: "3.9.2".to_owned(),
+                errors: errors.into(),
+                listeners_with_failed_logins: ["A".to_owned()].into(),
+                connections: vec![(software, 3)],
             },
         };
         assert_eq!(BrokerCounters::parse(OUTPUT), Ok(expected));

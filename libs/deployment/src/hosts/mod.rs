@@ -2,7 +2,7 @@
 //!
 //! - [`BrokerPlace`] takes a quick look at a broker's machine, and [`BrokerSwitch`] restarts the broker, in either direction;
 //! - [`BrokerHost`] takes a thorough look. `launch` is how it is started,
-//!   `log_listing` its log directories, `counters` what it knows of its clients, and `old_release` what it needs beside Kafka 2.8 to 3.4;
+//!   `log_listing` its log directories, `counters` and `refusal_log` what it knows of its clients, and `old_release` what it needs beside Kafka 2.8 to 3.4;
 //! - `release_trial` is the slow part of that look, and [`TriedBrokers`] keeps it until the broker's turn;
 //! - [`ControllerHost`] installs, starts and removes one of our controllers, and starts Kafka's in its place. `units` has their services;
 //! - `inspection` reads what the scripts report of any machine.
@@ -19,6 +19,7 @@ mod launch;
 pub(crate) mod log_listing;
 mod old_release;
 mod plugin_trial;
+pub(crate) mod refusal_log;
 mod release_trial;
 mod switch;
 mod tried_brokers;

@@ -9,12 +9,13 @@ use async_trait::async_trait;
 use diagnostics::Failure;
 use kafka_config::Properties;
 use launch::{JavaProcess, redact_output, remove_temporary_lines};
+use metadata_core::foreign_text::ShellCommand;
 use metadata_core::id::NodeId;
 use metadata_core::shell_command;
 use restart_control::roll::{RestartBaseline, RollDirection};
 use rollout::broker_file::ConfigFile;
 use rollout::port::{
-    BrokerServers, BrokerState, ErrorCounts, KraftConfig, PreparedSwitch, SwitchOrder, SwitchOutcome, SwitchTarget,
+    BrokerServers, BrokerState, ClientReading, KraftConfig, PreparedSwitch, SwitchOrder, SwitchOutcome, SwitchTarget,
     UnusedFile,
 };
 use serde_json::{Value, json};
@@ -30,6 +31,8 @@ use super::snapshot::{OLD_STRATEGY, OLD_TEMPLATE, SetSnapshot};
 use super::{ControllerPods, StatefulSetSection, text};
 use crate::agent::JAR;
 use crate::containers::{ContainerBroker, begin_script};
+use crate::hosts::refusal_log::list_summaries;
+use crate::machine::{RemoteMachine, name_pod};
 use crate::restart::checks::check_topic_ids;
 use crate::setup::{FILE_NAME, MigrationSetup};
 
@@ -109,6 +112,23 @@ impl<'a> BrokerPods<'a> {
         Some(redact_output(journal.trim(), &JavaProcess::default())).filter(|it| !it.is_empty())
     }
 
+    /// The refusals in the end of a broker's standard output, as `summarize_log` prints them; `None` if that can't be read. It is
+    /// summarized on this machine, because only Kubernetes has it.
+    pub(super) async fn summarize_output(&self, pod: &str) -> Option<String> {
+        let kubectl = self.section.kubectl();
+        let flags: ShellCommand = kubectl.list_flags().iter().map(|flag| shell_command!(" {}", flag)).collect();
+        let container = &self.section.container;
+        let reading = shell_command!(
+            "summarize_command {}{} logs --tail=200000 {} --container {}",
+            kubectl.program,
+            flags,
+            name_pod(pod),
+            container
+        );
+        let output = RemoteMachine::new("env", "localhost").ok()?.run(&begin_script().then(reading)).await.ok()?;
+        list_summaries(&output).pop()
+    }
+
     /// Writes a broker's files, and what the way back needs.
     async fn save_files(&self, id: NodeId, order: &SwitchOrder, with_agent: bool) -> Result<Rc<TriedBroker>, Failure> {
         let (pod, known) = (self.name_pod(id)?, self.tried.borrow().get(&id).cloned());
@@ -128,7 +148,6 @@ impl<'a> BrokerPods<'a> {
             secret.set(OLD_STRATEGY, snapshot.set["spec"]["updateStrategy"].to_string());
         }
         self.section.kubectl().write(&secret.0).await?;
-        self.setup.save_errors(id, tried.errors.take())?;
         Ok(tried)
     }
 
@@ -229,12 +248,9 @@ impl BrokerServers for BrokerPods<'_> {
         Ok(state)
     }
 
-    async fn read_errors(&self, id: NodeId) -> Result<ErrorCounts, Failure> {
-        Ok(self.read_broker(id).await?.read_counters().await.map_err(Failure::from_error)?.errors)
-    }
-
-    fn recall_errors(&self, id: NodeId) -> Option<ErrorCounts> {
-        self.setup.recall_errors(id)
+    async fn read_clients(&self, id: NodeId) -> Result<ClientReading, Failure> {
+        let broker = self.read_broker(id).await?;
+        Ok(broker.read_clients(self.summarize_output(broker.name())).await?.1)
     }
 
     async fn derive_kraft_config(&self, id: NodeId, baseline: &RestartBaseline) -> Result<KraftConfig, Failure> {

@@ -1,6 +1,5 @@
 //! The contract of the brokers' port, with `testdata/kubectl.py` in place of Kubernetes. `cargo xtask interop containers` has the real one.
 
-use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
@@ -89,8 +88,8 @@ fn make_trial_result() -> TriedBroker {
         needed_in_image: [].into(),
         classes: [].into(),
     };
-    let (way_back, errors) = (WayBack::default(), RefCell::default());
-    TriedBroker { files, owner: [1, 1], way_back, agent: None, errors, facts: Default::default() }
+    let way_back = WayBack::default();
+    TriedBroker { files, owner: [1, 1], way_back, agent: None, facts: Default::default() }
 }
 
 #[tokio::main(flavor = "current_thread")]

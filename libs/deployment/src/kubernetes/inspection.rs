@@ -5,7 +5,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use checks::{BrokerFile, ClusterFacts, MachineFacts, MachineFault};
+use checks::{BrokerFile, ClusterFacts, MachineFacts, MachineFault, MissingFact};
 use diagnostics::Failure;
 use futures::stream::{self, StreamExt as _};
 use kafka_config::Properties;
@@ -17,7 +17,7 @@ use metadata_core::id::NodeId;
 use migration::propagate::PROOF_TOPIC_PREFIX;
 use restart_control::roll::RestartBaseline;
 use rollout::PARALLEL_MACHINES_MAX;
-use rollout::port::{BrokerServers as _, ErrorCounts, KraftConfig};
+use rollout::port::{BrokerServers as _, ClientReading, KraftConfig};
 
 use super::managers::refuse_unfit;
 use super::pod_line::PodLaunch;
@@ -48,7 +48,6 @@ pub(super) struct TriedBroker {
     pub(super) owner: [u32; 2],
     pub(super) way_back: WayBack,
     pub(super) agent: Option<Vec<u8>>,
-    pub(super) errors: RefCell<Option<ErrorCounts>>,
     pub(super) facts: MachineFacts,
 }
 
@@ -60,6 +59,8 @@ struct PodBroker<'a, 'b> {
     needs_agent: bool,
     /// The addresses that it must reach.
     addresses: Option<&'b [String]>,
+    /// What its inspection has read of its clients.
+    clients: RefCell<Option<ClientReading>>,
     /// What its StatefulSet shows.
     risks: Vec<MachineFault>,
 }
@@ -95,7 +96,6 @@ impl PodBroker<'_, '_> {
                 proof_prefix: PROOF_TOPIC_PREFIX.to_owned(),
             },
             agent: trials.agent.clone().and_then(Result::ok),
-            errors: RefCell::default(),
             facts,
         });
         pods.tried.borrow_mut().insert(broker.id, Rc::clone(&tried));
@@ -126,18 +126,24 @@ impl BrokerInspector for PodBroker<'_, '_> {
     async fn inspect(&self, new: Option<&Properties>, addresses: &[String]) -> (MachineFacts, Vec<BrokerDir>) {
         let looking = self.broker.inspect(&self.definition, self.addresses.unwrap_or(addresses));
         let trying = async { Some(self.try_image(new?).await) };
-        let ((mut facts, dirs), counters, tried) = tokio::join!(looking, self.broker.read_counters(), trying);
+        let reading = self.broker.read_clients(self.pods.summarize_output(self.broker.name()));
+        let ((mut facts, dirs), read, tried) = tokio::join!(looking, reading, trying);
         facts.faults.extend(self.risks.iter().cloned());
         match tried {
             Some(Ok(tried)) => {
                 (facts.release, facts.changes) = (tried.facts.release.clone(), self.describe_changes(&tried.files));
                 facts.faults.extend(tried.facts.faults.iter().cloned());
-                tried.errors.replace(counters.as_ref().ok().map(|it| it.errors.clone()));
             }
             Some(Err(failure)) => facts.faults.push(describe_failure(&failure)),
             None => {}
         }
-        facts.requests = Some(counters.map(|it| it.requests));
+        facts.requests = Some(match read {
+            Ok((counters, clients)) => {
+                self.clients.replace(self.runs_on_zookeeper().then_some(clients));
+                counters.map(|it| it.requests)
+            }
+            Err(failure) => Err(MissingFact::new(failure)),
+        });
         (facts, dirs)
     }
 
@@ -197,7 +203,7 @@ impl<'a> BrokerPods<'a> {
             cause: "its pod is older than the template of its StatefulSet".to_owned(),
             remedy: "finish that update first, or undo it".to_owned(),
         }));
-        Ok(PodBroker { pods: self, broker, definition, needs_agent, addresses, risks })
+        Ok(PodBroker { pods: self, broker, definition, needs_agent, addresses, clients: RefCell::default(), risks })
     }
 
     /// Converts a broker's settings, and applies every rule for its restart.
@@ -215,7 +221,7 @@ impl<'a> BrokerPods<'a> {
         let PreparedConfig { new, remarks } =
             RestartGate::new(id, baseline, options).pass_on_machine(file, &found, config).await?;
         let settings = self.tried.borrow().get(&id).map_or(new, |it| it.files.settings.clone());
-        Ok(KraftConfig { settings, min_in_sync: config.min_in_sync(), remarks })
+        Ok(KraftConfig { settings, min_in_sync: config.min_in_sync(), remarks, clients: found.clients.take() })
     }
 
     /// The facts of `check`. The trial pod stands in for the controllers, because it has their labels.

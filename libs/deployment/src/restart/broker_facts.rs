@@ -4,10 +4,9 @@ use std::collections::BTreeMap;
 
 use checks::{BrokerFile, ClusterFacts, MachineFacts, MachineFault};
 use kafka_config::kraft_mode::in_kraft_mode;
-use kafka_config::{BrokerConfig, BrokerRelease, ConfigError, Properties, SecurityProtocol, differences};
-use kafka_wire::client::{ChannelSecurity, read_start_settings};
+use kafka_config::{BrokerConfig, BrokerRelease, ConfigError, Properties, differences};
+use kafka_wire::client::{ChannelSecurity, read_start_settings, resolve_endpoint};
 use metadata_core::id::NodeId;
-use metadata_core::image::ListenerEndpoint;
 
 use crate::restart::disks::BrokerLogs;
 
@@ -45,10 +44,7 @@ pub async fn find_changed_settings(
     security: &ChannelSecurity,
 ) -> Vec<MachineFault> {
     let registered = facts.zookeeper.registrations.get(&id).filter(|_| facts.brokers.settings.contains_key(&id));
-    let endpoint = registered.and_then(|it| it.endpoints.get(listener)).and_then(|it| {
-        let security_protocol = it.security_protocol.parse::<SecurityProtocol>().ok()?.number();
-        Some(ListenerEndpoint { host: it.host.clone()?, port: it.port.try_into().ok()?, security_protocol })
-    });
+    let endpoint = registered.and_then(|it| resolve_endpoint(it.endpoints.get(listener)?).ok());
     let Some(endpoint) = endpoint else { return Vec::new() };
     let running = read_start_settings(&endpoint, id, security).await;
     running.iter().flat_map(|it| differences(file, it)).map(|it| MachineFault::ChangedFile(it.to_string())).collect()

@@ -286,7 +286,7 @@ impl MigrationFolder {
     }
 
     /// What [`Self::write_nested`] has written, if it can be read.
-    pub(crate) fn read_nested(&self, name: &str) -> Option<Vec<u8>> {
+    pub fn read_nested(&self, name: &str) -> Option<Vec<u8>> {
         fs::read(self.path.join(name)).ok()
     }
 

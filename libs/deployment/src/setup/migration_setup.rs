@@ -7,7 +7,6 @@ use diagnostics::Failure;
 use kafka_config::Properties;
 use kafka_config::controller_config::ControllerConfig;
 use metadata_core::id::NodeId;
-use rollout::port::ErrorCounts;
 
 use super::recovery::locate_copies;
 use super::{FILE_NAME, MigrationFile, MigrationFolder};
@@ -22,10 +21,6 @@ pub struct MigrationSetup {
     pub file: MigrationFile,
     /// The files that only the operator can supply, each with what to do.
     pub missing: BTreeMap<String, String>,
-}
-
-fn name_baseline(id: NodeId) -> String {
-    format!("baselines/errors-of-broker-{id}.json")
 }
 
 impl MigrationFile {
@@ -53,17 +48,6 @@ impl MigrationSetup {
             Failure::usage(format!("there is no {FILE_NAME} in this folder"))
                 .next("change into the folder that has it, or run `zk2kraft init`")
         })
-    }
-
-    /// Keeps the errors that a broker had counted before its restart, if they are known.
-    pub fn save_errors(&self, id: NodeId, errors: Option<ErrorCounts>) -> Result<(), Failure> {
-        let Some(errors) = errors else { return Ok(()) };
-        self.folder.write_nested(&name_baseline(id), &serde_json::to_vec(&errors).map_err(Failure::from_error)?)
-    }
-
-    /// What [`Self::save_errors`] has kept.
-    pub fn recall_errors(&self, id: NodeId) -> Option<ErrorCounts> {
-        serde_json::from_slice(&self.folder.read_nested(&name_baseline(id))?).ok()
     }
 
     fn member(&self, id: NodeId) -> (NodeId, &str) {

@@ -132,14 +132,14 @@ pub async fn describe_broker(
     id: NodeId,
     security: &ChannelSecurity,
 ) -> Result<Result<BrokerSettings, SettingsDenied>, ChannelError> {
-    describe_broker_at(&endpoint_of(address)?, id, security).await
+    describe_broker_at(&resolve_endpoint(address)?, id, security).await
 }
 
 /// Where and how to connect to a listener that a broker has registered in ZooKeeper.
 ///
 /// # Errors
 /// It has no host, an invalid port, or an unknown protocol.
-pub fn endpoint_of(address: &BrokerListener) -> Result<ListenerEndpoint, ChannelError> {
+pub fn resolve_endpoint(address: &BrokerListener) -> Result<ListenerEndpoint, ChannelError> {
     let nowhere = || format!("it has no address at {address}");
     let port = u16::try_from(address.port).map_err(|_| nowhere())?;
     let host = address.host.clone().ok_or_else(nowhere)?;

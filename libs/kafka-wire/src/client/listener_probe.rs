@@ -20,7 +20,7 @@ use crate::network::{ConnectionStream, NetworkTransport};
 /// A listener that takes longer counts as not answering.
 const ANSWERED_WITHIN: Duration = Duration::from_secs(5);
 
-/// No broker offers this mechanism: it responds with those that it does offer (`SaslServerAuthenticator`).
+/// No broker offers this mechanism. Whichever it is asked for, it responds with those that it offers (`SaslServerAuthenticator`).
 const NO_MECHANISM: &str = "NONE";
 
 /// How a listener answers a client that does not authenticate.
@@ -59,17 +59,27 @@ impl ListenerAnswer {
     }
 }
 
-/// Tries the listener at this address.
-pub async fn try_listener(network: &dyn NetworkTransport, endpoint: &ListenerEndpoint) -> ListenerAnswer {
+/// Tries the listener at this address. Name a SASL `mechanism` that it should offer, if you know one: the broker counts a
+/// request for any other as a failed login, among which those of real clients would go unnoticed.
+pub async fn try_listener(
+    network: &dyn NetworkTransport,
+    endpoint: &ListenerEndpoint,
+    mechanism: Option<&str>,
+) -> ListenerAnswer {
     let mut answer = ListenerAnswer::default();
     let late = |_| Err(ChannelError::Transient(format!("it did not answer within {} s", ANSWERED_WITHIN.as_secs())));
-    let tried = timeout(ANSWERED_WITHIN, answer.fill(network, endpoint)).await.unwrap_or_else(late);
+    let tried = timeout(ANSWERED_WITHIN, answer.fill(network, endpoint, mechanism)).await.unwrap_or_else(late);
     answer.refusal = tried.err().map(|trouble| trouble.to_string());
     answer
 }
 
 impl ListenerAnswer {
-    async fn fill(&mut self, network: &dyn NetworkTransport, endpoint: &ListenerEndpoint) -> Result<(), ChannelError> {
+    async fn fill(
+        &mut self,
+        network: &dyn NetworkTransport,
+        endpoint: &ListenerEndpoint,
+        mechanism: Option<&str>,
+    ) -> Result<(), ChannelError> {
         let number = endpoint.security_protocol;
         let protocol = SecurityProtocol::of_number(number)
             .ok_or_else(|| ChannelError::Transient(format!("its security protocol {number} is not known")))?;
@@ -81,7 +91,7 @@ impl ListenerAnswer {
             return Err(ChannelError::Transient(format!("it responds to ApiVersions with {error}")));
         }
         if protocol.sasl {
-            let request = SaslHandshakeRequest::default().with_mechanism(text(NO_MECHANISM));
+            let request = SaslHandshakeRequest::default().with_mechanism(text(mechanism.unwrap_or(NO_MECHANISM)));
             let offered = link.ask(&request, 1, NodeId::NONE).await?;
             self.mechanisms = offered.mechanisms.iter().map(ToString::to_string).collect();
         }

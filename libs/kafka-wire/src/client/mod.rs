@@ -5,6 +5,7 @@ mod describe;
 mod end_offsets;
 #[cfg(feature = "fuzzing")]
 pub(crate) mod fuzzing;
+mod groups;
 mod link;
 mod list_offsets;
 mod listener_probe;
@@ -17,10 +18,11 @@ mod tls;
 
 pub use self::client_requests::{BrokerConnection, ask_broker};
 pub use self::describe::{
-    SettingsDenied, describe_broker, describe_broker_at, endpoint_of, read_settings, read_start_settings,
+    SettingsDenied, describe_broker, describe_broker_at, read_settings, read_start_settings, resolve_endpoint,
     verify_broker_id,
 };
 pub use self::end_offsets::{PartitionName, read_end_offsets};
+pub use self::groups::{GroupMembers, ListedGroup, describe_groups, list_groups};
 pub use self::link::BrokerLink;
 pub use self::list_offsets::{ListedOffsets, OffsetKind, PartitionsByTopic, list_offsets};
 pub use self::listener_probe::{ListenerAnswer, try_listener};

@@ -193,6 +193,12 @@ impl BrokerSettings {
         self.protocol_of(listener).is_some_and(|it| it.has_login(self.get_for_listener(listener, CLIENT_AUTH)))
     }
 
+    /// The SASL mechanisms of the listener with this name, if it has SASL.
+    pub fn list_mechanisms_at(&self, listener: &str) -> Vec<&str> {
+        let enabled = self.get_for_listener(listener, MECHANISMS).unwrap_or("GSSAPI");
+        enabled.split(',').map(str::trim).collect()
+    }
+
     /// Whether a client can be `User:ANONYMOUS` at the listener with this name. It can where a certificate is only `requested`.
     pub fn admits_anonymous_at(&self, listener: &str) -> bool {
         !self.has_login_at(listener) || self.mtls_settings(listener).is_some_and(|(auth, _)| auth != "required")

@@ -231,7 +231,7 @@ impl RunbookFacts {
             minutes: minutes(rounds),
             ..RunbookStep::new(
                 &format!(
-                    "Restart each of the {all} brokers in KRaft mode, with the new release{agent}. Each gets its partitions back, and the next waits until clients are served as before. It stops after the first: look at your clients, and type it again"
+                    "Restart each of the {all} brokers in KRaft mode, with the new release{agent}. Each gets its partitions back, and the next waits for the verdict on the clients. It stops after the first: look at your clients, and type it again"
                 ),
                 command,
             )

@@ -4,12 +4,13 @@
 //! [`MigrationReport`] is the content, also as JSON within the page; [`page`] renders it.
 
 mod account;
+mod clients;
 mod operators;
 mod page;
 mod runbook;
 mod timeline;
 
-use checks::{Finding, Severity};
+use checks::{ClientInventory, Finding, Severity};
 use controller::audit::AuditEntry;
 use serde::Serialize;
 
@@ -35,6 +36,8 @@ pub struct MigrationReport {
     pub zookeeper: Option<String>,
     /// What blocks the migration, or may surprise the operator. Of a migration that has begun, only what remains.
     pub findings: Vec<Finding>,
+    /// The clients that the brokers have seen; `None` once the migration has begun.
+    pub clients: Option<ClientInventory>,
     /// What will change on the machines, as the lines of a diff.
     pub changes: Vec<String>,
     /// The codes that can't be judged until there is a controllers' file.

@@ -49,6 +49,7 @@ mod tests {
             command: "restart".to_owned(),
             brokers: vec![id],
             result: Some("permitted".to_owned()),
+            roll_call: None,
         };
         let rows = rows(&[("night", 10), ("night", 2), ("night", 2), ("day", 3)].map(restart));
         let rows: Vec<_> = rows.iter().map(|[_, who, what, _]| format!("{who}: {what}")).collect();

@@ -7,6 +7,7 @@ use maud::{DOCTYPE, Markup, PreEscaped, html};
 use metadata_core::id::NodeId;
 use terminal::wording::counted;
 
+use super::clients::{render_inventory, render_roll_calls};
 use super::operators::render_audit_log;
 use super::runbook::steps;
 use super::timeline::{TimelineEventKind, spans};
@@ -38,6 +39,7 @@ pub fn page(report: &MigrationReport) -> String {
         @if let Some(migration) = begun {
             (account(migration))
             (render_audit_log(report))
+            (render_roll_calls(&report.audit, migration.stage == ReportedStage::Finished))
             (render_new_state(migration))
             (render_remaining_work(migration, findings))
             h2 { "The way back" }
@@ -48,6 +50,7 @@ pub fn page(report: &MigrationReport) -> String {
             @if !report.deferred.is_empty() {
                 p { "Not judged yet, because there is no controllers' file: " (report.deferred.join(", ")) "." }
             }
+            @if let Some(inventory) = &report.clients { (render_inventory(inventory)) }
             @if let Some(runbook) = &report.plan { (steps(runbook)) }
             @if !report.changes.is_empty() {
                 h2 { "What changes on the machines" }

@@ -4,7 +4,7 @@
 //! | the brokers | permitted if |
 //! | --- | --- |
 //! | any | there are no more of them than `at_once`, no restart has lost messages or may have, and not several brokers have vanished |
-//! | run | every other broker is back, every partition can do without them, and clients are served as before the last restart |
+//! | run | every other broker is back, every partition can do without them, and no transaction or coordinator holds clients up |
 //! | have left `/brokers/ids` | they are down, and their topic ids were compared. Those that the same operator has stopped count towards `at_once` |
 //!
 //! On the way back a broker that serves no clients may always be restarted. Any other waits until every replica is in sync.
@@ -271,10 +271,8 @@ mod tests {
 
     #[test]
     fn only_a_broker_that_is_down_gets_a_permit_before_clients_are_known_to_be_served() {
-        let fault = crate::verdict::ClientFault {
-            accept: "WRITES_STOPPED:t".parse().unwrap(),
-            cause: "t is silent".to_owned(),
-        };
+        let fault =
+            crate::verdict::ClientFault { accept: "TRANSACTION_HANGS:t".parse().unwrap(), cause: "t hangs".to_owned() };
         let awaited = crate::verdict::ClientVerdict { awaited: vec!["t".to_owned()], ..Default::default() };
         for clients in [awaited, crate::verdict::ClientVerdict { faults: vec![fault], ..Default::default() }] {
             let permits = |down: &[i32]| {

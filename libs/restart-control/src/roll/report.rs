@@ -114,7 +114,7 @@ pub struct RollReport {
     pub worse_at: Vec<i32>,
     /// Brokers that don't serve, or have a replica that is out of sync.
     pub out_of_sync: Vec<i32>,
-    /// Whether clients are served as before the last restart. No running broker is restarted into KRaft mode until they are.
+    /// What is known of the clients. No running broker is restarted into KRaft mode while that has a fault, or awaits anything.
     pub clients: ClientVerdict,
 }
 

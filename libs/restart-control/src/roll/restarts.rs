@@ -11,7 +11,7 @@ use futures::future::join_all;
 use kafka_config::BrokerRelease;
 use kafka_config::kraft_mode::needed_at_start;
 use kafka_wire::client::{
-    ChannelSecurity, ListenerAnswer, PartitionName, read_end_offsets, read_start_settings, try_listener,
+    BrokerSettings, ChannelSecurity, ListenerAnswer, PartitionName, read_end_offsets, read_start_settings, try_listener,
 };
 use kafka_wire::error::ChannelError;
 use kafka_wire::network::NetworkTransport;
@@ -320,7 +320,19 @@ impl RestartTracker {
                 metadata_level,
             };
         };
-        let mut before = try_listeners(&*self.security.network(), broker, |_| true).await;
+        let started_with = match endpoint {
+            Some(endpoint) => read_start_settings(endpoint, id, &self.security).await.map_err(MissingFact::new),
+            None => Err(MissingFact::new(format!("it has no listener {}", self.inter_broker_listener))),
+        };
+        let settings = BrokerSettings::of(
+            started_with.iter().flatten().filter_map(|(key, value)| Some((&**key, value.as_deref()?))),
+        );
+        let expect_mechanism = |listener: &String| {
+            let mechanism = settings.list_mechanisms_at(listener).first().map(|it| (*it).to_owned());
+            (listener.clone(), mechanism)
+        };
+        let expected = broker.endpoints.keys().map(expect_mechanism).collect();
+        let mut before = try_listeners(&*self.security.network(), broker, &expected).await;
         let silent = before.iter().filter_map(|(listener, answer)| {
             let refusal = answer.refusal.as_ref().filter(|_| !answer.is_comparable())?;
             Some(format!("listener {listener} of broker {id} can't be compared after the restart: {refusal}"))
@@ -341,10 +353,6 @@ impl RestartTracker {
                 "the end offsets of partitions that only broker {id} has can't be compared after the restart: {why}"
             ));
         }
-        let started_with = match endpoint {
-            Some(endpoint) => read_start_settings(endpoint, id, &self.security).await.map_err(MissingFact::new),
-            None => Err(MissingFact::new(format!("it has no listener {}", self.inter_broker_listener))),
-        };
         RestartBaseline {
             needed_at_start,
             started_with,
@@ -370,8 +378,9 @@ impl RestartTracker {
             let judged = match tried.proved {
                 Some((incarnation, judged)) if incarnation == broker.incarnation_id => judged,
                 _ => {
-                    let now =
-                        try_listeners(&*self.security.network(), &broker, |name| tried.before.contains_key(name)).await;
+                    let known = tried.before.iter();
+                    let expected = known.map(|(name, answer)| (name.clone(), answer.mechanisms.first().cloned()));
+                    let now = try_listeners(&*self.security.network(), &broker, &expected.collect()).await;
                     let judged = ListenerComparison::of(id, &tried.before, &now);
                     if judged.worse.is_empty()
                         && let Some(tried) = self.lock_listener_baselines().get_mut(&id)
@@ -433,13 +442,15 @@ impl ListenerComparison {
     }
 }
 
-/// Tries the listeners that are wanted.
+/// Tries the listeners that are `expected`, each with a SASL mechanism that it should offer.
 async fn try_listeners(
     network: &dyn NetworkTransport,
     broker: &BrokerRegistration,
-    is_wanted: impl Fn(&String) -> bool,
+    expected: &BTreeMap<String, Option<String>>,
 ) -> BTreeMap<String, ListenerAnswer> {
-    let wanted = broker.endpoints.iter().filter(|(name, _)| is_wanted(name));
-    let tried = wanted.map(async |(name, endpoint)| (name.clone(), try_listener(network, endpoint).await));
+    let wanted = broker.endpoints.iter().filter_map(|(name, endpoint)| Some((name, endpoint, expected.get(name)?)));
+    let tried = wanted.map(async |(name, endpoint, mechanism)| {
+        (name.clone(), try_listener(network, endpoint, mechanism.as_deref()).await)
+    });
     join_all(tried).await.into_iter().collect()
 }

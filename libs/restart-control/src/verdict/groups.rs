@@ -1,92 +1,92 @@
-//! What was seen of one group: whether it commits.
+//! What was seen of one group: whether it commits, and whether it does so for all of its partitions.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use kafka_wire::client::PartitionName;
 use tokio::time::Instant;
 
-use super::RestartPeriods;
-use super::cadence::{Cadence, OffsetState};
+use super::moves::OffsetMoves;
+
+/// How long a group that commits may leave the new messages of a partition alone.
+const STUCK_AFTER: Duration = Duration::from_secs(60);
 
 /// A group's committed offsets.
 pub(super) type CommittedOffsets = BTreeMap<PartitionName, i64>;
 
+/// What a coordinator says of a group.
+#[derive(Debug, Default)]
+pub(super) struct GroupActivity {
+    /// `None` if they were not read.
+    pub(super) committed: Option<CommittedOffsets>,
+    pub(super) has_members: bool,
+    /// The mode of that coordinator.
+    pub(super) is_in_kraft_mode: bool,
+}
+
+/// One partition of a group.
+#[derive(Debug)]
+struct CommitWatch {
+    offset: i64,
+    /// Whether it was seen to move. A group keeps the offsets of topics that it no longer reads.
+    has_moved: bool,
+    /// The first look that saw messages after this offset.
+    behind_since: Option<Instant>,
+}
+
 /// One group.
 #[derive(Debug)]
 pub(super) struct GroupWatch {
-    pub(super) commits: Cadence,
-    committed: CommittedOffsets,
-    /// The high watermark, at the group's last commit, of each partition that it was seen to read.
-    ends: BTreeMap<PartitionName, i64>,
-    /// The commits to each of these, and its high watermark at the last one. A group may lose only the partitions of one broker.
-    partitions: BTreeMap<PartitionName, (Cadence, i64)>,
-    /// How many offsets it has committed since its last long pause, and how many were written meanwhile.
-    consumed: i64,
-    produced: i64,
+    pub(super) commits: OffsetMoves,
+    pub(super) has_members: bool,
+    /// The mode of the coordinator that has shown its last commit.
+    pub(super) is_in_kraft_mode: bool,
+    /// Whether its last commit has left out a partition whose messages had waited for long.
+    pub(super) is_partly_stuck: bool,
+    /// `None` until they are read.
+    partitions: Option<BTreeMap<PartitionName, CommitWatch>>,
 }
 
 impl GroupWatch {
-    pub(super) fn new(committed: CommittedOffsets, now: Instant, steady_from: Instant) -> Self {
-        let (ends, partitions) = Default::default();
-        Self { commits: Cadence::new(now, steady_from), committed, ends, partitions, consumed: 0, produced: 0 }
+    pub(super) fn new(now: Instant) -> Self {
+        Self {
+            commits: OffsetMoves::new(now),
+            has_members: false,
+            is_in_kraft_mode: false,
+            is_partly_stuck: false,
+            partitions: None,
+        }
     }
 
-    /// `committed` is empty if the group has vanished. `find_end` returns a partition's high watermark.
-    pub(super) fn note(
-        &mut self,
-        committed: CommittedOffsets,
-        find_end: impl Fn(&PartitionName) -> Option<i64>,
-        now: Instant,
-        restarts: &RestartPeriods,
-    ) {
-        let mut moved = committed;
-        moved.retain(|name, offset| self.committed.get(name) != Some(offset));
-        self.commits.note(!moved.is_empty(), now, restarts);
-        for name in moved.keys() {
-            self.partitions.entry(name.clone()).or_insert_with(|| (self.commits.start_part(now), 0));
-        }
-        self.partitions.retain(|name, (commits, end)| {
-            commits.note(moved.contains_key(name), now, restarts);
-            !moved.contains_key(name) || find_end(name).inspect(|now| *end = *now).is_some()
-        });
-        if moved.is_empty() {
-            return;
-        }
-        self.produced = self.produced.saturating_add(self.count_unread(&find_end));
-        for (name, offset) in moved {
-            let before = self.committed.insert(name.clone(), offset);
-            if self.ends.insert(name, 0).is_some() {
-                self.consumed = self.consumed.saturating_add(offset.saturating_sub(before.unwrap_or(offset)));
+    /// `find_end` gives the last stable offset of a partition, if that is watched.
+    pub(super) fn note(&mut self, seen: GroupActivity, find_end: impl Fn(&PartitionName) -> Option<i64>, now: Instant) {
+        self.has_members = seen.has_members;
+        let Some(committed) = seen.committed else { return };
+        let is_first_look = self.partitions.is_none();
+        let mut earlier = self.partitions.take().unwrap_or_default();
+        let mut partitions = BTreeMap::new();
+        let mut has_committed = false;
+        // An offset that has expired is not a commit.
+        for (name, offset) in committed {
+            let mut partition = match earlier.remove(&name) {
+                Some(unchanged) if unchanged.offset == offset => unchanged,
+                _ => {
+                    has_committed |= !is_first_look;
+                    CommitWatch { offset, has_moved: !is_first_look, behind_since: None }
+                }
+            };
+            // A consumer never commits the marker that ends a transaction.
+            if partition.has_moved && find_end(&name).is_some_and(|end| end > offset.saturating_add(1)) {
+                partition.behind_since.get_or_insert(now);
             }
+            partitions.insert(name, partition);
         }
-        self.ends.retain(|name, end| find_end(name).inspect(|now| *end = *now).is_some());
-        if self.commits.moves == 1 {
-            (self.consumed, self.produced) = (0, 0);
+        if has_committed {
+            self.is_in_kraft_mode = seen.is_in_kraft_mode;
+            self.is_partly_stuck =
+                partitions.values().filter_map(|it| it.behind_since).any(|it| now - it >= STUCK_AFTER);
         }
-    }
-
-    /// How many offsets its partitions have grown by since its last commit.
-    fn count_unread(&self, find_end: impl Fn(&PartitionName) -> Option<i64>) -> i64 {
-        let grown = self.ends.iter().filter_map(|(name, end)| Some(find_end(name)?.saturating_sub(*end).max(0)));
-        grown.fold(0, i64::saturating_add)
-    }
-
-    /// A group with nothing new to read has no reason to commit. One that has mostly read a backlog is a job, which ends when it is through.
-    pub(super) fn judge(
-        &self,
-        find_end: impl Fn(&PartitionName) -> Option<i64>,
-        restarts: &RestartPeriods,
-        now: Instant,
-    ) -> OffsetState {
-        let unread = self.partitions.iter().filter(|(name, (_, end))| find_end(name).is_some_and(|now| now > *end));
-        let of_partitions = unread.map(|(_, (commits, _))| commits.judge(restarts, now)).max();
-        match self.commits.judge(restarts, now) {
-            _ if self.consumed / 2 > self.produced => OffsetState::AsBefore,
-            OffsetState::AsBefore => of_partitions.unwrap_or(OffsetState::AsBefore),
-            // Right after a commit nothing is unread, and the next one may still fail.
-            OffsetState::Awaited if self.commits.is_active() => OffsetState::Awaited,
-            _ if self.count_unread(find_end) == 0 => OffsetState::AsBefore,
-            state => state,
-        }
+        self.commits.note(has_committed, now);
+        self.partitions = Some(partitions);
     }
 }

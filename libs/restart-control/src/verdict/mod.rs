@@ -1,19 +1,24 @@
-//! Whether clients are served after a restart as they were before it (`docs/design/verdict.md`).
+//! What the controllers see of the clients during the restarts (`docs/design/verdict.md`).
 //!
 //! Every controller keeps asking the brokers for offsets (`observer`, `requests`), and never for a message. Everything else is pure:
-//! `watch` has what was seen of `topics` and `groups`, each with its `cadence`, and makes the [`ClientVerdict`] from that.
+//! `watch` has what was seen of `topics` and `groups`, with the `moves` of each offset, and makes the [`ClientVerdict`] from that.
+//! The command line adds what only the brokers' machines show, and the result is a [`RollCall`].
 
-mod cadence;
+mod coverage;
 mod groups;
+mod moves;
 mod observer;
 mod periods;
 mod report;
 mod requests;
+mod roll_call;
 #[cfg(test)]
 mod tests;
 mod topics;
 mod watch;
 
+pub use self::coverage::{ClientCoverage, NameSample};
 pub use self::observer::ClientObserver;
 pub(crate) use self::periods::RestartPeriods;
 pub use self::report::{ClientFault, ClientVerdict};
+pub use self::roll_call::{ClientAnswer, RollCall, RollCallRow, RowSubject};

@@ -1,7 +1,6 @@
 //! Keeps asking the brokers what their clients do, from the takeover until the finalization.
 
 mod broker_line;
-mod history;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -20,9 +19,8 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
 use self::broker_line::{BrokerLine, DeniedNames};
-use super::cadence::PATIENCE;
 use super::requests::PartitionsByTopic;
-use super::topics::TransactionStatus;
+use super::topics::{PATIENCE, TransactionStatus};
 use super::watch::{ClientWatch, ClusterActivity, RollPosition};
 use super::{ClientVerdict, RestartPeriods};
 use crate::roll::{BrokerRun, LeadershipKeeper};
@@ -157,10 +155,10 @@ impl ClientObserver {
         }
         denied.forget_old(now);
         let is_judging = restarts.last_end().is_some_and(|end| now - end < JUDGED_WITHIN);
-        let steady_groups = &self.watch.lock().list_steady_groups();
+        let active_groups = &self.watch.lock().list_active_groups();
         let reads = lines.iter_mut().map(|(id, line)| {
             let (partitions, denied) = (by_leader.remove(id).unwrap_or_default(), &*denied);
-            async move { (*id, line.read_activity(partitions, denied, steady_groups, is_judging).await) }
+            async move { (*id, line.read_activity(partitions, denied, active_groups, is_judging).await) }
         });
         let answers = join_all(reads).await;
         let mut seen =
@@ -191,7 +189,6 @@ impl ClientObserver {
         );
         self.watch.lock().note(seen, |name| watched.contains(name) && !denied.has_topic(name), now, restarts);
         if !restarts.is_under_way() {
-            history::examine_silences(&self.watch, lines, &image, restarts).await;
             self.examine_transactions(lines, image.cluster().brokers().count()).await;
         }
     }

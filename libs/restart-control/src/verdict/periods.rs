@@ -1,13 +1,10 @@
 //! When brokers were being restarted.
 
-use std::time::Duration;
+use std::ops::Range;
 
 use tokio::time::Instant;
 
-use super::cadence::PAUSE_MAX;
-
-/// Clients go on for a while with their old metadata, which they renew after five minutes by default.
-const BLAMED_FOR: Duration = Duration::from_secs(600);
+use super::moves::PAUSE_MAX;
 
 /// Each period begins with a permit, and ends when the broker leads its partitions again.
 #[derive(Debug, Clone, Default)]
@@ -25,6 +22,11 @@ impl RestartPeriods {
         self.0.last().is_some_and(|(_, end)| end.is_none())
     }
 
+    /// The last one that is over.
+    pub(super) fn last(&self) -> Option<Range<Instant>> {
+        self.0.iter().rev().find_map(|(begin, end)| Some(*begin..(*end)?))
+    }
+
     /// The end of the last one, unless that is under way.
     pub(super) fn last_end(&self) -> Option<Instant> {
         self.0.last()?.1
@@ -37,13 +39,5 @@ impl RestartPeriods {
     /// Whether something that has stood still since this moment was still in order when the first restart began.
     pub(super) fn has_any_preceded(&self, stop: Instant) -> bool {
         self.0.first().is_some_and(|(begin, _)| *begin <= stop + PAUSE_MAX)
-    }
-
-    /// Whether a restart may be the reason why something has stood still since this moment.
-    pub(super) fn may_have_caused(&self, stop: Instant) -> bool {
-        self.0
-            .iter()
-            .rev()
-            .any(|(begin, end)| *begin <= stop + PAUSE_MAX && end.is_none_or(|end| stop <= end + BLAMED_FOR))
     }
 }

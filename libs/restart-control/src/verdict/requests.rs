@@ -4,8 +4,7 @@ use std::sync::Arc;
 
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::{
-    ApiVersionsRequest, DescribeTransactionsRequest, GroupId, ListGroupsRequest, ListTransactionsRequest,
-    OffsetFetchRequest,
+    ApiVersionsRequest, DescribeTransactionsRequest, GroupId, ListTransactionsRequest, OffsetFetchRequest,
 };
 use kafka_protocol::protocol::{Request as _, StrBytes};
 use kafka_wire::client::{BrokerConnection, PartitionName};
@@ -16,7 +15,6 @@ use metadata_core::id::PartitionId;
 use super::groups::CommittedOffsets;
 
 /// Every broker from 2.8 to 4.x supports these versions. The requests about transactions came with 3.0.
-const LIST_GROUPS: i16 = 4;
 const OFFSET_FETCH: i16 = 7;
 
 /// How many transactions one request describes.
@@ -24,19 +22,6 @@ const DESCRIBED_MAX: usize = 100;
 
 fn text(text: &str) -> StrBytes {
     StrBytes::from_string(text.to_owned())
-}
-
-/// The groups of a coordinator, those with members first; or Kafka's code for why the list is incomplete.
-pub(super) async fn list_groups(broker: &mut BrokerConnection) -> Result<Result<Vec<String>, i16>, ChannelError> {
-    let mut listed = broker.ask(&ListGroupsRequest::default(), LIST_GROUPS).await?;
-    listed
-        .groups
-        .sort_by(|a, b| (*a.group_state == *"Empty", &a.group_id).cmp(&(*b.group_state == *"Empty", &b.group_id)));
-    Ok(if listed.error_code == 0 {
-        Ok(listed.groups.iter().map(|it| it.group_id.to_string()).collect())
-    } else {
-        Err(listed.error_code)
-    })
 }
 
 /// A group's offsets, or Kafka's code for why they are not known.

@@ -7,9 +7,10 @@ use checks::AcceptedFindings;
 use metadata_core::id::{NodeId, PartitionId};
 use tokio::time::Instant;
 
+use super::groups::GroupActivity;
 use super::topics::{PartitionOffsets, TransactionStatus};
 use super::watch::{ClientWatch, ClusterActivity, RollPosition};
-use super::{ClientVerdict, RestartPeriods};
+use super::{ClientCoverage, ClientVerdict, RestartPeriods};
 
 const RESTART: std::ops::Range<i64> = 60..80;
 
@@ -25,13 +26,17 @@ struct ClientHistory {
     writes: [OffsetCurve; 2],
     /// That of the first partition; `None` without transactions.
     last_stable: Option<OffsetCurve>,
-    /// The group's offset in the first partition, and in the second.
+    /// The group's offset in the first partition.
     commits: OffsetCurve,
+    /// The same in the second one.
     other_commits: OffsetCurve,
+    /// The second at which its members leave.
+    has_members_until: i64,
+    /// Whether the restarted broker leads the partitions, and coordinates the group.
+    is_at_restarted_broker: bool,
     /// What the examinations find.
     status: TransactionStatus,
-    has_paused_before: bool,
-    /// The second from which the restarted broker answers. Both partitions are on others.
+    /// The second from which the restarted broker answers.
     answers_from: i64,
     /// The seconds between two looks after the restart.
     look_every: i64,
@@ -42,8 +47,9 @@ const HEALTHY: ClientHistory = ClientHistory {
     last_stable: None,
     commits: |at| at / 5 * 5,
     other_commits: IDLE,
+    has_members_until: i64::MAX,
+    is_at_restarted_broker: true,
     status: TransactionStatus::Abandoned,
-    has_paused_before: false,
     answers_from: 0,
     look_every: 1,
 };
@@ -60,23 +66,24 @@ impl ClientHistory {
             if at > RESTART.end && (at - RESTART.end - 1) % self.look_every != 0 {
                 return watch.judge(roll, &restarts, accepted, now);
             }
+            let is_in_kraft_mode = self.is_at_restarted_broker && at >= RESTART.end;
             let offsets = (0..).zip(self.writes).map(|(number, writes)| {
                 let last_stable = self.last_stable.filter(|_| number == 0).unwrap_or(writes)(at);
-                (PartitionId(number), PartitionOffsets { high_watermark: writes(at), last_stable })
+                (PartitionId(number), PartitionOffsets { high_watermark: writes(at), last_stable, is_in_kraft_mode })
             });
             let commits = (0..).zip([self.commits, self.other_commits]);
-            let committed = commits.map(|(number, it)| ((Arc::clone(&topic), PartitionId(number)), it(at))).collect();
+            let committed = Some(
+                commits.map(|(number, commits)| ((Arc::clone(&topic), PartitionId(number)), commits(at))).collect(),
+            );
+            let group = GroupActivity { committed, has_members: at < self.has_members_until, is_in_kraft_mode };
             let seen = ClusterActivity {
                 topics: [(Arc::clone(&topic), offsets.collect())].into(),
-                groups: [("g".to_owned(), Some(committed))].into(),
+                groups: [("g".to_owned(), group)].into(),
                 silent: (RESTART.start..self.answers_from).contains(&at).then_some(NodeId(1)).into_iter().collect(),
                 ..ClusterActivity::default()
             };
             watch.note(seen, |_| true, now, &restarts);
             let watched = watch.topics.get_mut("t").unwrap();
-            if let Some(silent) = watched.find_unexamined_silence(&restarts, now) {
-                watched.note_history(&silent, self.has_paused_before, now);
-            }
             if watched.has_unexamined_transaction(now) {
                 watched.note_transactions(None, self.status, now);
             }
@@ -93,46 +100,99 @@ fn find_outcome(verdicts: &[ClientVerdict]) -> (usize, Vec<String>) {
     (second, verdict.faults.iter().map(|it| it.accept.to_string()).collect())
 }
 
+/// Each list of a coverage that is not empty, with its names.
+fn describe_coverage(coverage: &ClientCoverage) -> String {
+    let lists = [
+        ("served", &coverage.served_topics),
+        ("silent", &coverage.silent_topics),
+        ("silent", &coverage.silent_partitions),
+        ("idle", &coverage.idle_topics),
+        ("served", &coverage.served_groups),
+        ("partly stuck", &coverage.partly_stuck_groups),
+        ("silent", &coverage.silent_groups),
+        ("empty", &coverage.empty_groups),
+        ("idle", &coverage.idle_groups),
+    ];
+    let named = lists.iter().flat_map(|(label, list)| list.names.iter().map(move |name| format!("{label} {name}")));
+    Vec::from_iter(named).join(", ")
+}
+
 #[test]
-fn the_verdict_names_what_has_stopped_and_nothing_else() {
-    use TransactionStatus::{Ongoing, Unknown};
-    let (held, silent) = (
-        ClientHistory { last_stable: Some(ENDS_AT_RESTART), ..HEALTHY },
-        ClientHistory { commits: ENDS_AT_RESTART, ..HEALTHY },
-    );
-    let ended = ClientHistory { writes: [ENDS_AT_RESTART; 2], ..silent };
-    let short = ClientHistory { last_stable: Some(|at| at - 1), commits: IDLE, ..HEALTHY };
-    let hanging = ClientHistory { last_stable: Some(|at| (at - 1).min(82)), ..short };
-    let rows: [(&str, ClientHistory, usize, &[&str]); 24] = [
-        ("all goes on", HEALTHY, 10, &[]),
-        ("the broker answers late", ClientHistory { answers_from: 110, ..HEALTHY }, 30, &[]),
-        ("it never does", ClientHistory { answers_from: 999, ..HEALTHY }, 45, &[]),
-        ("nothing is in use", ClientHistory { writes: [IDLE; 2], commits: IDLE, ..HEALTHY }, 0, &[]),
-        ("short transactions", ClientHistory { last_stable: Some(|at| at - 1), ..HEALTHY }, 10, &[]),
-        ("the producer dies, so the group has nothing to read", ended, 90, &["WRITES_STOPPED:t"]),
+fn silence_is_named_and_is_not_a_fault() {
+    let silent = ClientHistory { commits: ENDS_AT_RESTART, ..HEALTHY };
+    let rows = [
+        ("all goes on", HEALTHY, 5, "served t, served g"),
+        ("it does so only at old brokers", ClientHistory { is_at_restarted_broker: false, ..HEALTHY }, 5, ""),
+        ("the broker answers late", ClientHistory { answers_from: 110, ..HEALTHY }, 30, "served t, served g"),
+        ("it never does", ClientHistory { answers_from: 999, ..HEALTHY }, 45, "served t, served g"),
+        ("nothing is in use", ClientHistory { writes: [IDLE; 2], commits: IDLE, ..HEALTHY }, 0, "idle t, idle g"),
+        ("a job ends", ClientHistory { writes: [ENDS_AT_RESTART; 2], ..silent }, 30, "silent t, silent g"),
+        (
+            "it has ended well before the restart",
+            ClientHistory { writes: [|at| at.min(30); 2], commits: IDLE, ..HEALTHY },
+            0,
+            "silent t, idle g",
+        ),
         (
             "one partition takes no writes",
             ClientHistory { writes: [STEADY, ENDS_AT_RESTART], ..HEALTHY },
-            90,
-            &["WRITES_STOPPED:t"],
-        ),
-        ("a job ends, as it did yesterday", ClientHistory { has_paused_before: true, ..ended }, 1, &[]),
-        (
-            "a job with a pause during the watch",
-            ClientHistory { writes: [|at| at.clamp(30, 65); 2], commits: IDLE, ..HEALTHY },
-            0,
-            &[],
+            10,
+            "served t, silent t-1, served g",
         ),
         (
-            "a producer moves on to another partition",
-            ClientHistory { writes: [ENDS_AT_RESTART, |at| at.max(65)], ..silent },
-            2,
-            &[],
+            "a producer has paused before",
+            ClientHistory { writes: [|at| if at < 50 { at.min(10) } else { at.min(65) }; 2], commits: IDLE, ..HEALTHY },
+            30,
+            "silent t, idle g",
         ),
-        ("the consumer dies", silent, 90, &["COMMITS_STOPPED:g"]),
-        ("it reads only one partition", ClientHistory { other_commits: STEADY, ..silent }, 90, &["COMMITS_STOPPED:g"]),
-        ("it reads both", ClientHistory { other_commits: STEADY, ..HEALTHY }, 5, &[]),
-        ("a job has read its backlog", ClientHistory { commits: |at| 10 * at.min(65), ..HEALTHY }, 2, &[]),
+        (
+            "its last write is only seen after the restart",
+            ClientHistory { writes: [|at| at.min(80); 2], commits: IDLE, ..HEALTHY },
+            30,
+            "silent t, idle g",
+        ),
+        ("the consumer dies", silent, 30, "served t, silent g"),
+        ("it leaves in good order", ClientHistory { has_members_until: 65, ..silent }, 1, "served t, empty g"),
+        ("it commits every 30 s", ClientHistory { commits: |at| at / 30 * 30, ..HEALTHY }, 10, "served t, served g"),
+    ];
+    for (what, history, second, coverage) in rows {
+        let verdicts = history.judge(300, &AcceptedFindings::default());
+        assert_eq!(find_outcome(&verdicts).0, second, "{what}");
+        assert_eq!(describe_coverage(&verdicts[80 + second].coverage), coverage, "{what}");
+        assert!(verdicts.iter().all(|it| it.faults.is_empty()), "{what}");
+    }
+}
+
+#[test]
+fn a_group_that_leaves_new_messages_alone_is_not_called_served() {
+    let stuck = ClientHistory { other_commits: ENDS_AT_RESTART, ..HEALTHY };
+    let rows = [
+        ("it reads both partitions", ClientHistory { other_commits: STEADY, ..HEALTHY }, "served g"),
+        ("it lags behind", ClientHistory { other_commits: |at| at / 2, ..HEALTHY }, "served g"),
+        ("it has stopped reading one", stuck, "partly stuck g"),
+        ("it has done so long ago", HEALTHY, "served g"),
+        ("only a marker follows there", ClientHistory { writes: [STEADY, |at| at.min(66)], ..stuck }, "served g"),
+        (
+            "it has gone on",
+            ClientHistory { other_commits: |at| if at < 150 { at.min(65) } else { at }, ..HEALTHY },
+            "served g",
+        ),
+    ];
+    for (what, history, expected) in rows {
+        let verdict = history.judge(200, &AcceptedFindings::default()).pop().unwrap();
+        let coverage = describe_coverage(&verdict.coverage);
+        assert_eq!(coverage.rsplit(", ").next(), Some(expected), "{what}");
+    }
+}
+
+#[test]
+fn only_a_transaction_that_hangs_is_a_fault() {
+    use TransactionStatus::{Ongoing, Unknown};
+    let held = ClientHistory { last_stable: Some(ENDS_AT_RESTART), ..HEALTHY };
+    let short = ClientHistory { last_stable: Some(|at| at - 1), commits: IDLE, ..HEALTHY };
+    let hanging = ClientHistory { last_stable: Some(|at| (at - 1).min(82)), ..short };
+    let rows: [(&str, ClientHistory, usize, &[&str]); 11] = [
+        ("short transactions", ClientHistory { last_stable: Some(|at| at - 1), ..HEALTHY }, 7, &[]),
         (
             "a marker is missing, which stops the group too",
             ClientHistory { commits: ENDS_AT_RESTART, ..held },
@@ -154,10 +214,10 @@ fn the_verdict_names_what_has_stopped_and_nothing_else() {
         (
             "checkpoints every 30 s",
             ClientHistory { last_stable: Some(|at| at / 30 * 30 - 1), status: Unknown, ..HEALTHY },
-            10,
+            5,
             &[],
         ),
-        ("a transaction has hung for weeks", ClientHistory { last_stable: Some(|_| -1), ..HEALTHY }, 10, &[]),
+        ("a transaction has hung for weeks", ClientHistory { last_stable: Some(|_| -1), ..HEALTHY }, 5, &[]),
     ];
     for (what, history, second, faults) in rows {
         let outcome = find_outcome(&history.judge(300, &AcceptedFindings::default()));
@@ -166,29 +226,26 @@ fn the_verdict_names_what_has_stopped_and_nothing_else() {
 }
 
 #[test]
-fn a_fault_ends_when_the_client_works_again_or_is_accepted() {
-    let history = ClientHistory { commits: |at| if at < 200 { at.min(65) } else { at }, ..HEALTHY };
+fn a_fault_ends_when_the_transaction_does_or_is_accepted() {
+    let history = ClientHistory { last_stable: Some(|at| if at < 200 { at.min(65) } else { at }), ..HEALTHY };
     let verdicts = history.judge(210, &AcceptedFindings::default());
     assert!(verdicts[199].check().is_err());
-    assert_eq!(verdicts[209].summarize(), "as before (1 topic and 1 group in steady use)");
-    assert_eq!(find_outcome(&history.judge(210, &"COMMITS_STOPPED:g".parse().unwrap())), (2, Vec::new()));
+    assert!(verdicts[209].check().is_ok());
+    assert_eq!(find_outcome(&history.judge(210, &"TRANSACTION_HANGS:t".parse().unwrap())), (5, Vec::new()));
 }
 
 #[test]
-fn days_later_only_a_transaction_counts() {
-    const ENDS_LATE: OffsetCurve = |at| at.min(1000);
-    let faults = |history: ClientHistory| history.judge(1200, &AcceptedFindings::default()).pop().unwrap().faults.len();
-    assert_eq!(faults(ClientHistory { writes: [ENDS_LATE; 2], commits: ENDS_LATE, ..HEALTHY }), 0);
-    assert_eq!(faults(ClientHistory { last_stable: Some(ENDS_LATE), ..HEALTHY }), 1);
+fn a_transaction_that_hangs_long_after_the_restart_is_a_fault_too() {
+    let history = ClientHistory { last_stable: Some(|at| at.min(1000)), ..HEALTHY };
+    assert_eq!(history.judge(1200, &AcceptedFindings::default()).pop().unwrap().faults.len(), 1);
 }
 
 #[test]
-fn the_first_restart_waits_until_the_watch_knows_what_is_steady() {
+fn the_first_restart_waits_until_the_watch_knows_which_transactions_end() {
     let ready_at = |history: ClientHistory| {
         history.judge(60, &AcceptedFindings::default()).iter().position(|it| it.awaited.is_empty())
     };
-    assert_eq!(ready_at(ClientHistory { writes: [IDLE; 2], commits: IDLE, ..HEALTHY }), Some(5));
-    assert_eq!(ready_at(HEALTHY), Some(40));
+    assert_eq!(ready_at(HEALTHY), Some(5));
     let hanging = ClientHistory { last_stable: Some(|_| -1), commits: IDLE, ..HEALTHY };
     assert_eq!(ready_at(hanging), Some(16));
     assert!(
@@ -204,14 +261,17 @@ fn slow_looks_make_the_first_restart_wait_longer_and_not_know_less() {
         let judge_at = |at: i64| {
             let now = start + Duration::from_secs(at.cast_unsigned());
             if at % look_every == 0 {
-                let offsets = vec![(PartitionId(0), PartitionOffsets { high_watermark: at, last_stable: at })];
+                let offsets = vec![(
+                    PartitionId(0),
+                    PartitionOffsets { high_watermark: at, last_stable: at, is_in_kraft_mode: false },
+                )];
                 let seen = ClusterActivity { topics: [(Arc::from("t"), offsets)].into(), ..ClusterActivity::default() };
                 watch.note(seen, |_| true, now, &restarts);
             }
             watch.judge(RollPosition { latest: None, has_remaining: true }, &restarts, &accepted, now)
         };
         let first = (0..200).map(judge_at).find(|it| it.awaited.is_empty());
-        assert_eq!(first.map(|it| it.steady_topics), Some(1), "a look every {look_every} s");
+        assert_eq!(first.map(|it| it.coverage.topics_on_zookeeper), Some(1), "a look every {look_every} s");
     }
 }
 
@@ -220,13 +280,4 @@ fn checkpoints_that_are_minutes_apart_raise_no_alarm_under_coordinators_of_2_8()
     let last_stable: OffsetCurve = |at| if at < 150 { -1 } else { at / 150 * 150 - 1 };
     let history = ClientHistory { last_stable: Some(last_stable), status: TransactionStatus::Unknown, ..HEALTHY };
     assert_eq!(history.judge(500, &AcceptedFindings::default()).iter().position(|it| !it.faults.is_empty()), None);
-}
-
-#[test]
-fn a_group_that_commits_too_rarely_to_be_missed_is_named() {
-    let remarks = |history: ClientHistory| history.judge(100, &AcceptedFindings::default()).pop().unwrap().remarks;
-    assert!(remarks(HEALTHY).is_empty());
-    assert!(
-        remarks(ClientHistory { commits: |at| at / 30 * 30, ..HEALTHY })[0].starts_with("not seen: whether group g")
-    );
 }

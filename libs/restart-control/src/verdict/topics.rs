@@ -7,7 +7,13 @@ use metadata_core::id::PartitionId;
 use tokio::time::Instant;
 
 use super::RestartPeriods;
-use super::cadence::{Cadence, OffsetState, PATIENCE, PAUSE_MAX};
+use super::moves::{OffsetMoves, OffsetUsage, PAUSE_MAX};
+
+/// How long a transaction may stay open after a restart. By default a coordinator aborts one after 70 s.
+pub(super) const PATIENCE: Duration = Duration::from_secs(90);
+
+/// How much longer the verdict waits for an offset that no broker reports.
+pub(super) const UNSEEN_AFTER: Duration = Duration::from_secs(45);
 
 /// Brokers allow a transaction 15 minutes by default (`transaction.max.timeout.ms`).
 const TRANSACTION_MAX: Duration = Duration::from_secs(16 * 60);
@@ -16,8 +22,36 @@ const TRANSACTION_MAX: Duration = Duration::from_secs(16 * 60);
 /// may still be ended by another broker, and show nothing about the new one.
 const COORDINATOR_FOUND_WITHIN: Duration = Duration::from_secs(5);
 
+/// How long the verdict waits for some partitions of a topic that is still written. A producer that is locked out tries again within
+/// this time, and one that sticks to a partition (KIP-480) has simply moved on.
+const PARTITION_AWAITED_FOR: Duration = Duration::from_secs(10);
+
 /// How often the coordinators are asked about a transaction that stays open.
 const EXAMINED_EVERY: Duration = Duration::from_secs(60);
+
+/// Whether something holds clients up after the last restart, from the best to the worst.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum DelayState {
+    /// It does not.
+    Harmless,
+    /// The brokers don't say.
+    Unseen,
+    /// It is too early to say.
+    Awaited,
+    /// It has done so for this long.
+    Stopped(Duration),
+}
+
+impl DelayState {
+    /// The state of an offset that should have moved `since` then, and had not when it was last seen.
+    fn of_standstill(since: Instant, seen_at: Instant, now: Instant) -> Self {
+        match seen_at.saturating_duration_since(since) {
+            still if still >= PATIENCE => Self::Stopped(still),
+            _ if now.saturating_duration_since(since) < PATIENCE + UNSEEN_AFTER => Self::Awaited,
+            _ => Self::Unseen,
+        }
+    }
+}
 
 /// What a leader says of a partition. Both offsets are exclusive.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -25,6 +59,8 @@ pub(super) struct PartitionOffsets {
     pub(super) high_watermark: i64,
     /// It is read after the other, so it is lower only if a transaction is open.
     pub(super) last_stable: i64,
+    /// The mode of that leader.
+    pub(super) is_in_kraft_mode: bool,
 }
 
 /// What the coordinators say of a transaction that has been open for long.
@@ -52,17 +88,29 @@ struct OpenTransaction {
 #[derive(Debug)]
 struct PartitionWatch {
     offsets: PartitionOffsets,
-    writes: Cadence,
+    writes: OffsetMoves,
+    /// The mode of the leader that has shown its last write.
+    is_written_in_kraft_mode: bool,
     /// The moves of the last stable offset.
-    releases: Cadence,
+    releases: OffsetMoves,
     held: Option<OpenTransaction>,
     /// Whether a transaction has ended by itself after a long time, as those of Flink do at each checkpoint.
     has_long_transactions: bool,
 }
 
 impl PartitionWatch {
-    /// Returns whether it was written.
-    fn note(&mut self, offsets: PartitionOffsets, now: Instant, restarts: &RestartPeriods) -> bool {
+    fn new(offsets: PartitionOffsets, now: Instant) -> Self {
+        Self {
+            offsets,
+            writes: OffsetMoves::new(now),
+            is_written_in_kraft_mode: false,
+            releases: OffsetMoves::new(now),
+            held: None,
+            has_long_transactions: false,
+        }
+    }
+
+    fn note(&mut self, offsets: PartitionOffsets, now: Instant, restarts: &RestartPeriods) {
         let before = std::mem::replace(&mut self.offsets, offsets);
         let is_released = offsets.last_stable != before.last_stable;
         if let Some(OpenTransaction { since, .. }) = self.held.take_if(|_| is_released) {
@@ -72,111 +120,114 @@ impl PartitionWatch {
         }
         let new = OpenTransaction { since: now, begun_after: self.writes.seen_at, examined: None };
         self.held = (offsets.last_stable < offsets.high_watermark).then(|| self.held.unwrap_or(new));
-        self.releases.note(is_released, now, restarts);
-        self.writes.note(offsets.high_watermark != before.high_watermark, now, restarts);
-        self.writes.moved_at == now && self.writes.moves > 0
+        self.releases.note(is_released, now);
+        let is_written = offsets.high_watermark != before.high_watermark;
+        self.writes.note(is_written, now);
+        if is_written {
+            self.is_written_in_kraft_mode = offsets.is_in_kraft_mode;
+        }
+    }
+
+    /// A transaction that was open at the first look may have hung for weeks.
+    fn has_ended_transactions(&self) -> bool {
+        self.releases.count >= 2
     }
 
     fn held_for(&self) -> Option<Duration> {
         self.held.map(|it| self.writes.seen_at - it.since)
     }
 
-    fn judge_transaction(&self, restarts: &RestartPeriods, now: Instant) -> OffsetState {
+    fn judge_transaction(&self, restarts: &RestartPeriods, now: Instant) -> DelayState {
         let (Some(end), Some(OpenTransaction { since, begun_after, examined })) = (restarts.last_end(), self.held)
         else {
-            return OffsetState::AsBefore;
+            return DelayState::Harmless;
         };
         let (state, age) =
-            (OffsetState::of_standstill(since.max(end), self.writes.seen_at, now), self.writes.seen_at - since);
+            (DelayState::of_standstill(since.max(end), self.writes.seen_at, now), self.writes.seen_at - since);
         // A single move may be the one up to a transaction that hangs.
         let follows_ended_ones = self.releases.has_moved_twice_since(end + COORDINATOR_FOUND_WITHIN);
         // A busy partition always has a transaction open, so those that begin later don't hold the verdict up.
         let is_ordinary = age <= PAUSE_MAX && (follows_ended_ones || begun_after > end + 2 * PAUSE_MAX);
-        let is_expected_to_end = self.writes.is_steady() && !self.has_long_transactions || age >= TRANSACTION_MAX;
+        let is_expected_to_end = self.has_ended_transactions() && !self.has_long_transactions || age >= TRANSACTION_MAX;
         match (state, examined.map(|(_, status)| status)) {
-            _ if !restarts.has_any_preceded(since) => OffsetState::AsBefore,
-            (_, Some(TransactionStatus::Ongoing)) => OffsetState::AsBefore,
-            (OffsetState::Stopped(_), Some(TransactionStatus::Abandoned)) => state,
-            (OffsetState::Stopped(_), Some(TransactionStatus::Unknown)) if is_expected_to_end => state,
-            (OffsetState::Stopped(_), Some(TransactionStatus::Unknown)) => OffsetState::Unseen,
-            _ if is_ordinary || self.has_long_transactions => OffsetState::AsBefore,
-            _ => state.min(OffsetState::Awaited),
+            _ if !restarts.has_any_preceded(since) => DelayState::Harmless,
+            (_, Some(TransactionStatus::Ongoing)) => DelayState::Harmless,
+            (DelayState::Stopped(_), Some(TransactionStatus::Abandoned)) => state,
+            (DelayState::Stopped(_), Some(TransactionStatus::Unknown)) if is_expected_to_end => state,
+            (DelayState::Stopped(_), Some(TransactionStatus::Unknown)) => DelayState::Unseen,
+            _ if is_ordinary || self.has_long_transactions => DelayState::Harmless,
+            _ => state.min(DelayState::Awaited),
         }
     }
 }
 
 /// One topic.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct TopicWatch {
     partitions: BTreeMap<PartitionId, PartitionWatch>,
-    /// The writes to any of them.
-    total: Cadence,
-    /// When its earlier pauses were last looked for.
-    examined_at: Option<Instant>,
+}
+
+/// How the partitions of a topic were written since the last restart.
+#[derive(Debug, Default)]
+pub(super) struct TopicUsage {
+    pub(super) is_written_in_kraft_mode: bool,
+    pub(super) is_written_on_zookeeper: bool,
+    /// Those that were written earlier, and not since.
+    pub(super) silent: Vec<PartitionId>,
+    /// Whether one of these may be written any moment.
+    pub(super) is_awaited: bool,
+    /// Whether it was ever written, even before the watch began.
+    pub(super) has_offsets: bool,
 }
 
 /// The worst state among some partitions, and those that are in such a state.
-pub(super) type JudgedPartitions = (OffsetState, Vec<PartitionId>);
+pub(super) type JudgedPartitions = (DelayState, Vec<PartitionId>);
 
-fn find_worst(states: impl Iterator<Item = (PartitionId, OffsetState)>) -> JudgedPartitions {
-    let states = Vec::from_iter(states.filter(|(_, state)| *state != OffsetState::AsBefore));
-    let worst = states.iter().map(|(_, state)| *state).max().unwrap_or(OffsetState::AsBefore);
-    let is_alike = |state: &OffsetState| std::mem::discriminant(state) == std::mem::discriminant(&worst);
+fn find_worst(states: impl Iterator<Item = (PartitionId, DelayState)>) -> JudgedPartitions {
+    let states = Vec::from_iter(states.filter(|(_, state)| *state != DelayState::Harmless));
+    let worst = states.iter().map(|(_, state)| *state).max().unwrap_or(DelayState::Harmless);
+    let is_alike = |state: &DelayState| std::mem::discriminant(state) == std::mem::discriminant(&worst);
     (worst, states.iter().filter(|(_, state)| is_alike(state)).map(|(number, _)| *number).collect())
 }
 
 impl TopicWatch {
-    pub(super) fn new(now: Instant, steady_from: Instant) -> Self {
-        Self { partitions: BTreeMap::new(), total: Cadence::new(now, steady_from), examined_at: None }
-    }
-
     /// Takes the partitions that one look has seen.
-    pub(super) fn note(
-        &mut self,
-        seen: &[(PartitionId, PartitionOffsets)],
-        (now, steady_from): (Instant, Instant),
-        restarts: &RestartPeriods,
-    ) {
-        let mut is_written = false;
+    pub(super) fn note(&mut self, seen: &[(PartitionId, PartitionOffsets)], now: Instant, restarts: &RestartPeriods) {
         for (number, offsets) in seen {
-            let first = || PartitionWatch {
-                offsets: *offsets,
-                writes: Cadence::new(now, steady_from),
-                releases: Cadence::new(now, steady_from),
-                held: None,
-                has_long_transactions: false,
-            };
-            is_written |= self.partitions.entry(*number).or_insert_with(first).note(*offsets, now, restarts);
-        }
-        if is_written || seen.len() == self.partitions.len() {
-            self.total.note(is_written, now, restarts);
+            let partition = self.partitions.entry(*number).or_insert_with(|| PartitionWatch::new(*offsets, now));
+            partition.note(*offsets, now, restarts);
         }
     }
 
-    pub(super) fn find_high_watermark(&self, number: PartitionId) -> Option<i64> {
-        self.partitions.get(&number).map(|it| it.offsets.high_watermark)
+    pub(super) fn find_last_stable_offset(&self, number: PartitionId) -> Option<i64> {
+        self.partitions.get(&number).map(|it| it.offsets.last_stable)
     }
 
-    pub(super) fn is_active(&self) -> bool {
-        self.total.is_active()
-    }
-
-    /// Whether a few more looks would teach something. A transaction that was open at the first look may have hung for weeks.
+    /// Whether a few more looks would show that an open transaction is an ordinary one.
     pub(super) fn is_undecided(&self) -> bool {
-        let is_unproved =
-            |it: &PartitionWatch| it.releases.moves < 2 && it.held_for().is_some_and(|age| age <= PAUSE_MAX);
-        self.total.is_undecided() || self.partitions.values().any(is_unproved)
+        let is_young = |it: &PartitionWatch| it.held_for().is_some_and(|age| age <= PAUSE_MAX);
+        self.partitions.values().any(|it| is_young(it) && !it.has_ended_transactions())
     }
 
-    fn list_written(&self) -> impl Iterator<Item = (PartitionId, &Cadence)> {
-        self.partitions.iter().map(|(number, it)| (*number, &it.writes)).filter(|(_, writes)| writes.moves > 0)
-    }
-
-    /// Single partitions count only if all are written steadily, because a producer without keys may stay with one for minutes.
-    pub(super) fn judge_writes(&self, restarts: &RestartPeriods, now: Instant) -> JudgedPartitions {
-        let is_even = self.list_written().all(|(_, writes)| writes.is_steady());
-        let judge = |writes: &Cadence| if is_even { writes } else { &self.total }.judge(restarts, now);
-        find_worst(self.list_written().map(|(number, writes)| (number, judge(writes))))
+    pub(super) fn judge_writes(&self, restarts: &RestartPeriods, now: Instant) -> TopicUsage {
+        let mut usage = TopicUsage::default();
+        for (number, partition) in &self.partitions {
+            usage.has_offsets |= partition.offsets.high_watermark > 0;
+            match partition.writes.judge(restarts, now) {
+                OffsetUsage::Idle => {}
+                OffsetUsage::InUse if partition.is_written_in_kraft_mode => usage.is_written_in_kraft_mode = true,
+                OffsetUsage::InUse => usage.is_written_on_zookeeper = true,
+                OffsetUsage::Silent => usage.silent.push(*number),
+                OffsetUsage::Awaited => {
+                    usage.silent.push(*number);
+                    usage.is_awaited = true;
+                }
+            }
+        }
+        if usage.is_written_in_kraft_mode || usage.is_written_on_zookeeper {
+            usage.is_awaited &= restarts.last().is_some_and(|restart| now < restart.end + PARTITION_AWAITED_FOR);
+        }
+        usage
     }
 
     pub(super) fn judge_transactions(&self, restarts: &RestartPeriods, now: Instant) -> JudgedPartitions {
@@ -194,28 +245,6 @@ impl TopicWatch {
             }
         };
         self.partitions.iter().filter(move |(_, it)| is_hanging(it)).map(|(number, _)| *number)
-    }
-
-    /// The partitions whose writes are overdue, unless earlier pauses of theirs were looked for already.
-    pub(super) fn find_unexamined_silence(&self, restarts: &RestartPeriods, now: Instant) -> Option<Vec<PartitionId>> {
-        let (_, mut silent) = self.judge_writes(restarts, now);
-        silent.retain(|number| self.partitions[number].writes.pause() > PAUSE_MAX);
-        let since = silent.iter().map(|number| self.partitions[number].writes.moved_at).max()?;
-        let is_even = self.list_written().all(|(_, writes)| writes.is_steady());
-        let is_due = (is_even || self.total.pause() > PAUSE_MAX) && self.examined_at.is_none_or(|at| at < since);
-        is_due.then_some(silent)
-    }
-
-    /// Partitions that `have_paused` within the last day belong to a job, which has ended for today.
-    pub(super) fn note_history(&mut self, silent: &[PartitionId], have_paused: bool, now: Instant) {
-        self.examined_at = Some(now);
-        if have_paused {
-            let watched = self.partitions.iter_mut().filter(|(number, _)| silent.contains(number));
-            watched.for_each(|(_, it)| it.writes.mark_irregular(now));
-            if self.total.pause() > PAUSE_MAX {
-                self.total.mark_irregular(now);
-            }
-        }
     }
 
     /// Whether the coordinators should be asked about a transaction.

@@ -10,15 +10,21 @@ use metadata_core::foreign_text::{abbreviate_list, excerpt};
 use metadata_core::id::{NodeId, PartitionId};
 use tokio::time::Instant;
 
-use super::cadence::{MOVES_MIN, OffsetState, PAUSE_MAX, STEADY_AFTER, UNSEEN_AFTER};
-use super::groups::{CommittedOffsets, GroupWatch};
-use super::topics::{PartitionOffsets, TopicWatch};
-use super::{ClientFault, ClientVerdict, RestartPeriods};
+use super::groups::{GroupActivity, GroupWatch};
+use super::moves::OffsetUsage;
+use super::topics::{DelayState, PartitionOffsets, TopicWatch, UNSEEN_AFTER};
+use super::{ClientCoverage, ClientFault, ClientVerdict, RestartPeriods};
 
-/// No broker is restarted until the looks span this time, or up to `BASELINE_MAX` while the watch is still learning what is steady. If they
-/// are so slow that no offset could be seen to be steady by then, it takes longer.
+/// No broker is restarted until the looks span this time, or up to `BASELINE_MAX` while it is not known whether an open
+/// transaction is an ordinary one.
 const BASELINE_MIN: Duration = Duration::from_secs(5);
 const BASELINE_MAX: Duration = Duration::from_secs(60);
+
+/// How many looks must have followed the first, however slow they are. It takes two to see that transactions end.
+const LATER_LOOKS_MIN: u32 = 2;
+
+/// Groups that have vanished are remembered while there are fewer groups than this, because any client can make up names.
+const REMEMBERED_GROUPS_MAX: usize = 20_000;
 
 /// How long a coordinator may take to load.
 const LOADED_WITHIN: Duration = Duration::from_secs(600);
@@ -33,8 +39,8 @@ const NAMED_MAX: usize = 3;
 #[derive(Debug, Default)]
 pub(super) struct ClusterActivity {
     pub(super) topics: BTreeMap<Arc<str>, Vec<(PartitionId, PartitionOffsets)>>,
-    /// Each group that a broker has listed, with its offsets if they were read.
-    pub(super) groups: BTreeMap<String, Option<CommittedOffsets>>,
+    /// Each group that a broker has listed.
+    pub(super) groups: BTreeMap<String, GroupActivity>,
     /// Whether every broker has listed its groups, so that a missing one has vanished.
     pub(super) has_all_groups: bool,
     /// Brokers that have not answered.
@@ -68,10 +74,6 @@ pub(super) struct ClientWatch {
     unseen: Vec<String>,
 }
 
-fn find_end(topics: &BTreeMap<Arc<str>, TopicWatch>, (topic, number): &PartitionName) -> Option<i64> {
-    topics.get(topic)?.find_high_watermark(*number)
-}
-
 impl ClientWatch {
     /// Takes a look that began `now`. Only the topics that are still `watched` are kept.
     pub(super) fn note(
@@ -83,36 +85,32 @@ impl ClientWatch {
     ) {
         self.later_looks = self.later_looks.saturating_add(self.began.is_some().into());
         self.began = self.began.or((!seen.topics.is_empty()).then_some(now));
-        // What appears later may be a job that has just begun.
-        let is_early = self.began.is_none_or(|began| now - began < BASELINE_MAX);
-        let steady_from = if is_early { now } else { now + STEADY_AFTER };
         self.topics.retain(|name, _| is_watched(name));
         for (name, partitions) in seen.topics {
-            let topic = self.topics.entry(name).or_insert_with(|| TopicWatch::new(now, steady_from));
-            topic.note(&partitions, (now, steady_from), restarts);
+            self.topics.entry(name).or_default().note(&partitions, now, restarts);
         }
-        let find_end = |name: &PartitionName| find_end(&self.topics, name);
-        self.groups.retain(|name, group| {
-            let has_vanished = seen.has_all_groups && !seen.groups.contains_key(name);
-            if has_vanished {
-                group.note(CommittedOffsets::new(), find_end, now, restarts);
-            }
-            !has_vanished || group.commits.is_steady()
-        });
-        for (name, committed) in seen.groups.into_iter().filter_map(|(name, committed)| Some((name, committed?))) {
-            match self.groups.get_mut(&name) {
-                Some(group) => group.note(committed, find_end, now, restarts),
-                None => drop(self.groups.insert(name, GroupWatch::new(committed, now, steady_from))),
-            }
+        if seen.has_all_groups {
+            let has_room = self.groups.len() < REMEMBERED_GROUPS_MAX;
+            self.groups.retain(|name, group| {
+                if seen.groups.contains_key(name) {
+                    return true;
+                }
+                group.has_members = false;
+                has_room && group.commits.count > 0
+            });
+        }
+        let find_end = |(topic, number): &PartitionName| self.topics.get(topic)?.find_last_stable_offset(*number);
+        for (name, group) in seen.groups {
+            self.groups.entry(name).or_insert_with(|| GroupWatch::new(now)).note(group, find_end, now);
         }
         let since = |id| (id, self.loading_since.get(&id).copied().unwrap_or(now));
         self.loading_since = seen.loading.into_iter().map(since).collect();
         (self.looked_at, self.silent, self.unseen) = (Some(now), seen.silent, seen.unseen);
     }
 
-    /// The groups that would be missed.
-    pub(super) fn list_steady_groups(&self) -> BTreeSet<String> {
-        self.groups.iter().filter(|(_, it)| it.commits.is_steady()).map(|(name, _)| name.clone()).collect()
+    /// The groups that were seen to commit.
+    pub(super) fn list_active_groups(&self) -> BTreeSet<String> {
+        self.groups.iter().filter(|(_, it)| it.commits.count > 0).map(|(name, _)| name.clone()).collect()
     }
 
     /// Whether it is too early for a restart. If no broker shows its offsets, waiting would not help.
@@ -120,11 +118,11 @@ impl ClientWatch {
         let Some(span) = self.began.zip(self.looked_at).map(|(first, last)| last - first) else {
             return self.looked_at.is_none();
         };
-        let is_undecided = || {
-            self.topics.iter().any(|(name, it)| !INTERNAL_TOPICS.contains(&&**name) && it.is_undecided())
-                || self.groups.values().any(|it| it.commits.is_undecided())
-        };
-        span < BASELINE_MIN || (span < BASELINE_MAX || self.later_looks < MOVES_MIN) && is_undecided()
+        if span < BASELINE_MIN || self.later_looks < LATER_LOOKS_MIN {
+            return true;
+        }
+        let mut of_clients = self.topics.iter().filter(|(name, _)| !INTERNAL_TOPICS.contains(&&***name));
+        span < BASELINE_MAX && of_clients.any(|(_, topic)| topic.is_undecided())
     }
 
     pub(super) fn judge(
@@ -134,18 +132,17 @@ impl ClientWatch {
         accepted: &AcceptedFindings,
         now: Instant,
     ) -> ClientVerdict {
-        let of_clients = || self.topics.iter().filter(|(name, _)| !INTERNAL_TOPICS.contains(&&***name));
         let mut draft =
             VerdictDraft { accepted, awaited: BTreeMap::new(), unseen: BTreeMap::new(), faults: Vec::new() };
         let mut verdict = ClientVerdict {
             broker: roll.latest.map(|id| id.0),
             is_compared: self.began.is_some_and(|began| restarts.last_end().is_some_and(|end| began < end)),
             is_restarting: restarts.is_under_way(),
-            steady_topics: of_clients().filter(|(_, it)| it.is_active()).count(),
-            steady_groups: self.groups.values().filter(|it| it.commits.is_active()).count(),
-            remarks: self.unseen.iter().map(|it| format!("not seen: {it}")).collect(),
+            unseen: self.unseen.clone(),
             ..ClientVerdict::default()
         };
+        let (coverage, awaited_usage) = self.measure_coverage(restarts, now);
+        verdict.coverage = coverage;
         if verdict.is_restarting {
             verdict.awaited.push("a broker's restart is not over".to_owned());
         } else if roll.has_remaining && self.is_learning() {
@@ -161,20 +158,16 @@ impl ClientWatch {
             // A new pod's name is not known in DNS at once.
             verdict.awaited.push(format!("broker {id} has not answered since its restart"));
         } else if roll.latest.is_some() {
-            self.judge_all(&mut draft, restarts, now);
+            self.judge_delays(&mut draft, restarts, now);
+            verdict
+                .awaited
+                .extend(list(&awaited_usage).map(|names| format!("the verdict waits for the clients of {names}")));
         }
         if roll.latest.is_some() && self.began.is_some() && !verdict.is_compared && !verdict.is_restarting {
-            verdict.remarks.push(
-                "not seen: what clients did before that restart, because this controller was started later".to_owned(),
-            );
+            verdict
+                .unseen
+                .push("what clients did before that restart, because this controller was started later".to_owned());
         }
-        let slow = self.groups.iter().filter(|(_, it)| it.commits.is_slow()).map(|(name, _)| excerpt(name).to_owned());
-        verdict.remarks.extend(list(&Vec::from_iter(slow)).map(|groups| {
-            format!(
-                "not seen: whether group {groups} goes on, because it is new, or pauses for more than {} s",
-                PAUSE_MAX.as_secs()
-            )
-        }));
         let hanging = self
             .topics
             .iter()
@@ -185,39 +178,67 @@ impl ClientWatch {
         draft.add_to(verdict)
     }
 
-    fn judge_all(&self, draft: &mut VerdictDraft<'_>, restarts: &RestartPeriods, now: Instant) {
-        // A group whose topic is blocked by a transaction stops too, and so does the producer. That is one fault.
-        let mut blocked = BTreeSet::new();
+    /// Also returns the topics and groups that may be used any moment.
+    fn measure_coverage(&self, restarts: &RestartPeriods, now: Instant) -> (ClientCoverage, Vec<String>) {
+        let began = self.began.unwrap_or(now);
+        let since = restarts.last().map_or(began, |restart| restart.end.max(began));
+        let mut coverage = ClientCoverage {
+            watched_seconds: (now - began).as_secs(),
+            seconds_since_restart: (now - since).as_secs(),
+            ..ClientCoverage::default()
+        };
+        let mut awaited = Vec::new();
         for (name, topic) in &self.topics {
-            let name_all = |numbers: &[PartitionId]| {
-                list(&Vec::from_iter(numbers.iter().map(|it| format!("{name}-{it}")))).unwrap_or_default()
-            };
-            let (state, held) = topic.judge_transactions(restarts, now);
-            draft.add(Code::TransactionHangs, name, state, "the end of transactions in", |seconds| {
-                format!("a transaction in {} has not ended for {seconds} s, so read_committed consumers get nothing after it", name_all(&held))
-            });
-            if matches!(state, OffsetState::Stopped(_)) {
-                blocked.insert(name);
-            } else if !INTERNAL_TOPICS.contains(&&**name) {
-                let (written, silent) = topic.judge_writes(restarts, now);
-                let written = if state == OffsetState::Awaited { written.min(state) } else { written };
-                draft.add(Code::WritesStopped, name, written, "writes to", |seconds| {
-                    format!(
-                        "nothing has been written to {} for {seconds} s, after steady writes before",
-                        name_all(&silent)
-                    )
-                });
+            if INTERNAL_TOPICS.contains(&&**name) {
+                continue;
+            }
+            let usage = topic.judge_writes(restarts, now);
+            if usage.is_awaited {
+                awaited.push(format!("topic {name}"));
+            }
+            if usage.is_written_in_kraft_mode || usage.is_written_on_zookeeper {
+                for number in &usage.silent {
+                    coverage.silent_partitions.add(&format!("{name}-{number}"));
+                }
+            }
+            if usage.is_written_in_kraft_mode {
+                coverage.served_topics.add(name);
+            } else if usage.is_written_on_zookeeper {
+                coverage.topics_on_zookeeper += 1;
+            } else if !usage.silent.is_empty() {
+                coverage.silent_topics.add(name);
+            } else if usage.has_offsets {
+                coverage.idle_topics.add(name);
             }
         }
-        let find_end = |name: &PartitionName| find_end(&self.topics, name).filter(|_| !blocked.contains(&name.0));
         for (name, group) in &self.groups {
-            draft.add(Code::CommitsStopped, name, group.judge(find_end, restarts, now), "commits of group", |seconds| {
-                format!("group {} has committed nothing for {seconds} s in partitions that have new messages, and committed steadily before", excerpt(name))
+            let usage = group.commits.judge(restarts, now);
+            if usage == OffsetUsage::Awaited && group.has_members {
+                awaited.push(format!("group {}", excerpt(name)));
+            }
+            match usage {
+                OffsetUsage::Idle => coverage.idle_groups.add(name),
+                OffsetUsage::InUse if group.is_partly_stuck => coverage.partly_stuck_groups.add(name),
+                OffsetUsage::InUse if group.is_in_kraft_mode => coverage.served_groups.add(name),
+                OffsetUsage::InUse => coverage.groups_on_zookeeper += 1,
+                OffsetUsage::Awaited | OffsetUsage::Silent if group.has_members => coverage.silent_groups.add(name),
+                OffsetUsage::Awaited | OffsetUsage::Silent => coverage.empty_groups.add(name),
+            }
+        }
+        (coverage, awaited)
+    }
+
+    fn judge_delays(&self, draft: &mut VerdictDraft<'_>, restarts: &RestartPeriods, now: Instant) {
+        for (name, topic) in &self.topics {
+            let (state, held) = topic.judge_transactions(restarts, now);
+            draft.add(Code::TransactionHangs, name, state, "the end of transactions in", |seconds| {
+                let partitions = list(&Vec::from_iter(held.iter().map(|it| format!("{name}-{it}")))).unwrap_or_default();
+                format!("a transaction in {partitions} has not ended for {seconds} s, so read_committed consumers get nothing after it")
             });
         }
         for (id, since) in &self.loading_since {
             let state =
-                if now - *since < LOADED_WITHIN { OffsetState::Awaited } else { OffsetState::Stopped(now - *since) };
+                if now - *since < LOADED_WITHIN { DelayState::Awaited } else { DelayState::Stopped(now - *since) };
             draft.add(Code::CoordinatorLoading, &id.to_string(), state, "the loading of groups and transactions at broker", |seconds| {
                 format!("broker {id} has been loading its groups or transactions for {seconds} s, and serves none of those meanwhile")
             });
@@ -229,7 +250,7 @@ fn list(names: &[String]) -> Option<String> {
     (!names.is_empty()).then(|| abbreviate_list(names, NAMED_MAX, names.len()))
 }
 
-/// The things that are not as before, by what they are.
+/// The things that may hold clients up, by what they are.
 struct VerdictDraft<'a> {
     accepted: &'a AcceptedFindings,
     awaited: BTreeMap<&'static str, Vec<String>>,
@@ -243,16 +264,16 @@ impl VerdictDraft<'_> {
         &mut self,
         code: Code,
         thing: &str,
-        state: OffsetState,
+        state: DelayState,
         label: &'static str,
         explain: impl FnOnce(u64) -> String,
     ) {
         match state {
-            OffsetState::AsBefore => {}
+            DelayState::Harmless => {}
             _ if self.accepted.covers(code, thing) => {}
-            OffsetState::Unseen => self.unseen.entry(label).or_default().push(excerpt(thing).to_owned()),
-            OffsetState::Awaited => self.awaited.entry(label).or_default().push(excerpt(thing).to_owned()),
-            OffsetState::Stopped(time) => {
+            DelayState::Unseen => self.unseen.entry(label).or_default().push(excerpt(thing).to_owned()),
+            DelayState::Awaited => self.awaited.entry(label).or_default().push(excerpt(thing).to_owned()),
+            DelayState::Stopped(time) => {
                 self.faults.push(ClientFault { accept: Acceptance::new(code, thing), cause: explain(time.as_secs()) });
             }
         }
@@ -261,9 +282,7 @@ impl VerdictDraft<'_> {
     fn add_to(self, mut verdict: ClientVerdict) -> ClientVerdict {
         let describe = |(label, things): (&&str, &Vec<String>)| format!("{label} {}", list(things).unwrap_or_default());
         verdict.awaited.extend(self.awaited.iter().map(|it| format!("the verdict waits for {}", describe(it))));
-        verdict
-            .remarks
-            .extend(self.unseen.iter().map(|it| format!("not seen: {}, because the brokers don't say", describe(it))));
+        verdict.unseen.extend(self.unseen.iter().map(|it| format!("{}, because the brokers don't say", describe(it))));
         ClientVerdict { faults: self.faults, ..verdict }
     }
 }

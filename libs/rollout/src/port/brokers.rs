@@ -1,16 +1,15 @@
 //! Where brokers run.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
+use std::collections::BTreeSet;
 
 use async_trait::async_trait;
 use diagnostics::Failure;
 use kafka_config::Properties;
 use metadata_core::id::NodeId;
 use restart_control::roll::{RestartBaseline, RollDirection};
-use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
+use super::ClientReading;
 use crate::broker_file::ConfigFile;
 
 /// What a broker's machine shows. It does not show in which mode a process runs, because any file may have been
@@ -84,24 +83,8 @@ pub struct KraftConfig {
     pub min_in_sync: Option<usize>,
     /// What the operator should know, in sentences.
     pub remarks: Vec<String>,
-}
-
-/// The errors with which a broker has answered since its start.
-#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-pub struct ErrorCounts {
-    /// How long it has run.
-    pub uptime: Duration,
-    /// By a name such as `Produce.INVALID_RECORD`, or `login` for those that have failed.
-    pub by_kind: BTreeMap<String, ErrorCount>,
-}
-
-/// The errors of one kind.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
-pub struct ErrorCount {
-    /// How many there were.
-    pub count: u64,
-    /// Their number per second in about the last minute; 0 if the broker does not say.
-    pub recent_rate: f64,
+    /// What its checks have read of its clients, if it runs on ZooKeeper.
+    pub clients: Option<ClientReading>,
 }
 
 /// What a broker runs after a switch.
@@ -191,11 +174,8 @@ pub trait BrokerServers {
     /// Looks at a broker's machine, and changes nothing.
     async fn read_state(&self, id: NodeId) -> Result<BrokerState, Failure>;
 
-    /// What a running broker has counted.
-    async fn read_errors(&self, id: NodeId) -> Result<ErrorCounts, Failure>;
-
-    /// What it had counted when its switch to KRaft mode was prepared, if that is known here.
-    fn recall_errors(&self, id: NodeId) -> Option<ErrorCounts>;
+    /// What a running broker has recorded of its clients. It takes a bounded time, however large its log is.
+    async fn read_clients(&self, id: NodeId) -> Result<ClientReading, Failure>;
 
     /// Converts a broker's settings, and applies every rule for a restart into KRaft mode. Changes nothing.
     async fn derive_kraft_config(&self, id: NodeId, baseline: &RestartBaseline) -> Result<KraftConfig, Failure>;

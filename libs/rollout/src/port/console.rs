@@ -2,12 +2,19 @@
 
 use async_trait::async_trait;
 use diagnostics::Failure;
+use metadata_core::id::TimestampMs;
 
 /// The operator who has typed the command.
 #[async_trait(?Send)]
 pub trait OperatorConsole {
     /// The name under which this run holds permits. No other run has the same.
     fn name_run(&self) -> String;
+
+    /// The operator, as the audit log has it.
+    fn name_operator(&self) -> String;
+
+    /// The time of day.
+    fn read_clock(&self) -> TimestampMs;
 
     /// Prints a line.
     fn print(&self, line: &str);
@@ -26,4 +33,10 @@ pub trait OperatorConsole {
 
     /// Keeps those lines of the controllers' audit logs that the operator's folder lacks.
     fn save_audit_log(&self, lines: &[u8]) -> Result<(), Failure>;
+
+    /// Keeps a record about the clients in the operator's folder, in place of the one with that name.
+    fn save_client_record(&self, name: &str, json: &[u8]) -> Result<(), Failure>;
+
+    /// Such a record, if it is there.
+    fn read_client_record(&self, name: &str) -> Option<Vec<u8>>;
 }

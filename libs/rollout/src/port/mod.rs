@@ -6,6 +6,7 @@
 //! deadline.
 
 mod brokers;
+mod clients;
 mod cluster;
 mod console;
 mod controllers;
@@ -13,9 +14,9 @@ mod quorum;
 pub(crate) mod timed;
 
 pub use self::brokers::{
-    BrokerServers, BrokerState, ErrorCount, ErrorCounts, KraftConfig, PreparedSwitch, SwitchOrder, SwitchOutcome,
-    SwitchTarget, UnusedFile,
+    BrokerServers, BrokerState, KraftConfig, PreparedSwitch, SwitchOrder, SwitchOutcome, SwitchTarget, UnusedFile,
 };
+pub use self::clients::{ClientCounters, ClientReading, ErrorCount, FAILED_LOGIN, RefusalLog, RefusedClient};
 pub use self::cluster::{CheckVerdict, ClusterInspector, ZooKeeperHealth, ZooKeeperState};
 pub use self::console::OperatorConsole;
 pub use self::controllers::{ControllerServers, ControllerState, DataDirState, OutdatedFiles};

@@ -12,7 +12,7 @@ use super::readiness::{NOT_REGISTERED, list_unmet_conditions};
 /// interrupt it waits for them, unless another broker is down, without which they can't get in sync.
 ///
 /// # Errors
-/// One of them is unknown, a restart has lost messages, several brokers have vanished, or clients are not served as before.
+/// One of them is unknown, a restart has lost messages, several brokers have vanished, or clients are held up.
 pub(crate) fn decide_next_step(
     roll: &RollReport,
     question: &RollQuestion,

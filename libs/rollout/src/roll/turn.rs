@@ -5,10 +5,10 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use diagnostics::{Failure, counted};
-use futures::future::{join_all, try_join_all};
+use futures::future::{join, join_all, try_join_all};
 use kafka_config::BrokerConfig;
 use metadata_core::id::NodeId;
-use restart_control::roll::{RestartBaseline, RollQuestion};
+use restart_control::roll::{RestartBaseline, RollQuestion, RollReport};
 use tokio::time::{Instant, sleep};
 
 use super::watch::{ClusterView, RollWatch};
@@ -53,7 +53,10 @@ impl<'a> BrokerRoll<'a> {
         }
         self.rollout.console.print_event(&format!("reading the configurations of {}", counted(due.len(), "broker")));
         let (mut remarks, mut failures) = (BTreeMap::<String, Vec<i32>>::new(), Vec::new());
-        for (id, derived) in for_each_broker(due.clone(), async |id| self.derive_kraft_config(id).await).await {
+        let deriving = for_each_broker(due.clone(), async |id| self.derive_kraft_config(id, &report).await);
+        let (derived, others_saved) = join(deriving, self.save_other_baselines(&report, &due)).await;
+        others_saved?;
+        for (id, derived) in derived {
             match derived.map_err(|failure| failure.while_doing(format!("broker {id}"))) {
                 Ok((config, _)) => {
                     self.question.min_in_sync = self.question.min_in_sync.max(config.min_in_sync);
@@ -80,6 +83,21 @@ impl<'a> BrokerRoll<'a> {
         Ok(lines)
     }
 
+    /// The first restart changes what the clients of every broker get, so those that this roll leaves alone are read before it too.
+    /// One that can't be read has no baseline, and its usual refusals will have to be accepted.
+    async fn save_other_baselines(&self, report: &RollReport, due: &[i32]) -> Result<(), Failure> {
+        if !report.in_kraft_mode.is_empty() {
+            return Ok(());
+        }
+        let others = report.remaining.iter().copied().filter(|id| !due.contains(id) && !report.away.contains(id));
+        for (id, reading) in for_each_broker(others, async |id| self.rollout.read_clients(id).await).await {
+            if let Ok(reading) = reading {
+                self.rollout.save_baseline(id, reading, false)?;
+            }
+        }
+        Ok(())
+    }
+
     async fn record_baseline(&self, id: i32) -> Result<RestartBaseline, Failure> {
         self.rollout
             .leader
@@ -87,13 +105,16 @@ impl<'a> BrokerRoll<'a> {
             .await
     }
 
-    async fn derive_kraft_config(&self, id: i32) -> Result<(KraftConfig, SwitchTarget), Failure> {
+    async fn derive_kraft_config(&self, id: i32, report: &RollReport) -> Result<(KraftConfig, SwitchTarget), Failure> {
         let baseline = self.record_baseline(id).await?;
-        let config = self
+        let mut config = self
             .rollout
             .brokers
             .call(format!("the check of broker {id}"), WORK, |it| it.derive_kraft_config(NodeId(id), &baseline))
             .await?;
+        if let Some(reading) = config.clients.take() {
+            self.rollout.save_baseline(id, reading, !report.in_kraft_mode.is_empty())?;
+        }
         Ok((
             config,
             SwitchTarget::KraftMode {
@@ -128,8 +149,11 @@ impl<'a> BrokerRoll<'a> {
                     file.without_migration_block(&state.location)?.with_migration_block(&settings),
                 )
             }
-            (RollGoal::KraftMode, _) => {
-                let (config, target) = self.derive_kraft_config(id).await?;
+            (RollGoal::KraftMode, ClusterView::Health(_)) => {
+                return Err(Failure::failed("no broker is restarted into KRaft mode before the takeover"));
+            }
+            (RollGoal::KraftMode, ClusterView::Report(report)) => {
+                let (config, target) = self.derive_kraft_config(id, report).await?;
                 (
                     target,
                     if file.is_for_kraft_mode() {

@@ -282,7 +282,7 @@ impl<'a> RollWatch<'a> {
         if !unseen.is_empty() {
             return Ok(RollStep::Wait(unseen));
         }
-        self.roll.rollout.judge_clients(report, self.last_return).await.map(|()| step)
+        self.roll.rollout.judge_restart(report, self.last_return).await.map(|()| step)
     }
 
     fn runs_with_kraft_file(&self, id: i32) -> bool {

@@ -48,7 +48,7 @@ impl MigrationStage for BrokersStage {
                 .whys(report.start_blockers.clone())
                 .next("fix that, then run the same command again"));
         }
-        rollout.judge_surveyed_clients(survey).await?;
+        rollout.judge_surveyed_restart(survey).await?;
         let migrated = survey.seen_brokers().filter(|(id, _)| list_members(survey).in_kraft_mode.contains(id));
         refuse_all(
             Failure::blocked("a broker in KRaft mode needs your attention"),
@@ -68,7 +68,7 @@ impl MigrationStage for BrokersStage {
                 _ if is_limited || rollout.options.is_confirmed => {}
                 (0, _) => roll.stop_after_first_broker(),
                 (1, remaining @ 1..) => {
-                    rollout.judge_surveyed_clients(survey).await?;
+                    rollout.judge_surveyed_restart(survey).await?;
                     rollout
                         .confirm(
                             &format!("Type yes to restart {}:", counted(remaining, "more broker")),

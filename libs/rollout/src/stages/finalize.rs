@@ -40,12 +40,13 @@ impl MigrationStage for FinalizeStage {
         survey.require_brokers_in_kraft_mode()?;
         rollout.check_source().await?;
         rollout.check_kafka(&survey.controllers).await?;
-        rollout.judge_surveyed_clients(survey).await?;
         let accepted = &rollout.list_accepted_for_ending();
         let report = rollout
             .leader
             .call("the comparison with ZooKeeper", BULK_WORK, |it| it.check_finalization(accepted))
             .await?;
+        // It comes last, so that clients have had the most time to show themselves.
+        rollout.show_last_roll_call().await?;
         let unasked =
             "WARNING: with BROKER_NOT_ASKED accepted, the settings and end offsets of such a broker are not compared";
         let warning = accepted.mentions(controller::Code::BrokerNotAsked).then(|| unasked.to_owned());
@@ -96,12 +97,14 @@ impl Rollout<'_> {
     /// finalization on ZooKeeper's metadata is outdated.
     ///
     /// # Errors
-    /// A rollback has begun, a broker is not fit to run without ZooKeeper, or its machine can't be reached.
+    /// A rollback has begun, a broker is not fit to run without ZooKeeper, its machine can't be reached, or the roll call of the
+    /// clients has something that is not accepted.
     pub async fn prepare_finalization(&self) -> Result<(), Failure> {
         let survey = self.survey().await;
         survey.direction().require(restart_control::roll::RollDirection::Forward)?;
         survey.require_brokers_in_kraft_mode()?;
         self.check_source().await?;
+        self.keep_last_roll_call().await?;
         let lock_out = async |id| {
             self.brokers
                 .call(format!("the marking of the log directories of broker {id}"), WORK, |it| {

@@ -12,6 +12,7 @@ use crate::context::for_each_broker;
 use crate::port::DataDirState;
 use crate::port::timed::{BULK_WORK, WORK};
 use crate::survey::SurveyedMachine;
+use crate::verdict::KeptRollCall;
 use crate::wording::name_brokers;
 use crate::{ClusterSurvey, ControllerSurvey, Rollout};
 
@@ -58,6 +59,14 @@ impl MigrationStage for FinishStage {
         rollout.console.print_event(&format!("metadata.version and the other features are those of Kafka {release}"));
         // A broker may not have survived that, and Kafka's log can only be read while our program is there.
         rollout.wait_for_brokers(&rollout.survey().await).await?;
+        // Raising the features changes what clients get.
+        let roll_call = rollout.take_roll_call_after_finalization(survey).await;
+        if let Some(roll_call) = &roll_call {
+            rollout.save_roll_call(KeptRollCall::AfterFinish, roll_call.clone())?;
+            rollout
+                .console
+                .print("  clients meet the new features when they reconnect, so ask `zk2kraft status` again tomorrow");
+        }
         // Once the removal has begun, the page would lack something.
         if controllers.select(|it| !it.has_program).is_empty()
             && !controllers.select(|it| it.has_files_set_aside).is_empty()
@@ -75,6 +84,11 @@ impl MigrationStage for FinishStage {
                 .await?;
         }
         rollout.console.print_event("removed zk2kraft from the controllers' machines");
+        if let Some(roll_call) = &roll_call {
+            rollout
+                .refuse_harm_after_finalization(roll_call)
+                .map_err(|it| it.why("the migration itself is complete"))?;
+        }
         Ok(ControlFlow::Continue(()))
     }
 }
@@ -109,7 +123,10 @@ impl Rollout<'_> {
             Failure::failed("no controller's machine has zk2kraft")
                 .next("`migrate` has written report.html into its folder before it removed it")
         })?;
-        let audit_log = self.read_audit_logs(survey).await?;
+        let mut audit_log = self.read_audit_logs(survey).await?;
+        if survey.is_finalized() {
+            audit_log.extend(self.read_roll_call_entries());
+        }
         self.controllers
             .call(format!("the report on {host}"), BULK_WORK, |it| it.make_report(*id, &audit_log, name))
             .await

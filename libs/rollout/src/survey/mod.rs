@@ -7,7 +7,7 @@ pub(crate) mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use controller::{BrokerModes, Code};
+use controller::{AcceptedFindings, BrokerModes, Code};
 use diagnostics::Failure;
 use futures::future::{OptionFuture, join, join_all, join4};
 use metadata_core::id::NodeId;
@@ -163,8 +163,7 @@ impl Rollout<'_> {
         let restarts_first = self.route.has_interim_release || self.route.uses_migration_mode;
         let direction =
             controllers.leader().filter(|it| is_open && has_taken_over && !it.sealed).map(|it| it.direction);
-        // The controller would remember these two, and a look changes nothing.
-        let accepted = self.accepted().without(Code::MessagesLost).without(Code::ListenerChanged);
+        let accepted = self.list_accepted_for_looks();
         let question = direction.map(|direction| RollQuestion { direction, accepted, ..RollQuestion::default() });
         let (zookeeper, health, roll, modes) = join4(
             OptionFuture::from(is_open.then(|| self.read_zookeeper())),
@@ -182,6 +181,11 @@ impl Rollout<'_> {
         let unlisted: BTreeSet<_> = in_log.copied().filter(|id| !brokers.contains_key(id)).collect();
         brokers.extend(self.read_brokers(unlisted).await);
         ClusterSurvey { route: self.route.clone(), controllers, zookeeper, health, roll, modes, brokers }
+    }
+
+    /// The controller would remember these two, and a look changes nothing.
+    pub(crate) fn list_accepted_for_looks(&self) -> AcceptedFindings {
+        self.accepted().without(Code::MessagesLost).without(Code::ListenerChanged)
     }
 
     /// The part of a survey that is cheap enough to be polled.

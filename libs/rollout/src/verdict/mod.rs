@@ -1,95 +1,296 @@
-//! Completes the controller's verdict on the clients with what only a broker's machine shows: its counts of errors.
+//! The roll call of the clients (`docs/design/verdict.md`). It joins what the controllers have seen with what only the brokers'
+//! machines show: refusals, and the clients' software.
+//!
+//! This file reads the servers, and `records` the operator's folder. The rest is pure: a `tally` of each broker is compared with
+//! the `baseline`, each kind of error by its `error_class`, and the result is put into `rows`, among them those about `software`, and their `wording`.
 
-mod errors;
+mod baseline;
+mod error_class;
+mod frequent;
+mod records;
+mod rows;
+mod software;
+mod tally;
+#[cfg(test)]
+mod tests;
+mod wording;
 
-use std::collections::BTreeSet;
-use std::time::Duration;
+use std::collections::{BTreeMap, BTreeSet};
 
-use controller::{Acceptance, Code};
 use diagnostics::Failure;
+use futures::future::join;
 use metadata_core::id::NodeId;
-use restart_control::roll::{RollDirection, RollReport};
-use restart_control::verdict::ClientFault;
+use restart_control::roll::{RollDirection, RollQuestion, RollReport};
+use restart_control::verdict::{ClientAnswer, RollCall};
 use tokio::time::{Instant, sleep};
 
-use self::errors::{describe_error, find_suspects, keep_lasting};
+use self::baseline::ClusterBaseline;
+use self::frequent::{READ_AGAIN_AFTER, SuspectErrors, drop_routine, find_suspects, is_recent, keep_lasting};
+pub(crate) use self::records::KeptRollCall;
+use self::rows::{BrokerEvidence, ClientEvidence, RollCallOccasion};
+use self::wording::{format_row, refuse_unaccepted, summarize};
+use crate::context::for_each_broker;
 use crate::port::timed::WORK;
+use crate::port::{ClientCounters, ClientReading};
 use crate::wording::format_duration;
-use crate::{ClusterSurvey, Rollout};
+use crate::{ClusterSurvey, ControllerSurvey, Rollout};
 
-/// The pauses between the readings, for as long as an error is frequent. A large group may take this long to rebalance.
-const READ_AGAIN_AFTER: [Duration; 3] = [Duration::from_secs(4), Duration::from_secs(10), Duration::from_secs(20)];
+/// How many names a row has after a restart, and in a whole roll call.
+const BRIEF_NAMES_MAX: usize = 3;
+const NAMES_MAX: usize = 10;
 
 /// What a run has said of the clients already.
 #[derive(Default)]
 pub(crate) struct ShownVerdicts {
     broker: Option<i32>,
-    remarks: BTreeSet<String>,
+    lines: BTreeSet<String>,
+    latest: Option<RollCall>,
+    /// The one before the point of no return, if it has let the migration go on.
+    passed: Option<RollCall>,
+    /// What each broker had counted at the latest one.
+    counters: BTreeMap<i32, ClientCounters>,
 }
 
 impl Rollout<'_> {
-    /// Shows whether clients are served as before the last restart, if there was one, and the migration is not finalized.
-    ///
-    /// # Errors
-    /// Blocked: they are not.
-    pub async fn judge_surveyed_clients(&self, survey: &ClusterSurvey) -> Result<(), Failure> {
-        let Some(report) = survey.roll() else { return Ok(()) };
-        self.judge_clients(report, None).await
+    /// The roll call that this run has taken last.
+    pub fn read_latest_roll_call(&self) -> Option<RollCall> {
+        self.verdicts.borrow().latest.clone()
     }
 
-    /// Shows the verdict on the last restart, unless there was none, or this run has found it as before already. `since` is when this
-    /// run saw that broker return.
-    pub(crate) async fn judge_clients(&self, report: &RollReport, since: Option<Instant>) -> Result<(), Failure> {
-        let mut verdict = report.clients.clone();
-        let Some(id) = verdict.broker.filter(|_| report.direction == RollDirection::Forward) else { return Ok(()) };
-        verdict.check()?;
-        if self.verdicts.borrow().broker == Some(id) {
-            return Ok(());
+    /// Shows the roll call, if a broker runs in KRaft mode and the cluster is not going back.
+    ///
+    /// # Errors
+    /// Blocked: clients are harmed, and that is not accepted.
+    pub async fn inquire_about_clients(&self, survey: &ClusterSurvey) -> Result<(), Failure> {
+        if survey.controllers.is_finalized() {
+            let Some(roll_call) = self.take_roll_call_after_finalization(survey).await else { return Ok(()) };
+            return self.refuse_harm_after_finalization(&roll_call);
         }
-        if !verdict.is_restarting {
-            match self.find_frequent_errors(id).await {
-                Ok(faults) => verdict.faults = faults,
-                Err(why) => verdict.remarks.push(format!("not seen: the errors that restarted brokers return: {why}")),
-            }
-            verdict.check()?;
-        }
-        let time = since.map(|it| format!("; judged in {}", format_duration(it.elapsed()))).unwrap_or_default();
-        self.console.print_event(&format!("clients after the restart of broker {id}: {}{time}", verdict.summarize()));
-        let mut shown = self.verdicts.borrow_mut();
-        shown.broker = verdict.awaited.is_empty().then_some(id);
-        verdict
-            .remarks
-            .iter()
-            .filter(|it| shown.remarks.insert((*it).clone()))
-            .for_each(|it| self.console.print(&format!("  {it}")));
+        let Some(report) = survey.roll().filter(|it| is_judged(it)) else { return Ok(()) };
+        let roll_call = self.take_roll_call(RollCallOccasion::Inquiry, report, &survey.controllers).await;
+        self.show_roll_call(&roll_call);
+        report.clients.check()?;
+        refuse_unaccepted(&roll_call, true)
+    }
+
+    /// Shows the roll call before the point of no return.
+    ///
+    /// # Errors
+    /// Blocked: clients are harmed or will be, or refusals could not be counted, and that is not accepted.
+    pub async fn show_last_roll_call(&self) -> Result<(), Failure> {
+        let roll_call = self.take_last_roll_call().await?;
+        self.show_roll_call(&roll_call);
+        refuse_unaccepted(&roll_call, true)?;
+        self.verdicts.borrow_mut().passed = Some(roll_call);
         Ok(())
     }
 
-    async fn find_frequent_errors(&self, id: i32) -> Result<Vec<ClientFault>, Failure> {
-        let before = self.brokers.call_locally(|it| it.recall_errors(NodeId(id))).ok_or_else(|| {
-            Failure::failed("this folder has no counts from before the restart, for which a broker must offer JMX")
-        })?;
-        let read = async || {
-            self.brokers
-                .call(format!("the look at the counters of broker {id}"), WORK, |it| it.read_errors(NodeId(id)))
-                .await
+    /// Keeps that roll call for the report. It is taken again if a question has been on the screen since, perhaps for an hour.
+    ///
+    /// # Errors
+    /// As [`Self::show_last_roll_call`].
+    pub(crate) async fn keep_last_roll_call(&self) -> Result<(), Failure> {
+        let passed = self.verdicts.borrow_mut().passed.take();
+        let roll_call = match passed {
+            Some(roll_call) if self.options.is_confirmed => roll_call,
+            _ => self.take_last_roll_call().await?,
         };
-        let mut earlier = read().await?;
-        let mut suspects = find_suspects(&before, &earlier);
-        suspects.retain(|kind, _| !self.accepted().covers(Code::ErrorFrequent, kind));
+        refuse_unaccepted(&roll_call, true)?;
+        self.save_roll_call(KeptRollCall::BeforeFinalize, roll_call)
+    }
+
+    async fn take_last_roll_call(&self) -> Result<RollCall, Failure> {
+        let question = RollQuestion { accepted: self.list_accepted_for_looks(), ..RollQuestion::default() };
+        let (report, controllers) = join(self.assess_roll(&question), self.survey_controllers()).await;
+        let report = report?;
+        report.clients.check()?;
+        Ok(self.take_roll_call(RollCallOccasion::Finalization, &report, &controllers).await)
+    }
+
+    /// Shows what has changed since the last roll call before the finalization. What was accepted then stays accepted.
+    pub(crate) async fn take_roll_call_after_finalization(&self, survey: &ClusterSurvey) -> Option<RollCall> {
+        let Some(earlier) = self.load_roll_call(KeptRollCall::BeforeFinalize) else {
+            self.console.print(
+                "clients: not seen, because this folder does not have the roll call from before the finalization",
+            );
+            return None;
+        };
+        let mut accepted = self.accepted().clone();
+        accepted.extend(earlier.rows.into_iter().flat_map(|row| row.accept));
+        let evidence = ClientEvidence { controllers: self.load_controller_counts(), ..ClientEvidence::default() };
+        let evidence = self.read_brokers_evidence(survey.brokers.keys().copied(), evidence).await;
+        let evidence = self.add_frequent_errors(RollCallOccasion::Inquiry, evidence).await;
+        let roll_call = evidence.take_roll_call(RollCallOccasion::Inquiry, &accepted);
+        self.verdicts.borrow_mut().latest = Some(roll_call.clone());
+        self.show_roll_call(&roll_call);
+        Some(roll_call)
+    }
+
+    /// # Errors
+    /// Blocked: clients are harmed, and that is not accepted.
+    pub(crate) fn refuse_harm_after_finalization(&self, roll_call: &RollCall) -> Result<(), Failure> {
+        refuse_unaccepted(roll_call, false)
+    }
+
+    /// [`Self::judge_restart`] by a survey.
+    pub(crate) async fn judge_surveyed_restart(&self, survey: &ClusterSurvey) -> Result<(), Failure> {
+        let Some(report) = survey.roll() else { return Ok(()) };
+        self.judge_restart(report, None).await
+    }
+
+    /// Shows the verdict on the last restart, unless there was none, or this run has shown it already. `since` is when this run saw
+    /// that broker return.
+    ///
+    /// # Errors
+    /// Blocked: clients are harmed, and that is not accepted.
+    pub(crate) async fn judge_restart(&self, report: &RollReport, since: Option<Instant>) -> Result<(), Failure> {
+        let Some(id) = report.clients.broker.filter(|_| is_judged(report)) else { return Ok(()) };
+        report.clients.check()?;
+        // A broker that is down must be started whatever the clients get.
+        if report.clients.is_restarting || self.verdicts.borrow().broker == Some(id) {
+            return Ok(());
+        }
+        let roll_call =
+            self.take_roll_call(RollCallOccasion::Restart(id), report, &self.survey_controllers().await).await;
+        let time = since.map(|it| format!("; judged in {}", format_duration(it.elapsed()))).unwrap_or_default();
+        self.console.print_event(&format!("clients after the restart of broker {id}: {}{time}", summarize(&roll_call)));
+        let mut shown = self.verdicts.borrow_mut();
+        for row in roll_call.rows.iter().filter(|it| !it.is_blocking()) {
+            let line = format_row(row, BRIEF_NAMES_MAX);
+            if row.answer != ClientAnswer::NotSeen || shown.lines.insert(line.clone()) {
+                self.console.print(&line);
+            }
+        }
+        refuse_unaccepted(&roll_call, true)?;
+        shown.broker = report.clients.awaited.is_empty().then_some(id);
+        Ok(())
+    }
+
+    fn show_roll_call(&self, roll_call: &RollCall) {
+        self.console.print(&format!("roll call of the clients: {}", summarize(roll_call)));
+        for row in &roll_call.rows {
+            self.console.print(&format_row(row, NAMES_MAX));
+        }
+        for sentence in &roll_call.evidence {
+            self.console.print(&format!("  {sentence}"));
+        }
+    }
+
+    async fn take_roll_call(
+        &self,
+        occasion: RollCallOccasion,
+        report: &RollReport,
+        controllers: &ControllerSurvey,
+    ) -> RollCall {
+        let mut evidence = ClientEvidence {
+            controllers: self.load_controller_counts(),
+            verdict: Some(report.clients.clone()),
+            ..ClientEvidence::default()
+        };
+        for machine in &controllers.machines {
+            match machine.status() {
+                Some(status) => _ = evidence.controllers.insert(machine.host.clone(), status.client_requests.clone()),
+                None => evidence.silent_controllers.push(machine.host.clone()),
+            }
+        }
+        self.warn_if_unsaved(self.save_controller_counts(&evidence.controllers));
+        let evidence = self.read_brokers_evidence(report.in_kraft_mode.iter().copied(), evidence).await;
+        let evidence = self.add_frequent_errors(occasion, evidence).await;
+        let roll_call = evidence.take_roll_call(occasion, self.accepted());
+        self.verdicts.borrow_mut().latest = Some(roll_call.clone());
+        roll_call
+    }
+
+    /// `status` must work in a folder that it can't write to.
+    fn warn_if_unsaved(&self, saved: Result<(), Failure>) {
+        if let Err(failure) = saved {
+            self.console.print(&format!("WARNING: counts of refusals were not kept for later commands: {failure}"));
+        }
+    }
+
+    pub(crate) async fn read_clients(&self, id: i32) -> Result<ClientReading, Failure> {
+        self.brokers
+            .call(format!("the look at the clients of broker {id}"), WORK, |it| it.read_clients(NodeId(id)))
+            .await
+    }
+
+    /// Adds what these brokers show, and what the operator's folder has kept.
+    async fn read_brokers_evidence(
+        &self,
+        ids: impl Iterator<Item = i32>,
+        mut evidence: ClientEvidence,
+    ) -> ClientEvidence {
+        evidence.baseline = self.load_baseline();
+        for (id, reading) in for_each_broker(ids, async |id| self.read_clients(id).await).await {
+            let mut history = self.load_history(id);
+            if let Ok(reading) = &reading {
+                history.note(reading);
+                self.warn_if_unsaved(self.save_history(id, &history));
+            }
+            let reading = reading.map_err(|failure| failure.to_string());
+            evidence.brokers.insert(
+                id,
+                BrokerEvidence {
+                    reading,
+                    total: history.sum(),
+                    has_gap: history.has_gap,
+                    frequent: SuspectErrors::new(),
+                },
+            );
+        }
+        evidence
+    }
+
+    async fn add_frequent_errors(&self, occasion: RollCallOccasion, mut evidence: ClientEvidence) -> ClientEvidence {
+        let refused = evidence.list_new_refusals();
+        let watch = async |id| {
+            let counters = evidence.brokers.get(&id)?.reading.as_ref().ok()?.counters.as_ref().ok()?;
+            let mut suspects = find_suspects(&evidence.baseline, counters);
+            suspects.retain(|kind, _| {
+                !refused.contains_key(kind) && !self.accepted().covers(checks::Code::ErrorFrequent, kind)
+            });
+            if matches!(occasion, RollCallOccasion::Restart(restarted) if restarted != id) {
+                drop_routine(&mut suspects);
+            }
+            let earlier = self.verdicts.borrow_mut().counters.insert(id, counters.clone());
+            if let Some(earlier) = earlier.filter(|it| is_recent(it, counters)) {
+                keep_lasting(&mut suspects, &evidence.baseline, &earlier, counters);
+            }
+            Some(self.watch_suspects(id, suspects, &evidence.baseline, counters.clone()).await)
+        };
+        for (id, frequent) in for_each_broker(evidence.brokers.keys().copied(), watch).await {
+            evidence.brokers.entry(id).and_modify(|broker| broker.frequent = frequent.unwrap_or_default());
+        }
+        evidence
+    }
+
+    /// Returns those that keep coming. If the broker stops answering, they are judged at the next roll call.
+    async fn watch_suspects(
+        &self,
+        id: i32,
+        mut suspects: SuspectErrors,
+        baseline: &ClusterBaseline,
+        mut earlier: ClientCounters,
+    ) -> SuspectErrors {
         for pause in READ_AGAIN_AFTER {
             if suspects.is_empty() {
                 break;
             }
+            if pause > READ_AGAIN_AFTER[0] {
+                let kinds = Vec::from_iter(suspects.keys().cloned()).join(", ");
+                self.console.print_event(&format!("waiting: whether broker {id} keeps answering {kinds}"));
+            }
             sleep(pause).await;
-            let later = read().await?;
-            keep_lasting(&mut suspects, &before, [&earlier, &later]);
+            let Ok(ClientReading { counters: Ok(later), .. }) = self.read_clients(id).await else {
+                return SuspectErrors::new();
+            };
+            keep_lasting(&mut suspects, baseline, &earlier, &later);
             earlier = later;
         }
-        let fault = |(kind, rate): (String, f64)| ClientFault {
-            cause: describe_error(id, &before, &kind, rate),
-            accept: Acceptance::new(Code::ErrorFrequent, kind),
-        };
-        Ok(suspects.into_iter().map(fault).collect())
+        suspects
     }
+}
+
+fn is_judged(report: &RollReport) -> bool {
+    report.direction == RollDirection::Forward && !report.in_kraft_mode.is_empty()
 }

@@ -261,7 +261,7 @@ mod tests {
             held_back: Vec::new(),
             held_back_count: 0,
             ignored_requests: vec![(&store_zk::ToolRequest::DeleteTopic("orders".into())).into()],
-            clients: Default::default(),
+            client_requests: Default::default(),
             foreign_writes: 0,
             hold_given_up: false,
             copy: None,

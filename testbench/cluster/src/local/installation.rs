@@ -93,7 +93,13 @@ impl TestCluster<'_> {
         if !self.setup.demands_spare_replicas {
             self.accept("TOO_FEW_REPLICAS:*")?;
         }
-        if self.setup.has_jmx { Ok(()) } else { self.accept("CLIENTS_UNKNOWN:*") }
+        // Only scenarios with JMX are about the clients. Many others have requests refused on purpose.
+        if !self.setup.has_jmx {
+            for finding in ["CLIENTS_UNKNOWN:*", "CLIENTS_REFUSED:*", "KAFKA_WILL_REFUSE:*"] {
+                self.accept(finding)?;
+            }
+        }
+        Ok(())
     }
 
     /// Accepts a finding such as `OLD_CLIENTS:Fetch` in `zk2kraft.toml`.

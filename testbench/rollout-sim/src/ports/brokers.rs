@@ -5,7 +5,10 @@ use diagnostics::Failure;
 use kafka_config::Properties;
 use metadata_core::id::NodeId;
 use restart_control::roll::RestartBaseline;
-use rollout::port::{BrokerServers, BrokerState, ErrorCounts, KraftConfig, PreparedSwitch, SwitchOrder, SwitchOutcome};
+use rollout::port::{
+    BrokerServers, BrokerState, ClientCounters, ClientReading, KraftConfig, PreparedSwitch, RefusalLog, SwitchOrder,
+    SwitchOutcome,
+};
 use tokio::time::{Instant, sleep};
 
 use super::{CallFault, SimPorts};
@@ -52,12 +55,10 @@ impl BrokerServers for SimPorts<'_> {
         self.call("read_state", |world| Ok(world.reach_broker(id.0)?.read_state())).await
     }
 
-    async fn read_errors(&self, id: NodeId) -> Result<ErrorCounts, Failure> {
-        self.call("read_errors", |world| world.reach_broker(id.0).map(|_| ErrorCounts::default())).await
-    }
-
-    fn recall_errors(&self, _: NodeId) -> Option<ErrorCounts> {
-        Some(ErrorCounts::default())
+    async fn read_clients(&self, id: NodeId) -> Result<ClientReading, Failure> {
+        let log = RefusalLog { reaches_start: true, ..RefusalLog::default() };
+        let reading = ClientReading { process: String::new(), counters: Ok(ClientCounters::default()), log: Ok(log) };
+        self.call("read_clients", |world| world.reach_broker(id.0).map(|_| reading)).await
     }
 
     async fn derive_kraft_config(&self, id: NodeId, _: &RestartBaseline) -> Result<KraftConfig, Failure> {

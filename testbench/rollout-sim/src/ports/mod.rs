@@ -47,6 +47,8 @@ pub(crate) struct SimPorts<'a> {
     hesitation: Duration,
     /// When the operator has last read a line, or answered.
     pub(crate) last_line: Cell<Instant>,
+    /// Each run has a folder of its own.
+    client_records: RefCell<std::collections::BTreeMap<String, Vec<u8>>>,
     is_killed: watch::Sender<bool>,
     is_interrupted: watch::Sender<bool>,
 }
@@ -55,6 +57,7 @@ impl<'a> SimPorts<'a> {
     pub(crate) fn new(world: &'a RefCell<SimWorld>, name: String, hesitation: Duration) -> Self {
         Self {
             world,
+            client_records: RefCell::default(),
             name,
             hesitation,
             last_line: Cell::new(Instant::now()),
@@ -123,6 +126,14 @@ impl OperatorConsole for SimPorts<'_> {
         self.name.clone()
     }
 
+    fn name_operator(&self) -> String {
+        self.name.clone()
+    }
+
+    fn read_clock(&self) -> metadata_core::id::TimestampMs {
+        metadata_core::id::TimestampMs(0)
+    }
+
     fn print(&self, _: &str) {
         self.last_line.set(Instant::now());
     }
@@ -145,6 +156,15 @@ impl OperatorConsole for SimPorts<'_> {
 
     fn save_report(&self, _: &str) -> Result<String, Failure> {
         Ok("report.html".to_owned())
+    }
+
+    fn save_client_record(&self, name: &str, json: &[u8]) -> Result<(), Failure> {
+        self.client_records.borrow_mut().insert(name.to_owned(), json.to_vec());
+        Ok(())
+    }
+
+    fn read_client_record(&self, name: &str) -> Option<Vec<u8>> {
+        self.client_records.borrow().get(name).cloned()
     }
 
     fn save_audit_log(&self, _: &[u8]) -> Result<(), Failure> {

@@ -22,7 +22,7 @@ fn list_kinds(tallies: &Value) -> BTreeSet<&str> {
 
 async fn check_nothing_is_counted(cluster: &TestCluster<'_>, when: &str) {
     let status = cluster.read_status().await;
-    let counts = &status["clients"];
+    let counts = &status["client_requests"];
     let is_empty = list_kinds(&counts["refused"]).is_empty() && list_kinds(&counts["refused_by_kafka_4"]).is_empty();
     cluster.run.check(&format!("nothing is counted {when}"), counts["since"].as_i64() > Some(0) && is_empty, counts);
 }
@@ -37,7 +37,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let forwarded = cluster.client.ask(0, &request_topic("old", "message.downconversion.enable", "true"), 5).await?;
     forwarded.topics.iter().try_for_each(|it| check_code(it.error_code))?;
     cluster.client.ask_controller(1, &request_topic("invalid", "retention.ms", "soon"), 5).await?;
-    let counts = cluster.read_status().await["clients"].take();
+    let counts = cluster.read_status().await["client_requests"].take();
     let is_true = list_kinds(&counts["refused"]) == ["CreateTopics.INVALID_CONFIG"].into()
         && list_kinds(&counts["refused_by_kafka_4"]) == ["CreateTopics.message.downconversion.enable"].into();
     run.check("both are counted", is_true, &counts);
@@ -47,7 +47,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     wait_until("it has stopped", async || !cluster.controllers.has_ours()).await?;
     cluster.controllers.restart(|_| true)?;
     cluster.wait_for_dual_write().await?;
-    let after = cluster.read_status().await["clients"].take();
+    let after = cluster.read_status().await["client_requests"].take();
     run.check("it has the same totals", after == counts, &after);
 
     cluster.roll_back().await?;

@@ -22,7 +22,7 @@ pub(super) const APPLICATIONS: ScenarioCatalog = ScenarioCatalog {
         scenario!("late-transaction", transactions::run_with_late_transaction),
         scenario!("unannounced-partitions", transactions::run_with_unannounced_partitions),
         scenario!("canary", canary::run),
-        scenario!("frequent-error", canary::run_with_frequent_error),
+        scenario!("refused-messages", canary::run_with_refused_messages),
         scenario!("counted-refusals", counted_refusals::run),
         scenario!("every-node", every_node::run),
         scenario!("kafkajs", admin_libraries::run, false),

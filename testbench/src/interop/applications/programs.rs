@@ -23,6 +23,15 @@ pub(super) fn with_coordinators(brokers: i32) -> ClusterSetup {
         .broker_setting("group.initial.rebalance.delay.ms", "0")
 }
 
+/// Returns the folder with a package such as [`LIBRDKAFKA`].
+pub(super) async fn install_librdkafka(run: &ScenarioRun, package: &str) -> Result<PathBuf, Failure> {
+    let shell = run.lab.shell().clone();
+    let cache = run.lab.install_kafka(TestedRelease::V3_9).await?.folder().to_owned();
+    let package = package.to_owned();
+    run_blocking("librdkafka is missing", move || install_python_package(&package, &cache, &|line| shell.note(line)))
+        .await
+}
+
 /// A process that is killed when this is dropped. All that it prints is in a file of the run.
 pub(super) struct RunningApplication {
     process: Child,
@@ -31,10 +40,19 @@ pub(super) struct RunningApplication {
 
 impl RunningApplication {
     pub(super) fn start(run: &ScenarioRun, name: &str, command: &mut Command) -> Result<Self, Failure> {
+        Self::start_with_input(run, name, command, Stdio::null())
+    }
+
+    pub(super) fn start_with_input(
+        run: &ScenarioRun,
+        name: &str,
+        command: &mut Command,
+        input: Stdio,
+    ) -> Result<Self, Failure> {
         let output = run.folder.join(format!("{name}.log"));
         let files = File::create(&output).and_then(|file| Ok((file.try_clone()?, file)));
         let (stdout, stderr) = files.map_err(Failure::unwritten(&output))?;
-        let command = command.current_dir(&run.folder).stdin(Stdio::null()).stdout(stdout).stderr(stderr);
+        let command = command.current_dir(&run.folder).stdin(input).stdout(stdout).stderr(stderr);
         let process = command.kill_on_drop(true).spawn().map_err(failed(&format!("{name} does not start")))?;
         Ok(Self { process, output })
     }
@@ -45,11 +63,9 @@ impl RunningApplication {
         action: &str,
         arguments: &[&str],
     ) -> Result<Self, Failure> {
-        let (run, shell) = (cluster.run, cluster.run.lab.shell().clone());
-        let cache = run.lab.install_kafka(TestedRelease::V3_9).await?.folder().to_owned();
-        let install = move || install_python_package(LIBRDKAFKA, &cache, &|line| shell.note(line));
+        let run = cluster.run;
         let mut python = Command::new("python3");
-        python.env("PYTHONPATH", run_blocking("librdkafka is missing", install).await?);
+        python.env("PYTHONPATH", install_librdkafka(run, LIBRDKAFKA).await?);
         python.args(["-u", "-c", include_str!("../../../python/applications.py"), action, &cluster.bootstrap()]);
         Self::start(run, &[&[action], arguments].concat().join("-"), python.args(arguments))
     }
@@ -65,7 +81,19 @@ impl RunningApplication {
 
     /// Waits until it has printed this many more such lines.
     pub(super) async fn wait_for_more(&self, words: &str, count: usize) -> Result<(), Failure> {
-        let wanted = self.count_lines(words) + count;
+        self.wait_for_count(words, self.count_lines(words) + count).await
+    }
+
+    /// Waits until it has printed a line that begins with any of these words.
+    pub(super) async fn wait_for_any(&self, words: &[&str]) -> Result<(), Failure> {
+        let what = format!("{} has one of {words:?}", self.output.display());
+        wait_until(&what, async || words.iter().any(|it| self.count_lines(it) > 0))
+            .await
+            .map_err(|failure| failure.why(tail(&self.read_output(), 5)))
+    }
+
+    /// Waits until it has printed this many such lines in all.
+    pub(super) async fn wait_for_count(&self, words: &str, wanted: usize) -> Result<(), Failure> {
         let what = format!("{} has {wanted} times {words:?}", self.output.display());
         wait_until(&what, async || self.count_lines(words) >= wanted)
             .await

@@ -76,10 +76,10 @@ pub(super) async fn run_with_late_transaction(run: &ScenarioRun) -> Result<(), F
     payments.wait_for_more("committed", 4).await?;
     cluster.client.write(0, TOPIC, 0, 1).await?;
     drop(payments);
-    let migrate = cluster.require("migrate --yes --brokers 0").await?;
+    let migrate = cluster.require("migrate --yes --brokers 0 --json").await?;
     run.check(
         "without a transaction there is nothing to see",
-        migrate.text.contains("no topic or group is in steady use"),
+        migrate.list_roll_call_names("not_seen", "topic") == [TOPIC],
         &migrate,
     );
 

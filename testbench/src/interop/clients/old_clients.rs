@@ -61,10 +61,11 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     run.check("each restart looks for them again", is_refused, restart);
     cluster.accept("OLD_CLIENTS:*")?;
 
-    for (stage, when) in [("brokers", "with brokers of Kafka 4"), ("finish", "at the end")] {
-        cluster.migrate(&format!("--until {stage}")).await?;
-        check_clients(run, &programs, when, &predictions).await?;
-    }
+    cluster.migrate("--until brokers").await?;
+    check_clients(run, &programs, "with brokers of Kafka 4", &predictions).await?;
+    cluster.check_refusal("migrate --yes", "CLIENTS_REFUSED:Produce.v2").await?;
+    cluster.migrate("--accept CLIENTS_REFUSED:*,KAFKA_WILL_REFUSE:*").await?;
+    check_clients(run, &programs, "at the end", &predictions).await?;
     cluster.check_works().await
 }
 

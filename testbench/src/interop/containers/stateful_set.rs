@@ -125,8 +125,14 @@ pub(super) async fn run(run: &ScenarioRun, kind: ChartKind) -> Result<(), Failur
     site.init().await?;
     site.require("check").await?;
     if !run.quick {
-        let first = site.require(&format!("migrate --yes --brokers {}", ids[2])).await?;
-        run.check("the verdict has seen the producer", first.text.contains("as before (1 topic"), first);
+        let first = site.require(&format!("migrate --yes --json --brokers {}", ids[2])).await?;
+        run.check(
+            "the verdict has seen the producer",
+            !first.list_roll_call_names("served", "topic").is_empty(),
+            &first,
+        );
+        let unread = first.list_roll_call_names("not_seen", "broker");
+        run.check("it has read the pod's metrics, and its log from the start", unread.is_empty(), &first);
         site.check_refusal(&format!("migrate --yes --brokers {}", ids[0]), &format!("broker {} is next", ids[1]))
             .await?;
         evict_pods(&site).await?;

@@ -44,6 +44,8 @@ impl<'a> ClusterInUse<'a> {
         let workload = ClientWorkload::start(plan).await?;
         workload.begin_phase("all the way");
         cluster.init().await?;
+        // A user without rights is refused on purpose in every stage.
+        cluster.accept("CLIENTS_REFUSED:*")?;
         Ok(Self { workload, users: PlainLogins::at(&cluster.bootstrap_at(SASL_LISTENER)), cluster })
     }
 

@@ -48,6 +48,8 @@ impl<'a> OnlineMigration<'a> {
     async fn install_controllers(&mut self) -> Result<(), Failure> {
         if !self.cluster.is_initialized() {
             self.cluster.init().await?;
+            // Users without rights are refused on purpose in every stage.
+            self.cluster.accept("CLIENTS_REFUSED:*")?;
             self.login.complete_init(&self.cluster)?;
         }
         self.migrate("--until controllers").await?;

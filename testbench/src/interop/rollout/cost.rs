@@ -26,7 +26,7 @@ struct MigrationCost {
     turns: Vec<f64>,
     /// The part of each turn before the broker is stopped. For the first that includes the rest of the baseline.
     preparations: Vec<f64>,
-    /// From then until its clients are found to be served as before.
+    /// From then until the verdict on its clients.
     verdicts: Vec<f64>,
     migration: f64,
     without_controller_at_takeover: f64,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kafka_protocol::ResponseError;
-use kafka_wire::client::{BrokerConnection, ChannelSecurity, PartitionName};
+use kafka_wire::client::{BrokerConnection, ChannelSecurity, ListedGroup, PartitionName, list_groups};
 use kafka_wire::error::ChannelError;
 use metadata_core::foreign_text::{abbreviate_list, excerpt};
 use metadata_core::id::NodeId;
@@ -13,7 +13,7 @@ use metadata_core::image::{BrokerRegistration, ListenerEndpoint};
 use tokio::time::{Instant, timeout};
 
 use crate::roll::BrokerRun;
-use crate::verdict::groups::CommittedOffsets;
+use crate::verdict::groups::GroupActivity;
 use crate::verdict::requests::{self, ListedOffsets, OffsetKind, PartitionsByTopic};
 use crate::verdict::topics::PartitionOffsets;
 use crate::verdict::watch::ClusterActivity;
@@ -65,16 +65,18 @@ pub(super) struct BrokerActivity {
     high_watermarks: ListedOffsets,
     last_stable: ListedOffsets,
     /// `None` if it has not listed them.
-    groups: Option<BTreeMap<String, Option<CommittedOffsets>>>,
+    groups: Option<BTreeMap<String, GroupActivity>>,
     denied_groups: Vec<String>,
     is_loading: bool,
+    is_in_kraft_mode: bool,
 }
 
 impl BrokerActivity {
     pub(super) fn add_to(self, id: NodeId, seen: &mut ClusterActivity, denied: &mut DeniedNames) {
         for (name, (high_watermark, _)) in self.high_watermarks.offsets {
             if let Some((last_stable, _)) = self.last_stable.offsets.get(&name).copied() {
-                seen.topics.entry(name.0).or_default().push((name.1, PartitionOffsets { high_watermark, last_stable }));
+                let offsets = PartitionOffsets { high_watermark, last_stable, is_in_kraft_mode: self.is_in_kraft_mode };
+                seen.topics.entry(name.0).or_default().push((name.1, offsets));
             }
         }
         denied.topics.extend(self.high_watermarks.denied);
@@ -131,7 +133,7 @@ impl BrokerLine {
         &mut self,
         mut partitions: PartitionsByTopic,
         denied: &DeniedNames,
-        steady_groups: &BTreeSet<String>,
+        active_groups: &BTreeSet<String>,
         is_due: bool,
     ) -> Option<BrokerActivity> {
         match &self.failure {
@@ -140,7 +142,7 @@ impl BrokerLine {
             _ => {}
         }
         partitions.retain(|name, _| !denied.has_topic(name));
-        match limit_time(self.ask_for_activity(&partitions, denied, steady_groups, is_due)).await {
+        match limit_time(self.ask_for_activity(&partitions, denied, active_groups, is_due)).await {
             Ok(activity) => {
                 (self.failure, self.was_loading) = (None, activity.is_loading);
                 Some(activity)
@@ -157,7 +159,7 @@ impl BrokerLine {
         &mut self,
         partitions: &PartitionsByTopic,
         denied: &DeniedNames,
-        steady_groups: &BTreeSet<String>,
+        active_groups: &BTreeSet<String>,
         is_due: bool,
     ) -> Result<BrokerActivity, ChannelError> {
         let mut broker = match self.connection.take() {
@@ -167,22 +169,32 @@ impl BrokerLine {
         let mut activity = BrokerActivity {
             high_watermarks: requests::list_offsets(&mut broker, partitions, OffsetKind::HighWatermark).await?,
             last_stable: requests::list_offsets(&mut broker, partitions, OffsetKind::LastStable).await?,
+            is_in_kraft_mode: self.is_in_kraft_mode,
             ..BrokerActivity::default()
         };
-        match requests::list_groups(&mut broker).await? {
+        match list_groups(&mut broker).await? {
             Err(code) => activity.is_loading = code == ResponseError::CoordinatorLoadInProgress.code(),
-            Ok(mut names) => {
+            Ok(mut listed) => {
                 // One whose members have died must stay in the sample.
-                names.sort_by_key(|name| !steady_groups.contains(name));
-                let groups = activity.groups.insert(names.iter().map(|name| (name.clone(), None)).collect());
-                for name in names.into_iter().filter(|it| !denied.groups.contains(it)).take(GROUPS_MAX) {
-                    match requests::fetch_offsets(&mut broker, &name).await? {
-                        Err(code) if code == ResponseError::GroupAuthorizationFailed.code() => {
-                            activity.denied_groups.push(name)
+                listed.sort_by_key(|it| (!active_groups.contains(&it.name), !it.has_members));
+                let mut groups = BTreeMap::new();
+                let mut asked = 0;
+                for ListedGroup { name, has_members } in listed {
+                    let mut committed = None;
+                    if asked < GROUPS_MAX && !denied.groups.contains(&name) {
+                        asked += 1;
+                        let fetched = requests::fetch_offsets(&mut broker, &name).await?;
+                        if fetched == Err(ResponseError::GroupAuthorizationFailed.code()) {
+                            activity.denied_groups.push(name.clone());
                         }
-                        committed => drop(groups.insert(name, committed.ok())),
+                        committed = fetched.ok();
                     }
+                    groups.insert(
+                        name,
+                        GroupActivity { committed, has_members, is_in_kraft_mode: self.is_in_kraft_mode },
+                    );
                 }
+                activity.groups = Some(groups);
             }
         }
         if self.is_in_kraft_mode && (is_due || self.was_loading) {
@@ -190,14 +202,6 @@ impl BrokerLine {
         }
         self.connection = Some(broker);
         Ok(activity)
-    }
-
-    /// Nothing, unless the last look has succeeded.
-    pub(super) async fn list_offsets(&mut self, partitions: &PartitionsByTopic, kind: OffsetKind) -> ListedOffsets {
-        let Some(mut broker) = self.connection.take() else { return ListedOffsets::default() };
-        let listed = limit_time(requests::list_offsets(&mut broker, partitions, kind)).await;
-        self.connection = listed.is_ok().then_some(broker);
-        listed.unwrap_or_default()
     }
 
     /// `None` if it does not say.

@@ -1,0 +1,204 @@
+//! The inventory of the clients: the software that each listener has seen, and the groups with their members' hosts.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+use kafka_config::kraft_mode::TargetRelease;
+use kafka_wire::client::BrokerSettings;
+use metadata_core::foreign_text::{abbreviate_list, excerpt};
+use serde::{Deserialize, Serialize};
+
+use crate::{ClientLogin, ClusterFacts, Kafka4Support, predict_kafka_4_support};
+
+/// What a broker calls a client that sends no name (KIP-511).
+const NO_NAME: &str = "unknown";
+
+/// A client's software at one listener, as the client names itself.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct ClientSoftware {
+    /// The name of the brokers' listener.
+    pub listener: String,
+    /// For example `librdkafka`.
+    pub name: String,
+    /// For example `2.3.0`.
+    pub version: String,
+}
+
+impl ClientSoftware {
+    /// Whether it has sent a name. Clients from before Kafka 2.4 send none, nor do a broker's fetchers.
+    pub fn is_named(&self) -> bool {
+        self.name != NO_NAME
+    }
+
+    /// Whether it is the Java client of this version of Kafka, which brokers of that version use too.
+    pub fn is_java_of(&self, release: &str) -> bool {
+        self.name == "apache-kafka-java" && self.version == release
+    }
+
+    /// Its name and version, without the listener.
+    pub fn describe(&self) -> String {
+        if self.is_named() { format!("{} {}", self.name, self.version) } else { "software without a name".to_owned() }
+    }
+}
+
+impl fmt::Display for ClientSoftware {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} at {}", self.describe(), self.listener)
+    }
+}
+
+/// What the brokers show of their clients before a migration.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
+pub struct ClientInventory {
+    /// The software that has connected since the brokers' starts, by listener.
+    pub software: Vec<SoftwareEntry>,
+    /// The groups that have members.
+    pub groups: Vec<GroupEntry>,
+    /// How many more groups have none.
+    pub empty_groups: usize,
+    /// What could not be seen, each with the reason.
+    pub unseen: Vec<String>,
+}
+
+/// One kind of software at one listener.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct SoftwareEntry {
+    /// Which, and where.
+    #[serde(flatten)]
+    pub software: ClientSoftware,
+    /// How many connections it has to all brokers now. A job that has ended has none.
+    pub connections: u64,
+    /// What the new release will do to it, in a few words.
+    pub outlook: String,
+}
+
+/// A group with members.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct GroupEntry {
+    /// Its `group.id`.
+    pub name: String,
+    /// How many members it has; `None` if it was not described.
+    pub members: Option<usize>,
+    /// The addresses from which they have joined.
+    pub hosts: BTreeSet<String>,
+}
+
+impl ClientInventory {
+    /// The inventory of a cluster.
+    pub fn of(facts: &ClusterFacts) -> Self {
+        let mut inventory = Self::default();
+        for (software, connections) in sum_connections(facts) {
+            let outlook = describe_outlook(software, facts);
+            inventory.software.push(SoftwareEntry { software: software.clone(), connections, outlook });
+        }
+        let mut gaps = BTreeMap::<String, Vec<_>>::new();
+        for machine in &facts.machines {
+            match (machine.broker, &machine.requests) {
+                (None, _) | (_, Some(Ok(_))) => {}
+                (Some(id), Some(Err(why))) => gaps.entry(format!("software, because {why}")).or_default().push(id),
+                (Some(id), None) => {
+                    gaps.entry("software, which is only read from brokers on ZooKeeper".to_owned())
+                        .or_default()
+                        .push(id);
+                }
+            }
+        }
+        if facts.machines.is_empty() {
+            inventory
+                .unseen
+                .push("software, which only the brokers' machines show: run `zk2kraft init` first".to_owned());
+        }
+        for (id, listed) in &facts.brokers.groups {
+            if let Err(why) = listed {
+                gaps.entry(format!("groups, because {why}")).or_default().push(*id);
+            }
+            for (group, members) in listed.iter().flatten() {
+                if !group.has_members {
+                    inventory.empty_groups += 1;
+                    continue;
+                }
+                inventory.groups.push(GroupEntry {
+                    name: excerpt(&group.name).to_owned(),
+                    members: members.as_ref().map(|it| it.count),
+                    hosts: members.iter().flat_map(|it| &it.hosts).map(|it| excerpt(it).to_owned()).collect(),
+                });
+            }
+        }
+        inventory.groups.sort_by(|one, other| one.name.cmp(&other.name));
+        for (gap, ids) in gaps {
+            inventory.unseen.push(format!("broker {}: {gap}", abbreviate_list(&ids, 3, ids.len())));
+        }
+        inventory
+    }
+}
+
+/// The software of all brokers, with its connections.
+pub(crate) fn sum_connections(facts: &ClusterFacts) -> BTreeMap<&ClientSoftware, u64> {
+    let mut all = BTreeMap::<_, u64>::new();
+    for counts in facts.machines.iter().filter_map(|it| it.requests.as_ref()?.as_ref().ok()) {
+        for (software, connections) in &counts.connections {
+            let sum = all.entry(software).or_default();
+            *sum = sum.saturating_add(*connections);
+        }
+    }
+    // Every connection has no name at first.
+    all.retain(|software, connections| software.is_named() || *connections > 0);
+    all
+}
+
+/// What Kafka 4 does to this software with each login that its listener offers; `None` stands for one that was not measured, such as
+/// Kerberos. If the listener's settings are not known, it may offer any.
+pub(crate) fn predict_logins(
+    software: &ClientSoftware,
+    facts: &ClusterFacts,
+) -> Vec<(Option<ClientLogin>, Kafka4Support)> {
+    let mut logins = BTreeSet::new();
+    for (.., settings) in facts.brokers.known_settings() {
+        logins.extend(list_logins(&settings, &software.listener));
+    }
+    if logins.is_empty() {
+        logins.extend([ClientLogin::None, ClientLogin::Plain, ClientLogin::Scram, ClientLogin::MutualTls].map(Some));
+    }
+    let predict = |login: Option<ClientLogin>| {
+        let measured = predict_kafka_4_support(&software.name, &software.version, login.unwrap_or(ClientLogin::None));
+        match (login, measured) {
+            (None, Kafka4Support::Served) => (login, Kafka4Support::NotMeasured),
+            (_, measured) => (login, measured),
+        }
+    };
+    logins.into_iter().map(predict).collect()
+}
+
+fn list_logins(settings: &BrokerSettings, listener: &str) -> Vec<Option<ClientLogin>> {
+    let Some(protocol) = settings.protocol_of(listener) else { return Vec::new() };
+    if !protocol.sasl {
+        return vec![Some(if settings.has_mtls_at(listener) { ClientLogin::MutualTls } else { ClientLogin::None })];
+    }
+    let choose_login = |mechanism: &str| match mechanism {
+        "PLAIN" => Some(ClientLogin::Plain),
+        _ if mechanism.starts_with("SCRAM-") => Some(ClientLogin::Scram),
+        _ => None,
+    };
+    settings.list_mechanisms_at(listener).into_iter().map(choose_login).collect()
+}
+
+fn describe_outlook(software: &ClientSoftware, facts: &ClusterFacts) -> String {
+    if facts.controllers.target != TargetRelease::Kafka4 {
+        return "Kafka 3.9 has dropped no client".to_owned();
+    }
+    if !software.is_named() {
+        return "judged by its requests; brokers have no name either".to_owned();
+    }
+    let predictions = predict_logins(software, facts);
+    for (_, support) in &predictions {
+        if let Kafka4Support::Refused { reason, .. } = support {
+            return format!("REFUSED: {reason}");
+        }
+    }
+    let served = predictions.iter().filter(|(_, support)| *support == Kafka4Support::Served).count();
+    match served {
+        0 => "not measured with Kafka 4".to_owned(),
+        _ if served == predictions.len() => "Kafka 4 serves it".to_owned(),
+        _ => "Kafka 4 serves it; not measured with every login of this listener".to_owned(),
+    }
+}

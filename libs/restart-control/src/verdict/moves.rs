@@ -1,0 +1,72 @@
+//! When an offset was seen to move, and what that says about its clients.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use super::RestartPeriods;
+
+/// The longest pause of an offset that counts as busy.
+pub(super) const PAUSE_MAX: Duration = Duration::from_secs(15);
+
+/// How long the verdict waits after a restart for a busy offset to move. That gives its clients the time to be refused.
+const MOVE_AWAITED_FOR: Duration = Duration::from_secs(30);
+
+/// What was seen of the clients behind an offset.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum OffsetUsage {
+    /// It was never seen to move.
+    Idle,
+    /// It has moved since the last restart.
+    InUse,
+    /// It was busy until that restart, and may move any moment.
+    Awaited,
+    /// It has moved, but not since the last restart.
+    Silent,
+}
+
+/// The moments are those of the looks that have seen the offset.
+#[derive(Debug, Clone)]
+pub(super) struct OffsetMoves {
+    pub(super) seen_at: Instant,
+    pub(super) count: u32,
+    /// The look that has seen its last move.
+    moved_at: Instant,
+    /// The look before that one.
+    moved_after: Instant,
+    /// The look that has seen the move before the last.
+    moved_before: Instant,
+}
+
+impl OffsetMoves {
+    /// An offset that is first seen `now`.
+    pub(super) fn new(now: Instant) -> Self {
+        Self { seen_at: now, count: 0, moved_at: now, moved_after: now, moved_before: now }
+    }
+
+    pub(super) fn note(&mut self, has_moved: bool, now: Instant) {
+        if has_moved {
+            self.count = self.count.saturating_add(1);
+            self.moved_before = self.moved_at;
+            self.moved_after = self.seen_at;
+            self.moved_at = now;
+        }
+        self.seen_at = now;
+    }
+
+    pub(super) fn has_moved_twice_since(&self, moment: Instant) -> bool {
+        self.moved_before > moment
+    }
+
+    pub(super) fn judge(&self, restarts: &RestartPeriods, now: Instant) -> OffsetUsage {
+        if self.count == 0 {
+            return OffsetUsage::Idle;
+        }
+        let Some(restart) = restarts.last() else { return OffsetUsage::InUse };
+        if self.moved_after >= restart.end {
+            return OffsetUsage::InUse;
+        }
+        let was_busy = self.moved_at + PAUSE_MAX >= restart.start;
+        if was_busy && now < restart.end + MOVE_AWAITED_FOR { OffsetUsage::Awaited } else { OffsetUsage::Silent }
+    }
+}

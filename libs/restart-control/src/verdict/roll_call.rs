@@ -1,0 +1,117 @@
+//! The roll call: which clients the new release has served, which were harmed, and which were not seen.
+
+use checks::Acceptance;
+use metadata_core::foreign_text::abbreviate_list;
+use serde::{Deserialize, Serialize};
+
+use super::NameSample;
+
+/// All that is known of the clients at one moment.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RollCall {
+    /// What it rests on, and over how long a time, in sentences.
+    pub evidence: Vec<String>,
+    /// The rows, in the order of their answers.
+    pub rows: Vec<RollCallRow>,
+}
+
+/// The three things that can be known of a client.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ClientAnswer {
+    /// The new release was seen to serve it.
+    Served,
+    /// Neither was seen. It may have ended, may run rarely, or may fail without a trace at the brokers.
+    NotSeen,
+    /// It was refused, or will be.
+    Harmed,
+}
+
+impl ClientAnswer {
+    /// As it is printed.
+    pub fn label(self) -> &'static str {
+        match self {
+            Self::Served => "served",
+            Self::NotSeen => "not seen",
+            Self::Harmed => "HARMED",
+        }
+    }
+}
+
+/// What the names in a row are.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum RowSubject {
+    /// Client software at a listener, such as `librdkafka 2.3.0 at CLIENTS`.
+    Software,
+    /// Topics.
+    Topic,
+    /// Partitions, such as `orders-2`.
+    Partition,
+    /// Groups.
+    Group,
+    /// A kind of refusal or error: `login`, `Produce.v2` or `Produce.INVALID_RECORD`.
+    Request,
+    /// Brokers, by their ids.
+    Broker,
+    /// Controllers, by their machines.
+    Controller,
+    /// The row has no names, and its detail is a whole sentence.
+    Other,
+}
+
+impl RowSubject {
+    /// The word before this many names; empty if they need none.
+    fn introduce(self, count: usize) -> String {
+        let noun = match self {
+            Self::Topic => "topic",
+            Self::Partition => "partition",
+            Self::Group => "group",
+            Self::Broker => "broker",
+            Self::Controller => "controller",
+            Self::Software | Self::Request | Self::Other => return String::new(),
+        };
+        if count == 1 { format!("{noun} ") } else { format!("{noun}s ") }
+    }
+}
+
+/// Some clients of which the same is known.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RollCallRow {
+    /// What is known.
+    pub answer: ClientAnswer,
+    /// What the names are.
+    pub subject: RowSubject,
+    /// The things that it is about.
+    #[serde(flatten)]
+    pub things: NameSample,
+    /// What was seen of them.
+    pub detail: String,
+    /// What the operator must accept to go on in spite of it; empty if it stops nothing.
+    pub accept: Vec<Acceptance>,
+    /// Whether the operator has accepted all of that.
+    pub is_accepted: bool,
+}
+
+impl RollCallRow {
+    /// A row that stops nothing.
+    pub fn new(answer: ClientAnswer, subject: RowSubject, things: NameSample, detail: impl Into<String>) -> Self {
+        Self { answer, subject, things, detail: detail.into(), accept: Vec::new(), is_accepted: false }
+    }
+
+    /// Whether the migration must not go on because of it.
+    pub fn is_blocking(&self) -> bool {
+        !self.accept.is_empty() && !self.is_accepted
+    }
+
+    /// The row as a sentence without its answer, with at most this many names.
+    pub fn describe(&self, names_max: usize) -> String {
+        let NameSample { count, names } = &self.things;
+        let accepted = if self.is_accepted { " (accepted)" } else { "" };
+        if self.subject == RowSubject::Other {
+            return format!("{}{accepted}", self.detail);
+        }
+        let names = abbreviate_list(names, names_max, *count);
+        format!("{}{names}: {}{accepted}", self.subject.introduce(*count), self.detail)
+    }
+}

@@ -1,0 +1,92 @@
+//! What a broker's machine shows of its clients.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use checks::{ClientSoftware, MissingFact};
+use serde::{Deserialize, Serialize};
+
+/// The kind of a failed login or TLS handshake. Other kinds are a request with a version, as in `Produce.v2`, or with an error,
+/// as in `Produce.INVALID_RECORD`.
+pub const FAILED_LOGIN: &str = "login";
+
+/// What one process of a broker has recorded of its clients since its start.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct ClientReading {
+    /// A text that differs for each process of that broker.
+    pub process: String,
+    /// Its metrics.
+    pub counters: Result<ClientCounters, MissingFact>,
+    /// Its log.
+    pub log: Result<RefusalLog, MissingFact>,
+}
+
+/// A broker's metrics about its clients.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub struct ClientCounters {
+    /// How long it has run.
+    pub uptime: Duration,
+    /// Its version of Kafka, such as `3.9.2`; empty if it does not say.
+    pub release: String,
+    /// The errors in its responses, and its failed logins, by kind.
+    pub errors: BTreeMap<String, ErrorCount>,
+    /// The listeners at which a login has failed.
+    pub listeners_with_failed_logins: BTreeSet<String>,
+    /// The software that has connected, with the connections that it has now. A client names itself before it logs in, so
+    /// one that was refused is here too.
+    pub connections: Vec<(ClientSoftware, u64)>,
+}
+
+/// The errors of one kind.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
+pub struct ErrorCount {
+    /// How many there were.
+    pub count: u64,
+    /// Their number per second in about the last minute; 0 during the broker's first seconds.
+    pub minute_rate: f64,
+    /// The same as an average that decays by the factor e in 15 minutes; 0 for logins.
+    pub quarter_hour_rate: f64,
+}
+
+/// The refusals in a broker's log. Only the log has refused versions, and the clients' addresses.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RefusalLog {
+    /// Whether it was read from the broker's start on. If it is large, only its end is read.
+    pub reaches_start: bool,
+    /// How often each client was refused, by kind.
+    pub refusals: BTreeMap<String, Vec<(RefusedClient, u64)>>,
+}
+
+/// A client that was refused.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RefusedClient {
+    /// Its IP address.
+    pub address: String,
+    /// Its principal, such as `User:alice`, if it has logged in.
+    pub user: Option<String>,
+    /// Something that it was denied, such as `Topic orders`.
+    pub resource: Option<String>,
+    /// Whether its login has failed in the handshake of TLS or SASL, and not because of its credentials. That is how port scans and
+    /// most health checks fail.
+    pub is_in_handshake: bool,
+}
+
+impl RefusedClient {
+    /// What tells it from other clients: its user, because an address may change, or else the address. A load balancer's health
+    /// check has the address of all clients behind it, so a failed handshake is told from a failed login. The result has no comma,
+    /// because that would end an acceptance.
+    pub fn identify(&self) -> String {
+        if self.is_in_handshake {
+            return format!("{}/handshake", self.address);
+        }
+        self.user.as_ref().unwrap_or(&self.address).replace(',', ";")
+    }
+
+    /// For example `User:alice at 10.0.0.7 for Topic orders`.
+    pub fn describe(&self) -> String {
+        let user = self.user.as_ref().map(|it| format!("{it} at ")).unwrap_or_default();
+        let resource = self.resource.as_ref().map(|it| format!(" for {it}")).unwrap_or_default();
+        let moment = if self.is_in_handshake { " in the handshake" } else { "" };
+        format!("{user}{}{resource}{moment}", self.address)
+    }
+}

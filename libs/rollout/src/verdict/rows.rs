@@ -1,0 +1,386 @@
+//! Makes the roll call from all that was read. Pure.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use checks::{Acceptance, AcceptedFindings, Code};
+use controller::ClientRequestCounts;
+use diagnostics::counted;
+use metadata_core::foreign_text::abbreviate_list;
+use restart_control::verdict::ClientAnswer::{Harmed, NotSeen, Served};
+use restart_control::verdict::{ClientAnswer, ClientVerdict, NameSample, RollCall, RollCallRow, RowSubject};
+
+use super::baseline::ClusterBaseline;
+use super::error_class::{ErrorClass, classify};
+use super::frequent::SuspectErrors;
+use super::tally::{ClientTally, KindTally};
+use crate::port::ClientReading;
+use crate::wording::{format_duration, name_brokers};
+
+/// How many clients or kinds of software a sentence names.
+const NAMED_MAX: usize = 5;
+
+/// When the roll call is taken.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum RollCallOccasion {
+    /// This broker has just been restarted.
+    Restart(i32),
+    /// The operator asks, or the migration ends.
+    Inquiry,
+    /// The point of no return is next. What could not be counted, and what Kafka will refuse, must be accepted now.
+    Finalization,
+}
+
+/// What is known of one broker in KRaft mode.
+#[derive(Debug)]
+pub(super) struct BrokerEvidence {
+    /// What it shows now, or why its machine does not say.
+    pub(super) reading: Result<ClientReading, String>,
+    /// With all earlier readings.
+    pub(super) total: ClientTally,
+    /// Whether it was restarted between two of these.
+    pub(super) has_gap: bool,
+    /// Its errors that keep coming.
+    pub(super) frequent: SuspectErrors,
+}
+
+/// All that was read.
+#[derive(Debug, Default)]
+pub(super) struct ClientEvidence {
+    pub(super) baseline: ClusterBaseline,
+    pub(super) brokers: BTreeMap<i32, BrokerEvidence>,
+    /// What each controller has said last, by its machine.
+    pub(super) controllers: BTreeMap<String, ClientRequestCounts>,
+    /// The machines of those that have not answered now.
+    pub(super) silent_controllers: Vec<String>,
+    /// `None` after the finalization.
+    pub(super) verdict: Option<ClientVerdict>,
+}
+
+/// The errors of one kind in the whole cluster, and where they were counted.
+#[derive(Default)]
+struct ClusterTally {
+    tally: KindTally,
+    brokers: Vec<i32>,
+    controllers: Vec<String>,
+}
+
+impl ClusterTally {
+    fn name_places(&self) -> String {
+        let mut places = Vec::new();
+        if !self.brokers.is_empty() {
+            places.push(name_brokers(&self.brokers));
+        }
+        if !self.controllers.is_empty() {
+            places.push(format!("the controller on {}", self.controllers.join(", ")));
+        }
+        places.join(" and ")
+    }
+}
+
+fn name_one(name: impl ToString) -> NameSample {
+    NameSample::from_iter([name.to_string()])
+}
+
+fn count_times(count: u64) -> String {
+    if count == 1 { "once".to_owned() } else { format!("{count} times") }
+}
+
+fn describe_clients(tally: &KindTally) -> String {
+    if tally.clients.is_empty() {
+        return "a client whose address is not known".to_owned();
+    }
+    abbreviate_list(tally.clients.values().map(|(client, _)| client.describe()), NAMED_MAX, tally.clients.len())
+}
+
+/// A refusal is accepted for each client that is known, so that the next client with the same fate stops the migration again.
+fn list_acceptances(code: Code, kind: &str, tally: &KindTally) -> Vec<Acceptance> {
+    if tally.clients.is_empty() {
+        return vec![Acceptance::new(code, kind)];
+    }
+    tally.clients.keys().map(|identity| Acceptance::new(code, format!("{kind}@{identity}"))).collect()
+}
+
+impl ClientEvidence {
+    pub(super) fn take_roll_call(&self, occasion: RollCallOccasion, accepted: &AcceptedFindings) -> RollCall {
+        let mut rows = self.judge_software(occasion);
+        rows.extend(self.judge_usage());
+        rows.extend(self.list_gaps(occasion));
+        rows.extend(self.judge_errors());
+        rows.extend(self.list_frequent_errors());
+        rows.extend(self.list_future_refusals(occasion, accepted));
+        rows.retain(|row| row.things.count > 0 || row.subject == RowSubject::Other);
+        for row in &mut rows {
+            row.is_accepted = !row.accept.is_empty() && row.accept.iter().all(|it| accepted.includes(it));
+        }
+        rows.sort_by_key(|row| row.answer);
+        RollCall { evidence: self.describe_evidence(), rows }
+    }
+
+    /// The refusals that the cluster did not have, by kind.
+    pub(super) fn list_new_refusals(&self) -> BTreeMap<String, KindTally> {
+        let periods = Vec::from_iter(self.brokers.values().map(|it| it.total.counted_for));
+        let mut new = BTreeMap::new();
+        for (kind, errors) in self.sum_errors() {
+            if classify(&kind) == ErrorClass::Refusal
+                && let Some(part) = self.baseline.find_new_part(&kind, &errors.tally, &periods)
+            {
+                new.insert(kind, part);
+            }
+        }
+        new
+    }
+
+    fn sum_errors(&self) -> BTreeMap<String, ClusterTally> {
+        let mut all = self.sum_at_controllers(|counts| &counts.refused);
+        let mut at_brokers = BTreeMap::<_, KindTally>::new();
+        for (id, broker) in &self.brokers {
+            for (kind, tally) in &broker.total.errors {
+                at_brokers.entry(kind).or_default().merge(tally, u64::saturating_add);
+                all.entry(kind.clone()).or_default().brokers.push(*id);
+            }
+        }
+        // A request that a broker has forwarded is counted by a controller too.
+        for (kind, tally) in at_brokers {
+            all.entry(kind.clone()).or_default().tally.merge(&tally, u64::max);
+        }
+        all
+    }
+
+    fn sum_at_controllers(
+        &self,
+        select: fn(&ClientRequestCounts) -> &BTreeMap<String, controller::RequestTally>,
+    ) -> BTreeMap<String, ClusterTally> {
+        let mut all = BTreeMap::<_, ClusterTally>::new();
+        for (host, counts) in &self.controllers {
+            for (kind, counted) in select(counts) {
+                let sum = all.entry(kind.clone()).or_default();
+                sum.tally.merge(&KindTally::of_controller(counted), u64::saturating_add);
+                sum.controllers.push(host.clone());
+            }
+        }
+        all
+    }
+
+    fn judge_errors(&self) -> Vec<RollCallRow> {
+        let new_refusals = self.list_new_refusals();
+        let mut rows = Vec::new();
+        for (kind, errors) in self.sum_errors() {
+            if let Some(new) = new_refusals.get(&kind) {
+                let detail = self.describe_refusal(new, &errors.name_places());
+                let row = RollCallRow::new(Harmed, RowSubject::Request, name_one(&kind), detail);
+                rows.push(RollCallRow { accept: list_acceptances(Code::ClientsRefused, &kind, new), ..row });
+            } else if let Some(detail) = self.describe_doubt(&kind, &errors) {
+                rows.push(RollCallRow::new(NotSeen, RowSubject::Request, name_one(&kind), detail));
+            }
+        }
+        rows
+    }
+
+    /// Why errors that are not a fault may have harmed a client all the same.
+    fn describe_doubt(&self, kind: &str, errors: &ClusterTally) -> Option<String> {
+        // Those have a row of their own.
+        if self.brokers.values().any(|it| it.frequent.contains_key(kind)) {
+            return None;
+        }
+        let how_often = format!("{} at {}", count_times(errors.tally.count), errors.name_places());
+        let doubt = match classify(kind) {
+            ErrorClass::Refusal => {
+                return Some(format!(
+                    "refused {how_often}, to {}. The cluster had such refusals before, so they could hide new ones",
+                    describe_clients(&errors.tally)
+                ));
+            }
+            ErrorClass::Retriable => "Clients retry that, and it is not known whether they succeeded",
+            ErrorClass::ChangedAnswer => {
+                "Old releases gave no error for that, and it is not known whether the client expects one"
+            }
+            ErrorClass::Answer | ErrorClass::Routine => return None,
+        };
+        let is_new = !self.baseline.has_kind(kind);
+        is_new.then(|| format!("answered {how_often}, and never before the restarts. {doubt}"))
+    }
+
+    fn describe_refusal(&self, new: &KindTally, places: &str) -> String {
+        let mut text = format!("refused {} at {places}, to {}", count_times(new.count), describe_clients(new));
+        if !new.listeners.is_empty() {
+            text += &format!(", on listener {}", abbreviate_list(&new.listeners, NAMED_MAX, new.listeners.len()));
+        }
+        let suspects = self.describe_suspect_software(&new.listeners);
+        let are_only_handshakes = !new.clients.is_empty() && new.clients.values().all(|(it, _)| it.is_in_handshake);
+        if !suspects.is_empty() && !are_only_handshakes {
+            text += &format!(
+                ". Software that has lost connections there: {}",
+                abbreviate_list(&suspects, NAMED_MAX, suspects.len())
+            );
+        }
+        if !self.baseline.has_counters {
+            text += ". It is not known whether that happened before, because this folder has no metrics from then";
+        }
+        text
+    }
+
+    fn list_frequent_errors(&self) -> Vec<RollCallRow> {
+        let mut by_kind = BTreeMap::<_, (Vec<i32>, f64)>::new();
+        for (id, broker) in &self.brokers {
+            for (kind, rate) in &broker.frequent {
+                let (brokers, sum) = by_kind.entry(kind).or_default();
+                brokers.push(*id);
+                *sum += rate;
+            }
+        }
+        let mut rows = Vec::new();
+        for (kind, (brokers, rate)) in by_kind {
+            let before = match self.baseline.find_rate(kind) * 60.0 {
+                ..0.5 => "hardly ever came before the restarts".to_owned(),
+                rate => format!("came at most {rate:.0} times a minute at a broker before the restarts"),
+            };
+            let detail =
+                format!("keeps coming {:.0} times a minute at {}, and {before}", rate * 60.0, name_brokers(&brokers));
+            let row = RollCallRow::new(Harmed, RowSubject::Request, name_one(kind), detail);
+            rows.push(RollCallRow { accept: vec![Acceptance::new(Code::ErrorFrequent, kind)], ..row });
+        }
+        rows
+    }
+
+    fn list_future_refusals(&self, occasion: RollCallOccasion, accepted: &AcceptedFindings) -> Vec<RollCallRow> {
+        let mut rows = Vec::new();
+        for (kind, requests) in self.sum_at_controllers(|counts| &counts.refused_by_kafka_4) {
+            let detail = format!(
+                "Kafka 4 will refuse this after the hand-over. Our controllers have allowed it {}, to {}",
+                count_times(requests.tally.count),
+                describe_clients(&requests.tally)
+            );
+            let mut row = RollCallRow::new(Harmed, RowSubject::Request, name_one(&kind), detail);
+            if occasion == RollCallOccasion::Finalization || accepted.covers(Code::KafkaWillRefuse, &kind) {
+                row.accept = vec![Acceptance::new(Code::KafkaWillRefuse, &kind)];
+            }
+            rows.push(row);
+        }
+        rows
+    }
+
+    fn judge_usage(&self) -> Vec<RollCallRow> {
+        use RowSubject::{Group, Other, Partition, Topic};
+        let make_remark = |text: String| RollCallRow::new(NotSeen, Other, NameSample::default(), text);
+        let Some(ClientVerdict { coverage, unseen, remarks, .. }) = &self.verdict else {
+            return vec![make_remark("topics and groups, which are only watched until the finalization".to_owned())];
+        };
+        let lists: [(ClientAnswer, RowSubject, &NameSample, &str); 9] = [
+            (Served, Topic, &coverage.served_topics, "written at the new release"),
+            (Served, Group, &coverage.served_groups, "committed at the new release"),
+            (NotSeen, Topic, &coverage.silent_topics, "written before the last restart, and not since"),
+            (NotSeen, Partition, &coverage.silent_partitions, "written before the last restart, and not since"),
+            (NotSeen, Group, &coverage.silent_groups, "no commit since the last restart, although there are members"),
+            (
+                NotSeen,
+                Group,
+                &coverage.partly_stuck_groups,
+                "commits, but not for every partition that has new messages",
+            ),
+            (NotSeen, Group, &coverage.empty_groups, "no commit since the last restart, and no members"),
+            (NotSeen, Topic, &coverage.idle_topics, "not written while the controllers have watched"),
+            (NotSeen, Group, &coverage.idle_groups, "no commit while the controllers have watched"),
+        ];
+        let mut rows = Vec::new();
+        for (answer, subject, names, detail) in lists {
+            rows.push(RollCallRow::new(answer, subject, names.clone(), detail));
+        }
+        let mut on_zookeeper = Vec::new();
+        for (count, noun) in [(coverage.topics_on_zookeeper, "topic"), (coverage.groups_on_zookeeper, "group")] {
+            if count > 0 {
+                on_zookeeper.push(counted(count, noun));
+            }
+        }
+        if !on_zookeeper.is_empty() {
+            let things = on_zookeeper.join(" and ");
+            rows.push(make_remark(format!("{things}: only in use at brokers on ZooKeeper since the last restart")));
+        }
+        rows.extend(unseen.iter().chain(remarks).cloned().map(make_remark));
+        rows
+    }
+
+    /// The servers whose refusals could not be counted, with one row for each reason.
+    fn list_gaps(&self, occasion: RollCallOccasion) -> Vec<RollCallRow> {
+        let mut uncounted = BTreeMap::<String, Vec<i32>>::new();
+        let mut unlogged = BTreeMap::<String, Vec<i32>>::new();
+        for (id, broker) in &self.brokers {
+            let reading = match &broker.reading {
+                Ok(reading) => reading,
+                Err(why) => {
+                    uncounted.entry(format!("refusals and software, because {why}")).or_default().push(*id);
+                    continue;
+                }
+            };
+            if let Err(why) = &reading.counters {
+                uncounted.entry(format!("errors and software, because {why}")).or_default().push(*id);
+            }
+            let gap = match &reading.log {
+                Ok(log) if log.reaches_start => continue,
+                Ok(_) => "refused versions and the clients' addresses may be missing, because the part of the log that could be read \
+                          does not have the broker's start"
+                    .to_owned(),
+                Err(why) => format!("refused versions and the clients' addresses, because {why}"),
+            };
+            unlogged.entry(gap).or_default().push(*id);
+        }
+        let make_row = |detail: String, ids: &[i32]| {
+            RollCallRow::new(NotSeen, RowSubject::Broker, ids.iter().map(i32::to_string).collect(), detail)
+        };
+        let mut rows = Vec::new();
+        for (detail, ids) in uncounted {
+            let mut row = make_row(detail, &ids);
+            if occasion == RollCallOccasion::Finalization {
+                row.accept = ids.iter().map(|id| Acceptance::new(Code::ClientsUnknown, id)).collect();
+            }
+            rows.push(row);
+        }
+        for (detail, ids) in unlogged {
+            rows.push(make_row(detail, &ids));
+        }
+        let restarted = Vec::from_iter(self.brokers.iter().filter(|(_, it)| it.has_gap).map(|(id, _)| *id));
+        rows.push(make_row(
+            "refusals between a reading and a later restart, because a restart clears the counts".to_owned(),
+            &restarted,
+        ));
+        let silent = self.silent_controllers.iter().collect();
+        rows.push(RollCallRow::new(
+            NotSeen,
+            RowSubject::Controller,
+            silent,
+            "the latest refusals, because there was no answer",
+        ));
+        rows
+    }
+
+    fn describe_evidence(&self) -> Vec<String> {
+        let periods = Vec::from_iter(self.brokers.values().map(|it| it.total.counted_for).filter(|it| !it.is_zero()));
+        let mut counts = format!(
+            "errors were counted at {} of {} in KRaft mode",
+            periods.len(),
+            counted(self.brokers.len(), "broker")
+        );
+        match periods.iter().min().zip(periods.iter().max()) {
+            Some((shortest, longest)) if shortest == longest => {
+                counts += &format!(", for {}", format_duration(*longest))
+            }
+            Some((shortest, longest)) => {
+                counts += &format!(", for {} to {}", format_duration(*shortest), format_duration(*longest));
+            }
+            None => {}
+        }
+        let answering = self.controllers.len();
+        if answering > 0 {
+            counts += &format!(", and at {} of zk2kraft", counted(answering, "controller"));
+        }
+        let mut sentences = vec![counts];
+        if let Some(ClientVerdict { coverage, .. }) = &self.verdict {
+            sentences.push(format!(
+                "topics and groups were watched for {}, of which {} since the last restart",
+                format_duration(Duration::from_secs(coverage.watched_seconds)),
+                format_duration(Duration::from_secs(coverage.seconds_since_restart))
+            ));
+        }
+        sentences
+    }
+}

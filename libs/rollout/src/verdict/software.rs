@@ -1,0 +1,120 @@
+//! The rows of the roll call about the clients' software. Pure.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use checks::{ClientLogin, ClientSoftware, Kafka4Support, predict_kafka_4_support};
+use restart_control::verdict::ClientAnswer::{NotSeen, Served};
+use restart_control::verdict::{RollCallRow, RowSubject};
+
+use super::rows::{ClientEvidence, RollCallOccasion};
+use crate::port::{ClientCounters, FAILED_LOGIN};
+
+type SoftwareSet<'a> = BTreeSet<&'a ClientSoftware>;
+
+impl ClientEvidence {
+    pub(super) fn judge_software(&self, occasion: RollCallOccasion) -> Vec<RollCallRow> {
+        let make_row = |answer, software: SoftwareSet<'_>, detail: &str| {
+            let names = software.iter().map(|it| self.name_software(it)).collect();
+            RollCallRow::new(answer, RowSubject::Software, names, detail)
+        };
+        let logged_in = self.list_logged_in_software();
+        let doubtful = self.list_doubtful_software();
+        let mut served = SoftwareSet::new();
+        let mut faulty = BTreeMap::<_, SoftwareSet<'_>>::new();
+        for software in &logged_in {
+            match self.find_fault_without_trace(software) {
+                Some(reason) => faulty.entry(reason).or_default().insert(software),
+                None => served.insert(software),
+            };
+        }
+        let mut rows = vec![make_row(Served, served, "connected to the new release")];
+        for (reason, software) in faulty {
+            rows.push(make_row(NotSeen, software, &format!("connected, but {reason}, and no broker would show that")));
+        }
+        rows.push(make_row(NotSeen, doubtful.clone(), "at a listener where logins fail, and brokers don't say whose"));
+
+        let (named, unnamed): (SoftwareSet<'_>, _) = self.baseline.software.iter().partition(|it| it.is_named());
+        let mut missing = &named - &doubtful;
+        if let RollCallOccasion::Restart(id) = occasion {
+            missing.retain(|it| self.baseline.connected.get(&id).is_some_and(|before| before.contains_key(it)));
+            if let Some(now) = self.brokers.get(&id) {
+                missing.retain(|it| !now.total.served.contains(it) && !now.total.doubtful.contains(it));
+            }
+            rows.push(make_row(
+                NotSeen,
+                missing,
+                &format!("connected to broker {id} before its restart, and not since"),
+            ));
+        } else {
+            rows.push(make_row(NotSeen, &missing - &logged_in, "connected to the old release, and not to the new one"));
+            rows.push(make_row(
+                NotSeen,
+                unnamed,
+                "only a refusal would show what became of it. Brokers send no name either",
+            ));
+        }
+        rows
+    }
+
+    /// The software at these listeners that may be what is refused, each with its connections to the migrated brokers.
+    pub(super) fn describe_suspect_software(&self, listeners: &BTreeSet<String>) -> Vec<String> {
+        let mut suspects = Vec::new();
+        for software in self.list_doubtful_software().into_iter().filter(|it| listeners.contains(&it.listener)) {
+            let before: u64 = self.brokers.keys().filter_map(|id| self.baseline.connected.get(id)?.get(software)).sum();
+            let now = self.count_connections(software);
+            if now == 0 || now < before {
+                suspects.push(format!("{} (from {before} to {now})", software.describe()));
+            }
+        }
+        suspects
+    }
+
+    fn list_counters(&self) -> impl Iterator<Item = &ClientCounters> {
+        self.brokers.values().filter_map(|it| it.reading.as_ref().ok()?.counters.as_ref().ok())
+    }
+
+    fn count_connections(&self, software: &ClientSoftware) -> u64 {
+        let all = self.list_counters().flat_map(|it| &it.connections);
+        all.filter(|(it, _)| it == software).map(|(_, count)| count).sum()
+    }
+
+    /// Beside logins that have always failed, such as those of a health check, a connection is taken for a proof.
+    fn list_logged_in_software(&self) -> SoftwareSet<'_> {
+        let newly_failing = self.list_new_refusals().remove(FAILED_LOGIN).unwrap_or_default().listeners;
+        let mut logged_in = SoftwareSet::new();
+        for broker in self.brokers.values() {
+            logged_in.extend(&broker.total.served);
+            for software in &broker.total.doubtful {
+                let with_scram = predict_kafka_4_support(&software.name, &software.version, ClientLogin::Scram);
+                let is_suspect =
+                    newly_failing.contains(&software.listener) || matches!(with_scram, Kafka4Support::Refused { .. });
+                if !is_suspect && self.count_connections(software) > 0 {
+                    logged_in.insert(software);
+                }
+            }
+        }
+        logged_in
+    }
+
+    /// The software that has connected, and was never seen to get past a login that fails for some.
+    fn list_doubtful_software(&self) -> SoftwareSet<'_> {
+        let connected: SoftwareSet<'_> = self.brokers.values().flat_map(|it| &it.total.doubtful).collect();
+        &connected - &self.list_logged_in_software()
+    }
+
+    /// A client that sees that Kafka 4 lacks a version does not send it, so it fails without a refusal.
+    fn find_fault_without_trace(&self, software: &ClientSoftware) -> Option<&'static str> {
+        if self.list_counters().any(|it| it.release.starts_with("3.")) {
+            return None;
+        }
+        match predict_kafka_4_support(&software.name, &software.version, ClientLogin::None) {
+            Kafka4Support::Refused { reason, .. } => Some(reason),
+            Kafka4Support::Served | Kafka4Support::NotMeasured => None,
+        }
+    }
+
+    fn name_software(&self, software: &ClientSoftware) -> String {
+        let may_be_brokers = self.baseline.releases.iter().any(|release| software.is_java_of(release));
+        if may_be_brokers { format!("{software} (perhaps the old brokers)") } else { software.to_string() }
+    }
+}

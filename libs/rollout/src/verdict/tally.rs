@@ -1,0 +1,146 @@
+//! Totals of what clients got at a broker, which outlast its process and the rotation of its log. Pure.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use checks::ClientSoftware;
+use controller::RequestTally;
+use serde::{Deserialize, Serialize};
+
+use super::error_class::is_denial;
+use crate::port::{ClientReading, FAILED_LOGIN, RefusedClient};
+
+/// The errors or refusals of one kind.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct KindTally {
+    pub(super) count: u64,
+    /// Only for failed logins.
+    pub(super) listeners: BTreeSet<String>,
+    /// The clients that are known, by their identities, each with its share of the count if that is known too.
+    pub(super) clients: BTreeMap<String, (RefusedClient, Option<u64>)>,
+}
+
+impl KindTally {
+    /// What one of our controllers has counted.
+    pub(super) fn of_controller(counted: &RequestTally) -> Self {
+        let mut tally = Self { count: counted.count, ..Self::default() };
+        for text in &counted.clients {
+            let client = match text.rsplit_once(" at ") {
+                Some((user, address)) => RefusedClient {
+                    address: address.to_owned(),
+                    user: Some(user.to_owned()),
+                    ..RefusedClient::default()
+                },
+                None => RefusedClient { address: text.clone(), ..RefusedClient::default() },
+            };
+            tally.clients.insert(client.identify(), (client, None));
+        }
+        tally
+    }
+
+    /// The part of the known clients' refusals that this client has had, from 0 to 1. `None` if it is not one of them.
+    pub(super) fn find_share(&self, identity: &str) -> Option<f64> {
+        let (_, own) = self.clients.get(identity)?;
+        let all: u64 = self.clients.values().filter_map(|(_, count)| *count).sum();
+        Some(own.unwrap_or(all).max(1) as f64 / all.max(1) as f64)
+    }
+
+    /// Takes another tally in. Two counts of the same thing become what `join` makes of them.
+    pub(super) fn merge(&mut self, other: &Self, join: fn(u64, u64) -> u64) {
+        self.count = join(self.count, other.count);
+        self.listeners.extend(other.listeners.iter().cloned());
+        for (identity, (client, count)) in &other.clients {
+            let (_, own) = self.clients.entry(identity.clone()).or_insert_with(|| (client.clone(), Some(0)));
+            *own = own.zip(*count).map(|(own, count)| join(own, count));
+        }
+    }
+}
+
+/// What clients got at one broker.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct ClientTally {
+    /// For how long its metrics have counted.
+    pub(super) counted_for: Duration,
+    pub(super) errors: BTreeMap<String, KindTally>,
+    /// The software that has got past the login.
+    pub(super) served: BTreeSet<ClientSoftware>,
+    /// The software that has connected to a listener at which logins fail, and may be what is refused there.
+    pub(super) doubtful: BTreeSet<ClientSoftware>,
+}
+
+impl ClientTally {
+    pub(super) fn of(reading: &ClientReading) -> Self {
+        let mut tally = Self::default();
+        if let Ok(counters) = &reading.counters {
+            tally.counted_for = counters.uptime;
+            for (kind, errors) in counters.errors.iter().filter(|(_, it)| it.count > 0) {
+                tally.errors.entry(kind.clone()).or_default().count = errors.count;
+            }
+            if let Some(logins) = tally.errors.get_mut(FAILED_LOGIN) {
+                logins.listeners.clone_from(&counters.listeners_with_failed_logins);
+            }
+            // A client that is refused has a connection too, for a moment.
+            let are_logins_failing = counters.errors.get(FAILED_LOGIN).is_some_and(|it| it.minute_rate > 0.0);
+            for (software, connections) in counters.connections.iter().filter(|(it, _)| it.is_named()) {
+                let has_any_login_failed = counters.listeners_with_failed_logins.contains(&software.listener);
+                if !has_any_login_failed || *connections > 0 && !are_logins_failing {
+                    tally.served.insert(software.clone());
+                } else {
+                    tally.doubtful.insert(software.clone());
+                }
+            }
+        }
+        for (kind, clients) in reading.log.iter().flat_map(|log| &log.refusals) {
+            // An authorizer also logs some denials that no response shows.
+            if is_denial(kind) && reading.counters.is_ok() && !tally.errors.contains_key(kind) {
+                continue;
+            }
+            let mut logged = KindTally::default();
+            for (client, count) in clients {
+                let clients = [(client.identify(), (client.clone(), Some(*count)))].into();
+                logged.merge(&KindTally { count: *count, clients, ..KindTally::default() }, u64::saturating_add);
+            }
+            tally.errors.entry(kind.clone()).or_default().merge(&logged, u64::max);
+        }
+        tally
+    }
+
+    /// As [`KindTally::merge`].
+    fn merge(&mut self, other: &Self, join: fn(u64, u64) -> u64) {
+        self.counted_for = Duration::from_secs(join(self.counted_for.as_secs(), other.counted_for.as_secs()));
+        for (kind, errors) in &other.errors {
+            self.errors.entry(kind.clone()).or_default().merge(errors, join);
+        }
+        self.served.extend(other.served.iter().cloned());
+        self.doubtful.extend(other.doubtful.iter().cloned());
+    }
+}
+
+/// All readings of one broker since its restart into KRaft mode.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct BrokerHistory {
+    /// The sum of its earlier processes.
+    ended: ClientTally,
+    process: String,
+    current: ClientTally,
+    /// Whether a process has ended. What it counted after its last reading is lost.
+    pub(super) has_gap: bool,
+}
+
+impl BrokerHistory {
+    pub(super) fn note(&mut self, reading: &ClientReading) {
+        if reading.process != self.process {
+            self.has_gap |= !self.process.is_empty();
+            self.ended = self.sum();
+            self.current = ClientTally::default();
+            self.process.clone_from(&reading.process);
+        }
+        self.current.merge(&ClientTally::of(reading), u64::max);
+    }
+
+    pub(super) fn sum(&self) -> ClientTally {
+        let mut sum = self.ended.clone();
+        sum.merge(&self.current, u64::saturating_add);
+        sum
+    }
+}
