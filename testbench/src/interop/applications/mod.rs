@@ -9,6 +9,7 @@ mod forgotten_transaction;
 mod neglected;
 mod platform;
 mod programs;
+mod roll_call;
 mod transactions;
 
 use testbed::kafka::TestedRelease::{V2_8, V3_9};
@@ -22,6 +23,8 @@ pub(super) const APPLICATIONS: ScenarioCatalog = ScenarioCatalog {
         scenario!("late-transaction", transactions::run_with_late_transaction),
         scenario!("unannounced-partitions", transactions::run_with_unannounced_partitions),
         scenario!("canary", canary::run),
+        scenario!("harms", roll_call::harms::run),
+        scenario!("healthy-changes", roll_call::healthy::run),
         scenario!("refused-messages", canary::run_with_refused_messages),
         scenario!("counted-refusals", counted_refusals::run),
         scenario!("every-node", every_node::run),
