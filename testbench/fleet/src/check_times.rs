@@ -62,10 +62,12 @@ async fn time_verbs(
     let (folder, zookeeper) = (cluster.folder.path(), cluster.zookeeper.connector.describe());
     let machines = FakeMachines::lay_out(folder, cluster.brokers.cluster_id(), &zookeeper, brokers, "").await?;
     fs::write(folder.join("reach.sh"), include_str!("slow_machine.sh")).map_err(Failure::unwritten(folder))?;
-    // The generated cluster has ACLs and encrypted passwords. `check` itself listens at the controller's ports.
+    // The generated cluster has ACLs and encrypted passwords. `check` itself listens at the controller's ports. And the stand-ins
+    // were not started with the files of these machines.
     let first_port = testbed::reserve_port()?;
     let completion = format!(
         r#"sed -i 's/{{config}}/{{launcher}}/; /^addresses/d; s/^first_port.*/first_port = {first_port}/' zk2kraft.toml
+        sed -i 's/^accept.*/accept = ["FILE_CHANGED:*"]/' zk2kraft.toml
         echo '"authorizer.class.name" = ""' >>zk2kraft.toml
         umask 077; mkdir secrets; echo password.encoder.secret={PASSWORD_ENCODER_SECRET} >secrets/controllers.properties"#
     );
