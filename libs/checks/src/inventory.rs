@@ -30,6 +30,12 @@ impl ClientSoftware {
         self.name != NO_NAME
     }
 
+    /// Whether a broker's entry for it, with this many connections, shows a client. Every connection has no name at first, so an
+    /// entry without a name shows one only while it is connected.
+    pub fn shows_client(&self, connections: u64) -> bool {
+        self.is_named() || connections > 0
+    }
+
     /// Whether it is the Java client of this version of Kafka, which brokers of that version use too.
     pub fn is_java_of(&self, release: &str) -> bool {
         self.name == "apache-kafka-java" && self.version == release
@@ -141,8 +147,7 @@ pub(crate) fn sum_connections(facts: &ClusterFacts) -> BTreeMap<&ClientSoftware,
             *sum = sum.saturating_add(*connections);
         }
     }
-    // Every connection has no name at first.
-    all.retain(|software, connections| software.is_named() || *connections > 0);
+    all.retain(|software, connections| software.shows_client(*connections));
     all
 }
 

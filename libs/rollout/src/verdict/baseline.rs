@@ -7,7 +7,7 @@ use checks::ClientSoftware;
 use serde::{Deserialize, Serialize};
 
 use super::error_class::is_logged;
-use super::frequent::{TIMES_AS_OFTEN, estimate_usual_rate};
+use super::frequent::{TIMES_AS_OFTEN, compute_mean_rate, estimate_usual_rate};
 use super::tally::{ClientTally, KindTally};
 use crate::port::{ClientReading, FAILED_LOGIN};
 
@@ -55,8 +55,7 @@ impl ClusterBaseline {
             if *connections > 0 {
                 self.connected.entry(id).or_default().insert(software.clone(), *connections);
             }
-            // Every connection has no name at first.
-            if *connections > 0 || software.is_named() {
+            if software.shows_client(*connections) {
                 self.software.insert(software.clone());
             }
         }
@@ -76,7 +75,7 @@ impl ClusterBaseline {
             // Refused versions are only in the log.
             for (kind, tally) in &errors {
                 let rate = self.rates.entry(kind.clone()).or_default();
-                *rate = rate.max(tally.count as f64 / counters.uptime.as_secs_f64().max(1.0));
+                *rate = rate.max(compute_mean_rate(tally.count, counters.uptime));
             }
         }
         for (kind, tally) in errors {

@@ -25,13 +25,14 @@ const RATE_KNOWN_AFTER: Duration = Duration::from_secs(120);
 /// The errors of a broker that may be frequent, each with its number per second.
 pub(super) type SuspectErrors = BTreeMap<String, f64>;
 
-fn compute_mean_rate(errors: &ErrorCount, uptime: Duration) -> f64 {
-    errors.count as f64 / uptime.as_secs_f64().max(1.0)
+/// Per second.
+pub(super) fn compute_mean_rate(count: u64, uptime: Duration) -> f64 {
+    count as f64 / uptime.as_secs_f64().max(1.0)
 }
 
 /// The highest of the rates that a broker shows, per second.
 pub(super) fn estimate_usual_rate(errors: &ErrorCount, uptime: Duration) -> f64 {
-    compute_mean_rate(errors, uptime).max(errors.minute_rate).max(errors.quarter_hour_rate)
+    compute_mean_rate(errors.count, uptime).max(errors.minute_rate).max(errors.quarter_hour_rate)
 }
 
 /// The rate from which an error is frequent, per second.
@@ -50,7 +51,7 @@ pub(super) fn find_suspects(baseline: &ClusterBaseline, now: &ClientCounters) ->
     for (kind, errors) in &now.errors {
         let mut rate = errors.minute_rate;
         if now.uptime < RATE_KNOWN_AFTER {
-            rate = rate.max(compute_mean_rate(errors, now.uptime));
+            rate = rate.max(compute_mean_rate(errors.count, now.uptime));
         }
         if rate >= find_limit(baseline, kind) {
             suspects.insert(kind.clone(), rate);

@@ -66,7 +66,10 @@ impl Rollout<'_> {
             let Some(roll_call) = self.take_roll_call_after_finalization(survey).await else { return Ok(()) };
             return self.refuse_harm_after_finalization(&roll_call);
         }
-        let Some(report) = survey.roll().filter(|it| is_judged(it)) else { return Ok(()) };
+        let Some(report) = survey.roll() else { return Ok(()) };
+        if !is_judged(report) {
+            return Ok(());
+        }
         let roll_call = self.take_roll_call(RollCallOccasion::Inquiry, report, &survey.controllers).await;
         self.show_roll_call(&roll_call);
         report.clients.check()?;
@@ -144,7 +147,10 @@ impl Rollout<'_> {
     /// # Errors
     /// Blocked: clients are harmed, and that is not accepted.
     pub(crate) async fn judge_restart(&self, report: &RollReport, since: Option<Instant>) -> Result<(), Failure> {
-        let Some(id) = report.clients.broker.filter(|_| is_judged(report)) else { return Ok(()) };
+        if !is_judged(report) {
+            return Ok(());
+        }
+        let Some(id) = report.clients.broker else { return Ok(()) };
         report.clients.check()?;
         // A broker that is down must be started whatever the clients get.
         if report.clients.is_restarting || self.verdicts.borrow().broker == Some(id) {
