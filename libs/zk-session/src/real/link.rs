@@ -227,7 +227,7 @@ fn connect_in_its_generation(
             runtime.map_err(|error| EstablishError::Config(format!("no runtime for the session: {error}")))?;
         let generation = oldest.get();
         let client = runtime.block_on(establish(config, generation, session.cloned()))?;
-        match runtime.block_on(async { timeout(config.request_timeout, generation.find_older(&client)).await }) {
+        match runtime.block_on(async { timeout(config.connection_timeout, generation.find_older(&client)).await }) {
             Ok(None) => return Ok((runtime, client, generation)),
             Ok(Some(older)) => oldest.lower_to(older),
             Err(_) => {

@@ -9,7 +9,7 @@ use zk_session::config::{TlsFiles, ZkClientConfig};
 use zk_session::real::ZooKeeperConnector;
 use zk_session::{ConnectError, ZkConnector};
 
-use crate::{config, run, session, shared_server};
+use crate::{config, connect, run, session, shared_server};
 
 async fn refusal(config: ZkClientConfig) -> ConnectError {
     match ZooKeeperConnector::new(config).connect().await {
@@ -81,6 +81,17 @@ fn a_server_that_serves_others_is_named_with_the_reason() {
         proxy.set_delay(Duration::from_millis(200));
         let error = refusal(hasty).await;
         assert!(error.to_string().contains("is serving but gave no session in time"), "{error}");
+    });
+}
+
+#[test]
+fn every_step_of_connecting_may_take_longer_than_a_request() {
+    run(async {
+        let server = shared_server().await;
+        let proxy = FaultProxy::start(server.socket_address()).await.unwrap();
+        let limited = ZkClientConfig { request_timeout: Duration::from_millis(50), ..config(&proxy.address()) };
+        proxy.set_delay(Duration::from_millis(200));
+        connect(&ZooKeeperConnector::new(limited)).await;
     });
 }
 
