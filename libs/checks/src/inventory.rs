@@ -174,6 +174,12 @@ pub(crate) fn predict_logins(
     logins.into_iter().map(predict).collect()
 }
 
+/// The first of these predictions that is a refusal.
+pub(crate) fn find_refusal(predictions: &[(Option<ClientLogin>, Kafka4Support)]) -> Option<&Kafka4Support> {
+    let mut outcomes = predictions.iter().map(|(_, support)| support);
+    outcomes.find(|support| matches!(support, Kafka4Support::Refused { .. }))
+}
+
 fn list_logins(settings: &BrokerSettings, listener: &str) -> Vec<Option<ClientLogin>> {
     let Some(protocol) = settings.protocol_of(listener) else { return Vec::new() };
     if !protocol.sasl {
@@ -195,10 +201,8 @@ fn describe_outlook(software: &ClientSoftware, facts: &ClusterFacts) -> String {
         return "judged by its requests; brokers have no name either".to_owned();
     }
     let predictions = predict_logins(software, facts);
-    for (_, support) in &predictions {
-        if let Kafka4Support::Refused { reason, .. } = support {
-            return format!("REFUSED: {reason}");
-        }
+    if let Some(Kafka4Support::Refused { reason, .. }) = find_refusal(&predictions) {
+        return format!("REFUSED: {reason}");
     }
     let served = predictions.iter().filter(|(_, support)| *support == Kafka4Support::Served).count();
     match served {

@@ -10,7 +10,7 @@ use kafka_config::kraft_mode::TargetRelease;
 use metadata_core::foreign_text::PrintableText;
 use metadata_core::id::NodeId;
 
-use crate::inventory::{predict_logins, sum_connections};
+use crate::inventory::{find_refusal, predict_logins, sum_connections};
 use crate::{ClusterFacts, Code, Finding, FindingSubject, Kafka4Support, MissingFact, RequestCount, RequestCounts};
 
 /// The requests of Kafka 3.9 whose first versions Kafka 4 refuses, each with the oldest that it accepts.
@@ -87,11 +87,7 @@ pub(super) fn unsupported_software(facts: &ClusterFacts) -> Vec<Finding> {
     }
     for (software, connections) in sum_connections(facts) {
         let predictions = predict_logins(software, facts);
-        let refusal = predictions.iter().find_map(|(_, support)| match support {
-            Kafka4Support::Refused { reason, remedy } => Some((reason, remedy)),
-            _ => None,
-        });
-        let Some((reason, upgrade)) = refusal else { continue };
+        let Some(Kafka4Support::Refused { reason, remedy: upgrade }) = find_refusal(&predictions) else { continue };
         let mut cause = format!("it would fail with Kafka 4, because {reason}");
         if predictions.iter().any(|(_, support)| !matches!(support, Kafka4Support::Refused { .. })) {
             cause += ". The listener has other logins too, and the brokers don't show which one it uses";
