@@ -7,7 +7,7 @@ use super::baseline::ClusterBaseline;
 use super::error_class::{ErrorClass, classify};
 use crate::port::{ClientCounters, ErrorCount};
 
-/// The pauses between the readings, for as long as an error is frequent. A large group may take this long to rebalance.
+/// The times from one reading to the next, for as long as an error is frequent. A large group may take this long to rebalance.
 pub(super) const READ_AGAIN_AFTER: [Duration; 3] = [Duration::from_secs(4), Duration::from_secs(10), SLOWEST_PERIOD];
 
 /// Kafka Streams commits every 30 s by default, and an error at each commit must show.

@@ -22,7 +22,7 @@ use futures::future::join;
 use metadata_core::id::NodeId;
 use restart_control::roll::{RollDirection, RollQuestion, RollReport};
 use restart_control::verdict::{ClientAnswer, RollCall};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep_until};
 
 use self::baseline::ClusterBaseline;
 use self::frequent::{READ_AGAIN_AFTER, SuspectErrors, drop_routine, find_suspects, is_recent, keep_lasting};
@@ -121,8 +121,7 @@ impl Rollout<'_> {
         let mut accepted = self.accepted().clone();
         accepted.extend(earlier.rows.into_iter().flat_map(|row| row.accept));
         let evidence = ClientEvidence { controllers: self.load_controller_counts(), ..ClientEvidence::default() };
-        let evidence = self.read_brokers_evidence(survey.brokers.keys().copied(), evidence).await;
-        let evidence = self.add_frequent_errors(RollCallOccasion::Inquiry, evidence).await;
+        let evidence = self.add_brokers(RollCallOccasion::Inquiry, survey.brokers.keys().copied(), evidence).await;
         let roll_call = evidence.take_roll_call(RollCallOccasion::Inquiry, &accepted);
         self.verdicts.borrow_mut().latest = Some(roll_call.clone());
         self.show_roll_call(&roll_call);
@@ -200,8 +199,7 @@ impl Rollout<'_> {
             }
         }
         self.warn_if_unsaved(self.save_controller_counts(&evidence.controllers));
-        let evidence = self.read_brokers_evidence(report.in_kraft_mode.iter().copied(), evidence).await;
-        let evidence = self.add_frequent_errors(occasion, evidence).await;
+        let evidence = self.add_brokers(occasion, report.in_kraft_mode.iter().copied(), evidence).await;
         let roll_call = evidence.take_roll_call(occasion, self.accepted());
         self.verdicts.borrow_mut().latest = Some(roll_call.clone());
         roll_call
@@ -218,6 +216,18 @@ impl Rollout<'_> {
         self.brokers
             .call(format!("the look at the clients of broker {id}"), WORK, |it| it.read_clients(NodeId(id)))
             .await
+    }
+
+    /// Reads these brokers, and again for as long as one of their errors may be frequent.
+    async fn add_brokers(
+        &self,
+        occasion: RollCallOccasion,
+        ids: impl Iterator<Item = i32>,
+        evidence: ClientEvidence,
+    ) -> ClientEvidence {
+        let read_at = Instant::now();
+        let evidence = self.read_brokers_evidence(ids, evidence).await;
+        self.add_frequent_errors(occasion, evidence, read_at).await
     }
 
     /// Adds what these brokers show, and what the operator's folder has kept.
@@ -247,7 +257,12 @@ impl Rollout<'_> {
         evidence
     }
 
-    async fn add_frequent_errors(&self, occasion: RollCallOccasion, mut evidence: ClientEvidence) -> ClientEvidence {
+    async fn add_frequent_errors(
+        &self,
+        occasion: RollCallOccasion,
+        mut evidence: ClientEvidence,
+        read_at: Instant,
+    ) -> ClientEvidence {
         let refused = evidence.list_new_refusals();
         let watch = async |id| {
             let counters = evidence.brokers.get(&id)?.reading.as_ref().ok()?.counters.as_ref().ok()?;
@@ -262,7 +277,7 @@ impl Rollout<'_> {
             if let Some(earlier) = earlier.filter(|it| is_recent(it, counters)) {
                 keep_lasting(&mut suspects, &evidence.baseline, &earlier, counters);
             }
-            Some(self.watch_suspects(id, suspects, &evidence.baseline, counters.clone()).await)
+            Some(self.watch_suspects(id, suspects, &evidence.baseline, counters.clone(), read_at).await)
         };
         for (id, frequent) in for_each_broker(evidence.brokers.keys().copied(), watch).await {
             evidence.brokers.entry(id).and_modify(|broker| broker.frequent = frequent.unwrap_or_default());
@@ -277,6 +292,7 @@ impl Rollout<'_> {
         mut suspects: SuspectErrors,
         baseline: &ClusterBaseline,
         mut earlier: ClientCounters,
+        mut read_at: Instant,
     ) -> SuspectErrors {
         for pause in READ_AGAIN_AFTER {
             if suspects.is_empty() {
@@ -286,7 +302,9 @@ impl Rollout<'_> {
                 let kinds = Vec::from_iter(suspects.keys().cloned()).join(", ");
                 self.console.print_event(&format!("waiting: whether broker {id} keeps answering {kinds}"));
             }
-            sleep(pause).await;
+            // A reading takes seconds, and they count, because only the time between two readings matters.
+            sleep_until(read_at + pause).await;
+            read_at = Instant::now();
             let Ok(ClientReading { counters: Ok(later), .. }) = self.read_clients(id).await else {
                 return SuspectErrors::new();
             };
