@@ -17,7 +17,8 @@ use stand_ins::change::{make_change, make_random_changes, quota_change};
 use stand_ins::seed::{SeedOptions, SeededRandom};
 use terminal::{InterruptSignal, Shell, VerbOutcome, VerbResult};
 use testbed::subprocess::{
-    ComparisonCounts, controller_command, counted, end, run_to_success, this_program, wait_for_dual_write,
+    ComparisonCounts, controller_command, counted, end, find_own_program, run_to_success, this_program,
+    wait_for_dual_write,
 };
 use testbed::zookeeper::open_or_start;
 use tokio::process::{Child, Command};
@@ -230,7 +231,7 @@ impl ChaosCluster {
 
     /// A controller that serves no brokers.
     fn build_controller_command(&self, flags: &[&str]) -> Result<Command, Failure> {
-        let mut command = controller_command(&self.config, &Properties::new(), &self.data_dir)?;
+        let mut command = controller_command(&find_own_program()?, &self.config, &Properties::new(), &self.data_dir)?;
         command.arg("--unserved-brokers").args(flags);
         Ok(command)
     }

@@ -23,7 +23,7 @@ use stand_ins::stand_in::StandIns;
 use stand_ins::write_order::{SettingWrite, ValueOrigin, WriteEnd, origin};
 use terminal::{Shell, VerbOutcome, VerbResult};
 use testbed::subprocess::{
-    ComparisonCounts, controller_command, end, run_to_success, wait_for_dual_write, wait_for_status,
+    ComparisonCounts, controller_command, end, find_own_program, run_to_success, wait_for_dual_write, wait_for_status,
 };
 use tokio::process::Child;
 use tokio::time::sleep;
@@ -236,7 +236,7 @@ pub(super) async fn run(args: &ChaosArgs, servers: &str, folder: &Path, shell: &
     let start = || {
         let settings = Properties::new().with("listeners", format!("CONTROLLER://{listener}"));
         let settings = settings.with("zk2kraft.relay.plaintext", &among_brokers);
-        let mut command = controller_command(&cluster.config, &settings, &cluster.data_dir)?;
+        let mut command = controller_command(&find_own_program()?, &cluster.config, &settings, &cluster.data_dir)?;
         command.stdout(Stdio::null()).stderr(Stdio::null());
         spawn(command)
     };

@@ -7,6 +7,7 @@ use diagnostics::{Failure, run_blocking};
 use tempfile::TempDir;
 use terminal::Shell;
 use testbed::kafka::{KafkaInstallation, KafkaProgram, TestedRelease};
+use testbed::subprocess::find_tested_program;
 use testbed::zookeeper::start_zookeeper;
 use tokio::time::{Instant, sleep};
 use zk_servers::ZooKeeperRelease;
@@ -17,17 +18,24 @@ use zk_session::config::ZkCredentials;
 pub struct InteropLab {
     shell: Shell,
     folder: TempDir,
+    program: PathBuf,
 }
 
 impl InteropLab {
-    /// Creates a temporary folder.
+    /// Creates a temporary folder, for a test of the build of zk2kraft at `program`, or else of the one in this program.
     ///
     /// # Errors
-    /// The folder can't be created.
-    pub fn new(shell: &Shell) -> Result<Self, Failure> {
+    /// `program` is not a file, or the folder can't be created.
+    pub fn new(shell: &Shell, program: Option<&Path>) -> Result<Self, Failure> {
+        let program = std::path::absolute(find_tested_program(program)?).map_err(Failure::from_error)?;
         let folder = TempDir::with_prefix("interop-");
         let folder = folder.map_err(|error| Failure::failed("can't make a temporary folder").because(&error))?;
-        Ok(Self { shell: shell.clone(), folder })
+        Ok(Self { shell: shell.clone(), folder, program })
+    }
+
+    /// The build of zk2kraft that is tested.
+    pub fn program(&self) -> &Path {
+        &self.program
     }
 
     /// Reports the current step on stderr.

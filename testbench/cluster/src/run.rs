@@ -4,15 +4,13 @@ use std::cell::{Cell, RefCell};
 use std::fmt::Display;
 use std::fs::OpenOptions;
 use std::io::Write as _;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Command;
 use std::time::Instant;
 
 use diagnostics::Failure;
 use serde::Serialize;
-use terminal::Shell;
 use testbed::kafka::TestedRelease;
-use testbed::subprocess::find_own_program;
 
 use crate::InteropLab;
 
@@ -51,16 +49,18 @@ pub struct ScenarioRun {
 }
 
 impl ScenarioRun {
-    /// Begins a run in a folder of this name.
+    /// Begins a run of the program that `parent` tests. It gets a temporary folder of its own, so that no run can depend on what
+    /// another has left behind.
     ///
     /// # Errors
     /// The folder can't be created.
-    pub fn new(lab: InteropLab, name: &str, program: &Path, quick: bool) -> Result<Self, Failure> {
+    pub fn new(parent: &InteropLab, name: &str, quick: bool) -> Result<Self, Failure> {
+        let lab = InteropLab::new(parent.shell(), Some(parent.program()))?;
         let folder = lab.create_folder(name)?;
         Ok(Self {
             lab,
             folder,
-            program: std::path::absolute(program).map_err(Failure::from_error)?,
+            program: parent.program().to_owned(),
             quick,
             from: TestedRelease::V3_9,
             is_quiet: false,
@@ -68,14 +68,6 @@ impl ScenarioRun {
             commands: Cell::new(0),
             checks: RefCell::default(),
         })
-    }
-
-    /// A run of this program, for a part that has no catalog of scenarios.
-    ///
-    /// # Errors
-    /// The folder can't be created.
-    pub fn of_own_program(shell: &Shell, name: &str) -> Result<Self, Failure> {
-        Self::new(InteropLab::new(shell)?, name, &find_own_program()?, false)
     }
 
     /// The same with brokers of another release than 3.9.

@@ -1,13 +1,13 @@
 //! `cargo xtask sim --rollout`: the judge of `migrate` and `rollback`.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use diagnostics::Failure;
 use rollout_sim::{RolloutHistory, list_event_kinds, list_sweep_seeds, run_history};
 use terminal::{Shell, VerbOutcome, VerbResult};
 
-use crate::verb::not_run;
+use crate::verb::{RunLimit, not_run};
 
 fn judge(seed: u64, history: &RolloutHistory) -> Result<(), Failure> {
     let Some(violation) = &history.violation else { return Ok(()) };
@@ -33,10 +33,10 @@ pub(super) fn run_one(seed: u64, shell: &Shell) -> VerbResult {
 }
 
 /// Takes turns between random histories from `first_seed` on, and those with a single fault, until all of these have run.
-pub(super) fn run_many(time: Duration, first_seed: u64) -> VerbResult {
+pub(super) fn run_many(limit: RunLimit, first_seed: u64) -> VerbResult {
     let (sweep, began) = (list_sweep_seeds().map_err(not_run)?, Instant::now());
     let (mut coverage, mut random) = (BTreeMap::<String, u64>::new(), 0);
-    for next in (first_seed..).take_while(|_| began.elapsed() < time) {
+    for next in (first_seed..).take_while(|seed| !limit.is_reached(seed - first_seed, began.elapsed())) {
         for seed in [next].into_iter().chain(sweep.get(random).copied()) {
             let history = run_history(seed).map_err(not_run)?;
             judge(seed, &history)?;

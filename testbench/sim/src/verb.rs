@@ -27,11 +27,16 @@ pub(crate) struct SimArgs {
     /// Run the stages of `migrate` and `rollback` over simulated machines
     #[arg(long, conflicts_with_all = ["two_writers", "messages", "mutant", "list_mutants"])]
     rollout: bool,
+
     /// Run new histories for N seconds, after those that have failed before
     #[arg(long, value_name = "N", default_value_t = 10)]
     seconds: u64,
 
-    /// Begin the new ones at this seed, to make the run repeatable
+    /// Instead, run N new histories, however long they take. With --from the run is repeatable
+    #[arg(long, value_name = "N", conflicts_with_all = ["seed", "seconds", "mutant"])]
+    histories: Option<u64>,
+
+    /// Begin the new ones at this seed
     #[arg(long, value_name = "N", conflicts_with_all = ["seed", "mutant"])]
     from: Option<u32>,
 
@@ -44,11 +49,31 @@ pub(crate) struct SimArgs {
     list_mutants: bool,
 }
 
+/// When a run starts no further new history.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum RunLimit {
+    Time(Duration),
+    Histories(u64),
+}
+
+impl RunLimit {
+    pub(super) fn is_reached(self, new_histories: u64, elapsed: Duration) -> bool {
+        match self {
+            Self::Time(time) => elapsed >= time,
+            Self::Histories(count) => new_histories >= count,
+        }
+    }
+}
+
 pub(crate) fn run(args: &SimArgs, shell: &Shell) -> VerbResult {
+    let limit = match args.histories {
+        Some(count) => RunLimit::Histories(count),
+        None => RunLimit::Time(Duration::from_secs(args.seconds)),
+    };
     if args.rollout {
         return match args.seed {
             Some(seed) => super::rollout::run_one(seed, shell),
-            None => super::rollout::run_many(Duration::from_secs(args.seconds), choose_first_seed(args.from)?),
+            None => super::rollout::run_many(limit, choose_first_seed(args.from)?),
         };
     }
     if args.list_mutants {
@@ -65,7 +90,7 @@ pub(crate) fn run(args: &SimArgs, shell: &Shell) -> VerbResult {
             one(seed, mutant.map_or(play, SimMutant::play), mutant)
         }
         (None, Some(mutant)) => find(mutant, shell),
-        (None, None) => many(Duration::from_secs(args.seconds), args.from, args.messages, shell),
+        (None, None) => many(limit, args.from, args.messages, shell),
     }
 }
 
@@ -186,7 +211,7 @@ fn first_broken(mutant: SimMutant, ran: impl Fn()) -> Result<Option<HistoryResul
 /// The totals of all histories of a run.
 #[derive(Default)]
 struct SimTotals {
-    seconds: u64,
+    shown_progress: u64,
     histories: u64,
     coverage: EventCoverage,
     broken: Option<HistoryResult>,
@@ -221,7 +246,7 @@ fn choose_first_seed(from: Option<u32>) -> Result<u64, Failure> {
 }
 
 /// Runs the kept seeds, then new ones.
-fn many(time: Duration, from: Option<u32>, only_messages: bool, shell: &Shell) -> VerbResult {
+fn many(limit: RunLimit, from: Option<u32>, only_messages: bool, shell: &Shell) -> VerbResult {
     let mut kept = crate::seeds::kept().map_err(not_run)?;
     kept.retain(|kept| (kept.play == HistoryKind::Messages) == only_messages);
     let first_fresh = choose_first_seed(from)?;
@@ -230,15 +255,19 @@ fn many(time: Duration, from: Option<u32>, only_messages: bool, shell: &Shell) -
     let began = Instant::now();
     let next = AtomicU64::new(0);
     let stop = AtomicBool::new(false);
-    let progress = shell.progress("histories", "seconds", time.as_secs());
+    let kept_count = u64::try_from(kept.len()).unwrap_or_default();
+    let progress = match limit {
+        RunLimit::Time(time) => shell.progress("histories", "seconds", time.as_secs()),
+        RunLimit::Histories(count) => shell.progress("histories", "histories", kept_count + count),
+    };
     let work = || {
         while !stop.load(Ordering::Relaxed) {
             let number = next.fetch_add(1, Ordering::Relaxed);
             let old = usize::try_from(number).ok().and_then(|at| kept.get(at));
-            if old.is_none() && began.elapsed() >= time {
+            if old.is_none() && limit.is_reached(number - kept_count, began.elapsed()) {
                 return;
             }
-            let fresh = || first_fresh + number - u64::try_from(kept.len()).unwrap_or_default();
+            let fresh = || first_fresh + number - kept_count;
             // The other kept seeds were all found with one writer.
             let play = match number % 2 {
                 _ if only_messages => HistoryKind::Messages,
@@ -249,8 +278,12 @@ fn many(time: Duration, from: Option<u32>, only_messages: bool, shell: &Shell) -
             let mut account = account.lock();
             account.take(history);
             stop.fetch_or(account.is_over(), Ordering::Relaxed);
-            let seconds = began.elapsed().as_secs().min(time.as_secs());
-            progress.advance(seconds.saturating_sub(std::mem::replace(&mut account.seconds, seconds)));
+            let done = match limit {
+                RunLimit::Time(time) => began.elapsed().min(time).as_secs(),
+                RunLimit::Histories(_) => account.histories,
+            };
+            progress.advance(done.saturating_sub(account.shown_progress));
+            account.shown_progress = done;
         }
     };
     let threads = std::thread::available_parallelism().map_or(1, usize::from);

@@ -122,7 +122,7 @@ pub async fn capture(lab: &InteropLab, releases: &[TestedRelease], out: &Path) -
 }
 
 async fn play(lab: &InteropLab, scene: CaptureScene, out: &Path) -> Result<Vec<CapturedFile>, Failure> {
-    let run = ScenarioRun::of_own_program(lab.shell(), "capture")?;
+    let run = ScenarioRun::new(lab, "capture", false)?;
     let setup = ClusterSetup::brokers(BROKERS).with_every_feature(scene.release).chroot(CHROOT);
     let mut cluster = TestCluster::start(&run, if scene.secure { protect_znodes(&run, setup)? } else { setup }).await?;
     // Without credentials, the tool can't write the settings of an absent broker to ZooKeeper.

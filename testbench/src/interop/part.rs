@@ -42,7 +42,7 @@ pub(crate) enum InteropPart {
     /// Migrate brokers that were installed from tutorials, packages and roles, and go through the day after; needs root
     Installations(ScenarioOptions),
     /// Time a migration beside plain restarts of the same cluster; needs root
-    Cost(ScenarioOptions),
+    Cost,
     /// Have Kafka's tools read our logs and snapshots, and boot a KRaft cluster from an exported directory
     KafkaReads,
     /// Run Apache Kafka's own integration tests with our controller in place of Kafka's
@@ -76,7 +76,7 @@ impl InteropPart {
             Self::Faults(_) => "faults",
             Self::Hostile(_) => "hostile",
             Self::Installations(_) => "installations",
-            Self::Cost(_) => "cost",
+            Self::Cost => "cost",
             Self::KafkaReads => "kafka-reads",
             Self::KafkaTests(_) => "kafka-tests",
             Self::Kinds(_) => "kinds",
@@ -116,7 +116,7 @@ impl InteropPart {
             Self::Combined(options) => COMBINED.run(lab, options, quick).await,
             Self::Configurations { names } => configurations::run(lab, names, quick).await,
             Self::Containers(options) => super::containers::run(lab, options, quick).await,
-            Self::Cost(options) => rollout::measure_cost(lab, options).await,
+            Self::Cost => rollout::measure_cost(lab).await,
             Self::Differential => differential::run(lab, quick).await,
             Self::Faults(options) => FAULTS.run(lab, options, quick).await,
             Self::Hostile(options) => ATTACKS.run(lab, options, quick).await,

@@ -10,7 +10,7 @@ use metadata_core::id::NodeId;
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 use testbed::kafka::{KafkaInstallation, TestedRelease};
-use testbed::subprocess::{run_for_output, run_to_success, this_program};
+use testbed::subprocess::{build_verb_command, run_for_output, run_to_success};
 use workload::populate::{CreatedMetadata, PopulateOptions, first_user, owners, populate};
 use workload::view::{ClusterAddress, ClusterListing, write_login};
 use zk_servers::ZooKeeperRelease;
@@ -98,7 +98,7 @@ impl<'a> SourceCluster<'a> {
 
     /// The command for the verb, with the arguments for this cluster.
     pub(super) fn build_command(&self, dir: &Path, more: &[&str]) -> Result<tokio::process::Command, Failure> {
-        let mut command = this_program("export")?;
+        let mut command = build_verb_command(&self.cluster.run.program, "export");
         let configs = self.configs();
         let first = configs.first().ok_or_else(|| Failure::failed("the cluster has no broker"))?;
         command.arg("--zookeeper-config").arg(first).arg("--data-dir").arg(dir);

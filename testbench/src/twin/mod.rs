@@ -27,6 +27,7 @@ mod side;
 mod stages;
 
 use std::path::PathBuf;
+use std::time::{Duration, Instant};
 
 use cluster::{InteropLab, ScenarioRun};
 use diagnostics::Failure;
@@ -44,6 +45,8 @@ use crate::interop::load_configurations;
 pub(crate) struct TwinOptions {
     pub(crate) first_seed: u64,
     pub(crate) histories: usize,
+    /// After this time no further history is started.
+    pub(crate) time_limit: Duration,
     pub(crate) jobs: usize,
     /// The numbers of the steps to run; `None` for all.
     pub(crate) steps: Option<Vec<usize>>,
@@ -52,7 +55,8 @@ pub(crate) struct TwinOptions {
     pub(crate) quick: bool,
     /// The release of the brokers on ZooKeeper.
     pub(crate) from: TestedRelease,
-    pub(crate) program: PathBuf,
+    /// The build of zk2kraft to test, unless it is the one in this program.
+    pub(crate) program: Option<PathBuf>,
 }
 
 /// Runs the histories, and shrinks the first one that has a difference.
@@ -68,13 +72,15 @@ pub(crate) async fn run(options: &TwinOptions, shell: &Shell) -> Result<TwinRepo
         return Err(Failure::usage(format!("this history has no step {unknown}, only 1 to {count}"))
             .next("see its steps with --list in place of --steps"));
     }
-    let lab = InteropLab::new(shell)?;
-    let twin = TwinRun { options, shell, clients: TwinClients::start(&lab).await? };
+    let lab = InteropLab::new(shell, options.program.as_deref())?;
+    let twin = TwinRun { options, lab: &lab, clients: TwinClients::start(&lab).await? };
     let history = |seed| match &options.steps {
         Some(numbers) => generate(seed).only(numbers),
         None => generate(seed),
     };
     let seeds = (0..).map(|index| options.first_seed.wrapping_add(index)).take(options.histories);
+    let began = Instant::now();
+    let seeds = seeds.take_while(|seed| *seed == options.first_seed || began.elapsed() < options.time_limit);
     let mut runs = stream::iter(seeds).map(async |seed| twin.play(&history(seed)).await).buffer_unordered(options.jobs);
     let mut report = TwinReport::new(options.first_seed);
     while let Some(played) = runs.next().await {
@@ -129,18 +135,14 @@ pub(crate) fn describe_history(seed: u64, quick: bool, from: TestedRelease) -> R
 
 struct TwinRun<'a> {
     options: &'a TwinOptions,
-    shell: &'a Shell,
+    lab: &'a InteropLab,
     clients: TwinClients,
 }
 
 impl TwinRun<'_> {
     async fn play(&self, history: &TwinHistory) -> Result<(EventTally, Option<FailedHistory>), Failure> {
-        let TwinOptions { program, quick, from, .. } = self.options;
-        let start = |name| {
-            Ok::<_, Failure>(
-                ScenarioRun::new(InteropLab::new(self.shell)?, name, program, *quick)?.starting_from(*from).quiet(),
-            )
-        };
+        let TwinOptions { quick, from, .. } = self.options;
+        let start = |name| Ok::<_, Failure>(ScenarioRun::new(self.lab, name, *quick)?.starting_from(*from).quiet());
         let runs = [start("reference")?, start("migrated")?];
         let (mut tally, mut step) = (EventTally::default(), 0);
         let played = async {
@@ -154,13 +156,13 @@ impl TwinRun<'_> {
         let stop = played.await.err();
         let (seed, seconds) = (history.seed, runs[0].seconds());
         let Some(stop) = stop else {
-            self.shell.note(format_args!("seed {seed}: {} steps hold, in {seconds:.0} s", history.steps.len()));
+            self.lab.note(format_args!("seed {seed}: {} steps hold, in {seconds:.0} s", history.steps.len()));
             return Ok((tally, None));
         };
         let keep = |(run, name): (&ScenarioRun, &str)| run.keep_folder(&format!("twin-{seed}-{name}")).ok();
         let logs = runs.iter().zip(["reference", "migrated"]).filter_map(keep).collect();
         let failure = FailedHistory::new(history, step, stop, logs, replay_command(history, self.options));
-        failure.lines().iter().for_each(|line| self.shell.note(line));
+        failure.lines().iter().for_each(|line| self.lab.note(line));
         Ok((tally, Some(failure)))
     }
 }

@@ -29,6 +29,11 @@ pub(crate) struct InteropArgs {
     /// Print the names of the scenarios, and run nothing; docs/evidence/scenarios.md describes them
     #[arg(long, global = true)]
     list: bool,
+
+    /// Test this build of zk2kraft, for example one from before a fix. Controllers that must take changes from the test
+    /// bench are always those of this program [default: this program]
+    #[arg(long, global = true, value_name = "PATH")]
+    program: Option<PathBuf>,
 }
 
 #[derive(Subcommand)]
@@ -77,7 +82,7 @@ struct PartReport {
     fields: FailureFields,
 }
 
-pub(crate) async fn run(InteropArgs { part, quick, list }: InteropArgs, shell: &Shell) -> VerbResult {
+pub(crate) async fn run(InteropArgs { part, quick, list, program }: InteropArgs, shell: &Shell) -> VerbResult {
     let interrupt = InterruptSignal::listen()?;
     let parts = match part {
         Some(InteropCommand::Capture(_)) if list => return Err(Failure::usage("capture has no scenarios")),
@@ -94,7 +99,9 @@ pub(crate) async fn run(InteropArgs { part, quick, list }: InteropArgs, shell: &
     }
     let mut reports = Vec::new();
     for part in &parts {
-        reports.push(interrupt.run_unless_requested(run_part(part, quick, shell)).await?);
+        // Each part has its own place, so that none can depend on what another left behind.
+        let lab = InteropLab::new(shell, program.as_deref())?;
+        reports.push(interrupt.run_unless_requested(run_part(part, &lab, quick)).await?);
     }
     conclude(&reports)
 }
@@ -116,16 +123,15 @@ fn list_names(parts: &[InteropPart], quick: bool) -> Result<Vec<String>, Failure
     Ok(names)
 }
 
-async fn run_part(part: &InteropPart, quick: bool, shell: &Shell) -> Result<PartReport, Failure> {
-    shell.note(format_args!("{}:", part.name()));
-    // Each part has its own place, so that none can depend on what another left behind.
-    let (lab, started) = (InteropLab::new(shell)?, Instant::now());
-    let findings = part.run(&lab, quick).await.unwrap_or_else(|failure| {
+async fn run_part(part: &InteropPart, lab: &InteropLab, quick: bool) -> Result<PartReport, Failure> {
+    lab.note(format_args!("{}:", part.name()));
+    let started = Instant::now();
+    let findings = part.run(lab, quick).await.unwrap_or_else(|failure| {
         let mut findings = PartFindings::new();
         failure.lines().into_iter().for_each(|line| findings.add_not_run(line));
         findings
     });
-    findings.lines().iter().for_each(|line| shell.print_line(line));
+    findings.lines().iter().for_each(|line| lab.shell().print_line(line));
     Ok(PartReport {
         part: part.name(),
         result: findings.verdict(),
@@ -175,7 +181,7 @@ async fn capture_trees(args: &CaptureArgs, shell: &Shell) -> VerbResult {
     let releases =
         if args.kafka.is_empty() { vec![TestedRelease::V3_9, TestedRelease::V2_4] } else { args.kafka.clone() };
     let out = args.out.clone().unwrap_or_else(|| repository_root().join("libs/znodes/testdata/captured"));
-    let captured = capture(&InteropLab::new(shell)?, &releases, &out).await?;
+    let captured = capture(&InteropLab::new(shell, None)?, &releases, &out).await?;
     let objects: Vec<_> = captured.iter().map(CapturedObject::from).collect();
     let head = ["file", "znodes", "KiB"].map(str::to_owned);
     let rows = captured

@@ -2,6 +2,7 @@
 
 use std::num::NonZeroUsize;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use diagnostics::Failure;
 use terminal::{InterruptSignal, Shell, VerbOutcome, VerbResult, fields_of};
@@ -17,6 +18,9 @@ pub(crate) struct TwinArgs {
     /// How many histories to run, with consecutive seeds
     #[arg(long, value_name = "N", default_value = "1")]
     histories: NonZeroUsize,
+    /// Instead, start new histories for N seconds
+    #[arg(long, value_name = "N", conflicts_with_all = ["histories", "steps", "list"])]
+    seconds: Option<u64>,
     /// How many histories run at the same time
     #[arg(long, value_name = "N", default_value = "2")]
     jobs: NonZeroUsize,
@@ -41,16 +45,16 @@ pub(crate) struct TwinArgs {
 }
 
 pub(crate) async fn run(args: TwinArgs, shell: &Shell) -> VerbResult {
-    let TwinArgs { seed, histories, jobs, steps, shrink, quick, from, list, program } = args;
+    let TwinArgs { seed, histories, seconds, jobs, steps, shrink, quick, from, list, program } = args;
     if let Some(seed) = seed.filter(|_| list) {
         let lines = twin::describe_history(seed, quick, from)?;
         return Ok(lines.iter().fold(VerbOutcome::done(), VerbOutcome::add_line).field("lines", lines));
     }
-    let program = testbed::subprocess::find_tested_program(program.as_deref())?;
     let random = || getrandom::u32().map_err(|error| Failure::failed("there is no random seed").why(error.to_string()));
     let options = TwinOptions {
         first_seed: seed.map_or_else(|| random().map(u64::from), Ok)?,
-        histories: histories.get(),
+        histories: if seconds.is_some() { usize::MAX } else { histories.get() },
+        time_limit: seconds.map_or(Duration::MAX, Duration::from_secs),
         jobs: jobs.get(),
         steps: Some(steps).filter(|steps| !steps.is_empty()),
         replays_max: shrink,

@@ -52,27 +52,37 @@ pub fn find_tested_program(given: Option<&Path>) -> Result<PathBuf, Failure> {
     }
 }
 
-/// A command that runs a controller with the settings in the file `shared`, and `more`. Its own file is written beside
+/// A command that has `program` run a controller with the settings in the file `shared`, and `more`. Its own file is written beside
 /// `data_dir`.
-pub fn controller_command(shared: &Path, more: &Properties, data_dir: &Path) -> Result<Command, Failure> {
+pub fn controller_command(
+    program: &Path,
+    shared: &Path,
+    more: &Properties,
+    data_dir: &Path,
+) -> Result<Command, Failure> {
     let settings = more.iter().fold(Properties::read(shared)?, |all, (key, value)| all.with(key, value));
     let file = data_dir.with_added_extension("properties");
     write_controller_file(&file, &settings, data_dir)?;
-    let mut command = this_program("controller")?;
+    let mut command = build_verb_command(program, "controller");
     command.arg(file);
     Ok(command)
 }
 
 /// A command that runs this program with a verb. The child is killed when it is dropped.
 pub fn this_program(verb: &str) -> Result<Command, Failure> {
-    let mut command = Command::new(find_own_program()?);
+    Ok(build_verb_command(&find_own_program()?, verb))
+}
+
+/// The same for any build of zk2kraft.
+pub fn build_verb_command(program: &Path, verb: &str) -> Command {
+    let mut command = Command::new(program);
     command
         .args(crate::typed(&[verb, "--json"]))
         .stdin(Stdio::null())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
         .kill_on_drop(true);
-    Ok(command)
+    command
 }
 
 /// Waits until `controller`, a `controller` process with its log in `data_dir`, is in dual-write.

@@ -68,7 +68,7 @@ impl TourReport {
 /// # Errors
 /// A server or a tool fails.
 pub(crate) async fn run_tour(shell: &Shell) -> Result<TourReport, Failure> {
-    let run = ScenarioRun::of_own_program(shell, "tour")?.quiet();
+    let run = ScenarioRun::new(&cluster::InteropLab::new(shell, None)?, "tour", false)?.quiet();
     let lab = &run.lab;
     let (old, new) = (lab.install_kafka(TestedRelease::V3_9).await?, lab.install_kafka(TestedRelease::V4).await?);
 

@@ -333,7 +333,7 @@ impl ControllerProcess {
         for listener in broker.listeners_for_controller() {
             settings.set(&keys::relay(&listener), format!("{CONTROLLER}@localhost:{}", reserve_port()?));
         }
-        let mut command = controller_command(config, &settings, &data_dir)?;
+        let mut command = controller_command(&find_own_program()?, config, &settings, &data_dir)?;
         let child = command.stdout(Stdio::null()).stderr(log).spawn();
         let child = child.map_err(|error| Failure::failed("can't start the controller").because(&error))?;
         Ok(Self { child, data_dir, said })

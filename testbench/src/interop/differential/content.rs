@@ -125,7 +125,7 @@ impl ZooKeeperContent {
         first: &KafkaInstallation,
         upgraded: &KafkaInstallation,
     ) -> Result<Self, Failure> {
-        let run = ScenarioRun::of_own_program(lab.shell(), name)?;
+        let run = ScenarioRun::new(lab, name, false)?;
         let mut cluster =
             TestCluster::start(&run, ClusterSetup::brokers(3).with_every_feature(first.release())).await?;
         populate(&cluster, &PopulateOptions { absent_broker: false, ..PopulateOptions::default() }).await?;

@@ -59,7 +59,7 @@ async fn prepare(lab: &InteropLab, content: &ZooKeeperContent) -> Result<(ZkServ
         .write(&config)
         .map_err(|error| Failure::failed(format!("can't write {}", config.display())).because(&error))?;
     let data_dir = folder.join("controller");
-    let mut command = subprocess::controller_command(&config, &Properties::new(), &data_dir)?;
+    let mut command = subprocess::controller_command(lab.program(), &config, &Properties::new(), &data_dir)?;
     command.args(["--unserved-brokers", "--until", "dual-write"]);
     Ok((server, data_dir, command))
 }

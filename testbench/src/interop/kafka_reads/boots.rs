@@ -29,7 +29,7 @@ const TRIES_MAX: u32 = 40;
 pub(super) async fn run(lab: &InteropLab, quick: bool, findings: &mut PartFindings) -> Result<(), Failure> {
     let kafka = lab.install_kafka(TestedRelease::V3_9).await?;
     let (brokers, partitions) = if quick { (1, 4) } else { (3, 12) };
-    let run = ScenarioRun::of_own_program(lab.shell(), "exported")?;
+    let run = ScenarioRun::new(lab, "exported", false)?;
     let source = SourceCluster::start(&run, TestedRelease::V3_9, &kafka, brokers, partitions).await?;
     source.stop().await?;
     let exported = kill_and_finish(lab, &source, findings).await?;

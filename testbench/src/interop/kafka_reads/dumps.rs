@@ -19,7 +19,9 @@ use stand_ins::seed::{ClusterBlueprint, HeldBrokers, SeedManifest};
 use store_kraft::{KraftLog, KraftLogOptions, SEGMENT_BYTES_MIN};
 use testbed::kafka::dump_comparison::TYPES_OF_OURS;
 use testbed::kafka::{KafkaInstallation, TestedRelease};
-use testbed::subprocess::{controller_command, end, run_to_success, this_program, wait_for_dual_write};
+use testbed::subprocess::{
+    controller_command, end, find_own_program, run_to_success, this_program, wait_for_dual_write,
+};
 use tokio::process::Child;
 use zk_session::config::ZkSettings;
 
@@ -150,7 +152,7 @@ async fn capture_states(cluster: &SeededCluster, folder: &Path, size: &DumpSize)
     let mut found = result?;
 
     // This repairs what the kill left behind, and closes the log.
-    let mut command = controller_command(&cluster.config, &Properties::new(), &cluster.data_dir)?;
+    let mut command = controller_command(&find_own_program()?, &cluster.config, &Properties::new(), &cluster.data_dir)?;
     command.args(["--until", "dual-write", "--unserved-brokers"]);
     run_to_success("migrate after the kill", command).await?;
     cluster.grow().await?;
@@ -236,7 +238,7 @@ impl SeededCluster {
     }
 
     fn start(&self) -> Result<Child, Failure> {
-        let mut command = controller_command(&self.config, &Properties::new(), &self.data_dir)?;
+        let mut command = controller_command(&find_own_program()?, &self.config, &Properties::new(), &self.data_dir)?;
         command.arg("--unserved-brokers");
         // Discard the output, because a full pipe would block the process.
         command.stdout(std::process::Stdio::null()).stderr(std::process::Stdio::null());

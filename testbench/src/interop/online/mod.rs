@@ -158,8 +158,7 @@ pub(super) async fn run(lab: &InteropLab, runs: &[OnlineOptions]) -> Result<Part
         lab.note(&label);
         // Failures of Kafka's controllers are an expected result of a comparison.
         let judged = options.whose == ControllerKind::Ours || runs.iter().all(|run| run.whose == options.whose);
-        // Each run has its own place, so that none can depend on what another left behind.
-        let run = ScenarioRun::of_own_program(lab.shell(), "online")?;
+        let run = ScenarioRun::new(lab, "online", false)?;
         let report = run_script(&run, *options).await;
         if !report.as_ref().is_ok_and(|it| it.broken().is_empty())
             && let Ok(kept) = run.keep_folder("online")

@@ -32,8 +32,6 @@ pub(super) async fn run(
 
 pub(super) fn excuse(obstacle: String) -> PartFindings {
     let mut findings = PartFindings::new();
-    // By this field CI tells a machine without containers from a case that did not reach its end.
-    findings.add_field("no_machines", &obstacle);
     findings.add_not_run(obstacle);
     findings
 }
@@ -66,10 +64,9 @@ async fn play(
 }
 
 /// `interop cost`.
-pub(super) async fn measure_cost(lab: &InteropLab, options: &ScenarioOptions) -> Result<PartFindings, Failure> {
+pub(super) async fn measure_cost(lab: &InteropLab) -> Result<PartFindings, Failure> {
     if let Some(obstacle) = find_obstacle("lab.sh").await? {
         return Ok(excuse(obstacle));
     }
-    let program = testbed::subprocess::find_tested_program(options.program.as_deref())?;
-    cost::run(&ScenarioRun::new(InteropLab::new(lab.shell())?, "cost", &program, false)?).await
+    cost::run(&ScenarioRun::new(lab, "cost", false)?).await
 }

@@ -2,13 +2,10 @@
 
 mod report;
 
-use std::path::PathBuf;
-
 use cluster::{InteropLab, ScenarioRun};
 use diagnostics::Failure;
 use futures::future::LocalBoxFuture;
 use testbed::kafka::TestedRelease;
-use testbed::subprocess;
 
 use self::report::ScenarioReport;
 use super::PartFindings;
@@ -19,10 +16,6 @@ pub(crate) struct ScenarioOptions {
     /// The scenarios to run, as --list shows them [default: all]
     #[arg(value_name = "NAME")]
     pub(super) names: Vec<String>,
-
-    /// Test this build of zk2kraft, for example one from before a fix [default: the present one]
-    #[arg(long, value_name = "PATH")]
-    pub(super) program: Option<PathBuf>,
 
     /// The release of brokers on ZooKeeper, 2.8 to 3.4 or 3.9. Scenarios with migration settings need 3.9 [default:
     /// 3.9]
@@ -71,9 +64,8 @@ impl<Story> ScenarioCatalog<Story> {
     /// The names of the chosen scenarios.
     ///
     /// # Errors
-    /// No scenario has one of the names, or the program is not a file.
+    /// No scenario has one of the names.
     pub(super) fn choose(&self, options: &ScenarioOptions, quick: bool) -> Result<Vec<&'static str>, Failure> {
-        subprocess::find_tested_program(options.program.as_deref())?;
         let mut known: Vec<_> = self.scenarios.iter().map(|it| it.name).collect();
         if let Some(unknown) = options.names.iter().find(|name| !known.contains(&name.as_str())) {
             let next = format!("choose from {}", known.join(", "));
@@ -94,13 +86,12 @@ impl<Story> ScenarioCatalog<Story> {
         quick: bool,
         mut play: impl AsyncFnMut(&Story, &ScenarioRun) -> Result<(), Failure>,
     ) -> Result<PartFindings, Failure> {
-        let program = subprocess::find_tested_program(options.program.as_deref())?;
         let mut reports = Vec::new();
         let chosen = self.choose(options, quick)?;
         for scenario in self.scenarios.iter().filter(|it| chosen.contains(&it.name)) {
             lab.note(format_args!("{}:", scenario.name));
-            let run = ScenarioRun::new(InteropLab::new(lab.shell())?, scenario.name, &program, quick)?
-                .starting_from(options.from.unwrap_or(TestedRelease::V3_9));
+            let run =
+                ScenarioRun::new(lab, scenario.name, quick)?.starting_from(options.from.unwrap_or(TestedRelease::V3_9));
             let ended = play(&scenario.run, &run).await;
             let mut report = ScenarioReport::new(scenario.name, run.checks(), ended.err(), run.seconds());
             if !report.holds() {
