@@ -33,4 +33,4 @@ kdc=$!
 until echo secret | kinit alice >/dev/null; do kill -0 "$kdc"; done
 java -Djava.security.krb5.conf="$KRB5_CONFIG" -Djavax.security.auth.useSubjectCredsOnly=false KerberosLogin.java >kerberos-login.txt
 
-CAPTURE_TO="$PWD/quorum-messages.txt" cargo test --package zk2kraft-store-kraft --test quorum with_a_right_checksum
+CAPTURE_TO="$PWD/quorum-messages.txt" cargo test --package zk2kraft-store-kraft --test integration with_a_right_checksum

@@ -5,7 +5,7 @@ use stand_ins::seed;
 use terminal::{Shell, VerbResult};
 use zk2kraft::program::{VerbSet, on_tokio};
 
-use crate::verb::{add_user, bless, fetch, interop, kraft_controller, twin, zookeeper};
+use crate::verb::{add_user, bless, interop, kraft_controller, twin, zookeeper};
 
 #[derive(Subcommand)]
 pub(crate) enum TestbenchVerb {
@@ -22,8 +22,6 @@ pub(crate) enum TestbenchVerb {
     AddUser(add_user::AddUserArgs),
     /// Regenerate the files that tests compare with
     Bless(bless::BlessArgs),
-    /// Find or download what the tests need
-    Fetch(fetch::FetchArgs),
     /// Run a controller for a cluster that was created in KRaft mode, without any ZooKeeper, until Ctrl-C
     KraftController(kraft_controller::KraftControllerArgs),
     /// Run a real ZooKeeper in the foreground, until Ctrl-C
@@ -32,7 +30,8 @@ pub(crate) enum TestbenchVerb {
 
 impl VerbSet for TestbenchVerb {
     const ABOUT: &str = "Runs, tries and proves the migration from ZooKeeper to KRaft. There are also `cargo xtask demo`, \
-                         `sim`, `chaos` and `fleet`, and for work on the repository `test`, `ci`, `prove`, `fix` and `codegen`";
+                         `sim`, `chaos`, `fleet` and `fetch`, and for work on the repository `test`, `ci`, `prove`, `explore`, \
+                         `fix` and `codegen`";
 
     fn run(self, shell: &Shell) -> VerbResult {
         match self {
@@ -42,7 +41,6 @@ impl VerbSet for TestbenchVerb {
             Self::Twin(args) => on_tokio(twin::run(args, shell)),
             Self::AddUser(args) => on_tokio(add_user::run(args)),
             Self::Bless(args) => bless::run(&args),
-            Self::Fetch(args) => fetch::run(&args, shell),
             Self::KraftController(args) => on_tokio(kraft_controller::run(args, shell)),
             Self::Zookeeper(args) => on_tokio(zookeeper::run(args, shell)),
         }

@@ -1,4 +1,4 @@
-//! The runs of `interop` for CI and for `cargo xtask prove`, as named tests.
+//! The runs of `interop` and `twin` for CI, `cargo xtask prove` and `cargo xtask explore`, as named tests.
 
 use std::process::ExitCode;
 
@@ -7,6 +7,9 @@ use trials::{Failed, TrialList};
 
 const ON_ZOOKEEPER: &str =
     "interop kafka-tests --zookeeper-mode DeleteTopicsRequestTest#testValidDeleteTopicRequests(java.lang.String)";
+
+/// The brokers of the first history have migration settings and ZooKeeper 3.4, and those of the second a control plane listener.
+const SHORT_HISTORIES: &str = "twin --quick --seed 13 --histories 2 --shrink 0";
 
 const ONLINE: &[(&str, &str)] = &[
     ("migration-mode", "--migration-mode --to 3.9 --kill-leaders --pause-leaders --outages"),
@@ -17,30 +20,60 @@ const ONLINE: &[(&str, &str)] = &[
     ("compared-with-kafka", "--from 2.8 --few-changes --compare"),
 ];
 
+/// The cases of `interop rollout` share their clusters, so this many run together.
+const CASES_IN_ONE_RUN: usize = 10;
+
+/// The histories in which the twin has found a fault. Add the seed when you mend one.
+const TWIN_SEEDS: [u64; 4] = [2_500_438_030, 2_500_438_039, 2_500_438_047, 2_500_438_056];
+
 fn main() -> Result<ExitCode, Failed> {
     let mut list = TrialList::new(env!("CARGO_BIN_EXE_testbench"));
-    for scenario in list.list_scenarios("interop --quick")? {
+    add_samples(&mut list)?;
+    add_proof(&mut list)?;
+    add_searches(&mut list);
+    Ok(list.run())
+}
+
+fn add_samples(list: &mut TrialList) -> Result<(), Failed> {
+    for scenario in [list.list_scenarios("interop --quick")?, list.list_scenarios("interop rollout --quick")?].concat()
+    {
         let name = format!("quick::interop::{}", scenario.replace(' ', "::"));
         list.add(&name, &format!("interop {scenario} --quick"), check_part);
     }
     list.add("quick::interop::kafka-tests-on-zookeeper", ON_ZOOKEEPER, check_part);
-    list.add_sharing("quick::interop::rollout", "interop rollout --quick")?;
+    list.add("quick::twin::known-histories", SHORT_HISTORIES, check_twin);
+    Ok(())
+}
 
-    for scenario in list.list_scenarios("interop")?.iter().filter(|it| *it != "online") {
-        list.add(&format!("interop::{}", scenario.replace(' ', "::")), &format!("interop {scenario}"), check_part);
+fn add_proof(list: &mut TrialList) -> Result<(), Failed> {
+    for line in ["interop", "interop installations", "interop containers", "interop cost"] {
+        for scenario in list.list_scenarios(line)?.iter().filter(|it| *it != "online") {
+            let name = format!("interop::{}", scenario.replace(' ', "::"));
+            list.add_shipped(&name, &format!("interop {scenario}"), check_part);
+        }
     }
     for (name, flags) in ONLINE {
-        list.add(&format!("interop::online::{name}"), &format!("interop online {flags}"), check_part);
+        list.add_shipped(&format!("interop::online::{name}"), &format!("interop online {flags}"), check_part);
     }
-    list.add_sharing("interop::rollout", "interop rollout")?;
-    list.add_sharing("interop::installations", "interop installations")?;
-    list.add_sharing("interop::containers", "interop containers")?;
-    list.add("interop::cost", "interop cost", check_part);
+    for together in list.list_scenarios("interop rollout")?.chunks(CASES_IN_ONE_RUN) {
+        let cases: Vec<_> = together.iter().map(|it| it.trim_start_matches("rollout ")).collect();
+        let name = format!("interop::rollout::from-{}", cases[0]);
+        list.add_shipped(&name, &format!("interop rollout {}", cases.join(" ")), check_part);
+    }
+    list.add("interop::kafka-tests::kraft-mode", "interop kafka-tests --quick", check_part);
+    list.add("interop::kafka-tests::zookeeper-mode", ON_ZOOKEEPER, check_part);
+    list.add_shipped("twin::short-histories", &format!("{SHORT_HISTORIES} --jobs 1"), check_twin);
+    for seed in TWIN_SEEDS {
+        list.add_shipped(&format!("twin::seed-{seed}"), &format!("twin --seed {seed} --shrink 0"), check_twin);
+    }
+    Ok(())
+}
+
+fn add_searches(list: &mut TrialList) {
+    // Shrinking would take as long as eight more histories.
+    list.add_search("twin", "twin --shrink 0", check_twin);
+    list.add("explore::kafka-tests::kraft-mode", "interop kafka-tests", check_part);
+    list.add("explore::kafka-tests::zookeeper-mode", "interop kafka-tests --zookeeper-mode", check_part);
     list.add_unmended("old-producer-ids", "interop faults old-producer-ids", 1, find_broken_check);
-    // The brokers of the first history have migration settings and ZooKeeper 3.4, and those of the second a control
-    // plane listener.
-    list.add("quick::twin::known-histories", "twin --quick --seed 13 --histories 2 --shrink 0", check_twin);
-    list.add("twin::new-histories", "twin --histories 50", check_twin);
     list.add_unmended("moved-settings", "twin --seed 1 --histories 6 --shrink 0", 1, find_difference);
-    Ok(list.run())
 }

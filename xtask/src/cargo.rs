@@ -21,9 +21,9 @@ pub(crate) fn cargo() -> Command {
     command(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()))
 }
 
-/// A call of the test bench that was built together with the tests, so that nothing is compiled twice.
-pub(crate) fn testbench(arguments: &[&str]) -> Command {
-    let mut command = command(target_folder().join("debug/testbench"));
+/// A call of a program that was built together with the tests, so that nothing is compiled twice.
+pub(crate) fn own_program(name: &str, arguments: &[&str]) -> Command {
+    let mut command = command(target_folder().join("debug").join(name));
     command.args(arguments);
     command
 }

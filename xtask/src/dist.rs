@@ -74,10 +74,8 @@ impl CpuArchitecture {
 pub(crate) fn run() -> anyhow::Result<TaskOutcome> {
     let here = CpuArchitecture::here()?;
     let target = here.target();
-    get_ready(&target)?;
     let time = source_date()?;
-    note(format_args!("building {NAME} for {target}"));
-    let program = build(&target)?;
+    let program = build_shipped_program()?;
     let version = run_for_output(command(&program).arg("--version"), "the program")?;
     let version =
         version.trim().strip_prefix(NAME).context("the program does not print its version")?.trim().to_owned();
@@ -97,6 +95,17 @@ pub(crate) fn run() -> anyhow::Result<TaskOutcome> {
         .field("folder", &folder)
         .field("files", [&archive, &package, &sbom])
         .field("program_bytes", size))
+}
+
+/// Builds the static program that the release files contain, and returns its path.
+///
+/// # Errors
+/// This architecture is not supported, a compiler for musl is missing, or the build fails.
+pub(crate) fn build_shipped_program() -> anyhow::Result<PathBuf> {
+    let target = CpuArchitecture::here()?.target();
+    get_ready(&target)?;
+    note(format_args!("building {NAME} for {target}"));
+    build(&target)
 }
 
 /// Installs or checks what is needed to build a static program.

@@ -4,6 +4,7 @@ use std::fs;
 use std::io::Write as _;
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use base64::Engine as _;
@@ -77,9 +78,8 @@ pub(crate) async fn run(args: FuzzArgs) -> anyhow::Result<TaskOutcome> {
     }
     let programs = build()?;
     let targets = if args.targets.is_empty() { &known } else { &args.targets };
-    let cores = std::thread::available_parallelism().map_or(1, NonZeroUsize::get);
     let runs = futures::stream::iter(targets).map(|target| run_target(&programs, target, &args));
-    let reports: Vec<FuzzReport> = runs.buffered(cores).try_collect().await?;
+    let reports: Vec<FuzzReport> = runs.buffered(count_cores()).try_collect().await?;
 
     let heading = ["target", "finding", "executions", "edges at the start", "at the end"].map(str::to_owned);
     let rows: Vec<_> = [heading].into_iter().chain(reports.iter().map(FuzzReport::row)).collect();
@@ -91,6 +91,17 @@ pub(crate) async fn run(args: FuzzArgs) -> anyhow::Result<TaskOutcome> {
         }
         None => outcome,
     })
+}
+
+/// Runs every target, so that together they take about this long.
+pub(crate) async fn run_all_within(time: Duration) -> anyhow::Result<TaskOutcome> {
+    let rounds = list_targets()?.len().div_ceil(count_cores()).max(1);
+    let seconds = u32::try_from((time / u32::try_from(rounds)?).as_secs())?.max(1);
+    run(FuzzArgs { targets: Vec::new(), seconds, keep: false }).await
+}
+
+fn count_cores() -> usize {
+    std::thread::available_parallelism().map_or(1, NonZeroUsize::get)
 }
 
 fn list_targets() -> anyhow::Result<Vec<String>> {

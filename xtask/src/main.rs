@@ -27,7 +27,7 @@ use std::time::Instant;
 use clap::{Parser, Subcommand};
 
 use self::outcome::{TaskOutcome, finish, wait_for_signal};
-use self::verb::{ci as every_check, fix, prove, test};
+use self::verb::{ci as every_check, explore, fix, prove, test};
 
 /// Tools for working on this repository.
 ///
@@ -45,12 +45,14 @@ struct XtaskCli {
 
 #[derive(Subcommand)]
 enum XtaskVerb {
-    /// Run every test, and report the result of each
+    /// Run the tests of the product, with a real ZooKeeper and Kafka's jars
     Test(test::TestArgs),
     /// Run every check, without changing any file
     Ci(every_check::CiArgs),
-    /// Run every scenario and the long runs, for hours, before a large piece of work is finished
+    /// Run every scenario, with fixed seeds and the program that we ship; this takes hours
     Prove(prove::ProveArgs),
+    /// Look for new faults for a given time: with new seeds, fuzzers, and all of Kafka's tests
+    Explore(explore::ExploreArgs),
     /// Run the fuzzers, and report their coverage and findings
     Fuzz(fuzz::FuzzArgs),
     /// Format the code, regenerate generated files, and apply clippy's safe fixes
@@ -67,6 +69,7 @@ impl XtaskVerb {
             Self::Test(_) => "test",
             Self::Ci(_) => "ci",
             Self::Prove(_) => "prove",
+            Self::Explore(_) => "explore",
             Self::Fuzz(_) => "fuzz",
             Self::Fix => "fix",
             Self::Codegen(_) => "codegen",
@@ -78,7 +81,8 @@ impl XtaskVerb {
         match self {
             Self::Test(args) => test::run(args).await,
             Self::Ci(args) => every_check::run(args).await,
-            Self::Prove(args) => prove::run(args).await,
+            Self::Prove(args) => prove::run(&args),
+            Self::Explore(args) => explore::run(args).await,
             Self::Fuzz(args) => fuzz::run(args).await,
             Self::Fix => fix::run(),
             Self::Codegen(args) => codegen::run(&args).map(|said| TaskOutcome::default().add_line(said)),

@@ -11,7 +11,8 @@ use tokio::signal::unix::{SignalKind, signal};
 /// The result of a verb.
 #[derive(Debug, Default)]
 pub(crate) struct TaskOutcome {
-    lines: Vec<String>,
+    /// The text for people.
+    pub(crate) lines: Vec<String>,
     /// The fields of the JSON object.
     pub(crate) fields: Map<String, Value>,
     /// What failed, if anything.

@@ -29,7 +29,7 @@ pub(crate) async fn migrate(config: &Path, data_dir: PathBuf) -> Result<StatusRe
 }
 
 #[tokio::main]
-#[expect(clippy::print_stdout, reason = "it prints for people")]
+#[cfg_attr(not(test), expect(clippy::print_stdout, reason = "it prints for people"))]
 async fn main() -> Result<(), Failure> {
     let [config, data_dir] = [1, 2].map(|at| std::env::args().nth(at).map(PathBuf::from).unwrap_or_default());
     let report = migrate(&config, data_dir).await?;

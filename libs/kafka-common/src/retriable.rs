@@ -1,5 +1,5 @@
 //! Which errors Kafka's clients retry by themselves (`Errors.java` of Kafka 4.4), in the order of their codes.
-//! `testbench/tests/errors_jars.rs` checks both lists against Kafka.
+//! `testbench/conformance/tests/integration/errors.rs` checks both lists against Kafka.
 
 /// The errors whose exception is a `RetriableException`.
 const RETRIABLE: &[&str] = &[

@@ -1,4 +1,4 @@
-//! The runs of `sim` for CI and for `cargo xtask prove`, as named tests.
+//! The runs of `sim` for CI, `cargo xtask prove` and `cargo xtask explore`, as named tests.
 
 use std::process::ExitCode;
 
@@ -6,7 +6,7 @@ use trials::TrialList;
 use trials::judges::{check_histories, find_broken_rule};
 
 /// It ends at the first broken rule.
-const SEARCH: &str = "sim --messages --seconds 300 --from 1";
+const SEARCH: &str = "sim --messages --histories 200 --from 1";
 
 /// The fixes in `unmended.patch` whose faults the simulator must find.
 const FIXES: &[&str] = &[
@@ -27,14 +27,17 @@ const FIXES: &[&str] = &[
 
 fn main() -> ExitCode {
     let mut list = TrialList::new(env!("CARGO_BIN_EXE_sim"));
-    // CI always has the same histories, so that a change is never refused for an older bug. Other tests run those
-    // before them.
-    list.add("quick::sim::metadata", "sim --seconds 30 --from 21", check_histories);
-    list.add("quick::sim::messages", "sim --messages --seconds 20 --from 1", check_histories);
-    list.add("quick::sim::machines", "sim --rollout --seconds 10 --from 30", check_histories);
-    list.add("sim::metadata", "sim --seconds 900", check_histories);
-    list.add("sim::messages", "sim --messages --seconds 900", check_histories);
-    list.add("sim::machines", "sim --rollout --seconds 900", check_histories);
+    // CI and `prove` always have the same histories, so that a change is never refused for an older bug. Every run begins
+    // with those that have failed before.
+    list.add("quick::sim::metadata", "sim --histories 10 --from 21", check_histories);
+    list.add("quick::sim::messages", "sim --messages --histories 0 --from 1", check_histories);
+    list.add("quick::sim::machines", "sim --rollout --histories 10 --from 30", check_histories);
+    list.add("sim::metadata", "sim --histories 300 --from 1", check_histories);
+    list.add("sim::messages", "sim --messages --histories 200 --from 1", check_histories);
+    list.add("sim::machines", "sim --rollout --histories 2000 --from 1", check_histories);
+    list.add_search("sim::metadata", "sim", check_histories);
+    list.add_search("sim::messages", "sim --messages", check_histories);
+    list.add_search("sim::machines", "sim --rollout", check_histories);
     // With all fixes the search must find nothing, or its findings below would prove nothing.
     list.add_unmended("nothing", SEARCH, 0, check_histories);
     for fix in FIXES {

@@ -2,7 +2,6 @@
 
 pub(crate) mod add_user;
 pub(crate) mod bless;
-pub(crate) mod fetch;
 pub(crate) mod interop;
 pub(crate) mod kraft_controller;
 pub(crate) mod twin;

@@ -6,7 +6,7 @@ use trials::TrialList;
 
 fn main() -> ExitCode {
     let mut list = TrialList::new(env!("CARGO_BIN_EXE_tour"));
-    list.add("demo::to-kafka", "demo --to-kafka", |object| {
+    list.add("tour::to-kafka", "demo --to-kafka", |object| {
         let acknowledged = object["acknowledged"].as_u64().filter(|count| *count > 0)?;
         Some(format!("{acknowledged} messages, none lost"))
     });

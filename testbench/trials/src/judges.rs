@@ -24,7 +24,7 @@ pub fn check_histories(object: &Value) -> Option<String> {
     let (histories, seed) = (read_positive(&object["histories"])?, object["first_fresh_seed"].as_u64()?);
     let never: Vec<&str> = object["never_happened"].as_array()?.iter().filter_map(Value::as_str).collect();
     let never = if never.is_empty() { String::new() } else { format!(", never happened: {}", never.join(", ")) };
-    Some(format!("{histories} histories, fresh from seed {seed} on, break no rule{never}"))
+    Some(format!("{histories} histories, from seed {seed} on, break no rule{never}"))
 }
 
 /// The brokers of a fleet were restarted.
@@ -40,20 +40,18 @@ pub fn check_twin(object: &Value) -> Option<String> {
     Some(format!("{answers} answers compared, from seed {} on", object["first_seed"]))
 }
 
-/// The one part of `interop` that has run holds.
+/// The one part of `interop` that has run holds, and each of its scenarios has checked something.
 pub fn check_part(object: &Value) -> Option<String> {
     let [part] = object["parts"].as_array()?.as_slice() else { return None };
-    let shown = count_checks(&part["scenarios"][0]).unwrap_or_else(|| "it holds".to_owned());
-    (part["result"] == "holds").then_some(shown)
-}
-
-pub(crate) fn check_scenario(object: &Value, name: &str) -> Option<String> {
-    let scenarios = object["parts"][0]["scenarios"].as_array()?;
-    count_checks(scenarios.iter().find(|it| it["scenario"] == name && it["result"] == "holds")?)
-}
-
-fn count_checks(scenario: &Value) -> Option<String> {
-    Some(format!("{} checks hold", read_filled(&scenario["checks"])?.len()))
+    if part["result"] != "holds" {
+        return None;
+    }
+    let Some(scenarios) = read_filled(&part["scenarios"]) else { return Some("it holds".to_owned()) };
+    let mut checks = 0;
+    for scenario in scenarios {
+        checks += read_filled(&scenario["checks"])?.len();
+    }
+    Some(format!("{checks} checks hold"))
 }
 
 /// The simulator has seen a rule broken.
@@ -80,7 +78,7 @@ mod tests {
     #[test]
     fn each_judge_refuses_a_run_that_has_shown_too_little() {
         // An object that passes, and a replacement that spoils it.
-        let rows: [(OutputJudge, &str, &str, &str); 10] = [
+        let rows: [(OutputJudge, &str, &str, &str); 11] = [
             (check_comparison, r#"{"divergent_znodes":0,"compared_znodes":9}"#, "9", "0"),
             (check_comparison, r#"{"divergent_znodes":0,"compared_znodes":9}"#, "0", "1"),
             (check_comparison, r#"{"divergent_znodes":0,"compared_znodes":9}"#, "divergent", "other"),
@@ -88,6 +86,7 @@ mod tests {
             (check_fleet, r#"{"fleets":[{"restarts":[{}]}]}"#, "[{}]", "[]"),
             (check_twin, r#"{"counts":{"compared":{"answers":9}}}"#, "9", "0"),
             (check_part, r#"{"parts":[{"result":"holds"}]}"#, "holds", "not run"),
+            (check_part, r#"{"parts":[{"result":"holds","scenarios":[{"checks":[1]},{"checks":[2]}]}]}"#, "2", ""),
             (find_broken_rule, r#"{"invariant":"MSG-1"}"#, "invariant", "error"),
             (find_broken_check, r#"{"parts":[{"result":"broken"}]}"#, "broken", "not run"),
             (find_difference, r#"{"failures":[{"differences":[{}]}]}"#, "[{}]", "[]"),

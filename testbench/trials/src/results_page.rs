@@ -9,9 +9,10 @@ use std::path::PathBuf;
 const INTRODUCTION: &str = "# The results of `prove`
 
 `cargo xtask prove --record` writes this page. Each row has the latest result of a scenario, and the last commit that
-had changed any code by then. Cases that share a cluster run together, and the first of them shows their whole time.";
+had changed any code by then. Scenarios run side by side, so their seconds are not measurements. The CPU time leaves out
+what runs in containers.";
 
-const HEADING: &str = "| scenario | commit | build | seconds | result |\n| --- | --- | --- | --- | --- |";
+const HEADING: &str = "| scenario | commit | seconds | CPU seconds | result |\n| --- | --- | --- | --- | --- |";
 
 /// The cells of each row after the first, by the scenario's name.
 type TableRows = BTreeMap<String, String>;
@@ -27,8 +28,7 @@ pub(crate) struct ResultRow {
     /// Begins with `ok` if the scenario has passed.
     pub(crate) remark: String,
     pub(crate) seconds: u64,
-    /// The folder of cargo's profile, for example `debug`.
-    pub(crate) build: String,
+    pub(crate) cpu_seconds: u64,
 }
 
 impl ResultsPage {
@@ -38,20 +38,29 @@ impl ResultsPage {
         text.is_ok_and(|text| parse_rows(&text).get(name).is_some_and(|cells| self.is_pass(cells)))
     }
 
-    /// Lists these scenarios as not run, unless they have a result.
-    pub(crate) fn add_missing<'a>(&self, names: impl Iterator<Item = &'a str>) -> io::Result<()> {
+    /// Lists these scenarios as not run, unless they have a result. Removes all others of their verbs, because those no longer exist.
+    pub(crate) fn list_exactly(&self, names: &[String]) -> io::Result<()> {
+        let verb_of = |name: &str| name.split("::").next().map(str::to_owned);
         self.edit(|rows| {
+            rows.retain(|row, _| names.contains(row) || names.iter().all(|name| verb_of(name) != verb_of(row)));
             for name in names {
-                rows.entry(name.to_owned()).or_insert_with(|| "- | - | - | not run |".to_owned());
+                rows.entry(name.clone()).or_insert_with(|| "- | - | - | not run |".to_owned());
             }
         })
     }
 
-    pub(crate) fn record(&self, name: &str, ResultRow { remark, seconds, build }: &ResultRow) -> io::Result<()> {
+    /// This row stays if the scenario is stopped, for example at its time limit.
+    pub(crate) fn record_start(&self, name: &str) -> io::Result<()> {
+        self.set_cells(name, "- | - | did not end")
+    }
+
+    pub(crate) fn record(&self, name: &str, ResultRow { remark, seconds, cpu_seconds }: &ResultRow) -> io::Result<()> {
         let remark = remark.replace(['|', '\n'], " ");
-        self.edit(|rows| {
-            _ = rows.insert(name.to_owned(), format!("{} | {build} | {seconds} | {remark} |", self.commit))
-        })
+        self.set_cells(name, &format!("{seconds} | {cpu_seconds} | {remark}"))
+    }
+
+    fn set_cells(&self, name: &str, after_commit: &str) -> io::Result<()> {
+        self.edit(|rows| _ = rows.insert(name.to_owned(), format!("{} | {after_commit} |", self.commit)))
     }
 
     /// Holds a lock meanwhile, because several parts may run side by side.
@@ -91,25 +100,27 @@ mod on_files {
         let folder = tempfile::tempdir().unwrap();
         let at = |commit: &str| ResultsPage { file: folder.path().join("results.md"), commit: commit.to_owned() };
         let table = [
-            ("passed", "new", "ok, a | b\nc", true),
-            ("stale", "old", "ok, 3 checks hold", false),
-            ("failed", "new", "FAILED", false),
-            ("excused", "new", "not run, it needs root", false),
+            ("sim::passed", "new", "ok, a | b\nc", true),
+            ("sim::stale", "old", "ok, 3 checks hold", false),
+            ("sim::failed", "new", "FAILED", false),
+            ("sim::removed", "new", "ok", false),
+            ("twin::of-another-program", "new", "ok", true),
         ];
         for (name, commit, remark, _) in table {
-            at(commit)
-                .record(name, &ResultRow { remark: remark.to_owned(), seconds: 7, build: "debug".into() })
-                .unwrap();
+            at(commit).record(name, &ResultRow { remark: remark.to_owned(), seconds: 7, cpu_seconds: 5 }).unwrap();
         }
-        at("new").add_missing(["passed", "unseen"].into_iter()).unwrap();
+        at("new").record_start("sim::stopped").unwrap();
+        let names = ["passed", "stale", "failed", "stopped", "unseen"].map(|name| format!("sim::{name}"));
+        at("new").list_exactly(&names).unwrap();
         for (name, _, _, counts) in table {
             assert_eq!(at("new").has_passed(name), counts, "{name}");
         }
         let text = fs::read_to_string(at("new").file).unwrap();
         for line in [
-            "**1 of 5 scenarios have passed at commit new.**",
-            "| `stale` | old | debug | 7 | ok, 3 checks hold |",
-            "| `unseen` | - | - | - | not run |",
+            "**2 of 6 scenarios have passed at commit new.**",
+            "| `sim::stale` | old | 7 | 5 | ok, 3 checks hold |",
+            "| `sim::stopped` | new | - | - | did not end |",
+            "| `sim::unseen` | - | - | - | not run |",
         ] {
             assert!(text.lines().any(|it| it == line), "{line} is not in {text}");
         }

@@ -13,10 +13,10 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 
 /// The verbs of package `xtask`.
-const TOOLS: [&str; 7] = ["ci", "codegen", "dist", "fix", "fuzz", "prove", "test"];
+const TOOLS: [&str; 8] = ["ci", "codegen", "dist", "explore", "fix", "fuzz", "prove", "test"];
 
 /// The verbs that have a package of the same name.
-const SEPARATE_VERBS: [&str; 4] = ["chaos", "demo", "fleet", "sim"];
+const SEPARATE_VERBS: [&str; 5] = ["chaos", "demo", "fetch", "fleet", "sim"];
 
 /// Verbs that run long enough to justify an optimized build.
 const COMPUTING: [&str; 2] = ["chaos", "sim"];

@@ -8,11 +8,13 @@ use serde_json::Value;
 use crate::cargo::PACKAGE_PREFIX;
 
 /// The crates of the test bench, each with the others of them that it may use, beside all of [`ARROWS`].
-const TEST_BENCH: [(&str, &str); 13] = [
+const TEST_BENCH: [(&str, &str); 15] = [
     ("trials", ""),
     ("random-changes", ""),
     ("crash-points", "random-changes"),
     ("testbed", ""),
+    ("conformance", "testbed"),
+    ("fetch", "testbed"),
     ("stand-ins", "testbed"),
     ("cluster", "testbed"),
     ("workload", "cluster testbed"),

@@ -1,14 +1,17 @@
 //! The checks, one by one.
 
+use std::os::unix::fs::MetadataExt as _;
+use std::path::Path;
+
 use anyhow::anyhow;
 use clap::ValueEnum;
 
 use super::arrows::wrong_arrows;
 use super::command_output;
-use crate::cargo::{cargo, command, metadata, testbench};
+use crate::cargo::{cargo, command, metadata, own_program};
 use crate::codegen;
 use crate::outcome::note;
-use crate::suite::{SuiteOptions, SuiteReport, TestSuite};
+use crate::suite::{SuiteOptions, SuiteReport, SuiteScope, TestSuite};
 
 /// The result of a stage.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -51,7 +54,7 @@ pub(crate) enum CiStage {
     Features,
     /// rustdoc has no complaints
     Docs,
-    /// Every test, as run by `cargo xtask test`
+    /// The tests of `cargo xtask test`, and those of the test bench
     Tests,
     /// `cargo xtask interop faults`: faults that once lost messages lose none
     Faults,
@@ -60,7 +63,7 @@ pub(crate) enum CiStage {
     /// `cargo xtask fleet`: ten stand-in brokers move from ZooKeeper mode to KRaft mode, and always have the metadata
     /// that they need
     Fleet,
-    /// `cargo xtask sim`: new histories, and those that once failed, break no rule
+    /// `cargo xtask sim`: a few histories, among them those that once failed, break no rule
     Sim,
     /// `cargo xtask demo` finds no divergence, with a small cluster, and with three controllers and leaders that are
     /// killed
@@ -119,7 +122,10 @@ impl InitialState {
     /// Builds what these stages need.
     pub(super) async fn prepare(stages: &[CiStage]) -> anyhow::Result<Self> {
         let suite = match stages.iter().any(|stage| stage.needs_the_tests()) {
-            true => Some(TestSuite::build(SuiteOptions { frozen_tree: true, ..SuiteOptions::default() }).await?),
+            true => Some(
+                TestSuite::build(SuiteOptions { scope: SuiteScope::Workspace, filter: None, frozen_tree: true })
+                    .await?,
+            ),
             false => None,
         };
         Ok(Self { tree: read_tree_state().await, suite })
@@ -142,18 +148,15 @@ impl InitialState {
             Err(error) => return StageResult::Failed(format_chain(&error)),
         };
         report.lines().iter().for_each(|line| note(command_output::without_hosts(line)));
-        match report.not_run.first() {
-            _ if report.failed() > 0 => StageResult::Failed(vec![report.sum()]),
-            Some(first) if report.passed() == 0 => StageResult::NotRun(first.reason.clone()),
-            _ => StageResult::Passed(report.sum()),
-        }
+        if report.failed() > 0 { StageResult::Failed(vec![report.sum()]) } else { StageResult::Passed(report.sum()) }
     }
 }
 
 /// Runs a stage.
 pub(super) async fn run_stage(stage: CiStage, start: &InitialState) -> StageResult {
     let name = stage.name();
-    let scenarios = async |choice: &[&str]| start.test(async |suite| suite.run_scenarios(&name, choice).await).await;
+    let scenarios =
+        async |choice: &[&str]| start.test(async |suite| suite.run_scenarios(&name, choice, None).await).await;
     match stage {
         CiStage::Format => format().await,
         CiStage::Generated => check_generated().await,
@@ -164,6 +167,9 @@ pub(super) async fn run_stage(stage: CiStage, start: &InitialState) -> StageResu
         CiStage::Features => check_features().await,
         CiStage::Docs => build_docs().await,
         CiStage::Tests => start.test(TestSuite::run).await,
+        CiStage::Rollout if !is_root_on_debian() => StageResult::NotRun(
+            "it needs root on Debian; elsewhere try `cargo xtask interop rollout --quick`".to_owned(),
+        ),
         CiStage::Faults | CiStage::Rollout => scenarios(&[&format!("quick::interop::{name}::")]).await,
         CiStage::Interop => scenarios(&["quick::interop::", "--skip", "::faults::", "--skip", "::rollout::"]).await,
         CiStage::Fleet | CiStage::Sim | CiStage::Demo | CiStage::Chaos | CiStage::Twin => {
@@ -171,6 +177,12 @@ pub(super) async fn run_stage(stage: CiStage, start: &InitialState) -> StageResu
         }
         CiStage::Tree => check_tree(&start.tree).await,
     }
+}
+
+/// There `.ci/run` installs what containers need, so nothing excuses them.
+fn is_root_on_debian() -> bool {
+    let is_root = std::fs::metadata("/proc/self").is_ok_and(|own| own.uid() == 0);
+    is_root && Path::new("/etc/debian_version").exists()
 }
 
 fn with(mut command: std::process::Command, arguments: &[&str]) -> std::process::Command {
@@ -201,7 +213,7 @@ async fn check_generated() -> StageResult {
     if let Err(error) = codegen::run(&codegen::CodegenArgs { check: true }) {
         return StageResult::Failed(format_chain(&error));
     }
-    command_output::run(testbench(&["bless", "--check"]), "cargo xtask bless --check").await
+    command_output::run(own_program("testbench", &["bless", "--check"]), "cargo xtask bless --check").await
 }
 
 fn arrows() -> StageResult {

@@ -1,9 +1,9 @@
-//! Runs every test of the workspace and accounts for each: where it ran, its result, or why it did not run.
+//! Runs tests and accounts for each: where it ran, its result, or why it did not run.
 //!
 //! - [`libtest`]: parses the output of a test program;
 //! - [`run`](mod@run): builds the test programs, and has [`program`] run each;
-//! - [`results`]: the table;
-//! - [`promises`]: after a whole run, each row of testbench/PROMISES.md counts as a test: the tests that it names must have
+//! - [`results`]: the report;
+//! - [`promises`]: after a run of the whole workspace, each row of testbench/PROMISES.md counts as a test: the tests that it names must have
 //!   passed;
 //! - [`duties`]: the same for docs/evidence/duties.md.
 //!
@@ -19,4 +19,4 @@ mod results;
 mod run;
 
 pub(crate) use self::results::SuiteReport;
-pub(crate) use self::run::{SuiteOptions, TestSuite};
+pub(crate) use self::run::{SuiteOptions, SuiteScope, TestSuite};

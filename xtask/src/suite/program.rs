@@ -13,8 +13,8 @@ use super::results::{TestEntry, TestResult};
 /// The name of the test programs that `testbench/trials` is for. Only they may have ignored tests.
 pub(super) const SCENARIOS: &str = "scenarios";
 
-/// Any other test program that runs longer than this hangs. The slowest takes a few minutes on two cores.
-const PROGRAM_LIMIT: Duration = Duration::from_secs(20 * 60);
+/// Any other test program that runs longer than this hangs. The slowest takes about ten minutes on two busy cores.
+const PROGRAM_LIMIT: Duration = Duration::from_mins(40);
 
 /// Runs the program `binary` of `package`. If it fails although no test did, or a test does not end, the program as a
 /// whole counts as a failed test.
@@ -30,7 +30,10 @@ pub(super) async fn run_program(
     let (limit, if_ignored) = if binary == SCENARIOS {
         // They report each result there as soon as they have it, and have their own time limits.
         program.stderr(Stdio::inherit());
-        (Duration::MAX, TestResult::Skipped("they take long: `cargo xtask ci` and `prove` run them".to_owned()))
+        (
+            Duration::MAX,
+            TestResult::Skipped("they take long: `cargo xtask ci`, `prove` and `explore` run them".to_owned()),
+        )
     } else {
         (PROGRAM_LIMIT, TestResult::Failed("it is marked to be ignored: every test runs".to_owned()))
     };

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-use crate::columns::columns;
 use crate::outcome::TaskOutcome;
 
 /// The final result of a test.
@@ -31,13 +30,16 @@ pub(crate) struct TestEntry {
 }
 
 impl TestEntry {
-    /// The test's full path.
+    /// The test's full path. A crate's one integration program is not named, because its modules say more.
     pub(crate) fn path(&self) -> String {
+        if self.binary == "integration" {
+            return format!("{}::{}", self.package, self.name);
+        }
         format!("{}::{}::{}", self.package, self.binary, self.name)
     }
 }
 
-/// A row of the table: the tests of one program.
+/// The tests of one program.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 pub(crate) struct ProgramRow {
     #[serde(rename = "crate")]
@@ -63,7 +65,7 @@ pub(crate) struct TestRemark {
 /// The report about a whole run.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct SuiteReport {
-    /// The rows of the table, by crate and program.
+    /// By crate and program.
     pub(crate) rows: Vec<ProgramRow>,
     /// Every test that failed.
     pub(crate) failures: Vec<TestRemark>,
@@ -113,27 +115,20 @@ impl SuiteReport {
         self.rows.iter().map(|row| row.skipped).sum()
     }
 
-    /// The failures with their output, the table, the tests that did not run with the reasons, and the totals.
+    /// The failures with their output, the tests that did not run with the reasons, and the totals.
     pub(crate) fn lines(&self) -> Vec<String> {
         let mut lines = Vec::new();
         for failure in &self.failures {
             lines.push(format!("FAILED {}", failure.test));
             lines.extend(excerpt(&failure.reason).into_iter().map(|line| format!("    {line}")));
         }
-        let mut table = vec![["crate", "tests", "passed", "failed", "not run"].map(str::to_owned)];
-        table.extend(self.rows.iter().map(|row| {
-            let ProgramRow { package, binary, passed, failed, skipped } = row;
-            [package.clone(), binary.clone(), passed.to_string(), failed.to_string(), skipped.to_string()]
-        }));
-        lines.extend(columns(&table, 2));
         let mut by_reason: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
         for remark in &self.not_run {
             by_reason.entry(&remark.reason).or_default().push(&remark.test);
         }
         for (reason, tests) in by_reason {
-            lines.push(format!("not run, {reason}:"));
-            lines.extend(tests.iter().take(NAMES_SHOWN).map(|test| format!("    {test}")));
-            lines.extend((tests.len() > NAMES_SHOWN).then(|| format!("    and {} more", tests.len() - NAMES_SHOWN)));
+            let more = if tests.len() > 1 { format!(" and {} more", tests.len() - 1) } else { String::new() };
+            lines.push(format!("not run, {reason}: {}{more}", tests[0]));
         }
         lines.push(self.sum());
         lines
@@ -161,9 +156,6 @@ impl SuiteReport {
     }
 }
 
-/// How many tests are named that did not run for the same reason. The JSON object has all.
-const NAMES_SHOWN: usize = 8;
-
 /// How many lines of a failed test's output are shown.
 const EXCERPT_LINES: usize = 160;
 
@@ -185,7 +177,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_table_the_reasons_and_the_sum() {
+    fn the_failures_the_reasons_and_the_sum() {
         let test = |name: &str, account| TestEntry {
             package: "store-zk".to_owned(),
             binary: "contract".to_owned(),
@@ -204,10 +196,7 @@ mod tests {
                 "FAILED store-zk::contract::fake::b",
                 "    first",
                 "    second",
-                "crate     tests     passed  failed  not run",
-                "store-zk  contract       2       1        1",
-                "not run, it has one node:",
-                "    store-zk::contract::real::b",
+                "not run, it has one node: store-zk::contract::real::b",
                 "2 passed, 1 failed, 1 skipped",
             ]
         );

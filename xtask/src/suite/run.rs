@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
 use futures::{StreamExt as _, TryStreamExt as _};
@@ -12,7 +12,7 @@ use tokio::sync::OnceCell;
 use super::program::{SCENARIOS, run_program};
 use super::results::{SuiteReport, TestEntry};
 use super::{duties, promises};
-use crate::cargo::{TestBinary, cargo, command, target_folder, test_binary, testbench};
+use crate::cargo::{TestBinary, cargo, command, own_program, target_folder, test_binary};
 use crate::outcome::note;
 use crate::repository_root;
 
@@ -23,17 +23,25 @@ const THREADS: &str = "4";
 /// How many test programs run in parallel.
 const PROGRAMS_AT_ONCE: usize = 2;
 
+/// Which test programs are built.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum SuiteScope {
+    /// Those of the workspace's default members.
+    Product,
+    /// All of them.
+    Workspace,
+    /// Only those with scenarios, with optimization.
+    OptimizedScenarios,
+}
+
 /// Which tests to run, and how.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone)]
 pub(crate) struct SuiteOptions {
+    pub(crate) scope: SuiteScope,
     /// Only run tests with this text in their path.
     pub(crate) filter: Option<String>,
     /// Don't change the source tree: write no lock file, and save no failing cases of property tests.
     pub(crate) frozen_tree: bool,
-    /// More arguments for `cargo test`.
-    pub(crate) cargo_arguments: &'static [&'static str],
-    /// Has scenarios record their results for this commit, as `prove --record` does.
-    pub(crate) recorded_commit: Option<String>,
 }
 
 /// Test programs that are already built.
@@ -82,7 +90,7 @@ impl TestSuite {
     pub(crate) async fn run(&self) -> anyhow::Result<SuiteReport> {
         // A long run must not fail late for lack of a download. Tests that are chosen by name fetch what they need.
         if self.options.filter.is_none() {
-            let fetched = read_output(testbench(&["fetch", "zookeeper", "kafka"])).await;
+            let fetched = read_output(own_program("fetch", &["fetch", "zookeeper", "kafka"])).await;
             fetched.context("the tests need a ZooKeeper and Kafka's jars, which can't be had")?;
         }
         let runs = futures::stream::iter(&self.programs)
@@ -91,7 +99,7 @@ impl TestSuite {
         let (mut tests, documented) = tokio::try_join!(runs, self.finish_doc_tests())?;
         tests.extend_from_slice(documented);
         ensure!(!tests.is_empty(), "no test matches");
-        if self.options.filter.is_none() {
+        if self.options.scope == SuiteScope::Workspace {
             tests.extend(promises::account(&repository_root(), &tests));
             tests.extend(duties::account(&repository_root(), &tests));
         }
@@ -99,38 +107,31 @@ impl TestSuite {
     }
 
     /// Runs the scenarios that these arguments of libtest choose, one at a time. `label` names the output's files.
+    /// Searches go on for `search_time`.
     ///
     /// # Errors
     /// A program can't be run, or no scenario matches.
-    pub(crate) async fn run_scenarios(&self, label: &str, choice: &[&str]) -> anyhow::Result<SuiteReport> {
+    pub(crate) async fn run_scenarios(
+        &self,
+        label: &str,
+        choice: &[&str],
+        search_time: Option<Duration>,
+    ) -> anyhow::Result<SuiteReport> {
         let mut tests = Vec::new();
         for program in self.programs.iter().filter(|it| it.name == SCENARIOS) {
-            let command = self.command(program, &[choice, &["--ignored", "--color", "never"]].concat());
+            let mut command = self.command(program, &[choice, &["--ignored", "--color", "never"]].concat());
+            command.envs(search_time.map(|time| ("EXPLORE_SECONDS", time.as_secs().to_string())));
             let output = self.output_folder.join(format!("{}.{SCENARIOS}.{label}", program.package));
             tests.extend(run_program(command, &program.package, SCENARIOS, &output).await?);
         }
-        ensure!(!tests.is_empty(), "no scenario matches: see `cargo xtask prove --list`");
+        ensure!(!tests.is_empty(), "no scenario matches {}", choice.join(" "));
         Ok(SuiteReport::of(&tests))
-    }
-
-    /// The names of the same scenarios.
-    ///
-    /// # Errors
-    /// A program fails.
-    pub(crate) async fn list_scenarios(&self, choice: &[&str]) -> anyhow::Result<Vec<String>> {
-        let mut names = Vec::new();
-        for program in self.programs.iter().filter(|it| it.name == SCENARIOS) {
-            let listed = read_output(self.command(program, &[choice, &["--list"]].concat())).await?;
-            names.extend(listed.lines().filter_map(|line| line.strip_suffix(": test")).map(str::to_owned));
-        }
-        Ok(names)
     }
 
     fn command(&self, program: &TestBinary, arguments: &[&str]) -> Command {
         let mut command = command(&program.file);
         command.args(arguments).current_dir(&program.folder).env("CARGO_MANIFEST_DIR", &program.folder);
         command.envs(self.options.frozen_tree.then_some(("PROPTEST_DISABLE_FAILURE_PERSISTENCE", "true")));
-        command.envs(self.options.recorded_commit.iter().map(|commit| ("PROVE_COMMIT", commit)));
         command
     }
 
@@ -147,7 +148,12 @@ impl TestSuite {
 
 fn cargo_test(options: &SuiteOptions) -> Command {
     let mut cargo = cargo();
-    cargo.args(["test", "--workspace", "--all-features"]).args(options.cargo_arguments);
+    let choice: &[&str] = match options.scope {
+        SuiteScope::Product => &[],
+        SuiteScope::Workspace => &["--workspace"],
+        SuiteScope::OptimizedScenarios => &["--workspace", "--test", SCENARIOS, "--profile", "optimized"],
+    };
+    cargo.args(["test", "--all-features"]).args(choice);
     cargo.args(options.frozen_tree.then_some("--locked"));
     cargo
 }

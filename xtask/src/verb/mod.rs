@@ -1,6 +1,7 @@
 //! One module per verb, with its flags and actions.
 
 pub(crate) mod ci;
+pub(crate) mod explore;
 pub(crate) mod fix;
 pub(crate) mod prove;
 pub(crate) mod test;

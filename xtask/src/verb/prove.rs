@@ -1,22 +1,27 @@
-//! `cargo xtask prove`: the long runs, started by hand before a large piece of work is finished.
+//! `cargo xtask prove`: every scenario, with fixed seeds. Cargo-nextest runs them as `.config/nextest.toml` says.
 
 use std::path::Path;
+use std::process::Command;
 
 use anyhow::{Context as _, ensure};
 
-use crate::cargo::command;
+use crate::cargo::{cargo, command};
+use crate::dist::build_shipped_program;
 use crate::outcome::TaskOutcome;
 use crate::repository_root;
-use crate::suite::{SuiteOptions, TestSuite};
 
 #[derive(clap::Args)]
 pub(crate) struct ProveArgs {
-    /// Run only the scenarios with this text in their name, for example sim::, faults or unmended
-    filter: Option<String>,
+    /// Run only the scenarios with one of these texts in their name, for example sim:: or faults
+    filters: Vec<String>,
 
     /// Leave out those with this text in their name; may be repeated
     #[arg(long, value_name = "TEXT")]
     skip: Vec<String>,
+
+    /// Run only this share of them, for example 2/4 on the second of four machines
+    #[arg(long, value_name = "M/N", conflicts_with = "record")]
+    shard: Option<String>,
 
     /// Print their names, and run nothing
     #[arg(long)]
@@ -24,33 +29,54 @@ pub(crate) struct ProveArgs {
 
     /// Write each result into docs/evidence/results.md, and leave out those that have passed with the same code. So a
     /// whole run can be done in parts
-    #[arg(long, conflicts_with = "list")]
+    #[arg(long, conflicts_with_all = ["list", "unoptimized"])]
     record: bool,
 
-    /// Use the build of `cargo xtask test`. It is too slow for the large fleet and for measurements
+    /// Test the build of `cargo xtask ci`, in place of the program that we ship. It is too slow for the large fleet and for
+    /// measurements
     #[arg(long)]
     unoptimized: bool,
 }
 
-pub(crate) async fn run(args: ProveArgs) -> anyhow::Result<TaskOutcome> {
-    let cargo_arguments: &[&str] = match args.list || args.unoptimized {
-        true => &["--test", "scenarios"],
-        false => &["--test", "scenarios", "--profile", "optimized"],
-    };
-    let recorded_commit = args.record.then(|| find_commit_of_code(&repository_root())).transpose()?;
-    let suite =
-        TestSuite::build(SuiteOptions { filter: None, frozen_tree: true, cargo_arguments, recorded_commit }).await?;
-    let skipped = args.skip.iter().map(String::as_str).chain(["quick::"]);
-    let choice: Vec<_> = skipped.flat_map(|text| ["--skip", text]).chain(args.filter.as_deref()).collect();
-    if args.list {
-        let names = suite.list_scenarios(&choice).await?;
-        return Ok(names.iter().fold(TaskOutcome::default(), TaskOutcome::add_line).field("scenarios", &names));
+pub(crate) fn run(args: &ProveArgs) -> anyhow::Result<TaskOutcome> {
+    let version = cargo().args(["nextest", "--version"]).output().context("cargo can't be run")?;
+    ensure!(version.status.success(), "cargo-nextest is not installed: run `cargo install --locked cargo-nextest`");
+    let mut nextest = build_nextest_command(args);
+    if args.record {
+        nextest.env("PROVE_COMMIT", find_commit_of_code(&repository_root())?);
     }
-    Ok(suite.run_scenarios("prove", &choice).await?.to_outcome())
+    if !args.list && !args.unoptimized {
+        nextest.env("PROVE_PROGRAM", build_shipped_program()?);
+    }
+    let status = nextest.status().context("cargo-nextest can't be run")?;
+    ensure!(status.success(), "the proof has failed: see above");
+    Ok(TaskOutcome::default())
+}
+
+fn build_nextest_command(args: &ProveArgs) -> Command {
+    let mut nextest = cargo();
+    nextest.args(["nextest", if args.list { "list" } else { "run" }]);
+    nextest.args(["--workspace", "--all-features", "--locked", "--test", "scenarios"]);
+    nextest.args(["--profile", "prove", "--run-ignored", "only"]);
+    if !args.list && !args.unoptimized {
+        nextest.args(["--cargo-profile", "optimized"]);
+    }
+    if args.record {
+        // All of them may have passed already.
+        nextest.arg("--no-tests=warn");
+    }
+    if let Some(shard) = &args.shard {
+        nextest.arg(format!("--partition=count:{shard}"));
+    }
+    nextest.arg("--").args(&args.filters);
+    for text in &args.skip {
+        nextest.args(["--skip", text]);
+    }
+    nextest
 }
 
 /// The files that scenarios run, as git takes them. Pages are left out, or committing the results would make them stale.
-const TESTED_FILES: &str = ". :!docs :!*.md :!.ci :!xtask";
+const TESTED_FILES: &str = ". :!docs :!*.md :!.ci :!.github :!xtask";
 
 /// The last commit that changed one of [`TESTED_FILES`].
 fn find_commit_of_code(checkout: &Path) -> anyhow::Result<String> {

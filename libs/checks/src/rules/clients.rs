@@ -14,7 +14,7 @@ use crate::inventory::{find_refusal, predict_logins, sum_connections};
 use crate::{ClusterFacts, Code, Finding, FindingSubject, Kafka4Support, MissingFact, RequestCount, RequestCounts};
 
 /// The requests of Kafka 3.9 whose first versions Kafka 4 refuses, each with the oldest that it accepts.
-/// `testbench/tests/config_defs_jars.rs` checks the table against both releases.
+/// `testbench/conformance/tests/integration/config_defs.rs` checks the table against both releases.
 pub const OLDEST_VERSIONS: [(&str, i16); 19] = [
     ("AlterReplicaLogDirs", 1),
     ("CreateAcls", 1),

@@ -1,6 +1,6 @@
 //! The settings whose default differs between Kafka 3.9 and Kafka 4, and the lines with which a broker keeps behaving as before.
 //!
-//! `testbench/tests/config_defs_jars.rs` checks the table against the definitions of 3.9 and 4.4.
+//! `testbench/conformance/tests/integration/config_defs.rs` checks the table against the definitions of 3.9 and 4.4.
 
 use crate::{BrokerConfig, Properties};
 

@@ -11,7 +11,7 @@ use super::{LISTS, SEGMENT_BYTES_MIN, remove_empty_and_duplicates};
 use crate::definitions::ConfigRefusal;
 
 /// The topic configs of Kafka 3.9 that Kafka 4 no longer knows. It ignores them in the metadata, and refuses a request that sets one.
-/// `testbench/tests/config_defs_jars.rs` checks the list against both releases.
+/// `testbench/conformance/tests/integration/config_defs.rs` checks the list against both releases.
 pub const DROPPED_TOPIC_CONFIGS: [&str; 3] =
     ["message.downconversion.enable", "message.format.version", "message.timestamp.difference.max.ms"];
 

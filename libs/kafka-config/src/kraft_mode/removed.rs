@@ -1,6 +1,6 @@
 //! Settings that KRaft or Kafka 4.x no longer accepts, and their replacements.
 //!
-//! `testbench/tests/config_defs_jars.rs` checks the table against the definitions of 3.9 and 4.4.
+//! `testbench/conformance/tests/integration/config_defs.rs` checks the table against the definitions of 3.9 and 4.4.
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -2,7 +2,7 @@
 //!
 //! The rules are those of Kafka's own classes (`ConfigDef`, `KafkaConfig.validateValues`) that depend on how settings
 //! fit together: a file that was right in ZooKeeper mode can break them once the controllers' listener is in it.
-//! `testbench/tests/startable_jars.rs` has Kafka 3.9 and Kafka 4 judge the same files.
+//! `testbench/conformance/tests/integration/startable.rs` has Kafka 3.9 and Kafka 4 judge the same files.
 
 use std::collections::BTreeSet;
 

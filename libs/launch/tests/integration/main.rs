@@ -1,0 +1,6 @@
+//! How brokers are started, through the public API.
+
+#![cfg(test)]
+
+mod shapes;
+mod start_script;

@@ -1,0 +1,16 @@
+//! Migrations through the public API. `cluster` and `ports` are what they run on.
+
+#![cfg(test)]
+#![expect(clippy::disallowed_methods, reason = "the migration runs as a task beside the test, in virtual time")]
+
+mod attacks;
+mod cluster;
+mod ending;
+mod files;
+mod first_configs;
+mod leads_again;
+mod life;
+mod misfits;
+mod ports;
+mod propagation;
+mod rollback;

@@ -1,0 +1,10 @@
+//! The log through its public API: its guarantees, what survives a crash, how damage is reported, and what is removed.
+
+mod common;
+mod contract;
+mod crash;
+mod damage;
+mod fetch;
+mod log;
+mod registrations;
+mod retention;

@@ -1,0 +1,6 @@
+//! The log of one controller and the quorum of several, through the public API.
+
+#![cfg(test)]
+
+mod kraft;
+mod quorum;

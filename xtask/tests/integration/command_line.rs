@@ -1,0 +1,48 @@
+//! Tests the tools through their program, as people and scripts call it.
+
+use std::fs;
+use std::os::unix::fs::symlink;
+use std::process::{Command, Output};
+
+use serde_json::Value;
+
+fn xtask(arguments: &[&str]) -> Output {
+    Command::new(env!("CARGO_BIN_EXE_xtask")).args(arguments).output().unwrap()
+}
+
+#[test]
+fn a_program_gets_one_object_and_nothing_else() {
+    let output = xtask(&["codegen", "--check", "--json"]);
+    let object: Value = serde_json::from_slice(&output.stdout).unwrap();
+    assert_eq!((&object["ok"], &object["verb"]), (&true.into(), &"codegen".into()), "{object}");
+    assert!(object["seconds"].is_number(), "{object}");
+    assert!(output.status.success());
+}
+
+#[test]
+fn a_line_that_is_not_understood_is_wrong_usage() {
+    assert_eq!(xtask(&["codgen"]).status.code(), Some(2));
+}
+
+/// Cargo locks the target folder. A check with low priority may hold that lock for longer than the doc tests are allowed to take.
+#[test]
+fn the_doc_tests_run_once_and_end_before_a_check_compiles() {
+    let target = tempfile::tempdir().unwrap();
+    let recorder = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/record_calls.sh");
+    fs::create_dir(target.path().join("debug")).unwrap();
+    symlink(recorder, target.path().join("debug/fetch")).unwrap();
+    let mut ci = Command::new(env!("CARGO_BIN_EXE_xtask"));
+    ci.args(["ci", "docs", "tests"]).env("CARGO", recorder).env("CARGO_TARGET_DIR", target.path()).output().unwrap();
+    let calls = fs::read_to_string(target.path().join("calls")).unwrap();
+    assert_eq!(calls, "the doc tests have ended\nrustdoc starts\n");
+}
+
+#[test]
+fn a_stage_that_ci_leaves_out_is_reported_as_not_run() {
+    let object: Value =
+        serde_json::from_slice(&xtask(&["ci", "--essential", "docs", "arrows", "--json"]).stdout).unwrap();
+    let results = Vec::from_iter(
+        object["stages"].as_array().unwrap().iter().map(|it| format!("{} {}", it["stage"], it["result"])),
+    );
+    assert_eq!(results, [r#""docs" "not run""#, r#""arrows" "passed""#]);
+}
