@@ -1,0 +1,30 @@
+# The checks for each change. See "On GitHub" in CONTRIBUTING.md.
+name: ci
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+
+permissions:
+  contents: read
+
+concurrency:
+  group: ci-${{ github.ref }}
+  cancel-in-progress: true
+
+jobs:
+  ci:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - name: Install Rust
+        run: rustup toolchain install 1.95 --profile minimal --component clippy,rustfmt && rustup default 1.95
+      # The stage `rollout` boots containers with Debian, which needs its keys, and root.
+      - name: Install Debian's keys
+        run: sudo apt-get update && sudo apt-get install --yes debian-archive-keyring
+      - name: Run the checks
+        run: sudo --preserve-env env PATH="$PATH" JAVA_HOME="$JAVA_HOME_17_X64" .ci/run
