@@ -30,6 +30,7 @@ use crate::chain::claim::{HeldClaim, RoleClaimant, claim, read_position, survey}
 use crate::chain::{ActorOptions, ChainWriter, ControllerZnodeRegistration, start};
 use crate::error::connect_error;
 use crate::read::{BulkReader, ReadCounters, ReadTotals, count_assigned_replicas, list_assigned_topics, load};
+use crate::recheck::{OpenRechecks, RecheckOutcome, ZnodeRecheck};
 use crate::restore_detection::RestoreFlags;
 use crate::verify;
 
@@ -131,6 +132,7 @@ pub struct ZkStore {
     foreign_writes: Arc<AtomicU64>,
     oversized_entities: Arc<parking_lot::Mutex<Vec<UnrepresentableEntity>>>,
     held_back: Arc<parking_lot::Mutex<Vec<ImportProblem>>>,
+    rechecks: Arc<OpenRechecks>,
     /// A session for reading and claiming. A writer takes over the session of its claim, and a new one is opened here.
     session: Mutex<Option<Arc<dyn ZkSession>>>,
     pending_claim: Mutex<Option<PendingClaim>>,
@@ -150,6 +152,7 @@ impl ZkStore {
             foreign_writes: Arc::default(),
             oversized_entities: Arc::default(),
             held_back: Arc::default(),
+            rechecks: Arc::default(),
             session: Mutex::new(None),
             pending_claim: Mutex::new(None),
             imported: parking_lot::Mutex::new(None),
@@ -196,18 +199,27 @@ impl ZkStore {
         self.restore.is_repair_requested.store(self.is_restored(), Ordering::Relaxed);
     }
 
-    /// Returns which of these znodes contain settings that differ from `image`. While brokers write settings, a
-    /// comparison finds some that the log has not taken over yet, so this checks them again afterwards.
+    /// Begins to compare these znodes again, because brokers may have written them during a comparison. Next, have this
+    /// store's writer take over everything that brokers have written and pause, and call [`Self::finish_recheck`].
     ///
     /// # Errors
     /// `Unavailable`, `Unauthorized`.
-    pub async fn find_differing_settings(
+    pub async fn begin_recheck(&self, paths: Vec<String>) -> Result<ZnodeRecheck> {
+        ZnodeRecheck::begin(&self.open_reader().await?, &self.rechecks, paths).await
+    }
+
+    /// Compares the znodes of a recheck with the `image` of the paused writer. Returns the outcome for each path.
+    ///
+    /// # Errors
+    /// `Unavailable`, `Unauthorized`.
+    pub async fn finish_recheck(
         &self,
+        recheck: ZnodeRecheck,
         image: &MetadataImage,
-        paths: &BTreeSet<String>,
-    ) -> Result<BTreeSet<String>> {
-        verify::find_differing_settings(&self.ensure_session().await?, &self.counters, &self.options, image, paths)
-            .await
+    ) -> Result<BTreeMap<String, RecheckOutcome>> {
+        let session = self.ensure_session().await?;
+        let reader = BulkReader::new(Arc::clone(&session), Arc::clone(&self.counters));
+        recheck.finish(&session, &reader, &self.options, image).await
     }
 
     /// The findings of the last completed load: counts and warnings.
@@ -338,6 +350,7 @@ impl MetadataStore for ZkStore {
             foreign_writes: Arc::clone(&self.foreign_writes),
             oversized_entities: Arc::clone(&self.oversized_entities),
             held_back: Arc::clone(&self.held_back),
+            rechecks: Arc::clone(&self.rechecks),
             loaded: Arc::clone(&self.loaded),
             overrules: held.chain().is_some_and(|chain| chain.sync == fencing::SyncState::Overruling),
             accepts_loss: self.options.accepts_loss,

@@ -1,10 +1,9 @@
 //! Compares everything under Kafka's roots with the image, without writing anything.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use metadata_core::error::{Error, ErrorKind, Result};
-use metadata_core::id::ZkControllerEpoch;
 use metadata_core::image::MetadataImage;
 use metadata_core::projection::{EntityDifference, StoreComparison};
 use zk_session::ZkSession;
@@ -17,7 +16,7 @@ use znodes::znode::path::{ROOTS, ZnodeFamily, ZnodeKind};
 use znodes::znode::{Znode, path};
 
 use crate::chain::claim::{ClaimZnodes, observe};
-use crate::chain::{actual_znodes, list_entities, read_settings, without_held_back};
+use crate::chain::{actual_znodes, list_entities, without_held_back};
 use crate::error::zk_error;
 use crate::read::{BulkReader, ReadCounters};
 use crate::store::ZkStoreOptions;
@@ -33,14 +32,7 @@ pub(crate) async fn compare(
     image: &MetadataImage,
     differences_max: usize,
 ) -> Result<StoreComparison> {
-    // Read behind everything that was acknowledged, because a follower that lags must not look like a divergence.
-    session.sync("/").await.map_err(|error| zk_error("sync before the comparison", error))?;
-    let observed = observe(session).await?;
-    let context = context(options, &observed);
-    let claimed = observed.controller_epoch.ok_or_else(|| {
-        Error::not_applied(ErrorKind::Invalid, "there is no /controller_epoch: this is not a Kafka cluster's ZooKeeper")
-    })?;
-    let context = ProjectionContext { zk_epoch: claimed.epoch, ..context };
+    let (observed, context) = read_context(session, options).await?;
     let projector = ImageProjector::new(image, &context);
     let import = ImportContext { secret: options.secret.clone(), metadata_version: image.metadata_version_or_lowest() };
     let reader = BulkReader::new(Arc::clone(session), Arc::clone(counters));
@@ -49,26 +41,7 @@ pub(crate) async fn compare(
     let mut comparer = ZnodeComparer::new(compared, differences_max);
     for kind in EntityKind::ALL.into_iter().filter(|kind| *kind != EntityKind::Containers) {
         let entities = list_entities(&reader, &projector, kind).await?;
-        for chunk in entities.chunks(ENTITIES_PER_CHUNK) {
-            let mut actual = actual_znodes(&reader, chunk).await?;
-            for entity in chunk {
-                let mut found = actual.remove(entity).unwrap_or_default();
-                if let ProjectedEntity::Topic(name) = entity
-                    && image.topics().id(name).is_some()
-                {
-                    // It is listed among the requests, because no sync removes it.
-                    found.remove(&path::pending_deletion(name));
-                }
-                if context.settings == SettingsAuthority::InZooKeeper {
-                    if matches!(entity, ProjectedEntity::Topic(name) if image.topics().id(name).is_none()) {
-                        // Configs without a topic are left where they are, and have no effect.
-                        found.retain(|path, _| !ZnodeKind::of(path).is_setting());
-                    }
-                    found = without_held_back(&projector, entity, found, image, &import);
-                }
-                compare_one(&mut comparer, projector.expected(entity), found);
-            }
-        }
+        compare_entities(&mut comparer, &reader, image, &context, &import, &entities).await?;
     }
     // The rest: containers, and znodes that belong to no entity.
     let rest = reader
@@ -99,43 +72,70 @@ pub(crate) async fn compare(
     Ok(comparison)
 }
 
-fn context(options: &ZkStoreOptions, observed: &ClaimZnodes) -> ProjectionContext {
-    let (secret, secure) = (options.secret.clone(), options.secure);
-    let settings = observed.settings().unwrap_or_else(|| options.settings());
-    ProjectionContext { zk_epoch: ZkControllerEpoch::default(), secret, secure, notify: false, settings }
+pub(crate) async fn read_context(
+    session: &Arc<dyn ZkSession>,
+    options: &ZkStoreOptions,
+) -> Result<(ClaimZnodes, ProjectionContext)> {
+    // Read behind everything that was acknowledged, because a follower that lags must not look like a divergence.
+    session.sync("/").await.map_err(|error| zk_error("sync before the comparison", error))?;
+    let observed = observe(session).await?;
+    let claimed = observed.controller_epoch.ok_or_else(|| {
+        Error::not_applied(ErrorKind::Invalid, "there is no /controller_epoch: this is not a Kafka cluster's ZooKeeper")
+    })?;
+    let context = ProjectionContext {
+        zk_epoch: claimed.epoch,
+        secret: options.secret.clone(),
+        secure: options.secure,
+        notify: false,
+        settings: observed.settings().unwrap_or_else(|| options.settings()),
+    };
+    Ok((observed, context))
 }
 
-/// Returns which of these znodes contain settings that differ from the image.
-pub(crate) async fn find_differing_settings(
-    session: &Arc<dyn ZkSession>,
-    counters: &Arc<ReadCounters>,
-    options: &ZkStoreOptions,
+pub(crate) async fn compare_entities(
+    comparer: &mut ZnodeComparer,
+    reader: &BulkReader,
     image: &MetadataImage,
-    paths: &BTreeSet<String>,
-) -> Result<BTreeSet<String>> {
-    session.sync("/").await.map_err(|error| zk_error("sync before the comparison", error))?;
-    let context = context(options, &observe(session).await?);
-    let projector = ImageProjector::new(image, &context);
-    let import = ImportContext { secret: options.secret.clone(), metadata_version: image.metadata_version_or_lowest() };
-    let reader = BulkReader::new(Arc::clone(session), Arc::clone(counters));
-    let entities: BTreeSet<ProjectedEntity> =
-        paths.iter().filter_map(|path| ProjectedEntity::from_path(path)).collect();
-    let entities: Vec<ProjectedEntity> = entities.into_iter().collect();
-    let mut comparer = ZnodeComparer::new((&context).into(), usize::MAX);
+    context: &ProjectionContext,
+    import: &ImportContext,
+    entities: &[ProjectedEntity],
+) -> Result<()> {
+    let projector = ImageProjector::new(image, context);
     for chunk in entities.chunks(ENTITIES_PER_CHUNK) {
-        let mut found = read_settings(&reader, chunk).await?;
+        let mut actual = actual_znodes(reader, chunk).await?;
         for entity in chunk {
-            // Entities without any znode are missing in the result.
-            let found = found.remove(entity).unwrap_or_default();
-            let found = without_held_back(&projector, entity, found, image, &import);
-            compare_one(&mut comparer, projector.settings(entity), found);
+            let mut expected = projector.expected(entity);
+            let mut found = actual.remove(entity).unwrap_or_default();
+            if let ProjectedEntity::Topic(name) = entity
+                && image.topics().id(name).is_some()
+            {
+                // It is listed among the requests, because no sync removes it.
+                found.remove(&path::pending_deletion(name));
+            }
+            if context.settings == SettingsAuthority::InZooKeeper {
+                if matches!(entity, ProjectedEntity::Topic(name) if image.topics().id(name).is_none()) {
+                    // Configs without a topic are left where they are, and have no effect.
+                    found.retain(|path, _| !ZnodeKind::of(path).is_setting());
+                }
+                if let ProjectedEntity::User(user) = entity {
+                    // Brokers may leave this parent behind with the last quota. Only its children have a meaning.
+                    let clients = path::user_clients(user);
+                    expected.retain(|znode| *znode.path != *clients);
+                    found.remove(&clients);
+                }
+                found = without_held_back(&projector, entity, found, image, import);
+            }
+            compare_one(comparer, expected, found);
         }
     }
-    let differ = comparer.finish().0.differences.into_iter().map(|difference| difference.entity);
-    Ok(differ.filter(|path| paths.contains(path)).collect())
+    Ok(())
 }
 
-fn compare_one(comparer: &mut ZnodeComparer, expected: Vec<ExpectedZnode>, mut found: BTreeMap<String, Znode>) {
+pub(crate) fn compare_one(
+    comparer: &mut ZnodeComparer,
+    expected: Vec<ExpectedZnode>,
+    mut found: BTreeMap<String, Znode>,
+) {
     for node in &expected {
         let candidate = found.remove(&*node.path);
         comparer.compare_znode(&node.path, Some(node), candidate.as_ref());

@@ -29,6 +29,7 @@ use super::shared_settings::SharedSettingsState;
 use super::window::{ConfirmedState, MultiFailure, MultiWindow};
 use super::writer::ChainCommand;
 use crate::read::{BulkReader, ReadCounters};
+use crate::recheck::OpenRechecks;
 use crate::restore_detection::RestoreFlags;
 
 /// What the chain needs to know.
@@ -45,6 +46,8 @@ pub(crate) struct ActorOptions {
     pub(crate) oversized_entities: Arc<Mutex<Vec<UnrepresentableEntity>>>,
     /// Publishes what brokers have written and the log can't hold.
     pub(crate) held_back: Arc<Mutex<Vec<ImportProblem>>>,
+    /// The comparisons that need the settings as they were read for the log.
+    pub(crate) rechecks: Arc<OpenRechecks>,
     /// Whether ZooKeeper was loaded since the claim that was made in order to copy it.
     pub(crate) loaded: Arc<AtomicBool>,
     /// Whether the claim overruled another controller, whose partitions the log has to take over.

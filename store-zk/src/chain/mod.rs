@@ -41,7 +41,6 @@ mod writer;
 pub(crate) use actor::{ActorOptions, start};
 pub(crate) use held_back::without_held_back;
 pub use registration::ControllerZnodeRegistration;
-pub(crate) use shared_settings::read_settings;
 pub(crate) use sync::{list_entities, read_entities as actual_znodes};
 pub(crate) use writer::ChainWriter;
 use zk_session::ZkAcl;

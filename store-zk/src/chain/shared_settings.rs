@@ -261,6 +261,7 @@ impl ChainActor {
             let mut found = read_settings(&reader, chunk).await?;
             for entity in chunk {
                 let (from, to) = (expected_settings(&projector, entity), found.remove(entity).unwrap_or_default());
+                self.options.rechecks.note_read(entity, &to);
                 if to.is_empty() && matches!(entity, ProjectedEntity::Topic(_)) {
                     // Brokers never delete this znode while the topic exists, so it was never created, which means that
                     // there are no configs.
@@ -391,7 +392,7 @@ impl ChainActor {
 }
 
 /// The settings of these entities in ZooKeeper. For topics this excludes the partitions, of which there are many.
-pub(crate) async fn read_settings(
+pub(super) async fn read_settings(
     reader: &BulkReader,
     entities: &[ProjectedEntity],
 ) -> Result<BTreeMap<ProjectedEntity, ZnodesByPath>> {

@@ -1,7 +1,6 @@
 //! Brokers and clients of the log change the same settings, and then something fails: `docs/design/two-writers.md`. It
 //! covers the whole path of a change, with an in-memory ZooKeeper and log.
 
-use std::collections::BTreeSet;
 use std::ops::Deref;
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,6 +16,7 @@ use metadata_core::record::{
 };
 use migration::gate::WriteClass;
 use stand_ins::in_memory_cluster::{A_WHILE, InMemoryCluster, LeadingController, announce, create};
+use store_zk::RecheckOutcome;
 use zk_session::fake::FakeZooKeeper;
 use zk_session::{SessionId, ZkAcl, ZkAclEntry, ZkOp, ZkPermissions};
 
@@ -276,10 +276,13 @@ async fn an_empty_zookeeper_empties_no_log() {
     let image = cluster.image().await;
     assert!(What::Right(false).is_in(&image) && image.quotas().len() == 20);
     let compared = cluster.led().store.compare(&image, 100).await.expect("a comparison");
-    let paths: BTreeSet<String> = compared.differences.into_iter().map(|difference| difference.entity).collect();
+    let paths: Vec<String> = compared.differences.into_iter().map(|difference| difference.entity).collect();
     assert_eq!(paths.len(), 20);
-    let still = cluster.led().store.find_differing_settings(&image, &paths).await.expect("another look");
-    assert_eq!(still, paths, "what is gone differs for as long as it is gone");
+    let recheck = cluster.led().store.begin_recheck(paths).await.expect("another look");
+    let image = cluster.image().await;
+    let outcomes = cluster.led().store.finish_recheck(recheck, &image).await.expect("another look");
+    let outcomes: Vec<RecheckOutcome> = outcomes.into_values().collect();
+    assert_eq!(outcomes, [RecheckOutcome::Different; 20], "what is gone differs for as long as it is gone");
     cluster.zookeeper.foreign(clients.map(quota).collect()).expect("they are put back");
     assert_eq!(cluster.image().await.quotas().len(), 20);
     assert_eq!(cluster.led().store.held_back(), []);

@@ -162,7 +162,7 @@ pub(super) fn conclude(report: &VerifyReport, mend: &str, shell: &Shell) -> Verb
         "compared {} znodes at offset {}: divergent {}, masked {}, ignored {}",
         total.compared, report.offset, total.divergent, total.masked, total.ignored
     );
-    if total.divergent == 0 {
+    if total.divergent == 0 && report.changing.is_empty() {
         let outcome =
             describe_comparison(report).into_iter().fold(VerbOutcome::done(), VerbOutcome::add_line).add_line(verdict);
         let outcome = match report.behind_records {
@@ -173,6 +173,12 @@ pub(super) fn conclude(report: &VerifyReport, mend: &str, shell: &Shell) -> Verb
     }
     for line in describe_comparison(report) {
         shell.print_line(line);
+    }
+    if total.divergent == 0 {
+        let failure = Failure::blocked("some znodes could not be compared, because brokers kept changing them")
+            .why(verdict)
+            .next("run the same command again, if possible while clients don't change them");
+        return Err(failure.fields(fields));
     }
     let failure = Failure::divergent(verdict).next(format!("find out what wrote there; {mend}"));
     Err(failure.fields(fields))
@@ -194,6 +200,7 @@ mod tests {
             total,
             families: [("topics".to_owned(), total)].into(),
             differences: vec![DifferenceReport { path: "/a".into(), expected: None, found: Some("x".into()) }],
+            changing: Vec::new(),
             ignored_requests: Vec::new(),
             unknown: Vec::new(),
             unrepresentable: Vec::new(),
@@ -225,6 +232,16 @@ mod tests {
         let at = |offset| Position::after(Offset(offset), KRaftLeaderEpoch(1));
         check_unchanged(at(7), at(7)).unwrap();
         assert_eq!(check_unchanged(at(7), at(8)).unwrap_err().exit(), ExitStatus::Blocked);
+    }
+
+    #[test]
+    fn a_znode_that_kept_changing_is_neither_agreement_nor_a_divergence() {
+        for (divergent, exit) in [(0, ExitStatus::Blocked), (1, ExitStatus::Divergent)] {
+            let report = VerifyReport { changing: vec!["/b".into()], ..report(divergent) };
+            let failure = conclude(&report, MEND_HINT, &Shell::new("verify", true)).unwrap_err();
+            assert_eq!(failure.exit(), exit);
+            assert_eq!(failure.to_object()["changing"][0], "/b");
+        }
     }
 
     #[test]

@@ -17,7 +17,7 @@ use tokio::time::timeout;
 use super::Controller;
 use crate::change::MetadataChange;
 use crate::changes::{self};
-use crate::compare::{ComparisonDetail, ComparisonTarget, compare};
+use crate::compare::{ComparisonDetail, ComparisonTarget, compare_during_dual_write};
 use crate::control::{ChangeReport, ProgressReporter};
 use crate::quorum::{QuorumReport, explain_membership_failure, wait_until_active};
 use crate::report::modes::BrokerModes;
@@ -26,10 +26,6 @@ use crate::report::{FinalizeChecks, FinalizeReport, SyncedReport, VerifyReport};
 
 /// How long dual-write may take to settle what is in flight, before a comparison gives up.
 const SETTLE_MAX: Duration = Duration::from_secs(60);
-/// How many settings are compared again, because brokers may change them during a comparison.
-const CHANGING_MAX: usize = 10_000;
-/// How often they are compared again. A setting that a broker changes during each comparison still differs then.
-const SETTINGS_RECHECKS_MAX: u32 = 10;
 
 /// How long it may take to bring ZooKeeper in line with the log.
 const MEND_MAX: Duration = Duration::from_secs(1800);
@@ -194,27 +190,10 @@ impl Controller {
         reporter: &ProgressReporter,
     ) -> Result<VerifyReport, Failure> {
         wait_until_active(&*self.log).await?;
-        let mut held = self.pause_for_comparison().await?;
         let zookeeper =
             ComparisonTarget { store: &self.store, connector: self.connector.as_ref(), settings: &self.settings };
-        let everything = ComparisonDetail { differences_max: showing.differences_max.max(CHANGING_MAX), ..showing };
-        let log_end = self.log.image().position().end_offset.0;
-        let mut report = compare(zookeeper, &held.image, log_end, everything, reporter).await?;
-        for _ in 0..SETTINGS_RECHECKS_MAX {
-            // Brokers in ZooKeeper mode may have written these since dual-write was paused.
-            let changing = report.settings_that_differ();
-            if changing.is_empty() || !self.handle.watch().borrow().dual_write.shares_settings {
-                break;
-            }
-            drop(held);
-            held = self.pause_for_comparison().await?;
-            let differ = self.store.find_differing_settings(&held.image, &changing).await.map_err(|error| {
-                Failure::from(error).while_doing("can't compare what brokers have changed meanwhile")
-            })?;
-            report.leave_out(&(&changing - &differ));
-        }
-        report.differences.truncate(showing.differences_max);
-        Ok(report)
+        let pause = || self.pause_for_comparison();
+        compare_during_dual_write(zookeeper, &*self.log, &self.handle, pause, showing, reporter).await
     }
 
     async fn pause_for_comparison(&self) -> Result<DualWritePause, Failure> {

@@ -10,7 +10,7 @@ pub(crate) mod served_brokers;
 pub(crate) mod state_names;
 pub(crate) mod tool_requests;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use diagnostics::NextStep;
 use metadata_core::image::MetadataImage;
@@ -421,6 +421,9 @@ pub struct VerifyReport {
     pub families: BTreeMap<String, FamilyReport>,
     /// The first znodes that differ, by path.
     pub differences: Vec<DifferenceReport>,
+    /// Paths of znodes that could not be compared, because brokers kept changing them. They are in none of the counts.
+    #[serde(default)]
+    pub changing: Vec<String>,
     /// Paths under Kafka's roots that are not recognized.
     pub unknown: Vec<String>,
     /// Paths of requests that old tools have left, and that are not carried out.
@@ -445,27 +448,35 @@ impl VerifyReport {
                 .into_iter()
                 .map(|it| DifferenceReport { path: it.entity, expected: it.expected, found: it.actual })
                 .collect(),
+            changing: Vec::new(),
             unknown: comparison.unknown,
             ignored_requests: comparison.ignored_requests,
             unrepresentable: Vec::new(),
         }
     }
 
-    /// The listed znodes that hold settings, which brokers in ZooKeeper mode may be changing.
-    pub(crate) fn settings_that_differ(&self) -> BTreeSet<String> {
-        let paths = self.differences.iter().map(|difference| &difference.path);
-        paths.filter(|path| ZnodeKind::of(path).is_setting()).cloned().collect()
+    /// Takes back a listed difference, because the znode turned out to be equal.
+    pub(crate) fn count_as_equal(&mut self, path: &str) {
+        self.differences.retain(|difference| difference.path != path);
+        for counts in self.counts_of(path) {
+            counts.divergent = counts.divergent.saturating_sub(1);
+        }
     }
 
-    /// Removes listed znodes that turned out not to differ.
-    pub(crate) fn leave_out(&mut self, paths: &BTreeSet<String>) {
-        self.differences.retain(|difference| !paths.contains(&difference.path));
-        for path in paths {
-            let family = self.families.get_mut(&ZnodeKind::of(path).family().to_string());
-            for counts in family.into_iter().chain([&mut self.total]) {
-                counts.divergent = counts.divergent.saturating_sub(1);
-            }
+    /// Takes back a listed difference, because the znode could not be compared.
+    pub(crate) fn count_as_changing(&mut self, path: String) {
+        self.differences.retain(|difference| difference.path != path);
+        for counts in self.counts_of(&path) {
+            counts.divergent = counts.divergent.saturating_sub(1);
+            counts.compared = counts.compared.saturating_sub(1);
         }
+        self.changing.push(path);
+    }
+
+    /// The counts of a znode's family, and the total.
+    fn counts_of(&mut self, path: &str) -> impl Iterator<Item = &mut FamilyReport> {
+        let family = self.families.get_mut(&ZnodeKind::of(path).family().to_string());
+        family.into_iter().chain([&mut self.total])
     }
 }
 
@@ -524,7 +535,7 @@ mod tests {
                 "acls": {"compared": 5, "masked": 1, "ignored": 2, "divergent": 2},
             },
             "differences": [{"path": "/a", "expected": "x", "found": null}],
-            "unknown": ["/brokers/odd"], "ignored_requests": [], "unrepresentable": [],
+            "changing": [], "unknown": ["/brokers/odd"], "ignored_requests": [], "unrepresentable": [],
         });
         assert_eq!(json, expected);
         assert_eq!(serde_json::from_value::<VerifyReport>(json).unwrap(), verified());

@@ -51,6 +51,7 @@ pub fn describe_comparison(report: &VerifyReport) -> Vec<String> {
     if report.total.divergent > listed && listed > 0 {
         lines.push(format!("and {} more", report.total.divergent - listed));
     }
+    lines.extend(report.changing.iter().map(|path| format!("kept changing, so not compared: {path}")));
     lines.extend(report.unknown.iter().map(|path| format!("not recognized, so not compared: {path}")));
     if !report.ignored_requests.is_empty() {
         let paths = abbreviate_list(report.ignored_requests.iter(), 10, report.ignored_requests.len());

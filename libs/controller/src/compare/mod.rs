@@ -1,22 +1,32 @@
 //! Compares every znode with an image, and shows what differs.
 
+#[cfg(test)]
+mod tests;
+
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use diagnostics::Failure;
 use metadata_core::id::ZkControllerEpoch;
 use metadata_core::image::MetadataImage;
+use metadata_core::log::MetadataLog;
 use metadata_core::projection::StoreProjection as _;
-use store_zk::ZkStore;
+use migration::{DualWritePause, MigrationHandle};
+use store_zk::{RecheckOutcome, ZkStore};
 use tokio::time::interval;
 use zk_session::config::ZkSettings;
 use zk_session::{ReadOutcome, ZkConnector, ZkRead};
 use znodes::project::{ImageProjector, ProjectedEntity, ProjectionContext, SettingsAuthority};
-use znodes::znode::path;
+use znodes::znode::path::{self, ZnodeKind};
 
 use crate::control::ProgressReporter;
 use crate::report::VerifyReport;
 use crate::startup::secret::secret_of;
+
+/// How many differences are kept in memory to be compared again. Any further ones count as divergent.
+const RECHECKED_MAX: usize = 10_000;
+/// How often a znode is compared again before it is reported as changing.
+const RECHECKS_MAX: u32 = 10;
 
 /// What a comparison shows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -71,6 +81,57 @@ pub async fn compare(
         reveal_raw_znode_data(zookeeper.connector, image, context, &mut report).await?;
     }
     Ok(report)
+}
+
+/// Compares ZooKeeper with a log that is being written to it. `pause` has the log take over what brokers have written,
+/// and then pauses dual-write. Brokers don't pause, so a difference in what they write is compared again.
+pub(crate) async fn compare_during_dual_write<F: Future<Output = Result<DualWritePause, Failure>>>(
+    zookeeper: ComparisonTarget<'_>,
+    log: &dyn MetadataLog,
+    migration: &MigrationHandle,
+    pause: impl Fn() -> F,
+    showing: ComparisonDetail,
+    reporter: &ProgressReporter,
+) -> Result<VerifyReport, Failure> {
+    let held = pause().await?;
+    let everything = ComparisonDetail { differences_max: showing.differences_max.max(RECHECKED_MAX), ..showing };
+    let log_end = log.image().position().end_offset.0;
+    let mut report = compare(zookeeper, &held.image, log_end, everything, reporter).await?;
+    let mut undecided = Vec::new();
+    if migration.watch().borrow().dual_write.shares_settings {
+        let paths = report.differences.iter().map(|difference| &difference.path);
+        undecided.extend(paths.filter(|path| is_written_by_brokers(path, &held.image)).cloned());
+    }
+    drop(held);
+
+    let explain = |error| Failure::from(error).while_doing("can't compare what brokers have changed meanwhile");
+    for _ in 0..RECHECKS_MAX {
+        if undecided.is_empty() {
+            break;
+        }
+        let recheck = zookeeper.store.begin_recheck(std::mem::take(&mut undecided)).await.map_err(explain)?;
+        let held = pause().await?;
+        for (path, outcome) in zookeeper.store.finish_recheck(recheck, &held.image).await.map_err(explain)? {
+            match outcome {
+                RecheckOutcome::Equal => report.count_as_equal(&path),
+                RecheckOutcome::Different => {}
+                RecheckOutcome::Changing => undecided.push(path),
+            }
+        }
+    }
+    for path in undecided {
+        report.count_as_changing(path);
+    }
+    report.differences.truncate(showing.differences_max);
+    Ok(report)
+}
+
+/// Whether brokers in ZooKeeper mode write this znode themselves: a setting, or a part of a topic that the log lacks.
+fn is_written_by_brokers(path: &str, image: &MetadataImage) -> bool {
+    match ProjectedEntity::from_path(path) {
+        Some(ProjectedEntity::Topic(name)) if image.topics().id(&name).is_none() => true,
+        _ => ZnodeKind::of(path).is_setting(),
+    }
 }
 
 /// About how many znodes will be read: topics and partitions are nearly all of them in any large cluster.
