@@ -10,9 +10,9 @@ use zk_servers::proxy::FaultProxy;
 use zk_session::config::ZkClientConfig;
 use zk_session::fake::{FakeZooKeeper, InjectedFault};
 use zk_session::real::ZooKeeperConnector;
-use zk_session::{CreateMode, ZkAcl, ZkConnector, ZkOp};
+use zk_session::{ZkAcl, ZkConnector, ZkOp};
 
-use crate::real_faults::{connector, own_server, run};
+use crate::real_faults::{connector, own_server, run, watch_for_expiry};
 
 const BROKER: &str = r#"{"version":5,"host":"h","port":9092,"jmx_port":-1,"timestamp":"1","endpoints":["PLAINTEXT://h:9092"],
   "listener_security_protocol_map":{"PLAINTEXT":"PLAINTEXT"},"features":{}}"#;
@@ -167,15 +167,7 @@ fn real_changes_while_the_connection_or_the_session_is_lost_are_not_missed() {
         until_reported(&mut watch, &[1, 2]).await;
 
         // Disconnected until the server has expired a session that was started earlier.
-        let ephemeral = ZkOp::Create {
-            path: "/ephemeral".into(),
-            data: Default::default(),
-            acl: ZkAcl::world_all(),
-            mode: CreateMode::Ephemeral,
-        };
-        let doomed = short.connect().await.expect("a session like the watch's");
-        doomed.multi(vec![ephemeral]).await.expect("an ephemeral");
-        let (_, expired) = observer.watch_exists("/ephemeral").await.expect("a look at it");
+        let (_doomed, expired) = watch_for_expiry(&short, &observer).await;
         proxy.set_refusing(true);
         proxy.cut_all();
         let gone = vec![ZkOp::delete("/brokers/ids/1", None), create("/brokers/ids/3")];

@@ -1,6 +1,7 @@
 //! The chain on real servers that are killed, disconnected, and whose sessions expire.
 
 use std::pin::{Pin, pin};
+use std::sync::Arc;
 use std::time::Duration;
 
 use metadata_core::leadership::{ClaimFollowUp, ExpectedContent};
@@ -10,7 +11,7 @@ use zk_servers::server::{ServerOptions, ZkServer};
 use zk_servers::{start_shared_server, unique_path};
 use zk_session::config::ZkClientConfig;
 use zk_session::real::ZooKeeperConnector;
-use zk_session::{ZkAcl, ZkConnector, ZkOp};
+use zk_session::{CreateMode, WatchFuture, ZkAcl, ZkConnector, ZkOp, ZkSession};
 
 use crate::story::{Story, leader, make_cluster, store};
 
@@ -23,6 +24,31 @@ pub(crate) fn connector(address: &str) -> ZooKeeperConnector {
         request_timeout: Duration::from_secs(20),
         ..config
     })
+}
+
+/// Opens a session with an ephemeral node. Returns it, and a watch of `observer` that fires when the server ends it.
+pub(crate) async fn watch_for_expiry(
+    doomed: &ZooKeeperConnector,
+    observer: &Arc<dyn ZkSession>,
+) -> (Arc<dyn ZkSession>, WatchFuture) {
+    // On a busy machine a short session may end too early.
+    let attempts = async {
+        loop {
+            let session = doomed.connect().await.expect("a session");
+            let path = unique_path();
+            let ephemeral = ZkOp::Create {
+                path: path.clone(),
+                data: Default::default(),
+                acl: ZkAcl::world_all(),
+                mode: CreateMode::Ephemeral,
+            };
+            _ = session.multi(vec![ephemeral]).await;
+            if let (Some(_), expired) = observer.watch_exists(&path).await.expect("a look at it") {
+                return (session, expired);
+            }
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(60), attempts).await.expect("a session with an ephemeral node")
 }
 
 /// A separate path in the server that all tests share.
@@ -133,26 +159,29 @@ fn real_a_session_that_expires_is_claimed_again_by_the_chain_itself() {
         make_cluster(&connector(&server.address())).await;
         let proxy = FaultProxy::start(server.socket_address()).await.expect("a proxy");
         let config = ZkClientConfig::from_connect_string(&proxy.address()).expect("an address");
-        let store = store(ZooKeeperConnector::new(ZkClientConfig {
-            session_timeout: Duration::from_secs(2),
+        let short = ZooKeeperConnector::new(ZkClientConfig {
+            session_timeout: Duration::from_secs(5),
             connection_timeout: Duration::from_secs(30),
             request_timeout: Duration::from_secs(30),
             ..config
-        }));
+        });
+        let store = store(short.clone());
         let story = Story::new(40, 200);
         let mut writer = story.begin(&store, 1).await;
         let half = story.batches.len() / 2;
         for batch in &story.batches[..half] {
             writer.submit(batch.clone()).await.expect("a batch before the cut");
         }
+        // The server hears from this session after the chain's last batch, so it outlives the chain's.
+        let observer = connector(&server.address()).connect().await.expect("a session");
+        let (_doomed, expired) = watch_for_expiry(&short, &observer).await;
         proxy.set_refusing(true);
         proxy.cut_all();
         let mut receipts = Vec::new();
         for batch in &story.batches[half..] {
             receipts.push(writer.submit(batch.clone()));
         }
-        // This is longer than the session lives on the server.
-        tokio::time::sleep(Duration::from_secs(5)).await;
+        expired.await;
         proxy.set_refusing(false);
         match writer.barrier().await {
             Ok(position) => {

@@ -1,8 +1,10 @@
 //! The rules of the chain on real servers: late multis, foreign writes, access lists, sizes, the marker.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use async_trait::async_trait;
 use metadata_core::error::{ErrorKind, WriteOutcome};
 use metadata_core::leadership::ClaimFollowUp;
 use metadata_core::projection::StoreProjection;
@@ -12,7 +14,7 @@ use zk_servers::proxy::{FaultProxy, ProxyFault, RequestFilter};
 use zk_servers::server::{ServerOptions, ZkServer};
 use zk_session::config::{Secret, ZkClientConfig, ZkCredentials};
 use zk_session::real::ZooKeeperConnector;
-use zk_session::{ZkAcl, ZkConnector, ZkOp, ZkSession};
+use zk_session::{ConnectError, ZkAcl, ZkConnector, ZkOp, ZkSession};
 use znodes::project::{ProjectionContext, ZnodeOp, project};
 
 use crate::real_faults::{chroot_of_shared_server, connector, own_server, run};
@@ -258,44 +260,74 @@ fn real_a_deleted_marker_stops_the_chain_and_a_sync_follows() {
     });
 }
 
+/// Fails at once after the cut, so that a test need not wait for the limit that connecting had before.
+struct CuttableConnector {
+    inner: ZooKeeperConnector,
+    is_cut: Arc<AtomicBool>,
+}
+
+#[async_trait]
+impl ZkConnector for CuttableConnector {
+    async fn connect(&self) -> Result<Arc<dyn ZkSession>, ConnectError> {
+        if self.is_cut.load(Ordering::SeqCst) {
+            let reason = "it is cut off".to_owned();
+            return Err(ConnectError::Unreachable { servers: self.describe(), tried: Duration::ZERO, reason });
+        }
+        self.inner.connect().await
+    }
+
+    fn describe(&self) -> String {
+        self.inner.describe()
+    }
+}
+
 #[test]
 fn real_a_sync_that_was_interrupted_is_followed_by_another() {
     run(async {
         let server = own_server().await;
+        // Side by side, because each case waits until its writer gives up the session.
+        let mut cases = Vec::new();
         for fault in [ProxyFault::DropRequest, ProxyFault::LoseReply] {
             for at in 1..4 {
-                let cluster = format!("/cluster-{fault:?}-{at}");
-                let root = session(&server.address()).await;
-                root.multi(vec![ZkOp::create(&*cluster, "", ZkAcl::world_all())]).await.expect("a chroot");
-                let direct = format!("{}{cluster}", server.address());
-                make_cluster(&connector(&direct)).await;
-                let proxy = FaultProxy::start(server.socket_address()).await.expect("a proxy");
-                let config = ZkClientConfig::from_connect_string(&format!("{}{cluster}", proxy.address()));
-                let impatient = ZooKeeperConnector::new(ZkClientConfig {
-                    session_timeout: Duration::from_secs(1),
-                    connection_timeout: Duration::from_secs(1),
-                    request_timeout: Duration::from_secs(20),
-                    ..config.expect("an address")
-                });
-                let story = Story::new(95, 0);
-                let dying = store(impatient);
-                let mut writer = story.begin(&dying, 1).await;
-                let much = batch(story.last(), topic(1, "wide", 300));
-                proxy.fail(RequestFilter::Multi, at, fault);
-                proxy.set_refusing(true);
-                let error = writer.full_sync(&much.after).await.expect_err("interrupted");
-                assert_eq!(error.outcome(), WriteOutcome::Unknown, "{error}");
-
-                let successor = store(connector(&direct));
-                let claimed = successor.claim(&leader(2), &log_up_to(&much)).await.expect("the successor's claim");
-                assert_eq!(claimed.next, ClaimFollowUp::FullSync, "{fault:?} at multi {at}");
-                let mut writer = successor.open_writer(claimed).await.expect("its writer");
-                writer.full_sync(&much.after).await.expect("the sync");
-                let compared = successor.compare(&much.after, 10).await.expect("a comparison");
-                assert_eq!(compared.differences, []);
+                cases.push(interrupt_and_repeat_sync(&server, fault, at));
             }
         }
+        futures::future::join_all(cases).await;
     });
+}
+
+async fn interrupt_and_repeat_sync(server: &ZkServer, fault: ProxyFault, at: u64) {
+    let cluster = format!("/cluster-{fault:?}-{at}");
+    let root = session(&server.address()).await;
+    root.multi(vec![ZkOp::create(&*cluster, "", ZkAcl::world_all())]).await.expect("a chroot");
+    let direct = format!("{}{cluster}", server.address());
+    make_cluster(&connector(&direct)).await;
+    let proxy = FaultProxy::start(server.socket_address()).await.expect("a proxy");
+    let config = ZkClientConfig::from_connect_string(&format!("{}{cluster}", proxy.address()));
+    let inner = ZooKeeperConnector::new(ZkClientConfig {
+        session_timeout: Duration::from_secs(10),
+        connection_timeout: Duration::from_secs(10),
+        request_timeout: Duration::from_secs(20),
+        ..config.expect("an address")
+    });
+    let is_cut = Arc::new(AtomicBool::new(false));
+    let story = Story::new(95, 0);
+    let dying = store(CuttableConnector { inner, is_cut: Arc::clone(&is_cut) });
+    let mut writer = story.begin(&dying, 1).await;
+    let much = batch(story.last(), topic(1, "wide", 300));
+    proxy.fail(RequestFilter::Multi, at, fault);
+    proxy.set_refusing(true);
+    is_cut.store(true, Ordering::SeqCst);
+    let error = writer.full_sync(&much.after).await.expect_err("interrupted");
+    assert_eq!(error.outcome(), WriteOutcome::Unknown, "{error}");
+
+    let successor = store(connector(&direct));
+    let claimed = successor.claim(&leader(2), &log_up_to(&much)).await.expect("the successor's claim");
+    assert_eq!(claimed.next, ClaimFollowUp::FullSync, "{fault:?} at multi {at}");
+    let mut writer = successor.open_writer(claimed).await.expect("its writer");
+    writer.full_sync(&much.after).await.expect("the sync");
+    let compared = successor.compare(&much.after, 10).await.expect("a comparison");
+    assert_eq!(compared.differences, []);
 }
 
 /// Writes as Kafka's ZooKeeper-mode controller does: each of its writes checks the version of `/controller_epoch`.

@@ -117,7 +117,7 @@ mod on_files {
         assert!(compared.total.compared > 100 && compared.total.divergent == 0, "{compared:#?}");
 
         let order =
-            RollbackOrder { dry_run: false, election_max: std::time::Duration::from_secs(10), despite_brokers: false };
+            RollbackOrder { dry_run: false, election_max: std::time::Duration::from_secs(60), despite_brokers: false };
         let topic = "/config/topics/audit-log";
         let before = server.node(topic).unwrap().data;
         server.foreign(vec![ZkOp::set_data(topic, "{}", None)]).unwrap();

@@ -26,7 +26,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// A client that does not read its answer for this long is considered gone.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
 /// How often a client is told that its request is being worked on.
-pub(super) const WORKING_INTERVAL: Duration = Duration::from_secs(1);
+const WORKING_INTERVAL: Duration = Duration::from_secs(1);
 /// How long open requests may delay the end of the server.
 const FINISH_MAX: Duration = Duration::from_secs(10);
 /// How many connections are served at a time; a further client is told to try again later.

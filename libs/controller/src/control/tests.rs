@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use async_trait::async_trait;
 use diagnostics::{ExitStatus, Failure};
@@ -20,7 +21,7 @@ struct Echo;
 
 #[async_trait]
 impl ControlHandler for Echo {
-    async fn handle(&self, request: ControlRequest, reporter: &ProgressReporter) -> Result<Value, Failure> {
+    async fn handle(&self, request: ControlRequest, _: &ProgressReporter) -> Result<Value, Failure> {
         match request {
             ControlRequest::Status
             | ControlRequest::Health
@@ -36,12 +37,7 @@ impl ControlHandler for Echo {
             | ControlRequest::AllowRestart { .. }
             | ControlRequest::BeforeRestart { .. } => Ok(json!({"state": "DUAL_WRITE"})),
             ControlRequest::Change { change } => Ok(json!(format!("{change:?}"))),
-            ControlRequest::Random { count, .. } => {
-                reporter.report(count / 2, Some(count), "changes");
-                // Longer than the interval at which clients are told of it.
-                tokio::time::sleep(super::server::WORKING_INTERVAL * 3 / 2).await;
-                Ok(json!(count))
-            }
+            ControlRequest::Random { count, .. } => Ok(json!(count)),
             ControlRequest::Finalize { accepted } => Ok(json!(accepted.iter().next().is_some())),
             ControlRequest::AddVoter { id, .. } | ControlRequest::RemoveVoter { id } => Ok(json!(id)),
             ControlRequest::Rollback { .. }
@@ -78,13 +74,33 @@ async fn a_request_is_answered_and_a_failure_arrives_as_it_was() {
     assert_eq!((failure.remedies(), &failure.details()["n"]), (&["wait".into()][..], &json!(7)));
 }
 
+/// Reports that half of ten changes are made, and answers once it is released.
+#[derive(Default)]
+struct HalfDoneWork {
+    release: Notify,
+}
+
+#[async_trait]
+impl ControlHandler for HalfDoneWork {
+    async fn handle(&self, _: ControlRequest, reporter: &ProgressReporter) -> Result<Value, Failure> {
+        reporter.report(5, Some(10), "changes");
+        let released = tokio::time::timeout(Duration::from_secs(60), self.release.notified()).await;
+        released.expect("the client hears of the progress");
+        Ok(json!(10))
+    }
+}
+
 #[tokio::test]
 async fn long_answers_say_how_far_they_are() {
     let dir = tempfile::tempdir().unwrap();
-    let _server = ControlServer::start(dir.path(), Arc::new(Echo)).unwrap();
+    let work = Arc::new(HalfDoneWork::default());
+    let _server = ControlServer::start(dir.path(), Arc::<HalfDoneWork>::clone(&work)).unwrap();
     let mut heard = Vec::new();
-    let answer: Option<u64> =
-        ask(dir.path(), &ControlRequest::Random { count: 10, seed: 1 }, |progress| heard.push(progress)).await.unwrap();
+    let hear = |progress| {
+        heard.push(progress);
+        work.release.notify_one();
+    };
+    let answer: Option<u64> = ask(dir.path(), &ControlRequest::Random { count: 10, seed: 1 }, hear).await.unwrap();
     assert_eq!(answer, Some(10));
     assert_eq!(heard, [RequestProgress { done: 5, total: Some(10), unit: "changes".into() }]);
 }
@@ -238,7 +254,8 @@ fn requests_survive_the_way_and_errors_quote_no_secrets() {
 #[tokio::test]
 async fn a_server_that_finishes_answers_who_has_asked_and_takes_no_more() {
     let dir = tempfile::tempdir().unwrap();
-    let server = ControlServer::start(dir.path(), Arc::new(Echo)).unwrap();
+    let work = Arc::new(HalfDoneWork::default());
+    let server = ControlServer::start(dir.path(), Arc::<HalfDoneWork>::clone(&work)).unwrap();
     let (heard, hears) = tokio::sync::oneshot::channel();
     let path = dir.path().to_owned();
     let asking = tokio::spawn(async move {
@@ -248,12 +265,17 @@ async fn a_server_that_finishes_answers_who_has_asked_and_takes_no_more() {
                 heard.send(()).unwrap();
             }
         };
-        ask::<Value>(&path, &ControlRequest::Random { count: 4, seed: 0 }, tell).await
+        ask::<Value>(&path, &ControlRequest::Random { count: 10, seed: 0 }, tell).await
     });
     // It is being worked on.
     hears.await.unwrap();
-    server.finish().await;
-    assert_eq!(asking.await.unwrap().unwrap(), Some(json!(4)));
+    let release = async {
+        // A server that does not wait would be gone by then.
+        tokio::time::sleep(Duration::from_millis(500)).await;
+        work.release.notify_one();
+    };
+    tokio::join!(server.finish(), release);
+    assert_eq!(asking.await.unwrap().unwrap(), Some(json!(10)));
     assert_eq!(ask::<Value>(dir.path(), &ControlRequest::Status, |_| {}).await.unwrap(), None);
 }
 

@@ -1,7 +1,5 @@
 //! SASL authentication to real servers. Digest authentication is in the conformance suite.
 
-use std::time::Duration;
-
 use zk_servers::server::{ServerOptions, ZkServer};
 use zk_session::config::{Secret, ZkClientConfig, ZkCredentials};
 use zk_session::real::ZooKeeperConnector;
@@ -65,9 +63,7 @@ fn wrong_credentials_are_refused_with_the_reason() {
 fn a_server_that_demands_sasl_refuses_those_without() {
     run(async {
         let server = sasl_server(&["enforce.auth.enabled=true", "enforce.auth.schemes=sasl"]).await;
-        let impatient =
-            ZkClientConfig { connection_timeout: Duration::from_millis(2_000), ..config(&server.address()) };
-        let error = ZooKeeperConnector::new(impatient).connect().await.map(|_| ()).unwrap_err();
+        let error = ZooKeeperConnector::new(config(&server.address())).connect().await.map(|_| ()).unwrap_err();
         assert!(matches!(error, ConnectError::AuthFailed { .. }), "{error:?}");
         connect(&as_user(&server, "kafka", "kafka \"secret\"\\")).await.exists("/").await.unwrap();
     });

@@ -75,12 +75,15 @@ impl Certificates {
         own_server(ServerOptions { tls: Some(tls), ..ServerOptions::default() }).await
     }
 
-    fn connector(&self, address: &str, truststore: &str, keystore: Option<&str>) -> ZooKeeperConnector {
-        ZooKeeperConnector::new(ZkClientConfig {
+    fn config(&self, address: &str, truststore: &str, keystore: Option<&str>) -> ZkClientConfig {
+        ZkClientConfig {
             tls: Some(TlsFiles { truststore: self.file(truststore), keystore: keystore.map(|name| self.file(name)) }),
-            connection_timeout: Duration::from_secs(5),
             ..config(address)
-        })
+        }
+    }
+
+    fn connector(&self, address: &str, truststore: &str, keystore: Option<&str>) -> ZooKeeperConnector {
+        ZooKeeperConnector::new(self.config(address, truststore, keystore))
     }
 }
 
@@ -90,7 +93,10 @@ fn openssl(folder: &Path, arguments: &[&str]) {
     assert!(output.status.success(), "openssl {arguments:?}: {}", String::from_utf8_lossy(&output.stderr));
 }
 
-async fn refusal(connector: ZooKeeperConnector) -> String {
+/// The client keeps trying until its limit, so the limit is short here.
+async fn refusal(config: ZkClientConfig, seconds: u64) -> String {
+    let connector =
+        ZooKeeperConnector::new(ZkClientConfig { connection_timeout: Duration::from_secs(seconds), ..config });
     match connector.connect().await {
         Err(error @ ConnectError::Unreachable { .. }) => error.to_string(),
         other => panic!("{:?}", other.map(|_| ())),
@@ -114,11 +120,10 @@ fn a_trusted_server_is_spoken_to_with_tls_and_no_other() {
             // The port without TLS.
             (server.address().replace("127.0.0.1", "localhost"), "ca.pem"),
         ] {
-            let text = refusal(certificates.connector(&address, truststore, None)).await;
+            let text = refusal(certificates.config(&address, truststore, None), 5).await;
             assert!(text.contains("does it speak TLS on this port"), "{text}");
         }
-        let plain = ZkClientConfig { connection_timeout: Duration::from_secs(1), ..config(&address) };
-        let text = refusal(ZooKeeperConnector::new(plain)).await;
+        let text = refusal(config(&address), 1).await;
         assert!(text.contains("does the port want TLS?"), "{text}");
 
         server.restart().await.unwrap();
@@ -132,7 +137,7 @@ fn a_server_that_demands_a_certificate_gets_ours() {
         let certificates = Certificates::make();
         let server = certificates.server(true).await;
         let address = server.secure_address();
-        refusal(certificates.connector(&address, "ca.pem", None)).await;
+        refusal(certificates.config(&address, "ca.pem", None), 5).await;
         let s = connect(&certificates.connector(&address, "ca.pem", Some("client.pem"))).await;
         s.multi(vec![node("/a")]).await.unwrap();
     });

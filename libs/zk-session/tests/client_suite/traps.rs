@@ -199,16 +199,26 @@ fn the_crate_expires_a_session_that_lives_and_ours_is_resumed() {
 fn a_session_is_expired_when_the_server_says_so() {
     run(async {
         let server = shared_server().await;
-        let path = unique_path();
         let proxy = FaultProxy::start(server.socket_address()).await.unwrap();
         let session_timeout = Duration::from_secs(1);
         let short = ZooKeeperConnector::new(ZkClientConfig { session_timeout, ..config(&proxy.address()) });
-        let s = connect(&short).await;
-        assert_eq!(s.session_timeout(), session_timeout);
-        let (data, acl) = (Bytes::new(), ZkAcl::world_all());
-        s.multi(vec![ZkOp::Create { path: path.clone(), data, acl, mode: CreateMode::Ephemeral }]).await.unwrap();
         let observer = session(&server.address()).await;
-        let (_, gone) = observer.watch_exists(&path).await.unwrap();
+        // On a busy machine so short a session may end too early.
+        let prepare = async {
+            loop {
+                let s = connect(&short).await;
+                let path = unique_path();
+                let (data, acl) = (Bytes::new(), ZkAcl::world_all());
+                let created =
+                    s.multi(vec![ZkOp::Create { path: path.clone(), data, acl, mode: CreateMode::Ephemeral }]).await;
+                let (stat, gone) = observer.watch_exists(&path).await.unwrap();
+                if created.is_ok() && stat.is_some() {
+                    return (s, gone);
+                }
+            }
+        };
+        let (s, gone) = timeout(Duration::from_secs(60), prepare).await.expect("a session with an ephemeral node");
+        assert_eq!(s.session_timeout(), session_timeout);
 
         proxy.set_refusing(true);
         proxy.cut_all();

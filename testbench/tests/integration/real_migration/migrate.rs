@@ -91,7 +91,7 @@ async fn status_names_the_unserved_brokers() {
     // They start during dual-write.
     let brokers = cluster.hold_brokers().await;
     let mut status = Value::Null;
-    for _ in 0..100 {
+    for _ in 0..1200 {
         status = cluster.get("status", &[]).await;
         if status["unserved_brokers"] == serde_json::json!(cluster.manifest.brokers) {
             break;

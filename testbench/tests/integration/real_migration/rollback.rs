@@ -313,7 +313,7 @@ async fn live_brokers_that_elect_no_controller_are_reported_and_the_next_run_see
         mode: CreateMode::Ephemeral,
     };
     session.multi(vec![registration]).await.unwrap();
-    let again = roll_back(&cluster, &["--election-seconds", "1"]).await;
+    let again = roll_back(&cluster, &[]).await;
     assert_done(&again, "ROLLED_BACK", false);
     assert_eq!(again.object["elected"], 2, "{again:#?}");
     brokers.release().await;

@@ -109,10 +109,7 @@ async fn all_are_killed_at_once_and_go_on_where_they_were() {
     fleet.stop().await;
     let stopped = fleet.poll_all().await;
     assert_eq!(stopped.answering().count(), 0);
-    tokio::time::timeout(Duration::from_secs(5), find_leader_dir(&folder.path().join("controllers")))
-        .await
-        .unwrap()
-        .unwrap();
+    tokio::time::timeout(PATIENCE, find_leader_dir(&folder.path().join("controllers"))).await.unwrap().unwrap();
 }
 
 /// A program that kills itself at a certain moment, as long as the file `fate` is next to it.

@@ -294,7 +294,7 @@ async fn topic_led_by(served: &TestController, leader: NodeId) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_broker_that_falls_silent_leads_no_more_and_comes_back() {
-    let served = TestController::start().await;
+    let served = TestController::start_with_session(std::time::Duration::from_secs(2)).await;
     let mut clients = [served.client().await, served.client().await];
     let first = joined(&served, &mut clients[0], 1).await;
     let second = joined(&served, &mut clients[1], 2).await;

@@ -139,7 +139,6 @@ async fn no_request_of_a_user_without_rights_reaches_the_log() {
 }
 
 async fn assert_mallory_changes_nothing(served: TestController) {
-    // Its session would expire meanwhile, so it stays fenced.
     assert_eq!(logged_in(&served, "broker").await.ask(&registration(1, 1), 4).await.error_code, 0);
     let before = served.log.image().position();
     for api in APIS {

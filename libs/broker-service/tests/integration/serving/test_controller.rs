@@ -35,8 +35,8 @@ use super::observed::RecordingObserver;
 pub(crate) const CLUSTER: &str = "ZcQrXrnVQj-xXqg6iQ0pGg";
 pub(crate) const OWN: NodeId = NodeId(3000);
 
-/// A broker is fenced after this time.
-const SESSION: Duration = Duration::from_secs(2);
+/// A broker is fenced after this time. Most tests send a single heartbeat, which must last until they end.
+const SESSION: Duration = Duration::from_secs(600);
 
 struct NoBrokers;
 
@@ -71,23 +71,33 @@ impl TestController {
     }
 
     pub(crate) async fn start_with(admin: AdminOptions) -> Self {
-        Self::start_in(false, admin, ListenerSecurity::default()).await
+        Self::start_in(false, admin, ListenerSecurity::default(), SESSION).await
+    }
+
+    /// A broker that is silent for this long is fenced.
+    pub(crate) async fn start_with_session(broker_session: Duration) -> Self {
+        Self::start_in(false, AdminOptions::default(), ListenerSecurity::default(), broker_session).await
     }
 
     /// Every client has to authenticate, and the authorizer decides what it may do.
     pub(crate) async fn start_guarded(users: PlainUsers, authorizer: AclAuthorizer, named_users: NamedUsers) -> Self {
         let admin = AdminOptions { authorizer: Some(authorizer), named_users, ..AdminOptions::default() };
-        Self::start_in(false, admin, ListenerSecurity::default().with_users(users)).await
+        Self::start_in(false, admin, ListenerSecurity::default().with_users(users), SESSION).await
     }
 
     /// A controller that should migrate a cluster, and waits for its brokers: nothing has been copied yet.
     pub(crate) async fn start_before_the_copy() -> Self {
-        let served = Self::start_in(true, AdminOptions::default(), ListenerSecurity::default()).await;
+        let served = Self::start_in(true, AdminOptions::default(), ListenerSecurity::default(), SESSION).await;
         served.until("the log waits", |image| image.zk_migration_state() == ZkMigrationState::PreMigration).await;
         served
     }
 
-    async fn start_in(migration_enable: bool, admin: AdminOptions, security: ListenerSecurity) -> Self {
+    async fn start_in(
+        migration_enable: bool,
+        admin: AdminOptions,
+        security: ListenerSecurity,
+        broker_session: Duration,
+    ) -> Self {
         let dir = tempfile::tempdir().unwrap();
         KraftLog::format(dir.path(), OWN, CLUSTER, MetadataVersion::V3_9_IV0).unwrap();
         let log = KraftLog::open(KraftLogOptions::new(dir.path(), OWN, CLUSTER)).await.unwrap();
@@ -109,7 +119,7 @@ impl TestController {
             cluster_id: CLUSTER.into(),
             advertised: [(OWN, listener)].into(),
             migration_enable,
-            broker_session: SESSION,
+            broker_session,
             admin,
             network: Arc::new(kafka_wire::network::TcpTransport),
             security,
