@@ -49,6 +49,8 @@ pub mod id;
 pub mod image;
 pub mod leadership;
 pub mod log;
+#[doc(hidden)]
+pub mod message_code;
 pub mod metadata_version;
 #[doc(hidden)]
 pub mod placement;

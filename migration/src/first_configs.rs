@@ -24,6 +24,7 @@ use imbl::ordmap::DiffItem;
 use metadata_core::error::Result;
 use metadata_core::id::{Offset, TopicId};
 use metadata_core::image::{ConfigResource, MetadataImage};
+use metadata_core::message_code::MessageCode;
 use metadata_core::store::StoreWriter;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -171,7 +172,8 @@ impl FirstConfigs {
             }
             topics = empty.iter().map(|it| Arc::clone(&it.topic)).collect();
             for topic in &topics {
-                tracing::warn!(%topic, "a broker that tried to create it too has emptied its configs: putting them back");
+                let code = MessageCode::ConfigsRestored.about(topic);
+                tracing::warn!(%code, %topic, "a broker that tried to create it too has emptied its configs: putting them back");
             }
             settings.restore_configs(image, empty).await?;
         }

@@ -5,6 +5,7 @@ use std::path::Path;
 
 use clap::Subcommand as _;
 use diagnostics::OperatorAction;
+use metadata_core::message_code::MessageCode;
 use planning::plan::{OperatorChoices, Runbook, RunbookFacts};
 use planning::rehearse::{ActReport, RehearsalReport};
 use restart_control::roll::RestartSchedule;
@@ -66,6 +67,15 @@ fn the_command_for_each_action_exists() {
             let program = ProgramVerb::augment_subcommands(clap::Command::new("zk2kraft").no_binary_name(true));
             program.try_get_matches_from(line.split(' ')).unwrap_or_else(|error| panic!("{line}: {error}"));
         }
+    }
+}
+
+#[test]
+fn the_reference_explains_each_code_and_none_is_also_a_finding() {
+    let page = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/reference/codes.md")).unwrap();
+    for code in MessageCode::ALL {
+        assert!(page.contains(&format!("\n| `{code}` |")), "docs/reference/codes.md has no row for {code}");
+        assert!(checks::Code::ALL.iter().all(|it| it.name() != code.name()), "{code}");
     }
 }
 

@@ -4,6 +4,7 @@ use std::fmt;
 
 use metadata_core::id::{DirectoryId, NodeId};
 use metadata_core::image::FeatureRange;
+use metadata_core::message_code::MessageCode;
 use metadata_core::metadata_version::{MetadataVersion, MetadataVersionRange};
 use metadata_core::record::ZkMigrationState;
 
@@ -131,6 +132,18 @@ pub enum RegistrationRefusal {
 }
 
 impl RegistrationRefusal {
+    /// Its name for programs.
+    #[doc(hidden)]
+    pub fn code(&self) -> MessageCode {
+        match self {
+            Self::NotBeforeTheCopy => MessageCode::MetadataNotCopied,
+            Self::TopicIdsNotCompared => MessageCode::TopicIdsUncompared,
+            Self::LogOfAnotherAttempt => MessageCode::MetadataLogOutdated,
+            Self::AgentMissing => MessageCode::AgentMissing,
+            _ => MessageCode::RegistrationRefused,
+        }
+    }
+
     /// The error in Kafka's response.
     pub fn error(&self) -> ResponseError {
         match self {

@@ -22,6 +22,7 @@ pub(crate) struct EndConditions {
     ledger: Arc<LedgerKeeper>,
     brokers: Option<(Arc<SettingsCheck>, Arc<RestartTracker>)>,
     remedies: Mutex<Vec<NextStep>>,
+    codes: Mutex<Vec<String>>,
     /// What the operator who is finalizing accepts. It is kept here because `migration` knows only one switch for all brokers.
     accepted: Mutex<AcceptedFindings>,
     turn: tokio::sync::Mutex<()>,
@@ -41,6 +42,7 @@ impl EndConditions {
             ledger,
             brokers,
             remedies: Mutex::default(),
+            codes: Mutex::default(),
             accepted: Mutex::default(),
             turn: Default::default(),
         }
@@ -71,6 +73,11 @@ impl EndConditions {
         self.remedies.lock().clone()
     }
 
+    /// The same for their codes.
+    pub(crate) fn codes(&self) -> Vec<String> {
+        self.codes.lock().clone()
+    }
+
     async fn check_brokers(&self, despite_brokers: bool) -> (Vec<String>, Vec<NextStep>) {
         let image = self.log.image();
         let Some((settings, restarts)) = &self.brokers else {
@@ -78,11 +85,14 @@ impl EndConditions {
         };
         let accepted = self.accepted.lock().clone();
         let mut objections = settings.find_blockers(&*self.log, &accepted).await;
+        let mut codes = settings.list_difference_codes();
         let mut remedies = Vec::from_iter(settings.suggest_skipping_brokers(&image, &accepted));
         if let Err(loss) = restarts.compare_end_offsets(&image).await.check(|id| is_skipped(id, &accepted)) {
             objections.push(loss.to_string());
             remedies.extend_from_slice(loss.remedies());
+            codes.extend(loss.list_codes());
         }
+        *self.codes.lock() = codes;
         // The last broker may have written one after its permit, or while the brokers were asked above.
         objections
             .extend(describe_findings(&settings.find_restart_blockers(&self.log.image(), self.store.held_back())));

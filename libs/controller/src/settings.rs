@@ -164,6 +164,12 @@ impl SettingsCheck {
         describe_findings(&found)
     }
 
+    /// The codes of [`Self::differences`].
+    pub(crate) fn list_difference_codes(&self) -> Vec<String> {
+        let last = self.last_comparison.lock();
+        last.differences.iter().filter(|it| it.severity == Severity::Blocker).map(Finding::format_code).collect()
+    }
+
     /// What the last comparison found that would have kept a broker from being taken over.
     pub(crate) fn objections(&self) -> Vec<String> {
         describe_findings(&self.last_comparison.lock().objections)

@@ -17,6 +17,7 @@ pub fn refuse(found: &[Finding], what: &str) -> Result<(), Failure> {
     let groups = group_findings(found);
     let failure =
         Failure::blocked(what).whys(groups.iter().map(|it| format!("{}: {}", it.describe_subjects(), it.cause)));
+    let failure = failure.with_codes(found.iter().map(Finding::format_code));
     // One remedy may fix several causes.
     let mut told = BTreeSet::new();
     let remedies = groups.iter().map(|it| it.remedy).filter(|remedy| told.insert(*remedy));

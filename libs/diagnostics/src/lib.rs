@@ -6,6 +6,7 @@ mod findings;
 mod plural;
 mod remedy;
 
+use std::collections::BTreeSet;
 use std::error::Error as StdError;
 use std::path::Path;
 use std::{fmt, io};
@@ -21,6 +22,9 @@ pub use self::remedy::{NextStep, OperatorAction, list_mending_steps};
 
 /// Keys and values of a JSON object.
 pub type FailureFields = serde_json::Map<String, serde_json::Value>;
+
+/// The field with the codes of a failure.
+pub const CODES_FIELD: &str = "codes";
 
 /// The next step when ZooKeeper refuses the credentials.
 pub const CHECK_CREDENTIALS: &str = "check the credentials for ZooKeeper in the configuration file: they must be the brokers'; if the \
@@ -147,6 +151,26 @@ impl Failure {
         self
     }
 
+    /// Names a reason for programs, with the code of a finding or a message (`docs/reference/codes.md`).
+    #[must_use]
+    pub fn with_code(self, code: impl fmt::Display) -> Self {
+        self.with_codes([code])
+    }
+
+    /// The same for several.
+    #[must_use]
+    pub fn with_codes(self, codes: impl IntoIterator<Item: fmt::Display>) -> Self {
+        let mut all = BTreeSet::from_iter(self.list_codes());
+        all.extend(codes.into_iter().map(|it| it.to_string()));
+        if all.is_empty() { self } else { self.field(CODES_FIELD, all) }
+    }
+
+    /// The codes that were added.
+    pub fn list_codes(&self) -> Vec<String> {
+        let codes = self.fields.get(CODES_FIELD).cloned().unwrap_or_default();
+        serde_json::from_value(codes).unwrap_or_default()
+    }
+
     /// Puts `what` before the rest, as the context of the failure: the old `what` becomes the first reason.
     #[must_use]
     pub fn while_doing(mut self, what: impl Into<String>) -> Self {
@@ -267,6 +291,14 @@ mod tests {
     use metadata_core::error::{Error, ErrorKind};
 
     use super::*;
+
+    #[test]
+    fn codes_add_up_and_outlast_a_context() {
+        let failure = Failure::blocked("no").with_codes([""; 0]);
+        assert!(failure.details().is_empty());
+        let failure = failure.with_code("B:1").while_doing("more").with_codes(["A", "B:1"]);
+        assert_eq!(failure.list_codes(), ["A", "B:1"]);
+    }
 
     #[test]
     fn causes_are_told_once_and_in_words() {

@@ -8,6 +8,7 @@ use diagnostics::Failure;
 use futures::FutureExt as _;
 use futures::stream::{self, StreamExt as _};
 use metadata_core::id::NodeId;
+use metadata_core::message_code::MessageCode;
 use restart_control::roll::RollQuestion;
 use tokio::time::Instant;
 
@@ -167,11 +168,12 @@ impl<'a> Rollout<'a> {
         obstacle: Failure,
         within: Duration,
     ) -> Result<(), Failure> {
-        waits
-            .report_or_time_out(obstacle, within, Instant::now())?
-            .iter()
-            .flat_map(|it| it.lines())
-            .for_each(|line| self.console.print_event(line));
+        let codes = obstacle.list_codes();
+        if let Some(report) = waits.report_or_time_out(obstacle, within, Instant::now())? {
+            report.lines().for_each(|line| self.console.print_event(line));
+            self.console.announce(MessageCode::Waiting.name());
+            codes.iter().for_each(|code| self.console.announce(code));
+        }
         Ok(())
     }
 

@@ -3,10 +3,11 @@
 use controller::StatusReport;
 use diagnostics::Failure;
 use metadata_core::id::NodeId;
+use metadata_core::message_code::MessageCode;
 use restart_control::roll::RollDirection;
 
 use crate::broker_file::find_ignored_edits;
-use crate::port::DataDirState;
+use crate::port::{ControllerState, DataDirState};
 use crate::stages::list_stages;
 use crate::wording::{advise_on_absent_broker, advise_on_replaced_file, find_objection, labelled_lines};
 use crate::{ClusterSurvey, Rollout, StageName};
@@ -35,6 +36,30 @@ impl Rollout<'_> {
         self.console.print("");
         self.print_lines(&self.describe_towards(direction, survey));
         self.console.print("");
+    }
+}
+
+impl ClusterSurvey {
+    /// The codes of the screen's warnings, and of what the restarts wait for.
+    pub fn list_warning_codes(&self) -> Vec<String> {
+        let is_down = |it: &ControllerState| {
+            it.status.is_none() && matches!(it.data_dir, DataDirState::Ours | DataDirState::KafkaStopped)
+        };
+        let mut codes = Vec::new();
+        codes.extend(self.controllers.select(is_down).iter().map(|it| MessageCode::ControllerDown.about(&it.host)));
+        codes.extend(self.controllers.leader().iter().flat_map(|it| it.warning_codes.clone()));
+        codes.extend(self.roll().iter().flat_map(|it| it.waiting_codes.clone()));
+        for (id, state) in self.seen_brokers() {
+            if state.is_switched() && !state.is_switching && self.roll().is_none_or(|it| it.serving.contains(&id)) {
+                codes.extend(
+                    find_objection(id, state)
+                        .or_else(|| find_ignored_edits(state))
+                        .iter()
+                        .flat_map(Failure::list_codes),
+                );
+            }
+        }
+        codes
     }
 }
 

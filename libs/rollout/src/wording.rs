@@ -134,6 +134,7 @@ pub(crate) fn advise_on_replaced_file(
 pub(crate) fn find_objection(id: i32, state: &BrokerState) -> Option<Failure> {
     let lack = (!state.losses.is_empty()).then(|| {
         Failure::blocked(format!("in KRaft mode broker {id} lacks {}", state.losses.join(", ")))
+            .with_code(Acceptance::new(Code::LaunchDiffers, id))
             .next(format!("correct that in its service or its kafka-env.sh, and restart it; or if that is meant, add \"LAUNCH_DIFFERS:{id}\" to `accept` in zk2kraft.toml"))
     });
     // Without our copies it is not known which file was edited, so that is only a warning on the screen.
@@ -147,6 +148,7 @@ pub(crate) fn refuse_all<'a>(summary: Failure, failures: impl IntoIterator<Item 
         return Ok(());
     }
     let summary = summary.whys(failures.iter().map(ToString::to_string));
+    let summary = summary.with_codes(failures.iter().flat_map(|it| it.list_codes()));
     let steps = failures.iter().flat_map(|it| it.remedies());
     Err(steps.fold(summary, |all, step| if all.remedies().contains(step) { all } else { all.next(step.clone()) }))
 }

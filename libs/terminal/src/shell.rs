@@ -60,6 +60,13 @@ impl Shell {
         log::print_user_message(&line);
     }
 
+    /// Names an event or a warning for a program, on stderr. Without `--json` it prints nothing.
+    pub fn announce(&self, code: impl Display) {
+        if self.json {
+            print(&mut io::stderr(), serde_json::json!({ "code": code.to_string() }));
+        }
+    }
+
     /// The object of `--json`, on stdout: `ok` and the fields, and `verb` and `seconds`, which every object has. Without
     /// `--json` it prints nothing.
     pub fn print_object(&self, ok: bool, fields: FailureFields) {

@@ -21,6 +21,7 @@ fn a_failure_says_what_why_and_the_next_step() {
         ]
     );
     assert_eq!(failure_of_object(&failure.to_object()).lines(), failure.lines());
+    assert_eq!(failure_of_object(&failure.clone().with_code("A:1").to_object()).list_codes(), ["A:1"]);
     let expected = serde_json::json!({
         "error": "can't demo: can't seed zk:2181; it holds brokers; and config\nand more", "exit_code": 3,
         "what": "can't demo", "next": ["look: `zk2kraft status`"], "n": 7,

@@ -24,6 +24,7 @@ use std::sync::Arc;
 
 use metadata_core::id::{DirectoryId, LeaderEpoch, NodeId, PartitionEpoch, PartitionId, TopicId, ZkControllerEpoch};
 use metadata_core::image::{MetadataImage, PartitionRegistration};
+use metadata_core::message_code::MessageCode;
 use metadata_core::record::{MetadataRecord, PartitionRecord, VersionedRecord};
 use znodes::import::{ImportContext, ImportError, TopicZnodes, ZnodeImporter};
 use znodes::znode::partition::PartitionState;
@@ -113,6 +114,7 @@ pub(super) fn compare_topic(
         // After a restore the log's topic stays, because ZooKeeper's may be an older one from the backup.
         let is_restored = matches!(scope, ImportScope::Overruling { is_restored: true, .. });
         if was_served && own_id.is_some() && (own_id != base_id || is_restored) {
+            tracing::debug!(code = %MessageCode::TopicDisputed.about(name), "a topic is disputed");
             newer
                 .disputed
                 .push(format!("every partition of {name} (the two sides have different topics of that name)"));
@@ -136,6 +138,8 @@ pub(super) fn compare_topic(
             && let Some((ours, theirs)) = leaders(&found, own)
         {
             let partition = found.partition_id;
+            let code = MessageCode::PartitionDisputed.about(format_args!("{name}-{partition}"));
+            tracing::debug!(%code, %ours, %theirs, "a partition is disputed");
             newer.disputed.push(format!("{name}-{partition} (broker {ours} in the log, broker {theirs} in ZooKeeper)"));
         }
         let winner = match overrules && is_split(&found, own, image) {

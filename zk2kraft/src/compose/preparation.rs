@@ -18,6 +18,7 @@ use kafka_config::controller_config::keys::CLIENT_PREFIX;
 use kafka_config::kraft_mode::needed_at_start;
 use kafka_config::{Properties, QuorumVoters};
 use launch::CONTAINER_FOLDER;
+use metadata_core::message_code::MessageCode;
 use serde_json::{Value, json};
 use terminal::Shell;
 
@@ -88,6 +89,7 @@ fn find_addresses(
 ) -> Result<BTreeMap<i32, BrokerAddress>, Failure> {
     if let Some(id) = facts.zookeeper.registrations.keys().find(|id| brokers.iter().all(|it| it.broker.id != **id)) {
         return Err(Failure::blocked(format!("broker {id} runs, and its service is not named"))
+            .with_code(MessageCode::BrokerUnnamed.about(id))
             .next("name all, because they are converted at once"));
     }
     let find = |ComposeBroker { container, broker }: &ComposeBroker| {

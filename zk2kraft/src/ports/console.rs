@@ -38,6 +38,10 @@ impl OperatorConsole for MachinePorts<'_> {
         self.shell.print_with_time(line);
     }
 
+    fn announce(&self, code: &str) {
+        self.shell.announce(code);
+    }
+
     async fn confirm(&self, question: &str, not_done: &'static str) -> Result<(), Failure> {
         confirm(question, not_done, self.shell).await
     }

@@ -21,12 +21,15 @@ pub(crate) struct CheckSummary {
     /// The cluster, and how many findings there are.
     pub(crate) summary: String,
     pub(crate) blockers: usize,
+    blocker_codes: Vec<String>,
 }
 
 impl CheckSummary {
     pub(crate) fn of(CheckResults { cluster, findings, deferred, .. }: &CheckResults) -> Self {
         let (mut groups, seen, facts) = (group_findings(findings), &cluster.summary, &cluster.facts);
-        let blockers = findings.iter().filter(|finding| finding.severity == Severity::Blocker).count();
+        let blocker_codes =
+            Vec::from_iter(findings.iter().filter(|it| it.severity == Severity::Blocker).map(Finding::format_code));
+        let blockers = blocker_codes.len();
         let partitions =
             facts.image.as_ref().map(|image| format!(", {}", counted(image.topics().partition_count(), "partition")));
         let summary = format!(
@@ -50,7 +53,7 @@ impl CheckSummary {
                 deferred.iter().copied().collect::<Vec<_>>().join(", ")
             ));
         }
-        Self { lines, notes, summary, blockers }
+        Self { lines, notes, summary, blockers, blocker_codes }
     }
 
     /// # Errors
@@ -61,6 +64,7 @@ impl CheckSummary {
         }
         Err(Failure::blocked("this cluster can't be migrated yet")
             .why(&self.summary)
+            .with_codes(&self.blocker_codes)
             .next("fix each blocker, then run the same command again; `zk2kraft check --explain CODE` explains a code"))
     }
 }

@@ -177,6 +177,7 @@ fn choose(roll: &RollReport, asked_for: Option<NodeId>) -> Result<NextChoice, Fa
     if !roll.waiting_for.is_empty() {
         let failure = blocked()
             .whys(roll.waiting_for.clone())
+            .with_codes(&roll.waiting_codes)
             .next("`step wait` returns when the last broker is back and everything is in sync");
         let failure = match roll.worse_at.as_slice() {
             [] => failure,

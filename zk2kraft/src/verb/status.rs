@@ -59,6 +59,7 @@ async fn show_stages(follows: bool, accept: &AcceptArgs, shell: &Shell) -> VerbR
             let outcome = VerbOutcome::done()
                 .fields(survey.controllers.newest_status().map(fields_of).unwrap_or_default())
                 .field("stage", survey.stage())
+                .field("warning_codes", survey.list_warning_codes())
                 .field("clients", survey.roll().map(|it| &it.clients))
                 .field("can_be_undone", survey.controllers.can_be_undone());
             if !follows || survey.stage().is_none() {

@@ -81,6 +81,7 @@ pub(crate) async fn run(args: WaitArgs, shell: &Shell) -> VerbResult {
                     let failure = Failure::blocked(format!("broker {broker} is not back after {within} s"));
                     let failure = failure
                         .whys(reasons)
+                        .with_codes(&roll.waiting_codes)
                         .next("check the broker's log; to keep waiting, run the same command again");
                     return Err(if roll.worse.is_empty() {
                         failure

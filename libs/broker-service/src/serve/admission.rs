@@ -145,7 +145,7 @@ impl BrokerAdmission {
             // With a later epoch it follows none of our leaders, and so never asks to be registered.
             None if has_a_log => {
                 let refusal = RegistrationRefusal::LogOfAnotherAttempt;
-                tracing::warn!(broker = %id, %refusal, "a broker does not get the log");
+                tracing::warn!(code = %refusal.code().about(id), broker = %id, %refusal, "a broker does not get the log");
                 Some(refusal)
             }
             None => None,

@@ -87,7 +87,7 @@ impl LifecycleService {
             }
         };
         if let Err(refusal) = admitted.and_then(|()| self.migration.register_broker(request)) {
-            tracing::warn!(broker = %id, %refusal, "a broker's registration was refused");
+            tracing::warn!(code = %refusal.code().about(id), broker = %id, %refusal, "a broker's registration was refused");
             return Err(refusal.error().code());
         }
         self.note_heartbeat(id, leader.epoch);

@@ -90,6 +90,19 @@ impl Finding {
         Self { accept: things.into_iter().map(|it| Acceptance::new(self.code, it)).collect(), ..self }
     }
 
+    /// Its code for programs, as `CODE:THING` unless the subject is only a description.
+    pub fn format_code(&self) -> String {
+        match &self.subject {
+            FindingSubject::Broker { .. }
+            | FindingSubject::Topic(_)
+            | FindingSubject::Znode(_)
+            | FindingSubject::File(_) => {
+                format!("{}:{}", self.code.name(), self.subject.name_thing())
+            }
+            FindingSubject::Directory(_) | FindingSubject::Other(_) => self.code.name().to_owned(),
+        }
+    }
+
     /// Whether the operator has accepted all of it.
     pub fn is_accepted(&self, accepted: &AcceptedFindings) -> bool {
         !self.accept.is_empty() && self.accept.iter().all(|it| accepted.includes(it))

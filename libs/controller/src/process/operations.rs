@@ -174,6 +174,7 @@ impl Controller {
                 let failure = Failure::blocked("the migration can't be finalized yet, and dual-write goes on")
                     .whys(restore_warning)
                     .whys(blockers.iter().map(ToString::to_string))
+                    .with_codes(self.end_conditions.codes())
                     .next("fix these problems, then run the same command again");
                 Err(steps.into_iter().chain(self.end_conditions.remedies()).fold(failure, Failure::next))
             }

@@ -6,6 +6,7 @@ use checks::{Finding, group_findings};
 use data_directory::hand_over::KAFKA_PROPERTIES;
 use diagnostics::{Failure, OperatorAction, refuse, run_blocking};
 use metadata_core::id::NodeId;
+use metadata_core::message_code::MessageCode;
 use metadata_core::record::ZkMigrationState;
 use migration::DriverState;
 use restart_control::roll::{
@@ -41,21 +42,25 @@ impl Controller {
                 .next_by(OperatorAction::ShowStatus, "see what the migration waits for"));
         }
         let uncompared = StoredOrder::uncompared_brokers(&*self.log);
-        let unheard = self.handle.unheard_brokers(&image).into_iter();
+        let unheard = self.handle.unheard_brokers(&image);
         let mut report = RollReport::leaving_out(&image, status.brokers.keys().copied(), question, &left_out)
             .with_uncompared(&image, &uncompared)
             .with_wait_reasons(self.describe_unserved_brokers(&left_out))
             .with_wait_reasons(
                 unheard
+                    .iter()
                     .map(|id| {
                         format!("broker {id} may have been restarted: this controller waits for its next heartbeat")
                     })
                     .collect(),
             );
+        report.waiting_codes.extend(unheard.iter().map(|id| MessageCode::RestartUnseen.about(id)));
         let turned_away = self.service().map(|service| service.refused_registrations()).unwrap_or_default();
         let turned_away =
             turned_away.iter().filter(|(id, _)| report.known().contains(&id.0) && !report.serving.contains(&id.0));
-        let reasons: Vec<_> = turned_away.map(|(id, refusal)| format!("broker {id} {refusal}")).collect();
+        let (reasons, codes): (Vec<_>, Vec<_>) =
+            turned_away.map(|(id, refusal)| (format!("broker {id} {refusal}"), refusal.code().about(id))).unzip();
+        report.waiting_codes.extend(codes);
         let start_blockers = self.describe_restart_blockers();
         report = report.with_wait_reasons(reasons).with_wait_reasons(start_blockers.clone());
         report.start_blockers = start_blockers;

@@ -8,8 +8,10 @@ use data_directory::hand_over::HandOverRecord;
 use diagnostics::{NextStep, OperatorAction, list_mending_steps};
 use metadata_core::id::TimestampMs;
 use metadata_core::leadership::StoreFence;
+use metadata_core::message_code::MessageCode;
 use metadata_core::record::ZkMigrationState;
 use migration::gate::GateStatus;
+use migration::propagate::TopicCreationError;
 use migration::{DriverState, LeaderAuthority, MigrationStatus, WaitReasons};
 use store_kraft::QuorumSeal;
 use tokio::time::Instant;
@@ -80,6 +82,7 @@ impl Controller {
             decision: status.decision.map(|decision| decision.to_string()),
             warnings: self
                 .with_setting_differences(restore_warning.into_iter().chain(status.warnings.iter().cloned()).collect()),
+            warning_codes: self.list_warning_codes(&status),
             since_ms: Some(self.chronicle.since_ms()),
             waiting_ms: status.waiting.as_ref().map(|waiting| millis(waiting.since.elapsed())),
             next_attempt_ms: status
@@ -236,6 +239,27 @@ impl Controller {
             .flat_map(|it| it.differences())
             .chain(list_controller_differences(&*self.log))
             .collect()
+    }
+
+    fn list_warning_codes(&self, status: &MigrationStatus) -> Vec<String> {
+        let mut codes = Vec::new();
+        if self.restore_warning(status).is_some() {
+            codes.push(MessageCode::ZookeeperRestored.to_string());
+        }
+        if self.log.quorum().leader != Some(self.data_dir.node_id) {
+            return codes;
+        }
+        if let Some(TopicCreationError::TopicsUnknown { broker, .. } | TopicCreationError::BrokerAbsent(broker)) =
+            self.handle.deleted_topics().find_creation_blocker()
+        {
+            codes.push(MessageCode::TopicCreationBlocked.about(broker));
+        }
+        if let Some(TakeoverVerdict::RollbackFailed { codes: of_rollback, .. }) =
+            self.takeover.as_ref().and_then(|it| it.borrow().clone())
+        {
+            codes.extend(of_rollback);
+        }
+        codes
     }
 
     /// These warnings, and the differences that they don't name yet: the driver reports other controllers too, but only

@@ -359,7 +359,7 @@ fn report_verdict(
                     }
                 }))
         }
-        TakeoverVerdict::RollbackFailed { lacks, why } => Err(failed_rollback(lacks, why)),
+        TakeoverVerdict::RollbackFailed { lacks, why, codes } => Err(failed_rollback(lacks, why).with_codes(codes)),
     }
 }
 

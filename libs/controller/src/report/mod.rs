@@ -50,6 +50,9 @@ pub struct StatusReport {
     pub decision: Option<String>,
     /// What an operator should repair although the migration goes on.
     pub warnings: Vec<String>,
+    /// The codes of those warnings that have one.
+    #[serde(default)]
+    pub warning_codes: Vec<String>,
     /// When this state, or the reason for staying in it, began, in milliseconds since 1970.
     pub since_ms: Option<i64>,
     /// How long something has kept the migration waiting, in milliseconds.

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use diagnostics::{NextStep, OperatorAction};
+use metadata_core::message_code::MessageCode;
 use metadata_core::shell_command;
 use migration::{DriverState, MigrationStatus};
 use serde::{Deserialize, Serialize};
@@ -117,7 +118,7 @@ async fn look_during_dual_write(
         let now: BTreeSet<_> = in_admin.iter().chain(&in_topics).cloned().collect();
         let before = found.send_replace(now.clone());
         for IgnoredRequestReport { path, reason, next } in now.difference(&before).map(Into::into) {
-            tracing::warn!(path, reason, next = next.text, "a request in ZooKeeper is ignored");
+            tracing::warn!(code = %MessageCode::RequestIgnored, path, reason, next = next.text, "a request in ZooKeeper is ignored");
         }
     }
 }

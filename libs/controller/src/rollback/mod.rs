@@ -20,6 +20,7 @@ use diagnostics::{Failure, NextStep, OperatorAction, list_mending_steps};
 use metadata_core::brokers::AssignedReplicas as _;
 use metadata_core::error::{Error, ErrorKind, WriteOutcome};
 use metadata_core::id::NodeId;
+use metadata_core::message_code::MessageCode;
 use metadata_core::metadata_version::MetadataVersion;
 use metadata_core::record::ZkMigrationState;
 use metadata_core::rollback::{ControllerRole as _, RollbackKeeper, RollbackPlan, RollbackProgress, RollbackStage};
@@ -168,6 +169,7 @@ fn explain_rollback_error(error: Error) -> Failure {
     let brokers = BTreeSet::from_iter(objections.into_iter().flat_map(|it| {
         it.in_kraft_mode.iter().chain(&it.unseen_restarts).chain(it.leftover_replicas.keys()).map(|id| id.0)
     }));
+    let codes = objections.map(list_objection_codes).unwrap_or_default();
     let objections = objections.map(RollbackObjections::list_reasons);
     let failure = Failure::from(error);
     if outcome == WriteOutcome::Unknown {
@@ -190,7 +192,7 @@ fn explain_rollback_error(error: Error) -> Failure {
             let refusal = Failure::blocked("nothing was rolled back").whys(reasons).next("do what the reason says");
             steps
                 .into_iter()
-                .fold(refusal, Failure::next)
+                .fold(refusal.with_codes(codes), Failure::next)
                 .next_by(OperatorAction::PlanRollback, "see the plan, without any change")
         }
         ErrorKind::Corrupt => failure
@@ -198,6 +200,20 @@ fn explain_rollback_error(error: Error) -> Failure {
             .next("find the newest copy of the data directory and roll back with that"),
         _ => failure.while_doing("nothing was rolled back").next("fix the problem, then run it again"),
     }
+}
+
+fn list_objection_codes(objections: &RollbackObjections) -> Vec<String> {
+    let mut codes = Vec::new();
+    codes.extend(objections.unseen_restarts.iter().map(|id| MessageCode::RestartUnseen.about(id)));
+    codes.extend(objections.in_kraft_mode.iter().map(|id| MessageCode::BrokerInKraftMode.about(id)));
+    for (id, topics) in &objections.leftover_replicas {
+        let code = MessageCode::DeletedReplicaKept.about(id);
+        codes.extend(topics.iter().map(|topic| format!("{code}/{topic}")));
+        if topics.is_empty() {
+            codes.push(code);
+        }
+    }
+    codes
 }
 
 /// Everything that a running controller needs for a rollback. Clones belong to the same controller.

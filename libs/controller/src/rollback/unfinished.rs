@@ -49,7 +49,8 @@ impl RollbackContext {
             match now.leader {
                 Some(leader) if leader == self.data_dir.node_id => {
                     if let Err(failure) = self.run_automatic(ORDER).await {
-                        tracing::warn!(%failure, reasons = ?failure.reasons(), "the rollback is not finished yet; no broker is served until it is");
+                        let code = failure.list_codes().join(",");
+                        tracing::warn!(%code, %failure, reasons = ?failure.reasons(), "the rollback is not finished yet; no broker is served until it is");
                     }
                 }
                 Some(_) => {}

@@ -19,6 +19,7 @@ use std::time::Duration;
 use broker_service::serve::BrokerService;
 use diagnostics::Failure;
 use metadata_core::id::{KRaftLeaderEpoch, NodeId};
+use metadata_core::message_code::MessageCode;
 use metadata_core::record::ZkMigrationState;
 use migration::MigrationHandle;
 use store_kraft::QuorumLog;
@@ -55,7 +56,7 @@ pub(crate) enum TakeoverVerdict {
     RolledBack { lacks: Vec<String>, rolled_back: TakeoverRollback },
     /// The role can't be given back now. This is retried until it succeeds, or until the brokers have shown what they
     /// lack.
-    RollbackFailed { lacks: Vec<String>, why: Vec<String> },
+    RollbackFailed { lacks: Vec<String>, why: Vec<String>, codes: Vec<String> },
 }
 
 /// The brokers have their own controller again.
@@ -306,9 +307,11 @@ impl TakeoverContext {
     }
 
     fn note_failed_rollback(&self, known: &mut OrderProgress, lacks: Vec<String>, failure: &Failure) {
-        tracing::warn!(%failure, reasons = ?failure.reasons(), "the role can't be given back now; this is retried");
+        let mut codes = failure.list_codes();
+        codes.push(MessageCode::RoleNotReturned.to_string());
+        tracing::warn!(code = %codes.join(","), %failure, reasons = ?failure.reasons(), "the role can't be given back now; this is retried");
         let why = std::iter::once(failure.what().to_owned()).chain(failure.reasons().iter().cloned());
-        self.verdict.send_replace(Some(TakeoverVerdict::RollbackFailed { lacks, why: why.collect() }));
+        self.verdict.send_replace(Some(TakeoverVerdict::RollbackFailed { lacks, why: why.collect(), codes }));
         known.failed_rollback = Some(Instant::now());
     }
 }

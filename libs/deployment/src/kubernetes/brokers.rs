@@ -11,6 +11,7 @@ use kafka_config::Properties;
 use launch::{JavaProcess, redact_output, remove_temporary_lines};
 use metadata_core::foreign_text::ShellCommand;
 use metadata_core::id::NodeId;
+use metadata_core::message_code::MessageCode;
 use metadata_core::shell_command;
 use restart_control::roll::{RestartBaseline, RollDirection};
 use rollout::broker_file::ConfigFile;
@@ -334,7 +335,9 @@ impl BrokerServers for BrokerPods<'_> {
                 .next(format!("or make that file your source from now on, with source = \"cat {BROKERS_MANIFEST}\"; then never upgrade, roll back or uninstall a Helm release that has these brokers"))
         };
         let Some(source) = &self.section.source else {
-            return Err(advise(refusal.why("it is not known where they come from")));
+            return Err(advise(
+                refusal.why("it is not known where they come from").with_code(MessageCode::SourceUnknown),
+            ));
         };
         let printed =
             crate::machine::detached_shell(source).kill_on_drop(true).output().await.map_err(Failure::from_error)?;
@@ -348,7 +351,9 @@ impl BrokerServers for BrokerPods<'_> {
             .kubectl()
             .read(&["create", "--dry-run=client", "--validate=false", "--filename=-"], &printed.stdout)
             .await?;
-        self.section.find_old_state(&rendered).map_or(Ok(()), |why| Err(advise(refusal.why(why))))
+        self.section
+            .find_old_state(&rendered)
+            .map_or(Ok(()), |why| Err(advise(refusal.why(why).with_code(MessageCode::SourceOutdated))))
     }
 
     async fn lock_out_zookeeper_mode(&self, id: NodeId) -> Result<(), Failure> {

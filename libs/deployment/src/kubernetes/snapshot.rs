@@ -3,6 +3,7 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use diagnostics::Failure;
+use metadata_core::message_code::MessageCode;
 use serde_json::{Value, json};
 
 use super::pod_line::{PodLaunch, PodLine};
@@ -90,6 +91,7 @@ impl<'a> SetSnapshot<'a> {
         (line.template == PodLaunch::Mixed || line.pods.contains(&PodLaunch::Mixed)).then(|| {
             Failure::blocked(format!("the StatefulSet {} has parts of your manifests and parts of ours", self.section.name))
                 .why("they were applied during the migration, or statefulset.image in zk2kraft.toml is not the image that it has")
+                .with_code(MessageCode::ManifestsMixed)
                 .next("`zk2kraft rollback` takes ours out, and keeps your changes; then begin again")
         })
     }

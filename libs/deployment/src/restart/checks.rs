@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use checks::{BrokerFile, ClusterFacts, Code, FactSource};
+use checks::{Acceptance, BrokerFile, ClusterFacts, Code, FactSource};
 use diagnostics::{Failure, OperatorAction};
 use kafka_config::controller_config::keys;
 use kafka_config::kraft_mode::PROTOCOL_MAP;
@@ -31,6 +31,7 @@ pub(crate) fn check_started_with_file(
     }
     Err(Failure::failed(format!("broker {id} was started with other settings than this file has"))
         .whys(found.iter().map(ToString::to_string))
+        .with_code(Acceptance::new(Code::FileChanged, id))
         .next_by(
             OperatorAction::accept_for(Code::FileChanged, [id]),
             "write the settings that are right into the file, then go on",
@@ -88,6 +89,7 @@ pub(crate) fn check_topic_ids(id: NodeId, dirs: &[BrokerDir], replicas: &BTreeSe
 pub(crate) fn refuse_start(id: NodeId, reasons: Vec<(String, String)>) -> Option<Failure> {
     let failure =
         (!reasons.is_empty()).then(|| Failure::failed(format!("broker {id} would not start in KRaft mode")))?;
+    let failure = failure.with_code(Acceptance::new(Code::LogDirectory, id));
     Some(reasons.into_iter().fold(failure, |failure, (reason, step)| failure.why(reason).next(step)))
 }
 

@@ -8,6 +8,7 @@ use kafka_config::controller_config::keys;
 use kafka_config::kraft_mode::TargetRelease;
 use kafka_config::{ConfigError, Properties, SecurityProtocol};
 use metadata_core::id::NodeId;
+use metadata_core::message_code::MessageCode;
 use serde::Deserialize;
 use toml::Value;
 
@@ -418,6 +419,7 @@ impl MigrationFile {
     /// The failure if `who` belongs to the cluster `other`.
     pub fn wrong_cluster_failure(&self, other: &str, who: &str) -> Failure {
         Failure::failed(format!("zk2kraft.toml is for cluster {}, but {who} belongs to cluster {other}", self.cluster))
+            .with_code(MessageCode::OtherCluster)
             .next("check the addresses in it, or change into the folder of that cluster")
     }
 

@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
+use metadata_core::foreign_text::SECURITY_LOG;
+use metadata_core::message_code::MessageCode;
 use sha2::{Digest as _, Sha256};
 
 /// The cache is full at this many authenticators: 3,000 logins a second for five minutes.
@@ -47,6 +49,7 @@ impl ReplayCache {
             return Err("this principal has logged in too often in the last minutes to recognize a replay");
         }
         let Entry::Vacant(new) = self.seen.entry((valid_until, Sha256::digest(encrypted).into())) else {
+            tracing::info!(target: SECURITY_LOG, code = %MessageCode::LoginReplayed, "a Kerberos login was replayed");
             return Err("the message is a replay");
         };
         *self.counts.entry(*new.insert(client)).or_default() += 1;

@@ -10,6 +10,7 @@ use kafka_common::{KafkaError, KafkaPrincipal};
 use kafka_protocol::messages::{ApiVersionsRequest, ApiVersionsResponse};
 use kafka_protocol::protocol::Request as _;
 use metadata_core::foreign_text::SECURITY_LOG;
+use metadata_core::message_code::MessageCode;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
 use tokio::sync::SemaphorePermit;
 use tokio::time::timeout;
@@ -128,7 +129,8 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> RequestExchange<'a, S> {
         // A broker with `connections.max.reauth.ms` would ask for a new ticket. Brokers' own requests must outlast an outage of the KDC.
         if kind != CallerKind::Broker && self.ticket_end.is_some_and(|end| end <= SystemTime::now()) {
             let reason = "its Kerberos ticket has expired";
-            tracing::warn!(target: SECURITY_LOG, address = %self.address, reason, "closed a connection");
+            let code = MessageCode::TicketExpired;
+            tracing::warn!(target: SECURITY_LOG, %code, address = %self.address, reason, "closed a connection");
             return Err(ConnectionError::new(reason));
         }
         // A broker takes its permit last, because its connection may be cut in the middle of a request while others wait.

@@ -12,6 +12,7 @@ use std::time::Duration;
 use kafka_common::{KafkaError, KafkaPrincipal, ScramHash};
 use kafka_protocol::messages::{SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeResponse};
 use metadata_core::foreign_text::{SECURITY_LOG, excerpt};
+use metadata_core::message_code::MessageCode;
 use metadata_core::secret::Secret;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::timeout;
@@ -94,7 +95,8 @@ pub(super) fn record_failed_login(
     reason: &str,
 ) {
     let (mechanism, reason) = (excerpt(mechanism), excerpt(reason));
-    tracing::warn!(target: SECURITY_LOG, %address, mechanism, user, reason, "authentication failed");
+    let code = MessageCode::LoginFailed;
+    tracing::warn!(target: SECURITY_LOG, %code, %address, mechanism, user, reason, "authentication failed");
     service.note_refusal(ListenerRefusal::of_login(address.ip()));
 }
 

@@ -8,6 +8,7 @@ use data_directory::on_disk::LogOnDisk;
 use data_directory::rollback_seal::RollbackSeal;
 use diagnostics::Failure;
 use metadata_core::image::{ConfigResource, MetadataImage};
+use metadata_core::message_code::MessageCode;
 use metadata_core::record::ZkMigrationState;
 use restart_control::roll::{RollQuestion, RollReport};
 use serde::Serialize;
@@ -84,6 +85,7 @@ impl MigrationAccount {
         if is_kafkas && state == ZkMigrationState::None {
             return Err(Failure::failed(format!("{} has no record of a migration", data_dir.display()))
                 .why("its controllers never had one, or it is over: Kafka 4 leaves it out of its snapshots")
+                .with_code(MessageCode::MigrationUnrecorded)
                 .next("if `migrate` has finished this cluster, use the report that it wrote at its end"));
         }
         let seal = RollbackSeal::read(data_dir)?;

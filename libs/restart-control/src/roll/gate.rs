@@ -11,10 +11,11 @@
 
 use std::collections::BTreeSet;
 
-use checks::{AcceptedFindings, Code};
+use checks::{Acceptance, AcceptedFindings, Code};
 use diagnostics::{Failure, OperatorAction};
 use metadata_core::id::NodeId;
 use metadata_core::image::MetadataImage;
+use metadata_core::message_code::MessageCode;
 
 use super::downtime::DOWN_AFTER;
 use super::restarts::MessageRetention;
@@ -27,6 +28,13 @@ fn never_compared(id: i32) -> String {
         "the takeover left broker {id} out, and its topic ids were never compared with the log's, or differ; in KRaft mode \
          it would set aside every replica with another id"
     )
+}
+
+fn refuse_for_now(reasons: Vec<String>) -> Failure {
+    Failure::blocked("these brokers can't be restarted now")
+        .whys(reasons)
+        .with_code(MessageCode::RestartMustWait)
+        .next("ask again in a moment")
 }
 
 /// Checks that the cluster may forget a broker.
@@ -43,6 +51,7 @@ pub fn check_retirement(image: &MetadataImage, id: NodeId, is_in_zookeeper: bool
     if image.topics().tally().brokers().any(|it| it == id) {
         return Err(refusal
             .why("it still has replicas")
+            .with_code(MessageCode::BrokerHasReplicas.about(id))
             .next("move them to other brokers with kafka-reassign-partitions.sh, then run the same command again")
             .next("or start a broker with its id on a new machine, which copies them from the other replicas"));
     }
@@ -100,6 +109,7 @@ impl RollReport {
         }
         Err(Failure::blocked("a restarted broker has lost messages")
             .whys(self.lost.iter().cloned())
+            .with_codes(self.lost_at.iter().map(|id| Acceptance::new(Code::MessagesLost, id)))
             .next("restart no other broker before you know why: check its log.dirs, and that its disks are mounted")
             .next("if the old directories still exist, stop the broker, put them back, and start it")
             .next_by(OperatorAction::accept_for(Code::MessagesLost, &self.lost_at), "or accept the loss"))
@@ -183,20 +193,18 @@ impl RollReport {
         if reasons.is_empty() {
             return Ok(false);
         }
-        Err(Failure::blocked("these brokers can't be restarted now").whys(reasons).next("ask again in a moment"))
+        Err(refuse_for_now(reasons))
     }
 
     /// Applies this module's table to a report about `brokers`, which `by` wants to restart.
     pub(crate) fn check_permit(&self, brokers: &[i32], at_once: usize, by: &str) -> Result<(), Failure> {
         self.check_nothing_lost()?;
         self.check_none_vanished(&BTreeSet::new(), at_once)?;
-        let refused = |reasons: Vec<String>| {
-            Failure::blocked("these brokers can't be restarted now").whys(reasons).next("ask again in a moment")
-        };
+
         let is_own = |id: &&i32| self.permitted.get(id).is_some_and(|holder| holder == by) && !brokers.contains(id);
         let (count, limit) = (brokers.len() + self.away.iter().filter(is_own).count(), at_once.max(1));
         if brokers.is_empty() || count > limit {
-            return Err(refused(vec![format!(
+            return Err(refuse_for_now(vec![format!(
                 "{by} would be restarting {count} brokers, and may restart 1 to {limit} at once"
             )]));
         }
@@ -205,10 +213,14 @@ impl RollReport {
         }
         self.clients.check()?;
         if self.together == brokers {
-            return if self.clients.awaited.is_empty() { Ok(()) } else { Err(refused(self.clients.awaited.clone())) };
+            return if self.clients.awaited.is_empty() {
+                Ok(())
+            } else {
+                Err(refuse_for_now(self.clients.awaited.clone()))
+            };
         }
         let unavailable = self.unavailable.iter().filter(|it| brokers.contains(&it.broker)).map(|it| it.reason());
-        Err(refused(self.waiting_for.iter().cloned().chain(unavailable).collect()))
+        Err(refuse_for_now(self.waiting_for.iter().cloned().chain(unavailable).collect()))
     }
 }
 

@@ -8,6 +8,7 @@ use decisions::trigger_alter_partition::undeleted_topics;
 use metadata_core::foreign_text::abbreviate_list;
 use metadata_core::id::{NodeId, PartitionId};
 use metadata_core::image::{MetadataImage, TopicPartition};
+use metadata_core::message_code::MessageCode;
 use serde::{Deserialize, Serialize};
 
 use super::RollDirection;
@@ -91,6 +92,9 @@ pub struct RollReport {
     pub permitted: BTreeMap<i32, String>,
     /// Why no broker may be restarted now. Each reason is transient, or can be fixed.
     pub waiting_for: Vec<String>,
+    /// The codes of those reasons that have one.
+    #[serde(default)]
+    pub waiting_codes: Vec<String>,
     /// Partitions that can't be written, or perhaps not even read, while a broker is down, by broker. Waiting does not
     /// help.
     pub unavailable: Vec<UnavailablePartitions>,
@@ -199,6 +203,12 @@ impl RollReport {
             ready,
             together,
             waiting_for,
+            waiting_codes: partitions
+                .throttled
+                .named
+                .iter()
+                .map(|it| MessageCode::ReplicationThrottled.about(it))
+                .collect(),
             unavailable,
             ..Self::default()
         }

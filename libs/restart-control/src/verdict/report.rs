@@ -53,6 +53,7 @@ impl ClientVerdict {
         let more = self.faults.len().checked_sub(SHOWN_MAX + 1).map(|more| format!("and {} more", more + 1));
         Err(Failure::blocked(format!("clients are held up after{after}"))
             .whys(self.faults.iter().take(SHOWN_MAX).map(|it| it.cause.clone()).chain(more))
+            .with_codes(self.faults.iter().map(|it| &it.accept))
             .next("look at those clients, and at the logs of the old brokers too; this ends as soon as the clients work again")
             .next_by(OperatorAction::RollBack, "if the new release is the cause, go back")
             .next_by(OperatorAction::accept(self.faults.iter().map(|it| it.accept.clone())), "if it has another cause, go on"))

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use diagnostics::Failure;
 use kafka_config::Properties;
+use metadata_core::message_code::MessageCode;
 
 use super::ConfigFile;
 use super::edits::split_entries;
@@ -57,6 +58,7 @@ pub(crate) fn find_ignored_edits(state: &BrokerState) -> Option<Failure> {
             Vec::from_iter(old.keys().filter(|key| old.get(key) != now.get(key) && !is_converted(key))).join(", ");
         return (sum != unused.file.sum_up_settings() && !keys.is_empty()).then(|| {
             Failure::blocked(format!("{subject}: {keys}"))
+                .with_code(MessageCode::EditIgnored)
                 .next(format!("make the same edit in {location}; if the two are meant to differ, delete the comment with the checksum there"))
         });
     };
@@ -74,6 +76,7 @@ pub(crate) fn find_ignored_edits(state: &BrokerState) -> Option<Failure> {
     let keys = Vec::from_iter(BTreeSet::from_iter(before.keys().chain(edited.keys()).filter(is_ignored))).join(", ");
     (!keys.is_empty()).then(|| {
         Failure::blocked(format!("{subject}: {keys}"))
+            .with_code(MessageCode::EditIgnored)
             .next(format!("make the same edit in {location} and restart that broker, or undo the edit"))
     })
 }

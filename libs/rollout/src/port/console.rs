@@ -22,6 +22,9 @@ pub trait OperatorConsole {
     /// Prints a line after the time of day.
     fn print_event(&self, line: &str);
 
+    /// Names an event or a warning for a program, with a code of `docs/reference/codes.md`. By default no program listens.
+    fn announce(&self, _code: &str) {}
+
     /// Asks a question, and fails with `not_done` unless the answer is yes.
     async fn confirm(&self, question: &str, not_done: &'static str) -> Result<(), Failure>;
 

@@ -5,6 +5,7 @@ use std::pin::pin;
 use std::time::Duration;
 
 use diagnostics::Failure;
+use metadata_core::message_code::MessageCode;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout_at};
 
@@ -64,6 +65,7 @@ impl<'a, P: ?Sized> TimedPort<'a, P> {
                     .next("check the machine and the connection, then run the same command again"));
             }
             self.console.print_event(&format!("waiting: {what} has taken {time} so far"));
+            self.console.announce(MessageCode::Waiting.name());
             waited = (waited + REPORT_INTERVAL).min(limit);
         }
     }

@@ -8,6 +8,7 @@ use diagnostics::{Failure, counted};
 use futures::future::{join, join_all, try_join_all};
 use kafka_config::BrokerConfig;
 use metadata_core::id::NodeId;
+use metadata_core::message_code::MessageCode;
 use restart_control::roll::{RestartBaseline, RollQuestion, RollReport};
 use tokio::time::{Instant, sleep};
 
@@ -80,6 +81,7 @@ impl<'a> BrokerRoll<'a> {
             report.waiting_for.iter().map(|reason| format!("no running broker can be restarted yet: {reason}")),
         );
         lines.push(format!("the settings of {} are fit for KRaft mode", counted(due.len(), "broker")));
+        self.rollout.console.announce(MessageCode::BrokersChecked.name());
         Ok(lines)
     }
 
@@ -256,12 +258,16 @@ impl<'a> BrokerRoll<'a> {
         PermittedTurn { switches, stop_by }: PermittedTurn<'_>,
         watch: &mut RollWatch<'_>,
     ) -> Result<(), Failure> {
-        let (rollout, ids) = (self.rollout, switches.keys().copied().collect());
+        let rollout = self.rollout;
+        let ids: BTreeSet<i32> = switches.keys().copied().collect();
         rollout.console.print_event(&format!(
             "{} being restarted {}",
             name_brokers_with_verb(&ids),
             self.goal.describe()
         ));
+        for id in &ids {
+            rollout.console.announce(&MessageCode::RestartBegun.about(id));
+        }
         watch.note_stop(&ids);
         let run = async |id: i32, switch: &dyn PreparedSwitch| {
             let switch = TimedPort::new(switch, rollout.console);

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use controller::{AcceptedFindings, Code};
 use diagnostics::Failure;
+use metadata_core::message_code::MessageCode;
 use restart_control::roll::{RollReport, RollStage};
 use tokio::time::Instant;
 
@@ -62,6 +63,8 @@ pub(super) struct RollWatch<'a> {
     warnings: BTreeSet<String>,
     /// The brokers whose listeners don't answer as before.
     changed_listeners: Vec<i32>,
+    /// The codes of what the active controller waits for.
+    waiting_codes: Vec<String>,
 }
 
 impl<'a> RollWatch<'a> {
@@ -85,6 +88,7 @@ impl<'a> RollWatch<'a> {
             pace: RestartPace::default(),
             warnings: BTreeSet::new(),
             changed_listeners: Vec::new(),
+            waiting_codes: Vec::new(),
         }
     }
 
@@ -182,6 +186,7 @@ impl<'a> RollWatch<'a> {
         if let ClusterView::Report(report) = view {
             report.direction.require(question.direction)?;
             self.changed_listeners.clone_from(&report.worse_at);
+            self.waiting_codes.clone_from(&report.waiting_codes);
             for warning in report.renewed.iter().filter(|it| self.warnings.insert((*it).clone())) {
                 rollout.console.print_event(&format!("WARNING: {warning}"));
             }
@@ -251,7 +256,9 @@ impl<'a> RollWatch<'a> {
         let order = format!("a StatefulSet changes its pods in their order, and broker {next} is next");
         match ids.iter().copied().find(|id| *id == next || is_repeated(id)) {
             Some(id) => Ok(RollStep::Restart([id].into())),
-            None if !question.is_about(next) => Err(Failure::blocked(order).next(format!("add {next} to --brokers"))),
+            None if !question.is_about(next) => Err(Failure::blocked(order)
+                .with_code(MessageCode::BrokerOutOfOrder.about(next))
+                .next(format!("add {next} to --brokers"))),
             None if may_stop(next) => Ok(RollStep::Restart([next].into())),
             None => Ok(RollStep::Wait(vec![format!("{order}, which can't be spared now")])),
         }
@@ -328,6 +335,9 @@ impl<'a> RollWatch<'a> {
             name_brokers_with_verb(&ids),
             rest.unwrap_or_default()
         ));
+        for id in &ids {
+            rollout.console.announce(&MessageCode::BrokerBack.about(id));
+        }
         if !is_compared {
             rollout.console.print_event(
                 "their listeners were not compared, because the active controller has not seen them before",
@@ -405,6 +415,7 @@ impl<'a> RollWatch<'a> {
         let advice = replaced.chain(self.list_absent().into_iter().map(advise_on_absent_broker));
         let failure = advice
             .fold(Failure::blocked(reasons.join("; ")), Failure::next)
+            .with_codes(&self.waiting_codes)
             .next("run the same command again to go on");
         if !self.roll.goal.is_backwards() {
             return self.changed_listeners.iter().fold(failure, |failure, id| {

@@ -5,6 +5,7 @@ use std::ops::ControlFlow;
 use async_trait::async_trait;
 use controller::{BrokerModes, Code};
 use diagnostics::{Failure, counted};
+use metadata_core::message_code::MessageCode;
 use restart_control::roll::{RollDirection, RollQuestion};
 
 use super::{MigrationStage, StageName, StageResult};
@@ -85,6 +86,7 @@ impl MigrationStage for BrokersStage {
         let report = rollout.assess_roll(&RollQuestion::default()).await?;
         if !(report.in_kraft_mode.is_empty() || report.remaining.is_empty() || rollout.route.uses_migration_mode) {
             rollout.console.print(ADMIN_CLIENTS);
+            rollout.console.announce(MessageCode::AdminClientsMayFail.name());
         }
         Ok(if is_limited || !report.remaining.is_empty() && !rollout.options.is_confirmed {
             ControlFlow::Break(())

@@ -5,6 +5,7 @@ use std::ops::ControlFlow;
 use async_trait::async_trait;
 use diagnostics::Failure;
 use metadata_core::id::NodeId;
+use metadata_core::message_code::MessageCode;
 use restart_control::roll::refuse_way_back;
 use tokio::time::{Instant, sleep};
 
@@ -55,6 +56,7 @@ impl MigrationStage for FinalizeStage {
 
     async fn run(&self, rollout: &Rollout<'_>, survey: &ClusterSurvey) -> StageResult {
         rollout.print_lines(&self.check(rollout, survey).await?);
+        rollout.console.announce(MessageCode::FinalizationChecked.name());
         if !rollout.options.is_confirmed {
             rollout.console.print(HAND_OVER_FOLLOWS);
         }

@@ -6,6 +6,7 @@ use std::ops::ControlFlow;
 use async_trait::async_trait;
 use diagnostics::Failure;
 use metadata_core::id::NodeId;
+use metadata_core::message_code::MessageCode;
 
 use super::{MigrationStage, StageName, StageResult, describe_unless_done};
 use crate::context::for_each_broker;
@@ -73,6 +74,7 @@ impl MigrationStage for FinishStage {
         {
             let name = rollout.console.save_report(&rollout.make_report(controllers, &rollout.route.cluster).await?)?;
             rollout.console.print_event(&format!("wrote {name}"));
+            rollout.console.announce(MessageCode::ReportWritten.name());
         }
         rollout.tidy_up_brokers(survey).await?;
         let page = rollout.cluster.call("the copying of the installation", WORK, |it| it.save_installation()).await?;

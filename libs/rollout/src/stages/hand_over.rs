@@ -11,6 +11,7 @@ use data_directory::hand_over::HandOverOutcome;
 use diagnostics::{ExitStatus, Failure};
 use futures::future::{join_all, try_join_all};
 use kafka_config::kraft_mode::KafkaRelease;
+use metadata_core::message_code::MessageCode;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{MigrationStage, StageName, StageResult};
@@ -75,6 +76,7 @@ impl MigrationStage for HandOverStage {
             rollout
                 .console
                 .print_event(&format!("Kafka's controller {leader} leads, and {partitions_online} of {partitions} partitions have a leader, as before"));
+            rollout.console.announce(MessageCode::HandedOver.name());
         }
         rollout.replace_lost_logs(outcome.map_or(0, |it| it.partitions as u64)).await?;
         Ok(ControlFlow::Continue(()))
@@ -154,6 +156,7 @@ impl Rollout<'_> {
         self.console.print_event(&format!(
             "handing over to Kafka {release}; new topics and elections wait until its controllers run"
         ));
+        self.console.announce(MessageCode::HandingOver.name());
         let mut starts = pin!(join_all(machines.iter().map(|it| self.start_kafka(it, HAND_OVER_TIMEOUT))));
         let options = HandOverOptions { dry_run: false, accepted: self.list_accepted_for_ending() };
         let mut asking =

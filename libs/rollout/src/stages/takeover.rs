@@ -6,6 +6,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use controller::{AcceptedFindings, Code, GoOrder, RollbackOrder, describe_kept_topics};
 use diagnostics::{Failure, NextStep, OperatorAction, counted};
+use metadata_core::message_code::MessageCode;
 use tokio::time::{Instant, sleep};
 
 use super::{MigrationStage, StageName, StageResult, describe_unless_done};
@@ -75,6 +76,7 @@ impl MigrationStage for TakeoverStage {
         rollout.confirm(&format!("Type yes to take over{duration}:"), "the brokers were not taken over").await?;
         rollout.save_backup().await?;
         rollout.console.print_event("taking over");
+        rollout.console.announce(MessageCode::TakingOver.name());
         let limit = BULK_WORK + Duration::from_secs(trial_seconds.unwrap_or_default());
         let taken = rollout
             .leader

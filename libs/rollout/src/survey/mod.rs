@@ -11,6 +11,7 @@ use controller::{AcceptedFindings, BrokerModes, Code};
 use diagnostics::Failure;
 use futures::future::{OptionFuture, join, join_all, join4};
 use metadata_core::id::NodeId;
+use metadata_core::message_code::MessageCode;
 use restart_control::roll::{RollDirection, RollQuestion, RollReport};
 
 pub use self::controllers::ControllerSurvey;
@@ -147,9 +148,10 @@ impl ClusterSurvey {
                 Ok(state) => find_objection(*id, state),
             }
         };
+        let name_unfit = |(id, state)| Some(inspect((id, state))?.with_code(MessageCode::BrokerUnfit.about(id)));
         refuse_all(
             Failure::blocked("not every broker is fit to run without ZooKeeper"),
-            &self.brokers.iter().filter_map(inspect).collect::<Vec<_>>(),
+            &self.brokers.iter().filter_map(name_unfit).collect::<Vec<_>>(),
         )
     }
 }

@@ -20,6 +20,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use diagnostics::Failure;
 use futures::future::join;
 use metadata_core::id::NodeId;
+use metadata_core::message_code::MessageCode;
 use restart_control::roll::{RollDirection, RollQuestion, RollReport};
 use restart_control::verdict::{ClientAnswer, RollCall};
 use tokio::time::{Instant, sleep_until};
@@ -159,6 +160,7 @@ impl Rollout<'_> {
             self.take_roll_call(RollCallOccasion::Restart(id), report, &self.survey_controllers().await).await;
         let time = since.map(|it| format!("; judged in {}", format_duration(it.elapsed()))).unwrap_or_default();
         self.console.print_event(&format!("clients after the restart of broker {id}: {}{time}", summarize(&roll_call)));
+        self.console.announce(&MessageCode::RestartJudged.about(id));
         let mut shown = self.verdicts.borrow_mut();
         for row in roll_call.rows.iter().filter(|it| !it.is_blocking()) {
             let line = format_row(row, BRIEF_NAMES_MAX);

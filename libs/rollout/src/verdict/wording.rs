@@ -62,5 +62,5 @@ pub(super) fn refuse_unaccepted(roll_call: &RollCall, can_be_undone: bool) -> Re
         let action = OperatorAction::accept(row.accept.iter().cloned());
         failure = failure.next_by(action, format!("once {name} is corrected, or if it does no harm, go on"));
     }
-    Err(failure.field("roll_call", roll_call))
+    Err(failure.with_codes(blocking.iter().flat_map(|it| &it.accept)).field("roll_call", roll_call))
 }

@@ -1,6 +1,6 @@
 //! A failure for a terminal, and for `--json`.
 
-use diagnostics::{ExitStatus, Failure, FailureFields};
+use diagnostics::{CODES_FIELD, ExitStatus, Failure, FailureFields};
 use serde_json::Value;
 
 use super::{describe_remedy, labelled_lines};
@@ -55,5 +55,5 @@ pub fn failure_of_object(object: &FailureFields) -> Failure {
     let code = object.get("exit_code").and_then(Value::as_u64).and_then(|it| it.try_into().ok());
     let what = object.get("what").and_then(Value::as_str).unwrap_or("it has failed");
     let failure = Failure::with_exit_code(code.unwrap_or(ExitStatus::Failed.code()), what);
-    texts("next").fold(failure.whys(texts("reasons")), Failure::next)
+    texts("next").fold(failure.whys(texts("reasons")).with_codes(texts(CODES_FIELD)), Failure::next)
 }

@@ -233,6 +233,7 @@ mod tests {
             next_attempt_ms: Some(2_000),
             finalized_in_ms: Some(59_000),
             zookeeper_may_go: false,
+            warning_codes: Vec::new(),
             since_ms: Some(0),
             attempt: 3,
             cluster_id: "c".into(),

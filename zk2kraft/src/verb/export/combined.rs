@@ -10,6 +10,7 @@ use kafka_config::kraft_mode::{format_redacted_lines, needed_at_start, propose_v
 use kafka_log::{BrokerDir, MetaPropertiesVersion, is_metadata_log_used};
 use metadata_core::id::NodeId;
 use metadata_core::image::MetadataImage;
+use metadata_core::message_code::MessageCode;
 use terminal::wording::counted;
 use terminal::{VerbOutcome, VerbResult};
 
@@ -39,6 +40,7 @@ pub(super) fn refuse_used_logs(brokers: &mut NamedBrokers) -> Result<(), Failure
         true => Ok(()),
         false => Err(Failure::blocked("ZooKeeper may no longer have this cluster's metadata, so nothing was changed")
             .whys(reasons)
+            .with_code(MessageCode::MetadataLogUsed)
             .next("if Kafka has started here in KRaft mode, the migration is done: go on with the new release, and move nothing")
             .next(
                 "only if the brokers last ran on ZooKeeper is that directory left from a migration that was rolled back, or a topic of \

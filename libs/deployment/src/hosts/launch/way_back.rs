@@ -1,7 +1,7 @@
 //! Tries the old launch before a broker in KRaft mode is stopped. Its release, its Java or its service may have been
 //! changed in the weeks since.
 
-use checks::Code;
+use checks::{Acceptance, Code};
 use diagnostics::Failure;
 use launch::{JavaProcess, ServiceUnit};
 use metadata_core::foreign_text::ShellCommand;
@@ -46,6 +46,7 @@ impl BrokerHost<'_> {
         Ok(Some(
             Failure::failed(format!("the old launch of broker {} was tried, and no longer works", self.id))
                 .why(why)
+                .with_code(Acceptance::new(Code::OldLaunchFails, self.id))
                 .next(format!("on {} put its old release, its Java and its service back as they were, then run the same command again", self.host()))
                 .next(format!(
                     "if you are sure that it starts, go on with {}",

@@ -2,6 +2,7 @@
 
 use diagnostics::{Failure, OperatorAction};
 use futures::future::try_join_all;
+use metadata_core::message_code::MessageCode;
 use restart_control::roll::RollDirection;
 
 use super::lockout::refuse_lockout;
@@ -132,6 +133,7 @@ impl Rollout<'_> {
         files: &OutdatedFiles,
     ) -> Result<(), Failure> {
         self.console.print_event(&format!("installing controller {} on {}", machine.id, machine.host));
+        self.console.announce(&MessageCode::InstallingController.about(machine.id));
         self.stop_controller(machine).await?;
         self.controllers
             .call(format!("the installation on {}", machine.host), WORK, |it| it.install(machine.id, files))
