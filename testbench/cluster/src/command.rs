@@ -5,13 +5,14 @@ use std::fs::File;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use diagnostics::{ExitStatus, Failure};
+use diagnostics::{CODES_FIELD, ExitStatus, Failure};
 use serde_json::Value;
 use tokio::io::AsyncWriteExt as _;
 use tokio::process::{Child, Command};
 use tokio::time::timeout;
 
 use crate::ScenarioRun;
+use crate::codes::{find_printed_codes, has_name, includes_code, list_commands, list_texts};
 
 /// A command that takes longer hangs. One `migrate` restarts up to five brokers, which has taken over ten minutes on a
 /// busy machine.
@@ -34,8 +35,13 @@ pub struct RunningCommand<'a> {
 pub struct CommandOutput {
     /// The exit code; `None` if a signal ended it.
     code: Option<i32>,
-    /// Its stdout and stderr.
-    pub text: String,
+    /// Its stdout and stderr. Scenarios don't get them, so that no rewording breaks one.
+    pub(crate) text: String,
+}
+
+/// Adds `--json` to the words of a command.
+pub(crate) fn ask_for_json(words: &str) -> String {
+    if has_name(words, "--json") { words.to_owned() } else { format!("{words} --json") }
 }
 
 impl<'a> RunningCommand<'a> {
@@ -62,13 +68,19 @@ impl<'a> RunningCommand<'a> {
         !matches!(self.child.try_wait(), Ok(None))
     }
 
-    /// Whether it has printed this text so far.
-    pub fn has_printed(&self, text: &str) -> bool {
-        std::fs::read_to_string(&self.output).is_ok_and(|printed| printed.contains(text))
+    /// Whether it has announced this code so far.
+    pub fn has_announced(&self, code: impl fmt::Display) -> bool {
+        let printed = std::fs::read_to_string(&self.output).unwrap_or_default();
+        includes_code(&find_printed_codes(&printed), code)
+    }
+
+    /// The codes that it has announced since the last call.
+    pub fn take_new_codes(&mut self) -> Vec<String> {
+        find_printed_codes(&self.take_new_lines().join("\n"))
     }
 
     /// The whole lines that it has printed since the last call.
-    pub fn take_new_lines(&mut self) -> Vec<String> {
+    pub(crate) fn take_new_lines(&mut self) -> Vec<String> {
         let printed = std::fs::read_to_string(&self.output).unwrap_or_default();
         let lines = printed.split_inclusive('\n').skip(self.lines_taken).filter_map(|line| line.strip_suffix('\n'));
         let lines: Vec<_> = lines.map(str::to_owned).collect();
@@ -95,14 +107,96 @@ impl<'a> RunningCommand<'a> {
     }
 }
 
-fn list_texts(list: &Value) -> Vec<String> {
-    list.as_array().into_iter().flatten().filter_map(|it| it.as_str().map(str::to_owned)).collect()
+fn parse_object(line: &str) -> Option<Value> {
+    serde_json::from_str(line).ok().filter(Value::is_object)
 }
 
 impl CommandOutput {
     /// The object of `--json`, or null.
     pub fn object(&self) -> Value {
-        self.text.lines().rev().find_map(|line| serde_json::from_str(line).ok()).unwrap_or_default()
+        self.text.lines().rev().filter_map(parse_object).find(|it| it["verb"].is_string()).unwrap_or_default()
+    }
+
+    /// What it has printed for people.
+    pub(crate) fn read_screen(&self) -> String {
+        Vec::from_iter(self.text.lines().filter(|line| parse_object(line).is_none())).join("\n")
+    }
+
+    /// Whether it has failed, and one of the reasons has this code.
+    pub fn has_failed_with(&self, code: impl fmt::Display) -> bool {
+        includes_code(&self.list_failure_codes(), code)
+    }
+
+    /// The same, with exit code 3.
+    pub fn was_refused_with(&self, code: impl fmt::Display) -> bool {
+        self.was_refused() && self.has_failed_with(code)
+    }
+
+    /// The codes of the reasons why it has failed.
+    pub fn list_failure_codes(&self) -> Vec<String> {
+        list_texts(&self.object()[CODES_FIELD])
+    }
+
+    /// The codes of the events and warnings on its way, in order.
+    pub fn list_announced_codes(&self) -> Vec<String> {
+        find_printed_codes(&self.text)
+    }
+
+    /// Whether this code is among them.
+    pub fn has_announced(&self, code: impl fmt::Display) -> bool {
+        includes_code(&self.list_announced_codes(), code)
+    }
+
+    /// Whether `status` has a warning with this code.
+    pub fn warns_of(&self, code: impl fmt::Display) -> bool {
+        includes_code(&list_texts(&self.object()["warning_codes"]), code)
+    }
+
+    /// The findings of `check`.
+    pub fn list_findings(&self) -> Vec<Value> {
+        self.object()["findings"].as_array().cloned().unwrap_or_default()
+    }
+
+    /// Those with this code.
+    pub fn select_findings(&self, code: &str) -> Vec<Value> {
+        self.list_findings().into_iter().filter(|it| it["code"] == code).collect()
+    }
+
+    /// Whether there is one.
+    pub fn has_finding(&self, code: &str) -> bool {
+        !self.select_findings(code).is_empty()
+    }
+
+    /// Whether its screen has one of the scenario's own names, such as a topic, a path or a setting. A phrase is never found.
+    pub fn mentions(&self, name: &str) -> bool {
+        has_name(&self.read_screen(), name)
+    }
+
+    /// The same for only the reasons why it has failed.
+    pub fn blames(&self, name: &str) -> bool {
+        has_name(self.object()["error"].as_str().unwrap_or_default(), name)
+    }
+
+    /// Whether its screen names this broker. Prefer a code, if the message has one.
+    pub fn mentions_broker(&self, id: i32) -> bool {
+        self.read_screen().contains(&format!("broker {id}"))
+    }
+
+    /// Whether it suggests a command with these words.
+    pub fn suggests(&self, words: &str) -> bool {
+        list_commands(&self.read_screen()).iter().any(|command| command.contains(words))
+    }
+
+    /// The key and the value of the first line for a properties file that it suggests, among keys with this prefix.
+    pub fn find_setting(&self, prefix: &str) -> Option<(String, String)> {
+        let screen = self.read_screen();
+        let mut settings = screen.split_whitespace().filter_map(|word| word.split_once('='));
+        settings.find(|(key, _)| key.starts_with(prefix)).map(|(key, value)| (key.to_owned(), value.to_owned()))
+    }
+
+    /// Whether foreign text has got a control character through, or a line of its own that begins with `forgery`.
+    pub fn is_forged(&self, forgery: &str) -> bool {
+        self.text.lines().any(|line| line.contains('\x1b') || line.trim().starts_with(forgery))
     }
 
     fn list_roll_call_rows(&self) -> Vec<Value> {
@@ -149,8 +243,8 @@ impl CommandOutput {
 impl fmt::Display for CommandOutput {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         // The progress before an error would leave no room for it.
-        let start = self.text.find("\nerror: ").or_else(|| self.text.find("\nblocked: ")).unwrap_or(0);
-        let words = self.text[start..].split_whitespace().collect::<Vec<_>>().join(" ");
+        let text = self.object()["error"].as_str().map_or_else(|| self.read_screen(), str::to_owned);
+        let words = text.split_whitespace().collect::<Vec<_>>().join(" ");
         match self.code {
             Some(code) => write!(f, "exit code {code}: {words:.SHOWN_MAX$}"),
             None => write!(f, "killed: {words:.SHOWN_MAX$}"),

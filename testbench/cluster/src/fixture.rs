@@ -1,5 +1,6 @@
 //! What a scenario can say of any cluster.
 
+use std::fmt::Display;
 use std::time::Duration;
 
 use diagnostics::Failure;
@@ -31,7 +32,7 @@ pub trait ClusterFixture<'a> {
     /// Types `init`.
     async fn init(&self) -> Result<(), Failure>;
 
-    /// Types a command, and leaves it running.
+    /// Types a command with `--json`, and leaves it running.
     fn spawn(&self, words: &str) -> Result<RunningCommand<'a>, Failure>;
 
     /// Lets a command run to its end.
@@ -48,11 +49,18 @@ pub trait ClusterFixture<'a> {
         self.attempt(words).await?.require_success(words)
     }
 
-    /// Checks that a command is refused, with a message that has this text.
-    async fn check_refusal(&self, words: &str, text: &str) -> Result<(), Failure> {
+    /// Checks that a command is refused, for a reason with this code.
+    async fn check_refusal(&self, words: &str, code: impl Display) -> Result<(), Failure> {
         let output = self.attempt(words).await?;
-        let holds = output.was_refused() && output.text.contains(text);
-        self.run().check(&format!("`{words}` is refused, and names {text}"), holds, output);
+        self.run().check(&format!("`{words}` is refused with {code}"), output.was_refused_with(&code), output);
+        Ok(())
+    }
+
+    /// Checks that a command is refused, and suggests another one with the words in `advice`.
+    async fn check_advice(&self, words: &str, advice: &str) -> Result<(), Failure> {
+        let output = self.attempt(words).await?;
+        let holds = output.was_refused() && output.suggests(advice);
+        self.run().check(&format!("`{words}` is refused, and suggests {advice}"), holds, output);
         Ok(())
     }
 

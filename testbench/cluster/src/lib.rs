@@ -6,9 +6,11 @@
 //! to faults, containers with ssh and systemd ([`lab`]), or a StatefulSet ([`containers`]). A [`ScenarioRun`] has the transcript and the checks.
 //!
 //! zk2kraft is tested as a process, through its command line, so a scenario also runs with another build.
+//! Its wording stays inside this crate: a [`CommandOutput`] gives the exit code, the object of `--json`, codes and names.
 
 pub mod broker_mode;
 mod client;
+mod codes;
 mod command;
 pub mod containers;
 mod environment;
@@ -19,10 +21,12 @@ mod plugins;
 mod run;
 mod wait;
 
+pub use metadata_core::message_code::MessageCode;
 pub use testbed::kafka::{check_code, topic_name};
 pub use testbed::reserve_port;
 
 pub use self::client::{TrackingClient, change_of_all_brokers};
+pub use self::codes::{has_name, includes_code, list_commands, list_texts};
 pub use self::command::{CommandOutput, RunningCommand};
 pub use self::environment::{InteropLab, failed, raise_metadata_version, read_metadata_version};
 pub use self::fixture::ClusterFixture;

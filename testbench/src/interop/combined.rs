@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use cluster::{ClusterFixture as _, ClusterSetup, CommandOutput, ScenarioRun, TestCluster, failed};
+use cluster::{ClusterFixture as _, ClusterSetup, CommandOutput, MessageCode, ScenarioRun, TestCluster, failed};
 use diagnostics::Failure;
 use kafka_config::BrokerConfig;
 use kafka_config::kraft_mode::PASSWORD_PLACEHOLDER;
@@ -130,11 +130,7 @@ async fn convert(run: &ScenarioRun, old: TestedRelease, brokers: i32) -> Result<
     .await;
     run.check("the controller answers no client without a login", stranger.is_err(), format_args!("{stranger:?}"));
     let late = combined.export(&source.cluster, "--undo").await?;
-    run.check(
-        "it can no longer be undone",
-        late.was_refused() && late.text.contains("has been written to"),
-        "it is refused",
-    );
+    run.check("it can no longer be undone", late.was_refused_with(MessageCode::MetadataLogUsed), "it is refused");
     Ok(())
 }
 

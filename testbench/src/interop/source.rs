@@ -184,8 +184,11 @@ impl<'a> SourceCluster<'a> {
             findings.add_problem("the content of ZooKeeper has changed");
         }
         let (status, again) = run_for_output(self.build_command(&dir, &["--convert-brokers"])?).await?;
-        if status.code() != Some(3) || !again["error"].as_str().is_some_and(|error| error.contains("formatted already"))
-        {
+        // Only the reason for a formatted directory names the cluster that it belongs to.
+        let names = [dir.display().to_string(), again["cluster_id"].as_str().unwrap_or_default().to_owned()];
+        let is_named =
+            cluster::list_texts(&again["reasons"]).iter().any(|it| names.iter().all(|name| it.contains(name)));
+        if status.code() != Some(3) || !is_named {
             findings.add_problem(format!("a second export into the same directory was not refused: {again}"));
         }
         Ok(ExportResult { dir, object })

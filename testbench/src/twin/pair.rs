@@ -391,7 +391,7 @@ impl<'a> ClusterPair<'a> {
     /// Follows the advice of `finalize` in both clusters, if the brokers don't have the same `min.insync.replicas`.
     async fn make_brokers_agree(&mut self) -> Result<(), StopCause> {
         let dry_run = self.migrated.cluster.attempt_step("finalize --dry-run").await?;
-        if !dry_run.text.contains("give all brokers the same value") {
+        if !dry_run.has_failed_with("BROKERS_DISAGREE") {
             return Ok(());
         }
         self.heal().await?;

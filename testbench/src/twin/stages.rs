@@ -50,7 +50,7 @@ impl TwinCluster<'_> {
     /// Accepts a loss of messages that the command reports, but only if a fault of the history has destroyed replicas.
     async fn insist_on(&self, words: &str) -> Result<(), Failure> {
         let output = self.cluster.attempt(words).await?;
-        if self.has_lost_replicas && !output.succeeded() && output.text.contains("has lost messages") {
+        if self.has_lost_replicas && output.has_failed_with("MESSAGES_LOST") {
             return self.cluster.require(&format!("{words} --accept MESSAGES_LOST:*")).await.map(drop);
         }
         output.require_success(words).map(drop)

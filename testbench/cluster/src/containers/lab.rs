@@ -8,6 +8,7 @@ use testbed::kafka::TestedRelease;
 use testbed::repository_root;
 use tokio::process::Command;
 
+use crate::command::ask_for_json;
 use crate::lab::find_target_folder;
 use crate::{CommandOutput, RunningCommand, STEP_MAX, ScenarioRun, holds_within};
 
@@ -100,14 +101,10 @@ impl<'a> ContainerLab<'a> {
         self.require(&making).await.map(drop)
     }
 
-    /// Checks that a line of shell is refused, with a message that has this text.
-    pub async fn check_refusal(&self, line: &str, text: &str) -> Result<(), Failure> {
-        let output = self.attempt(line).await?;
-        self.run.check(
-            &format!("`{line}` is refused, and names {text}"),
-            output.was_refused() && output.text.contains(text),
-            output,
-        );
+    /// Checks that a line that ends with a command of zk2kraft is refused, for a reason with this code.
+    pub async fn check_refusal(&self, line: &str, code: impl std::fmt::Display) -> Result<(), Failure> {
+        let output = self.attempt(&ask_for_json(line)).await?;
+        self.run.check(&format!("`{line}` is refused with {code}"), output.was_refused_with(&code), output);
         Ok(())
     }
 }

@@ -6,6 +6,7 @@ use diagnostics::Failure;
 
 use super::network::ClientPodNetwork;
 use super::{ContainerLab, NEW_IMAGE};
+use crate::command::ask_for_json;
 use crate::{ClusterFixture, CommandOutput, RunningCommand, ScenarioRun, TrackingClient};
 
 /// The beginning of every call of `kubectl`.
@@ -104,7 +105,7 @@ impl<'a> ClusterFixture<'a> for StatefulSetSite<'a> {
     }
 
     fn spawn(&self, words: &str) -> Result<RunningCommand<'a>, Failure> {
-        self.lab.spawn(&format!("zk2kraft {words}"))
+        self.lab.spawn(&format!("zk2kraft {}", ask_for_json(words)))
     }
 
     async fn finish(&self, command: RunningCommand<'a>) -> Result<CommandOutput, Failure> {

@@ -57,10 +57,9 @@ impl RolloutSite<'_> {
 
     async fn check_zookeeper_can_go(&self) -> Result<(), Failure> {
         let output = self.attempt("check").await?;
-        let says = |text| output.text.contains(text);
-        let holds = output.succeeded()
-            && says("ZooKeeper can go")
-            && (says("the old release can go") || says("the old release is still needed"));
+        let object = output.object();
+        let is_unused = object["holds_on_zookeeper"].as_array().is_some_and(Vec::is_empty);
+        let holds = output.succeeded() && is_unused && object["holds_on_old_release"].is_array();
         self.run.check("`check` says that ZooKeeper can go, and whether the old release can", holds, output);
         Ok(())
     }

@@ -10,7 +10,8 @@ use testbed::kafka::TestedRelease;
 use super::broker::LabBroker;
 use super::cluster::{ClusterLayout, SharedCluster};
 use super::machines::{DESK, lab_command};
-use crate::{ClusterFixture, CommandOutput, RunningCommand, ScenarioRun, TrackingClient, wait_until};
+use crate::command::ask_for_json;
+use crate::{ClusterFixture, CommandOutput, MessageCode, RunningCommand, ScenarioRun, TrackingClient, wait_until};
 
 /// The operator's folder.
 pub const FOLDER: &str = "/root/migration";
@@ -58,12 +59,12 @@ impl<'a> RolloutSite<'a> {
 
     /// Types it at a terminal, and leaves its question open.
     pub async fn spawn_until_question(&self, words: &str) -> Result<RunningCommand<'a>, Failure> {
-        let typed = format!("zk2kraft {words}");
+        let typed = format!("zk2kraft {}", ask_for_json(words));
         let script = shell_command!("cd {}; script --quiet --return --command {} /dev/null", FOLDER, typed);
         let mut command = lab_command(&["enter", DESK, &script]);
         command.stdin(Stdio::piped());
         let mut running = RunningCommand::start(self.run, typed, command)?;
-        wait_until("it asks", async || running.has_printed("Type yes") || running.has_ended()).await?;
+        wait_until("it asks", async || running.has_announced(MessageCode::Question) || running.has_ended()).await?;
         if running.has_ended() {
             return Err(Failure::failed(format!("`{words}` did not ask")).why(running.finish().await?.to_string()));
         }
@@ -101,7 +102,7 @@ impl<'a> ClusterFixture<'a> for RolloutSite<'a> {
     }
 
     fn spawn(&self, words: &str) -> Result<RunningCommand<'a>, Failure> {
-        let typed = format!("zk2kraft {words}");
+        let typed = format!("zk2kraft {}", ask_for_json(words));
         let command = lab_command(&["enter", DESK, &format!("cd {FOLDER}; {typed}")]);
         RunningCommand::start(self.run, typed, command)
     }
@@ -109,7 +110,8 @@ impl<'a> ClusterFixture<'a> for RolloutSite<'a> {
     /// These cases are about the commands themselves, so their success is a check.
     async fn require(&self, words: &str) -> Result<CommandOutput, Failure> {
         let output = self.attempt(words).await?;
-        let last_line = output.text.trim_end().lines().last().unwrap_or_default();
+        let screen = output.read_screen();
+        let last_line = screen.trim_end().lines().last().unwrap_or_default();
         self.run.check(&format!("`{words}` succeeds"), output.succeeded(), last_line);
         output.require_success(words)
     }

@@ -2,22 +2,25 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::fmt::Display;
 use std::fs::{self, OpenOptions};
 use std::path::PathBuf;
 use std::process::Stdio;
 
-use diagnostics::Failure;
+use diagnostics::{CODES_FIELD, Failure};
 use futures::future::try_join_all;
 use kafka_config::QuorumVoters;
 use kafka_config::controller_config::keys;
 use local_process::ChildProcess;
 use metadata_core::id::NodeId;
 use metadata_core::shell_command;
+use serde_json::Value;
 use testbed::kafka::{KafkaInstallation, KafkaServer, Properties, ServerSpec};
 use testbed::local_quorum::write_controller_file;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
+use crate::codes::{find_printed_codes, has_name, includes_code, list_texts};
 use crate::{ClusterSetup, ScenarioRun, ZooKeeperLink, failed, reserve_port};
 
 /// The id of the first controller. Brokers have lower ids.
@@ -135,6 +138,11 @@ impl TestControllers {
         self.root.join(format!("zk2kraft-{id}.log"))
     }
 
+    /// What the latest run of one of ours has printed for `--json`.
+    fn object_file(&self, id: NodeId) -> PathBuf {
+        self.root.join(format!("zk2kraft-{id}.json"))
+    }
+
     fn addresses(&self, port: ControllerPort) -> QuorumVoters {
         list_addresses(self.hosts, self.first_port, port)
     }
@@ -197,9 +205,10 @@ impl TestControllers {
         let script = format!("{}\n{start} {}", self.prelude, flags.join(" "));
         let log = OpenOptions::new().create(true).append(true).open(self.log_file(id));
         let process = log.and_then(|log| {
+            let objects = fs::File::create(self.object_file(id))?;
             ChildProcess::spawn("sh", &["-c".to_owned(), script], |command| {
                 command.env("file", self.file_of(id)).current_dir(&self.root);
-                command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(log);
+                command.stdin(Stdio::null()).stdout(objects).stderr(log);
             })
         });
         self.ours.borrow_mut().insert(id, process.map_err(failed("a controller does not start"))?);
@@ -299,14 +308,34 @@ impl TestControllers {
         self.ours.borrow().values().filter_map(|it| Some(it.poll_exit_status()?.code())).collect()
     }
 
-    /// Whether the log of one of them has this text.
-    pub fn has_logged(&self, text: &str) -> bool {
-        self.logs().any(|log| log.contains(text))
+    /// Whether one of them has ended by itself, for a reason with this code.
+    pub fn has_failed_with(&self, code: impl Display) -> bool {
+        self.read_objects().iter().any(|object| includes_code(&list_texts(&object[CODES_FIELD]), &code))
     }
 
-    /// How many warnings in their logs have this text. Warnings are logged without `--verbose` too.
-    pub fn count_warnings(&self, text: &str) -> usize {
-        self.logs().map(|log| log.lines().filter(|line| line.contains(" WARN ") && line.contains(text)).count()).sum()
+    /// The same for a reason with this name.
+    pub fn blames(&self, name: &str) -> bool {
+        self.read_objects().iter().any(|object| has_name(object["error"].as_str().unwrap_or_default(), name))
+    }
+
+    fn read_objects(&self) -> Vec<Value> {
+        let printed: String = self.ids().filter_map(|id| fs::read_to_string(self.object_file(id)).ok()).collect();
+        printed.lines().filter_map(|line| serde_json::from_str(line).ok()).collect()
+    }
+
+    /// Whether the log of one of them has a line with this code.
+    pub fn has_logged_code(&self, code: impl Display) -> bool {
+        self.logs().any(|log| includes_code(&find_printed_codes(&log), &code))
+    }
+
+    /// Whether it has this name, such as that of a state. A phrase is never found.
+    pub fn has_logged(&self, name: &str) -> bool {
+        self.logs().any(|log| has_name(&log, name))
+    }
+
+    /// How many warnings in their logs have this name or code. Warnings are logged without `--verbose` too.
+    pub fn count_warnings(&self, name: &str) -> usize {
+        self.logs().map(|log| log.lines().filter(|line| line.contains(" WARN ") && has_name(line, name)).count()).sum()
     }
 
     fn logs(&self) -> impl Iterator<Item = String> {

@@ -22,6 +22,7 @@ use testbed::kafka::{KafkaInstallation, TestedRelease, topic_name};
 use tokio::process::Command;
 
 use self::brokers::kill_together;
+use crate::command::ask_for_json;
 use crate::{
     ClusterFixture, ClusterSetup, CommandOutput, RunningCommand, ScenarioRun, TestBroker, TestControllers,
     TestZooKeeper, TrackingClient, lay_out_release, wait_until,
@@ -39,7 +40,7 @@ pub struct TestCluster<'a> {
     pub zookeeper: TestZooKeeper,
     /// A client at the listener `PLAINTEXT`.
     pub client: TrackingClient,
-    /// Whether each command and what it prints are shown as it runs.
+    /// Whether each command and what it prints are shown as it runs. Then it gets no `--json`.
     pub is_shown: bool,
     /// The release that the brokers began with, and its tools.
     pub old_kafka: KafkaInstallation,
@@ -180,8 +181,9 @@ impl<'a> ClusterFixture<'a> for TestCluster<'a> {
     }
 
     fn spawn(&self, words: &str) -> Result<RunningCommand<'a>, Failure> {
+        let words = if self.is_shown { words.to_owned() } else { ask_for_json(words) };
         let (mut command, typed) = (self.command(), format!("zk2kraft {words}"));
-        command.args(shlex::split(words).ok_or_else(|| Failure::failed(format!("`{typed}` lacks a quotation mark")))?);
+        command.args(shlex::split(&words).ok_or_else(|| Failure::failed(format!("`{typed}` lacks a quotation mark")))?);
         if self.is_shown {
             self.run.lab.shell().print_line("");
             self.run.lab.shell().print_line(format_args!("$ {typed}"));

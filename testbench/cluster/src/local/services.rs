@@ -105,7 +105,7 @@ impl<'a> TestCluster<'a> {
         Ok(())
     }
 
-    /// Carries out a verb's commands until it prints `moment`, or waits in the command of that name. Returns `false` if
+    /// Carries out a verb's commands until it announces the code `moment`, or waits in the command of that name. Returns `false` if
     /// it ends first.
     pub async fn serve_until(&self, verb: &mut RunningCommand<'a>, moment: Option<&str>) -> Result<bool, Failure> {
         let deadline = Instant::now() + COMMAND_MAX;
@@ -117,7 +117,7 @@ impl<'a> TestCluster<'a> {
             if has_ended {
                 return Ok(false);
             }
-            if moment.is_some_and(|it| verb.has_printed(it) || requests.iter().any(|request| request.command == it)) {
+            if moment.is_some_and(|it| verb.has_announced(it) || requests.iter().any(|request| request.command == it)) {
                 return Ok(true);
             }
             self.serve(requests).await?;
@@ -136,7 +136,7 @@ impl<'a> TestCluster<'a> {
         }
     }
 
-    /// Runs a verb, and kills it when it prints `moment`, or runs the command of that name. Returns its output if it
+    /// Runs a verb, and kills it when it announces the code `moment`, or runs the command of that name. Returns its output if it
     /// ends first.
     pub async fn kill_at(&self, words: &str, moment: &str) -> Result<Option<CommandOutput>, Failure> {
         let mut verb = self.spawn(words)?;

@@ -1,5 +1,6 @@
 //! What the controllers report. It is polled, so it is left out of the transcript.
 
+use std::fmt::Display;
 use std::path::Path;
 
 use diagnostics::Failure;
@@ -8,7 +9,7 @@ use serde_json::Value;
 use testbed::subprocess::run_for_output;
 use tokio::time::timeout;
 
-use crate::{FIRST_CONTROLLER, REACTION_MAX, TestCluster, holds_within, wait_until};
+use crate::{FIRST_CONTROLLER, REACTION_MAX, TestCluster, holds_within, includes_code, list_texts, wait_until};
 
 impl TestCluster<'_> {
     /// The leading controller's object of `status --json`, or null.
@@ -25,6 +26,11 @@ impl TestCluster<'_> {
         let mut command = self.command();
         command.args(["status", "--json", "--data-dir"]).arg(data_dir);
         run_for_output(command).await.map(|(_, object)| object).unwrap_or_default()
+    }
+
+    /// Whether the leading controller has a warning with this code.
+    pub async fn warns_of(&self, code: impl Display) -> bool {
+        includes_code(&list_texts(&self.read_status().await["warning_codes"]), code)
     }
 
     /// The controller that leads, according to `status`.

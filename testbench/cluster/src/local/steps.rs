@@ -6,8 +6,8 @@ use testbed::kafka::Properties;
 
 use crate::broker_mode::set_migration_mode;
 use crate::{
-    ClusterFixture as _, CommandOutput, FIRST_CONTROLLER, REACTION_MAX, RunningCommand, STEP_MAX, TestCluster,
-    holds_within, wait_until,
+    ClusterFixture as _, CommandOutput, FIRST_CONTROLLER, MessageCode, REACTION_MAX, RunningCommand, STEP_MAX,
+    TestCluster, holds_within, wait_until,
 };
 
 /// How long a broker that is expected to be turned away tries to register; Kafka's default is a minute.
@@ -119,11 +119,11 @@ impl<'a> TestCluster<'a> {
     }
 
     /// Checks that a broker from [`Self::launch_by_hand`] gives up with all its replicas, and that a controller logs
-    /// the `reason`. Returns whether that was so.
-    pub async fn check_turned_away(&mut self, id: usize, reason: &str) -> Result<bool, Failure> {
+    /// the `reason` for it. Returns whether that was so.
+    pub async fn check_turned_away(&mut self, id: usize, reason: MessageCode) -> Result<bool, Failure> {
         let broker = &mut self.brokers[id];
         let has_started = broker.wait_until_started().await.is_ok();
-        let (strays, is_named) = (broker.list_strays()?, self.controllers.has_logged(reason));
+        let (strays, is_named) = (broker.list_strays()?, self.controllers.has_logged_code(reason.about(id)));
         let seen = format!("it {}; set aside: {strays:?}", if has_started { "runs" } else { "has given up" });
         let promise = "it is turned away, with a reason, and has set no replica aside";
         Ok(self.run.check(promise, !has_started && strays.is_empty() && is_named, seen))

@@ -1,6 +1,6 @@
 //! kafkajs creates topics half-way. It may fail only in the way that `migrate` announces, and in migration mode not at all.
 
-use cluster::{ClusterFixture as _, ClusterSetup, ScenarioRun, TestCluster};
+use cluster::{ClusterFixture as _, ClusterSetup, MessageCode, ScenarioRun, TestCluster};
 use diagnostics::Failure;
 use tokio::process::Command;
 
@@ -34,8 +34,7 @@ pub(super) async fn run(run: &ScenarioRun, uses_migration_mode: bool) -> Result<
     run.check("after the takeover nothing fails", errors.is_empty(), format_args!("{errors:?}"));
 
     let migrate = cluster.require("migrate --yes --brokers 0").await?;
-    let is_announced =
-        ["any other library", "Migration mode has no such failures"].iter().all(|it| migrate.text.contains(it));
+    let is_announced = migrate.has_announced(MessageCode::AdminClientsMayFail);
     run.check("`migrate` warns, unless it is in migration mode", is_announced != uses_migration_mode, &migrate);
     let errors = create_topics(&cluster, "half-way").await?;
     let is_expected = errors.iter().all(|it| is_announced && it.contains("NOT_CONTROLLER"));

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cluster::{ClusterFixture as _, ClusterSetup, ScenarioRun, TestCluster, wait_until};
+use cluster::{ClusterFixture as _, ClusterSetup, ScenarioRun, TestCluster, list_commands, list_texts, wait_until};
 use diagnostics::Failure;
 use testbed::kafka::{KafkaProgram, TestedRelease};
 
@@ -26,11 +26,13 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     client.open_transaction(0, "busy", 0, Duration::ZERO).await?;
 
     let check = cluster.attempt(CHECK).await?;
-    let warnings = Vec::from_iter(check.text.lines().filter(|it| it.contains("TRANSACTION_OPEN")));
-    let is_true = matches!(warnings[..], [only] if only.contains("hanging-0") && !only.contains("busy") && !only.contains("plain"));
+    let warnings = check.select_findings("TRANSACTION_OPEN");
+    let partitions = Vec::from_iter(warnings.iter().flat_map(|it| list_texts(&it["affected"])));
+    let is_true = matches!(&partitions[..], [only] if only.contains("hanging-0"));
     run.check("`check` passes, and warns of the old transaction only", check.succeeded() && is_true, &check);
 
-    let command = check.text.split('`').find_map(|it| it.strip_prefix("kafka-transactions.sh "));
+    let remedy = warnings.first().and_then(|it| it["remedy"].as_str()).unwrap_or_default();
+    let command = list_commands(remedy).into_iter().find_map(|it| it.strip_prefix("kafka-transactions.sh "));
     let Some(command) = command else {
         run.check("it has a command", false, &check);
         return Ok(());
@@ -47,6 +49,6 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let aborted = tools.run(KafkaProgram::Transactions, &Vec::from_iter(command.split_whitespace()), "").await;
     run.check("its command works", aborted.is_ok(), format_args!("{aborted:?}"));
     let check = cluster.attempt(CHECK).await?;
-    run.check("the second `check` no longer names it", check.succeeded() && !check.text.contains("hanging-0"), &check);
+    run.check("the second `check` no longer names it", check.succeeded() && !check.mentions("hanging-0"), &check);
     Ok(())
 }

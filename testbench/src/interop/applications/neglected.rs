@@ -1,10 +1,12 @@
-//! A cluster with years of debris. The operator does what `check` says, word for word, and nothing else.
+//! A cluster with years of debris. The operator does what `check` says, and nothing else.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::time::Duration;
 
 use cluster::{
-    ClusterFixture as _, ClusterSetup, CommandOutput, ScenarioRun, TestCluster, lay_out_release, wait_until,
+    ClusterFixture as _, ClusterSetup, CommandOutput, MessageCode, ScenarioRun, TestCluster, has_name, lay_out_release,
+    list_commands, wait_until,
 };
 use diagnostics::Failure;
 use kafka_protocol::messages::DeleteTopicsRequest;
@@ -80,42 +82,53 @@ async fn neglect(cluster: &TestCluster<'_>) -> Result<(), Failure> {
     cluster.zookeeper.write(vec![ZkOp::create("/admin/reassign_partitions", stuck, ZkAcl::world_all())]).await
 }
 
-/// The codes of the blockers and warnings, in order.
-fn list_codes(check: &CommandOutput) -> Vec<&str> {
-    let headings =
-        check.text.lines().filter_map(|line| line.strip_prefix("blocker  ").or(line.strip_prefix("warning  ")));
-    headings.filter_map(|it| it.split(' ').next()).collect()
+/// The code, the cause and the remedy of each blocker and warning, by code. Those that differ only in their subject count once.
+fn list_causes(check: &CommandOutput) -> BTreeSet<[String; 3]> {
+    let findings = check.list_findings().into_iter().filter(|it| it["severity"] != "note");
+    findings.map(|it| ["code", "cause", "remedy"].map(|key| it[key].as_str().unwrap_or_default().to_owned())).collect()
 }
 
-/// Does what each line of a remedy says.
+fn list_codes(check: &CommandOutput) -> Vec<String> {
+    list_causes(check).into_iter().map(|[code, ..]| code).filter(|it| it != "NOT_CHECKED").collect()
+}
+
+/// Runs each command of each remedy. `BROKER_ABSENT` comes first, as on the screen.
 async fn follow(cluster: &mut TestCluster<'_>, check: &CommandOutput) -> Result<(), Failure> {
     let mut done = Vec::new();
-    for line in check.text.lines().map(str::trim) {
-        let command = line.split('`').nth(1).filter(|it| it.starts_with("kafka-") || it.starts_with("sh "));
-        if let Some(command) = command.filter(|it| !done.contains(it)) {
-            done.push(command);
-            run_tool(cluster, command).await?;
-        } else if line.contains("start a broker with broker.id=3 and an empty folder") {
-            cluster.run.step(line);
-            fs::remove_dir_all(&cluster.brokers[GONE].log_dirs[0]).map_err(Failure::from_error)?;
-            cluster.brokers[GONE].start().await?;
-        } else if line.contains("stop that broker once its folder has no partition") {
-            let folder = &cluster.brokers[GONE].log_dirs[0];
-            let is_partition =
-                |name: String| name.rsplit_once('-').is_some_and(|(_, number)| number.parse::<u32>().is_ok());
-            let is_empty = async || {
-                !fs::read_dir(folder)
-                    .into_iter()
-                    .flatten()
-                    .flatten()
-                    .any(|it| is_partition(it.file_name().display().to_string()))
-            };
-            wait_until("its folder has no partition", is_empty).await?;
-            cluster.run.step(line);
-            cluster.brokers[GONE].stop().await?;
+    for [code, cause, remedy] in &list_causes(check) {
+        for command in [list_commands(cause), list_commands(remedy)].concat() {
+            let is_for_tool = command.starts_with("kafka-") || command.starts_with("sh ");
+            if !is_for_tool || done.contains(&command.to_owned()) {
+                continue;
+            }
+            done.push(command.to_owned());
+            let is_move = code == "BROKER_ABSENT" && command.contains("kafka-reassign-partitions");
+            if is_move && has_name(remedy, &format!("broker.id={GONE}")) {
+                run_beside_empty_broker(cluster, command).await?;
+            } else {
+                run_tool(cluster, command).await?;
+            }
         }
     }
     Ok(())
+}
+
+async fn run_beside_empty_broker(cluster: &mut TestCluster<'_>, command: &str) -> Result<(), Failure> {
+    cluster.run.step("an empty broker stands in for the one that is gone");
+    let folder = cluster.brokers[GONE].log_dirs[0].clone();
+    fs::remove_dir_all(&folder).map_err(Failure::from_error)?;
+    cluster.brokers[GONE].start().await?;
+    run_tool(cluster, command).await?;
+    let is_partition = |name: String| name.rsplit_once('-').is_some_and(|(_, number)| number.parse::<u32>().is_ok());
+    let is_empty = async || {
+        !fs::read_dir(&folder)
+            .into_iter()
+            .flatten()
+            .flatten()
+            .any(|it| is_partition(it.file_name().display().to_string()))
+    };
+    wait_until("its folder has no partition", is_empty).await?;
+    cluster.brokers[GONE].stop().await
 }
 
 pub(super) async fn run(run: &ScenarioRun, release: TestedRelease) -> Result<(), Failure> {
@@ -128,20 +141,21 @@ pub(super) async fn run(run: &ScenarioRun, release: TestedRelease) -> Result<(),
     cluster.init().await?;
 
     let first = cluster.attempt(CHECK).await?;
-    first.text.lines().for_each(|line| run.step(line));
-    let mut codes = list_codes(&first);
-    codes.retain(|it| *it != "NOT_CHECKED");
+    let codes = list_codes(&first);
     let expected =
-        ["BROKER_ABSENT", "TOO_FEW_REPLICAS", "TOO_FEW_REPLICAS", "THROTTLE_LEFT", "CONFIG_RENAMED", "NOT_COPIED"];
+        ["BROKER_ABSENT", "CONFIG_RENAMED", "NOT_COPIED", "THROTTLE_LEFT", "TOO_FEW_REPLICAS", "TOO_FEW_REPLICAS"];
     run.check("each cause has one finding", first.was_refused() && codes == expected, format_args!("{codes:?}"));
-    run.check("it says that readers stop", first.text.contains("consumers get no new messages"), "see above");
+    run.check(
+        "it names the topic that needs all its replicas",
+        first.was_refused_with("TOO_FEW_REPLICAS:strict"),
+        &first,
+    );
     follow(&mut cluster, &first).await?;
     cluster.brokers.truncate(GONE);
     cluster.wait_until_in_sync().await?;
 
     let second = cluster.attempt(CHECK).await?;
-    let is_clean =
-        list_codes(&second).iter().all(|it| *it == "NOT_CHECKED" || *it == "CONFIG_RENAMED" && release.needs_agent());
+    let is_clean = list_codes(&second).iter().all(|it| it == "CONFIG_RENAMED" && release.needs_agent());
     if !run.check("the second `check` passes", second.succeeded() && is_clean, &second) {
         return Ok(());
     }
@@ -151,7 +165,7 @@ pub(super) async fn run(run: &ScenarioRun, release: TestedRelease) -> Result<(),
     run.check("Kafka 4 keeps the limit on timestamps", is_limited, format_args!("{refusal:?}"));
     let report = fs::read_to_string(run.folder.join("report.html")).unwrap_or_default();
     let missing = Vec::from_iter(
-        ["✔ Finished", "kraft.version", "transaction.version", "in any file", "-stray"]
+        ["kraft.version", "transaction.version", "--entity-type brokers --entity-default", "-stray"]
             .into_iter()
             .filter(|it| !report.contains(it)),
     );
@@ -177,7 +191,7 @@ pub(super) async fn run_with_throttle(run: &ScenarioRun) -> Result<(), Failure> 
     };
     let story = async {
         let migrate = cluster.attempt("migrate --yes --within 30").await?;
-        let is_named = migrate.was_refused() && migrate.text.contains("a replication throttle slows down: orders-0");
+        let is_named = migrate.was_refused_with(MessageCode::ReplicationThrottled.about("orders-0"));
         run.check("the wait names the throttle", is_named, &migrate);
         run_tool(&cluster, "sh remedies/remove-throttles.sh").await?;
         cluster.migrate("--until brokers").await
@@ -209,9 +223,9 @@ pub(super) async fn run_with_changing_topics(run: &ScenarioRun) -> Result<(), Fa
     let story = async {
         for round in 1..=3 {
             let check = cluster.attempt(CHECK).await?;
-            let strays = Vec::from_iter(check.text.lines().filter(|it| it.contains("STRAY_REPLICA")));
-            let is_true =
-                strays.iter().any(|it| it.ends_with("forgotten-0 on broker 1")) && !strays.concat().contains("passing");
+            let strays =
+                Vec::from_iter(check.select_findings("STRAY_REPLICA").iter().map(|it| it["subject"].to_string()));
+            let is_true = strays.iter().any(|it| it.contains("forgotten-0")) && !strays.concat().contains("passing");
             run.check(
                 &format!("`check` {round} passes, and names only the true stray"),
                 check.succeeded() && is_true,

@@ -164,7 +164,7 @@ pub(super) async fn run(run: &ScenarioRun, release: TestedRelease) -> Result<(),
     ] {
         for words in commands {
             tokio::select! {
-                output = cluster.require(words) => output?.text.lines().filter(|it| it.contains("clients after")).for_each(|it| run.step(it)),
+                output = cluster.require(words) => drop(output?),
                 never = write_events(&cluster) => match never {},
             }
         }

@@ -33,7 +33,8 @@ async fn start_payments(cluster: &TestCluster<'_>) -> Result<RunningApplication,
 }
 
 fn names_the_hang(output: &CommandOutput) -> bool {
-    output.was_refused() && output.text.contains(&format!("--accept TRANSACTION_HANGS:{TOPIC}"))
+    let hang = format!("TRANSACTION_HANGS:{TOPIC}");
+    output.was_refused_with(&hang) && output.suggests(&format!("--accept {hang}"))
 }
 
 async fn check_roll_stops(cluster: &TestCluster<'_>) -> Result<(), Failure> {

@@ -19,7 +19,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     cluster.brokers.remove(1).stop().await?;
     cluster.require_step("finalize --yes").await?;
     let output = cluster.require_step("hand-over --to 4.4").await?;
-    let is_named = output.text.contains("broker 1 is fenced") && output.text.contains("kafka-cluster.sh unregister");
+    let is_named = output.mentions_broker(1) && output.suggests("kafka-cluster.sh unregister");
     run.check("the hand-over names it, with the way to remove it", is_named, output);
     start_without_voters_first(&cluster).await?;
 
@@ -47,11 +47,7 @@ async fn start_without_voters_first(cluster: &TestCluster<'_>) -> Result<(), Fai
     settings.write(&own).map_err(Failure::unwritten(&own))?;
     controllers.launch_kafkas(id, own)?;
     let output = cluster.attempt_step("hand-over --to 4.4 --wait 15").await?;
-    run.check(
-        "a file without the voters is named as a cause",
-        !output.succeeded() && output.text.contains(VOTERS),
-        output,
-    );
+    run.check("a file without the voters is named as a cause", !output.succeeded() && output.mentions(VOTERS), output);
     controllers.kill();
     controllers.launch_kafkas(id, given)?;
     let output = cluster.attempt_step("hand-over --to 4.4 --wait 60").await?;

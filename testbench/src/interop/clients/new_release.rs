@@ -2,7 +2,10 @@
 
 use std::time::{Duration, Instant};
 
-use cluster::{ClusterFixture as _, ClusterSetup, REACTION_MAX, ScenarioRun, TestCluster, holds_within, wait_until};
+use cluster::{
+    ClusterFixture as _, ClusterSetup, MessageCode, REACTION_MAX, ScenarioRun, TestCluster, holds_within,
+    includes_code, wait_until,
+};
 use controller::control::{self, ControlRequest};
 use diagnostics::Failure;
 use kafka_protocol::ResponseError;
@@ -37,8 +40,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     check_tiny_segments(&cluster).await?;
 
     let first = cluster.require("migrate --within 180").await?;
-    let has_stopped =
-        cluster.broker_starts().len() == 1 && first.text.contains("clients after the restart of broker 0");
+    let has_stopped = cluster.broker_starts().len() == 1 && first.has_announced(MessageCode::RestartJudged.about(0));
     run.check("`migrate` stops after the first broker, and shows its verdict on the clients", has_stopped, &first);
     let beans = cluster.brokers[0].read_beans("kafka.server:type=socket-server-metrics,*").await;
     let has_reporter = beans.as_ref().is_ok_and(|it| it.contains("failed-authentication-total"));
@@ -89,15 +91,11 @@ async fn check_before_takeover(cluster: &TestCluster<'_>) -> Result<(), Failure>
     )?;
     let check = cluster.attempt("check --rehearse=false").await?;
     run.run_shell("cp original broker-1.properties")?;
-    for (promise, expected) in [
-        ("a class that the new release lacks is a blocker", "CLASS_MISSING  broker 1"),
-        ("so is a topic with the name of the metadata log", "TOPIC_NAME_RESERVED"),
-        ("Cruise Control is named before the takeover", "kafka.broker.failure.detection.enable"),
-    ] {
-        run.check(promise, check.was_refused() && check.text.contains(expected), expected);
-    }
-    let advice: Vec<_> = check.text.lines().filter(|line| line.contains(&format!("{RESERVED}-0"))).collect();
-    run.check("no advice is about that topic's directories", advice.is_empty(), advice.join("; "));
+    run.check("a class that the new release lacks is a blocker", check.was_refused_with("CLASS_MISSING:1"), &check);
+    run.check("so is a topic with the name of the metadata log", check.was_refused_with("TOPIC_NAME_RESERVED"), &check);
+    let is_named = check.has_finding("ZOOKEEPER_TOOL") && check.mentions("kafka.broker.failure.detection.enable");
+    run.check("Cruise Control is named before the takeover", is_named, &check);
+    run.check("no advice is about that topic's directories", !check.mentions(&format!("{RESERVED}-0")), &check);
 
     let delete = DeleteTopicsRequest::default().with_topic_names(vec![topic_name(RESERVED)]).with_timeout_ms(30_000);
     let deleted = client.ask_controller(0, &delete, 4).await;
@@ -125,8 +123,7 @@ async fn check_tiny_segments(cluster: &TestCluster<'_>) -> Result<(), Failure> {
         "topic orders",
     );
     let migrate = cluster.attempt("migrate --within 3").await?;
-    let has_waited =
-        migrate.was_refused() && migrate.text.contains("segment.bytes") && cluster.broker_starts().is_empty();
+    let has_waited = migrate.was_refused() && migrate.mentions("segment.bytes") && cluster.broker_starts().is_empty();
     run.check("no broker is restarted meanwhile", has_waited, migrate);
     set_segment_bytes(cluster, "1048576").await
 }
@@ -146,17 +143,14 @@ async fn check_repeated_entry(cluster: &TestCluster<'_>) -> Result<(), Failure> 
     set("compact").await?;
     wait_until("broker 0 compacts", async || has_policy("compact").await).await?;
     set("compact,compact").await?;
-    let is_named = async || cluster.read_status().await["held_back"].to_string().contains("to [compact]");
+    let is_named = async || cluster.read_status().await["held_back"].to_string().contains("[compact]");
     let holds = holds_within(REACTION_MAX, is_named).await && has_policy("compact").await;
     cluster.run.check("a default that Kafka 4 would ignore is named, and the previous one stays", holds, "compact");
     let dry_run = cluster.attempt("migrate --dry-run").await?;
-    let is_awaited = dry_run
-        .text
-        .lines()
-        .any(|it| (it.contains("can be restarted yet") || it.contains("why:")) && it.contains("log.cleanup.policy"));
+    let is_awaited = dry_run.was_refused() && dry_run.blames("log.cleanup.policy");
     cluster.run.check("no broker that has it is restarted", is_awaited, dry_run);
     let finalize = cluster.attempt("step finalize --dry-run").await?;
-    let is_refused = finalize.was_refused() && finalize.text.contains("log.cleanup.policy");
+    let is_refused = finalize.was_refused() && finalize.mentions("log.cleanup.policy");
     cluster.run.check("it holds the finalization back too", is_refused, finalize);
     check_new_leader(cluster).await?;
     set("delete").await?;
@@ -177,7 +171,9 @@ async fn check_new_leader(cluster: &TestCluster<'_>) -> Result<(), Failure> {
                 Ok(Some(_)) => return Err("it was allowed"),
                 Err(refusal) if refusal.reasons().concat().contains("log.cleanup.policy") => return Ok(()),
                 // That reason passes with the next heartbeat, so it must not be the only one.
-                Err(refusal) if refusal.what().contains("can't be restarted now") => return Err("it only has to wait"),
+                Err(refusal) if includes_code(&refusal.list_codes(), MessageCode::RestartMustWait) => {
+                    return Err("it only has to wait");
+                }
                 Ok(None) | Err(_) => {}
             }
         }

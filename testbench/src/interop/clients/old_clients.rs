@@ -32,10 +32,10 @@ async fn start(run: &ScenarioRun, release: TestedRelease) -> Result<(TestCluster
 /// The lines of `check` with the requests that Kafka 4 would refuse, and their counts.
 async fn find_refused_requests(cluster: &TestCluster<'_>) -> Result<Vec<String>, Failure> {
     let check = cluster.attempt("check --rehearse=false --json").await?;
-    let findings = check.object()["findings"].as_array().cloned().unwrap_or_default();
+    let findings = check.list_findings();
     let find = |code: &str| findings.iter().find(|it| it["code"] == code).and_then(|it| it["cause"].as_str());
     let cause = find("OLD_CLIENTS").or(find("CLIENTS_COUNTED"));
-    let cause = cause.ok_or_else(|| Failure::failed("`check` has counted no requests").why(check.text.clone()))?;
+    let cause = cause.ok_or_else(|| Failure::failed("`check` has counted no requests").why(check.to_string()))?;
     Ok(cause.lines().skip(1).map(|line| line.trim().to_owned()).collect())
 }
 
@@ -51,13 +51,13 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
         known = refused;
     }
     let migrate = cluster.attempt("migrate --yes").await?;
-    let is_refused = migrate.was_refused() && migrate.text.contains("OLD_CLIENTS") && !cluster.controllers.has_ours();
+    let is_refused = migrate.was_refused_with("OLD_CLIENTS") && !cluster.controllers.has_ours();
     run.check("`migrate` refuses before it starts a controller", is_refused, migrate);
 
     cluster.migrate("--until takeover --accept OLD_CLIENTS:*").await?;
     check_clients(run, &programs, "after the takeover", &vec![String::new(); CLIENTS.len()]).await?;
     let restart = cluster.attempt("migrate --yes").await?;
-    let is_refused = restart.text.contains("Kafka 4 refuses") && cluster.broker_starts().is_empty();
+    let is_refused = restart.has_failed_with("OLD_CLIENTS") && cluster.broker_starts().is_empty();
     run.check("each restart looks for them again", is_refused, restart);
     cluster.accept("OLD_CLIENTS:*")?;
 

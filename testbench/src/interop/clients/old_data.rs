@@ -54,9 +54,11 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     cluster.fill_topic("orders", &[&[0, 1], &[1, 0]], 10).await?;
     cluster.init().await?;
     let check = cluster.attempt("check --rehearse=false").await?;
+    let names = |code, config| check.select_findings(code).iter().any(|it| it["cause"].to_string().contains(config));
     // The format leaves nothing to decide, so only the plan names it.
-    let is_told = check.text.contains("sets message.timestamp.before.max.ms")
-        && run.run_shell("cat plan.html")?.contains("ignores message.format.version");
+    let is_told = names("CONFIG_RENAMED", "message.timestamp.before.max.ms")
+        && names("CONFIG_GONE", "message.format.version")
+        && run.run_shell("cat plan.html")?.contains("message.format.version");
     run.check("`check` names the configs that Kafka 4 ignores", check.succeeded() && is_told, check);
 
     let open = run.folder.join("open");

@@ -1,6 +1,6 @@
 //! The operator stops after the hand-over, and goes on when the cluster has changed and Kafka has cleaned up its log.
 
-use cluster::{ClusterFixture as _, ClusterSetup, FIRST_CONTROLLER, ScenarioRun, TestCluster, wait_until};
+use cluster::{ClusterFixture as _, ClusterSetup, FIRST_CONTROLLER, MessageCode, ScenarioRun, TestCluster, wait_until};
 use diagnostics::Failure;
 use kafka_log::layout::PARTITION_DIR;
 use kafka_log::writer::list_segments;
@@ -44,9 +44,11 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     run.step("the operator asks about the directory, whose snapshot says nothing of a migration");
     let data_dir = shell_command!("--data-dir {}", cluster.controllers.data_dir(CONTROLLER));
     let status = cluster.attempt(&format!("status {data_dir}")).await?;
-    run.check("`status` says to keep it", status.text.contains("keep their metadata directories"), status);
-    let report = cluster.attempt(&format!("report --to - {data_dir}")).await?;
-    run.check("`report` says why it can't", report.text.contains("has no record of a migration"), report);
+    let object = status.object();
+    let is_in_use = object["stage"] == "NOT_MIGRATING" && object["brokers"][0]["mode"] == "kraft";
+    run.check("`status` sees that a broker depends on it", is_in_use, status);
+    let report = cluster.attempt(&format!("report --to later.html {data_dir}")).await?;
+    run.check("`report` says why it can't", report.has_failed_with(MessageCode::MigrationUnrecorded), report);
     cluster.check_works().await
 }
 

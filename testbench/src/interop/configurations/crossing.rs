@@ -4,7 +4,7 @@ use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
-use cluster::{InteropLab, failed};
+use cluster::{InteropLab, failed, includes_code, list_texts};
 use diagnostics::Failure;
 use kafka_config::controller_config::keys;
 use kafka_config::{BrokerConfig, Properties, SecurityProtocol};
@@ -372,19 +372,18 @@ impl ControllerProcess {
         Err(Failure::failed("`next --write -` prints something else than it writes into a file"))
     }
 
-    /// Has `next` refuse the file for this reason, and returns what it printed.
+    /// Has `next` refuse the file with this code, and returns what it printed.
     async fn expect_refusal(
         &self,
         asked: &NextArguments<'_>,
         tools: &CrossingTools,
-        reason: &str,
+        code: &str,
     ) -> Result<Value, Failure> {
         let (status, object) = run_for_output(self.build_next_command(asked, &tools.old)?).await?;
-        if matches!(status.code(), Some(1 | 3)) && object["error"].as_str().is_some_and(|error| error.contains(reason))
-        {
+        if matches!(status.code(), Some(1 | 3)) && includes_code(&list_texts(&object["codes"]), code) {
             return Ok(object);
         }
-        Err(Failure::failed(format!("`next` should have refused the file: {reason}")).why(object.to_string()))
+        Err(Failure::failed(format!("`next` should have refused the file with {code}")).why(object.to_string()))
     }
 
     /// Takes the broker over, and restarts it in KRaft mode: first with its release, then with Kafka 4.
@@ -407,7 +406,7 @@ impl ControllerProcess {
         let added: Vec<&String> = changed.later.iter().chain(&changed.on_command_line).collect();
         if !added.is_empty() {
             // The file is not the one that the broker was started with: follow what `next` says about it.
-            let object = self.expect_refusal(&asked, tools, "was started with other settings").await?;
+            let object = self.expect_refusal(&asked, tools, "FILE_CHANGED").await?;
             let named = |setting: &&String| {
                 let key = setting.split('=').next().unwrap_or_default();
                 object["reasons"].to_string().contains(key)
@@ -418,8 +417,9 @@ impl ControllerProcess {
             add(file, &changed.on_command_line)?;
             asked.flags.push("--accept=FILE_CHANGED:*");
             if added.iter().any(|setting| setting.starts_with("log.dirs=")) {
-                let object = self.expect_refusal(&asked, tools, "would not start").await?;
-                let step = object["next"][0].as_str().and_then(|step| step.split_once("user: ")).unwrap_or_default().1;
+                let object = self.expect_refusal(&asked, tools, "LOG_DIRECTORY").await?;
+                let step =
+                    object["next"][0].as_str().and_then(|step| step.get(step.find("mkdir ")?..)).unwrap_or("false");
                 let followed = Command::new("sh").args(["-c", step]).status().await;
                 if !followed.is_ok_and(|status| status.success()) {
                     return Err(Failure::failed("the command that `next` shows fails").why(object.to_string()));
@@ -427,7 +427,7 @@ impl ControllerProcess {
             }
         }
         if changed.dynamic_map {
-            let object = self.expect_refusal(&asked, tools, "would ignore its dynamic configs").await?;
+            let object = self.expect_refusal(&asked, tools, "DYNAMIC_PROTOCOL_MAP").await?;
             let step = object["next"][0].as_str().unwrap_or_default();
             let between = |start, end| Some(step.split_once(start)?.1.split_once(end)?.0.to_owned());
             let setting = between("--add-config '", "'").ok_or_else(|| Failure::failed("`next` shows no command"))?;

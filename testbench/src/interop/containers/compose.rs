@@ -1,7 +1,7 @@
 //! The commands of `docs/guides/containers.md`, word for word, but for the names of the services and of the image.
 
-use cluster::ScenarioRun;
 use cluster::containers::{ContainerLab, NEW_IMAGE};
+use cluster::{MessageCode, ScenarioRun};
 use diagnostics::Failure;
 use metadata_core::shell_command;
 use serde_json::Value;
@@ -61,7 +61,7 @@ pub(super) async fn run(run: &ScenarioRun, file: &str, services: &[&str]) -> Res
     };
     start_cluster(&lab, file, services).await?;
     if services.len() > 1 {
-        lab.check_refusal(&convert.replace(" kafka2", ""), "broker 2 runs").await?;
+        lab.check_refusal(&convert.replace(" kafka2", ""), MessageCode::BrokerUnnamed.about(2)).await?;
         lab.require(convert).await?;
         lab.require("zk2kraft compose --undo").await?;
         lab.require(start).await?;
@@ -69,13 +69,13 @@ pub(super) async fn run(run: &ScenarioRun, file: &str, services: &[&str]) -> Res
     }
     lab.require(convert).await?;
     lab.require(start).await?;
-    let verified = lab.attempt(verify).await?;
-    run.check("the cluster is as before", verified.succeeded() && verified.text.contains("as before: "), &verified);
-    lab.check_refusal("zk2kraft compose --undo", "has been written to").await?;
+    let verify = format!("{verify} --json");
+    let verified = lab.attempt(&verify).await?;
+    run.check("the cluster is as before", verified.succeeded(), &verified);
+    lab.check_refusal("zk2kraft compose --undo", MessageCode::MetadataLogUsed).await?;
 
     run.step("the features are raised, ZooKeeper goes, and all containers are replaced");
-    let upgrade = verified.text.lines().find_map(|it| it.strip_prefix("next: ")).unwrap_or("false");
-    lab.wait_for(upgrade).await?;
+    lab.wait_for(verified.object()["upgrade"].as_str().unwrap_or("false")).await?;
     lab.require(&format!("docker compose down --timeout 30 && docker compose up --detach {}", services.join(" ")))
         .await?;
     count_messages(&lab, "in new containers").await?;
@@ -90,10 +90,10 @@ pub(super) async fn run(run: &ScenarioRun, file: &str, services: &[&str]) -> Res
     run.step("a setting is lost");
     lab.require("sed -i /^log.retention.hours/d kraft/kafka1/kafka1.properties && docker compose restart kafka1")
         .await?;
-    let changed = lab.attempt(verify).await?;
+    let changed = lab.attempt(&verify).await?;
     run.check(
         "`--verify` names it",
-        !changed.succeeded() && changed.text.contains("log.retention.hours=its default"),
+        changed.object()["exit_code"] == 4 && changed.blames("log.retention.hours"),
         changed,
     );
     Ok(())
@@ -111,10 +111,10 @@ pub(super) async fn run_own_image(run: &ScenarioRun) -> Result<(), Failure> {
     start_cluster(&lab, "one", &["kafka1"]).await?;
     let network = "$(docker network ls --quiet --filter label=com.docker.compose.network)";
     let locked = format!("--rm --read-only --tmpfs /tmp --cap-drop ALL --network {network}");
-    let output = lab.attempt(&format!("docker run {locked} zk2kraft check --zookeeper zookeeper:2181")).await?;
+    let output = lab.attempt(&format!("docker run {locked} zk2kraft check --zookeeper zookeeper:2181 --json")).await?;
     run.check(
         "`check` reads the cluster from there, without root",
-        output.text.contains("zookeeper:2181, 1 broker"),
+        output.object()["partitions"].as_u64() >= Some(4),
         output,
     );
     Ok(())

@@ -1,7 +1,7 @@
 //! A StatefulSet goes half-way, back, and to the end, under a producer, while pods are deleted and its old manifests are applied.
 
 use cluster::containers::{ChartKind, ContainerLab, KUBECTL, NEW_IMAGE, StatefulSetSite};
-use cluster::{ClusterFixture as _, ScenarioRun};
+use cluster::{ClusterFixture as _, MessageCode, ScenarioRun};
 use diagnostics::Failure;
 
 const CLIENT: &str = "--bootstrap-server kafka:9092 --topic orders";
@@ -47,9 +47,17 @@ async fn delete_pod(site: &StatefulSetSite<'_>, pod: &str) -> Result<(), Failure
     site.wait_until_in_sync().await
 }
 
+/// A controller's address begins with the name of its pod.
+async fn find_leading_pod(site: &StatefulSetSite<'_>) -> Result<String, Failure> {
+    let quorum = site.require("status").await?.object()["quorum"].take();
+    let leader = quorum["members"].as_array().into_iter().flatten().find(|it| it["id"] == quorum["leader"]);
+    let pod = leader.and_then(|it| it["address"].as_str()?.split('.').next());
+    pod.map(str::to_owned).ok_or_else(|| Failure::failed("no controller leads"))
+}
+
 async fn evict_pods(site: &StatefulSetSite<'_>) -> Result<(), Failure> {
     site.run().step("the pods of the leading controller, of a migrated broker and of another broker are deleted");
-    let leader = site.lab.read("zk2kraft status | grep -o 'kafka-controller-[0-9] (leads)' | cut -d ' ' -f 1").await?;
+    let leader = find_leading_pod(site).await?;
     for pod in [&leader, "kafka-2", "kafka-0"] {
         delete_pod(site, pod).await?;
     }
@@ -72,7 +80,7 @@ async fn upgrade_to_old_chart(site: &StatefulSetSite<'_>) -> Result<(), Failure>
     site.wait_until_in_sync().await?;
     check_images(&site.lab, "all are back on ZooKeeper, and in sync", [false; 3]).await?;
     let migrate = site.attempt("migrate --yes").await?;
-    let advises = !migrate.succeeded() && migrate.text.contains("next: `zk2kraft rollback` takes ours out");
+    let advises = migrate.has_failed_with(MessageCode::ManifestsMixed) && migrate.suggests("zk2kraft rollback");
     site.run().check("`migrate` restarts no broker, and advises `rollback`", advises, migrate);
     Ok(())
 }
@@ -133,7 +141,7 @@ pub(super) async fn run(run: &ScenarioRun, kind: ChartKind) -> Result<(), Failur
         );
         let unread = first.list_roll_call_names("not_seen", "broker");
         run.check("it has read the pod's metrics, and its log from the start", unread.is_empty(), &first);
-        site.check_refusal(&format!("migrate --yes --brokers {}", ids[0]), &format!("broker {} is next", ids[1]))
+        site.check_refusal(&format!("migrate --yes --brokers {}", ids[0]), MessageCode::BrokerOutOfOrder.about(ids[1]))
             .await?;
         evict_pods(&site).await?;
         if kind == ChartKind::Secured {
@@ -141,23 +149,24 @@ pub(super) async fn run(run: &ScenarioRun, kind: ChartKind) -> Result<(), Failur
             replace_with_old_manifest(&site).await?;
         } else {
             check_rollback(&site, &before).await?;
-            site.check_refusal("migrate --yes", "manifests/brokers.yaml").await?;
+            site.check_refusal("migrate --yes", MessageCode::SourceUnknown).await?;
             upgrade_to_old_chart(&site).await?;
         }
         check_rollback(&site, &before).await?;
     }
 
-    site.check_refusal("migrate --yes", "manifests/brokers.yaml").await?;
+    site.check_refusal("migrate --yes", MessageCode::SourceUnknown).await?;
     let migrated = list_pods(lab).await?;
     let set_source = |command: &str| {
         format!("sed -i -e '/^source = /d' -e \"/^\\[statefulset]/a source = '{command}'\" zk2kraft.toml")
     };
     lab.require(&set_source(kind.render_command())).await?;
-    site.check_refusal("migrate --yes", "does not have the image").await?;
+    site.check_refusal("migrate --yes", MessageCode::SourceOutdated).await?;
     lab.require(&set_source("cat manifests/brokers.yaml")).await?;
     site.migrate("").await?;
     let day_after = site.require("check").await?;
-    run.check("`check` lets ZooKeeper go", !day_after.text.contains("ZooKeeper is still needed"), day_after);
+    let is_unused = day_after.object()["holds_on_zookeeper"].as_array().is_some_and(Vec::is_empty);
+    run.check("`check` lets ZooKeeper go", is_unused, day_after);
     lab.require(&format!("{KUBECTL} apply --filename manifests")).await?;
     run.check(
         "no broker is restarted again, not even by the manifests",

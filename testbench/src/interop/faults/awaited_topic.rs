@@ -7,7 +7,9 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use cluster::{ClusterFixture as _, ClusterSetup, REACTION_MAX, ScenarioRun, TestCluster, failed, holds_within};
+use cluster::{
+    ClusterFixture as _, ClusterSetup, MessageCode, REACTION_MAX, ScenarioRun, TestCluster, failed, holds_within,
+};
 use diagnostics::Failure;
 use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
@@ -34,7 +36,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
         matches!(emptied, Ok(0))
     })
     .await;
-    let (emptied, is_met) = (emptied?, cluster.controllers.has_logged("has emptied its configs"));
+    let (emptied, is_met) = (emptied?, cluster.controllers.has_logged_code(MessageCode::ConfigsRestored));
     run.check(
         "no topic loses its config",
         !created.is_empty() && emptied == 0,

@@ -3,7 +3,9 @@
 //! The ids of a running broker are compared before the takeover. One that escapes this, and is then started in KRaft
 //! mode, sets the topic's directory aside as a stray.
 
-use cluster::{ClusterFixture as _, ClusterSetup, REACTION_MAX, ScenarioRun, TestCluster, holds_within, wait_until};
+use cluster::{
+    ClusterFixture as _, ClusterSetup, MessageCode, REACTION_MAX, ScenarioRun, TestCluster, holds_within, wait_until,
+};
 use diagnostics::Failure;
 use serde_json::{Value, json};
 use testbed::kafka::TestedRelease;
@@ -37,7 +39,7 @@ pub(super) async fn run_started_by_hand(run: &ScenarioRun) -> Result<(), Failure
 
     run.step("broker 1 is started in KRaft mode by hand");
     cluster.launch_by_hand(1)?;
-    if !cluster.check_turned_away(1, "its ids were never compared").await? {
+    if !cluster.check_turned_away(1, MessageCode::TopicIdsUncompared).await? {
         return cluster.check_works().await;
     }
 
@@ -93,7 +95,7 @@ pub(super) async fn run_on_old_release(run: &ScenarioRun) -> Result<(), Failure>
     write_and_elect(&cluster, &json!({ "version": 1, "partitions": original["partitions"] })).await?;
     cluster.start_controllers().await?;
     let go = cluster.attempt_step("takeover").await?;
-    run.check("`takeover` fails, and names the topic", !go.succeeded() && go.text.contains("single"), &go);
+    run.check("`takeover` fails, and names the topic", !go.succeeded() && go.mentions("single"), &go);
     let is_back = holds_within(REACTION_MAX, async || cluster.is_governed_by_broker().await).await;
     run.check("a broker is the controller again", is_back, "by /controller");
     repair_and_cross(run, &cluster, &original).await

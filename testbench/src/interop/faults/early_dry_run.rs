@@ -31,7 +31,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let names_the_setting = async || cluster.read_status().await.to_string().contains(SETTING);
     wait_until("the controllers have the broker's answer", names_the_setting).await?;
     let dry_run = cluster.attempt_step("takeover --dry-run").await?;
-    run.check("it then names the setting", dry_run.was_refused() && dry_run.text.contains(SETTING), &dry_run);
+    run.check("it then names the setting", dry_run.was_refused() && dry_run.mentions(SETTING), &dry_run);
 
     run.step("the controllers get the setting, as the refusal advises");
     cluster.controllers.set(SETTING, "false")?;

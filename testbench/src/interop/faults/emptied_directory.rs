@@ -38,7 +38,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
         .and_then(|()| formatted.write(&log_dir.join("meta.properties")))
         .map_err(Failure::unwritten(&log_dir))?;
     let migrate = cluster.finish(migrate).await?;
-    let names_the_loss = migrate.was_refused() && migrate.text.contains("single-0");
+    let names_the_loss = migrate.was_refused() && migrate.mentions("single-0");
     if !run.check("`migrate` stops, and names the partition that has lost its messages", names_the_loss, &migrate) {
         return cluster.check_works().await;
     }
@@ -46,7 +46,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     run.check("`next` allows no other restart", next.was_refused(), &next);
 
     let finalize = cluster.attempt_step("finalize --dry-run").await?;
-    run.check("`finalize` names the loss too", finalize.was_refused() && finalize.text.contains("single-0"), &finalize);
+    run.check("`finalize` names the loss too", finalize.was_refused() && finalize.mentions("single-0"), &finalize);
 
     run.step("the volume is mounted, and broker 0 is restarted");
     cluster.brokers[0].stop().await?;

@@ -44,7 +44,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let stay = shown.iter().filter(|it| spared.contains(&it.topic.as_str()) && it.isr.contains(&1)).count();
     run.check("the replicas on the other disk stay in the ISRs", stay > 0 && stay == spared.len(), &seen);
     let status = cluster.attempt_step("status").await?;
-    run.check("`status` names a partition on that disk", status.text.contains("led-0"), &status);
+    run.check("`status` names a partition on that disk", status.mentions("led-0"), &status);
 
     let next = cluster.run_next(0, "").await?;
     run.check("`next` refuses to restart the broker with the only good copies", next.was_refused(), &next);

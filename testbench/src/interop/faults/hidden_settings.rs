@@ -20,7 +20,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     cluster.fill_topic("payments", &[&[0]], 100).await?;
     cluster.start_controllers().await?;
     let go = cluster.attempt_step("takeover").await?;
-    if !run.check("`takeover` asks for a broker's file", go.was_refused() && go.text.contains(BROKER_FILE), &go) {
+    if !run.check("`takeover` asks for a broker's file", go.was_refused() && go.mentions(BROKER_FILE), &go) {
         return cluster.check_works().await;
     }
 
@@ -28,7 +28,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     cluster.controllers.set(BROKER_FILE, &cluster.brokers[0].zookeeper_mode_file().to_string_lossy())?;
     cluster.start_controllers().await?;
     let go = cluster.attempt_step("takeover").await?;
-    let has_line = go.text.contains(&format!("{ALLOW_EVERYONE}=false"));
+    let has_line = go.mentions(&format!("{ALLOW_EVERYONE}=false"));
     run.check("`takeover` refuses, and prints the line to add", go.was_refused() && has_line, &go);
 
     run.step("the line is added");

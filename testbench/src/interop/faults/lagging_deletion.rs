@@ -7,8 +7,8 @@ use std::ops::Range;
 use std::time::Duration;
 
 use cluster::{
-    ClusterFixture as _, ClusterSetup, REACTION_MAX, SHORT_SESSION_MS, ScenarioRun, TestCluster, holds_within,
-    wait_until,
+    ClusterFixture as _, ClusterSetup, MessageCode, REACTION_MAX, SHORT_SESSION_MS, ScenarioRun, TestCluster,
+    holds_within, includes_code, list_texts, wait_until,
 };
 use diagnostics::Failure;
 use kafka_protocol::messages::{DeleteTopicsRequest, UnregisterBrokerRequest};
@@ -126,7 +126,7 @@ pub(super) async fn run_with_informed_standby(run: &ScenarioRun) -> Result<(), F
     wait_until("one of them leads, and has noticed the gap", async || {
         let others = cluster.controllers.voters.0.keys().filter(|id| **id != informed);
         let statuses = futures::future::join_all(others.map(|id| cluster.read_status_of(id.0))).await;
-        statuses.iter().any(|it| it["warnings"].to_string().contains("no topic can be created"))
+        statuses.iter().any(|it| includes_code(&list_texts(&it["warning_codes"]), MessageCode::TopicCreationBlocked))
     })
     .await?;
     cluster.controllers.signal(informed, "CONT")?;
@@ -239,10 +239,10 @@ pub(super) async fn run_with_trial(run: &ScenarioRun) -> Result<(), Failure> {
     pause_leader_and_delete(run, &cluster, &[SINGLE]).await?;
     cluster.client.forget_topic(SINGLE);
     let output = trial.finish().await?;
-    let is_refused = output.was_refused() && output.to_string().contains("replicas of deleted topics: 0 (");
+    let is_refused = output.was_refused_with(MessageCode::DeletedReplicaKept.about(format_args!("0/{SINGLE}")));
     run.check("the trial does not end, and names the broker", is_refused, &output);
     let warnings = cluster.read_status().await["warnings"].to_string();
-    run.check("`status` says so", warnings.contains("the role can't go back"), &warnings);
+    run.check("`status` says so", cluster.warns_of(MessageCode::RoleNotReturned).await, &warnings);
     run.step("the leader goes on");
     cluster.brokers[0].signal("CONT")?;
     wait_until("the role has gone back", async || cluster.is_governed_by_broker().await).await?;
@@ -282,11 +282,7 @@ pub(super) async fn run_with_pending_deletion(run: &ScenarioRun) -> Result<(), F
     cluster.start_controllers().await?;
     let go = "takeover --without-broker 0";
     let output = cluster.attempt_step(go).await?;
-    run.check(
-        "`takeover` is refused, and names the znode",
-        output.was_refused() && output.text.contains(&mark),
-        &output,
-    );
+    run.check("`takeover` is refused, and names the znode", output.was_refused() && output.mentions(&mark), &output);
     if output.was_refused() {
         cluster.zookeeper.write(vec![ZkOp::delete(&*mark, None), ZkOp::delete(path::CONTROLLER, None)]).await?;
         wait_until("the topic is back", async || cluster.client.read_partition(1, SINGLE, 0).await.is_ok()).await?;
@@ -449,7 +445,7 @@ async fn restore_disk(run: &ScenarioRun, cluster: &mut TestCluster<'_>, disk: &s
 
 async fn require_rollback_refused(run: &ScenarioRun, cluster: &TestCluster<'_>) -> Result<(), Failure> {
     let output = cluster.attempt_step(&format!("rollback --zookeeper {}", cluster.zookeeper.server.address())).await?;
-    let is_refused = output.to_string().contains(&format!("replicas of deleted topics: 0 ({SINGLE})"));
+    let is_refused = output.has_failed_with(MessageCode::DeletedReplicaKept.about(format_args!("0/{SINGLE}")));
     run.check("`rollback` is refused, and names the broker and the topic", is_refused, &output);
     if output.succeeded() { Err(Failure::failed("the role has gone back")) } else { Ok(()) }
 }
@@ -507,7 +503,7 @@ async fn forget_deletion(run: &ScenarioRun) -> Result<TestCluster<'_>, Failure> 
     restart_controllers(&cluster).await?;
     check_creation(run, &cluster, "early", Err("RequestTimedOut")).await?;
     let warnings = cluster.read_status().await["warnings"].to_string();
-    run.check("`status` says so", warnings.contains("no topic can be created: broker 0"), &warnings);
+    run.check("`status` says so", cluster.warns_of(MessageCode::TopicCreationBlocked.about(0)).await, &warnings);
     Ok(cluster)
 }
 

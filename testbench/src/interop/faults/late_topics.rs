@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cluster::{ClusterFixture as _, ClusterSetup, ScenarioRun, TestCluster};
+use cluster::{ClusterFixture as _, ClusterSetup, MessageCode, ScenarioRun, TestCluster, list_texts};
 use diagnostics::Failure;
 use tokio::time::sleep;
 use znodes::znode::path;
@@ -36,13 +36,13 @@ pub(super) async fn run_unseen(run: &ScenarioRun) -> Result<(), Failure> {
     let impatient = format!("{rollback} --election-seconds 10");
     let (_, first) = tokio::try_join!(ask_for_topics(&cluster), cluster.attempt_step(&impatient))?;
     // A partition on the controller and on broker 2 has never had a leader, so Kafka's controller can't reassign it.
-    let says_why = first.text.contains("can only be repaired while all brokers run");
+    let says_why = list_texts(&first.object()["troubles"]).iter().any(|it| it.contains("late-"));
+    run.check("the rollback repairs every topic, or names those that it can't", first.succeeded() || says_why, &first);
     run.check(
-        "the rollback repairs every topic, or says that it needs broker 2",
-        first.succeeded() || says_why,
+        "its own requests are not taken for those of an old tool",
+        !first.has_announced(MessageCode::RequestIgnored),
         &first,
     );
-    run.check("its own requests are not taken for those of an old tool", !first.text.contains("is ignored"), &first);
     cluster.brokers[2].start().await?;
     if !first.succeeded() {
         cluster.require_step(&rollback).await?;

@@ -5,6 +5,7 @@
 
 use cluster::{ClusterFixture as _, ClusterSetup, NameFirewall, REACTION_MAX, ScenarioRun, TestCluster};
 use diagnostics::Failure;
+use serde_json::json;
 
 pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let mut cluster = TestCluster::prepare(run, ClusterSetup::brokers(3).setting("min.insync.replicas", "2")).await?;
@@ -15,7 +16,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
 
     run.step("takeover --without-broker 2");
     let go = cluster.require_step("takeover --without-broker 2").await?;
-    let is_honest = !go.text.contains("3 brokers") && go.text.contains("broker 2");
+    let is_honest = go.object()["brokers"] == json!([0, 1]) && go.object()["left_out"] == json!([2]);
     run.check("`takeover` names the broker that was left out, and does not count it", is_honest, &go);
     let in_sync = cluster.wait_for_sync_within(REACTION_MAX).await;
     run.check("no ISR stays shrunk", in_sync.is_ok(), in_sync.err().as_ref().map_or("all are complete", Failure::what));

@@ -33,7 +33,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     cluster.start_controllers().await?;
     run.step("takeover, with a file that lacks the lines");
     let go = cluster.attempt_step("takeover").await?;
-    let shown = |(key, value): &(&str, &str)| go.text.lines().any(|line| line.trim() == format!("{key}={value}"));
+    let shown = |(key, value): &(&str, &str)| go.mentions(&format!("{key}={value}"));
     if run.check("`takeover` refuses, and shows the lines to add", go.was_refused() && SETTINGS.iter().all(shown), &go)
     {
         cluster.take_over().await?;
@@ -52,7 +52,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let seen = format!("503: {is_unhealthy}, named: {is_named}");
     run.check("/health is 503, and `status` shows the lines", is_unhealthy && is_named, seen);
     let finalize = cluster.attempt_step("finalize --dry-run").await?;
-    run.check("`finalize` refuses", finalize.was_refused() && finalize.text.contains("num.partitions=4"), &finalize);
+    run.check("`finalize` refuses", finalize.was_refused() && finalize.mentions("num.partitions=4"), &finalize);
     cluster.controllers.set("num.partitions", "4")?;
     restart_controllers(&cluster).await?;
 

@@ -1,6 +1,8 @@
 //! The traps beside brokers of Kafka 2.8 (`docs/guides/old-releases.md`).
 
-use cluster::{ClusterFixture as _, ClusterSetup, REACTION_MAX, ScenarioRun, TestCluster, holds_within, wait_until};
+use cluster::{
+    ClusterFixture as _, ClusterSetup, MessageCode, REACTION_MAX, ScenarioRun, TestCluster, holds_within, wait_until,
+};
 use diagnostics::Failure;
 use kafka_protocol::messages::AlterReplicaLogDirsRequest;
 use kafka_protocol::messages::alter_replica_log_dirs_request::{AlterReplicaLogDir, AlterReplicaLogDirTopic};
@@ -120,7 +122,7 @@ pub(super) async fn run_without_agent(run: &ScenarioRun) -> Result<(), Failure> 
     );
 
     let next = cluster.run_next_with_patience(0, "").await?;
-    run.check("`next` names the agent", next.succeeded() && next.text.contains("zk2kraft tool agent"), &next);
+    run.check("`next` names the agent", next.succeeded() && next.suggests("zk2kraft tool agent"), &next);
     cluster.brokers[0].stop().await?;
     let log = run.run_shell("cat broker-0.log")?;
     run.check(
@@ -132,12 +134,12 @@ pub(super) async fn run_without_agent(run: &ScenarioRun) -> Result<(), Failure> 
     run.step("the broker starts in KRaft mode without the agent");
     let (plain, file) = (run.lab.install_kafka(TestedRelease::V4).await?, cluster.brokers[0].kraft_mode_file());
     cluster.brokers[0].launch_release(&plain, Some(file))?;
-    const REASON: &str = "was started without the Java agent";
-    let is_logged = holds_within(2 * REACTION_MAX, async || cluster.controllers.has_logged(REASON)).await;
+    let reason = MessageCode::AgentMissing.about(0);
+    let is_logged = holds_within(2 * REACTION_MAX, async || cluster.controllers.has_logged_code(&reason)).await;
     let wait = cluster.attempt_step("wait --broker 0 --within 2").await?;
     run.check(
         "the controller's log and `wait` say why it is turned away",
-        is_logged && wait.text.contains(REASON),
+        is_logged && wait.has_failed_with(&reason),
         &wait,
     );
     let seen = cluster.client.read_metadata(1).await?;
@@ -182,7 +184,7 @@ pub(super) async fn run_with_moved_replica(run: &ScenarioRun) -> Result<(), Fail
     cluster.client.ask(0, &AlterReplicaLogDirsRequest::default().with_dirs(vec![target]), 1).await?;
     wait_until("it is there", async || disk.join("single-0").exists() && !before.exists()).await?;
     let next = cluster.run_next(0, "--accept=TOO_FEW_REPLICAS:*").await?;
-    run.check("`next` refuses, and names the replica", next.was_refused() && next.text.contains("single-0"), &next);
+    run.check("`next` refuses, and names the replica", next.was_refused() && next.mentions("single-0"), &next);
 
     run.step("the controller is restarted, as the refusal advises");
     cluster.start_controllers().await?;

@@ -52,7 +52,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let is_unchanged = changed.is_empty() && before.iter().all(|it| after.contains(it));
     run.check("none of them is half carried out", is_unchanged, format_args!("{} partitions differ", changed.len()));
     let finalize = cluster.attempt_step(FINALIZE).await?;
-    let names_them = finalize.was_refused() && all.iter().all(|path| finalize.text.contains(path));
+    let names_them = finalize.was_refused() && all.iter().all(|path| finalize.mentions(path));
     run.check("`finalize` refuses, and names them", names_them, &finalize);
 
     run.step("the operator withdraws the requests, as `status` advises");

@@ -8,7 +8,8 @@ use std::fs;
 use std::time::Duration;
 
 use cluster::{
-    ClusterFixture as _, ClusterSetup, REACTION_MAX, ScenarioRun, TestCluster, failed, holds_within, wait_until,
+    ClusterFixture as _, ClusterSetup, MessageCode, REACTION_MAX, ScenarioRun, TestCluster, failed, holds_within,
+    wait_until,
 };
 use diagnostics::Failure;
 use kafka_protocol::messages::create_acls_request::AclCreation;
@@ -60,14 +61,14 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     restarted.map_err(|error| Failure::failed("ZooKeeper does not start again").because(&error))?;
     cluster.controllers.restart(|id| id != leader)?;
     let is_named = holds_within(REACTION_MAX, async || {
-        cluster.is_dual_writing().await && cluster.read_status().await["warnings"].to_string().contains("back in time")
+        cluster.is_dual_writing().await && cluster.warns_of(MessageCode::ZookeeperRestored).await
     })
     .await;
     let warnings = cluster.read_status().await["warnings"].to_string();
     run.check("`status` says that ZooKeeper went back in time", is_named, format_args!("warnings {warnings}"));
     cluster.controllers.restart(|id| id == leader)?;
     let verify = cluster.attempt_step("verify").await?;
-    run.check("`verify` names the difference", !verify.succeeded() && verify.text.contains("payments"), &verify);
+    run.check("`verify` names the difference", !verify.succeeded() && verify.mentions("payments"), &verify);
     let finalize = cluster.attempt_step("finalize --dry-run").await?;
     run.check("`finalize` refuses", finalize.was_refused(), &finalize);
     check_revoked(run, "the broker does not grant the right again", is_granted_by_broker(&cluster).await);

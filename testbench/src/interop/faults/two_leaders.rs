@@ -5,7 +5,8 @@
 //! ZooKeeper's last state looks harmless, but only the broker in KRaft mode still has the messages of that time.
 
 use cluster::{
-    ClusterFixture as _, ClusterSetup, REACTION_MAX, ScenarioRun, TestCluster, failed, holds_within, wait_until,
+    ClusterFixture as _, ClusterSetup, MessageCode, REACTION_MAX, ScenarioRun, TestCluster, failed, holds_within,
+    wait_until,
 };
 use diagnostics::Failure;
 use testbed::files::copy_folder;
@@ -35,7 +36,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     cluster.brokers[0].signal("CONT")?;
     cluster.controllers.link.heal();
 
-    overrule(run, &cluster, "orders-0 (broker 0 in the log, broker 1 in ZooKeeper)").await
+    overrule(run, &cluster, &MessageCode::PartitionDisputed.about("orders-0")).await
 }
 
 /// The same, where each side creates a topic of the same name, on a broker of its own.
@@ -58,7 +59,7 @@ pub(super) async fn run_with_twin_topics(run: &ScenarioRun) -> Result<(), Failur
     cluster.client.write(1, "orders", 0, 50).await?;
     cluster.controllers.link.heal();
 
-    overrule(run, &cluster, "every partition of orders").await
+    overrule(run, &cluster, &MessageCode::TopicDisputed.about("orders")).await
 }
 
 /// Each side raises the leader epoch once, so the follower finds nothing to truncate.
@@ -92,7 +93,7 @@ pub(super) async fn run_with_same_epoch(run: &ScenarioRun) -> Result<(), Failure
         format_args!("{epochs:?}"),
     );
 
-    overrule(run, &cluster, "orders-0 (broker 0 in the log, broker 1 in ZooKeeper)").await?;
+    overrule(run, &cluster, &MessageCode::PartitionDisputed.about("orders-0")).await?;
     run.step("the broker of the other side leads");
     cluster.client.reassign(1, "orders", &[0, 1]).await?;
     cluster.elect_preferred_leader("orders", 0).await?;
@@ -119,14 +120,14 @@ pub(super) async fn run_with_unseen_reassignment(run: &ScenarioRun) -> Result<()
     cluster.client.write(1, "orders", 0, 30).await?;
     cluster.controllers.link.heal();
 
-    overrule(run, &cluster, "orders-0 (broker 0 in the log, broker 1 in ZooKeeper)").await
+    overrule(run, &cluster, &MessageCode::PartitionDisputed.about("orders-0")).await
 }
 
 /// Follows the advice for `orders-0`, of which brokers 0 and 1 each have messages that the other lacks.
-async fn overrule(run: &ScenarioRun, cluster: &TestCluster<'_>, named_as: &str) -> Result<(), Failure> {
+async fn overrule(run: &ScenarioRun, cluster: &TestCluster<'_>, dispute: &str) -> Result<(), Failure> {
     run.step("the controller starts with --overrule-zk-governed");
     let codes = exit_codes_with(cluster, &["--overrule-zk-governed"]).await?;
-    let is_named = cluster.controllers.has_logged(named_as);
+    let is_named = cluster.controllers.has_logged_code(dispute) && cluster.controllers.blames("orders");
     let is_refused = codes == [Some(3)] && is_named;
     if !run.check("it stops with 3, and names the partition", is_refused, format_args!("{codes:?}")) {
         return cluster.check_works().await;

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use cluster::{ClusterFixture as _, ClusterSetup, CommandOutput, ScenarioRun, TestCluster, wait_until};
+use cluster::{ClusterFixture as _, ClusterSetup, CommandOutput, MessageCode, ScenarioRun, TestCluster, wait_until};
 use diagnostics::Failure;
 use metadata_core::id::PartitionId;
 use serde_json::json;
@@ -15,8 +15,14 @@ use znodes::znode::path;
 /// The broker that loses power.
 const LEADER: usize = 1;
 
-/// How a refusal names that broker.
-const NAMES_THE_RESTART: &str = "restart of these brokers: 1.";
+/// Every reason for which a broker is turned away.
+const REFUSALS: [MessageCode; 5] = [
+    MessageCode::MetadataNotCopied,
+    MessageCode::TopicIdsUncompared,
+    MessageCode::MetadataLogOutdated,
+    MessageCode::AgentMissing,
+    MessageCode::RegistrationRefused,
+];
 
 /// Why no controller sees that the broker is gone.
 #[derive(Clone, Copy)]
@@ -58,7 +64,7 @@ pub(super) async fn run_with_rollback(run: &ScenarioRun) -> Result<(), Failure> 
 
     restart_unseen(run, &mut cluster, "first", UnseenReason::Dead).await?;
     let refused = give_role_back(&cluster).await?;
-    let names_both = refused.text.contains(NAMES_THE_RESTART) && refused.text.contains("in KRaft mode (0)");
+    let names_both = names_the_restart(&refused) && refused.has_failed_with(MessageCode::BrokerInKraftMode.about(0));
     run.check(
         "`rollback` names the restart, and the broker in KRaft mode",
         refused.was_refused() && names_both,
@@ -119,7 +125,7 @@ pub(super) async fn run_with_misleading_session(run: &ScenarioRun) -> Result<(),
     wait_until("the controllers see the brokers again", async || matches!(cluster.read_health().await, Some((200, _))))
         .await?;
     let next = cluster.run_next(2, "").await?;
-    let is_named = next.was_refused() && next.text.contains("broker 1 may have been restarted");
+    let is_named = next.was_refused_with(MessageCode::RestartUnseen.about(LEADER));
     run.check("`next` refuses to restart the last good replica", is_named, &next);
     check_refusal_and_advice(run, &mut cluster).await
 }
@@ -140,8 +146,8 @@ async fn take_over_with_migration_settings<'a>(
     wait_until("the log has its first records", async || cluster.controllers.has_logged("WAIT_FOR_BROKERS")).await?;
     cluster.controllers.link.proxy.set_delay(Duration::ZERO);
     cluster.wait_for_dual_write().await?;
-    let is_refused = ["registration was refused", "does not get the log"].map(|it| cluster.controllers.has_logged(it));
-    run.check("brokers that were waiting are not refused", is_refused == [false; 2], format_args!("{is_refused:?}"));
+    let is_refused = REFUSALS.map(|it| cluster.controllers.has_logged_code(it));
+    run.check("brokers that were waiting are not refused", !is_refused.contains(&true), format_args!("{is_refused:?}"));
     Ok(cluster)
 }
 
@@ -173,7 +179,7 @@ pub(super) async fn run_without_marker(run: &ScenarioRun) -> Result<(), Failure>
     cluster.zookeeper.write(delete_marker()).await?;
     cluster.controllers.link.heal();
     cluster.controllers.launch(&[])?;
-    let has_refused = || cluster.controllers.has_logged(NAMES_THE_RESTART);
+    let has_refused = || cluster.controllers.has_logged_code(MessageCode::RestartUnseen.about(LEADER));
     wait_until("it decides", async || {
         has_refused() || cluster.is_governed_by_broker().await || cluster.is_dual_writing().await
     })
@@ -213,13 +219,20 @@ pub(super) async fn run_with_kafkas_failover(run: &ScenarioRun) -> Result<(), Fa
     Ok(())
 }
 
+/// Whether a refusal names the restart of that broker, and of no other.
+fn names_the_restart(refused: &CommandOutput) -> bool {
+    let mut codes = refused.list_failure_codes();
+    codes.retain(|it| it.starts_with(MessageCode::RestartUnseen.name()));
+    codes == [MessageCode::RestartUnseen.about(LEADER)]
+}
+
 async fn give_role_back(cluster: &TestCluster<'_>) -> Result<CommandOutput, Failure> {
     cluster.attempt_step(&format!("rollback --zookeeper {}", cluster.zookeeper.server.address())).await
 }
 
 async fn check_refusal_and_advice(run: &ScenarioRun, cluster: &mut TestCluster<'_>) -> Result<(), Failure> {
     let refused = give_role_back(cluster).await?;
-    let is_named = refused.was_refused() && refused.text.contains(NAMES_THE_RESTART);
+    let is_named = refused.was_refused() && names_the_restart(&refused);
     if run.check("the restart alone refuses `rollback`", is_named, &refused) {
         run.step(format_args!("as it advises, broker {LEADER} is killed, and started after the rollback"));
         cluster.brokers[LEADER].kill(&cluster.zookeeper).await?;

@@ -3,7 +3,9 @@
 //!
 //! The controllers' "machines" are three addresses of this one.
 
-use cluster::{ClusterFixture as _, ClusterSetup, HOSTS, ScenarioRun, TestCluster, failed, wait_until};
+use cluster::{
+    ClusterFixture as _, ClusterSetup, HOSTS, MessageCode, ScenarioRun, TestCluster, failed, list_texts, wait_until,
+};
 use diagnostics::Failure;
 use kafka_protocol::messages::CreateTopicsRequest;
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
@@ -47,7 +49,7 @@ pub(super) async fn run_interrupted(run: &ScenarioRun) -> Result<(), Failure> {
         run.check(
             &format!("`rollback` comes as far as {fatal}"),
             ended.is_none(),
-            ended.map(|it| it.text).unwrap_or_default(),
+            ended.map(|it| it.to_string()).unwrap_or_default(),
         );
     }
     cluster.roll_back().await?;
@@ -62,16 +64,16 @@ pub(super) async fn run_interrupted(run: &ScenarioRun) -> Result<(), Failure> {
     cluster.check_works().await?;
     cluster.take_broker_starts();
     let moments = [
-        "installing controller",
+        MessageCode::InstallingController.name(),
         "start_controller",
-        "taking over",
+        MessageCode::TakingOver.name(),
         "stop_broker",
         "start_broker",
-        "can be finalized",
-        "handing over",
+        MessageCode::FinalizationChecked.name(),
+        MessageCode::HandingOver.name(),
         "start_kafka_controller",
-        "have a leader, as before",
-        "wrote report.html",
+        MessageCode::HandedOver.name(),
+        MessageCode::ReportWritten.name(),
     ];
     cross(cluster, &moments).await
 }
@@ -95,7 +97,7 @@ pub(super) async fn run_without_log(run: &ScenarioRun, disk: DiskState) -> Resul
     run.run_shell("mv data/3002 lost")?;
     let mut command = "migrate --until hand-over --yes".to_owned();
     let output = cluster.attempt(&command).await?;
-    let is_untouched = !run.folder.join("data/3002").exists() && output.text.contains("--lost-log 3002");
+    let is_untouched = !run.folder.join("data/3002").exists() && output.suggests("--lost-log 3002");
     run.check("the others hand over, and nothing takes the log's place", output.was_refused() && is_untouched, output);
     match disk {
         DiskState::Lost => command.push_str(" --lost-log 3002"),
@@ -107,7 +109,12 @@ pub(super) async fn run_without_log(run: &ScenarioRun, disk: DiskState) -> Resul
     run.step("Kafka's controllers stop");
     cluster.controllers.kill();
     let status = cluster.attempt("status").await?;
-    run.check("`status` says so", status.text.matches("Kafka is DOWN").count() == 3, status);
+    let warnings = list_texts(&status.object()["warning_codes"]);
+    run.check(
+        "`status` says so",
+        HOSTS.iter().all(|host| warnings.contains(&MessageCode::ControllerDown.about(host))),
+        status,
+    );
     let output = cluster.attempt("migrate --yes --json").await?;
     run.check("`migrate` starts them, and ends", output.succeeded() && output.object()["stage"].is_null(), output);
 
@@ -151,13 +158,13 @@ pub(super) async fn run_with_tls(run: &ScenarioRun) -> Result<(), Failure> {
     init(&cluster).await?;
 
     let render = cluster.attempt("init --render machines").await?;
-    let names_all = HOSTS.iter().all(|host| render.text.contains(&format!("secrets/{host}.csr")));
+    let names_all = HOSTS.iter().all(|host| render.mentions(&format!("secrets/{host}.csr")));
     run.check("nothing is rendered until the requests are signed", render.was_refused() && names_all, render);
     run.run_shell(&format!("cat broker.key broker.crt > secrets/{}.pem", HOSTS[0]))?;
     let preflight = cluster.attempt("check").await?;
     run.check(
         "a certificate for another host is a blocker",
-        preflight.text.contains("CONTROLLER_CERTIFICATE"),
+        preflight.was_refused_with("CONTROLLER_CERTIFICATE"),
         preflight,
     );
     HOSTS.iter().try_for_each(|host| sign(&format!("secrets/{host}")).map(drop))?;
@@ -237,7 +244,7 @@ async fn cross(mut cluster: TestCluster<'_>, moments: &[&str]) -> Result<(), Fai
         run.check(
             &format!("`migrate` comes as far as \"{moment}\", and is killed"),
             ended.is_none(),
-            ended.map(|it| it.text).unwrap_or_default(),
+            ended.map(|it| it.to_string()).unwrap_or_default(),
         );
     }
     let last = cluster.require("migrate --yes --json").await?;
@@ -265,9 +272,7 @@ async fn check_other_cluster_is_refused(cluster: &TestCluster<'_>) -> Result<(),
     cluster.edit_file("cluster = \"", "cluster = \"other-")?;
     for verb in ["check", "step takeover", "migrate --yes", "rollback --yes"] {
         let output = cluster.attempt(verb).await?;
-        let is_refused = !output.succeeded()
-            && output.text.contains("is for cluster other-")
-            && cluster.is_governed_by_broker().await;
+        let is_refused = output.has_failed_with(MessageCode::OtherCluster) && cluster.is_governed_by_broker().await;
         cluster.run.check(&format!("`{verb}` refuses another cluster than the file's"), is_refused, output);
     }
     cluster.edit_file("cluster = \"other-", "cluster = \"").map(drop)

@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use cluster::{ClusterFixture as _, ClusterSetup, ScenarioRun, TestCluster, wait_until};
+use cluster::{ClusterFixture as _, ClusterSetup, MessageCode, ScenarioRun, TestCluster, wait_until};
 use diagnostics::Failure;
 
 /// The controllers wait for `takeover`, so their log has no topics.
@@ -41,7 +41,7 @@ pub(super) async fn run_before_first_records(run: &ScenarioRun) -> Result<(), Fa
 }
 
 async fn check_turned_away_before_copy(run: &ScenarioRun, cluster: &mut TestCluster<'_>) -> Result<(), Failure> {
-    cluster.check_turned_away(0, "the metadata has not been copied yet").await?;
+    cluster.check_turned_away(0, MessageCode::MetadataNotCopied).await?;
     run.step("broker 0 starts in ZooKeeper mode, as the refusal advises");
     cluster.brokers[0].start().await?;
     wait_until("it knows its topic", async || cluster.client.read_partition(0, "orders", 0).await.is_ok()).await?;
@@ -63,16 +63,16 @@ pub(super) async fn run_second_attempt(run: &ScenarioRun) -> Result<(), Failure>
     cluster.fill_topic("new", &[&[0]], 100).await?;
     cluster.take_over_by_steps().await?;
     let next = cluster.run_next_with_patience(0, "--accept=TOO_FEW_REPLICAS:*").await?;
-    run.check("`next` names the old log", !next.succeeded() && next.text.contains("__cluster_metadata-0"), &next);
+    run.check("`next` names the old log", !next.succeeded() && next.mentions("__cluster_metadata-0"), &next);
 
     run.step("broker 0 is restarted in KRaft mode all the same");
     cluster.brokers[0].stop().await?;
     cluster.launch_by_hand(0)?;
-    if !cluster.check_turned_away(0, "a metadata log from an earlier attempt").await? {
+    if !cluster.check_turned_away(0, MessageCode::MetadataLogOutdated).await? {
         return cluster.check_works().await;
     }
     let wait = cluster.attempt_step("wait --broker 0 --within 1").await?;
-    run.check("`wait` says why", wait.was_refused() && wait.text.contains("delete __cluster_metadata-0"), &wait);
+    run.check("`wait` says why", wait.was_refused_with(MessageCode::MetadataLogOutdated.about(0)), &wait);
 
     run.step("the old log is deleted, as the refusal advises");
     cluster.brokers[0].forget_metadata()?;

@@ -20,6 +20,9 @@ const LATER_ATTACKER: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 8);
 /// Only the file of broker 1 bans it.
 const THIRD_ATTACKER: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 7);
 
+/// How the settings begin that only our controllers have.
+const OUR_PREFIX: &str = "zk2kraft.";
+
 pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let setup = ClusterSetup::brokers(2).broker_setting(PER_IP_OVERRIDES, &format!("{ATTACKER}:0"));
     let mut cluster = TestCluster::start(run, setup).await?;
@@ -27,10 +30,10 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     cluster.brokers[1].stop().await?;
     cluster.start_controllers().await?;
     let go = cluster.attempt_step("takeover --without-broker=1").await?;
-    let advice = find_line_for_controllers(&go.text);
+    let advice = go.find_setting(OUR_PREFIX);
     run.check("`takeover` refuses, and names a line for the controllers", go.was_refused() && advice.is_some(), &go);
     if let Some((key, value)) = advice {
-        cluster.controllers.set(key, value)?;
+        cluster.controllers.set(&key, &value)?;
         cluster.start_controllers().await?;
         cluster.require_step("takeover --without-broker=1").await?;
     }
@@ -67,23 +70,19 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     cluster.check_works().await
 }
 
-fn find_line_for_controllers(text: &str) -> Option<(&str, &str)> {
-    text.split_whitespace().find_map(|word| word.split_once('=').filter(|it| it.0.starts_with("zk2kraft.")))
-}
-
 /// Checks that `status` names a line for the controllers, and that with it `host` can't even send what brokers send.
 async fn follow_status(cluster: &mut TestCluster<'_>, host: Ipv4Addr, when: &str) -> Result<(), Failure> {
-    let mut status = String::new();
+    let mut advice = None;
     // A broker's settings are read again after a minute.
     let warns = holds_within(2 * REACTION_MAX, async || {
-        status = cluster.attempt_step("status").await.map(|it| it.text).unwrap_or_default();
-        find_line_for_controllers(&status).is_some()
+        advice = cluster.attempt_step("status").await.ok().and_then(|it| it.find_setting(OUR_PREFIX));
+        advice.is_some()
     });
     let warns = warns.await;
-    let advice = find_line_for_controllers(&status);
+
     cluster.run.check(&format!("`status` warns if {when}"), warns, format_args!("{advice:?}"));
     let Some((key, value)) = advice else { return Ok(()) };
-    cluster.controllers.set(key, value)?;
+    cluster.controllers.set(&key, &value)?;
     cluster.start_controllers().await?;
     cluster.wait_for_dual_write().await?;
     let own = cluster.controllers.voters.0.values().next().cloned().unwrap_or_default();

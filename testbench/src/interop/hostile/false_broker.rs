@@ -23,7 +23,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let SecuredCluster { cluster, clients, .. } = &SecuredCluster::start(run, "").await?;
     let zookeeper = format!("--zookeeper={}", cluster.zookeeper.server.address());
     let preflight = cluster.attempt(&format!("check {zookeeper}")).await?;
-    run.check("`check` warns that anyone may register", preflight.text.contains("BROKER_LIST_OPEN"), &preflight);
+    run.check("`check` warns that anyone may register", preflight.has_finding("BROKER_LIST_OPEN"), &preflight);
 
     let real = cluster.brokers[0].address_at("INTERNAL").and_then(|it| it.rsplit_once(':')?.1.parse().ok());
     let (real, own) = (real.ok_or_else(|| Failure::failed("broker 0 has no listener INTERNAL"))?, reserve_port()?);

@@ -116,7 +116,7 @@ async fn attract_operator(cluster: &mut TestCluster<'_>) -> Result<(), Failure> 
     let leaked = passwords.lines().filter(|it| scripts.contains(it)).count();
     let is_private = scripts.contains("list_metadata_log records-") && leaked == 0;
     run.check("a broker's file can't fetch the operator's secrets", is_private, format_args!("it got {leaked}"));
-    let is_refused = check.was_refused() && check.text.contains("names no machine for broker 77");
+    let is_refused = check.was_refused_with("MACHINE_UNFIT:77") && check.mentions(ZNODE);
     run.check("that broker is a blocker", is_refused, check);
     // The last checks ask every broker at its usual address.
     let intruder = &mut cluster.brokers[1];
@@ -190,7 +190,8 @@ async fn inject_commands(cluster: &TestCluster<'_>) -> Result<(), Failure> {
     run_while_registered(cluster, &listeners, Some(rack), async || {
         let page = format!("--plan={}", run.folder.join("plan.html").display());
         let output = cluster.attempt(&format!("check {flags} {page} --rehearse=false --json")).await?;
-        let (object, plan) = (output.object(), output.text);
+        let object = output.object();
+        let is_quoted = |name| output.mentions(name) || object.to_string().contains(name);
         let commands: Vec<_> = object["plan"]["steps"]
             .as_array()
             .into_iter()
@@ -201,15 +202,14 @@ async fn inject_commands(cluster: &TestCluster<'_>) -> Result<(), Failure> {
         let script = format!("zk2kraft() {{ :; }}\n{script}");
         let ended = Command::new("sh").args(["-c", &script]).current_dir(&run.folder).status();
         let has_run = run.folder.join("INJECTED").exists();
-        let is_harmless =
-            plan.contains(listener) && !commands.is_empty() && ended.is_ok_and(|it| it.success()) && !has_run;
+        let is_harmless = is_quoted(listener) && !commands.is_empty() && ended.is_ok_and(|it| it.success()) && !has_run;
         let seen =
             format!("{} commands; the injected one has {}run", commands.len(), if has_run { "" } else { "not " });
         run.check("a listener's name is no shell syntax in the commands of the plan", is_harmless, seen);
 
-        let forged = plan.lines().filter(|line| line.contains('\x1b') || line.trim().starts_with("$ forged")).count();
-        let is_escaped = forged == 0 && plan.contains("forged");
-        run.check("a rack can't control the terminal or forge a line", is_escaped, format_args!("{forged} such lines"));
+        let is_forged = output.is_forged("$ forged");
+        let is_escaped = !is_forged && is_quoted("forged");
+        run.check("a rack can't control the terminal or forge a line", is_escaped, format_args!("forged: {is_forged}"));
         Ok(())
     })
     .await

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use cluster::{ClusterFixture as _, ClusterSetup, REACTION_MAX, ScenarioRun, TestCluster, holds_within};
+use cluster::{ClusterFixture as _, ClusterSetup, MessageCode, REACTION_MAX, ScenarioRun, TestCluster, holds_within};
 use diagnostics::Failure;
 use kafka_protocol::ResponseError::TopicAuthorizationFailed;
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
@@ -35,23 +35,26 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
         BrokerConnection::open(&endpoint, &security.with_kerberos(&kdc.login_of(user), "kafka")?, NodeId::NONE).await
     };
 
-    let logs = async |text: &str| holds_within(REACTION_MAX, async || cluster.controllers.has_logged(text)).await;
+    let logs =
+        async |code: MessageCode| holds_within(REACTION_MAX, async || cluster.controllers.has_logged_code(code)).await;
+    let count_failed_logins = || cluster.controllers.count_warnings(MessageCode::LoginFailed.name());
 
     let mut admin = log_in(ADMIN).await.map_err(Failure::from_error)?;
     let created = create_topic(&mut admin, "by-admin").await;
     run.check("the super user creates a topic", created == Ok(0), format_args!("{created:?}"));
     let replayed =
         recorder.replay(&endpoint).await.map_err(|error| Failure::failed("a replay fails").because(&error))?;
-    let is_refused = replayed.contains("login is refused") && !replayed.contains("by-admin");
-    let is_logged = logs("the message is a replay").await;
+    let is_refused = count_failed_logins() > 0 && !replayed.contains("by-admin");
+    let is_logged = logs(MessageCode::LoginReplayed).await;
     run.check(
         "a recording of that connection is refused",
         is_refused && is_logged,
         format_args!("logged: {is_logged}"),
     );
 
+    let failed_before = count_failed_logins();
     let refusal = log_in(IMPOSTOR).await.err();
-    let is_refused = refusal.as_ref().is_some_and(|it| it.to_string().contains("login is refused"));
+    let is_refused = refusal.is_some() && count_failed_logins() > failed_before;
     run.check("a principal that no rule names is refused", is_refused, format_args!("{refusal:?}"));
 
     let mut guest = log_in(GUEST).await.map_err(Failure::from_error)?;
@@ -62,7 +65,9 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
         guest.ask(&MetadataRequest::default().with_topics(Some(Vec::new())), 9).await.map(|it| it.brokers.len());
     run.check("it gets the list of brokers, as librdkafka needs to", brokers == Ok(3), format_args!("{brokers:?}"));
     let listed = guest.ask(&MetadataRequest::default().with_topics(None), 9).await.map(|it| it.topics.len());
-    let is_closed = listed.is_err() && logs("request 3 is not served").await;
+    let is_counted =
+        async || cluster.read_status().await["client_requests"]["refused"]["Metadata.NETWORK_EXCEPTION"].is_object();
+    let is_closed = listed.is_err() && holds_within(REACTION_MAX, is_counted).await;
     run.check("no request goes to a broker in the controller's name", is_closed, format_args!("{listed:?}"));
 
     // It has a stale broker epoch, so it changes nothing.
@@ -71,7 +76,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let code = admin.ask(&of_a_broker, 3).await.map(|it| it.error_code);
     run.check("a broker's requests outlast its ticket", code.is_ok(), format_args!("{code:?}"));
     let created = create_topic(&mut admin, "too-late").await;
-    let has_ended = created.is_err() && logs("its Kerberos ticket has expired").await;
+    let has_ended = created.is_err() && logs(MessageCode::TicketExpired).await;
     run.check("the super user's other rights end with the ticket", has_ended, format_args!("{created:?}"));
     let created = create_topic(&mut log_in(ADMIN).await.map_err(Failure::from_error)?, "in-time").await;
     run.check("a new ticket brings them back", created == Ok(0), format_args!("{created:?}"));

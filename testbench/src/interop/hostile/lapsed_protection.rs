@@ -15,7 +15,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     cluster.controllers.unset(SETTING)?;
     cluster.start_controllers().await?;
     let go = cluster.attempt_step("takeover").await?;
-    if run.check("`takeover` refuses, and names the setting", go.was_refused() && go.text.contains(SETTING), &go) {
+    if run.check("`takeover` refuses, and names the setting", go.was_refused() && go.mentions(SETTING), &go) {
         cluster.take_over().await?;
     }
     let deletion = DeleteTopicsRequest::default().with_topic_names(vec![topic_name("orders")]).with_timeout_ms(10_000);

@@ -4,7 +4,7 @@ use std::net::Ipv4Addr;
 use std::os::unix::fs::PermissionsExt as _;
 use std::time::Duration;
 
-use cluster::{ClusterFixture as _, ScenarioRun, failed, holds_within};
+use cluster::{ClusterFixture as _, MessageCode, ScenarioRun, failed, holds_within};
 use diagnostics::Failure;
 use kafka_protocol::ResponseError::{BrokerNotAvailable, TopicAuthorizationFailed};
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
@@ -75,7 +75,7 @@ async fn leave_traces(secured: &SecuredCluster<'_>) -> Result<(), Failure> {
         mallory.ask(&creation("forbidden"), 5).await.map_err(failed("a request was not answered"))?;
     }
     let [logins, refusals] =
-        ["authentication failed", "forbidden"].map(|text| cluster.controllers.count_warnings(text));
+        [MessageCode::LoginFailed.name(), "forbidden"].map(|name| cluster.controllers.count_warnings(name));
     // The flood may span two periods of the limit.
     let are_logged = logins == 2 && (1..=200).contains(&refusals) && !cluster.controllers.has_logged("a-guess");
     let seen = format!("warnings: {logins} for 2 logins, {refusals} for 500 refusals");

@@ -29,7 +29,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let exposed = cluster.controllers.settings.clone().with(&keys::relay("PLAINTEXT"), relay);
     exposed.write(&file).map_err(Failure::unwritten(&file))?;
     let preflight = cluster.attempt(&format!("check --zookeeper-config {}", file.display())).await?;
-    let is_named = preflight.was_refused() && preflight.text.contains("RELAY_EXPOSED");
+    let is_named = preflight.was_refused_with("RELAY_EXPOSED");
     run.check(
         "a listener on the loopback interface is not relayed at a host that can't be resolved",
         is_named,
@@ -74,7 +74,8 @@ async fn check_networks_stay_apart(cluster: &mut TestCluster<'_>, login: &str) -
             .write(&file)
             .map_err(Failure::unwritten(&file))?;
         let check = cluster.attempt(&format!("check --zookeeper-config {}", file.display())).await?;
-        let is_named = check.text.contains("brokers bind it to another address");
+        // The broker's loopback address has the same code, with another remedy.
+        let is_named = check.mentions(&format!("{}=PLAINTEXT", keys::FIREWALLED_LISTENERS));
         run.check(promise, check.was_refused() && is_named == is_blocked, check);
     }
     cluster.brokers[0].stop().await?;
@@ -88,7 +89,7 @@ async fn check_anonymous_is_refused(cluster: &mut TestCluster<'_>, when: &str) -
     let has_ended = holds_within(REACTION_MAX, async || !cluster.controllers.exit_codes().is_empty()).await;
     cluster.run.check(
         &format!("a controller with a super user that needs no login does not start {when}"),
-        has_ended && cluster.controllers.has_logged("clients without a login would be super users"),
+        has_ended && cluster.controllers.has_failed_with("ANONYMOUS_SUPER_USER"),
         format_args!("exit codes: {:?}", cluster.controllers.exit_codes()),
     );
     cluster.controllers.set(SUPER_USERS, "User:own")?;

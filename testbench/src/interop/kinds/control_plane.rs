@@ -33,11 +33,7 @@ pub(super) async fn with_mtls(run: &ScenarioRun) -> Result<(), Failure> {
     }
     let complete = in_use.cluster.edit_file(r#""CONTROLLER" = "SSL", "#, "")?;
     let check = in_use.check().await?;
-    run.check(
-        "without a relay there `check` refuses",
-        check.was_refused() && check.text.contains("CONTROL_PLANE_LISTENER"),
-        "it does",
-    );
+    run.check("without a relay there `check` refuses", check.was_refused_with("CONTROL_PLANE_LISTENER"), "it does");
     std::fs::write(run.folder.join("zk2kraft.toml"), complete).map_err(Failure::unwritten(&run.folder))?;
     in_use.finish().await
 }

@@ -15,9 +15,9 @@ async fn begin(run: &ScenarioRun) -> Result<ClusterInUse<'_>, Failure> {
 
 pub(super) async fn with_agent(run: &ScenarioRun) -> Result<(), Failure> {
     let in_use = begin(run).await?;
-    // The terminal only counts such notes, and leaves their text to the plan.
+
     let check = in_use.cluster.attempt("check --rehearse=false --json").await?;
-    let is_told = check.succeeded() && ["OLD_RELEASE", "CLIENTS_COUNTED"].iter().all(|code| check.text.contains(code));
+    let is_told = check.succeeded() && ["OLD_RELEASE", "CLIENTS_COUNTED"].iter().all(|code| check.has_finding(code));
     run.check("`check` names the release, and has the brokers' counts of requests", is_told, &check);
     in_use.finish().await
 }
@@ -26,7 +26,7 @@ pub(super) async fn run_without_agent(run: &ScenarioRun) -> Result<(), Failure> 
     let mut in_use = begin(run).await?;
     in_use.cluster.edit_file("\nagent = ", "\n# agent = ")?;
     let check = in_use.check().await?;
-    run.check("with neither way `check` refuses", check.was_refused() && check.text.contains("AGENT_UNUSABLE"), &check);
+    run.check("with neither way `check` refuses", check.was_refused_with("AGENT_UNUSABLE"), &check);
     in_use.cluster.use_interim_release().await?;
     let killed = in_use.cluster.kill_at("migrate --yes", "start_old_broker").await?;
     run.check("`migrate` is killed while a broker is down", killed.is_none(), "at its first start");

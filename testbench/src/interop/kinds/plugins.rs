@@ -67,9 +67,10 @@ pub(super) async fn run(run: &ScenarioRun, classes: PluginClasses) -> Result<(),
     run.run_shell("mv new-release/libs/plugins.jar aside.jar")?;
     let check = in_use.check().await?;
     run.run_shell("mv aside.jar new-release/libs/plugins.jar")?;
-    for code in ["NAMED_USERS_ONLY", "CLASS_MISSING  machine"] {
-        run.check(&format!("`check` blocks with {code}"), check.was_refused() && check.text.contains(code), "it does");
-    }
+    run.check("`check` blocks with NAMED_USERS_ONLY", check.was_refused_with("NAMED_USERS_ONLY"), &check);
+    let host = in_use.cluster.controllers.hosts[0];
+    let is_missing = check.select_findings("CLASS_MISSING").iter().any(|it| it["subject"].to_string().contains(host));
+    run.check("and with CLASS_MISSING for a controller's machine", is_missing, &check);
     let admins = if has_builder { "Login:root;User:admin" } else { "User:admin" };
     in_use.cluster.edit_file(r#""zk2kraft.admin.users" = """#, &format!(r#""zk2kraft.admin.users" = "{admins}""#))?;
     in_use.cluster.accept("NAMED_USERS_ONLY:*")?;
@@ -80,7 +81,9 @@ pub(super) async fn run(run: &ScenarioRun, classes: PluginClasses) -> Result<(),
         run.run_shell("sed -i s/jackson-module-scala/absent-library/g new-release/bin/kafka-server-start.sh")?;
         let check = in_use.check().await?;
         run.run_shell("sed -i s/absent-library/jackson-module-scala/g new-release/bin/kafka-server-start.sh")?;
-        let is_named = check.was_refused() && check.text.contains("NoClassDefFoundError: com/fasterxml");
+        let is_named = check.was_refused_with("CLASS_MISSING")
+            && check.mentions("NoClassDefFoundError")
+            && check.mentions("com/fasterxml");
         run.check(
             "`check` finds a library that the class only needs for other users than super users",
             is_named,
@@ -91,7 +94,7 @@ pub(super) async fn run(run: &ScenarioRun, classes: PluginClasses) -> Result<(),
     if classes == PluginClasses::OwnAuthorizer {
         run.run_shell(&format!("sed -i s/^controller-/former-/ {ALLOWED}"))?;
         let migrate = in_use.cluster.attempt("migrate --yes").await?;
-        let is_refused = migrate.was_refused() && migrate.text.contains("was refused ClusterAction");
+        let is_refused = migrate.was_refused_with("PLUGIN_TRIAL_FAILED") && migrate.blames("ClusterAction");
         run.check("nothing is finalized once the class refuses that user again", is_refused, migrate);
         run.run_shell(&format!("sed -i s/^former-/controller-/ {ALLOWED}"))?;
     }
@@ -101,12 +104,14 @@ pub(super) async fn run(run: &ScenarioRun, classes: PluginClasses) -> Result<(),
 /// Follows the advice of `check`.
 async fn allow_controllers_user(run: &ScenarioRun, in_use: &ClusterInUse<'_>) -> Result<(), Failure> {
     let check = in_use.check().await?;
-    let user = check.text.split_once("will log in there as ").and_then(|(_, rest)| Some(rest.split_once(':')?.0));
-    let is_named = check.was_refused() && check.text.contains("PLUGIN_TRIAL_FAILED") && user.is_some();
+    let findings = check.select_findings("PLUGIN_TRIAL_FAILED");
+    let remedy = findings.first().and_then(|it| it["remedy"].as_str()).unwrap_or_default();
+    let user = remedy.split(|it: char| !it.is_alphanumeric() && it != '-').find(|word| word.starts_with("controller-"));
+    let is_named = check.was_refused() && user.is_some();
     run.check(
         "`check` finds that the class would refuse the user of Kafka's controllers",
         is_named,
-        user.unwrap_or(&check.text),
+        user.map_or_else(|| check.to_string(), str::to_owned),
     );
     run.run_shell(&format!("echo {} >>{ALLOWED}", user.unwrap_or_default())).map(drop)
 }

@@ -56,7 +56,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     in_use.users = PlainLogins::at(&bootstrap);
     in_use.users.listed_host = Some(BALANCER);
     let is_warned =
-        async |in_use: &ClusterInUse<'_>| Ok::<_, Failure>(in_use.check().await?.text.contains("RELAY_UNTRANSLATED"));
+        async |in_use: &ClusterInUse<'_>| Ok::<_, Failure>(in_use.check().await?.has_finding("RELAY_UNTRANSLATED"));
     run.check("`check` notices the load balancer", is_warned(&in_use).await?, "RELAY_UNTRANSLATED");
     let mut lines = String::new();
     for listener in ["EXTERNAL", "SASL_PLAINTEXT", "CONTROLLER"] {

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use cluster::{ClusterFixture as _, RunningCommand};
+use cluster::{ClusterFixture as _, MessageCode, RunningCommand};
 use data_directory::random_ids::generate_bytes;
 use diagnostics::Failure;
 use testbed::kafka::Properties;
@@ -35,8 +35,8 @@ impl<'a> OnlineMigration<'a> {
         self.cluster.require(&format!("{MIGRATE} {flags}")).await.map(drop)
     }
 
-    /// Returns the command as soon as it has printed `moment`.
-    async fn migrate_until_printed(&self, flags: &str, moment: &str) -> Result<RunningCommand<'a>, Failure> {
+    /// Returns the command as soon as it has announced `moment`.
+    async fn migrate_until_announced(&self, flags: &str, moment: &str) -> Result<RunningCommand<'a>, Failure> {
         let mut command = self.cluster.spawn(&format!("{MIGRATE} {flags}"))?;
         match self.cluster.serve_until(&mut command, Some(moment)).await? {
             true => Ok(command),
@@ -58,7 +58,7 @@ impl<'a> OnlineMigration<'a> {
             return Ok(());
         }
         // The controllers wait for the last broker, and copy as soon as it is there.
-        let command = self.migrate_until_printed("--until migration-mode", "broker 1 is back").await?;
+        let command = self.migrate_until_announced("--until migration-mode", &MessageCode::BrokerBack.about(1)).await?;
         if self.options.kill_leaders {
             self.survive_killed_leader(MigrationPhase::MigrationMode).await?;
             self.begin_part(format!("{}, the last broker", MigrationPhase::MigrationMode));
@@ -79,12 +79,12 @@ impl<'a> OnlineMigration<'a> {
         if !self.options.one_restart {
             return self.migrate("--until takeover").await;
         }
-        let (command, _) = self.migrate_with_kill("--until takeover", "taking over").await?;
+        let (command, _) = self.migrate_with_kill("--until takeover", MessageCode::TakingOver.name()).await?;
         self.finish_or_repeat(command, "--until takeover").await
     }
 
     async fn hand_over(&mut self) -> Result<(), Failure> {
-        let (mut command, began) = self.migrate_with_kill("--until hand-over", "handing over").await?;
+        let (mut command, began) = self.migrate_with_kill("--until hand-over", MessageCode::HandingOver.name()).await?;
         while !command.has_ended() && (self.cluster.controllers.has_ours() || self.find_leader().await?.is_none()) {
             self.cluster.serve_waiting_commands().await?;
             sleep(POLL).await;
@@ -93,20 +93,22 @@ impl<'a> OnlineMigration<'a> {
         self.finish_or_repeat(command, "--until hand-over").await
     }
 
-    /// A command whose leader was killed before its answer may fail, if it says to run it again.
+    /// A command whose leader was killed before its answer may fail, if it has a next step, and succeeds when it is repeated.
     async fn finish_or_repeat(&self, command: RunningCommand<'a>, flags: &str) -> Result<(), Failure> {
         let output = self.cluster.finish(command).await?;
-        if self.options.kill_leaders && !output.succeeded() && output.text.contains("run the same command again") {
+        let object = output.object();
+        let is_harmless = matches!(object["exit_code"].as_u64(), Some(1 | 3)) && object["next"][0].is_string();
+        if self.options.kill_leaders && is_harmless {
             return self.migrate(flags).await;
         }
         output.require_success("migrate").map(drop)
     }
 
-    /// Returns the command, and when it printed `moment`. If leaders are to be killed, the leading controller dies up
+    /// Returns the command, and when it announced `moment`. If leaders are to be killed, the leading controller dies up
     /// to 2.5 s later, in whatever step, and is started again.
     async fn migrate_with_kill(&self, flags: &str, moment: &str) -> Result<(RunningCommand<'a>, Instant), Failure> {
         let leader = self.wait_for_leader(None).await?;
-        let (command, began) = (self.migrate_until_printed(flags, moment).await?, Instant::now());
+        let (command, began) = (self.migrate_until_announced(flags, moment).await?, Instant::now());
         if self.options.kill_leaders {
             let mut drawn = [0; 1];
             generate_bytes(&mut drawn)?;

@@ -5,7 +5,7 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use cluster::lab::{ClusterLayout, ORDERS, RolloutSite, SharedCluster};
-use cluster::{ClusterFixture as _, ScenarioRun, wait_until};
+use cluster::{ClusterFixture as _, MessageCode, ScenarioRun, includes_code, wait_until};
 use diagnostics::Failure;
 use futures::future::{join, try_join_all};
 use futures::stream::{FuturesUnordered, StreamExt as _};
@@ -81,12 +81,14 @@ async fn time_rolling_restart(site: &RolloutSite<'_>) -> Result<Vec<f64>, Failur
 
 /// Returns when the first broker's turn began, and then for each broker when it was stopped, when it was back, and when it was judged.
 async fn time_migration(site: &RolloutSite<'_>) -> Result<Vec<Instant>, Failure> {
-    const EVENTS: [&str; 4] = ["are fit for KRaft mode", "is being restarted", "is back after", "; judged in"];
+    const EVENTS: [MessageCode; 4] =
+        [MessageCode::BrokersChecked, MessageCode::RestartBegun, MessageCode::BrokerBack, MessageCode::RestartJudged];
     let (mut migrate, mut moments) = (site.spawn("migrate --yes")?, Vec::new());
     while !migrate.has_ended() {
-        for line in migrate.take_new_lines() {
-            moments.extend(EVENTS.iter().any(|event| line.contains(event)).then(Instant::now));
-            site.run.step(line);
+        for code in migrate.take_new_codes() {
+            site.run.step(&code);
+            let announced = [code];
+            moments.extend(EVENTS.iter().any(|event| includes_code(&announced, event)).then(Instant::now));
         }
         sleep(OUTPUT_INTERVAL).await;
     }

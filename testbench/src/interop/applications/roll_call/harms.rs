@@ -194,7 +194,7 @@ async fn check_inventory(cluster: &TestCluster<'_>) -> Result<(), Failure> {
     let has_host = list("/clients/groups").iter().any(|it| it["name"] == "slow" && it["hosts"][0] == "127.0.1.7");
     run.check("and the groups with their hosts", has_host, &object["clients"]["groups"]);
     let plan = fs::read_to_string(run.folder.join("plan.html")).unwrap_or_default();
-    run.check("so has the plan", plan.contains("<td data-name=\"Their hosts\">127.0.1.7"), "plan.html");
+    run.check("so has the plan", plan.contains(">127.0.1.7"), "plan.html");
     Ok(())
 }
 

@@ -1,7 +1,7 @@
 //! The whole way without a fault, with only the five commands.
 
-use cluster::ClusterFixture as _;
 use cluster::lab::{DESK, FOLDER, RolloutSite};
+use cluster::{ClusterFixture as _, MessageCode};
 use diagnostics::Failure;
 use testbed::kafka::TestedRelease;
 
@@ -32,18 +32,27 @@ pub(super) async fn go_by_interim_release(site: &RolloutSite<'_>) -> Result<(), 
     site.broker(2).run("sed -i '1i # Managed by Puppet' $(broker live-file)").await?;
     site.init().await?;
     edit(&format!(r#"s|^agent = .*|interim_release = "/opt/kafka_2.13-{}"|"#, TestedRelease::V3_9)).await?;
-    site.check_refusal("check", "may take them out").await?;
+    site.check_refusal("check", "LAUNCH_UNCERTAIN:2").await?;
     edit(r#"/^accept = /d; 1i accept = ["LAUNCH_UNCERTAIN:*"]"#).await?;
     let check = site.require("check").await?;
-    site.run.check("`check` shows the added lines", check.text.contains("+ inter.broker.protocol.version="), check);
+    site.run.check(
+        "`check` shows the added lines",
+        check.object()["changes"].to_string().contains("inter.broker.protocol.version="),
+        check,
+    );
 
     site.migrate("--brokers 1").await?;
     let rollback = site.require("rollback --yes").await?;
-    let holds = rollback.text.contains("keep Kafka 3.9") && site.broker(1).runs(TestedRelease::V3_9).await?;
+    let holds =
+        rollback.has_announced(MessageCode::InterimReleaseKept) && site.broker(1).runs(TestedRelease::V3_9).await?;
     site.run.check("`rollback` says that Kafka 3.9 stays", holds, rollback);
 
     site.migrate("").await?;
     let (check, oldest) = (site.require("check").await?, format!("kafka_2.13-{}/logs", site.cluster.old_release));
-    site.run.check("`check` knows that the oldest release is still needed", check.text.contains(&oldest), check);
+    site.run.check(
+        "`check` knows that the oldest release is still needed",
+        check.object()["holds_on_old_release"].to_string().contains(&oldest),
+        check,
+    );
     site.spend_day_after().await
 }

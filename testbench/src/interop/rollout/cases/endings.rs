@@ -1,7 +1,7 @@
 //! Faults after the point of no return.
 
 use cluster::lab::RolloutSite;
-use cluster::{ClusterFixture as _, STEP_MAX, holds_within};
+use cluster::{ClusterFixture as _, MessageCode, STEP_MAX, holds_within};
 use diagnostics::Failure;
 
 use super::IN_VAIN;
@@ -31,8 +31,8 @@ async fn check_waits_for_broker(site: &RolloutSite<'_>) -> Result<(), Failure> {
     site.run.step("broker 3 stops");
     site.broker(3).stop().await?;
     let output = site.attempt(&format!("migrate --yes {IN_VAIN}")).await?;
-    let is_named = output.text.split_once("why:").is_some_and(|(_, error)| error.contains("broker 3"));
-    site.run.check("`migrate` claims no success, and names the broker", !output.succeeded() && is_named, output);
+    let is_named = output.has_failed_with(MessageCode::BrokerUnfit.about(3));
+    site.run.check("`migrate` claims no success, and names the broker", is_named, output);
     site.broker(3).start().await
 }
 

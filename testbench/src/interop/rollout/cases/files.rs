@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use cluster::lab::{BROKERS, LabBroker, OLD_FILE, RolloutSite, new_release};
-use cluster::{ClusterFixture as _, wait_until};
+use cluster::{ClusterFixture as _, MessageCode, wait_until};
 use diagnostics::Failure;
 
 use super::IN_VAIN;
@@ -25,12 +25,14 @@ pub(super) async fn raise_retention(site: &RolloutSite<'_>) -> Result<(), Failur
     migrated.run(&format!("cp {} saved", migrated.kraft_file())).await?;
     migrated.set("controller.quorum.voters", "3000@elsewhere:9093").await?;
     let before = migrated.describe().await?;
-    site.check_refusal("rollback --yes", "controller.quorum.voters").await?;
+    let output = site.attempt("rollback --yes").await?;
+    let is_named = output.was_refused() && output.blames("controller.quorum.voters");
+    site.run.check("`rollback` is refused, and names that setting", is_named, output);
     check_is_untouched(site, &migrated, &before).await?;
     migrated.run(&format!("cp saved {}", migrated.kraft_file())).await?;
 
     let output = site.roll_back().await?;
-    site.run.check("`rollback` names what it carries back", output.text.contains("log.retention.hours"), output);
+    site.run.check("`rollback` names what it carries back", output.mentions("log.retention.hours"), output);
     write_aged(site, "expired", 40 * DAY).await?;
     client.forget_topic("expired");
     let has_first_segment = async |topic| {
@@ -88,16 +90,18 @@ pub(super) async fn edit_old_file(site: &RolloutSite<'_>) -> Result<(), Failure>
     site.go_half_way().await?;
     broker.set_in(OLD_FILE, KEY, "2").await?;
     let status = site.attempt("status").await?;
-    let is_shown = status.text.contains("no longer counts") && status.text.contains(KEY);
+    let is_shown = status.warns_of(MessageCode::EditIgnored) && status.mentions(KEY);
     site.run.check("`status` says that the edit no longer counts", is_shown, status);
-    site.check_refusal("migrate --yes --brokers 2", KEY).await?;
+    let output = site.attempt("migrate --yes --brokers 2").await?;
+    let is_named = output.was_refused_with(MessageCode::EditIgnored) && output.blames(KEY);
+    site.run.check("`migrate` is refused for it", is_named, output);
     site.check_releases(&[1]).await?;
 
     site.run.step("the edit is made in the new file too");
     broker.set(KEY, "2").await?;
     broker.restart().await?;
     let status = site.require("status").await?;
-    site.run.check("the complaint is gone", !status.text.contains("no longer counts"), status);
+    site.run.check("the complaint is gone", !status.warns_of(MessageCode::EditIgnored), status);
     site.migrate("--brokers 2 --dry-run").await
 }
 
@@ -144,7 +148,7 @@ async fn check_fails_on_full_disk(
     broker.run(&fill).await?;
     let before = broker.describe().await?;
     let output = site.attempt(words).await?;
-    let holds = !output.succeeded() && output.text.contains("space");
+    let holds = !output.succeeded() && output.mentions("space");
     site.run.check(&format!("`{words}` fails for lack of space"), holds, output);
     check_is_untouched(site, broker, &before).await?;
     // A mount point can't be removed, so the folder returns to the large disk with whatever was left in it.

@@ -1,7 +1,7 @@
 //! An ssh that says too much, or nothing.
 
 use cluster::lab::{DESK, RolloutSite};
-use cluster::{ClusterFixture as _, STEP_MAX, holds_within};
+use cluster::{ClusterFixture as _, MessageCode, STEP_MAX, holds_within};
 use diagnostics::Failure;
 
 use crate::interop::rollout::held_restart::HeldRestart;
@@ -15,7 +15,7 @@ pub(super) async fn greet_at_login(site: &RolloutSite<'_>) -> Result<(), Failure
     site.run.check("ssh prints the greeting", greeting.starts_with("Welcome"), greeting.escape_debug());
     site.migrate("--until takeover").await?;
     let status = site.require("status").await?;
-    site.run.check("no controller is shown as down", !status.text.contains("DOWN"), status);
+    site.run.check("no controller is shown as down", !status.warns_of(MessageCode::ControllerDown), status);
     Ok(())
 }
 
@@ -27,10 +27,12 @@ pub(super) async fn hang_during_rollback(site: &RolloutSite<'_>) -> Result<(), F
     restart.discard().await?;
     let output = rollback.finish().await?;
     site.run.check("`rollback` gives up by itself", has_ended && !output.succeeded(), &output);
-    let report = output.text.lines().find(|it| it.contains("waiting") && it.replace(' ', "").contains("broker1"));
-    site.run.check("it reports what it waits for", report.is_some(), report.unwrap_or("no such line"));
+    let codes = output.list_announced_codes();
+    let mut since_restart = codes.iter().skip_while(|it| **it != MessageCode::RestartBegun.about(1));
+    let is_reported = since_restart.any(|it| it == MessageCode::Waiting.name());
+    site.run.check("it reports that it waits for that restart", is_reported, codes.join(", "));
 
-    site.check_refusal("migrate --yes", "--cancel-rollback").await?;
+    site.check_advice("migrate --yes", "--cancel-rollback").await?;
     site.migrate("--cancel-rollback --brokers 1").await?;
     site.check_releases(&[1]).await
 }

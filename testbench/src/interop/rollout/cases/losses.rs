@@ -1,7 +1,7 @@
 //! Machines and folders that are lost during the weeks of a migration.
 
 use cluster::lab::{BROKERS, DESK, FOLDER, RolloutSite};
-use cluster::{ClusterFixture as _, wait_until};
+use cluster::{ClusterFixture as _, MessageCode, wait_until};
 use diagnostics::Failure;
 use futures::future::try_join_all;
 
@@ -13,11 +13,7 @@ pub(super) async fn miss_rollback(site: &RolloutSite<'_>) -> Result<(), Failure>
     site.run.step("c3 is switched off");
     site.cluster.machines.power_off(&["c3"]).await?;
     let output = site.attempt("rollback --yes").await?;
-    site.run.check(
-        "`rollback` claims no success, and names c3",
-        !output.succeeded() && output.text.contains("c3"),
-        output,
-    );
+    site.run.check("`rollback` claims no success, and names c3", !output.succeeded() && output.mentions("c3"), output);
     let controller = site.cluster.client.read_metadata(1).await?.controller;
     let is_broker = controller.is_some_and(|id| BROKERS.contains(&id));
     site.run.check("a broker is the controller all the same", is_broker, format_args!("{controller:?}"));
@@ -38,11 +34,7 @@ pub(super) async fn leave_broker_behind(site: &RolloutSite<'_>) -> Result<(), Fa
     wait_until("its session has ended", is_gone).await?;
     let output = site.attempt("rollback --yes --accept BROKER_LEFT_BEHIND:1").await?;
     let is_governed = client.read_metadata(2).await?.controller.is_some_and(|id| BROKERS.contains(&id));
-    site.run.check(
-        "the others go back, and the broker is named",
-        is_governed && output.text.contains("broker 1"),
-        output,
-    );
+    site.run.check("the others go back, and the broker is named", is_governed && output.mentions_broker(1), output);
 
     machines.power_on(&["broker1"]).await?;
     site.broker(1).run("systemctl start kafka").await?;
@@ -68,11 +60,11 @@ pub(super) async fn retire_dead_broker(site: &RolloutSite<'_>) -> Result<(), Fai
     site.run.step("broker 4 dies");
     machines.power_off(&["broker4"]).await?;
     wait_until("its session has ended", async || is_listed(false).await).await?;
-    site.check_refusal(RETIRE, "replica").await?;
+    site.check_refusal(RETIRE, MessageCode::BrokerHasReplicas.about(4)).await?;
     client.reassign(1, "moved", &[2, 3, 1]).await?;
     site.cluster.wait_until_in_sync().await?;
     let output = site.attempt(&format!("migrate --yes --brokers 1 {IN_VAIN}")).await?;
-    site.run.check("`migrate` names the way on", !output.succeeded() && output.text.contains("step retire"), output);
+    site.run.check("`migrate` names the way on", !output.succeeded() && output.suggests("step retire"), output);
 
     site.require(RETIRE).await?;
     let lines = site.run_on(DESK, &format!("sed -n '/^[^#]*broker4/p' {FOLDER}/zk2kraft.toml")).await?;
@@ -93,7 +85,7 @@ pub(super) async fn lose_folder(site: &RolloutSite<'_>) -> Result<(), Failure> {
 
     site.run.step("first_port is changed");
     site.run_on(DESK, &format!("sed -i.saved 's/^first_port = .*/first_port = 9190/' {FOLDER}/zk2kraft.toml")).await?;
-    site.check_refusal("migrate --yes --brokers 1", "zk2kraft init").await?;
+    site.check_advice("migrate --yes --brokers 1", "zk2kraft init").await?;
     site.run_on(DESK, &format!("cd {FOLDER}; mv zk2kraft.toml.saved zk2kraft.toml")).await?;
     let after = describe().await?;
     site.run.check("the controllers still run, with the same files", after == before, after.join(", "));
@@ -108,7 +100,7 @@ pub(super) async fn replace_controller(site: &RolloutSite<'_>) -> Result<(), Fai
     let before = site.broker(1).describe().await?;
     site.run.step("c2 is replaced");
     machines.replace("c2").await?;
-    site.check_refusal("migrate --yes --brokers 2", &flag).await?;
+    site.check_advice("migrate --yes --brokers 2", &flag).await?;
     site.migrate(&format!("--brokers 2 {flag}")).await?;
     site.check_releases(&[1, 2]).await?;
     let after = site.broker(1).describe().await?;

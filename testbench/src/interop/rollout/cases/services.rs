@@ -1,7 +1,7 @@
 //! Brokers whose services have more, or less, than `migrate` would like.
 
 use cluster::lab::{FIND_KAFKA_CONTROLLER, RolloutSite, new_release};
-use cluster::{ClusterFixture as _, REACTION_MAX, STEP_MAX, holds_within, wait_until};
+use cluster::{ClusterFixture as _, CommandOutput, MessageCode, REACTION_MAX, STEP_MAX, holds_within, wait_until};
 use diagnostics::Failure;
 
 /// Shutting ZooKeeper down after the migration would stop these brokers.
@@ -9,7 +9,9 @@ pub(super) async fn require_zookeeper(site: &RolloutSite<'_>) -> Result<(), Fail
     const DROP_INS: &str = "/etc/systemd/system/kafka.service.d";
     site.init().await?;
     site.broker(2).run(&format!(r"mkdir {DROP_INS}; printf '%s\n' [Service] 'ExecStartPre=/bin/nc -z zk1 2181' >{DROP_INS}/wait.conf; systemctl daemon-reload")).await?;
-    site.check_refusal("check", "zookeeper.service").await?;
+    let check = site.attempt("check").await?;
+    let is_named = check.was_refused() && check.mentions("zookeeper.service");
+    site.run.check("`check` is refused, and names ZooKeeper's service", is_named, check);
     site.check_refusal("migrate --dry-run", "LAUNCH_UNCERTAIN").await?;
     site.broker(2).run(&format!("rm -r {DROP_INS}; systemctl daemon-reload")).await?;
     site.ask_brokers("drop-requirement").await?;
@@ -50,7 +52,7 @@ pub(super) async fn lower_heap(site: &RolloutSite<'_>) -> Result<(), Failure> {
     };
     site.go_half_way().await?;
     restart_with("256m").await?;
-    site.check_refusal("migrate --yes --brokers 2", "lacks").await?;
+    site.check_refusal("migrate --yes --brokers 2", "LAUNCH_DIFFERS:1").await?;
     site.check_releases(&[1]).await?;
     restart_with("384m").await?;
     site.migrate("--brokers 2 --dry-run").await
@@ -62,22 +64,26 @@ pub(super) async fn break_old_launch(site: &RolloutSite<'_>) -> Result<(), Failu
     let broker = site.broker(1);
     site.go_half_way().await?;
     let before = broker.ask("pid").await?;
-    for (damage, words, repair) in [
+    let is_launch_named: fn(&CommandOutput) -> bool = |it| it.has_failed_with("OLD_LAUNCH_FAILS:1");
+    let is_edit_named: fn(&CommandOutput) -> bool = |it| it.blames("migration/kafka-env.sh");
+    for (damage, what, is_named, repair) in [
         (
             format!("mv /opt/kafka link; ln -s {} /opt/kafka", new_release()),
-            "old launch",
+            "the old launch",
+            is_launch_named,
             "mv -T link /opt/kafka".to_owned(),
         ),
         (
             format!("echo export A=b >>{ENVIRONMENT}"),
-            "kafka-env.sh was edited",
+            "the edited file",
+            is_edit_named,
             format!("cp /etc/kafka-broker-1/migration/kafka-env.sh {ENVIRONMENT}"),
         ),
     ] {
         broker.run(&damage).await?;
         let output = site.attempt("rollback --yes").await?;
-        let holds = !output.succeeded() && output.text.contains(words) && broker.ask("pid").await? == before;
-        site.run.check(&format!("`rollback` stops no broker, and says \"{words}\""), holds, output);
+        let holds = is_named(&output) && broker.ask("pid").await? == before;
+        site.run.check(&format!("`rollback` stops no broker, and names {what}"), holds, output);
         broker.run(&repair).await?;
     }
     site.migrate("--cancel-rollback --brokers 1").await
@@ -97,7 +103,7 @@ pub(super) async fn remove_drop_in(site: &RolloutSite<'_>) -> Result<(), Failure
     broker.stop().await?;
     broker.ask("restore-drop-in").await?;
     broker.ask("start").await?;
-    let names_log = async || site.attempt("status").await.is_ok_and(|it| it.text.contains("__cluster_metadata-0"));
+    let names_log = async || site.attempt("status").await.is_ok_and(|it| it.mentions("__cluster_metadata-0"));
     let is_named = holds_within(STEP_MAX, names_log).await;
     site.run.check("`status` names the outdated log", is_named, site.attempt("status").await?);
     site.migrate("--brokers 1 --accept TOO_FEW_REPLICAS:meanwhile").await?;
@@ -108,17 +114,17 @@ pub(super) async fn remove_drop_in(site: &RolloutSite<'_>) -> Result<(), Failure
     site.run.step("it is removed again, without a restart");
     site.broker(1).ask("remove-drop-in").await?;
     let status = site.attempt("status").await?;
-    site.run.check("`status` names the drop-in", status.text.contains("zz-kafka-release.conf"), status);
+    site.run.check("`status` names the drop-in", status.mentions("zz-kafka-release.conf"), status);
     site.roll_back().await.map(drop)
 }
 
 /// A migrated broker is started without the Java agent, so the controllers turn it away.
 pub(super) async fn start_without_agent(site: &RolloutSite<'_>) -> Result<(), Failure> {
     const DROP_IN: &str = "/etc/systemd/system/kafka.service.d/zzz-own.conf";
-    let names_reason = |text: &str| text.lines().any(|line| line.contains("broker 1") && line.contains("agent"));
+    let names_reason = |status: &CommandOutput| status.warns_of(MessageCode::AgentMissing.about(1));
     site.go_half_way().await?;
     let mut status = site.require("status").await?;
-    site.run.check("`status` has no complaint about the agent yet", !names_reason(&status.text), &status);
+    site.run.check("`status` has no complaint about the agent yet", !names_reason(&status), &status);
 
     site.run.step("broker 1 is restarted without the agent");
     let broker = site.broker(1);
@@ -129,7 +135,7 @@ pub(super) async fn start_without_agent(site: &RolloutSite<'_>) -> Result<(), Fa
         if let Ok(output) = site.attempt("status").await {
             status = output;
         }
-        names_reason(&status.text)
+        names_reason(&status)
     })
     .await;
     site.run.check("`status` says why it is turned away", is_shown, status);
@@ -138,7 +144,7 @@ pub(super) async fn start_without_agent(site: &RolloutSite<'_>) -> Result<(), Fa
     broker.run(&format!("rm {DROP_IN}; systemctl daemon-reload; systemctl kill --signal KILL kafka")).await?;
     broker.start().await?;
     let status = site.require("status").await?;
-    site.run.check("with the agent the complaint is gone", !names_reason(&status.text), status);
+    site.run.check("with the agent the complaint is gone", !names_reason(&status), status);
     Ok(())
 }
 
@@ -147,9 +153,10 @@ pub(super) async fn lose_release_during_roll(site: &RolloutSite<'_>) -> Result<(
     let (second, libs) = (site.broker(2), format!("{}/libs", new_release()));
     site.migrate("--until takeover").await?;
     let (before, mut migrate) = (second.describe().await?, site.spawn("migrate --yes --brokers 1,2")?);
-    wait_until("the roll begins", async || migrate.has_printed("fit for KRaft mode") || migrate.has_ended()).await?;
+    wait_until("the roll begins", async || migrate.has_announced(MessageCode::BrokersChecked) || migrate.has_ended())
+        .await?;
     second.run(&format!("mount -t tmpfs empty {libs}")).await?;
-    let is_named = holds_within(STEP_MAX, async || migrate.has_printed("broker 2 can't be restarted")).await;
+    let is_named = holds_within(STEP_MAX, async || migrate.has_announced("MACHINE_UNFIT:2")).await;
     let after = second.describe().await?;
     site.run.check("`migrate` names broker 2, and does not stop it", is_named && after == before, after);
     second.run(&format!("umount {libs}")).await?;

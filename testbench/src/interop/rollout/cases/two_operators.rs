@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use cluster::lab::{BROKERS, DESK, ORDERS, RolloutSite};
-use cluster::{ClusterFixture as _, wait_until};
+use cluster::{ClusterFixture as _, MessageCode, wait_until};
 use diagnostics::Failure;
 use tokio::time::sleep;
 
@@ -53,7 +53,10 @@ pub(super) async fn roll_back_before_restart(site: &RolloutSite<'_>) -> Result<(
     site.migrate("--until takeover").await?;
     let (restart, migrate) = HeldRestart::provoke(site, "migrate --yes --brokers 3 --within 180").await?;
     let mut rollback = site.spawn("rollback --yes")?;
-    wait_until("`rollback` waits or ends", async || rollback.has_printed("waiting") || rollback.has_ended()).await?;
+    wait_until("`rollback` waits or ends", async || {
+        rollback.has_announced(MessageCode::Waiting) || rollback.has_ended()
+    })
+    .await?;
     let has_waited = !rollback.has_ended();
     restart.deliver().await?;
     // It may finish its restart, or give way.

@@ -21,15 +21,16 @@ pub(super) async fn satisfy_check(site: &RolloutSite<'_>) -> Result<(), Failure>
         if output.succeeded() {
             break;
         }
-        let advises = |text| output.was_refused() && output.text.contains(text);
+        let names_zookeeper = output.was_refused() && output.mentions("zookeeper.service");
         let (mut has_edited_unit, mut adds_commands) = (false, false);
         for (broker, count) in &mut edits {
-            if advises("zookeeper.service") && !broker.ask("drop-requirement").await?.is_empty() {
+            if names_zookeeper && !broker.ask("drop-requirement").await?.is_empty() {
                 site.run.step(format_args!("Requires= is removed from the unit of broker {}", broker.id));
                 has_edited_unit = true;
                 *count += 1;
             }
-            if advises("commands") && !has_commands && !broker.has_service().await? {
+            let is_unfit = output.was_refused_with(format_args!("MACHINE_UNFIT:{}", broker.id));
+            if is_unfit && output.mentions("docs/guides/machines.md") && !has_commands && !broker.has_service().await? {
                 site.run.step(format_args!("broker {} gets commands in zk2kraft.toml", broker.id));
                 adds_commands = true;
                 *count += 1;
