@@ -19,6 +19,8 @@ mod ports;
 pub mod preflight;
 pub mod program;
 
+#[cfg(test)]
+mod screens;
 mod verb;
 
 pub use self::verb::{ProgramVerb, record_fields};

@@ -87,8 +87,8 @@ const ARROWS: [(&str, &str); 33] = [
     (
         "zk2kraft",
         "broker-service checks controller data-directory deployment diagnostics fencing kafka-config kafka-log \
-         kafka-wire launch metadata-core migration planning restart-control rollout store-kraft store-zk terminal \
-         zk-session znodes",
+         kafka-wire launch metadata-core migration planning restart-control rollout rollout-sim store-kraft store-zk \
+         terminal zk-session znodes",
     ),
 ];
 

@@ -47,6 +47,8 @@ pub(crate) struct SimPorts<'a> {
     hesitation: Duration,
     /// When the operator has last read a line, or answered.
     pub(crate) last_line: Cell<Instant>,
+    /// What this run has printed.
+    pub(crate) screen: RefCell<Vec<String>>,
     /// Each run has a folder of its own.
     client_records: RefCell<std::collections::BTreeMap<String, Vec<u8>>>,
     is_killed: watch::Sender<bool>,
@@ -58,6 +60,7 @@ impl<'a> SimPorts<'a> {
         Self {
             world,
             client_records: RefCell::default(),
+            screen: RefCell::default(),
             name,
             hesitation,
             last_line: Cell::new(Instant::now()),
@@ -134,7 +137,8 @@ impl OperatorConsole for SimPorts<'_> {
         metadata_core::id::TimestampMs(0)
     }
 
-    fn print(&self, _: &str) {
+    fn print(&self, line: &str) {
+        self.screen.borrow_mut().push(line.to_owned());
         self.last_line.set(Instant::now());
     }
 
