@@ -22,6 +22,8 @@ read_state() {
     report_switch
     for pair in "own-file $config" "kraft-config $kraft_config" "zookeeper-file $copies/old.properties" \
         "kraft-file $copies/server.properties" "old-process $copies/process"; do
+        # A switch may create or remove the file meanwhile, so it must exist before and after a failure to be unreadable.
+        [ -e "${pair#* }" ] || continue
         if content=$(base64 "${pair#* }" 2>/dev/null); then decode "$content" | emit "${pair%% *}"; elif [ -e "${pair#* }" ]; then fail "${pair#* } can't be read"; fi
     done
     emit_presence original-file "$own_file.before-migration"
