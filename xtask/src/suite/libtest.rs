@@ -27,7 +27,7 @@ pub(super) fn parse(stdout: &str, if_ignored: &TestResult) -> LibtestOutput {
             if let Some(TestResult::Failed(output)) = printed.ended.get_mut(name) {
                 output.extend([line, "\n"]);
             } else if let Some(reason) = read_excuse(name, line) {
-                printed.ended.insert(name.to_owned(), TestResult::Skipped(reason.to_owned()));
+                printed.ended.insert(name.to_owned(), TestResult::Skipped(reason));
             }
         } else if let Some(name) = line.strip_prefix("    ").filter(|_| heading == "successes:") {
             // A test's own line is lost if another one writes to standard output at that moment.
@@ -61,9 +61,13 @@ fn read_result(line: &str, if_ignored: &TestResult) -> Option<(String, TestResul
 
 /// The reason in `case NAME: not run, REASON`. With `contract` before it, it counts only in the test of that very case,
 /// because the test of a mutant runs all cases.
-fn read_excuse<'a>(test: &str, line: &'a str) -> Option<&'a str> {
+fn read_excuse(test: &str, line: &str) -> Option<String> {
     let (case, reason) = line.split_once(": not run, ")?;
-    (case.starts_with("case ") || case.strip_prefix("contract case ") == test.rsplit("::").next()).then_some(reason)
+    if case.starts_with("case ") {
+        return Some(reason.to_owned());
+    }
+    let is_own_case = case.strip_prefix("contract case ") == test.rsplit("::").next();
+    is_own_case.then(|| format!("this case of the contract does not apply to the store: {reason}"))
 }
 
 #[cfg(test)]
@@ -102,7 +106,7 @@ running 2 tests
 test g::lab   ... ok
 test h::hangs ... ";
         let expected = [
-            ("a::sync", Skipped("it is read-only".into())),
+            ("a::sync", Skipped("this case of the contract does not apply to the store: it is read-only".into())),
             ("b::panics", Passed),
             ("c::fails", Failed("case disk: not run, no root\n".into())),
             ("d::marked", Failed("ignored".into())),

@@ -30,10 +30,7 @@ pub(super) async fn run_program(
     let (limit, if_ignored) = if binary == SCENARIOS {
         // They report each result there as soon as they have it, and have their own time limits.
         program.stderr(Stdio::inherit());
-        (
-            Duration::MAX,
-            TestResult::Skipped("they take long: `cargo xtask ci`, `prove` and `explore` run them".to_owned()),
-        )
+        (Duration::MAX, TestResult::Skipped("they are for `cargo xtask ci`, `prove` and `explore`".to_owned()))
     } else {
         (PROGRAM_LIMIT, TestResult::Failed("it is marked to be ignored: every test runs".to_owned()))
     };

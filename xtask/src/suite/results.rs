@@ -124,7 +124,9 @@ impl SuiteReport {
         }
         let mut by_reason: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
         for remark in &self.not_run {
-            by_reason.entry(&remark.reason).or_default().push(&remark.test);
+            // What follows a colon is a detail, which the JSON object has.
+            let reason = remark.reason.split_once(": ").map_or(remark.reason.as_str(), |(reason, _)| reason);
+            by_reason.entry(reason).or_default().push(&remark.test);
         }
         for (reason, tests) in by_reason {
             let more = if tests.len() > 1 { format!(" and {} more", tests.len() - 1) } else { String::new() };
@@ -188,7 +190,7 @@ mod tests {
             test("real::a", TestResult::Passed),
             test("fake::a", TestResult::Passed),
             test("fake::b", TestResult::Failed("first\nsecond".to_owned())),
-            test("real::b", TestResult::Skipped("it has one node".to_owned())),
+            test("real::b", TestResult::Skipped("it has one node: a detail".to_owned())),
         ]);
         assert_eq!(
             report.lines(),
