@@ -170,9 +170,13 @@ impl<'a> Rollout<'a> {
     ) -> Result<(), Failure> {
         let codes = obstacle.list_codes();
         if let Some(report) = waits.report_or_time_out(obstacle, within, Instant::now())? {
-            report.lines().for_each(|line| self.console.print_event(line));
+            for line in report.lines() {
+                self.console.print_event(line);
+            }
             self.console.announce(MessageCode::Waiting.name());
-            codes.iter().for_each(|code| self.console.announce(code));
+            for code in &codes {
+                self.console.announce(code);
+            }
         }
         Ok(())
     }

@@ -28,7 +28,8 @@ async fn export_and_boot(
     brokers: i32,
     findings: &mut PartFindings,
 ) -> Result<(), Failure> {
-    let (run, new) = (ScenarioRun::new(lab, "offline", false)?, lab.install_kafka(TestedRelease::V4).await?);
+    let run = ScenarioRun::new(lab, "offline", false)?;
+    let new = lab.install_kafka(TestedRelease::V4).await?;
     let source = SourceCluster::start(&run, old, &new, brokers, PARTITIONS).await?;
     source.stop().await?;
     let exported = source.export(findings).await?;

@@ -162,7 +162,9 @@ impl TwinRun<'_> {
         let keep = |(run, name): (&ScenarioRun, &str)| run.keep_folder(&format!("twin-{seed}-{name}")).ok();
         let logs = runs.iter().zip(["reference", "migrated"]).filter_map(keep).collect();
         let failure = FailedHistory::new(history, step, stop, logs, replay_command(history, self.options));
-        failure.lines().iter().for_each(|line| self.lab.note(line));
+        for line in failure.lines() {
+            self.lab.note(line);
+        }
         Ok((tally, Some(failure)))
     }
 }

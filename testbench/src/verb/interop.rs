@@ -131,7 +131,9 @@ async fn run_part(part: &InteropPart, lab: &InteropLab, quick: bool) -> Result<P
         failure.lines().into_iter().for_each(|line| findings.add_not_run(line));
         findings
     });
-    findings.lines().iter().for_each(|line| lab.shell().print_line(line));
+    for line in findings.lines() {
+        lab.shell().print_line(line);
+    }
     Ok(PartReport {
         part: part.name(),
         result: findings.verdict(),

@@ -45,19 +45,16 @@ impl TrialList {
 
     /// Adds a test in which `line`, the words after `cargo xtask`, must succeed and satisfy `judge`.
     pub fn add(&mut self, name: &str, line: &str, judge: OutputJudge) {
-        let program = self.program;
-        let words = split(line);
-        self.push(name, move |name| run_verb(Command::new(program), &words, name, 0, judge));
+        self.add_words(name, split(line), judge);
     }
 
     /// The same for a verb that takes `--program`. Under `prove` it gets the program that we ship.
     pub fn add_shipped(&mut self, name: &str, line: &str, judge: OutputJudge) {
-        let program = self.program;
         let mut words = split(line);
         if let Ok(shipped) = std::env::var("PROVE_PROGRAM") {
             words.extend(["--program".to_owned(), shipped]);
         }
-        self.push(name, move |name| run_verb(Command::new(program), &words, name, 0, judge));
+        self.add_words(name, words, judge);
     }
 
     /// Adds `explore::NAME`, for a verb that takes `--seconds`. It gets its share of the time of `explore`.
@@ -101,6 +98,11 @@ impl TrialList {
             return ExitCode::FAILURE;
         }
         libtest_mimic::run(&self.arguments, self.trials).exit_code()
+    }
+
+    fn add_words(&mut self, name: &str, words: Vec<String>, judge: OutputJudge) {
+        let program = self.program;
+        self.push(name, move |name| run_verb(Command::new(program), &words, name, 0, judge));
     }
 
     /// `test` returns what it has shown.

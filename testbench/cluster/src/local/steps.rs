@@ -123,7 +123,8 @@ impl<'a> TestCluster<'a> {
     pub async fn check_turned_away(&mut self, id: usize, reason: MessageCode) -> Result<bool, Failure> {
         let broker = &mut self.brokers[id];
         let has_started = broker.wait_until_started().await.is_ok();
-        let (strays, is_named) = (broker.list_strays()?, self.controllers.has_logged_code(reason.about(id)));
+        let strays = broker.list_strays()?;
+        let is_named = self.controllers.has_logged_code(reason.about(id));
         let seen = format!("it {}; set aside: {strays:?}", if has_started { "runs" } else { "has given up" });
         let promise = "it is turned away, with a reason, and has set no replica aside";
         Ok(self.run.check(promise, !has_started && strays.is_empty() && is_named, seen))

@@ -36,7 +36,8 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
         matches!(emptied, Ok(0))
     })
     .await;
-    let (emptied, is_met) = (emptied?, cluster.controllers.has_logged_code(MessageCode::ConfigsRestored));
+    let emptied = emptied?;
+    let is_met = cluster.controllers.has_logged_code(MessageCode::ConfigsRestored);
     run.check(
         "no topic loses its config",
         !created.is_empty() && emptied == 0,

@@ -108,7 +108,8 @@ impl<'a> OnlineMigration<'a> {
     /// to 2.5 s later, in whatever step, and is started again.
     async fn migrate_with_kill(&self, flags: &str, moment: &str) -> Result<(RunningCommand<'a>, Instant), Failure> {
         let leader = self.wait_for_leader(None).await?;
-        let (command, began) = (self.migrate_until_announced(flags, moment).await?, Instant::now());
+        let command = self.migrate_until_announced(flags, moment).await?;
+        let began = Instant::now();
         if self.options.kill_leaders {
             let mut drawn = [0; 1];
             generate_bytes(&mut drawn)?;
