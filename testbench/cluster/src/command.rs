@@ -177,11 +177,6 @@ impl CommandOutput {
         has_name(self.object()["error"].as_str().unwrap_or_default(), name)
     }
 
-    /// Whether its screen names this broker. Prefer a code, if the message has one.
-    pub fn mentions_broker(&self, id: i32) -> bool {
-        self.read_screen().contains(&format!("broker {id}"))
-    }
-
     /// Whether it suggests a command with these words.
     pub fn suggests(&self, words: &str) -> bool {
         list_commands(&self.read_screen()).iter().any(|command| command.contains(words))

@@ -34,8 +34,6 @@ pub struct ScenarioRun {
     pub lab: InteropLab,
     /// The folder for the data and the logs of all processes.
     pub folder: PathBuf,
-    /// The build of zk2kraft that is tested.
-    pub program: PathBuf,
     /// Whether this is the sample for CI.
     pub quick: bool,
     /// The release of brokers on ZooKeeper, unless the scenario chooses one.
@@ -60,7 +58,6 @@ impl ScenarioRun {
         Ok(Self {
             lab,
             folder,
-            program: parent.program().to_owned(),
             quick,
             from: TestedRelease::V3_9,
             is_quiet: false,

@@ -98,7 +98,7 @@ impl<'a> SourceCluster<'a> {
 
     /// The command for the verb, with the arguments for this cluster.
     pub(super) fn build_command(&self, dir: &Path, more: &[&str]) -> Result<tokio::process::Command, Failure> {
-        let mut command = build_verb_command(&self.cluster.run.program, "export");
+        let mut command = build_verb_command(self.cluster.run.lab.program(), "export");
         let configs = self.configs();
         let first = configs.first().ok_or_else(|| Failure::failed("the cluster has no broker"))?;
         command.arg("--zookeeper-config").arg(first).arg("--data-dir").arg(dir);

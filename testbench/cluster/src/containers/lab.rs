@@ -40,7 +40,7 @@ impl<'a> ContainerLab<'a> {
         let up = format!(
             "{} up {words} && mkdir bin && install --strip {} bin/zk2kraft",
             name_script(),
-            run.program.display()
+            run.lab.program().display()
         );
         let programs = lab.require(&up).await?.text.lines().last().unwrap_or_default().to_owned();
         lab.path = format!("{}/bin:{programs}:{}", run.folder.display(), lab.path);

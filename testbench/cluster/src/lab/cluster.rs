@@ -141,7 +141,7 @@ impl SharedCluster {
         run_blocking("can't look for ZooKeeper", fetch).await?;
 
         run.step(format_args!("a new cluster starts, with Kafka {old_release}"));
-        let machines = LabMachines::start(&layout.words(old_release), &run.program).await?;
+        let machines = LabMachines::start(&layout.words(old_release), run.lab.program()).await?;
         // A secured cluster has an open listener for this client.
         let (brokers, port) = (layout.brokers(), if layout.is_secured() { 9094 } else { 9092 });
         let addresses = brokers.iter().map(|&id| (id, format!("broker{id}:{port}")));

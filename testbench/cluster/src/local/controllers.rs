@@ -102,7 +102,7 @@ impl TestControllers {
             first_port,
             has_relay: !setup.uses_migration_mode,
             root: run.folder.clone(),
-            program: run.program.clone(),
+            program: run.lab.program().to_owned(),
             kafka,
             ours: RefCell::default(),
             kafkas: RefCell::default(),

@@ -149,7 +149,7 @@ impl<'a> TestCluster<'a> {
     }
 
     fn command(&self) -> Command {
-        let mut command = Command::new(&self.run.program);
+        let mut command = Command::new(self.run.lab.program());
         command.current_dir(&self.run.folder).stdin(Stdio::null()).kill_on_drop(true);
         command
     }

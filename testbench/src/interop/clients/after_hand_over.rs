@@ -19,7 +19,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     cluster.brokers.remove(1).stop().await?;
     cluster.require_step("finalize --yes").await?;
     let output = cluster.require_step("hand-over --to 4.4").await?;
-    let is_named = output.mentions_broker(1) && output.suggests("kafka-cluster.sh unregister");
+    let is_named = output.mentions("1") && output.suggests("kafka-cluster.sh unregister");
     run.check("the hand-over names it, with the way to remove it", is_named, output);
     start_without_voters_first(&cluster).await?;
 

@@ -1,5 +1,6 @@
 //! Clients of several ages write and read in each stage. `check` must name exactly those that Kafka 4 turns away.
 
+use checks::OLDEST_VERSIONS;
 use cluster::{ClusterFixture as _, ClusterSetup, ScenarioRun, TestCluster};
 use diagnostics::Failure;
 use futures::future::try_join_all;
@@ -32,11 +33,14 @@ async fn start(run: &ScenarioRun, release: TestedRelease) -> Result<(TestCluster
 /// The lines of `check` with the requests that Kafka 4 would refuse, and their counts.
 async fn find_refused_requests(cluster: &TestCluster<'_>) -> Result<Vec<String>, Failure> {
     let check = cluster.attempt("check --rehearse=false --json").await?;
-    let findings = check.list_findings();
-    let find = |code: &str| findings.iter().find(|it| it["code"] == code).and_then(|it| it["cause"].as_str());
-    let cause = find("OLD_CLIENTS").or(find("CLIENTS_COUNTED"));
+    if check.has_finding("CLIENTS_COUNTED") {
+        return Ok(Vec::new());
+    }
+    let findings = check.select_findings("OLD_CLIENTS");
+    let cause = findings.first().and_then(|it| it["cause"].as_str());
     let cause = cause.ok_or_else(|| Failure::failed("`check` has counted no requests").why(check.to_string()))?;
-    Ok(cause.lines().skip(1).map(|line| line.trim().to_owned()).collect())
+    let names_request = |line: &&str| OLDEST_VERSIONS.iter().any(|(request, _)| line.contains(request));
+    Ok(cause.lines().filter(names_request).map(|line| line.trim().to_owned()).collect())
 }
 
 pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {

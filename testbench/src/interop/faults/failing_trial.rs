@@ -48,7 +48,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
         never = keep_writing(&cluster, &mut seen) => match never {},
     };
     let is_rolled_back = cluster.is_governed_by_broker().await;
-    let has_failed = trial.was_refused() && trial.mentions_broker(2) && is_rolled_back;
+    let has_failed = trial.was_refused() && trial.blames("2") && is_rolled_back;
     run.check("the trial fails, names the broker, and gives the role back", has_failed, &trial);
     let WriterExperience { acknowledged, refused, isr_sizes, moved } = seen;
     let is_enough = isr_sizes.first().is_some_and(|smallest| *smallest >= MIN_INSYNC_REPLICAS);

@@ -74,7 +74,7 @@ async fn attract_operator(cluster: &mut TestCluster<'_>) -> Result<(), Failure> 
     cluster.brokers[1].start().await?;
 
     // Without a terminal the question ends as wrong usage, which `attempt` does not accept.
-    let program = shell_command!("{}", run.program);
+    let program = shell_command!("{}", run.lab.program());
     let init = run.run_shell(&format!("{program} {} 2>&1 </dev/null || true", cluster.init_words()))?;
     let has_waited = std::fs::remove_file(run.folder.join("zk2kraft.toml")).is_err() && init.contains(INTRUDER);
     let name = "`init` names a false broker that answers, and writes no file until that is confirmed";

@@ -30,7 +30,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let page = page.map_err(|error| Failure::failed("the tutorial can't be read").because(&error))?;
     // The reader types yes.
     let program =
-        shell_command!("#!/bin/sh\n[ \"$2\" != finalize ] || set -- \"$@\" --yes\nexec {} \"$@\"\n", run.program);
+        shell_command!("#!/bin/sh\n[ \"$2\" != finalize ] || set -- \"$@\" --yes\nexec {} \"$@\"\n", run.lab.program());
     let (wrapper, script) = (run.folder.join("bin/zk2kraft"), run.folder.join("tutorial.sh"));
     fs::create_dir(run.folder.join("bin"))
         .and_then(|()| fs::write(&wrapper, &*program))
