@@ -20,6 +20,9 @@ use super::issuer::{ADMIN as USER, CredentialIssuer, GUEST, IMPOSTOR};
 /// The super user's password. It protects nothing.
 const PASSWORD: &str = "controllers-secret";
 
+/// That of the brokers' keystore. It protects nothing.
+const STORE_PASSWORD: &str = "changeit";
+
 const PROTOCOL_MAP: &str = "listener.security.protocol.map";
 const USERS_AT_CONTROLLERS: &str = "listener.name.controller.plain.sasl.jaas.config";
 
@@ -67,6 +70,7 @@ impl ControllersLogin {
         let read = |name: &str| std::fs::read_to_string(folder.join(name)).map_err(unwritten);
         let own = format!("{}{}", read("own.key")?, read("own.crt")?);
         write_private(&folder.join("own.pem"), &own).map_err(unwritten)?;
+        run_openssl(folder, &format!("pkcs12 -export -in own.pem -out own.p12 -passout pass:{STORE_PASSWORD}"))?;
         Ok(Self { certificates: Some(folder.to_owned()), ..Self::default() })
     }
 
@@ -126,7 +130,9 @@ impl ControllersLogin {
 
     /// Gives the brokers a secured listener for each other, if TLS is used.
     pub(super) fn secure_brokers(&self, setup: ClusterSetup, release: TestedRelease) -> ClusterSetup {
-        let (Some(own), Some(authorities)) = (self.own(), self.authorities()) else { return setup };
+        if self.certificates.is_none() {
+            return setup;
+        }
         let mut properties = enable_every_feature(release);
         // Brokers know each controller by the name in its certificate.
         let controllers = HOSTS.map(|host| format!(";User:CN={host}")).concat();
@@ -153,11 +159,19 @@ impl ControllersLogin {
             set("sasl.enabled.mechanisms", mechanism);
             set("plain.sasl.jaas.config", &users());
         }
-        set("ssl.keystore.type", "PEM");
-        set("ssl.keystore.location", &own.display().to_string());
-        set("ssl.truststore.type", "PEM");
-        set("ssl.truststore.location", &authorities.display().to_string());
+        self.set_stores_at(BETWEEN_BROKERS, &mut properties);
         setup.listener(BETWEEN_BROKERS).broker_settings(&properties)
+    }
+
+    /// Gives a broker's listener its certificate and the authority. The keystore is not PEM, because Kafka 2.8 wants an encrypted key there.
+    pub(super) fn set_stores_at(&self, listener: &str, properties: &mut Properties) {
+        let Some(folder) = &self.certificates else { return };
+        let prefix = format!("listener.name.{}.ssl", listener.to_lowercase());
+        properties.set(&format!("{prefix}.keystore.type"), "PKCS12");
+        properties.set(&format!("{prefix}.keystore.location"), folder.join("own.p12").display());
+        properties.set(&format!("{prefix}.keystore.password"), STORE_PASSWORD);
+        properties.set(&format!("{prefix}.truststore.type"), "PEM");
+        properties.set(&format!("{prefix}.truststore.location"), folder.join("ca.pem").display());
     }
 
     /// Does what `init` leaves to the operator of such a cluster, and gives the guest a password at the controllers.

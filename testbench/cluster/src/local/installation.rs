@@ -134,7 +134,8 @@ impl TestCluster<'_> {
 
     /// Chooses the way without the agent. From now on brokers start on ZooKeeper with Kafka 3.9.
     pub async fn use_interim_release(&mut self) -> Result<(), Failure> {
-        let (kafka, folder) = (self.run.lab.install_kafka(TestedRelease::V3_9).await?, self.run.folder.join("interim"));
+        let kafka = self.setup.equip(self.run.lab.install_kafka(TestedRelease::V3_9).await?);
+        let folder = self.run.folder.join("interim");
         lay_out_release(&kafka, &folder)?;
         self.brokers.iter_mut().for_each(|broker| broker.zookeeper_mode_release = kafka.clone());
         self.edit_file("\nrelease = ", &format!("\ninterim_release = \"{}\"\nrelease = ", folder.display())).map(drop)

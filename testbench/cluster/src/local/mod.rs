@@ -58,9 +58,8 @@ impl<'a> TestCluster<'a> {
 
     /// Starts only ZooKeeper, so that single brokers can be changed before [`Self::start_brokers`].
     pub async fn prepare(run: &'a ScenarioRun, setup: ClusterSetup) -> Result<Self, Failure> {
-        let equip = |kafka: KafkaInstallation| kafka.with_options(&setup.java).with_plugins(&setup.plugins);
-        let old_kafka = equip(run.lab.install_kafka(setup.release.unwrap_or(run.from)).await?);
-        let new_kafka = equip(run.lab.install_kafka(setup.target.unwrap_or(TestedRelease::V4)).await?);
+        let old_kafka = setup.equip(run.lab.install_kafka(setup.release.unwrap_or(run.from)).await?);
+        let new_kafka = setup.equip(run.lab.install_kafka(setup.target.unwrap_or(TestedRelease::V4)).await?);
         let zookeeper = TestZooKeeper {
             server: run.lab.start_zookeeper_with(setup.zookeeper, setup.zookeeper_users.clone()).await?,
             chroot: setup.chroot.clone(),

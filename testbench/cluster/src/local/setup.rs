@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use testbed::kafka::{Properties, TestedRelease};
+use testbed::kafka::{KafkaInstallation, Properties, TestedRelease};
 use zk_servers::ZooKeeperRelease;
 use zk_session::config::ZkCredentials;
 
@@ -29,6 +29,11 @@ pub struct ClusterSetup {
 }
 
 impl ClusterSetup {
+    /// Gives a release the Java options and the plug-ins of this cluster.
+    pub(super) fn equip(&self, kafka: KafkaInstallation) -> KafkaInstallation {
+        kafka.with_options(&self.java).with_plugins(&self.plugins)
+    }
+
     /// This many brokers, with ids from 0 and one log directory each, and one controller.
     pub fn brokers(brokers: i32) -> Self {
         Self { brokers, host: "127.0.0.1", controllers: 1, log_dirs: 1, ..Self::default() }

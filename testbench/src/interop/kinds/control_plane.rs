@@ -1,57 +1,60 @@
 //! Brokers that look for their controller at `control.plane.listener.name`.
 
-use cluster::{ClusterSetup, HOSTS, ScenarioRun, TestCluster};
+use cluster::{ClusterSetup, HOSTS, ScenarioRun};
 use diagnostics::Failure;
 use testbed::kafka::Properties;
-use zk_servers::ZooKeeperRelease;
 
-use super::cluster_in_use::{ClusterInUse, usual_setup};
+use super::cluster_in_use::ClusterInUse;
 use crate::interop::controllers_login::{ControllersLogin, sign_request};
 use crate::interop::issuer::TestKdc;
 
 /// The listener has the name that the controllers' own usually has, as in Koperator.
-fn set_up_listener(run: &ScenarioRun, zookeeper: ZooKeeperRelease, protocol: &str) -> ClusterSetup {
+fn add_listener(setup: ClusterSetup, protocol: &str) -> ClusterSetup {
     let protocols = format!("PLAINTEXT:PLAINTEXT,SASL_PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:{protocol}");
-    usual_setup(run.from, zookeeper)
+    setup
         .listener("CONTROLLER")
         .broker_setting("control.plane.listener.name", "CONTROLLER")
         .broker_setting("listener.security.protocol.map", &protocols)
 }
 
-/// On ZooKeeper 3.5.
-pub(super) async fn with_mtls(run: &ScenarioRun) -> Result<(), Failure> {
+pub(super) fn add_listener_with_mtls(run: &ScenarioRun, setup: ClusterSetup) -> Result<ClusterSetup, Failure> {
     let login = ControllersLogin::set_up_tls(&run.folder)?;
     let mut settings = Properties::new().with("listener.name.controller.ssl.client.auth", "required");
-    for (store, file) in [("keystore", login.own()), ("truststore", login.authorities())] {
-        settings.set(&format!("listener.name.controller.ssl.{store}.type"), "PEM");
-        settings.set(&format!("listener.name.controller.ssl.{store}.location"), file.unwrap_or_default().display());
-    }
-    let setup = set_up_listener(run, ZooKeeperRelease::V3_5, "SSL").broker_settings(&settings);
-    let in_use = ClusterInUse::begin(TestCluster::start(run, setup).await?).await?;
+    login.set_stores_at("CONTROLLER", &mut settings);
+    Ok(add_listener(setup, "SSL").broker_settings(&settings))
+}
+
+/// What the operator does after `init` for a listener with mTLS.
+pub(super) fn sign_certificates(run: &ScenarioRun) -> Result<(), Failure> {
     for host in HOSTS {
         sign_request(&run.folder, &run.folder.join(format!("secrets/{host}.csr")))?;
     }
-    let complete = in_use.cluster.edit_file(r#""CONTROLLER" = "SSL", "#, "")?;
-    let check = in_use.check().await?;
-    run.check("without a relay there `check` refuses", check.was_refused_with("CONTROL_PLANE_LISTENER"), "it does");
-    std::fs::write(run.folder.join("zk2kraft.toml"), complete).map_err(Failure::unwritten(&run.folder))?;
-    in_use.finish().await
+    Ok(())
 }
 
-/// On ZooKeeper 3.6. Brokers have one mechanism for each other and for their controller, so the listener between them
-/// has no login.
-pub(super) async fn with_kerberos(run: &ScenarioRun) -> Result<(), Failure> {
-    let kdc = TestKdc::start(&run.lab.create_folder("kdc")?).await?;
+/// Checks that the controllers must have a relay at the listener with mTLS.
+pub(super) async fn check_relay_is_required(in_use: &ClusterInUse<'_>) -> Result<(), Failure> {
+    let run = in_use.cluster.run;
+    let complete = in_use.cluster.edit_file(r#""CONTROLLER" = "SSL", "#, "")?;
+    let check = in_use.check().await?;
+    run.check("without a relay there `check` refuses", check.was_refused_with("CONTROL_PLANE_LISTENER"), &check);
+    std::fs::write(run.folder.join("zk2kraft.toml"), complete).map_err(Failure::unwritten(&run.folder))
+}
+
+/// Brokers have one mechanism for each other and for their controller, so the listener between them has no login.
+pub(super) fn add_listener_with_kerberos(kdc: &TestKdc, setup: ClusterSetup) -> ClusterSetup {
     let mut settings = Properties::new()
         .with("inter.broker.listener.name", "PLAINTEXT")
         .with("sasl.mechanism.inter.broker.protocol", "GSSAPI")
         .with("listener.name.controller.sasl.enabled.mechanisms", "GSSAPI");
     kdc.set_at("listener.name.controller.gssapi", &mut settings);
-    let setup = set_up_listener(run, ZooKeeperRelease::V3_6, "SASL_PLAINTEXT").java(&[kdc.java_option()]);
-    let in_use = ClusterInUse::begin(TestCluster::start(run, setup.broker_settings(&settings)).await?).await?;
+    add_listener(setup, "SASL_PLAINTEXT").java(&[kdc.java_option()]).broker_settings(&settings)
+}
+
+/// What the operator does after `init` for a listener with Kerberos.
+pub(super) fn issue_keytabs(kdc: &TestKdc, in_use: &ClusterInUse<'_>) -> Result<(), Failure> {
     for host in HOSTS {
-        kdc.add_server(host, &run.folder.join(format!("secrets/{host}.keytab")))?;
+        kdc.add_server(host, &in_use.cluster.run.folder.join(format!("secrets/{host}.keytab")))?;
     }
-    kdc.name_realm_in(&in_use.cluster)?;
-    in_use.finish().await
+    kdc.name_realm_in(&in_use.cluster)
 }

@@ -16,6 +16,7 @@ use tokio::task::JoinSet;
 use zk_servers::{MavenArtifact, ZooKeeperRelease, maven_jars};
 
 use super::cluster_in_use::{ClusterInUse, usual_setup};
+use super::translated::LoadBalancer;
 
 /// The names of those whom an authorizer with its own rules allows everything, a line for each.
 const ALLOWED: &str = "allowed-users";
@@ -27,6 +28,7 @@ const JACKSON_FOR_SCALA: MavenArtifact =
 /// The classes of a cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum PluginClasses {
+    /// This cluster is behind a load balancer too.
     OwnAuthorizer,
     /// Beside Kafka's ACLs.
     OwnBuilder,
@@ -36,7 +38,8 @@ pub(super) enum PluginClasses {
 
 pub(super) async fn run(run: &ScenarioRun, classes: PluginClasses) -> Result<(), Failure> {
     let has_builder = classes != PluginClasses::OwnAuthorizer;
-    let (mut settings, mut jars) = (Properties::new(), vec![build_plugins(run).await?]);
+    let mut settings = Properties::new();
+    let mut jars = vec![build_plugins(run).await?];
     run.run_shell(&format!("printf '%s\\n' ANONYMOUS kafka admin worker >{ALLOWED}"))?;
     let (url, _policies) = serve_policies(run.folder.join(ALLOWED)).await?;
     match classes {
@@ -58,10 +61,23 @@ pub(super) async fn run(run: &ScenarioRun, classes: PluginClasses) -> Result<(),
     if has_builder {
         settings.set("principal.builder.class", SWAPPING_BUILDER);
     }
-    let setup = usual_setup(run.from, ZooKeeperRelease::default()).broker_settings(&settings).plugins(&jars);
-    let mut in_use = ClusterInUse::begin(TestCluster::start(run, setup).await?).await?;
+    let zookeeper = match classes {
+        PluginClasses::OwnAuthorizer => ZooKeeperRelease::V3_9,
+        PluginClasses::OwnBuilder => ZooKeeperRelease::V3_6,
+        PluginClasses::OpaAndBuilder => ZooKeeperRelease::V3_8,
+    };
+    let setup = usual_setup(run.from, zookeeper).broker_settings(&settings).plugins(&jars);
+    let mut balancer = LoadBalancer::default();
+    let mut in_use;
+    if classes == PluginClasses::OwnAuthorizer {
+        in_use = balancer.start_cluster(run, setup).await?;
+        balancer.add_controllers(&in_use).await?;
+    } else {
+        in_use = ClusterInUse::begin(TestCluster::start(run, setup).await?).await?;
+    }
     if has_builder {
-        (in_use.users.admin, in_use.users.guests) = ("root", &["guest", "admin"]);
+        in_use.users.admin = "root";
+        in_use.users.guests = &["guest", "admin"];
     }
 
     run.run_shell("mv new-release/libs/plugins.jar aside.jar")?;

@@ -1,20 +1,19 @@
-//! Brokers and controllers behind a load balancer, on ZooKeeper 3.9.
+//! Brokers and controllers behind a load balancer.
 
-use cluster::{HOSTS, ScenarioRun, TestCluster};
+use cluster::{ClusterSetup, HOSTS, ScenarioRun, TestCluster};
 use diagnostics::Failure;
 use testbed::reserve_port;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
-use zk_servers::ZooKeeperRelease;
 
-use super::cluster_in_use::{ClusterInUse, plain_logins, usual_setup};
+use super::cluster_in_use::{ClusterInUse, plain_logins};
 use super::rights::PlainLogins;
 
 const BALANCER: &str = "127.0.0.20";
 
 /// A port for each server, as a load balancer has for Kafka.
 #[derive(Default)]
-struct LoadBalancer(JoinSet<()>);
+pub(super) struct LoadBalancer(JoinSet<()>);
 
 impl LoadBalancer {
     /// Chooses a port on `host`, and returns that address with the one in front of it.
@@ -34,40 +33,51 @@ impl LoadBalancer {
         });
         Ok((behind, front))
     }
-}
 
-pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
-    let protocols = "PLAINTEXT:PLAINTEXT,SASL_PLAINTEXT:SASL_PLAINTEXT,EXTERNAL:SASL_PLAINTEXT";
-    let setup = usual_setup(run.from, ZooKeeperRelease::V3_9)
-        .broker_setting("listener.security.protocol.map", protocols)
-        .broker_setting("listener.name.external.sasl.enabled.mechanisms", "PLAIN")
-        .broker_setting("listener.name.external.plain.sasl.jaas.config", &plain_logins());
-    let mut cluster = TestCluster::prepare(run, setup).await?;
-    let (mut balancer, mut bootstrap) = (LoadBalancer::default(), String::new());
-    for settings in cluster.brokers.iter_mut().map(|it| &mut it.settings) {
-        let (behind, front) = balancer.add("localhost").await?;
-        let usual = settings.get("listeners").unwrap_or_default().to_owned();
-        settings.set("listeners", format!("{usual},EXTERNAL://{behind}"));
-        settings.set("advertised.listeners", format!("{usual},EXTERNAL://{front}"));
-        bootstrap = front;
-    }
-    cluster.start_brokers().await?;
-    let mut in_use = ClusterInUse::begin(cluster).await?;
-    in_use.users = PlainLogins::at(&bootstrap);
-    in_use.users.listed_host = Some(BALANCER);
-    let is_warned =
-        async |in_use: &ClusterInUse<'_>| Ok::<_, Failure>(in_use.check().await?.has_finding("RELAY_UNTRANSLATED"));
-    run.check("`check` notices the load balancer", is_warned(&in_use).await?, "RELAY_UNTRANSLATED");
-    let mut lines = String::new();
-    for listener in ["EXTERNAL", "SASL_PLAINTEXT", "CONTROLLER"] {
-        let mut addresses = Vec::new();
-        for host in HOSTS {
-            addresses.push(balancer.add(host).await?);
+    /// Starts a cluster whose brokers have a listener behind this load balancer, which the users then go to.
+    pub(super) async fn start_cluster<'a>(
+        &mut self,
+        run: &'a ScenarioRun,
+        setup: ClusterSetup,
+    ) -> Result<ClusterInUse<'a>, Failure> {
+        let protocols = "PLAINTEXT:PLAINTEXT,SASL_PLAINTEXT:SASL_PLAINTEXT,EXTERNAL:SASL_PLAINTEXT";
+        let setup = setup
+            .broker_setting("listener.security.protocol.map", protocols)
+            .broker_setting("listener.name.external.sasl.enabled.mechanisms", "PLAIN")
+            .broker_setting("listener.name.external.plain.sasl.jaas.config", &plain_logins());
+        let mut cluster = TestCluster::prepare(run, setup).await?;
+        let mut bootstrap = String::new();
+        for settings in cluster.brokers.iter_mut().map(|it| &mut it.settings) {
+            let (behind, front) = self.add("localhost").await?;
+            let usual = settings.get("listeners").unwrap_or_default().to_owned();
+            settings.set("listeners", format!("{usual},EXTERNAL://{behind}"));
+            settings.set("advertised.listeners", format!("{usual},EXTERNAL://{front}"));
+            bootstrap = front;
         }
-        let (listen, advertise): (Vec<_>, Vec<_>) = addresses.into_iter().unzip();
-        lines.push_str(&format!("{listener} = {{ listen = {listen:?}, advertise = {advertise:?} }}\n"));
+        cluster.start_brokers().await?;
+        let mut in_use = ClusterInUse::begin(cluster).await?;
+        in_use.users = PlainLogins::at(&bootstrap);
+        in_use.users.listed_host = Some(BALANCER);
+        Ok(in_use)
     }
-    in_use.cluster.edit_file("\n[brokers]", &format!("\n[controllers.addresses]\n{lines}[brokers]"))?;
-    run.check("its advice ends the warning", !is_warned(&in_use).await?, "it is gone");
-    in_use.finish().await
+
+    /// Puts every listener of the controllers behind this load balancer, as `check` advises.
+    pub(super) async fn add_controllers(&mut self, in_use: &ClusterInUse<'_>) -> Result<(), Failure> {
+        let run = in_use.cluster.run;
+        let check = in_use.check().await?;
+        run.check("`check` notices the load balancer", check.has_finding("RELAY_UNTRANSLATED"), &check);
+        let mut lines = String::new();
+        for listener in ["EXTERNAL", "SASL_PLAINTEXT", "CONTROLLER"] {
+            let mut addresses = Vec::new();
+            for host in HOSTS {
+                addresses.push(self.add(host).await?);
+            }
+            let (listen, advertise): (Vec<_>, Vec<_>) = addresses.into_iter().unzip();
+            lines.push_str(&format!("{listener} = {{ listen = {listen:?}, advertise = {advertise:?} }}\n"));
+        }
+        in_use.cluster.edit_file("\n[brokers]", &format!("\n[controllers.addresses]\n{lines}[brokers]"))?;
+        let check = in_use.check().await?;
+        run.check("its advice ends the warning", !check.has_finding("RELAY_UNTRANSLATED"), &check);
+        Ok(())
+    }
 }

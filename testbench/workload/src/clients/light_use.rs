@@ -34,7 +34,7 @@ impl WorkloadPlan {
             user: ZkCredentials { user: user.to_owned(), password: Secret::new(password) },
             issued: None,
             topics: "work".to_owned(),
-            messages_per_second: 100,
+            messages_per_second: 25,
             messages_per_round: 1000,
             transaction_size: 20,
         })
