@@ -1,5 +1,7 @@
 //! The flags of `interop online`.
 
+use std::time::Duration;
+
 use diagnostics::Failure;
 use testbed::kafka::TestedRelease;
 use zk_servers::ZooKeeperRelease;
@@ -74,7 +76,7 @@ pub(crate) struct OnlineArgs {
     #[arg(long)]
     franz_go: bool,
 
-    /// Run everything N times
+    /// Run everything N times, and kill leaders at another moment each time
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..))]
     repeat: u32,
 }
@@ -138,6 +140,7 @@ impl OnlineArgs {
         let once = whose.iter().enumerate().map(move |(number, &whose)| OnlineOptions {
             whose,
             kill_leaders,
+            kill_delay: Duration::ZERO,
             pause_leaders,
             outages,
             rollback_at,
@@ -152,6 +155,13 @@ impl OnlineArgs {
             few_changes,
             franz_go,
         });
-        (0..self.repeat).flat_map(move |_| once.clone())
+        (0..self.repeat).flat_map(move |repetition| {
+            once.clone().map(move |options| OnlineOptions { kill_delay: choose_kill_delay(repetition), ..options })
+        })
     }
+}
+
+/// The same for each run of a command line. Repetitions cover the first 2.5 s in steps of 100 ms, in a scattered order.
+fn choose_kill_delay(repetition: u32) -> Duration {
+    Duration::from_millis(100) * ((repetition % 25 * 7 + 3) % 25)
 }

@@ -21,7 +21,7 @@ mod storage_checks;
 mod strangers;
 mod tools;
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use cluster::{ClusterSetup, InteropLab, SASL_LISTENER, ScenarioRun, TestBroker, TestCluster};
 use diagnostics::Failure;
@@ -71,6 +71,9 @@ pub struct OnlineOptions {
     pub whose: ControllerKind,
     /// Whether to kill the leading controller in every phase that has controllers.
     pub kill_leaders: bool,
+    /// How long after the beginning of the takeover, and of the hand-over, that happens.
+    #[serde(skip)]
+    pub kill_delay: Duration,
     /// Whether to do the following in every phase with active KRaft controllers: suspend the leader until another
     /// leads, restart a broker, and make the first one lead again.
     pub pause_leaders: bool,
@@ -109,6 +112,7 @@ impl Default for OnlineOptions {
         Self {
             whose: ControllerKind::Ours,
             kill_leaders: true,
+            kill_delay: Duration::ZERO,
             pause_leaders: true,
             outages: true,
             rollback_at: None,

@@ -3,7 +3,6 @@
 use std::time::{Duration, Instant};
 
 use cluster::{ClusterFixture as _, MessageCode, RunningCommand};
-use data_directory::random_ids::generate_bytes;
 use diagnostics::Failure;
 use testbed::kafka::Properties;
 use testbed::subprocess::counted;
@@ -104,16 +103,14 @@ impl<'a> OnlineMigration<'a> {
         output.require_success("migrate").map(drop)
     }
 
-    /// Returns the command, and when it announced `moment`. If leaders are to be killed, the leading controller dies up
-    /// to 2.5 s later, in whatever step, and is started again.
+    /// Returns the command, and when it announced `moment`. If leaders are to be killed, the leading controller dies a
+    /// little later, in whatever step, and is started again.
     async fn migrate_with_kill(&self, flags: &str, moment: &str) -> Result<(RunningCommand<'a>, Instant), Failure> {
         let leader = self.wait_for_leader(None).await?;
         let command = self.migrate_until_announced(flags, moment).await?;
         let began = Instant::now();
         if self.options.kill_leaders {
-            let mut drawn = [0; 1];
-            generate_bytes(&mut drawn)?;
-            let delay = Duration::from_millis(u64::from(drawn[0]) * 10);
+            let delay = self.options.kill_delay;
             self.cluster.run.step(format_args!("the leader is killed after {} ms", delay.as_millis()));
             while began.elapsed() < delay {
                 self.cluster.serve_waiting_commands().await?;
