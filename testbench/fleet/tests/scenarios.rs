@@ -1,4 +1,4 @@
-//! The runs of `fleet` for CI and for `cargo xtask prove`, as named tests.
+//! The runs of `fleet` for `cargo xtask prove`, as named tests.
 
 use std::process::ExitCode;
 
@@ -7,7 +7,6 @@ use trials::judges::check_fleet;
 
 fn main() -> ExitCode {
     let mut list = TrialList::new(env!("CARGO_BIN_EXE_fleet"));
-    list.add("quick::fleet::ten-brokers", "fleet", check_fleet);
     list.add("fleet::hundred-brokers", "fleet --brokers 100 --partitions 200000 --restarts 5", check_fleet);
     list.run()
 }

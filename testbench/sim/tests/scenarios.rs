@@ -1,4 +1,4 @@
-//! The runs of `sim` for CI, `cargo xtask prove` and `cargo xtask explore`, as named tests.
+//! The runs of `sim` for `cargo xtask prove` and `cargo xtask explore`, as named tests.
 
 use std::process::ExitCode;
 
@@ -27,11 +27,8 @@ const FIXES: &[&str] = &[
 
 fn main() -> ExitCode {
     let mut list = TrialList::new(env!("CARGO_BIN_EXE_sim"));
-    // CI and `prove` always have the same histories, so that a change is never refused for an older bug. Every run begins
+    // `prove` always has the same histories, so that a change is never refused for an older bug. Every run begins
     // with those that have failed before.
-    list.add("quick::sim::metadata", "sim --histories 10 --from 21", check_histories);
-    list.add("quick::sim::messages", "sim --messages --histories 0 --from 1", check_histories);
-    list.add("quick::sim::machines", "sim --rollout --histories 10 --from 30", check_histories);
     list.add("sim::metadata", "sim --histories 300 --from 1", check_histories);
     list.add("sim::messages", "sim --messages --histories 200 --from 1", check_histories);
     list.add("sim::machines", "sim --rollout --histories 2000 --from 1", check_histories);

@@ -56,24 +56,10 @@ pub(crate) enum CiStage {
     Docs,
     /// The tests of `cargo xtask test`, and those of the test bench
     Tests,
-    /// `cargo xtask interop faults`: faults that once lost messages lose none
-    Faults,
-    /// `cargo xtask interop`: Apache Kafka migrates the same content, reads our log, and starts from it
-    Interop,
-    /// `cargo xtask fleet`: ten stand-in brokers move from ZooKeeper mode to KRaft mode, and always have the metadata
-    /// that they need
-    Fleet,
-    /// `cargo xtask sim`: a few histories, among them those that once failed, break no rule
-    Sim,
-    /// `cargo xtask demo` finds no divergence, with a small cluster, and with three controllers and leaders that are
-    /// killed
-    Demo,
-    /// `cargo xtask chaos`: random kills, some at specific steps of a migration, and no divergence at the end
-    Chaos,
     /// `cargo xtask interop rollout`: a cluster goes half-way, back, and to the end, over ssh and with systemd
     Rollout,
-    /// `cargo xtask twin`: clients see the same in a migrated cluster as in one that stays on ZooKeeper
-    Twin,
+    /// `cargo xtask interop faults`: faults that once lost messages lose none
+    Faults,
     /// The source tree is unchanged
     Tree,
 }
@@ -96,7 +82,7 @@ impl CiStage {
     /// Whether `.ci/run` has it. Half an hour on two cores is 60 minutes of CPU time, and building and running the
     /// tests take over 40. The rest goes to the operator's commands, and to faults that would lose messages.
     pub(super) fn is_essential(self) -> bool {
-        !matches!(self, Self::Features | Self::Docs | Self::Interop | Self::Fleet | Self::Twin)
+        !matches!(self, Self::Features | Self::Docs)
     }
 
     fn needs_the_tests(self) -> bool {
@@ -154,9 +140,6 @@ impl InitialState {
 
 /// Runs a stage.
 pub(super) async fn run_stage(stage: CiStage, start: &InitialState) -> StageResult {
-    let name = stage.name();
-    let scenarios =
-        async |choice: &[&str]| start.test(async |suite| suite.run_scenarios(&name, choice, None).await).await;
     match stage {
         CiStage::Format => format().await,
         CiStage::Generated => check_generated().await,
@@ -170,10 +153,10 @@ pub(super) async fn run_stage(stage: CiStage, start: &InitialState) -> StageResu
         CiStage::Rollout if !is_root_on_debian() => StageResult::NotRun(
             "it needs root on Debian; elsewhere try `cargo xtask interop rollout --quick`".to_owned(),
         ),
-        CiStage::Faults | CiStage::Rollout => scenarios(&[&format!("quick::interop::{name}::")]).await,
-        CiStage::Interop => scenarios(&["quick::interop::", "--skip", "::faults::", "--skip", "::rollout::"]).await,
-        CiStage::Fleet | CiStage::Sim | CiStage::Demo | CiStage::Chaos | CiStage::Twin => {
-            scenarios(&[&format!("quick::{name}::")]).await
+        CiStage::Faults | CiStage::Rollout => {
+            let name = stage.name();
+            let choice = format!("quick::interop::{name}::");
+            start.test(async |suite| suite.run_scenarios(&name, &choice, None).await).await
         }
         CiStage::Tree => check_tree(&start.tree).await,
     }

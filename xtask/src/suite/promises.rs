@@ -89,7 +89,7 @@ pub(super) fn check_proof(id: &str, proof: &PromiseProof, ends: &BTreeMap<String
             if !wrong.is_empty() {
                 TestResult::Failed(wrong.join("\n"))
             } else if tests.is_empty() {
-                TestResult::Skipped(format!("shown by another stage of ci: {}", runs.join(", ")))
+                TestResult::Skipped(format!("shown by `cargo xtask prove`: {}", runs.join(", ")))
             } else {
                 TestResult::Passed
             }
@@ -222,7 +222,7 @@ mod tests {
         });
         assert_eq!(
             skipped.collect::<Vec<_>>(),
-            [("S3", "shown by another stage of ci: interop faults"), ("S69", "no content, nothing was said")]
+            [("S3", "shown by `cargo xtask prove`: interop faults"), ("S69", "no content, nothing was said")]
         );
         let passed = tests.iter().filter(|test| test.account == TestResult::Passed).count();
         assert_eq!((tests.len(), passed), (129, 127));

@@ -106,7 +106,7 @@ impl TestSuite {
         Ok(SuiteReport::of(&tests))
     }
 
-    /// Runs the scenarios that these arguments of libtest choose, one at a time. `label` names the output's files.
+    /// Runs the scenarios with `choice` in their name, one at a time. `label` names the output's files.
     /// Searches go on for `search_time`.
     ///
     /// # Errors
@@ -114,17 +114,17 @@ impl TestSuite {
     pub(crate) async fn run_scenarios(
         &self,
         label: &str,
-        choice: &[&str],
+        choice: &str,
         search_time: Option<Duration>,
     ) -> anyhow::Result<SuiteReport> {
         let mut tests = Vec::new();
         for program in self.programs.iter().filter(|it| it.name == SCENARIOS) {
-            let mut command = self.command(program, &[choice, &["--ignored", "--color", "never"]].concat());
+            let mut command = self.command(program, &[choice, "--ignored", "--color", "never"]);
             command.envs(search_time.map(|time| ("EXPLORE_SECONDS", time.as_secs().to_string())));
             let output = self.output_folder.join(format!("{}.{SCENARIOS}.{label}", program.package));
             tests.extend(run_program(command, &program.package, SCENARIOS, &output).await?);
         }
-        ensure!(!tests.is_empty(), "no scenario matches {}", choice.join(" "));
+        ensure!(!tests.is_empty(), "no scenario matches {choice}");
         Ok(SuiteReport::of(&tests))
     }
 

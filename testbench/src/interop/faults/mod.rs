@@ -132,5 +132,5 @@ const SCENARIOS: &[NamedScenario] = &[
 pub(super) const FAULTS: ScenarioCatalog = ScenarioCatalog {
     name: "faults",
     scenarios: SCENARIOS,
-    sample: &["failed-disk", "unseen-restart", "deleted-controller", "down-at-takeover", "old-coordinator"],
+    sample: &["failed-disk", "unseen-restart", "deleted-controller"],
 };
