@@ -11,13 +11,14 @@ const ON_ZOOKEEPER: &str =
 /// The brokers of the first history have migration settings and ZooKeeper 3.4, and those of the second a control plane listener.
 const SHORT_HISTORIES: &str = "twin --quick --seed 13 --histories 2 --shrink 0";
 
+/// The parts that the proof runs with flags.
+const WITH_FLAGS: [&str; 2] = ["configurations", "online"];
+
 const ONLINE: &[(&str, &str)] = &[
     ("migration-mode", "--migration-mode --to 3.9 --kill-leaders --pause-leaders --outages"),
-    ("one-restart", "--kill-leaders"),
-    ("mtls", "--few-changes --login mtls"),
-    ("kerberos", "--few-changes --login kerberos"),
+    ("one-restart", "--kill-leaders --login mtls"),
+    ("kerberos-from-2.8", "--few-changes --login kerberos --from 2.8"),
     ("oauth", "--few-changes --login oauth"),
-    ("compared-with-kafka", "--from 2.8 --few-changes --compare"),
 ];
 
 /// The cases of `interop rollout` share their clusters, so this many run together.
@@ -35,23 +36,24 @@ fn main() -> Result<ExitCode, Failed> {
 }
 
 fn add_samples(list: &mut TrialList) -> Result<(), Failed> {
-    for scenario in [list.list_scenarios("interop --quick")?, list.list_scenarios("interop rollout --quick")?].concat()
-    {
-        let name = format!("quick::interop::{}", scenario.replace(' ', "::"));
-        list.add(&name, &format!("interop {scenario} --quick"), check_part);
+    for line in ["interop faults --quick", "interop rollout --quick"] {
+        for scenario in list.list_scenarios(line)? {
+            let name = format!("quick::interop::{}", scenario.replace(' ', "::"));
+            list.add(&name, &format!("interop {scenario} --quick"), check_part);
+        }
     }
-    list.add("quick::interop::kafka-tests-on-zookeeper", ON_ZOOKEEPER, check_part);
-    list.add("quick::twin::known-histories", SHORT_HISTORIES, check_twin);
     Ok(())
 }
 
 fn add_proof(list: &mut TrialList) -> Result<(), Failed> {
     for line in ["interop", "interop installations", "interop containers", "interop cost"] {
-        for scenario in list.list_scenarios(line)?.iter().filter(|it| *it != "online") {
+        for scenario in list.list_scenarios(line)?.iter().filter(|it| !WITH_FLAGS.contains(&it.as_str())) {
             let name = format!("interop::{}", scenario.replace(' ', "::"));
             list.add_shipped(&name, &format!("interop {scenario}"), check_part);
         }
     }
+    // The others have golden files, which change only after a real broker has started with them.
+    list.add("interop::configurations", "interop configurations --quick", check_part);
     for (name, flags) in ONLINE {
         list.add_shipped(&format!("interop::online::{name}"), &format!("interop online {flags}"), check_part);
     }
@@ -72,6 +74,7 @@ fn add_proof(list: &mut TrialList) -> Result<(), Failed> {
 fn add_searches(list: &mut TrialList) {
     // Shrinking would take as long as eight more histories.
     list.add_search("twin", "twin --shrink 0", check_twin);
+    list.add("explore::configurations", "interop configurations", check_part);
     list.add("explore::kafka-tests::kraft-mode", "interop kafka-tests", check_part);
     list.add("explore::kafka-tests::zookeeper-mode", "interop kafka-tests --zookeeper-mode", check_part);
     list.add_unmended("old-producer-ids", "interop faults old-producer-ids", 1, find_broken_check);

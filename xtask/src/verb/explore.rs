@@ -12,7 +12,7 @@ use crate::suite::{SuiteOptions, SuiteScope, TestSuite};
 
 #[derive(clap::Args)]
 pub(crate) struct ExploreArgs {
-    /// Run only the searches with this text in their name: sim, twin, fuzz, unmended or kafka-tests
+    /// Run only the searches with this text in their name: sim, twin, fuzz, configurations, unmended or kafka-tests
     filter: Option<String>,
 
     /// The time for all of them, without the time for building
@@ -32,12 +32,13 @@ enum SearchLength {
 const FUZZERS: &str = "fuzz";
 
 /// All but the fuzzers are the scenarios whose names begin with `explore::` and this name.
-const SEARCHES: [(&str, SearchLength); 8] = [
+const SEARCHES: [(&str, SearchLength); 9] = [
     ("sim::metadata", SearchLength::Open),
     ("sim::messages", SearchLength::Open),
     ("sim::machines", SearchLength::Open),
     ("twin", SearchLength::Open),
     (FUZZERS, SearchLength::Open),
+    ("configurations", SearchLength::Fixed(50)),
     ("unmended", SearchLength::Fixed(100)),
     ("kafka-tests::kraft-mode", SearchLength::Fixed(80)),
     ("kafka-tests::zookeeper-mode", SearchLength::Fixed(240)),
@@ -125,7 +126,7 @@ async fn run_search(search: &str, time: Duration) -> anyhow::Result<()> {
 async fn run_scenarios(search: &str, time: Duration) -> anyhow::Result<TaskOutcome> {
     let options = SuiteOptions { scope: SuiteScope::OptimizedScenarios, filter: None, frozen_tree: true };
     let suite = TestSuite::build(options).await?;
-    Ok(suite.run_scenarios("explore", &[&format!("explore::{search}")], Some(time)).await?.to_outcome())
+    Ok(suite.run_scenarios("explore", &format!("explore::{search}"), Some(time)).await?.to_outcome())
 }
 
 fn report(rows: &[SearchRow]) -> TaskOutcome {

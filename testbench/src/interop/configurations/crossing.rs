@@ -244,13 +244,13 @@ async fn require_blockers(file: &Path, controllers: &Path, expected: &[&str]) ->
 }
 
 /// The listener between brokers.
-struct InterBrokerListener {
+pub(super) struct InterBrokerListener {
     listener: String,
     protocol: SecurityProtocol,
 }
 
 impl InterBrokerListener {
-    fn prepare(config: &BrokerConfig) -> Result<Self, Failure> {
+    pub(super) fn prepare(config: &BrokerConfig) -> Result<Self, Failure> {
         let listener = BrokerSettings::of(config.all()).inter_broker_listener();
         let protocol = SecurityProtocol::in_map(config.get("listener.security.protocol.map"), &listener);
         let protocol = protocol.ok().flatten().or_else(|| listener.parse().ok());
@@ -270,7 +270,7 @@ impl InterBrokerListener {
     }
 
     /// The controllers' file.
-    fn controllers(&self, config: &BrokerConfig, zookeeper: &str) -> Properties {
+    pub(super) fn controllers(&self, config: &BrokerConfig, zookeeper: &str) -> Properties {
         let Self { listener, protocol } = self;
         let for_brokers = if protocol.tls { "SASL_SSL" } else { "SASL_PLAINTEXT" };
         let (name, known) = (config.controllers_listener(), BrokerSettings::of(config.all()));

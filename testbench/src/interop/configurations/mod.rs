@@ -3,6 +3,7 @@
 //! before.
 
 mod crossing;
+mod golden;
 mod shape;
 mod stores;
 
@@ -22,9 +23,15 @@ use super::controllers_login::ControllersLogin;
 /// How many brokers cross at the same time. Each is a Java process with a ZooKeeper and a controller.
 const AT_ONCE: usize = 2;
 
-/// The configurations that `--quick` runs: one for each way in which `next` changes more than names.
-const QUICK: [&str; 4] =
-    ["client-listener-named-controller", "koperator-control-plane", "latin-1-password", "tls-keystore-in-zookeeper"];
+/// The configurations that `--quick` runs although their file is all that they have. In each of them `next` changes more than names,
+/// or the controller logs in at the broker in another way.
+const QUICK: [&str; 5] = [
+    "client-listener-named-controller",
+    "koperator-control-plane",
+    "latin-1-password",
+    "sasl-plaintext-acl",
+    "strimzi-certificates-among-brokers",
+];
 
 /// All configurations, by name.
 pub(crate) fn load_configurations() -> Result<Vec<SampleConfiguration>, Failure> {
@@ -56,7 +63,7 @@ pub(super) fn choose(named: &[String], quick: bool) -> Result<Vec<SampleConfigur
     if !named.is_empty() {
         shapes.retain(|shape| named.contains(&shape.name));
     } else if quick {
-        shapes.retain(|shape| QUICK.contains(&shape.name.as_str()));
+        shapes.retain(|shape| shape.has_settings_outside_file() || QUICK.contains(&shape.name.as_str()));
     }
     Ok(shapes)
 }
@@ -73,12 +80,18 @@ pub(super) async fn run(lab: &InteropLab, named: &[String], quick: bool) -> Resu
     };
     let mut findings = PartFindings::new();
     let crossing = stream::iter(&shapes).map(|shape| cross(lab, &tools, shape)).buffered(AT_ONCE);
+    let crossing = crossing.zip(stream::iter(&shapes));
     let mut crossing = std::pin::pin!(crossing);
     let mut all = Vec::new();
-    while let Some(crossed) = crossing.next().await {
+    while let Some((crossed, shape)) = crossing.next().await {
         lab.note(line(&crossed));
         for problem in &crossed.problems {
             findings.add_problem(format!("{}: {problem}", crossed.configuration));
+        }
+        if crossed.problems.is_empty()
+            && let Some(file) = golden::renew(shape)?
+        {
+            findings.add_line(format!("{} was rewritten", file.display()));
         }
         all.push(crossed);
     }

@@ -82,6 +82,12 @@ impl SampleConfiguration {
         Properties::parse(&self.text).ok()
     }
 
+    /// Whether the broker has settings from ZooKeeper, its environment or its command line, or its file changes while it runs. A golden
+    /// file can't show what becomes of those.
+    pub(super) fn has_settings_outside_file(&self) -> bool {
+        !self.dynamic.is_empty() || !self.environment.is_empty() || !self.overrides.is_empty() || !self.later.is_empty()
+    }
+
     /// The broker's file, with places instead of their placeholders.
     pub(super) fn render_file(&self, places: &mut PlaceholderValues<'_>) -> Result<Vec<u8>, Failure> {
         let text = places.fill(&self.text)?;
