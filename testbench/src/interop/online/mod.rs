@@ -207,7 +207,8 @@ async fn run_script(run: &ScenarioRun, options: OnlineOptions) -> Result<OnlineR
         user: ZkCredentials { user: USER.to_owned(), password: Secret::new(PASSWORD) },
         issued: login.issuer().map(|issuer| issuer.client(USER)),
         topics: "work".to_owned(),
-        messages_per_second: 100,
+        // Each message is a request of its own, and 100 a second would keep a core busy.
+        messages_per_second: 30,
         messages_per_round: 3000,
         transaction_size: 20,
     };

@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep, timeout};
 /// Their names hash to different partitions of `__consumer_offsets`.
 const GROUPS: [&str; 3] = ["ledger-0", "ledger-1", "ledger-2"];
 const PARTITIONS: i32 = 6;
-const PAUSE: Duration = Duration::from_millis(200);
+const PAUSE: Duration = Duration::from_millis(500);
 const ANSWERED_WITHIN: Duration = Duration::from_secs(10);
 
 /// The beginnings of the names of the topics that are compared. Each has a replica on every broker.
