@@ -10,6 +10,9 @@ use crate::dist::build_shipped_program;
 use crate::outcome::TaskOutcome;
 use crate::repository_root;
 
+/// Nextest counts in whole threads, but most scenarios need a part of a core. `.config/nextest.toml` says how many slots each one takes.
+const SLOTS_PER_CORE: usize = 3;
+
 #[derive(clap::Args)]
 pub(crate) struct ProveArgs {
     /// Run only the scenarios with one of these texts in their name, for example sim:: or faults
@@ -58,6 +61,10 @@ fn build_nextest_command(args: &ProveArgs) -> Command {
     nextest.args(["nextest", if args.list { "list" } else { "run" }]);
     nextest.args(["--workspace", "--all-features", "--locked", "--test", "scenarios"]);
     nextest.args(["--profile", "prove", "--run-ignored", "only"]);
+    if !args.list {
+        let cores = std::thread::available_parallelism().map_or(1, usize::from);
+        nextest.arg(format!("--test-threads={}", cores * SLOTS_PER_CORE));
+    }
     if !args.list && !args.unoptimized {
         nextest.args(["--cargo-profile", "optimized"]);
     }
