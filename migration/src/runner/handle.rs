@@ -324,6 +324,15 @@ impl MigrationHandle {
         self.registry.brokers_where(image, broker_registry::is_unheard)
     }
 
+    /// The same, judged by brokers that were just read from `/brokers/ids`, and not by the watch there, which may be behind.
+    pub fn unheard_brokers_among(
+        &self,
+        image: &MetadataImage,
+        present: &BTreeMap<NodeId, BrokerPresence>,
+    ) -> BTreeSet<NodeId> {
+        self.registry.brokers_among_where(image, Some(present), broker_registry::is_unheard)
+    }
+
     /// What this leader has heard from the brokers.
     pub(crate) fn broker_sessions(&self) -> broker_registry::BrokerSessions {
         self.registry.sessions().borrow().clone()

@@ -179,9 +179,21 @@ impl BrokerRegistry {
         image: &MetadataImage,
         holds: fn(NodeId, &ClusterView<'_>) -> bool,
     ) -> BTreeSet<NodeId> {
+        let watched = self.present.borrow().clone();
+        self.brokers_among_where(image, watched.as_ref(), holds)
+    }
+
+    /// The same, with these brokers in `/brokers/ids`; `None` if they are unknown.
+    pub(super) fn brokers_among_where(
+        &self,
+        image: &MetadataImage,
+        present: Option<&PresentBrokers>,
+        holds: fn(NodeId, &ClusterView<'_>) -> bool,
+    ) -> BTreeSet<NodeId> {
         let sessions = self.sessions();
-        let (watched, sessions, settings) = (self.present.borrow(), sessions.borrow(), self.settings.borrow());
-        let view = ClusterView { image, watched: watched.as_ref(), sessions: &sessions, settings: &settings };
+        let sessions = sessions.borrow();
+        let settings = self.settings.borrow();
+        let view = ClusterView { image, watched: present, sessions: &sessions, settings: &settings };
         image.cluster().brokers().map(|(id, _)| id).filter(|id| holds(*id, &view)).collect()
     }
 

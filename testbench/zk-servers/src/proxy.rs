@@ -29,6 +29,9 @@ const DELETE: i32 = 2;
 const PING: i32 = 11;
 const MULTI: i32 = 14;
 
+/// The xid of a message about a watch that has fired.
+const NOTIFICATION_XID: i32 = -1;
+
 /// Which requests count for a fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RequestFilter {
@@ -52,6 +55,7 @@ pub enum ProxyFault {
 struct ProxySwitches {
     delay: Duration,
     refusing: bool,
+    drops_notifications: bool,
     any_seen: u64,
     multis_seen: u64,
     multis_arrived: u64,
@@ -125,6 +129,7 @@ impl FaultProxy {
         let switches = ProxySwitches {
             delay: Duration::ZERO,
             refusing: false,
+            drops_notifications: false,
             any_seen: 0,
             multis_seen: 0,
             multis_arrived: 0,
@@ -166,6 +171,11 @@ impl FaultProxy {
     /// Sets whether requests are held back, while replies are still passed on.
     pub fn set_holding_requests(&self, holds: bool) {
         self.shared.holds_requests.send_replace(holds);
+    }
+
+    /// Sets whether clients get no word of watches that fire, as if the session with the watches had hung while others work.
+    pub fn set_dropping_notifications(&self, drops: bool) {
+        self.shared.switches().drops_notifications = drops;
     }
 
     /// Cuts all existing connections.
@@ -413,6 +423,9 @@ async fn take_replies(
         let xid = if std::mem::take(&mut is_first) { None } else { number_at(&frame, 0) };
         if progress.is_lost(xid) {
             break;
+        }
+        if xid == Some(NOTIFICATION_XID) && shared.switches().drops_notifications {
+            continue;
         }
         let due = Instant::now() + shared.switches().delay;
         if queue.send((due, frame)).await.is_err() || progress.answered(xid) {

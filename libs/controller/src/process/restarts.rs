@@ -1,10 +1,12 @@
 //! The restarts of brokers into KRaft mode and back: how far they are, and the permits for them.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use checks::{Finding, group_findings};
 use data_directory::hand_over::KAFKA_PROPERTIES;
 use diagnostics::{Failure, OperatorAction, refuse, run_blocking};
+use metadata_core::brokers::{BrokerIds as _, BrokerPresence};
 use metadata_core::id::NodeId;
 use metadata_core::message_code::MessageCode;
 use metadata_core::record::ZkMigrationState;
@@ -24,6 +26,15 @@ impl Controller {
     /// # Errors
     /// This controller does not lead, does not dual-write yet, or brokers have not shown yet that they work with it.
     pub async fn assess_roll(&self, question: &RollQuestion) -> Result<RollReport, Failure> {
+        self.assess_roll_among(question, None).await
+    }
+
+    /// `present` has the brokers in `/brokers/ids` if they were just read. Otherwise the watch there is believed.
+    async fn assess_roll_among(
+        &self,
+        question: &RollQuestion,
+        present: Option<&BTreeMap<NodeId, BrokerPresence>>,
+    ) -> Result<RollReport, Failure> {
         wait_until_active(&*self.log).await?;
         let status = self.watch().borrow().clone();
         let (image, left_out) = (self.log.image(), self.left_out());
@@ -42,8 +53,12 @@ impl Controller {
                 .next_by(OperatorAction::ShowStatus, "see what the migration waits for"));
         }
         let uncompared = StoredOrder::uncompared_brokers(&*self.log);
-        let unheard = self.handle.unheard_brokers(&image);
-        let mut report = RollReport::leaving_out(&image, status.brokers.keys().copied(), question, &left_out)
+        let unheard = match present {
+            Some(present) => self.handle.unheard_brokers_among(&image, present),
+            None => self.handle.unheard_brokers(&image),
+        };
+        let alive = present.unwrap_or(&status.brokers).keys().copied();
+        let mut report = RollReport::leaving_out(&image, alive, question, &left_out)
             .with_uncompared(&image, &uncompared)
             .with_wait_reasons(self.describe_unserved_brokers(&left_out))
             .with_wait_reasons(
@@ -134,23 +149,34 @@ impl Controller {
             self.log.end().await?;
             return self.ledger.renew(by);
         }
-        let mut caught_up = Ok(());
+        let mut present = Ok(None);
         if question.direction == RollDirection::Forward {
-            caught_up = self.handle.catch_up_with_brokers().await.map(drop);
+            present = self.look_at_brokers().await;
             // This holds for a broker that is down too, which need not wait for anything else.
             refuse(&self.find_restart_blockers(), "no broker may be started in KRaft mode yet")?;
         }
-        let roll = self.assess_roll(&RollQuestion { at_once: brokers.len(), ..question.clone() }).await?;
+        let all_at_once = RollQuestion { at_once: brokers.len(), ..question.clone() };
+        let roll = self.assess_roll_among(&all_at_once, present.as_ref().ok().and_then(Option::as_ref)).await?;
         // Checked only now, because the roll gives a better reason when dual-write is not running.
-        caught_up.map_err(|error| {
-            Failure::blocked("the settings that brokers have written are not known yet")
-                .because(&error)
-                .next("ask again in a moment")
-        })?;
+        present?;
         let are_down = roll.check_request(&request, &question)?;
         // A permit that has ended since the lock was taken still counts, because the report may not show its restart.
         ledger.clone().grant(&request, are_down, &self.log.image())?;
         guard.update(|it| it.grant(&request, are_down, &self.log.image())).await
+    }
+
+    /// Has the log catch up with what brokers have written, and returns those in `/brokers/ids`; `None` once the migration is finalized.
+    ///
+    /// The watch there is no evidence for a permit. It has a session of its own, so it can be behind while dual-write runs.
+    async fn look_at_brokers(&self) -> Result<Option<BTreeMap<NodeId, BrokerPresence>>, Failure> {
+        if self.log.image().zk_migration_state() == ZkMigrationState::PostMigration {
+            return Ok(None);
+        }
+        let ask_again = |what: &str, error| Failure::blocked(what).because(&error).next("ask again in a moment");
+        let caught_up = self.handle.catch_up_with_brokers().await;
+        caught_up.map_err(|error| ask_again("the settings that brokers have written are not known yet", error))?;
+        let present = self.store.broker_ids().next_brokers().await;
+        present.map(Some).map_err(|error| ask_again("it is not known which brokers run", error))
     }
 
     /// Grants a permit for a restart before the takeover. It only keeps other operators out, because the log does not know yet

@@ -220,7 +220,8 @@ impl RollReport {
             };
         }
         let unavailable = self.unavailable.iter().filter(|it| brokers.contains(&it.broker)).map(|it| it.reason());
-        Err(refuse_for_now(self.waiting_for.iter().cloned().chain(unavailable).collect()))
+        let reasons = self.waiting_for.iter().cloned().chain(unavailable).collect();
+        Err(refuse_for_now(reasons).with_codes(&self.waiting_codes))
     }
 }
 

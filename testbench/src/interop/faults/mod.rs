@@ -56,6 +56,7 @@ const SCENARIOS: &[NamedScenario] = &[
     scenario!("deleted-marker", unseen_restart::run_without_marker),
     scenario!("lasting-session", unseen_restart::run_with_lasting_session),
     scenario!("misleading-session", unseen_restart::run_with_misleading_session),
+    scenario!("deaf-watch", unseen_restart::run_with_deaf_watch),
     scenario!("kafkas-failover", unseen_restart::run_with_kafkas_failover),
     scenario!("without-takeover", without_takeover::run),
     scenario!("deleted-controller", deleted_controller::run),

@@ -28,6 +28,8 @@ const REFUSALS: [MessageCode; 5] = [
 #[derive(Clone, Copy)]
 enum UnseenReason {
     CutOffFromZooKeeper,
+    /// Only their watch on `/brokers/ids` is behind, which has a session of its own.
+    DeafWatch,
     Dead,
     /// This broker is the controller, and is paused.
     PausedBroker(usize),
@@ -128,6 +130,22 @@ pub(super) async fn run_with_misleading_session(run: &ScenarioRun) -> Result<(),
     let is_named = next.was_refused_with(MessageCode::RestartUnseen.about(LEADER));
     run.check("`next` refuses to restart the last good replica", is_named, &next);
     check_refusal_and_advice(run, &mut cluster).await
+}
+
+/// Dual-write runs, so nothing shows that the controllers know less than ZooKeeper does.
+pub(super) async fn run_with_deaf_watch(run: &ScenarioRun) -> Result<(), Failure> {
+    let mut cluster = TestCluster::start(run, ClusterSetup::brokers(2)).await?;
+    cluster.fill_topic("first", &[&[1, 0]], 500).await?;
+    cluster.take_over().await?;
+    restart_unseen(run, &mut cluster, "first", UnseenReason::DeafWatch).await?;
+    let next = cluster.run_next(0, "").await?;
+    let is_named = next.was_refused_with(MessageCode::RestartUnseen.about(LEADER));
+    run.check("`next` refuses to restart the last good replica", is_named, &next);
+
+    run.step("the controllers connect again");
+    cluster.controllers.link.proxy.set_dropping_notifications(false);
+    cluster.controllers.link.proxy.cut_all();
+    check_follower_leads(run, &cluster, "first").await
 }
 
 /// Three brokers, and the topic `first` on these replicas.
@@ -272,6 +290,10 @@ async fn restart_unseen(
         UnseenReason::CutOffFromZooKeeper => {
             run.step("the controllers lose ZooKeeper");
             cluster.controllers.link.cut();
+        }
+        UnseenReason::DeafWatch => {
+            run.step("the controllers' watches no longer fire");
+            cluster.controllers.link.proxy.set_dropping_notifications(true);
         }
         UnseenReason::PausedBroker(id) => {
             run.step(format_args!("broker {id}, the controller, stops answering"));
