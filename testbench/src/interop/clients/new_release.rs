@@ -143,7 +143,7 @@ async fn check_repeated_entry(cluster: &TestCluster<'_>) -> Result<(), Failure> 
     set("compact").await?;
     wait_until("broker 0 compacts", async || has_policy("compact").await).await?;
     set("compact,compact").await?;
-    let is_named = async || cluster.read_status().await["held_back"].to_string().contains("compact");
+    let is_named = async || cluster.read_status().await["held_back"].to_string().contains("[compact]");
     let holds = holds_within(REACTION_MAX, is_named).await && has_policy("compact").await;
     cluster.run.check("a default that Kafka 4 would ignore is named, and the previous one stays", holds, "compact");
     let dry_run = cluster.attempt("migrate --dry-run").await?;

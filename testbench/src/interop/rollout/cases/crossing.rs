@@ -37,7 +37,7 @@ pub(super) async fn go_by_interim_release(site: &RolloutSite<'_>) -> Result<(), 
     let check = site.require("check").await?;
     site.run.check(
         "`check` shows the added lines",
-        check.object()["changes"].to_string().contains("inter.broker.protocol.version"),
+        check.object()["changes"].to_string().contains("inter.broker.protocol.version="),
         check,
     );
 
