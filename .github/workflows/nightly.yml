@@ -26,7 +26,7 @@ jobs:
           - explore sim --minutes 60
           - explore twin --minutes 120
           - explore fuzz --minutes 60
-          - explore configurations --minutes 50
+          - explore configurations --minutes 20
           - explore unmended --minutes 100
           - explore kafka-tests::kraft-mode --minutes 80
           - explore kafka-tests::zookeeper-mode --minutes 240

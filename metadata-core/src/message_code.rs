@@ -60,6 +60,7 @@ codes! {
     LoginFailed = "LOGIN_FAILED";
     LoginReplayed = "LOGIN_REPLAYED";
     TicketExpired = "TICKET_EXPIRED";
+    PeerRefused = "PEER_REFUSED";
     Question = "QUESTION";
     Waiting = "WAITING";
     InstallingController = "INSTALLING_CONTROLLER";

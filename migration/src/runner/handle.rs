@@ -315,22 +315,19 @@ impl MigrationHandle {
     /// (`broker_registry::has_run_ended`). A controller that serves brokers must take them out of every leadership and
     /// ISR once they are fenced: their next run is not registered before.
     pub fn ended_broker_runs(&self, image: &MetadataImage) -> BTreeSet<NodeId> {
-        self.registry.brokers_where(image, broker_registry::has_run_ended)
+        self.registry.brokers_where(image, None, broker_registry::has_run_ended)
     }
 
     /// The brokers that are unfenced in `image`, but may have been restarted since they were registered
     /// (`broker_registry::is_unheard`).
-    pub fn unheard_brokers(&self, image: &MetadataImage) -> BTreeSet<NodeId> {
-        self.registry.brokers_where(image, broker_registry::is_unheard)
-    }
-
-    /// The same, judged by brokers that were just read from `/brokers/ids`, and not by the watch there, which may be behind.
-    pub fn unheard_brokers_among(
+    ///
+    /// `present` has the brokers in `/brokers/ids` if they were just read. Otherwise the watch there is believed, which may be behind.
+    pub fn unheard_brokers(
         &self,
         image: &MetadataImage,
-        present: &BTreeMap<NodeId, BrokerPresence>,
+        present: Option<&BTreeMap<NodeId, BrokerPresence>>,
     ) -> BTreeSet<NodeId> {
-        self.registry.brokers_among_where(image, Some(present), broker_registry::is_unheard)
+        self.registry.brokers_where(image, present, broker_registry::is_unheard)
     }
 
     /// What this leader has heard from the brokers.

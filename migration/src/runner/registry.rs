@@ -174,26 +174,19 @@ impl BrokerRegistry {
     }
 
     /// The brokers in `image` for which a rule of [`broker_registry`] holds, for example [`broker_registry::has_run_ended`].
+    /// `present` has the brokers in `/brokers/ids` if they were just read. Otherwise the watch there is believed.
     pub(super) fn brokers_where(
-        &self,
-        image: &MetadataImage,
-        holds: fn(NodeId, &ClusterView<'_>) -> bool,
-    ) -> BTreeSet<NodeId> {
-        let watched = self.present.borrow().clone();
-        self.brokers_among_where(image, watched.as_ref(), holds)
-    }
-
-    /// The same, with these brokers in `/brokers/ids`; `None` if they are unknown.
-    pub(super) fn brokers_among_where(
         &self,
         image: &MetadataImage,
         present: Option<&PresentBrokers>,
         holds: fn(NodeId, &ClusterView<'_>) -> bool,
     ) -> BTreeSet<NodeId> {
+        let watched = self.present.borrow();
         let sessions = self.sessions();
         let sessions = sessions.borrow();
         let settings = self.settings.borrow();
-        let view = ClusterView { image, watched: present, sessions: &sessions, settings: &settings };
+        let view =
+            ClusterView { image, watched: present.or(watched.as_ref()), sessions: &sessions, settings: &settings };
         image.cluster().brokers().map(|(id, _)| id).filter(|id| holds(*id, &view)).collect()
     }
 

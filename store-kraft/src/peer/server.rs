@@ -10,6 +10,7 @@ use std::time::Duration;
 use connection_slots::ConnectionSlots;
 use metadata_core::foreign_text::SECURITY_LOG;
 use metadata_core::id::NodeId;
+use metadata_core::message_code::MessageCode;
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::raft::TransferLeaderRequest;
 use tokio::io::BufStream;
@@ -83,6 +84,10 @@ pub(crate) async fn serve(listener: TcpListener, answering: Arc<PeerServer>) {
             drop(slot);
             let (stream, other) = match greeted {
                 Ok(greeted) => greeted,
+                Err(DisconnectReason::Refused(refusal)) => {
+                    let code = MessageCode::PeerRefused;
+                    return tracing::warn!(target: SECURITY_LOG, %code, %from, %refusal, "another controller was refused");
+                }
                 Err(ended) => {
                     return tracing::warn!(target: SECURITY_LOG, %from, %ended, "a connection to the quorum's port ended");
                 }

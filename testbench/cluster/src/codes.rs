@@ -29,12 +29,38 @@ pub(crate) fn find_printed_codes(printed: &str) -> Vec<String> {
     codes
 }
 
-/// Whether one word of the text contains the name. So a phrase is never found.
+/// Whether one word of the text contains the name. A number, such as a broker's id, must be a word of its own.
+///
+/// # Panics
+/// The name is a phrase. A scenario must not depend on wording, and one that waited for a phrase would wait in vain.
 pub fn has_name(text: &str, name: &str) -> bool {
-    text.split_whitespace().any(|word| word.contains(name))
+    assert!(!name.contains(char::is_whitespace), "look for a code or a name, and not for the phrase {name:?}");
+    let mut words = text.split_whitespace();
+    if name.parse::<u32>().is_ok() {
+        return words.any(|word| word.trim_end_matches([',', ':', ';', '.']) == name);
+    }
+    words.any(|word| word.contains(name))
 }
 
 /// The commands that a text suggests, which are in backticks.
 pub fn list_commands(text: &str) -> Vec<&str> {
     text.lines().flat_map(|line| line.split('`').skip(1).step_by(2)).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_number_is_not_found_inside_another_word() {
+        for (text, is_found) in [("broker 2 is silent", true), ("brokers 2, 3", true), ("3002 at 127.0.0.2", false)] {
+            assert_eq!(has_name(text, "2"), is_found, "{text}");
+        }
+    }
+
+    #[test]
+    #[should_panic = "not for the phrase"]
+    fn a_phrase_is_refused() {
+        has_name("broker 2", "broker 2");
+    }
 }

@@ -38,7 +38,7 @@ const SEARCHES: [(&str, SearchLength); 9] = [
     ("sim::machines", SearchLength::Open),
     ("twin", SearchLength::Open),
     (FUZZERS, SearchLength::Open),
-    ("configurations", SearchLength::Fixed(50)),
+    ("configurations", SearchLength::Fixed(20)),
     ("unmended", SearchLength::Fixed(100)),
     ("kafka-tests::kraft-mode", SearchLength::Fixed(80)),
     ("kafka-tests::zookeeper-mode", SearchLength::Fixed(240)),

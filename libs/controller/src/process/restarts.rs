@@ -53,10 +53,7 @@ impl Controller {
                 .next_by(OperatorAction::ShowStatus, "see what the migration waits for"));
         }
         let uncompared = StoredOrder::uncompared_brokers(&*self.log);
-        let unheard = match present {
-            Some(present) => self.handle.unheard_brokers_among(&image, present),
-            None => self.handle.unheard_brokers(&image),
-        };
+        let unheard = self.handle.unheard_brokers(&image, present);
         let alive = present.unwrap_or(&status.brokers).keys().copied();
         let mut report = RollReport::leaving_out(&image, alive, question, &left_out)
             .with_uncompared(&image, &uncompared)

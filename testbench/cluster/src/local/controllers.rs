@@ -328,7 +328,7 @@ impl TestControllers {
         self.logs().any(|log| includes_code(&find_printed_codes(&log), &code))
     }
 
-    /// Whether it has this name, such as that of a state. A phrase is never found.
+    /// Whether it has this name, such as that of a state.
     pub fn has_logged(&self, name: &str) -> bool {
         self.logs().any(|log| has_name(&log, name))
     }

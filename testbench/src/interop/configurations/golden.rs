@@ -1,6 +1,6 @@
 //! The files with which real brokers have started in KRaft mode.
 //!
-//! The conversion is a pure function, and a crossing takes most of a minute. So a test compares the conversion with these files, and
+//! The conversion is a pure function, and a crossing starts a broker twice. So a test compares the conversion with these files, and
 //! only a crossing that holds may rewrite one.
 
 use std::cell::Cell;
@@ -40,9 +40,8 @@ fn convert(shape: &SampleConfiguration) -> Result<String, Failure> {
     Ok(new.text().split_inclusive('\n').filter(|line| !line.starts_with('#')).collect())
 }
 
-fn is_current(shape: &SampleConfiguration) -> Result<bool, Failure> {
-    let converted = convert(shape)?;
-    Ok(fs::read_to_string(locate_file(shape)).is_ok_and(|golden| golden == converted))
+fn read_file(shape: &SampleConfiguration) -> Option<String> {
+    fs::read_to_string(locate_file(shape)).ok()
 }
 
 /// Rewrites the file of a configuration that has just crossed, and returns its path if it has changed.
@@ -50,11 +49,12 @@ fn is_current(shape: &SampleConfiguration) -> Result<bool, Failure> {
 /// # Errors
 /// The configuration can't be converted, or the file can't be written.
 pub(super) fn renew(shape: &SampleConfiguration) -> Result<Option<PathBuf>, Failure> {
-    if is_current(shape)? {
+    let converted = convert(shape)?;
+    if read_file(shape).as_ref() == Some(&converted) {
         return Ok(None);
     }
     let file = locate_file(shape);
-    fs::write(&file, convert(shape)?).map_err(Failure::unwritten(&file))?;
+    fs::write(&file, converted).map_err(Failure::unwritten(&file))?;
     Ok(Some(file))
 }
 
@@ -67,7 +67,7 @@ mod on_files {
     fn every_configuration_is_converted_as_when_a_real_broker_last_started_with_it() {
         let mut changed = Vec::new();
         for shape in load_configurations().unwrap() {
-            if !is_current(&shape).unwrap() {
+            if read_file(&shape) != Some(convert(&shape).unwrap()) {
                 changed.push(shape.name);
             }
         }

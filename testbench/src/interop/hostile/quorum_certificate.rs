@@ -7,6 +7,7 @@ use cluster::{
     ClusterFixture as _, ClusterSetup, FIRST_CONTROLLER, HOSTS, ScenarioRun, TestCluster, holds_within, wait_until,
 };
 use diagnostics::Failure;
+use metadata_core::message_code::MessageCode;
 
 use crate::interop::controllers_login::run_openssl;
 
@@ -37,7 +38,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     cluster.controllers.launch(&[])?;
     let is_heard =
         async || cluster.read_status_of(FIRST_CONTROLLER).await["quorum"]["members"][2]["silent_ms"].is_number();
-    let is_refused = || cluster.controllers.count_warnings("does not name the host of controller 3002") > 0;
+    let is_refused = || cluster.controllers.has_logged_code(MessageCode::PeerRefused);
     wait_until("she has connected", async || is_refused() || is_heard().await).await?;
     let is_accepted = holds_within(ACCEPTED_WITHIN, &is_heard).await;
     run.check("she is refused", !is_accepted, if is_accepted { "3000 takes her for 3002" } else { "with a reason" });
