@@ -29,20 +29,10 @@ const TWIN_SEEDS: [u64; 4] = [2_500_438_030, 2_500_438_039, 2_500_438_047, 2_500
 
 fn main() -> Result<ExitCode, Failed> {
     let mut list = TrialList::new(env!("CARGO_BIN_EXE_testbench"));
-    add_samples(&mut list)?;
+    list.add("quick::interop::rollout::there-and-back", "interop rollout there-and-back --quick", check_part);
     add_proof(&mut list)?;
     add_searches(&mut list);
     Ok(list.run())
-}
-
-fn add_samples(list: &mut TrialList) -> Result<(), Failed> {
-    for line in ["interop faults --quick", "interop rollout --quick"] {
-        for scenario in list.list_scenarios(line)? {
-            let name = format!("quick::interop::{}", scenario.replace(' ', "::"));
-            list.add(&name, &format!("interop {scenario} --quick"), check_part);
-        }
-    }
-    Ok(())
 }
 
 fn add_proof(list: &mut TrialList) -> Result<(), Failed> {

@@ -22,7 +22,7 @@ pub(crate) struct InteropArgs {
     part: Option<InteropCommand>,
 
     /// Only small clusters and Kafka 3.9: samples of `configurations`, `differential`, `faults`, `hostile`,
-    /// `kafka-reads` and `kafka-tests`, as in CI
+    /// `kafka-reads` and `kafka-tests`
     #[arg(long, global = true)]
     quick: bool,
 

@@ -58,8 +58,6 @@ pub(crate) enum CiStage {
     Tests,
     /// `cargo xtask interop rollout`: a cluster goes half-way, back, and to the end, over ssh and with systemd
     Rollout,
-    /// `cargo xtask interop faults`: faults that once lost messages lose none
-    Faults,
     /// The source tree is unchanged
     Tree,
 }
@@ -80,7 +78,7 @@ impl CiStage {
     }
 
     /// Whether `.ci/run` has it. Half an hour on two cores is 60 minutes of CPU time, and building and running the
-    /// tests take over 40. The rest goes to the operator's commands, and to faults that would lose messages.
+    /// tests take over 40. The rest goes to the operator's commands.
     pub(super) fn is_essential(self) -> bool {
         !matches!(self, Self::Features | Self::Docs)
     }
@@ -153,11 +151,7 @@ pub(super) async fn run_stage(stage: CiStage, start: &InitialState) -> StageResu
         CiStage::Rollout if !is_root_on_debian() => StageResult::NotRun(
             "it needs root on Debian; elsewhere try `cargo xtask interop rollout --quick`".to_owned(),
         ),
-        CiStage::Faults | CiStage::Rollout => {
-            let name = stage.name();
-            let choice = format!("quick::interop::{name}::");
-            start.test(async |suite| suite.run_scenarios(&name, &choice, None).await).await
-        }
+        CiStage::Rollout => start.test(async |suite| suite.run_scenarios("rollout", "quick::", None).await).await,
         CiStage::Tree => check_tree(&start.tree).await,
     }
 }

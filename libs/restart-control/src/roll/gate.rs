@@ -104,6 +104,7 @@ impl RollReport {
                          no end offsets of them from before the restart"
                     )
                 }))
+                .with_codes(self.unmeasured.iter().map(|id| Acceptance::new(Code::MessagesLost, id)))
                 .next("check with kafka-get-offsets that these partitions are not empty, or shorter than before")
                 .next_by(OperatorAction::accept_for(Code::MessagesLost, &self.unmeasured), "then go on"));
         }
@@ -302,6 +303,7 @@ mod tests {
         let roll = RollReport { unmeasured: vec![3], ..report(&[], &[], &[], &[1]) };
         let refusal = roll.check_permit(&[1], 1, BY).unwrap_err();
         assert!(refusal.reasons()[0].starts_with("broker 3 has partitions"), "{refusal}");
+        assert_eq!(refusal.list_codes(), ["MESSAGES_LOST:3"]);
     }
 
     #[test]

@@ -114,6 +114,8 @@ async fn check_tiny_segments(cluster: &TestCluster<'_>) -> Result<(), Failure> {
     let codes: Vec<_> = answer.topics.iter().map(|it| it.error_code).collect();
     let is_refused = codes == [ResponseError::InvalidConfig.code()];
     run.check("the controllers refuse segments that Kafka 4 refuses", is_refused, format_args!("error {codes:?}"));
+    // The verdict on the clients counts that refusal too.
+    cluster.accept("CLIENTS_REFUSED:CreateTopics.INVALID_CONFIG@127.0.0.1")?;
 
     set_segment_bytes(cluster, "100000").await?;
     let is_named = async || reports_tiny_segments(cluster).await;

@@ -129,7 +129,7 @@ const SCENARIOS: &[NamedScenario] = &[
     scenario!("written-file-tls", written_file::run_with_tls),
 ];
 
-/// The sample for CI has faults that once lost messages.
+/// The sample has faults that once lost messages.
 pub(super) const FAULTS: ScenarioCatalog = ScenarioCatalog {
     name: "faults",
     scenarios: SCENARIOS,

@@ -60,13 +60,22 @@ impl<'a> ClusterInUse<'a> {
         self.workload.check_running()
     }
 
-    /// Goes half-way and back, and then until the last broker runs in KRaft mode.
-    pub(super) async fn restart_brokers(&mut self) -> Result<(), Failure> {
+    /// Goes on until one of the two brokers runs in KRaft mode.
+    pub(super) async fn go_half_way(&mut self) -> Result<(), Failure> {
         self.users.check_rights(self.cluster.run, "on ZooKeeper").await;
+        self.cluster.take_broker_starts();
         self.enter("after the takeover", "migrate --yes --until takeover").await?;
-        self.enter("half-way", "migrate --yes --brokers 0").await?;
+        self.enter("half-way", "migrate --yes --brokers 0").await
+    }
+
+    pub(super) async fn go_back(&mut self) -> Result<(), Failure> {
         self.enter("back on ZooKeeper", "rollback --yes").await?;
         self.cluster.take_broker_starts();
+        Ok(())
+    }
+
+    /// Goes on until the last broker runs in KRaft mode.
+    pub(super) async fn restart_brokers(&mut self) -> Result<(), Failure> {
         self.enter("with all brokers in KRaft mode", "migrate --yes --until brokers").await
     }
 
@@ -89,8 +98,10 @@ impl<'a> ClusterInUse<'a> {
         Ok(())
     }
 
-    /// The whole way.
+    /// Goes half-way, back, and to the end.
     pub(super) async fn finish(mut self) -> Result<(), Failure> {
+        self.go_half_way().await?;
+        self.go_back().await?;
         self.restart_brokers().await?;
         self.hand_over().await
     }

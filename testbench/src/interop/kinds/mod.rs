@@ -1,4 +1,4 @@
-//! Kinds of clusters that need more than the usual: each goes half-way, back, and then to Kafka 4's own controllers
+//! Kinds of clusters that need more than the usual: each goes to Kafka 4's own controllers
 //! with the commands of README, while clients produce, consume and use transactions. A migration takes minutes, so each
 //! cluster has several features that don't depend on each other.
 

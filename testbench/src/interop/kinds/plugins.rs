@@ -106,6 +106,11 @@ pub(super) async fn run(run: &ScenarioRun, classes: PluginClasses) -> Result<(),
             check,
         );
     }
+    in_use.go_half_way().await?;
+    // A broker that goes back gets its old file and release, whatever its classes are.
+    if classes == PluginClasses::OwnAuthorizer {
+        in_use.go_back().await?;
+    }
     in_use.restart_brokers().await?;
     if classes == PluginClasses::OwnAuthorizer {
         run.run_shell(&format!("sed -i s/^controller-/former-/ {ALLOWED}"))?;

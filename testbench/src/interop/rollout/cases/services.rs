@@ -106,7 +106,13 @@ pub(super) async fn remove_drop_in(site: &RolloutSite<'_>) -> Result<(), Failure
     let names_log = async || site.attempt("status").await.is_ok_and(|it| it.mentions("__cluster_metadata-0"));
     let is_named = holds_within(STEP_MAX, names_log).await;
     site.run.check("`status` names the outdated log", is_named, site.attempt("status").await?);
-    site.migrate("--brokers 1 --accept TOO_FEW_REPLICAS:meanwhile").await?;
+    let migrate = "migrate --yes --brokers 1 --accept TOO_FEW_REPLICAS:meanwhile";
+    let mut output = site.attempt(migrate).await?;
+    // The broker may have stopped before the controller could note the end offset of the new topic.
+    if output.was_refused_with("MESSAGES_LOST:1") {
+        output = site.attempt(&format!("{migrate} --accept MESSAGES_LOST:1")).await?;
+    }
+    site.run.check("`migrate` takes the broker into KRaft mode again", output.succeeded(), output);
     site.check_releases(&[1]).await?;
     client.reassign(2, "meanwhile", &[1, 2, 3]).await?;
     site.cluster.wait_until_in_sync().await?;
