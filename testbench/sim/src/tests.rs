@@ -3,8 +3,8 @@
 
 use super::*;
 
-/// Number of histories to run here. `cargo xtask sim` runs as many as its time allows.
-const SEEDS: u64 = 20;
+/// Number of histories to run here. `cargo xtask prove` runs hundreds.
+const SEEDS: u64 = 5;
 
 #[test]
 fn the_same_seed_is_the_same_history() {
@@ -30,6 +30,8 @@ fn seeds_differ() {
 #[test]
 fn no_rule_is_broken() {
     let kept = seeds::kept().unwrap().into_iter().map(|kept| (kept.seed, kept.play));
+    // Without optimization these take several seconds each, and `cargo xtask prove` begins with them.
+    let kept = kept.filter(|(_, play)| *play != HistoryKind::Messages);
     let fresh = (1..=SEEDS).flat_map(|seed| [(seed, HistoryKind::OneWriter), (seed, HistoryKind::TwoWriters)]);
     for (seed, play) in kept.chain(fresh) {
         let history = run(seed, play, None).unwrap();

@@ -28,11 +28,12 @@ use crate::harness::FinishedRun;
 /// The broker that misbehaves.
 const FAULTY: i32 = 2;
 
-/// How long brokers get in these trials, as the value of `--within`.
-const WITHIN: &str = "5";
+/// How long brokers get in these trials, as the value of `--within`. A refusal names only the first act that is missing, and on
+/// a busy machine that may be one before the faulty act. Such a row is repeated with the longer limit.
+const LIMITS: [Duration; 2] = [Duration::from_secs(5), Duration::from_secs(40)];
 
-/// Answers that come after the controllers have stopped.
-const LATE: FaultBehaviour = FaultBehaviour::Late(Duration::from_secs(20));
+/// Answers that come this long after the limit, when the controllers have stopped.
+const LATE: FaultBehaviour = FaultBehaviour::Late(Duration::from_secs(15));
 
 /// Number of clusters that run at the same time. They spend most of the time waiting.
 const AT_ONCE: usize = 8;
@@ -115,22 +116,36 @@ async fn is_taken_back(old: &OldCluster, acknowledged: &[String]) {
 
 /// Tests one row of the table. Returns how many topics were created meanwhile.
 async fn is_found(number: u64, fault: FaultTrigger, act: &str) -> usize {
+    let broker = format!("broker {FAULTY}");
+    let mut refusals = Vec::new();
+    for limit in LIMITS {
+        let (ended, created) = take_over_in_vain(number, fault, limit).await;
+        let mut reasons = ended.object["reasons"].as_array().unwrap().iter().filter_map(|reason| reason.as_str());
+        if reasons.any(|reason| reason.contains(&broker) && reason.contains(act)) {
+            return created;
+        }
+        refusals.push(ended);
+    }
+    panic!("{fault:?}, so {act} is missing: {refusals:#?}");
+}
+
+/// Checks that a takeover with this fault is taken back. Returns the refusal, and how many topics were created meanwhile.
+async fn take_over_in_vain(number: u64, mut fault: FaultTrigger, limit: Duration) -> (FinishedRun, usize) {
+    if let FaultBehaviour::Late(delay) = &mut fault.how {
+        *delay += limit;
+    }
     let old = OldCluster::start(number, 0).await;
     old.brokers.set_fault(FAULTY, Some(fault));
     let before = epoch(&old).await;
     let controller = old.controller().await;
-    let (ended, acknowledged) = go(&old, &["--within", WITHIN]).await;
+    let (ended, acknowledged) = go(&old, &["--within", &limit.as_secs().to_string()]).await;
     assert_eq!(ended.code, Some(3), "{fault:?}: {ended:#?}");
-    let reasons = ended.object["reasons"].as_array().unwrap().iter().filter_map(|reason| reason.as_str());
-    let broker = format!("broker {FAULTY}");
-    let is_named = reasons.into_iter().any(|reason| reason.contains(&broker) && reason.contains(act));
-    assert!(is_named, "{fault:?}, so {act} is missing: {ended:#?}");
     if !is_asked_before(fault.request) {
         controller.ends().await;
         assert!(epoch(&old).await > before);
     }
     is_taken_back(&old, &acknowledged).await;
-    acknowledged.len()
+    (ended, acknowledged.len())
 }
 
 #[tokio::test]
