@@ -14,9 +14,10 @@ async fn start_producer(lab: &ContainerLab<'_>) -> Result<(), Failure> {
     .await?;
     // This producer never retries by default.
     let settings = "{ cat /tmp/client.properties; printf \"%s\\n\" retries=1000 metadata.recovery.strategy=rebootstrap; } >/tmp/producer.properties";
-    let producer = format!(
-        "kafka-verifiable-producer.sh {CLIENT} --producer.config /tmp/producer.properties --acks -1 --throughput 10"
-    );
+    // Without keys it would stay with one partition for minutes, and a verdict on another broker could not see it.
+    let pace = "--throughput 10 --repeating-keys 30";
+    let producer =
+        format!("kafka-verifiable-producer.sh {CLIENT} --producer.config /tmp/producer.properties --acks -1 {pace}");
     lab.require(&format!(
         "{KUBECTL} exec client -- sh -c '{settings}; {producer} >/tmp/produced 2>/tmp/producer.log & echo $! >/tmp/pid'"
     ))

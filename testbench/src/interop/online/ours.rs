@@ -49,6 +49,8 @@ impl<'a> OnlineMigration<'a> {
             self.cluster.init().await?;
             // Users without rights are refused on purpose in every stage.
             self.cluster.accept("CLIENTS_REFUSED:*")?;
+            // Kafka 3's `kafka-configs` replaces all defaults of the brokers when it changes one.
+            self.cluster.accept("KAFKA_WILL_REFUSE:AlterConfigs.min.insync.replicas")?;
             self.login.complete_init(&self.cluster)?;
         }
         self.migrate("--until controllers").await?;
