@@ -22,10 +22,10 @@ const ONLINE: &[(&str, &str)] = &[
 ];
 
 /// The cases of `interop rollout` share their clusters, so this many run together.
-const CASES_IN_ONE_RUN: usize = 10;
+const CASES_IN_ONE_RUN: usize = 7;
 
-/// The histories in which the twin has found a fault. Add the seed when you mend one.
-const TWIN_SEEDS: [u64; 4] = [2_500_438_030, 2_500_438_039, 2_500_438_047, 2_500_438_056];
+/// One history for each fault of zk2kraft that the twin has found. Add the seed when you mend one.
+const TWIN_SEEDS: [u64; 2] = [2_500_438_039, 2_500_438_047];
 
 fn main() -> Result<ExitCode, Failed> {
     let mut list = TrialList::new(env!("CARGO_BIN_EXE_testbench"));

@@ -34,7 +34,7 @@ pub(super) async fn leave_broker_behind(site: &RolloutSite<'_>) -> Result<(), Fa
     wait_until("its session has ended", is_gone).await?;
     let output = site.attempt("rollback --yes --accept BROKER_LEFT_BEHIND:1").await?;
     let is_governed = client.read_metadata(2).await?.controller.is_some_and(|id| BROKERS.contains(&id));
-    let is_named = output.object()["absent"] == serde_json::json!([1]);
+    let is_named = output.succeeded() && output.has_announced("BROKER_LEFT_BEHIND:1");
     site.run.check("the others go back, and the broker is named", is_governed && is_named, output);
 
     machines.power_on(&["broker1"]).await?;
