@@ -178,12 +178,12 @@ impl Rollout<'_> {
         survey.require_controller()?;
         let is_registered = |id| survey.zookeeper().is_some_and(|it| it.registered.contains(id));
         let (mut left, mut warnings) = (Vec::new(), Vec::new());
-        let mut left_behind = Vec::new();
+        let announce_left_behind = |id| self.console.announce(&Acceptance::new(Code::BrokerLeftBehind, id).to_string());
         for (id, state) in &survey.brokers {
             match state {
                 Err(_) if self.may_leave_behind(*id) || is_registered(id) && !self.route.uses_migration_mode => {
                     warnings.push(format!("broker {id} was not seen: run `zk2kraft rollback` again when its machine is back"));
-                    left_behind.push(id);
+                    announce_left_behind(id);
                 }
                 Err(failure) => left.push(
                     failure
@@ -194,7 +194,7 @@ impl Rollout<'_> {
                 ),
                 Ok(state) if state.has_traces() && self.may_leave_behind(*id) && !is_registered(id) => {
                     warnings.push(format!("broker {id} was left behind: run `zk2kraft rollback` again when it is repaired"));
-                    left_behind.push(id);
+                    announce_left_behind(id);
                 }
                 Ok(state) if state.has_traces() => left.push(again(format!("broker {id} is not as it was"))),
                 Ok(state) if !is_registered(id) || !state.is_running => {
@@ -218,9 +218,6 @@ impl Rollout<'_> {
             }
         }
         warnings.iter().for_each(|warning| self.console.print(&format!("WARNING: {warning}")));
-        for id in left_behind {
-            self.console.announce(&Acceptance::new(Code::BrokerLeftBehind, id).to_string());
-        }
         refuse_all(
             Failure::failed("the cluster is back on ZooKeeper, but zk2kraft was not removed everywhere"),
             &left,
