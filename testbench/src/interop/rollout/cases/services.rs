@@ -108,8 +108,9 @@ pub(super) async fn remove_drop_in(site: &RolloutSite<'_>) -> Result<(), Failure
     site.run.check("`status` names the outdated log", is_named, site.attempt("status").await?);
     let migrate = "migrate --yes --brokers 1 --accept TOO_FEW_REPLICAS:meanwhile";
     let mut output = site.attempt(migrate).await?;
-    // The broker may have stopped before the controller could note the end offset of the new topic.
-    if output.was_refused_with("MESSAGES_LOST:1") {
+    // The broker may have stopped before the controller could note the end offset of the new topic. A loss that was
+    // measured is not accepted: its refusal names the partition.
+    if output.was_refused_with("MESSAGES_LOST:1") && !output.mentions("meanwhile-0") {
         output = site.attempt(&format!("{migrate} --accept MESSAGES_LOST:1")).await?;
     }
     site.run.check("`migrate` takes the broker into KRaft mode again", output.succeeded(), output);
