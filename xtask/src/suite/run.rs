@@ -1,4 +1,4 @@
-//! Builds the test programs, and runs two at a time, which `cargo test` can't.
+//! Builds the test programs, and runs several at a time, which `cargo test` can't.
 
 use std::fs;
 use std::path::PathBuf;
@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
 use futures::{StreamExt as _, TryStreamExt as _};
-use tokio::sync::OnceCell;
+use tokio::sync::{OnceCell, Semaphore};
 
 use super::program::{SCENARIOS, run_program};
 use super::results::{SuiteReport, TestEntry};
@@ -20,8 +20,8 @@ use crate::repository_root;
 /// servers.
 const THREADS: &str = "4";
 
-/// How many test programs run in parallel.
-const PROGRAMS_AT_ONCE: usize = 2;
+/// How many programs run in parallel, including the doc tests and a scenario. Two would leave a third of two cores idle.
+const PROGRAMS_AT_ONCE: usize = 3;
 
 /// Which test programs are built.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -50,6 +50,7 @@ pub(crate) struct TestSuite {
     programs: Vec<TestBinary>,
     output_folder: PathBuf,
     doc_results: OnceCell<Vec<TestEntry>>,
+    turns: Semaphore,
 }
 
 impl TestSuite {
@@ -69,7 +70,8 @@ impl TestSuite {
         let output_folder = target_folder().join("test-output");
         fs::create_dir_all(&output_folder).with_context(|| format!("{} can't be created", output_folder.display()))?;
         note(format_args!("what the tests print is kept in {}", output_folder.display()));
-        Ok(Self { options, programs, output_folder, doc_results: OnceCell::new() })
+        let turns = Semaphore::new(PROGRAMS_AT_ONCE);
+        Ok(Self { options, programs, output_folder, doc_results: OnceCell::new(), turns })
     }
 
     /// Runs the doc tests, or waits for the run that has already begun. They are the only tests that need cargo's lock
@@ -117,6 +119,7 @@ impl TestSuite {
         choice: &str,
         search_time: Option<Duration>,
     ) -> anyhow::Result<SuiteReport> {
+        let _turn = self.turns.acquire().await?;
         let mut tests = Vec::new();
         for program in self.programs.iter().filter(|it| it.name == SCENARIOS) {
             let mut command = self.command(program, &[choice, "--ignored", "--color", "never"]);
@@ -137,6 +140,7 @@ impl TestSuite {
 
     async fn run_tests_of(&self, mut command: Command, package: &str, binary: &str) -> anyhow::Result<Vec<TestEntry>> {
         command.args(&self.options.filter);
+        let _turn = self.turns.acquire().await?;
         let (started, output) = (Instant::now(), self.output_folder.join(format!("{package}.{binary}")));
         let tests = run_program(command, package, binary, &output).await?;
         if !tests.is_empty() {
