@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use diagnostics::Failure;
 use testbed::kafka::TestedRelease;
+use workload::clients::LIGHT_RATE;
 use zk_servers::ZooKeeperRelease;
 
 use super::{ControllerKind, LoginMechanism, MigrationPhase, OnlineOptions};
@@ -100,6 +101,9 @@ fn with_a_way_back(text: &str) -> Result<MigrationPhase, Failure> {
 /// With one restart, through migration mode, and as Kafka's documentation describes it.
 const COMPARED: [ControllerKind; 3] = [ControllerKind::Ours, ControllerKind::Ours, ControllerKind::Kafkas];
 
+/// Messages per second with `--compare`. A partition's pause is measured more exactly the more often it gets a message.
+const RATE_FOR_COMPARISONS: u32 = 30;
+
 impl OnlineArgs {
     /// Checks that the chosen path is possible for brokers of an earlier release.
     pub(crate) fn check(&self) -> Result<(), Failure> {
@@ -154,6 +158,7 @@ impl OnlineArgs {
             login,
             few_changes,
             franz_go,
+            messages_per_second: if self.compare { RATE_FOR_COMPARISONS } else { LIGHT_RATE },
         });
         (0..self.repeat).flat_map(move |repetition| {
             once.clone().map(move |options| OnlineOptions { kill_delay: choose_kill_delay(repetition), ..options })

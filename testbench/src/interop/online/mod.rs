@@ -29,7 +29,7 @@ use serde::Serialize;
 use terminal::wording::FailureText as _;
 pub use testbed::ControllerKind;
 use testbed::kafka::{Properties, TestedRelease};
-use workload::clients::{ClientWorkload, WorkloadPlan, WorkloadTopic};
+use workload::clients::{ClientWorkload, LIGHT_RATE, WorkloadPlan, WorkloadTopic};
 use zk_servers::ZooKeeperRelease;
 use zk_session::config::{Secret, ZkCredentials};
 
@@ -104,6 +104,8 @@ pub struct OnlineOptions {
     pub franz_go: bool,
     /// Whether to make only the changes of metadata that depend on the clients' login.
     pub few_changes: bool,
+    /// The rate of the producer.
+    pub messages_per_second: u32,
 }
 
 impl Default for OnlineOptions {
@@ -126,6 +128,7 @@ impl Default for OnlineOptions {
             login: None,
             franz_go: false,
             few_changes: false,
+            messages_per_second: LIGHT_RATE,
         }
     }
 }
@@ -207,8 +210,7 @@ async fn run_script(run: &ScenarioRun, options: OnlineOptions) -> Result<OnlineR
         user: ZkCredentials { user: USER.to_owned(), password: Secret::new(PASSWORD) },
         issued: login.issuer().map(|issuer| issuer.client(USER)),
         topics: "work".to_owned(),
-        // Each message is a request of its own, and 100 a second would keep a core busy.
-        messages_per_second: 30,
+        messages_per_second: options.messages_per_second,
         messages_per_round: 3000,
         transaction_size: 20,
     };

@@ -29,8 +29,9 @@ use testbed::kafka::acl::{ALLOW, LITERAL, READ, TOPIC};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
-/// Total number of changes per second.
-const CHANGES_PER_SECOND: u64 = 20;
+/// Total number of changes per second. They are costly, because for each one every broker in ZooKeeper mode lists the
+/// notifications of the last 15 minutes.
+const CHANGES_PER_SECOND: u64 = 10;
 
 /// How often to check the final value, because a broker may not have received it yet.
 const LOOKS_MAX: u32 = 20;

@@ -5,7 +5,7 @@ use diagnostics::Failure;
 use testbed::kafka::{KafkaInstallation, TestedRelease};
 use zk_session::config::{Secret, ZkCredentials};
 
-use super::WorkloadPlan;
+use super::{LIGHT_RATE, WorkloadPlan};
 
 /// At least two brokers, any of which can be restarted while groups and transactions go on.
 pub fn brokers_for_clients(count: i32, release: TestedRelease) -> ClusterSetup {
@@ -34,7 +34,7 @@ impl WorkloadPlan {
             user: ZkCredentials { user: user.to_owned(), password: Secret::new(password) },
             issued: None,
             topics: "work".to_owned(),
-            messages_per_second: 25,
+            messages_per_second: LIGHT_RATE,
             messages_per_round: 1000,
             transaction_size: 20,
         })

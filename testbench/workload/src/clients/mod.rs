@@ -36,7 +36,7 @@ pub use self::ledger::WorkloadTopic;
 pub(crate) use self::ledger::{AllPauses, EventCounts};
 pub use self::light_use::brokers_for_clients;
 pub use self::pauses::PhasePauses;
-pub use self::plan::WorkloadPlan;
+pub use self::plan::{LIGHT_RATE, WorkloadPlan};
 pub(crate) use self::verdict::WorkloadVerdict;
 
 /// How long it may take until all clients work.

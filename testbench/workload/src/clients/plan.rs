@@ -25,6 +25,10 @@ const SESSION_TIMEOUT_MS: u64 = 20_000;
 /// so a partition that is stuck is noticed soon. With more partitions, some may get none.
 const KEYS: u32 = 12;
 
+/// The number of messages per second at which each of six partitions gets at least one a second. Each message causes several
+/// requests, so 100 a second would keep a core busy.
+pub const LIGHT_RATE: u32 = KEYS;
+
 /// Largest Java heap of a client.
 const HEAP: &str = "-Xmx128m";
 
