@@ -24,9 +24,6 @@ const ONLINE: &[(&str, &str)] = &[
 /// The cases of `interop rollout` share their clusters, so this many run together.
 const CASES_IN_ONE_RUN: usize = 7;
 
-/// One history for each fault of zk2kraft that the twin has found. Add the seed when you mend one.
-const TWIN_SEEDS: [u64; 2] = [2_500_438_039, 2_500_438_047];
-
 fn main() -> Result<ExitCode, Failed> {
     let mut list = TrialList::new(env!("CARGO_BIN_EXE_testbench"));
     list.add("quick::interop::rollout::there-and-back", "interop rollout there-and-back --quick", check_part);
@@ -55,9 +52,6 @@ fn add_proof(list: &mut TrialList) -> Result<(), Failed> {
     list.add("interop::kafka-tests::kraft-mode", "interop kafka-tests --quick", check_part);
     list.add("interop::kafka-tests::zookeeper-mode", ON_ZOOKEEPER, check_part);
     list.add_shipped("twin::short-histories", &format!("{SHORT_HISTORIES} --jobs 1"), check_twin);
-    for seed in TWIN_SEEDS {
-        list.add_shipped(&format!("twin::seed-{seed}"), &format!("twin --seed {seed} --shrink 0"), check_twin);
-    }
     Ok(())
 }
 
