@@ -5,7 +5,7 @@ use zk_session::config::{Secret, ZkClientConfig, ZkCredentials};
 use zk_session::real::ZooKeeperConnector;
 use zk_session::{ConnectError, ZkAcl, ZkCode, ZkConnector, ZkError, ZkOp, ZkPermissions};
 
-use crate::{config, connect, own_server, run, session};
+use crate::{config, connect, open_long_session, own_server, run, session};
 
 fn credentials(user: &str, password: &str) -> ZkCredentials {
     ZkCredentials { user: user.to_owned(), password: Secret::new(password) }
@@ -28,7 +28,8 @@ fn as_user(server: &ZkServer, user: &str, password: &str) -> ZooKeeperConnector 
 fn a_sasl_user_owns_what_it_creates_also_after_resuming() {
     run(async {
         let server = sasl_server(&[]).await;
-        let s = connect(&as_user(&server, "kafka", "kafka \"secret\"\\")).await;
+        let sasl = Some(credentials("kafka", "kafka \"secret\"\\"));
+        let s = open_long_session(ZkClientConfig { sasl, ..config(&server.address()) }).await;
         s.multi(vec![ZkOp::create("/secret", "x", ZkAcl::creator_all())]).await.unwrap();
         let stored = s.get_acl("/secret").await.unwrap().0;
         let [entry] = stored.entries() else { panic!("{stored:?}") };

@@ -8,7 +8,7 @@ use zk_session::config::ZkClientConfig;
 use zk_session::real::ZooKeeperConnector;
 use zk_session::{SessionState, ZkFuture, ZkOp, ZkSession};
 
-use crate::{config, connect, node, own_server, run, session};
+use crate::{config, connect, node, open_long_session, own_server, run};
 
 /// How long an ensemble may take until it serves requests again.
 const PATIENCE: Duration = Duration::from_secs(90);
@@ -52,7 +52,7 @@ async fn assert_prefix(s: &dyn ZkSession) -> i32 {
 fn a_chain_cut_by_kill_nine_is_applied_as_a_prefix_and_goes_on_behind_it() {
     run(async {
         let mut server = own_server(ServerOptions::default()).await;
-        let mut s = session(&server.address()).await;
+        let mut s = open_long_session(config(&server.address())).await;
         s.multi(vec![node("/marker"), node("/n")]).await.unwrap();
         let mut length = 0;
         for round in 0..4 {

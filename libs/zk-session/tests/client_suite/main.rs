@@ -27,6 +27,9 @@ use zk_session::{ZkAcl, ZkConnector, ZkOp, ZkSession};
 /// Longer than any delay on a busy machine, and within the servers' limits of 2 to 20 ticks.
 const SESSION_TIMEOUT: Duration = Duration::from_secs(8);
 
+/// A restarted server counts a session's time from when it has read its files, which on a busy machine is long before it answers.
+const SESSION_TIMEOUT_FOR_RESTARTS: Duration = Duration::from_secs(60);
+
 /// Runs a test's body on its own runtime. This function is compiled once for all tests.
 fn run<T>(body: impl Future<Output = T>) -> T {
     let body: Pin<&mut dyn Future<Output = T>> = pin!(body);
@@ -40,7 +43,8 @@ async fn shared_server() -> &'static ZkServer {
 }
 
 /// A separate server that a test may break.
-async fn own_server(options: ServerOptions) -> ZkServer {
+async fn own_server(mut options: ServerOptions) -> ZkServer {
+    options.extra.push(format!("maxSessionTimeout={}", SESSION_TIMEOUT_FOR_RESTARTS.as_millis()));
     ZkServer::start(options).await.unwrap_or_else(|error| panic!("this test needs a real ZooKeeper: {error}"))
 }
 
@@ -66,6 +70,12 @@ async fn connect(connector: &dyn ZkConnector) -> Arc<dyn ZkSession> {
 /// Opens a session with the tests' defaults.
 async fn session(address: &str) -> Arc<dyn ZkSession> {
     connect(&connector(address)).await
+}
+
+/// Opens a session that can be resumed after a restart of an [`own_server`].
+async fn open_long_session(config: ZkClientConfig) -> Arc<dyn ZkSession> {
+    let config = ZkClientConfig { session_timeout: SESSION_TIMEOUT_FOR_RESTARTS, ..config };
+    connect(&ZooKeeperConnector::new(config)).await
 }
 
 /// An op that creates a node without data that any client may access.

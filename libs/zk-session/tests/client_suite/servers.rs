@@ -11,14 +11,14 @@ use zk_servers::server::{ServerOptions, ZkEnsemble, ZkServer};
 use zk_servers::unique_path;
 use zk_session::{CreateMode, NodeData, ReadOutcome, SessionState, ZkAcl, ZkOp, ZkRead};
 
-use crate::{node, own_server, run, session, shared_server};
+use crate::{config, node, open_long_session, own_server, run, session, shared_server};
 
 #[test]
 fn a_killed_server_comes_back_with_its_data_and_its_sessions() {
     run(async {
         let mut server = own_server(ServerOptions::default()).await;
         assert_eq!(server.read_mode().await.as_deref(), Some("standalone"));
-        let s = session(&server.address()).await;
+        let s = open_long_session(config(&server.address())).await;
         let (path, data, acl) = ("/e".to_owned(), Bytes::new(), ZkAcl::world_all());
         s.multi(vec![ZkOp::Create { path, data, acl, mode: CreateMode::Ephemeral }]).await.unwrap();
         let (pid, address) = (server.pid().unwrap(), server.address());

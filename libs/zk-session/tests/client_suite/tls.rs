@@ -10,7 +10,7 @@ use zk_session::config::{TlsFiles, ZkClientConfig};
 use zk_session::real::ZooKeeperConnector;
 use zk_session::{ConnectError, ZkConnector};
 
-use crate::{config, connect, node, own_server, run};
+use crate::{config, connect, node, open_long_session, own_server, run};
 
 /// Two authorities; the first one has signed certificates for a server (with the name "localhost") and a client.
 struct Certificates {
@@ -109,7 +109,7 @@ fn a_trusted_server_is_spoken_to_with_tls_and_no_other() {
         let certificates = Certificates::make();
         let mut server = certificates.server(false).await;
         let address = server.secure_address();
-        let s = connect(&certificates.connector(&address, "ca.pem", None)).await;
+        let s = open_long_session(certificates.config(&address, "ca.pem", None)).await;
         s.multi(vec![node("/a")]).await.unwrap();
 
         for (address, truststore) in [

@@ -174,7 +174,8 @@ fn the_crates_persistent_watches_fall_silent_after_a_reconnect() {
 fn the_crate_expires_a_session_that_lives_and_ours_is_resumed() {
     run(async {
         let mut server = own_server(ServerOptions::default()).await;
-        let session_timeout = Duration::from_secs(4);
+        // The test waits this long for the crate to give up, and later must resume within the same time.
+        let session_timeout = Duration::from_secs(15);
         let client = raw(&server.address(), session_timeout).await;
         let ephemeral = zk::CreateMode::Ephemeral.with_acls(zk::Acls::anyone_all());
         client.create("/crates", b"", &ephemeral).await.unwrap();
