@@ -83,7 +83,8 @@ fn build_nextest_command(args: &ProveArgs) -> Command {
 }
 
 /// The files that scenarios run, as git takes them. Pages are left out, or committing the results would make them stale.
-const TESTED_FILES: &str = ". :!docs :!*.md :!.ci :!.github :!xtask";
+/// So are the folders of integration tests, which no scenario runs.
+const TESTED_FILES: &str = ". :!docs :!*.md :!.ci :!.github :!xtask :!*/tests/*/*";
 
 /// The last commit that changed one of [`TESTED_FILES`].
 fn find_commit_of_code(checkout: &Path) -> anyhow::Result<String> {
