@@ -340,7 +340,8 @@ pub(super) async fn run_with_deletion_after_order(run: &ScenarioRun) -> Result<(
     cluster.brokers[2].stop().await?;
     cluster.start_controllers().await?;
     let go = cluster.spawn_step("takeover --without-broker 0 --json")?;
-    wait_until("the order stands", async || cluster.read_status().await["taking_over"] == true).await?;
+    // The order has broker 1 probed again, and it would fail that probe if it had already dropped the topics.
+    wait_until("the order waits only for broker 2", async || list_awaited_brokers(&cluster).await == [2]).await?;
     run.step("the topics are deleted");
     delete(&cluster, &[SINGLE, used]).await?;
     for topic in [SINGLE, used] {
@@ -448,6 +449,14 @@ async fn require_rollback_refused(run: &ScenarioRun, cluster: &TestCluster<'_>) 
     let is_refused = output.has_failed_with(MessageCode::DeletedReplicaKept.about(format_args!("0/{SINGLE}")));
     run.check("`rollback` is refused, and names the broker and the topic", is_refused, &output);
     if output.succeeded() { Err(Failure::failed("the role has gone back")) } else { Ok(()) }
+}
+
+/// The brokers that keep the controller from taking over.
+async fn list_awaited_brokers(cluster: &TestCluster<'_>) -> Vec<i64> {
+    let status = cluster.read_status().await;
+    let unready = status["unready"].as_array().into_iter().flatten();
+    let awaited = unready.filter(|broker| !list_texts(&broker["reasons"]).is_empty());
+    awaited.filter_map(|broker| broker["id"].as_i64()).collect()
 }
 
 fn has_old_replica(cluster: &TestCluster<'_>) -> bool {
