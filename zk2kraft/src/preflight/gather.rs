@@ -24,7 +24,7 @@ use metadata_core::store::MetadataStore as _;
 use store_zk::access_lists::AccessLists;
 use store_zk::{ZkStore, ZkStoreOptions};
 use tokio::task::JoinSet;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 use zk_session::ZkConnector;
 use zk_session::config::{PasswordEncoderSettings, ZkSettings};
 use znodes::import::{ImportError, ImportProblem};
@@ -46,6 +46,12 @@ pub struct ZooKeeperCluster {
 
 /// How long to wait for a connection to a listener.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// How often the metadata is read if each reading has other problems.
+const READINGS_MAX: usize = 5;
+
+/// The time that Kafka's controller gets to complete a change before the metadata is read again.
+const PAUSE_BETWEEN_READINGS: Duration = Duration::from_secs(1);
 
 fn explain_read_error(error: Error) -> Failure {
     let step = match error.kind() {
@@ -187,13 +193,13 @@ fn open_store(zookeeper: &ZooKeeperTarget, cluster_id: &str, facts: &ClusterFact
     ZkStore::new(Arc::clone(&zookeeper.connector), options)
 }
 
-/// The metadata once more; `None` if it can't be copied.
+/// The metadata once more, or else the znodes that can't be copied.
 pub(super) async fn read_image(
     zookeeper: &ZooKeeperTarget,
     cluster_id: &str,
     facts: &ClusterFacts,
-) -> Result<Option<MetadataImage>, Failure> {
-    Ok(load_image(&open_store(zookeeper, cluster_id, facts), facts).await?.0)
+) -> Result<(Option<MetadataImage>, Vec<ImportProblem>), Failure> {
+    load_image(&open_store(zookeeper, cluster_id, facts), facts).await
 }
 
 /// Reads the metadata as the copy would.
@@ -239,7 +245,30 @@ async fn read_replicas(
 }
 
 /// The image, or else the znodes that can't be copied.
+///
+/// Kafka's controller needs several writes for one change. For example, a new partition has no state for a moment, like one
+/// that has lost it. So a problem counts when two readings in a row have it.
 async fn load_image(
+    store: &ZkStore,
+    facts: &ClusterFacts,
+) -> Result<(Option<MetadataImage>, Vec<ImportProblem>), Failure> {
+    let (mut image, mut problems) = load_image_once(store, facts).await?;
+    for _ in 1..READINGS_MAX {
+        if problems.is_empty() {
+            break;
+        }
+        sleep(PAUSE_BETWEEN_READINGS).await;
+        let earlier = problems;
+        (image, problems) = load_image_once(store, facts).await?;
+        let lasting: Vec<_> = problems.iter().filter(|problem| earlier.contains(problem)).cloned().collect();
+        if !lasting.is_empty() {
+            return Ok((None, lasting));
+        }
+    }
+    Ok((image, problems))
+}
+
+async fn load_image_once(
     store: &ZkStore,
     facts: &ClusterFacts,
 ) -> Result<(Option<MetadataImage>, Vec<ImportProblem>), Failure> {

@@ -28,7 +28,12 @@ pub(super) async fn confirm_differences(
     if !facts.log_directories.has_differences() {
         return Ok(());
     }
-    let Some(image) = read_image(zookeeper, &summary.cluster_id, facts).await? else { return Ok(()) };
+    let (image, problems) = read_image(zookeeper, &summary.cluster_id, facts).await?;
+    let Some(image) = image else {
+        // The differences stay unconfirmed, and the operator learns why.
+        facts.zookeeper.problems = problems;
+        return Ok(());
+    };
     let second = match setup {
         Some(setup) => check_log_directories(&list_on_machines(setup, facts).await?, &image, &summary.cluster_id),
         None => compare_log_directories(&image, &summary.cluster_id, &facts.brokers.files),

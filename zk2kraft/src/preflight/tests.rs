@@ -1,5 +1,6 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use checks::{
     BrokerFile, ClusterFacts, Code, ControllerFacts, Finding, MigrationProcedure, Severity, check_all, group_findings,
@@ -73,6 +74,41 @@ const OF_HEALTHY: [Code; 8] = [
     Code::SessionShorter,
     Code::TooFewReplicas,
 ];
+
+/// Deletes the state of some partition. Returns its path, and the write that puts it back.
+fn remove_partition_state(server: &FakeZooKeeper) -> (String, ZkOp) {
+    let (path, node) = server.dump().into_iter().find(|(path, _)| path.ends_with("/partitions/0/state")).unwrap();
+    server.foreign(vec![ZkOp::delete(&path, None)]).unwrap();
+    let creation = ZkOp::create(&path, node.data, node.acl);
+    (path, creation)
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_partition_whose_state_is_written_late_is_no_problem() {
+    let cluster = CapturedCluster::healthy();
+    let facts = cluster.facts(None).await;
+    let (_, creation) = remove_partition_state(&cluster.server);
+    let slow_controller = async {
+        tokio::time::sleep(Duration::from_millis(200)).await;
+        cluster.server.foreign(vec![creation]).unwrap();
+    };
+    let (read, ()) = tokio::join!(gather::read_image(&cluster.zookeeper, "cluster", &facts), slow_controller);
+    let (image, problems) = read.unwrap();
+    assert_eq!(problems, []);
+    assert!(image.is_some());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_second_reading_that_fails_is_reported() {
+    let cluster = CapturedCluster::healthy();
+    let mut found =
+        gather(&cluster.zookeeper, &controllers(""), Vec::new(), &ChannelSecurity::default()).await.unwrap();
+    found.facts.log_directories.strays.push((NodeId(1), "passing-0".to_owned()));
+    let (state, _) = remove_partition_state(&cluster.server);
+    second_reading::confirm_differences(&cluster.zookeeper, None, &mut found).await.unwrap();
+    let named: Vec<_> = found.facts.zookeeper.problems.iter().map(|problem| &problem.path).collect();
+    assert_eq!(named, [&state]);
+}
 
 #[tokio::test(start_paused = true)]
 async fn each_planted_defect_is_named_by_its_code_and_a_healthy_cluster_by_none() {

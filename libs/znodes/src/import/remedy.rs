@@ -104,7 +104,8 @@ impl fmt::Display for ImportRemedy {
                 write!(f, "set it to [{brokers}] in `{key}`")
             }
             Self::RestoreState => f.write_str(
-                "write {\"version\":1,\"leader\":N,\"leader_epoch\":E,\"controller_epoch\":1,\"isr\":[N]}, where N is the broker \
+                "if the partition was being created, try again; otherwise \
+                 write {\"version\":1,\"leader\":N,\"leader_epoch\":E,\"controller_epoch\":1,\"isr\":[N]}, where N is the broker \
                  that has the most of its messages, and E is above the last epoch in that broker's leader-epoch-checkpoint",
             ),
             Self::RestoreProducerIds => f.write_str(
