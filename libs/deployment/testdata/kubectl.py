@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S python3 -IS
 """A model of Kubernetes with one StatefulSet `k` of one pod, for the contract of its port. `--context` is the folder with its state.
 
 It has what the port relies on: a write needs the latest version of its object, and a pod comes back from the template or from the current

@@ -105,7 +105,7 @@ fn main() -> ExitCode {
         Ok(Some(program)) => {
             // This returns only if the program can't be started. From here on, signals and the exit code are those of
             // the program.
-            let error = without_own_package(&program).args(arguments).exec();
+            let error = prepare_command(&program, &program).args(arguments).exec();
             fail(&format!("{} can't be run", program.display()), &error)
         }
         Err(error) => fail("cargo can't be run", &error),
@@ -125,12 +125,18 @@ fn build(package: &str, profile: BuildProfile) -> io::Result<Option<PathBuf>> {
         eprintln!("cargo xtask: {}", profile.first_build());
     }
     let cargo = env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
-    let mut cargo = without_own_package(Path::new(&cargo));
+    let mut cargo = prepare_command(Path::new(&cargo), &program);
     cargo.args(["build", "--profile", profile.name(), "--package", package]);
-    if env::var_os("CARGO_INCREMENTAL").is_none() && !program.parent().is_some_and(compiled_incrementally) {
-        cargo.env("CARGO_INCREMENTAL", "0");
-    }
     Ok(cargo.status()?.success().then_some(program))
+}
+
+/// A call of cargo, or of the `built` program. Both get the same environment, because verbs such as `test` call cargo too.
+fn prepare_command(program: &Path, built: &Path) -> Command {
+    let mut command = without_own_package(program);
+    if env::var_os("CARGO_INCREMENTAL").is_none() && !built.parent().is_some_and(compiled_incrementally) {
+        command.env("CARGO_INCREMENTAL", "0");
+    }
+    command
 }
 
 /// Whether a folder of built programs has incremental compilation data for our crates. Such data makes the first build
