@@ -11,7 +11,7 @@ permissions:
 
 concurrency:
   group: ci-${{ github.ref }}
-  cancel-in-progress: true
+  cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
 jobs:
   ci:
@@ -28,3 +28,9 @@ jobs:
         run: sudo apt-get update && sudo apt-get install --yes debian-archive-keyring
       - name: Run the checks
         run: sudo --preserve-env env PATH="$PATH" JAVA_HOME="$JAVA_HOME_17_X64" .ci/run
+      - name: Keep the logs
+        if: ${{ !success() }}
+        uses: actions/upload-artifact@v4
+        with:
+          name: logs
+          path: target/test-output

@@ -18,11 +18,12 @@ jobs:
       fail-fast: false
       matrix:
         command:
-          # `interop containers` needs version 1 of the control groups, which GitHub's machines don't have.
-          - prove --shard 1/4 --skip interop::containers
-          - prove --shard 2/4 --skip interop::containers
-          - prove --shard 3/4 --skip interop::containers
-          - prove --shard 4/4 --skip interop::containers
+          # `interop containers` needs version 1 of the control groups, and `clients releases` needs Debian 12. GitHub's machines
+          # have neither.
+          - prove --shard 1/4 --skip interop::containers --skip clients::releases
+          - prove --shard 2/4 --skip interop::containers --skip clients::releases
+          - prove --shard 3/4 --skip interop::containers --skip clients::releases
+          - prove --shard 4/4 --skip interop::containers --skip clients::releases
           - explore sim --minutes 60
           - explore twin --minutes 120
           - explore fuzz --minutes 60
@@ -47,13 +48,23 @@ jobs:
           sudo apt-get update
           sudo DEBIAN_FRONTEND=noninteractive apt-get install --yes --no-install-recommends \
             debian-archive-keyring debootstrap krb5-admin-server krb5-kdc musl-tools systemd-container
+      # The old releases of kafka-python don't run on Python 3.12.
+      - uses: actions/setup-python@v5
+        with:
+          python-version: "3.11"
       # The machines get Java 8 and 11 from conda-forge.
       - uses: mamba-org/setup-micromamba@v2
         if: startsWith(matrix.command, 'prove')
       - name: Run it
         run: sudo --preserve-env env PATH="$PATH" JAVA_HOME="$JAVA_HOME_17_X64" cargo xtask ${{ matrix.command }}
+      # A scenario that fails leaves its transcript and the servers' logs in a folder that only root may read.
+      - name: Collect the logs
+        if: ${{ !success() }}
+        run: |
+          sudo mkdir -p target/test-output
+          sudo find /tmp -mindepth 2 -maxdepth 2 -user root -name '*.log' -exec cp --parents --no-preserve=mode --target-directory target/test-output {} +
       - name: Keep the logs
-        if: failure()
+        if: ${{ !success() }}
         uses: actions/upload-artifact@v4
         with:
           name: logs-${{ strategy.job-index }}
