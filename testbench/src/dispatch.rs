@@ -31,7 +31,7 @@ pub(crate) enum TestbenchVerb {
 impl VerbSet for TestbenchVerb {
     const ABOUT: &str = "Runs, tries and proves the migration from ZooKeeper to KRaft. There are also `cargo xtask demo`, \
                          `sim`, `chaos`, `fleet` and `fetch`, and for work on the repository `test`, `ci`, `prove`, `explore`, \
-                         `fix` and `codegen`";
+                         `fuzz`, `fix`, `codegen` and `dist`";
 
     fn run(self, shell: &Shell) -> VerbResult {
         match self {

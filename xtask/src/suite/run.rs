@@ -100,7 +100,10 @@ impl TestSuite {
         let runs = runs.buffer_unordered(PROGRAMS_AT_ONCE).try_concat();
         let (mut tests, documented) = tokio::try_join!(runs, self.finish_doc_tests())?;
         tests.extend_from_slice(documented);
-        ensure!(!tests.is_empty(), "no test matches");
+        ensure!(
+            !tests.is_empty(),
+            "no test matches. If you have copied a name from a report, leave out its first two parts: the crate and the program"
+        );
         if self.options.scope == SuiteScope::Workspace {
             tests.extend(promises::account(&repository_root(), &tests));
             tests.extend(duties::account(&repository_root(), &tests));
