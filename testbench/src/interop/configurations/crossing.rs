@@ -2,9 +2,10 @@
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
-use std::process::Stdio;
+use std::process::{ExitStatus, Stdio};
+use std::time::Duration;
 
-use cluster::{InteropLab, failed, includes_code, list_texts};
+use cluster::{InteropLab, MessageCode, STEP_MAX, failed, includes_code, list_texts};
 use diagnostics::Failure;
 use kafka_config::controller_config::keys;
 use kafka_config::{BrokerConfig, Properties, SecurityProtocol};
@@ -17,10 +18,13 @@ use testbed::subprocess::{
     controller_command, end, find_own_program, run_for_output, run_to_success, this_program, wait_for_status,
 };
 use tokio::process::{Child, Command};
+use tokio::time::{Instant, sleep};
 
 use super::shape::{PlaceholderValues, SampleConfiguration};
 
 const CONTROLLER: &str = "3000";
+
+const PAUSE_BEFORE_ASKING_AGAIN: Duration = Duration::from_millis(200);
 
 /// The users at the controllers' listener, as in docs/tutorial.md. The passwords protect nothing.
 const USERS: &str = "org.apache.kafka.common.security.plain.PlainLoginModule required username=\"controller\" \
@@ -353,6 +357,23 @@ impl ControllerProcess {
         Ok(next)
     }
 
+    /// Asks `next` until it no longer says to wait, as it does before the controller's first look at the clients.
+    async fn run_next(
+        &self,
+        asked: &NextArguments<'_>,
+        kafka: &KafkaInstallation,
+    ) -> Result<(ExitStatus, Value), Failure> {
+        let deadline = Instant::now() + STEP_MAX;
+        loop {
+            let (status, object) = run_for_output(self.build_next_command(asked, kafka)?).await?;
+            let must_wait = includes_code(&list_texts(&object["codes"]), MessageCode::RestartMustWait);
+            if !must_wait || Instant::now() > deadline {
+                return Ok((status, object));
+            }
+            sleep(PAUSE_BEFORE_ASKING_AGAIN).await;
+        }
+    }
+
     /// Has `next` print the configuration that it has written: with nothing else, because it may be piped into a file.
     async fn is_the_same_on_stdout(&self, asked: &NextArguments<'_>, kafka: &KafkaInstallation) -> Result<(), Failure> {
         let mut next = Command::new(find_own_program()?);
@@ -379,7 +400,7 @@ impl ControllerProcess {
         tools: &CrossingTools,
         code: &str,
     ) -> Result<Value, Failure> {
-        let (status, object) = run_for_output(self.build_next_command(asked, &tools.old)?).await?;
+        let (status, object) = self.run_next(asked, &tools.old).await?;
         if matches!(status.code(), Some(1 | 3)) && includes_code(&list_texts(&object["codes"]), code) {
             return Ok(object);
         }
@@ -443,7 +464,7 @@ impl ControllerProcess {
                 .map_err(failed("the command that `next` shows fails"))?;
         }
         for kafka in [&tools.old, &tools.new] {
-            let (status, object) = run_for_output(self.build_next_command(&asked, kafka)?).await?;
+            let (status, object) = self.run_next(&asked, kafka).await?;
             if !status.success() {
                 return Err(Failure::failed("`next` writes no configuration").why(object.to_string()));
             }
