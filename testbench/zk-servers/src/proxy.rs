@@ -400,7 +400,8 @@ async fn give_requests(
                     progress.end_before(number_at(&frame, 0));
                     to_server.write_all(&frame).await?;
                 } else if progress.end_when_answered() {
-                    return Ok(());
+                    // Some replies may still be queued. They are passed on when the server has closed its side too.
+                    to_server.shutdown().await?;
                 }
                 // The direction of the replies ends the connection; nothing more is sent to the server.
                 std::future::pending::<()>().await;

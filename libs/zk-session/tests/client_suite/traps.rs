@@ -258,3 +258,21 @@ fn an_answer_that_never_comes_is_unknown_and_the_session_lives_on() {
         }
     });
 }
+
+/// The tests above, and those of conformance, rely on this.
+#[test]
+fn the_proxy_delivers_the_replies_that_it_holds_when_it_drops_a_request() {
+    run(async {
+        let (proxy, path) = proxied().await;
+        let s = session(&proxy.address()).await;
+        let direct = session(&shared_server().await.address()).await;
+        proxy.set_delay(Duration::from_millis(500));
+        proxy.fail(RequestFilter::Multi, 1, ProxyFault::DropRequest);
+        let earlier = format!("{path}/earlier");
+        let answered = s.multi(vec![node(&earlier)]);
+        while direct.exists(&earlier).await.unwrap().is_none() {}
+        let dropped = s.multi(vec![node(&format!("{path}/dropped"))]);
+        answered.await.unwrap();
+        dropped.await.unwrap_err();
+    });
+}
