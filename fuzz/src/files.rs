@@ -63,6 +63,6 @@ pub(crate) const BACKUPS: FuzzTarget = FuzzTarget {
             let lines: Vec<_> = file.split_inclusive(|byte| *byte == b'\n').collect();
             lines[1..].chunks(8).map(|chunk| [&lines[..1], chunk].concat().concat()).collect()
         };
-        read_files("libs/znodes/testdata/captured", "jsonl").into_iter().flat_map(excerpts).collect()
+        read_files("libs/kafka/znodes/testdata/captured", "jsonl").into_iter().flat_map(excerpts).collect()
     },
 };

@@ -12,7 +12,7 @@ use crate::FuzzTarget;
 use crate::captures::{read_base64_lines, read_files};
 use crate::script::{complete, join, split};
 
-const CAPTURED: &str = "libs/kafka-log/testdata/captured";
+const CAPTURED: &str = "libs/kafka/kafka-log/testdata/captured";
 
 /// Where a batch has its length, its checksum, and the bytes that the checksum covers.
 const LENGTH: std::ops::Range<usize> = 8..12;

@@ -38,7 +38,7 @@ pub(crate) const RESPONSES: FuzzTarget = FuzzTarget {
 
 /// The messages that Kafka has encoded with classes whose names have this suffix.
 pub(crate) fn golden(suffix: &str) -> impl Iterator<Item = (ApiKey, GoldenMessage)> {
-    read_golden_messages("libs/kafka-wire/testdata/golden-rpcs.tsv").into_iter().filter_map(move |message| {
+    read_golden_messages("libs/kafka/kafka-wire/testdata/golden-rpcs.tsv").into_iter().filter_map(move |message| {
         let name = message.name.strip_suffix(suffix)?;
         Some((ApiKey::iter().find(|key| format!("{key:?}") == name)?, message))
     })

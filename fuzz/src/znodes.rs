@@ -138,7 +138,7 @@ fn check_round_trip<T>(
 fn captured_trees(target: &str) -> Vec<Vec<u8>> {
     let mut seeds =
         BTreeSet::from_iter(UNCAPTURED.iter().filter(|it| is_in(target, it.0)).map(|it| line(it.0, it.1.as_bytes())));
-    for file in read_files("libs/znodes/testdata/captured", "jsonl") {
+    for file in read_files("libs/kafka/znodes/testdata/captured", "jsonl") {
         let mut groups: BTreeMap<String, Vec<u8>> = BTreeMap::new();
         let tree = ZkBackup::parse(&String::from_utf8_lossy(&file)).expect("the capture is valid").znodes;
         for (path, znode) in tree.iter().filter(|(path, _)| is_in(target, path)) {

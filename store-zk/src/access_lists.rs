@@ -394,8 +394,8 @@ mod tests {
     #[tokio::test]
     async fn a_tree_that_is_read_piece_by_piece_is_judged_as_a_whole_one() {
         for captured in [
-            include_str!("../../libs/znodes/testdata/captured/kafka-3.9.2.jsonl"),
-            include_str!("../../libs/znodes/testdata/captured/kafka-3.9.2-secure.jsonl"),
+            include_str!("../../libs/kafka/znodes/testdata/captured/kafka-3.9.2.jsonl"),
+            include_str!("../../libs/kafka/znodes/testdata/captured/kafka-3.9.2-secure.jsonl"),
         ] {
             let backup = ZkBackup::parse(captured).unwrap();
             let client = ZkClientConfig::from_connect_string("z:1").unwrap();

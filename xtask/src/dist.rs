@@ -33,7 +33,7 @@ const DOCUMENTS: [&str; 9] = [
     "LICENSE",
     "SECURITY.md",
     "docs",
-    "libs/deployment/agent",
+    "libs/operator/deployment/agent",
     "zk2kraft/package",
 ];
 

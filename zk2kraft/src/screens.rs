@@ -17,7 +17,7 @@ use znodes::backup::ZkBackup;
 use crate::cli::ZooKeeperTarget;
 use crate::preflight::{CheckResults, CheckSummary, gather};
 
-const CAPTURED: &str = include_str!("../../libs/znodes/testdata/captured/kafka-3.9.2.jsonl");
+const CAPTURED: &str = include_str!("../../libs/kafka/znodes/testdata/captured/kafka-3.9.2.jsonl");
 
 /// Longer than a broker's session.
 const NOTICED_WITHIN: Duration = Duration::from_secs(30);

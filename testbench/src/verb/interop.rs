@@ -50,7 +50,7 @@ struct CaptureArgs {
     #[arg(long, value_name = "RELEASE")]
     kafka: Vec<TestedRelease>,
 
-    /// Folder for the files; existing ones are replaced [default: libs/znodes/testdata/captured]
+    /// Folder for the files; existing ones are replaced [default: libs/kafka/znodes/testdata/captured]
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
 }
@@ -182,7 +182,7 @@ async fn capture_trees(args: &CaptureArgs, shell: &Shell) -> VerbResult {
     }
     let releases =
         if args.kafka.is_empty() { vec![TestedRelease::V3_9, TestedRelease::V2_4] } else { args.kafka.clone() };
-    let out = args.out.clone().unwrap_or_else(|| repository_root().join("libs/znodes/testdata/captured"));
+    let out = args.out.clone().unwrap_or_else(|| repository_root().join("libs/kafka/znodes/testdata/captured"));
     let captured = capture(&InteropLab::new(shell, None)?, &releases, &out).await?;
     let objects: Vec<_> = captured.iter().map(CapturedObject::from).collect();
     let head = ["file", "znodes", "KiB"].map(str::to_owned);

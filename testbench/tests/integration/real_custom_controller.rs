@@ -3,7 +3,7 @@
 #[path = "../../examples/custom_controller.rs"]
 #[expect(dead_code, reason = "its main function is for the command line")]
 mod custom_controller;
-#[path = "../../../libs/controller/examples/embedded.rs"]
+#[path = "../../../libs/controller/controller/examples/embedded.rs"]
 #[expect(dead_code, reason = "its main function is for the command line")]
 mod embedded;
 

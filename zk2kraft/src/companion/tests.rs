@@ -23,7 +23,7 @@ use super::*;
 use crate::backup::load_in_memory;
 use crate::cli::{ZooKeeperArgs, ZooKeeperTarget};
 
-const CAPTURED: &str = "libs/znodes/testdata/captured/kafka-3.9.2.jsonl";
+const CAPTURED: &str = "libs/kafka/znodes/testdata/captured/kafka-3.9.2.jsonl";
 const SHOWING: ComparisonDetail = ComparisonDetail { differences_max: 10, secrets: false };
 
 fn repository() -> &'static Path {
@@ -46,7 +46,7 @@ mod on_files {
     #[tokio::test]
     async fn a_directory_of_kafkas_controller_is_told_from_ours_and_from_a_brokers() {
         let folder = tempfile::tempdir().unwrap();
-        let captured = repository().join("libs/kafka-log/testdata/captured/3.9.2-static");
+        let captured = repository().join("libs/kafka/kafka-log/testdata/captured/3.9.2-static");
         let voter = KafkaDir::open;
         let properties = |id: i32| format!("version=1\ncluster.id=a-cluster\nnode.id={id}\n");
         let quorum = kafka_log::FoundQuorumState::read(&captured.join("quorum-state")).unwrap();

@@ -18,7 +18,7 @@ use znodes::backup::ZkBackup;
 use super::*;
 use crate::cli::ZooKeeperTarget;
 
-const HEALTHY: &str = include_str!("../../../libs/znodes/testdata/captured/kafka-3.9.2.jsonl");
+const HEALTHY: &str = include_str!("../../../libs/kafka/znodes/testdata/captured/kafka-3.9.2.jsonl");
 
 /// A ZooKeeper with what a real cluster wrote.
 struct CapturedCluster {
@@ -414,7 +414,7 @@ mod on_files {
             format!("{lenient}listener.security.protocol.map=PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT"),
             format!("{lenient}{users}zk2kraft.quorum.voters=3000@192.0.2.1:1"),
         ];
-        let captured = concat!(env!("CARGO_MANIFEST_DIR"), "/../libs/znodes/testdata/captured");
+        let captured = concat!(env!("CARGO_MANIFEST_DIR"), "/../libs/kafka/znodes/testdata/captured");
         let (mut refusals, mut starts) = (BTreeSet::new(), 0);
         for (at, (lines, name)) in
             files.iter().flat_map(|it| ["kafka-3.9.2", "kafka-3.9.2-secure"].map(|name| (it, name))).enumerate()

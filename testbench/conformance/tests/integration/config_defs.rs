@@ -1,4 +1,4 @@
-//! Checks that the configs in `libs/kafka-config/data/config-defs.tsv`, which the controller validates, are those of Kafka
+//! Checks that the configs in `libs/kafka/kafka-config/data/config-defs.tsv`, which the controller validates, are those of Kafka
 //! 3.9. The documentation that Kafka's own classes print is the reference.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -9,7 +9,7 @@ use kafka_config::kraft_mode::in_metadata::DROPPED_TOPIC_CONFIGS;
 use kafka_config::kraft_mode::removed::{REMOVED, advice};
 use testbed::kafka::{KafkaInstallation, KafkaProgram, TestedRelease};
 
-const TABLE: &str = include_str!("../../../../libs/kafka-config/data/config-defs.tsv");
+const TABLE: &str = include_str!("../../../../libs/kafka/kafka-config/data/config-defs.tsv");
 
 /// The end of each value in the documentation.
 const ROW_END: &str = "</td></tr>";

@@ -9,7 +9,7 @@ use zk_servers::{JAVA_QUICK_START, MavenArtifact, class_path, find_java, maven_j
 
 const SOURCE: &str = include_str!("../../../java/configuration/ErrorKinds.java");
 
-/// If this fails for a new release, add its errors to `libs/kafka-common/src/retriable.rs`.
+/// If this fails for a new release, add its errors to `libs/kafka/kafka-common/src/retriable.rs`.
 #[test]
 fn retriable_errors_are_those_of_kafka_4() {
     let artifacts =

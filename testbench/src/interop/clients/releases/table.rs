@@ -6,7 +6,7 @@ use std::path::Path;
 use diagnostics::Failure;
 
 /// The table's path in the repository.
-pub(super) const TABLE_FILE: &str = "libs/checks/testdata/client-releases.tsv";
+pub(super) const TABLE_FILE: &str = "libs/shared/checks/testdata/client-releases.tsv";
 
 /// The logins, as the table and the clients' programs name them.
 pub(super) const LOGINS: [&str; 4] = ["none", "plain", "scram", "mtls"];

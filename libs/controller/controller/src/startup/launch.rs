@@ -1,0 +1,134 @@
+//! Applies the rules of [`CheckStage::Launch`], whichever program starts the controller. Reads only.
+
+use checks::{CheckStage, ClusterFacts, ControllerFacts, FactSource, MigrationProcedure, check, check_part};
+use diagnostics::{Failure, refuse};
+use metadata_core::id::NodeId;
+use metadata_core::image::MetadataImage;
+use migration::gate::LogPhase;
+use zk_session::ZkConnector;
+use znodes::znode::controller::ControllerZnode;
+use znodes::znode::path;
+
+use super::inspection::inspect_cluster;
+use super::start::{is_first_start, is_uncopied};
+use crate::options::ControllerOptions;
+
+const NOT_STARTED: &str = "the controller was not started";
+
+fn describe_options(options: &ControllerOptions, id: NodeId) -> ClusterFacts {
+    let unserved = || ControllerFacts {
+        procedure: MigrationProcedure::Unserved { is_accepted: options.unserved_brokers },
+        ..ControllerFacts::default()
+    };
+    let mut controllers = options.brokers.as_ref().map_or_else(unserved, |it| it.facts.clone());
+    controllers.ids.insert(id);
+    ClusterFacts { controllers, gathered: [FactSource::ControllerFile].into(), ..ClusterFacts::default() }
+}
+
+/// Applies the rules that need neither the log nor ZooKeeper.
+///
+/// # Errors
+/// Blocked, with every reason.
+pub(crate) fn check_options(options: &ControllerOptions, id: NodeId) -> Result<(), Failure> {
+    refuse(&check_part(CheckStage::Launch, &[FactSource::ControllerFile], &describe_options(options, id)), NOT_STARTED)
+}
+
+/// Applies the rules to a controller whose log has this image. From the claim on the brokers have no other controllers,
+/// so a finding is only logged.
+///
+/// # Errors
+/// Blocked, with every reason; or ZooKeeper can't be read before the claim.
+pub(crate) async fn check_launch(
+    options: &ControllerOptions,
+    id: NodeId,
+    image: &MetadataImage,
+) -> Result<(), Failure> {
+    let checked = match is_first_start(image, &options.settings) {
+        true => check_with_zookeeper(options, id).await,
+        false => check_options(options, id),
+    };
+    let Err(failure) = checked else { return Ok(()) };
+    let may_be_in_charge = match LogPhase::of(image) {
+        // The copy may have been interrupted.
+        LogPhase::PreMigration => may_be_claimed(options.connector.as_ref()).await,
+        _ => !is_uncopied(image),
+    };
+    if !may_be_in_charge {
+        return Err(failure);
+    }
+    tracing::warn!(
+        "this controller starts only because brokers may depend on it; a new one would fail with: {failure:#}"
+    );
+    Ok(())
+}
+
+async fn check_with_zookeeper(options: &ControllerOptions, id: NodeId) -> Result<(), Failure> {
+    let (mut facts, seen) = (describe_options(options, id), inspect_cluster(options.connector.as_ref()).await?);
+    (facts.zookeeper.alive, facts.zookeeper.ownerless) = (seen.alive, seen.ownerless);
+    facts.gathered.insert(FactSource::Registrations);
+    refuse(&check(CheckStage::Launch, &facts), NOT_STARTED)
+}
+
+/// Whether a KRaft controller has the role in ZooKeeper, or that can't be found out.
+async fn may_be_claimed(connector: &dyn ZkConnector) -> bool {
+    let Ok(session) = connector.connect().await else { return true };
+    let is_claimed = match session.get_data(path::CONTROLLER).await {
+        Ok(node) => ControllerZnode::decode(&node.data).is_ok_and(|it| it.is_kraft()),
+        Err(_) => !matches!(session.exists(path::CONTROLLER).await, Ok(None)),
+    };
+    if let Err(error) = session.close().await {
+        tracing::debug!("the session that read the controller's role was not closed: {error}");
+    }
+    is_claimed
+}
+
+#[cfg(test)]
+mod on_a_fake {
+    use std::sync::Arc;
+
+    use kafka_config::Properties;
+    use kafka_config::controller_config::ControllerConfig;
+    use metadata_core::id::{KRaftLeaderEpoch, Position, TimestampMs};
+    use metadata_core::image::MetadataDelta;
+    use metadata_core::record::ZkMigrationState::{Migration, PostMigration, PreMigration};
+    use zk_session::ZkOp;
+    use zk_session::fake::FakeZooKeeper;
+    use znodes::backup::ZkBackup;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_controller_that_brokers_may_depend_on_is_not_refused() {
+        let with_open_listener = "process.roles=controller\nnode.id=3000\nlog.dirs=/d\nzookeeper.connect=z:1\n\
+            listeners=CONTROLLER://localhost:1\nzk2kraft.relay.plaintext=3000@localhost:2\n\
+            listener.security.protocol.map=PLAINTEXT:SASL_PLAINTEXT";
+        let config = ControllerConfig::of(Properties::parse(with_open_listener).unwrap()).unwrap();
+        let backup = ZkBackup::parse(include_str!("../../../../kafka/znodes/testdata/captured/kafka-3.9.2.jsonl")).unwrap();
+        for (state, is_claimed, is_reachable, starts) in [
+            (None, false, true, false),
+            (Some(PreMigration), false, true, false),
+            (Some(PreMigration), true, true, true),
+            (Some(PreMigration), true, false, true),
+            (Some(Migration), true, false, true),
+            (Some(PostMigration), false, false, true),
+        ] {
+            let (zookeeper, id) = (FakeZooKeeper::holding(&backup), config.node_id);
+            if is_claimed {
+                let role = ControllerZnode {
+                    id,
+                    timestamp: None,
+                    kraft_epoch: Some(KRaftLeaderEpoch(1)),
+                    passes_for_broker: true,
+                };
+                zookeeper.foreign(vec![ZkOp::set_data(path::CONTROLLER, role.encode(), None)]).unwrap();
+            }
+            zookeeper.set_reachable(is_reachable);
+            let mut options = ControllerOptions::from_config(&config).unwrap();
+            options.connector = Arc::new(zookeeper.connector());
+            let mut delta = MetadataDelta::new(&MetadataImage::empty());
+            state.iter().for_each(|it| delta.replay(&it.to_record().into()).unwrap());
+            let checked = check_launch(&options, id, &delta.apply(Position::START, TimestampMs(0))).await;
+            assert_eq!(checked.is_ok(), starts, "{state:?}, {is_claimed}, {is_reachable}: {checked:?}");
+        }
+    }
+}

@@ -1,0 +1,377 @@
+//! Runs the acts of a rehearsal, one after the other.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use controller::change::MetadataChange;
+use controller::control::ProgressReporter;
+use controller::{
+    ClusterSummary, ComparisonDetail, ComparisonTarget, Controller, ControllerOptions, RollbackOrder, VerifyReport,
+    compare, explain_stop, inspect_cluster, peak_resident_bytes, zk_store,
+};
+use data_directory::data_dir::DataDir;
+use diagnostics::Failure;
+use metadata_core::id::NodeId;
+use metadata_core::image::MetadataImage;
+use metadata_core::metadata_version::MetadataVersion;
+use migration::DriverState;
+use terminal::Shell;
+use tokio::time::timeout;
+use zk_session::config::ZkSettings;
+use zk_session::fake::FakeZooKeeper;
+use zk_session::{ZkConnector, ZkOp};
+use znodes::backup::ZkBackup;
+use znodes::znode::path;
+
+use super::brokers::ControllerCandidate;
+use super::changes::{self, RehearsalChanges};
+use super::report::{ActReport, RehearsalReport};
+use crate::digest::FamilyDigest;
+
+/// The controllers' id, unless a broker's id is at least as high.
+const NODE_ID: i32 = 3000;
+
+/// How long a migration may wait for the same reason. In a rehearsal nothing would end the wait.
+const WAITING_MAX: Duration = Duration::from_secs(20);
+
+/// How long the simulated brokers may take to elect a controller.
+const ELECTION_MAX: Duration = Duration::from_secs(10);
+
+const COMPARISON_DETAIL: ComparisonDetail = ComparisonDetail { differences_max: 100, secrets: false };
+
+/// What a rehearsal needs besides the backup.
+pub struct RehearsalContext<'a> {
+    /// The settings for ZooKeeper in Kafka's configuration.
+    pub settings: ZkSettings,
+    /// The metadata version of the logs.
+    pub metadata_version: MetadataVersion,
+    /// An empty folder for the controllers' directories.
+    pub folder: &'a Path,
+    /// Prints each finished act.
+    pub shell: &'a Shell,
+}
+
+/// Does everything with the copy that a migration does with a cluster. Dropping the future cancels it.
+///
+/// # Errors
+/// The cluster could not be migrated as it is, with every reason. A difference is not an error.
+pub async fn rehearse(backup: &ZkBackup, stage: RehearsalContext<'_>) -> Result<RehearsalReport, Failure> {
+    let zookeeper = FakeZooKeeper::holding(backup);
+    let connector: Arc<dyn ZkConnector> = Arc::new(zookeeper.connector().as_superuser());
+    let seen = inspect_cluster(connector.as_ref()).await?;
+    let alive = seen.alive_ids();
+    let candidate = match alive.first() {
+        Some(broker) => Some(ControllerCandidate::start_candidacy(*broker, connector.as_ref()).await?),
+        None => None,
+    };
+    let report = RehearsalReport {
+        cluster_id: seen.cluster_id.clone(),
+        brokers: alive.len(),
+        topics: seen.topics,
+        znodes: backup.znodes.len() as u64,
+        ..RehearsalReport::default()
+    };
+    let mut play = RehearsalRun {
+        context: stage,
+        zookeeper,
+        connector,
+        cluster_summary: seen,
+        alive,
+        report,
+        begun: Instant::now(),
+    };
+    let played = play.run_all().await;
+    drop(candidate);
+    played?;
+    play.report.peak_resident_bytes = peak_resident_bytes();
+    Ok(play.report)
+}
+
+struct RehearsalRun<'a> {
+    context: RehearsalContext<'a>,
+    zookeeper: FakeZooKeeper,
+    connector: Arc<dyn ZkConnector>,
+    cluster_summary: ClusterSummary,
+    alive: BTreeSet<NodeId>,
+    report: RehearsalReport,
+    /// When the current act began.
+    begun: Instant,
+}
+
+impl RehearsalRun<'_> {
+    async fn run_all(&mut self) -> Result<(), Failure> {
+        let played = match self.migrate_and_roll_back().await {
+            Ok(before) => self.migrate_again(&before).await,
+            Err(failure) => Err(failure),
+        };
+        played.map_err(|failure| match self.report.acts.last() {
+            None => failure,
+            Some(last) => failure.while_doing(format!("the rehearsal stopped after this act: {}", last.act)),
+        })
+    }
+
+    /// Returns the cluster's metadata as it was first copied.
+    async fn migrate_and_roll_back(&mut self) -> Result<MetadataImage, Failure> {
+        let controller = self.start("first").await?;
+        let status = controller.read_status().await;
+        self.report.copy = status.copy.clone().unwrap_or_default();
+        self.report.partitions = status.partitions;
+        self.report.metadata_version = status.metadata_version.unwrap_or_default();
+        let before = controller.image();
+        self.compare_and_end_act(
+            "copy",
+            format!("{} records in one transaction", self.report.copy.records),
+            &controller,
+        )
+        .await?;
+
+        let plan = RehearsalChanges::new(&before, &self.alive);
+        let mut made = self.apply_changes(&controller, plan.list_creations()).await?;
+        made += self.apply_changes(&controller, plan.list_leader_moves(&controller.image())).await?;
+        self.compare_and_end_act("dual write", format!("{made} changes, each written to both sides"), &controller)
+            .await?;
+
+        self.corrupt_znode()?;
+        let (reporter, _reports) = ProgressReporter::new();
+        let found = controller.verify(COMPARISON_DETAIL, &reporter).await?.total.divergent;
+        let mended = controller.mend().await?;
+        if found == 0 || mended.written == 0 {
+            return Err(Failure::damaged("a znode that was changed behind the controller's back was not found")
+                .next("this is a bug: report it, with a file written by --dump"));
+        }
+        self.compare_and_end_act(
+            "mend",
+            "a znode was changed behind the controller's back, found, and corrected".to_owned(),
+            &controller,
+        )
+        .await?;
+
+        controller.stop().await?;
+        let controller = self.start("first").await?;
+        let undone = self.apply_changes(&controller, plan.list_undo_changes()).await?;
+        self.compare_and_end_act(
+            "failover",
+            format!("another leader took over, and undid the changes with {undone} more"),
+            &controller,
+        )
+        .await?;
+
+        // A broker that is down would count as keeping a replica of the rehearsal's topic, which no broker has ever had.
+        let order = RollbackOrder { dry_run: false, election_max: ELECTION_MAX, despite_brokers: true };
+        let back = controller.roll_back(order).await?;
+        controller.stop().await?;
+        if !back.troubles.is_empty() {
+            return Err(Failure::failed("the controller role was given back, but the cluster would not be healthy")
+                .whys(back.troubles));
+        }
+        let elected = match back.elected {
+            Some(id) => format!("broker {id} is the controller again"),
+            None => "no broker is alive that could be the controller".to_owned(),
+        };
+        let verified = self.compare_with(&before).await?;
+        self.end_act("rollback", format!("{elected}, and ZooKeeper is as it was"), verified);
+        Ok(before)
+    }
+
+    async fn migrate_again(&mut self, before: &MetadataImage) -> Result<(), Failure> {
+        let controller = self.start("second").await?;
+        let records = controller.read_status().await.copy.unwrap_or_default().records;
+        self.report.families = FamilyDigest::of(before, &controller.image());
+        self.compare_and_end_act("second migration", format!("{records} records"), &controller).await?;
+
+        controller
+            .finalize(&[checks::Acceptance::new(checks::Code::BrokerLeftBehind, '*')].into_iter().collect())
+            .await?;
+        let writes = self.zookeeper.multi_count();
+        let made = self
+            .apply_changes(&controller, RehearsalChanges::new(&controller.image(), &self.alive).list_creations())
+            .await?;
+        controller.stop().await?;
+        let late = self.zookeeper.multi_count() - writes;
+        if late > 0 {
+            return Err(Failure::damaged(format!(
+                "ZooKeeper was written {late} times after the migration was finalized"
+            ))
+            .next("this is a bug: report it, with a file written by --dump"));
+        }
+        self.end_act("finalize", format!("{made} more changes, and ZooKeeper is no longer written to"), None);
+        Ok(())
+    }
+
+    /// Empties a znode of the rehearsal's own user, behind the controller's back.
+    fn corrupt_znode(&self) -> Result<(), Failure> {
+        self.zookeeper.foreign(vec![ZkOp::set_data(path::user(changes::NAME), "{}", None)])?;
+        Ok(())
+    }
+
+    /// Starts a controller in the directory of this name, and returns once it dual-writes.
+    async fn start(&self, directory: &str) -> Result<Controller, Failure> {
+        let RehearsalContext { settings, metadata_version, folder, .. } = &self.context;
+        let highest = self.alive.last().map_or(0, |id| id.0);
+        let node_id = NodeId(NODE_ID.max(highest.saturating_add(1)));
+        let (data_dir, cluster_id) = (folder.join(directory), self.cluster_summary.cluster_id.clone());
+        let data_dir = DataDir::prepare_async(data_dir, node_id, cluster_id, *metadata_version).await?;
+        // The brokers' configuration may not enable the migration yet.
+        let settings = ZkSettings { migration_enable: Some(true), ..settings.clone() };
+        let mut options = ControllerOptions::new(Arc::clone(&self.connector), settings);
+        options.metadata_version = *metadata_version;
+        options.unserved_brokers = true;
+        let controller = Controller::start(options, data_dir).await?;
+        match wait_until_in_step(&controller).await {
+            Ok(()) => Ok(controller),
+            Err(failure) => {
+                if let Err(error) = controller.stop().await {
+                    tracing::debug!(%error, "the controller did not stop");
+                }
+                Err(failure)
+            }
+        }
+    }
+
+    /// Makes the changes, and returns once ZooKeeper has them too. After the migration it doesn't wait for that.
+    async fn apply_changes(&mut self, controller: &Controller, changes: Vec<MetadataChange>) -> Result<usize, Failure> {
+        let count = changes.len();
+        for change in changes {
+            let made = controller.change(&change).await?;
+            self.report.changes.extend(made.summary);
+        }
+        if !controller.read_status().await.zookeeper_may_go {
+            wait_until_in_step(controller).await?;
+        }
+        Ok(count)
+    }
+
+    /// Compares both sides, and ends the act.
+    async fn compare_and_end_act(
+        &mut self,
+        act: &'static str,
+        told: String,
+        controller: &Controller,
+    ) -> Result<(), Failure> {
+        let (reporter, _reports) = ProgressReporter::new();
+        let verified = controller.verify(COMPARISON_DETAIL, &reporter).await?;
+        self.end_act(act, told, verified);
+        Ok(())
+    }
+
+    /// Compares ZooKeeper with what it held before.
+    async fn compare_with(&self, before: &MetadataImage) -> Result<VerifyReport, Failure> {
+        let settings = &self.context.settings;
+        let placeholder = DataDir::placeholder(&self.cluster_summary.cluster_id);
+        let version = self.context.metadata_version;
+        let store = zk_store(Arc::clone(&self.connector), settings, placeholder.quorum(), version, None);
+        let (reporter, _reports) = ProgressReporter::new();
+        let compared = ComparisonTarget { store: &store, connector: self.connector.as_ref(), settings };
+        compare(compared, before, before.position().end_offset.0, COMPARISON_DETAIL, &reporter).await
+    }
+
+    /// Ends an act, with the result of the comparison after it.
+    fn end_act(&mut self, act: &'static str, told: String, verified: impl Into<Option<VerifyReport>>) {
+        let seconds = self.begun.elapsed().as_secs_f64();
+        self.begun = Instant::now();
+        let (mut compared, mut divergent) = (0, 0);
+        if let Some(verified) = verified.into() {
+            (compared, divergent) = (verified.total.compared, verified.total.divergent);
+            let room = COMPARISON_DETAIL.differences_max.saturating_sub(self.report.differences.len());
+            self.report.differences.extend(verified.differences.into_iter().take(room));
+        }
+        self.report.divergent += divergent;
+        let act = ActReport { act, told, seconds, compared, divergent };
+        self.context.shell.print_line(act.line());
+        self.report.acts.push(act);
+    }
+}
+
+/// Returns once the controller dual-writes and ZooKeeper lacks nothing.
+pub async fn wait_until_in_step(controller: &Controller) -> Result<(), Failure> {
+    let mut status = controller.watch();
+    loop {
+        let reason = {
+            let now = status.borrow_and_update();
+            if let Some(failure) = explain_stop(&now) {
+                return Err(failure);
+            }
+            if now.state == DriverState::DualWrite && now.lag_records() == Some(0) {
+                return Ok(());
+            }
+            now.reason.clone()
+        };
+        let changed = match &reason {
+            None => status.changed().await,
+            Some(reason) => {
+                // The same reason is reported again and again while it waits.
+                let another = status.wait_for(|now| now.reason.as_ref() != Some(reason));
+                match timeout(WAITING_MAX, another).await {
+                    Ok(changed) => changed.map(|_| ()),
+                    Err(_) => {
+                        return Err(Failure::blocked(
+                            "the migration would wait, and nothing in the rehearsal would end that",
+                        )
+                        .whys(reason.each().iter().cloned())
+                        .next("`zk2kraft check` shows what to do about it"));
+                    }
+                }
+            }
+        };
+        if changed.is_err() {
+            return Err(controller.wait_until_ended().await);
+        }
+    }
+}
+
+#[cfg(test)]
+mod on_files {
+    use kafka_config::Properties;
+    use zk_session::config::PasswordEncoderSettings;
+
+    use super::*;
+
+    async fn rehearsed(backup: &ZkBackup) -> Result<RehearsalReport, Failure> {
+        let nowhere = Properties::parse("zookeeper.connect=localhost:1").unwrap();
+        let mut settings = ZkSettings::from_properties(&nowhere, &|_| Ok(String::new())).unwrap();
+        let secret = backup.origin.password_encoder_secret.as_str();
+        settings.password_encoder = Some(PasswordEncoderSettings::new(secret));
+        let folder = tempfile::tempdir().unwrap();
+        let metadata_version = MetadataVersion::LATEST_PRODUCTION;
+        let stage =
+            RehearsalContext { settings, metadata_version, folder: folder.path(), shell: &Shell::new("test", true) };
+        rehearse(backup, stage).await
+    }
+
+    #[tokio::test]
+    async fn clusters_that_kafka_made_go_there_and_back_and_nothing_differs() {
+        for text in [
+            include_str!("../../../../kafka/znodes/testdata/captured/kafka-3.9.2.jsonl"),
+            include_str!("../../../../kafka/znodes/testdata/captured/kafka-3.9.2-secure.jsonl"),
+            include_str!("../../../../kafka/znodes/testdata/captured/kafka-3.9.2-half-done.jsonl"),
+        ] {
+            let backup = ZkBackup::parse(text).unwrap();
+            for backup in [backup.clone(), backup.without_secrets()] {
+                let report = rehearsed(&backup).await.unwrap();
+                assert_eq!(report.divergent, 0, "{report:#?}");
+                let acts: Vec<_> = report.acts.iter().map(|act| act.act).collect();
+                assert_eq!(
+                    acts,
+                    ["copy", "dual write", "mend", "failover", "rollback", "second migration", "finalize"]
+                );
+                assert!(report.changes.len() > 20, "{:#?}", report.changes);
+                assert!(
+                    report.families.len() > 4 && report.families.iter().all(FamilyDigest::same),
+                    "{:#?}",
+                    report.families
+                );
+            }
+        }
+    }
+
+    #[tokio::test]
+    async fn a_cluster_that_cannot_be_migrated_is_told_with_the_reason() {
+        let mut backup = ZkBackup::parse(include_str!("../../../../kafka/znodes/testdata/captured/kafka-3.9.2.jsonl")).unwrap();
+        let topic = backup.znodes.keys().find(|path| path.starts_with("/brokers/topics/")).unwrap().clone();
+        backup.znodes.get_mut(&topic).unwrap().data = "odd".into();
+        let failure = rehearsed(&backup).await.unwrap_err();
+        assert!(failure.to_string().contains(&topic), "{failure}");
+    }
+}
