@@ -1,0 +1,1 @@
+//! What the controllers and the command line say to each other.
