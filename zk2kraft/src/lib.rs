@@ -14,6 +14,7 @@ mod compose;
 #[cfg(test)]
 mod documents;
 pub mod export;
+pub mod follow;
 mod installation;
 mod ports;
 pub mod preflight;

@@ -14,7 +14,6 @@ use kafka_config::Properties;
 use metadata_core::id::NodeId;
 use metadata_core::metadata_version::MetadataVersion;
 use stand_ins::seed::{ClusterBlueprint, HeldBrokers, PASSWORD_ENCODER_SECRET, SeedManifest, SeedOptions, write_seed};
-use terminal::follow::{FollowEnd, FollowGoal, follow, manifest};
 use terminal::wording::describe_comparison;
 use terminal::{InterruptSignal, Shell, VerbOutcome, VerbResult};
 use testbed::zookeeper::{for_large_work, open_or_start};
@@ -22,6 +21,7 @@ use zk_session::config::{PasswordEncoderSettings, ZkSettings};
 use zk2kraft::cli::{ZooKeeperArgs, ZooKeeperTarget};
 
 use self::story::{StoryReport, run_story};
+use zk2kraft::follow::{FollowEnd, FollowGoal, follow, manifest};
 
 /// The controller's id, well above those of the brokers.
 const NODE_ID: NodeId = NodeId(3000);

@@ -21,12 +21,12 @@ use kafka_config::controller_config::{ControllerConfig, keys};
 use metadata_core::metadata_version::MetadataVersion;
 use metadata_core::record::ZkMigrationState;
 use serde_json::Value;
-use terminal::follow::{FollowEnd, FollowGoal, follow, manifest};
 use terminal::wording::{counted, describe_completeness, name_state};
 use terminal::{InterruptSignal, Shell, VerbOutcome, VerbResult};
 use tokio::time::timeout;
 
 use crate::cli::{raise_open_files_limit, unusable_file};
+use crate::follow::{FollowEnd, FollowGoal, follow, manifest};
 
 /// How long a controller that can run without ZooKeeper waits for it at startup. Kept short, because the other
 /// controllers may need this one.

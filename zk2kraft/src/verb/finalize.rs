@@ -15,11 +15,11 @@ use diagnostics::Failure;
 use metadata_core::record::ZkMigrationState;
 use rollout::RolloutOptions;
 use rollout::wording::describe_finalization;
-use terminal::follow::{FollowEnd, FollowGoal, follow};
 use terminal::{InterruptSignal, Shell, VerbOutcome, VerbResult, confirm};
 
 use super::directory;
 use crate::cli::{AcceptArgs, ZooKeeperArgs};
+use crate::follow::{FollowEnd, FollowGoal, follow};
 use crate::ports::MachinePorts;
 
 #[derive(clap::Args)]

@@ -1,10 +1,9 @@
 //! What a command prints and asks. [`Shell`] is its output, as lines or as JSON, and [`VerbOutcome`] how it has ended.
-//! [`wording`] turns the reports of a controller into lines, and [`follow`] prints its progress.
+//! [`wording`] turns the reports of a controller into lines.
 
 mod columns;
 mod confirm;
 mod controller_progress;
-pub mod follow;
 mod interrupt;
 mod log;
 mod log_limit;

@@ -8,10 +8,9 @@ use metadata_core::error::ErrorKind;
 use metadata_core::id::NodeId;
 use metadata_core::record::{MetadataRecord, TopicRecord};
 use migration::{DriverDecision, DriverState, MigrationStatus, WaitReasons};
+use terminal::wording::{describe_copy, explain_state, labelled_lines};
+use terminal::{InterruptSignal, ProgressDisplay, Shell};
 use tokio::time::interval;
-
-use crate::wording::{describe_copy, labelled_lines};
-use crate::{InterruptSignal, ProgressDisplay, Shell};
 
 /// How often to check the progress of states that don't report it.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -141,7 +140,7 @@ impl<'a> StatusNarrator<'a> {
         let mut lines = Vec::new();
         if self.state != Some(status.state) {
             self.enter(status.state);
-            lines.push(format!("{}: {}", status.state, crate::wording::explain_state(status.state, status.decision)));
+            lines.push(format!("{}: {}", status.state, explain_state(status.state, status.decision)));
         }
         if status.state == DriverState::ZkMigration {
             self.show_copy_progress(status);
