@@ -47,7 +47,6 @@ codes! {
     MetadataLogUsed = "METADATA_LOG_USED";
     MigrationUnrecorded = "MIGRATION_UNRECORDED";
     AdminClientsMayFail = "ADMIN_CLIENTS_MAY_FAIL";
-    InterimReleaseKept = "INTERIM_RELEASE_KEPT";
     MetadataNotCopied = "METADATA_NOT_COPIED";
     TopicIdsUncompared = "TOPIC_IDS_UNCOMPARED";
     MetadataLogOutdated = "METADATA_LOG_OUTDATED";

@@ -1,1 +1,1 @@
-../../libs/terminal/src/columns.rs
+../../libs/operator/terminal/src/columns.rs

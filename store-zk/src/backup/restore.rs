@@ -458,7 +458,8 @@ mod on_the_fake {
 
     #[tokio::test]
     async fn what_was_lost_comes_back_and_what_is_newer_stays() {
-        let kept = ZkBackup::parse(include_str!("../../../libs/kafka/znodes/testdata/captured/kafka-3.9.2.jsonl")).unwrap();
+        let kept =
+            ZkBackup::parse(include_str!("../../../libs/kafka/znodes/testdata/captured/kafka-3.9.2.jsonl")).unwrap();
         let zookeeper = FakeZooKeeper::holding(&kept);
         assert_eq!(present(&zookeeper).await.znodes, kept.znodes);
 

@@ -28,7 +28,10 @@ const MIGRATABLE: [(&str, &str); 5] = [
     ("3.9.2 half done", include_str!("../../../libs/kafka/znodes/testdata/captured/kafka-3.9.2-half-done.jsonl")),
     ("3.9.2 unclean", include_str!("../../../libs/kafka/znodes/testdata/captured/kafka-3.9.2-unclean.jsonl")),
     ("3.9.2 secure", include_str!("../../../libs/kafka/znodes/testdata/captured/kafka-3.9.2-secure.jsonl")),
-    ("2.4.1 upgraded", include_str!("../../../libs/kafka/znodes/testdata/captured/kafka-2.4.1-upgraded-to-3.9.2.jsonl")),
+    (
+        "2.4.1 upgraded",
+        include_str!("../../../libs/kafka/znodes/testdata/captured/kafka-2.4.1-upgraded-to-3.9.2.jsonl"),
+    ),
 ];
 
 /// A ZooKeeper with a captured tree, at the captured versions. No broker runs, and any client may do anything.

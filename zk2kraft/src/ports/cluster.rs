@@ -49,13 +49,10 @@ impl ClusterInspector for MachinePorts<'_> {
             facts.image.is_none().then(|| "the metadata in ZooKeeper can't be read: run `zk2kraft check`".to_owned());
         let absent =
             facts.image.iter().flat_map(|it| it.topics().tally().brokers()).filter(|id| !brokers.running.contains(id));
-        let old = brokers.releases.iter().filter(|(_, release)| release.needs_agent());
         Ok(ZooKeeperHealth {
             registered: brokers.running.iter().map(|id| id.0).collect(),
             answering: brokers.protocols.keys().map(|id| id.0).collect(),
-            old_brokers: old
-                .filter_map(|(id, release)| Some((id.0, (*release, *brokers.protocols.get(id)?))))
-                .collect(),
+
             obstacles: unreadable.into_iter().chain(describe(&UNSAFE_TO_RESTART)).collect(),
             out_of_sync: facts.image.iter().flat_map(list_lagging_brokers).chain(absent).map(|id| id.0).collect(),
             too_few_replicas: describe(&[Code::TooFewReplicas]),

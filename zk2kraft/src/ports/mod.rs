@@ -55,7 +55,6 @@ impl<'a> MachinePorts<'a> {
         let route = MigrationRoute {
             cluster: self.setup.file.cluster.clone(),
             release: release.rsplit('/').next().unwrap_or_default().to_owned(),
-            has_interim_release: brokers.interim_release.is_some(),
             uses_migration_mode: brokers.migration_mode,
         };
         Rollout::new(

@@ -35,7 +35,6 @@ pub(super) async fn add_machines(
         Some(pods) => pods.inspect_all(security, facts).await?,
         None => inspect_all(setup, security, facts).await?,
     };
-    facts.brokers.interim_release.clone_from(&setup.file.brokers.interim_release);
     let mut logs = Vec::new();
     for (machine, found) in brokers {
         machines.push(machine);
@@ -124,31 +123,16 @@ impl BrokerInspection<'_> {
             }
         };
         let old_release = self.facts.brokers.old_release().filter(|it| it.is_migratable_with_agent());
-        let interim = self.setup.file.brokers.interim_release.as_ref().filter(|_| old_release.is_some());
-        let host = host.with_agent(old_release.is_some() && interim.is_none());
+        let host = host.with_agent(old_release.is_some());
         let dynamic = self.facts.image.as_ref().map(|image| needed_at_start(image, id)).unwrap_or_default();
         let new = self.controller.map(|it| convert_settings(id, host.config(), &dynamic, it, old_release));
         let (mut machine, mut dirs) = host.inspect(new.as_ref().and_then(|it| it.as_ref().ok()), self.addresses).await;
         if let Some(Ok(new)) = new.as_ref().filter(|_| self.setup.file.brokers.migration_mode) {
             let added = select_migration_settings(id, host.config().written(), new);
-            machine.changes.splice(..0, describe_first_restart(&host, "with migration settings", &added));
+            machine.changes.splice(..0, describe_first_restart(&host, &added));
         }
         machine.faults.extend(new.and_then(Result::err).map(|error| MachineFault::ConfigRefused(error.to_string())));
-        if let Some(release) = interim {
-            machine.faults.extend(host.inspect_interim_release(release).await);
-            if let Some((old, protocol)) = self
-                .facts
-                .brokers
-                .releases
-                .get(&id)
-                .filter(|it| it.needs_agent())
-                .zip(self.facts.brokers.protocols.get(&id))
-            {
-                let added = host.config().list_lines_for_upgrade(*old, *protocol);
-                machine.changes.splice(..0, describe_first_restart(&host, &format!("with {release}"), &added));
-            }
-        }
-        if interim.is_some() || self.setup.file.brokers.migration_mode {
+        if self.setup.file.brokers.migration_mode {
             machine.faults.push(host.inspect_configuration_management().await);
         }
         if !host.is_running() {

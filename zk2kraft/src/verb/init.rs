@@ -1,23 +1,20 @@
 //! `zk2kraft init`: writes the one file of a migration from what the cluster says of itself.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::{Path, PathBuf};
 
 use checks::ClusterFacts;
 use controller::{describe_controllers, read_client_security};
-use data_directory::data_dir::create_private_dir;
-use deployment::hosts::{BrokerHost, controller_unit};
+use deployment::hosts::BrokerHost;
 use deployment::kubernetes::FoundStatefulSet;
 use deployment::machine::RemoteMachine;
 use deployment::setup::{
     BROKER_DIRECTORY, BrokerMachine, BrokersSection, CommandsSection, ControllerDraft, ControllersSection, FILE_NAME,
-    FIRST_PORT, MigrationFile, MigrationFolder, MigrationSetup, SavedSetup, generate_digits,
+    FIRST_PORT, MigrationFile, MigrationFolder, SavedSetup, generate_digits,
 };
 use diagnostics::Failure;
 use futures::stream::{self, StreamExt as _};
 use kafka_config::controller_config::{QuorumConfig, keys};
 use kafka_config::kraft_mode::TargetRelease;
-use kafka_config::private_file::write_private;
 use metadata_core::id::NodeId;
 use rollout::PARALLEL_MACHINES_MAX;
 use terminal::wording::counted;
@@ -36,19 +33,19 @@ const AGENT_FOLDER: &str = "/opt/zk2kraft-agent";
 #[derive(clap::Args)]
 pub struct InitArgs {
     /// The machine of any one running broker, whose configuration is read
-    #[arg(long, value_name = "HOST", required_unless_present_any = ["render", "statefulset"])]
+    #[arg(long, value_name = "HOST", required_unless_present = "statefulset")]
     broker: Option<String>,
 
     /// The machines of the controllers, usually three, by the names that brokers and clients reach them at
-    #[arg(long, value_name = "HOST,..", value_delimiter = ',', required_unless_present_any = ["render", "statefulset"])]
+    #[arg(long, value_name = "HOST,..", value_delimiter = ',', required_unless_present = "statefulset")]
     controllers: Vec<String>,
 
     /// The folder on all machines with the release of Kafka that the cluster will run
-    #[arg(long, value_name = "DIR", required_unless_present_any = ["render", "statefulset"])]
+    #[arg(long, value_name = "DIR", required_unless_present = "statefulset")]
     kafka: Option<String>,
 
     /// In place of those three: the brokers' StatefulSet, which is reached with kubectl
-    #[arg(long, value_name = "NAMESPACE/NAME", requires = "image", conflicts_with_all = ["broker", "controllers", "kafka", "java", "reach", "broker_config", "migration_mode", "render"])]
+    #[arg(long, value_name = "NAMESPACE/NAME", requires = "image", conflicts_with_all = ["broker", "controllers", "kafka", "java", "reach", "broker_config", "migration_mode", "restarts_by_operator"])]
     statefulset: Option<String>,
 
     /// With --statefulset: the image of Kafka 4 that brokers and controllers will run
@@ -79,21 +76,20 @@ pub struct InitArgs {
     #[arg(long)]
     yes: bool,
 
-    /// Write a folder for each controller's machine into this one, from the existing zk2kraft.toml
-    #[arg(long, value_name = "DIR", conflicts_with_all = ["broker", "controllers", "kafka", "java", "broker_config", "zookeeper", "migration_mode", "yes"])]
-    render: Option<PathBuf>,
+    /// Never change a machine: `migrate` and `rollback` write the files into this folder, and tell you what to do
+    #[arg(long)]
+    restarts_by_operator: bool,
 }
 
 pub(crate) async fn run(args: InitArgs, shell: &Shell) -> VerbResult {
     let folder = MigrationFolder::open_current()?;
-    match (&args.render, folder.read()?) {
-        (Some(target), _) => render(&MigrationSetup::require()?, target),
-        (None, Some(file)) => {
+    match folder.read()? {
+        Some(file) => {
             Err(Failure::blocked(format!("this folder has the {FILE_NAME} of cluster {} already", file.cluster))
                 .next("use one folder for each cluster")
                 .next("to write that file again, delete it, but keep the folder secrets: controllers may run with its keys and passwords"))
         }
-        (None, None) => InterruptSignal::listen()?.run_unless_requested(describe_cluster(args, &folder, shell)).await,
+        None => InterruptSignal::listen()?.run_unless_requested(describe_cluster(args, &folder, shell)).await,
     }
 }
 
@@ -126,6 +122,7 @@ async fn describe_cluster(mut args: InitArgs, folder: &MigrationFolder, shell: &
         cluster: String::new(),
         zookeeper: args.zookeeper.unwrap_or_else(|| zookeeper.to_owned()),
         reach: args.reach,
+        restarts_by_operator: args.restarts_by_operator,
         accept: Default::default(),
         controllers: ControllersSection::with_defaults(
             args.controllers,
@@ -394,28 +391,4 @@ fn avoid_brokers(controllers: &mut ControllersSection, facts: &ClusterFacts, rea
 
 fn list_missing(missing: &BTreeMap<String, String>) -> impl Iterator<Item = String> {
     missing.iter().map(|(name, how)| format!("secrets/{name}: {how}"))
-}
-
-fn render(setup: &MigrationSetup, target: &Path) -> VerbResult {
-    let MigrationSetup { file, .. } = setup;
-    for (id, host) in file.controllers.members() {
-        let (mut files, folder, (name, unit)) =
-            (setup.collect_files_for(id)?, target.join(host), controller_unit(file, id));
-        files.insert(name, unit.into_bytes());
-        create_private_dir(&folder)?;
-        for (path, bytes) in files {
-            let path = folder.join(path.rsplit('/').next().unwrap_or_default());
-            write_private(&path, bytes).map_err(Failure::unwritten(&path))?;
-        }
-    }
-    let ControllersSection { directory, data_directory, program, user, .. } = &file.controllers;
-    Ok(VerbOutcome::done()
-        .add_line(format!(
-            "wrote a folder for each machine into {}; they have secrets, so delete them afterwards",
-            target.display()
-        ))
-        .add_line(format!("on each machine the service belongs into /etc/systemd/system, this program at {program},"))
-        .add_line(format!(
-            "and the other files into {directory}. The user {user} must own those, and the folder {data_directory}/ID"
-        )))
 }

@@ -213,7 +213,8 @@ mod on_files {
 
     #[tokio::test]
     async fn what_was_done_is_told_by_the_log() {
-        let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../libs/kafka/znodes/testdata/captured/kafka-3.9.2.jsonl");
+        let file =
+            Path::new(env!("CARGO_MANIFEST_DIR")).join("../libs/kafka/znodes/testdata/captured/kafka-3.9.2.jsonl");
         let zookeeper = backup::load_in_memory(&file, &ZooKeeperArgs::default()).unwrap();
         let kept = backup::read(&zookeeper).await.unwrap();
         let folder = tempfile::tempdir().unwrap();

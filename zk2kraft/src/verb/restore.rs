@@ -154,7 +154,8 @@ mod tests {
 
     #[test]
     fn nothing_is_written_under_a_cluster_that_works_or_is_another() {
-        let kept = ZkBackup::parse(include_str!("../../../libs/kafka/znodes/testdata/captured/kafka-3.9.2.jsonl")).unwrap();
+        let kept =
+            ZkBackup::parse(include_str!("../../../libs/kafka/znodes/testdata/captured/kafka-3.9.2.jsonl")).unwrap();
         let stopped = ZkBackup {
             znodes: kept
                 .znodes
@@ -181,7 +182,8 @@ mod tests {
     #[test]
     fn a_topic_that_has_grown_stays_and_what_it_would_lose_is_said() {
         const TOPIC: &str = "/brokers/topics/__consumer_offsets";
-        let kept = ZkBackup::parse(include_str!("../../../libs/kafka/znodes/testdata/captured/kafka-3.9.2.jsonl")).unwrap();
+        let kept =
+            ZkBackup::parse(include_str!("../../../libs/kafka/znodes/testdata/captured/kafka-3.9.2.jsonl")).unwrap();
         let mut grown = kept.clone();
         let znode = grown.znodes.get_mut(TOPIC).unwrap();
         let text = std::str::from_utf8(&znode.data).unwrap().replace(r#""2":[2]"#, r#""2":[2],"3":[0]"#);

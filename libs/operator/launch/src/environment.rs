@@ -89,16 +89,11 @@ pub(crate) fn render_environment(
     variables: &[(&str, String)],
     process: &JavaProcess,
     supplied: Option<&ProcessContext>,
-    target: &LaunchTarget<'_>,
 ) -> String {
     let mut lines =
         vec!["# Variables for Kafka's start script, as the broker had them before its migration to KRaft.".to_owned()];
     lines.extend(supplied.map(|_| "# A variable that you set or change in its service takes precedence.".to_owned()));
-    let releases = process
-        .release_folder()
-        .into_iter()
-        .chain(process.release_link())
-        .chain(find_old_release(target.earlier_environment));
+    let releases = process.release_folder().into_iter().chain(process.release_link());
     lines.extend(releases.map(|it| format!("{OLD_RELEASE}{it}")));
     lines.extend(variables.iter().any(|(_, it)| it.contains("$(without ")).then(|| WITHOUT_FUNCTION.to_owned()));
     lines.extend(variables.iter().map(|(_, line)| line.clone()));

@@ -31,7 +31,7 @@ pub use self::environment::{find_old_release, list_mentions};
 pub use self::plan::{BrokerService, JavaRuntime, LaunchConcern, LaunchFinding, LaunchPlan, LaunchTarget};
 pub use self::process::{ClassPathEntry, JavaProcess, OutputFile, ProcessContext};
 pub use self::redaction::{redact_option, redact_output};
-pub use self::unit::{DROP_IN, INTERIM_DROP_IN, ServiceUnit};
+pub use self::unit::{DROP_IN, ServiceUnit};
 
 /// The name of a broker's file for KRaft mode, in its own folder.
 pub const CONFIG_FILE: &str = "server.properties";

@@ -50,9 +50,6 @@ pub struct LaunchTarget<'a> {
     pub old_config: &'a str,
     /// Where [`LaunchPlan::environment`] will be.
     pub environment_file: &'a str,
-    /// The text of that file from an earlier change of the release, or empty. The broker may still use files of that
-    /// release.
-    pub earlier_environment: &'a str,
     /// Options for Java that it gets beside its own.
     pub added_options: &'a [String],
     /// The beginnings of options that it loses.
@@ -142,7 +139,7 @@ impl LaunchPlan {
             None => (render_launcher(&process.context, target), String::new()),
         };
         Self {
-            environment: render_environment(&lines, process, supplied, target),
+            environment: render_environment(&lines, process, supplied),
             variable_names: lines.iter().map(|(name, _)| (*name).to_owned()).collect(),
             class_path: variables.get("CLASSPATH").cloned().unwrap_or_default(),
             logging_file: find_own_logging_file(process),

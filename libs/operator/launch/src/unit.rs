@@ -4,8 +4,6 @@ use crate::file_name;
 
 /// The drop-in that has a service start the new release. Its name sorts last, because the last `ExecStart` counts.
 pub const DROP_IN: &str = "zz-kafka-release.conf";
-/// The drop-in for a restart into Kafka 3.9 before that.
-pub const INTERIM_DROP_IN: &str = "zy-kafka-release.conf";
 
 /// The beginnings of the keys that say how a service is started, watched and stopped. A `RuntimeDirectory` is deleted
 /// when any service that names it ends.
@@ -25,7 +23,7 @@ impl ServiceUnit {
     /// next reload will bring.
     pub fn parse(name: &str, text: &str) -> Self {
         let mut unit = Self::parse_with_ours(name, text);
-        unit.settings.retain(|(drop_in, ..)| ![DROP_IN, INTERIM_DROP_IN].contains(&drop_in.as_str()));
+        unit.settings.retain(|(drop_in, ..)| drop_in != DROP_IN);
         unit
     }
 

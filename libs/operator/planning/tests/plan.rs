@@ -34,19 +34,15 @@ fn the_night_is_as_long_as_its_restarts() {
 #[test]
 fn an_old_cluster_has_a_step_for_each_of_its_restarts() {
     use kafka_config::BrokerRelease::{Before2_1, V2_1, V2_8};
-    let mut without_agent = deployment::setup::example_file();
-    without_agent.brokers.interim_release = Some("/opt/kafka_2.13-3.9.2".into());
-    for (old_release, protocol, file, restarts) in [
-        (None, (2, 8), None, 1),
-        (None, (2, 7), None, 2),
-        (Some(V2_8), (2, 8), None, 1),
-        (Some(V2_8), (2, 8), Some(without_agent), 2),
-        (Some(V2_1), (2, 4), None, 3),
-        (Some(Before2_1), (1, 1), None, 4),
+    for (old_release, protocol, restarts) in [
+        (None, (2, 8), 1),
+        (None, (2, 7), 2),
+        (Some(V2_8), (2, 8), 1),
+        (Some(V2_1), (2, 4), 3),
+        (Some(Before2_1), (1, 1), 4),
     ] {
         let protocol = Some(kafka_config::ProtocolVersion(protocol.0, protocol.1));
-        let known =
-            RunbookFacts { old_release, protocol, choices: OperatorChoices { file, ..known().choices }, ..known() };
+        let known = RunbookFacts { old_release, protocol, ..known() };
         let steps = Runbook::of(&known).steps;
         assert_eq!(steps.iter().filter(|it| it.what.contains("estart each")).count(), restarts, "{steps:#?}");
     }

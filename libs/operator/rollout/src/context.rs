@@ -32,8 +32,6 @@ pub struct MigrationRoute {
     pub cluster: String,
     /// The name of the new release, for the screen.
     pub release: String,
-    /// Whether releases before 3.5 are restarted into Kafka 3.9 first.
-    pub has_interim_release: bool,
     /// Whether the brokers get migration settings first, as KIP-866 describes it.
     pub uses_migration_mode: bool,
 }

@@ -121,8 +121,7 @@ impl Rollout<'_> {
             };
             return Err(Failure::blocked(format!("this can't be a trial: {why}")).next("leave out --trial"));
         }
-        // A trial restarts no broker.
-        Ok(list_stages(&self.route).find(|it| !(it.is_done(survey) || is_trial && it.name() == StageName::Upgrade)))
+        Ok(list_stages(&self.route).find(|it| !it.is_done(survey)))
     }
 
     /// The stage of this name, unless it is done. The controllers can be started for as long as they are ours, in

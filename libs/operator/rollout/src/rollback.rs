@@ -3,7 +3,6 @@
 use checks::{Acceptance, Code};
 use diagnostics::Failure;
 use metadata_core::id::NodeId;
-use metadata_core::message_code::MessageCode;
 use restart_control::roll::{RollDirection, RollQuestion, refuse_concurrent_restart};
 use tokio::time::{Instant, sleep};
 
@@ -222,10 +221,6 @@ impl Rollout<'_> {
             Failure::failed("the cluster is back on ZooKeeper, but zk2kraft was not removed everywhere"),
             &left,
         )?;
-        if survey.seen_brokers().any(|(_, it)| it.file.is_upgraded()) {
-            self.console.print("The brokers keep Kafka 3.9, with its drop-in and the lines in their files: docs/guides/old-releases.md says how to undo that too.");
-            self.console.announce(MessageCode::InterimReleaseKept.name());
-        }
         let rest = if warnings.is_empty() {
             "and zk2kraft is removed from its machines"
         } else {

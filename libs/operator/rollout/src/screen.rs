@@ -81,9 +81,7 @@ fn render_screen(
     let mut marks = ["now", "next"].into_iter();
     let width = list_stages(route).map(|it| it.name().as_str().len() + 1).max().unwrap_or_default();
     for stage in list_stages(route) {
-        // A rollback does not undo the upgrade.
-        let is_done =
-            now.is_none_or(|now| stage.name() < now) || stage.name() == StageName::Upgrade && stage.is_done(survey);
+        let is_done = now.is_none_or(|now| stage.name() < now);
         let mark = match direction {
             _ if is_done => "done",
             RollDirection::Forward => marks.next().unwrap_or_default(),

@@ -11,10 +11,8 @@ use rollout::{MigrationRoute, StageName};
 #[test]
 fn a_second_restart_is_a_stage_only_on_a_route_that_has_it() {
     assert!(StageName::list_all().is_sorted(), "--until compares the names");
-    for (has_interim_release, uses_migration_mode, first) in
-        [(false, false, ""), (true, false, "upgrade "), (false, true, "migration-mode ")]
-    {
-        let route = MigrationRoute { has_interim_release, uses_migration_mode, ..MigrationRoute::default() };
+    for (uses_migration_mode, first) in [(false, ""), (true, "migration-mode ")] {
+        let route = MigrationRoute { uses_migration_mode, ..MigrationRoute::default() };
         let names: Vec<_> = StageName::list_on(&route).map(StageName::as_str).collect();
         assert_eq!(names.join(" "), format!("controllers {first}takeover brokers finalize hand-over finish"));
     }

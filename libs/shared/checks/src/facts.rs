@@ -312,8 +312,6 @@ pub struct BrokerFacts {
     pub releases: BTreeMap<NodeId, BrokerRelease>,
     /// The same for `inter.broker.protocol.version`.
     pub protocols: BTreeMap<NodeId, ProtocolVersion>,
-    /// The folder of Kafka 3.9, if old brokers are to be restarted into that, in place of using the agent.
-    pub interim_release: Option<String>,
     /// The dynamic `listener.security.protocol.map` of those that have one.
     pub dynamic_protocol_maps: BTreeMap<NodeId, String>,
     /// Their configuration files, as far as they are known.

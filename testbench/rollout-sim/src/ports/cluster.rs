@@ -2,7 +2,6 @@
 
 use async_trait::async_trait;
 use diagnostics::Failure;
-use kafka_config::{BrokerRelease, ProtocolVersion};
 use rollout::port::{CheckVerdict, ClusterInspector, ZooKeeperHealth, ZooKeeperState};
 
 use super::SimPorts;
@@ -37,11 +36,9 @@ impl ClusterInspector for SimPorts<'_> {
     async fn read_health(&self) -> Result<ZooKeeperHealth, Failure> {
         self.call("read_health", |world| {
             let serving = world.brokers.iter().filter(|(_, it)| it.is_serving());
-            let old = serving.clone().filter(|(_, it)| it.process.is_some_and(|it| it.is_old_release));
             Ok(ZooKeeperHealth {
                 registered: world.list_in_zookeeper(),
                 answering: serving.map(|(id, _)| *id).collect(),
-                old_brokers: old.map(|(id, _)| (*id, (BrokerRelease::V2_8, ProtocolVersion(2, 8)))).collect(),
                 obstacles: world.describe_absent(),
                 out_of_sync: world
                     .brokers

@@ -25,7 +25,6 @@ pub(crate) struct BrokerProcess {
     pub(crate) mode: ProcessMode,
     pub(crate) number: i64,
     pub(crate) started: Instant,
-    pub(crate) is_old_release: bool,
 }
 
 /// The run that the cluster knows.
@@ -72,7 +71,6 @@ pub(crate) struct SimBroker {
     pub(crate) is_disk_full: bool,
     /// Whether a firewall keeps it from the controllers.
     pub(crate) is_shut_out: bool,
-    pub(crate) has_old_release: bool,
     pub(crate) has_new_release: bool,
     /// Whether the old release refuses its data.
     pub(crate) is_locked_out: bool,
@@ -93,7 +91,7 @@ pub(crate) struct SimBroker {
 
 impl SimBroker {
     /// One that serves on ZooKeeper.
-    pub(crate) fn new(id: i32, has_old_release: bool) -> Self {
+    pub(crate) fn new(id: i32) -> Self {
         let file = ConfigFile::new(format!("# by hand\nbroker.id={id}\nzookeeper.connect=zk\nlog.dirs=/data\n"));
         let state = BrokerState {
             location: format!("b{id}:/file"),
@@ -105,7 +103,6 @@ impl SimBroker {
             state,
             is_listed: true,
             has_replicas: true,
-            has_old_release,
             edits: ["log.dirs".to_owned()].into(),
             ..Self::default()
         };
@@ -176,12 +173,8 @@ impl SimBroker {
         self.state.has_failed =
             self.is_dead || if self.has_new_release { self.state.unused_file.is_none() } else { self.is_locked_out };
         self.runs += 1;
-        self.process = (!self.state.has_failed).then(|| BrokerProcess {
-            mode,
-            number: self.runs,
-            started: Instant::now(),
-            is_old_release: self.has_old_release,
-        });
+        self.process =
+            (!self.state.has_failed).then(|| BrokerProcess { mode, number: self.runs, started: Instant::now() });
     }
 
     pub(crate) fn fence(&mut self) {
@@ -225,7 +218,6 @@ impl SimBroker {
             return Err(self.fail(why));
         }
         let steps: &[_] = match order.target {
-            SwitchTarget::InterimRelease => &[ReplaceFile, ChangeRelease],
             SwitchTarget::MigrationMode | SwitchTarget::PlainMode => {
                 self.state.has_original_file = true;
                 &[ReplaceFile]
@@ -271,9 +263,6 @@ impl SimBroker {
                 }
             }
             Some(SwitchStep::KeepWrittenFile) => self.state.kraft_file = Some(switch.order.new_file.clone()),
-            Some(SwitchStep::ChangeRelease) if switch.order.target == SwitchTarget::InterimRelease => {
-                self.has_old_release = false
-            }
             Some(SwitchStep::ChangeRelease) => {
                 self.has_new_release = switch.order.target != SwitchTarget::ZooKeeperMode
             }

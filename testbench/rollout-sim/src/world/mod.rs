@@ -74,7 +74,7 @@ pub(crate) struct SimWorld {
 impl SimWorld {
     pub(crate) fn new(route: MigrationRoute, seed: u64) -> Self {
         Self {
-            brokers: BROKER_IDS.map(|id| (id, SimBroker::new(id, route.has_interim_release))).into(),
+            brokers: BROKER_IDS.map(|id| (id, SimBroker::new(id))).into(),
             route,
             quorum: SimQuorum::new(),
             random: fastrand::Rng::with_seed(seed),

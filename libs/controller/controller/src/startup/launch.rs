@@ -103,7 +103,8 @@ mod on_a_fake {
             listeners=CONTROLLER://localhost:1\nzk2kraft.relay.plaintext=3000@localhost:2\n\
             listener.security.protocol.map=PLAINTEXT:SASL_PLAINTEXT";
         let config = ControllerConfig::of(Properties::parse(with_open_listener).unwrap()).unwrap();
-        let backup = ZkBackup::parse(include_str!("../../../../kafka/znodes/testdata/captured/kafka-3.9.2.jsonl")).unwrap();
+        let backup =
+            ZkBackup::parse(include_str!("../../../../kafka/znodes/testdata/captured/kafka-3.9.2.jsonl")).unwrap();
         for (state, is_claimed, is_reachable, starts) in [
             (None, false, true, false),
             (Some(PreMigration), false, true, false),

@@ -1,9 +1,7 @@
 //! Behaviour that releases before 3.5 derive implicitly from a file, and that newer ones need set explicitly.
 
-use crate::{BrokerConfig, BrokerRelease, Properties, ProtocolVersion};
+use crate::{BrokerConfig, BrokerRelease, Properties};
 
-const AUTHORIZER: &str = "authorizer.class.name";
-const PROTOCOL: &str = "inter.broker.protocol.version";
 const PRODUCER_EXPIRATION: &str = "producer.id.expiration.ms";
 
 /// Kafka's default for `transactional.id.expiration.ms`.
@@ -45,22 +43,6 @@ impl BrokerConfig {
             );
         }
     }
-
-    /// The lines to append to this file, with which Kafka 3.9 in ZooKeeper mode behaves as `release` has with this `protocol`. The old
-    /// release accepts them too.
-    pub fn list_lines_for_upgrade(&self, release: BrokerRelease, protocol: ProtocolVersion) -> Properties {
-        let mut lines = self.written.clone();
-        self.keep_behaviour_of(release, &mut lines);
-        self.written.keys().for_each(|key| lines.remove(key));
-        if self.get(PROTOCOL).is_none() {
-            lines.set_with_comment(PROTOCOL, protocol, "As before: by default a release speaks its own protocol.");
-        }
-        if self.get(AUTHORIZER) == Some("kafka.security.auth.SimpleAclAuthorizer") {
-            let comment = "Kafka 3 has only this name for the same class.";
-            lines.set_with_comment(AUTHORIZER, "kafka.security.authorizer.AclAuthorizer", comment);
-        }
-        lines
-    }
 }
 
 #[cfg(test)]
@@ -91,16 +73,5 @@ mod tests {
             old.keep_behaviour_of(release, &mut new);
             assert_eq!(new.get(key), expected, "{release}: {file}");
         }
-    }
-
-    #[test]
-    fn an_upgrade_pins_the_protocol_and_adds_nothing_the_second_time() {
-        let file = "port=9093\nauthorizer.class.name=kafka.security.auth.SimpleAclAuthorizer\n";
-        let lines_for =
-            |file: &str| BrokerConfig::parse(file).unwrap().list_lines_for_upgrade(V2_8, ProtocolVersion(2, 8));
-        let lines = lines_for(file);
-        assert_eq!(lines.keys().collect::<Vec<_>>(), ["listeners", PRODUCER_EXPIRATION, PROTOCOL, AUTHORIZER]);
-        assert_eq!(lines.get(PROTOCOL), Some("2.8"));
-        assert_eq!(lines_for(&format!("{file}{}", lines.text())).text(), "");
     }
 }

@@ -13,17 +13,16 @@ use futures::future::try_join;
 use kafka_config::kraft_mode::{PluginClass, list_appenders, list_login_modules, list_plugins};
 use kafka_config::{BrokerConfig, Properties};
 use kafka_log::BrokerDir;
-use launch::{INTERIM_DROP_IN, ServiceUnit};
+use launch::ServiceUnit;
 use metadata_core::foreign_text::ShellCommand;
 use metadata_core::id::NodeId;
 use metadata_core::shell_command;
 use rollout::port::ClientReading;
 use tokio::time::Instant;
 
-use super::broker_place::{BrokerPlace, begin_script, locate_drop_in, locate_starter};
+use super::broker_place::{BrokerPlace, begin_script, locate_starter};
 use super::counters::{BrokerCounters, assemble_reading, read_metrics};
 use super::inspection::{add_conditions, describe_failure, try_ports};
-use super::launch::INTERIM_ENVIRONMENT_FILE;
 use super::log_listing::read_log_directory;
 use super::refusal_log::list_summaries;
 use super::release_trial::ReleaseTrial;
@@ -269,8 +268,8 @@ impl<'a> BrokerHost<'a> {
         Ok(assemble_reading(&output, &BrokerCounters::of(&output), &list_summaries(&output), &[]))
     }
 
-    /// For the routes that add lines to the operator's file. A broker that is restarted without them would speak
-    /// another protocol than the others, or would not register.
+    /// For migration mode, which adds lines to the operator's file. A broker that is restarted without them would not
+    /// register.
     pub async fn inspect_configuration_management(&self) -> MachineFault {
         let output =
             match self.found.machine.run(&self.script().then(shell_command!("find_configuration_management"))).await {
@@ -303,8 +302,7 @@ impl<'a> BrokerHost<'a> {
 
     /// Does not touch the process that runs. Returns what is left to the operator.
     pub async fn tidy_up_after_migration(&self) -> Result<Vec<String>, Failure> {
-        let interim = locate_drop_in(&self.file.brokers.service_of(self.id).unwrap_or_default(), INTERIM_DROP_IN);
-        let call = shell_command!("tidy_up_after_migration {} \"$home\"/{}", interim, INTERIM_ENVIRONMENT_FILE);
+        let call = shell_command!("tidy_up_after_migration");
         let script = self.begin_lock_out().then(shell_command!("delete_own_strays{}", self.quote_log_dirs()));
         let output = self.found.machine.run(&script.then(call)).await?;
         // It is not known what else names the agent, and a broker does not start without a jar that is named.
@@ -468,30 +466,6 @@ mod on_files {
                 (expected, expected == "new"),
                 "{stop} {replicas}"
             );
-        }
-    }
-
-    #[tokio::test]
-    async fn an_upgrade_replaces_the_copy_of_one_that_was_undone() {
-        let folder = tempfile::tempdir().unwrap();
-        let [config, copy] = ["file", "file.before-upgrade"].map(|name| folder.path().join(name));
-
-        fs::write(&copy, "outdated").unwrap();
-        let script = begin_switch(&config).then(shell_command!("switch_to_interim_release ''"));
-        RemoteMachine::new("env", "b1").unwrap().run(&script).await.unwrap();
-        assert_eq!([copy, config].map(|it| fs::read_to_string(it).unwrap()), ["old", "new"]);
-    }
-
-    #[tokio::test]
-    async fn the_drop_in_for_kafka_3_9_is_only_removed_once_another_overrules_it() {
-        for is_overruled in [false, true] {
-            let folder = tempfile::tempdir().unwrap();
-            let [interim, last] = ["zy", "zz"].map(|name| folder.path().join(name));
-            [&interim].into_iter().chain(is_overruled.then_some(&last)).for_each(|it| fs::write(it, "").unwrap());
-            let call = shell_command!("tidy_up_after_migration {} none", interim);
-            let script = begin_switch(&folder.path().join("file")).with("starter", &last).then(call);
-            RemoteMachine::new("env", "b1").unwrap().run(&script).await.unwrap();
-            assert_eq!((interim.exists(), last.exists()), (!is_overruled, is_overruled));
         }
     }
 

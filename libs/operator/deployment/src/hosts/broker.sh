@@ -32,13 +32,11 @@ recall() { sed -n "s/^$1 //p" "$copies/process" 2>/dev/null | base64 -d; }
 # Whether the operator has changed the file $1 since we wrote it.
 is_edited() { [ -f "$1" ] && [ -f "$copies/${1##*/}" ] && ! cmp -s "$1" "$copies/${1##*/}"; }
 
-# $1 is the name of the file of variables for Kafka 3.9.
 read_launch() {
     read_old_process
     find_brokers_java
     { ls "$release/libs" 2>/dev/null || true; } | emit jars
     list_servers | emit servers
-    emit_file_as "$user" interim-environment "$home/$1"
     if is_edited "$environment"; then emit_file_as "$user" edited-environment "$environment"; fi
     [ -n "$service" ] || return 0
     systemctl show "$service" --property TimeoutStopUSec | cut -d = -f 2 | emit stop-timeout

@@ -11,7 +11,7 @@ use metadata_core::shell_command;
 
 use super::BrokerHost;
 use super::inspection::{add_release, describe_failure, load_classes, validate_config_command};
-use super::launch::{BrokerLaunch, LaunchedRelease, describe_changes};
+use super::launch::{BrokerLaunch, describe_changes};
 use super::old_release::build_agent;
 use crate::machine::is_shell_safe;
 
@@ -57,7 +57,7 @@ impl BrokerHost<'_> {
     async fn try_release(&self, new: Option<&Properties>) -> Result<ReleaseTrial, Failure> {
         let mut facts = MachineFacts::new(self.host(), Some(self.id));
         let launch = match new {
-            Some(new) => self.derive_launch(LaunchedRelease::New(new)).await,
+            Some(new) => self.derive_launch(new).await,
             None => Ok(None),
         };
         let has_tools = self.run_tools(new, launch.iter().flatten().next(), &mut facts).await?;

@@ -3,15 +3,13 @@
 
 use async_trait::async_trait;
 use diagnostics::Failure;
-use launch::INTERIM_DROP_IN;
 use metadata_core::foreign_text::ShellCommand;
 use metadata_core::shell_command;
 use rollout::port::{PreparedSwitch, SwitchOrder, SwitchOutcome, SwitchTarget};
 use tokio::time::Instant;
 
 use super::BrokerHost;
-use super::broker_place::locate_drop_in;
-use super::launch::{BrokerLaunch, LaunchedRelease};
+use super::launch::BrokerLaunch;
 use super::old_release::build_agent;
 use crate::agent::JAR;
 use crate::machine::{ShellScript, checksum, encode};
@@ -37,22 +35,17 @@ impl<'a> BrokerSwitch<'a> {
             SwitchTarget::KraftMode { with_agent, .. } => {
                 launch = match host.trial.take().and_then(|trial| trial.launch.clone()) {
                     Some(tried) => Some(tried),
-                    None => host.derive_launch(LaunchedRelease::New(&order.new_file.parse()?)).await?,
+                    None => host.derive_launch(&order.new_file.parse()?).await?,
                 };
                 if with_agent {
                     let script = host.script().then(shell_command!("find_brokers_java")).then(build_agent());
                     host.found.machine.run(&script.then(shell_command!("install_agent"))).await?;
                 }
             }
-            // A broker that is down has been switched, and only needs a start.
-            SwitchTarget::InterimRelease if host.is_running() => {
-                let release = host.file.brokers.interim_release.as_deref().unwrap_or_default();
-                launch = host.derive_launch(LaunchedRelease::Interim(release)).await?;
-            }
             SwitchTarget::ZooKeeperMode if let Some(old) = host.read_old_process().await? => {
                 old_release = old.release_folder().unwrap_or_default().to_owned();
                 if host.is_running() && (host.unit.is_some() || host.file.commands.uses_launcher()) {
-                    refusal = host.try_old_launch(&old, order.new_file.is_upgraded()).await?;
+                    refusal = host.try_old_launch(&old).await?;
                 }
             }
             _ => {}
@@ -122,10 +115,6 @@ impl<'a> BrokerSwitch<'a> {
     fn choose_call(&self) -> ShellCommand {
         let host = &self.host;
         match &self.order.target {
-            SwitchTarget::InterimRelease => {
-                let service = host.file.brokers.service_of(host.id).unwrap_or_default();
-                shell_command!("switch_to_interim_release {}", locate_drop_in(&service, INTERIM_DROP_IN))
-            }
             SwitchTarget::MigrationMode => shell_command!("switch_to_migration_mode"),
             SwitchTarget::PlainMode => shell_command!("switch_to_plain_mode {}", host.metadata_log()),
             SwitchTarget::KraftMode { replicas_to_check, .. } => {

@@ -149,23 +149,6 @@ stop_broker() {
     fail "the broker's file was edited while it stopped, so it was started as it was"
 }
 
-# $1 is the path of the drop-in.
-switch_to_interim_release() {
-    if [ -n "$new_file" ]; then
-        keep_copy before-upgrade
-        stage_like "$own_file" "$own_file" "$new_file"
-    fi
-    if [ -n "$new_starter" ]; then
-        find_user
-        put "$environment.$staged" "$user" 600 "$new_environment"
-        put "$1.$staged" root "$starter_mode" "$new_starter"
-    fi
-    stop_broker
-    commit "$own_file" "$environment" "$1"
-    reload
-    run_command "$start"
-}
-
 switch_to_migration_mode() {
     if [ -n "$new_file" ]; then
         find_user
@@ -304,7 +287,7 @@ tidy_up_after_rollback() {
     rm -rf "$own_file.before-migration" "$home".zk2kraft-trial.* "$copies"
 }
 
-# It follows lock_out_zookeeper_mode. $1 is the drop-in for the interim release, and $2 the file of variables for that.
+# It follows lock_out_zookeeper_mode. 
 tidy_up_after_migration() {
     if [ -d "$agent" ] && [ -f "$environment" ]; then
         stage_like "$environment" "$environment" "$(sed "\|^export KAFKA_OPTS=\"-javaagent:$agent/agent.jar .KAFKA_OPTS\"\$|d" "$environment" | base64)"
@@ -314,10 +297,6 @@ tidy_up_after_migration() {
         delete_agent
     fi
     emit_presence agent-left "$agent"
-    if [ -f "$starter" ] && [ -f "$1" ]; then
-        remove "$2" "$1"
-        reload
-    fi
     if [ -f "$own_file.before-migration" ]; then
         # With these lines Kafka 3.9 would accept the new meta.properties.
         stage_like "$own_file" "$own_file.before-migration" \

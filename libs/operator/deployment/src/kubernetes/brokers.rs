@@ -299,7 +299,7 @@ impl BrokerServers for BrokerPods<'_> {
             SwitchTarget::ZooKeeperMode => {}
             _ => {
                 return Err(Failure::usage("a StatefulSet has no restart before the takeover")
-                    .next(format!("remove brokers.interim_release from {FILE_NAME}")));
+                    .next(format!("remove brokers.migration_mode from {FILE_NAME}")));
             }
         }
         Ok(Box::new(switch))

@@ -36,6 +36,9 @@ pub struct MigrationFile {
     pub zookeeper: String,
     /// What runs a command as root on the machine `{host}`.
     pub reach: String,
+    /// Whether only the operator changes the machines. Then `reach` is used to read them, and to talk to the controllers.
+    #[serde(default)]
+    pub restarts_by_operator: bool,
     /// The findings that the operator accepts: those in the file, and those of `--accept`.
     #[serde(default)]
     pub accept: AcceptedFindings,
@@ -91,7 +94,7 @@ pub struct CommandsSection {
     pub stop_broker: Option<String>,
     /// With the new release.
     pub start_broker: Option<String>,
-    /// With the release that it had before, or with the interim release.
+    /// With the release that it had before.
     pub start_old_broker: Option<String>,
     /// Starts one of our controllers.
     pub start_controller: Option<String>,
@@ -138,8 +141,6 @@ pub struct BrokersSection {
     pub release: String,
     /// The folder for the Java agent on their machines. Without it they never get the agent.
     pub agent: Option<String>,
-    /// The folder of Kafka 3.9, into which releases before 3.5 are restarted first, in place of the agent.
-    pub interim_release: Option<String>,
     /// Whether they get migration settings first. Then the controllers have no relays.
     #[serde(default)]
     pub migration_mode: bool,
@@ -265,7 +266,7 @@ impl ControllersSection {
     }
 }
 
-/// What `{id}`, `{config}`, `{release}`, `{interim_release}`, `{program}` and `{user}` stand for in a command or a
+/// What `{id}`, `{config}`, `{release}`,  `{program}` and `{user}` stand for in a command or a
 /// service.
 pub(crate) struct CommandPlaceholders<'a> {
     pub(crate) file: &'a MigrationFile,
@@ -281,7 +282,6 @@ impl CommandPlaceholders<'_> {
         let values = [
             ("{config}", *config),
             ("{release}", &brokers.release),
-            ("{interim_release}", brokers.interim_release.as_deref().unwrap_or_default()),
             ("{program}", &controllers.program),
             ("{user}", &controllers.user),
         ];
@@ -322,11 +322,7 @@ impl MigrationFile {
             ("brokers.directory", &brokers.directory.replace("{id}", "0")),
         ];
         let paths = paths.into_iter().chain(brokers.configs.values().map(|it| ("brokers.configs", it)));
-        let optional = [
-            ("brokers.java", &brokers.java),
-            ("brokers.agent", &brokers.agent),
-            ("brokers.interim_release", &brokers.interim_release),
-        ];
+        let optional = [("brokers.java", &brokers.java), ("brokers.agent", &brokers.agent)];
         let mut paths = paths.chain(optional.into_iter().filter_map(|(key, path)| Some((key, path.as_ref()?))));
         if let Some((key, _)) = paths.find(|(_, path)| !path.starts_with('/') || !is_shell_safe(path, "/._-+@")) {
             return Err(ConfigError::new(format!("{key}: write an absolute path of letters, digits and /._-+@")));
@@ -359,20 +355,11 @@ impl MigrationFile {
                 return Err(ConfigError::new(format!("commands: give all of {names} or none")));
             }
         }
-        if brokers.agent.is_some() && brokers.interim_release.is_some() {
+        let needs_agent = brokers.agent.is_some() && !self.commands.uses_launcher();
+        if needs_agent && start_broker.as_ref().is_some_and(|it| !it.contains("{agent}")) {
             return Err(ConfigError::new(
-                "brokers.interim_release: it is the way without the agent, so remove brokers.agent",
+                "commands.start_broker: it must contain {agent}, as in docs/guides/old-releases.md",
             ));
-        }
-        for (name, command, placeholder, is_needed) in [
-            ("start_broker", start_broker, "{agent}", brokers.agent.is_some() && !self.commands.uses_launcher()),
-            ("start_old_broker", start_old_broker, "{interim_release}", brokers.interim_release.is_some()),
-        ] {
-            if is_needed && command.as_ref().is_some_and(|it| !it.contains(placeholder)) {
-                return Err(ConfigError::new(format!(
-                    "commands.{name}: it must contain {placeholder}, as in docs/guides/old-releases.md"
-                )));
-            }
         }
         if !self.reach.contains("{host}") && !self.reach.contains("{pod}") {
             return Err(ConfigError::new("reach: it must contain {host}, as in \"ssh {host} sudo\""));
@@ -393,6 +380,9 @@ impl MigrationFile {
             .chain([("controllers.protocol", &controllers.protocol)])
         {
             protocol.parse::<SecurityProtocol>().map_err(|why| ConfigError::new(format!("{key}: {why}")))?;
+        }
+        if self.restarts_by_operator && self.statefulset.is_some() {
+            return Err(ConfigError::new("restarts_by_operator: it is for machines, and these brokers are in pods"));
         }
         self.validate_addresses()?;
         brokers.validate_launch(&self.commands)?;
@@ -457,10 +447,14 @@ impl MigrationFile {
         let services = line("", "service", &brokers.service)
             + &exceptions("configs", &brokers.configs)
             + &exceptions("services", &brokers.services);
-        let about_agent = "# Beside Kafka 2.8 to 3.4 they need either `agent`, the folder for a Java agent that is removed at the end, or\n\
-                           # `interim_release`, the folder of Kafka 3.9 for one more restart: see docs/guides/old-releases.md.\n";
-        let for_old_releases = line(about_agent, "agent", &brokers.agent)
-            + &line(about_agent, "interim_release", &brokers.interim_release);
+        let about_agent = "# Beside Kafka 2.8 to 3.4 they need a Java agent, which is removed at the end: see docs/guides/old-releases.md.\n";
+        let for_old_releases = line(about_agent, "agent", &brokers.agent);
+        let by_operator = match self.restarts_by_operator {
+            true => {
+                "# Only you change the machines, as docs/guides/ansible.md describes.\nrestarts_by_operator = true\n"
+            }
+            false => "",
+        };
         let listen_host = line("", "listen_host", &controllers.listen_host);
         let statefulset = self.statefulset.as_ref().map_or_else(String::new, |it| {
             let StatefulSetSection { context, namespace, name, container, image, memory, storage, .. } = it;
@@ -484,7 +478,7 @@ cluster = {}
 zookeeper = {}
 # Runs a command as root on the machine {{host}}.
 reach = {}
-
+{by_operator}
 [controllers]
 # Brokers and clients must reach them by these names.
 hosts = [{}]
@@ -548,6 +542,7 @@ pub fn example_file() -> MigrationFile {
         cluster: "id".into(),
         zookeeper: "zk:2181/kafka".into(),
         reach: "ssh {host} sudo".into(),
+        restarts_by_operator: false,
         accept: AcceptedFindings::default(),
         controllers: ControllersSection::with_defaults(
             ["a", "b", "c"].map(str::to_owned).into(),
@@ -599,7 +594,6 @@ mod tests {
             ("\"ssh {host} sudo", "\"ssh sudo", "reach"),
             ("service = \"kafka", "service = \"a; b", "brokers.service"),
             ("[settings]", "[commands]\nstop_broker = \"x\"\n[settings]", "give all of stop_broker"),
-            ("inter_broker_l", "agent = \"/a\"\ninterim_release = \"/b\"\ninter_broker_l", "remove brokers.agent"),
             ("inter_broker_l", "agent = \"a b\"\ninter_broker_l", "brokers.agent: write an absolute path"),
             (
                 "\n# Each broker's machine",

@@ -57,7 +57,6 @@ fn derive(process: &JavaProcess, service: Option<&BrokerService>) -> LaunchPlan 
         config: "/own/file",
         old_config: "/etc/server.properties",
         environment_file: "/own/env",
-        earlier_environment: "# The old release was in /opt/older",
         added_options: &[],
         dropped_options: &["-Ddropped".to_owned()],
     };
@@ -305,8 +304,5 @@ fn only_what_is_in_force_holds_on_to_the_old_release() {
         plan.starter
     );
     let text = ServiceUnit::parse_with_ours("k.service", &unit).render_settings() + &plan.environment;
-    assert_eq!(
-        list_mentions(&text, &find_old_release(&plan.environment)),
-        ["/opt/kafka/jaas", "/opt/older/log4j", "/opt/old/logs"]
-    );
+    assert_eq!(list_mentions(&text, &find_old_release(&plan.environment)), ["/opt/kafka/jaas", "/opt/old/logs"]);
 }

@@ -34,14 +34,9 @@ impl Runbook {
     /// The runbook of a cluster.
     pub fn of(known: &RunbookFacts) -> Self {
         let restarts = known.restarts();
-        let route = MigrationRoute {
-            has_interim_release: known.has_interim_release(),
-            uses_migration_mode: known.choices.migration_mode,
-            ..MigrationRoute::default()
-        };
+        let route = MigrationRoute { uses_migration_mode: known.choices.migration_mode, ..MigrationRoute::default() };
         let stages = StageName::list_on(&route).flat_map(|stage| match stage {
             StageName::Controllers => known.preparation(),
-            StageName::Upgrade => Vec::from_iter(known.interim_restart()),
             StageName::MigrationMode => vec![known.plan_migration_mode()],
             StageName::Takeover => vec![known.takeover()],
             StageName::Brokers => vec![known.plan_rolling_restart(&restarts)],
@@ -123,22 +118,8 @@ impl RunbookFacts {
         steps
     }
 
-    fn has_interim_release(&self) -> bool {
-        self.choices.file.as_ref().is_some_and(|file| file.brokers.interim_release.is_some())
-    }
-
-    fn needs_agent_or_interim_release(&self) -> bool {
+    fn needs_agent(&self) -> bool {
         self.old_release.is_some_and(BrokerRelease::is_migratable_with_agent)
-    }
-
-    fn interim_restart(&self) -> Option<RunbookStep> {
-        let what = "Restart each broker with Kafka 3.9, on ZooKeeper, so that none needs the agent";
-        self.needs_agent_or_interim_release().then(|| RunbookStep {
-            clients: RESTART_CLIENT_IMPACT,
-            back: "restart each broker with its old release, as in docs/guides/old-releases.md".to_owned(),
-            minutes: self.minutes_for_each_broker(),
-            ..RunbookStep::new(what, shell_command!("zk2kraft migrate --until upgrade"))
-        })
     }
 
     fn preparation(&self) -> Vec<RunbookStep> {
@@ -223,7 +204,7 @@ impl RunbookFacts {
         if self.choices.at_once > 1 {
             command += shell_command!(" --at-once {}", self.choices.at_once);
         }
-        let has_agent = self.needs_agent_or_interim_release() && !self.has_interim_release();
+        let has_agent = self.needs_agent();
         let agent = if has_agent { " and the agent of docs/guides/old-releases.md" } else { "" };
         RunbookStep {
             clients: NEW_RELEASE_CLIENT_IMPACT,

@@ -368,7 +368,8 @@ mod on_files {
 
     #[tokio::test]
     async fn a_cluster_that_cannot_be_migrated_is_told_with_the_reason() {
-        let mut backup = ZkBackup::parse(include_str!("../../../../kafka/znodes/testdata/captured/kafka-3.9.2.jsonl")).unwrap();
+        let mut backup =
+            ZkBackup::parse(include_str!("../../../../kafka/znodes/testdata/captured/kafka-3.9.2.jsonl")).unwrap();
         let topic = backup.znodes.keys().find(|path| path.starts_with("/brokers/topics/")).unwrap().clone();
         backup.znodes.get_mut(&topic).unwrap().data = "odd".into();
         let failure = rehearsed(&backup).await.unwrap_err();

@@ -13,10 +13,6 @@ pub(crate) use self::conversion::find_ignored_edits;
 pub(crate) use self::edits::{ReturnedFile, derive_returned_file};
 pub use self::migration_block::select_migration_settings;
 
-/// Marks a file as upgraded. The copy of the older file can't do that, because it may stay when the upgrade is undone
-/// by hand.
-const UPGRADE_COMMENT: &str = "# Added for the upgrade to Kafka 3.9:";
-
 /// The content of a file in Java's format. Each byte is kept as the character of that number, as Java reads it.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct ConfigFile(String);
@@ -54,16 +50,6 @@ impl ConfigFile {
     /// Whether a broker starts in KRaft mode with it.
     pub fn is_for_kraft_mode(&self) -> bool {
         self.has_setting("process.roles", |it| !it.is_empty())
-    }
-
-    /// Whether the restart into the interim release has written it.
-    pub fn is_upgraded(&self) -> bool {
-        self.0.lines().any(|line| line == UPGRADE_COMMENT)
-    }
-
-    /// The file with the lines that keep the broker's behaviour under the interim release.
-    pub(crate) fn with_upgrade(&self, lines: &Properties) -> Self {
-        if self.is_upgraded() { self.clone() } else { self.with_lines(&format!("{UPGRADE_COMMENT}\n{}", lines.text())) }
     }
 
     /// The empty line in between ends a last line that is continued, or has no line break.

@@ -90,8 +90,6 @@ pub struct KraftConfig {
 /// What a broker runs after a switch.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum SwitchTarget {
-    /// Kafka 3.9, still on ZooKeeper.
-    InterimRelease,
     /// The same release on ZooKeeper, with migration settings.
     MigrationMode,
     /// The same release on ZooKeeper, without them.

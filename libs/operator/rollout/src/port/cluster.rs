@@ -1,10 +1,9 @@
 //! What ZooKeeper and the brokers say without our controllers.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use async_trait::async_trait;
 use diagnostics::Failure;
-use kafka_config::{BrokerRelease, ProtocolVersion};
 
 /// Who is in charge according to ZooKeeper.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -24,8 +23,6 @@ pub struct ZooKeeperHealth {
     pub registered: BTreeSet<i32>,
     /// The brokers that have answered.
     pub answering: BTreeSet<i32>,
-    /// The release and the protocol of each broker that runs a release before 3.5.
-    pub old_brokers: BTreeMap<i32, (BrokerRelease, ProtocolVersion)>,
     /// Why a restart could take a partition offline now.
     pub obstacles: Vec<String>,
     /// The brokers that have a replica which is out of sync, or that have replicas and don't run.

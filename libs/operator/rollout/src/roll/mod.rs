@@ -41,7 +41,6 @@ const RETRY_TIMEOUT: Duration = Duration::from_secs(120);
 /// What the brokers run after a roll. [`crate::port::SwitchTarget`] describes each.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum RollGoal {
-    InterimRelease,
     MigrationMode,
     KraftMode,
     ZooKeeperMode,
@@ -56,7 +55,6 @@ impl RollGoal {
     /// Completes "is being restarted".
     fn describe(self) -> &'static str {
         match self {
-            Self::InterimRelease => "with Kafka 3.9",
             Self::MigrationMode => "with migration settings",
             Self::KraftMode => "into KRaft mode",
             Self::ZooKeeperMode => "in ZooKeeper mode",

@@ -20,8 +20,6 @@ pub(crate) struct ClusterMembers {
     pub(crate) in_kraft_mode: BTreeSet<i32>,
     /// Those that have last registered in KRaft mode, and are fenced.
     pub(crate) fenced_in_kraft_mode: BTreeSet<i32>,
-    /// Those that run a release before 3.5.
-    pub(crate) with_old_release: BTreeSet<i32>,
     /// Those that have not registered since their permit, so that they may only seem to serve.
     pub(crate) with_open_permit: BTreeSet<i32>,
     /// Why none of them may be stopped now.
@@ -39,7 +37,6 @@ impl ClusterMembers {
             with_open_permit: report.permitted.keys().copied().collect(),
             in_kraft_mode,
             fenced_in_kraft_mode,
-            with_old_release: BTreeSet::new(),
             obstacles: report.list_obstacles_to_return(accepted),
             out_of_sync: report.out_of_sync.iter().copied().collect(),
         }
@@ -51,7 +48,6 @@ impl ClusterMembers {
         let is_accepted = accepted.covers_each(Code::ReplicaOutOfSync, &out_of_sync);
         Self {
             on_zookeeper: health.registered.clone(),
-            with_old_release: health.old_brokers.keys().copied().collect(),
             obstacles: silent.chain(health.obstacles.iter().cloned()).filter(|_| !is_accepted).collect(),
             out_of_sync,
             ..Self::default()
@@ -63,10 +59,8 @@ impl ClusterMembers {
     }
 
     /// Whether a broker that was restarted has registered as it should.
-    pub(super) fn has_arrived(&self, goal: RollGoal, id: i32) -> bool {
-        self.on_zookeeper.contains(&id)
-            && !self.with_open_permit.contains(&id)
-            && !(goal == RollGoal::InterimRelease && self.with_old_release.contains(&id))
+    pub(super) fn has_arrived(&self, id: i32) -> bool {
+        self.on_zookeeper.contains(&id) && !self.with_open_permit.contains(&id)
     }
 }
 
@@ -90,7 +84,6 @@ pub(crate) enum BrokerNeed {
 impl BrokerNeed {
     pub(crate) fn of(goal: RollGoal, id: i32, state: &BrokerState, members: &ClusterMembers) -> Self {
         let (is_due, is_begun) = match goal {
-            RollGoal::InterimRelease => (members.with_old_release.contains(&id), state.file.is_upgraded()),
             RollGoal::MigrationMode => (!state.file.has_migration_settings(), state.file.has_migration_block()),
             RollGoal::PlainMode => (state.file.has_migration_block(), state.has_original_file),
             RollGoal::ZooKeeperMode => (
@@ -165,7 +158,7 @@ pub(crate) fn decide_next_step(
     is_interrupted: bool,
 ) -> RollStep {
     let select = |need| needs.iter().filter(move |(id, it)| *it == need && !restarted.contains(id)).map(|(id, _)| *id);
-    let late: Vec<_> = restarted.iter().copied().filter(|id| !members.has_arrived(goal, *id)).collect();
+    let late: Vec<_> = restarted.iter().copied().filter(|id| !members.has_arrived(*id)).collect();
     // Clients may still use a broker that only the controllers can't reach, so those go one at a time too.
     let out_of_turn =
         select(BrokerNeed::Start).chain(select(BrokerNeed::Replacement).filter(|_| late.is_empty())).next();
@@ -175,10 +168,7 @@ pub(crate) fn decide_next_step(
     if let Some(id) = out_of_turn {
         return RollStep::Restart([id].into());
     }
-    let describe = |id| match goal == RollGoal::InterimRelease && members.with_old_release.contains(&id) {
-        true => format!("broker {id} still runs its old release"),
-        false => format!("broker {id} is not back in ZooKeeper mode yet"),
-    };
+    let describe = |id| format!("broker {id} is not back in ZooKeeper mode yet");
     let mut reasons: Vec<_> = late.into_iter().chain(select(BrokerNeed::Time)).map(describe).collect();
     // Forwards, a broker that does not answer may be one that is due.
     if !goal.is_backwards() || !restarted.is_empty() || needs.iter().any(|(_, need)| *need != BrokerNeed::Nothing) {
@@ -193,7 +183,6 @@ pub(crate) fn decide_next_step(
 
 #[cfg(test)]
 mod tests {
-    use kafka_config::{BrokerRelease, ProtocolVersion};
 
     use super::BrokerNeed::{Done, Nothing, Replacement, Restart, Start, Time};
     use super::*;
@@ -265,18 +254,16 @@ mod tests {
     }
 
     #[test]
-    fn an_upgrade_waits_for_whatever_is_unknown() {
+    fn a_restart_before_the_takeover_waits_for_whatever_is_unknown() {
         let back = ZooKeeperHealth { registered: [1].into(), answering: [1].into(), ..ZooKeeperHealth::default() };
-        let old_brokers = [(1, (BrokerRelease::V2_8, ProtocolVersion(2, 8)))].into();
         for (health, expected) in [
             (back.clone(), ""),
-            (ZooKeeperHealth { old_brokers, ..back.clone() }, "broker 1 still runs its old release"),
             (ZooKeeperHealth { answering: [].into(), ..back.clone() }, "broker 1 does not answer"),
             (ZooKeeperHealth::default(), "broker 1 is not back in ZooKeeper mode yet"),
             (ZooKeeperHealth { obstacles: vec!["unreadable".to_owned()], ..back }, "unreadable"),
         ] {
             assert_eq!(
-                list_reasons(RollGoal::InterimRelease, &ClusterMembers::of_health(&health, &Default::default()))
+                list_reasons(RollGoal::MigrationMode, &ClusterMembers::of_health(&health, &Default::default()))
                     .join("; "),
                 expected
             );

@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use diagnostics::{Failure, counted};
 use futures::future::{join, join_all, try_join_all};
-use kafka_config::BrokerConfig;
 use metadata_core::id::NodeId;
 use metadata_core::message_code::MessageCode;
 use restart_control::roll::{RestartBaseline, RollQuestion, RollReport};
@@ -130,13 +129,6 @@ impl<'a> BrokerRoll<'a> {
     async fn derive_order(&self, id: i32, state: &BrokerState, view: &ClusterView) -> Result<SwitchOrder, Failure> {
         let file = &state.file;
         let (target, new_file) = match (self.goal, view) {
-            (RollGoal::InterimRelease, ClusterView::Health(health))
-                if let Some((release, protocol)) = health.old_brokers.get(&id) =>
-            {
-                let lines = BrokerConfig::from(file.parse()?).list_lines_for_upgrade(*release, *protocol);
-                (SwitchTarget::InterimRelease, file.with_upgrade(&lines))
-            }
-            (RollGoal::InterimRelease, _) => (SwitchTarget::InterimRelease, file.clone()),
             (RollGoal::MigrationMode, _) if file.has_migration_settings() => {
                 (SwitchTarget::MigrationMode, file.clone())
             }
@@ -151,7 +143,7 @@ impl<'a> BrokerRoll<'a> {
                     file.without_migration_block(&state.location)?.with_migration_block(&settings),
                 )
             }
-            (RollGoal::KraftMode, ClusterView::Health(_)) => {
+            (RollGoal::KraftMode, ClusterView::ZooKeeper) => {
                 return Err(Failure::failed("no broker is restarted into KRaft mode before the takeover"));
             }
             (RollGoal::KraftMode, ClusterView::Report(report)) => {
@@ -170,7 +162,7 @@ impl<'a> BrokerRoll<'a> {
                 (SwitchTarget::ZooKeeperMode, derive_returned_file(state)?.file)
             }
             // It was left behind, and with migration settings it would wait for controllers that are gone.
-            (RollGoal::ZooKeeperMode, ClusterView::Health(_)) => (
+            (RollGoal::ZooKeeperMode, ClusterView::ZooKeeper) => (
                 SwitchTarget::ZooKeeperMode,
                 derive_returned_file(state)?.file.without_migration_block(&state.location)?,
             ),

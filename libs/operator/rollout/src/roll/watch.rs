@@ -13,8 +13,8 @@ use super::on_zookeeper::{self, ClusterMembers, list_needs};
 use super::pace::RestartPace;
 use super::starting::StartingBrokers;
 use super::{BrokerRoll, RollAuthority, RollGoal, RollStep, forward, list_unmet_conditions};
+use crate::port::BrokerState;
 use crate::port::timed::LOOK;
-use crate::port::{BrokerState, ZooKeeperHealth};
 use crate::survey::BrokerStates;
 use crate::wording::{
     advise_on_absent_broker, advise_on_leaving_behind, advise_on_replaced_file, advise_on_retirement, find_objection,
@@ -34,7 +34,8 @@ const CALM_LOOKS_REQUIRED: u32 = 3;
 /// What the [`RollAuthority`] says.
 pub(super) enum ClusterView {
     Report(Box<RollReport>),
-    Health(ZooKeeperHealth),
+    /// All that it says is in the members.
+    ZooKeeper,
 }
 
 /// What one roll has seen and done so far.
@@ -133,7 +134,7 @@ impl<'a> RollWatch<'a> {
         if (1..CALM_LOOKS_REQUIRED).contains(&self.calm_looks) {
             self.members.obstacles.push("the replicas have only just come into sync".to_owned());
         }
-        Ok(ClusterView::Health(health))
+        Ok(ClusterView::ZooKeeper)
     }
 
     /// The machines are read after the cluster, so that a switch whose permit has expired is seen there.
@@ -141,7 +142,7 @@ impl<'a> RollWatch<'a> {
         let BrokerRoll { rollout, holder, .. } = self.roll;
         let (mut due, mut permitted) = match view {
             ClusterView::Report(report) => (report.known(), report.permitted.clone()),
-            ClusterView::Health(_) => Default::default(),
+            ClusterView::ZooKeeper => Default::default(),
         };
         permitted.retain(|_, other| other != holder);
         due.extend(rollout.brokers.call_locally(|it| it.list_brokers()).iter().map(|id| id.0));
@@ -303,9 +304,7 @@ impl<'a> RollWatch<'a> {
                     self.awaited.iter().map(|id| list_unmet_conditions(report, *id)).collect();
                 unmet?.iter().all(Vec::is_empty)
             }
-            (goal, _) => {
-                self.members.obstacles.is_empty() && self.awaited.iter().all(|id| self.members.has_arrived(goal, *id))
-            }
+            _ => self.members.obstacles.is_empty() && self.awaited.iter().all(|id| self.members.has_arrived(*id)),
         })
     }
 

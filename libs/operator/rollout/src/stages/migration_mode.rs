@@ -6,10 +6,11 @@ use std::ops::ControlFlow;
 use async_trait::async_trait;
 use diagnostics::{Failure, counted};
 
-use super::first_restart::{check_roll, is_rolled};
 use super::{MigrationStage, StageName, StageResult, describe_unless_done};
 use crate::broker_file::derive_returned_file;
-use crate::roll::{BrokerRoll, RollAuthority, RollGoal};
+use crate::roll::on_zookeeper::{BrokerNeed, ClusterMembers, decide_next_step, list_needs};
+use crate::roll::{BrokerRoll, RollAuthority, RollGoal, RollStep};
+use crate::wording::too_few_replicas;
 use crate::{ClusterSurvey, MigrationRoute, Rollout};
 
 pub(super) struct MigrationModeStage;
@@ -25,7 +26,7 @@ impl MigrationStage for MigrationModeStage {
     }
 
     fn is_done(&self, survey: &ClusterSurvey) -> bool {
-        is_rolled(RollGoal::MigrationMode, survey)
+        is_rolled(survey)
     }
 
     fn describe(&self, _: &ClusterSurvey, is_done: bool) -> String {
@@ -33,7 +34,7 @@ impl MigrationStage for MigrationModeStage {
     }
 
     async fn check(&self, rollout: &Rollout<'_>, survey: &ClusterSurvey) -> Result<Vec<String>, Failure> {
-        let brokers = counted(check_roll(RollGoal::MigrationMode, rollout, survey).await?, "broker");
+        let brokers = counted(check_roll(rollout, survey).await?, "broker");
         Ok(vec![format!(
             "{brokers} will be restarted with migration settings, one at a time. After the last one the controllers take over."
         )])
@@ -80,4 +81,32 @@ impl MigrationStage for MigrationModeStage {
         }
         BrokerRoll::new(rollout, RollGoal::PlainMode, RollAuthority::ZooKeeper).run().await
     }
+}
+
+/// Whether the roll would neither restart a broker nor wait for one.
+fn is_rolled(survey: &ClusterSurvey) -> bool {
+    let Some(Ok(health)) = &survey.health else { return survey.controllers.has_taken_over() };
+    let members = ClusterMembers::of_health(health, &Default::default());
+    list_needs(RollGoal::MigrationMode, &survey.brokers, &members, |_| false).is_ok_and(|needs| {
+        decide_next_step(RollGoal::MigrationMode, &needs, &members, &[].into(), false) == RollStep::Done
+    })
+}
+
+/// Checks the roll, and returns how many brokers it will restart.
+async fn check_roll(rollout: &Rollout<'_>, survey: &ClusterSurvey) -> Result<usize, Failure> {
+    let health = survey.health.clone().transpose()?.unwrap_or_default();
+    let members = ClusterMembers::of_health(&health, &Default::default());
+    let needs = list_needs(RollGoal::MigrationMode, &survey.brokers, &members, |_| false)?;
+    // The rules would refuse a cluster whose last restart is not over, and only the roll can end that.
+    let is_begun = survey.seen_brokers().any(|(_, it)| it.is_switching || it.has_original_file);
+    if !is_begun
+        || members.obstacles.is_empty()
+            && !needs.iter().any(|(_, it)| matches!(it, BrokerNeed::Start | BrokerNeed::Time))
+    {
+        rollout.check_cluster().await?;
+    }
+    if !health.too_few_replicas.is_empty() {
+        return Err(too_few_replicas("no broker was restarted, because some can't be spared", health.too_few_replicas));
+    }
+    Ok(needs.iter().filter(|(_, need)| need.takes_a_switch()).count())
 }

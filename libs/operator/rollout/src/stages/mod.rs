@@ -5,11 +5,9 @@ mod brokers;
 mod controllers;
 mod finalize;
 mod finish;
-mod first_restart;
 mod hand_over;
 mod migration_mode;
 mod takeover;
-mod upgrade;
 
 use std::fmt;
 use std::ops::ControlFlow;
@@ -21,9 +19,8 @@ use serde::Serialize;
 pub use self::takeover::give_role_back_as_accepted;
 use crate::{ClusterSurvey, MigrationRoute, Rollout};
 
-const STAGES: [&dyn MigrationStage; 8] = [
+const STAGES: [&dyn MigrationStage; 7] = [
     &controllers::ControllersStage,
-    &upgrade::UpgradeStage,
     &migration_mode::MigrationModeStage,
     &takeover::TakeoverStage,
     &brokers::BrokersStage,
@@ -93,8 +90,6 @@ pub(crate) trait MigrationStage {
 pub enum StageName {
     /// Our controllers are installed and started. They only read.
     Controllers,
-    /// Brokers before 3.5 are restarted with Kafka 3.9, if the route has that in place of the agent.
-    Upgrade,
     /// Each broker is restarted with migration settings, if the route has them.
     MigrationMode,
     /// The controllers copy the metadata, and take the brokers over.
@@ -124,7 +119,6 @@ impl StageName {
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Controllers => "controllers",
-            Self::Upgrade => "upgrade",
             Self::MigrationMode => "migration-mode",
             Self::Takeover => "takeover",
             Self::Brokers => "brokers",

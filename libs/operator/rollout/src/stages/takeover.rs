@@ -49,9 +49,7 @@ impl MigrationStage for TakeoverStage {
             return Ok(vec!["the controllers take over by themselves".to_owned()]);
         }
         let is_large = rollout.check_cluster().await?.is_large;
-        let mut report = rollout.leader.call("the check of the takeover", BULK_WORK, |it| it.check_takeover()).await?;
-        // Such brokers are upgraded before any takeover that is not a trial.
-        report.old_release = report.old_release.filter(|_| !rollout.route.has_interim_release);
+        let report = rollout.leader.call("the check of the takeover", BULK_WORK, |it| it.check_takeover()).await?;
         let ready = format!(
             "{} can be taken over. That restarts no broker, and messages keep flowing; new topics and elections wait while the metadata is copied.",
             counted(report.brokers.len(), "broker")

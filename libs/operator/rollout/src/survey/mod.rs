@@ -162,14 +162,13 @@ impl Rollout<'_> {
         let listed = self.brokers.call_locally(|it| it.list_brokers()).into_iter().map(|id| id.0);
         let (mut controllers, mut brokers) = join(self.survey_controllers(), self.read_brokers(listed)).await;
         let (is_open, has_taken_over) = (!controllers.is_finalized(), controllers.has_taken_over());
-        let restarts_first = self.route.has_interim_release || self.route.uses_migration_mode;
         let direction =
             controllers.leader().filter(|it| is_open && has_taken_over && !it.sealed).map(|it| it.direction);
         let accepted = self.list_accepted_for_looks();
         let question = direction.map(|direction| RollQuestion { direction, accepted, ..RollQuestion::default() });
         let (zookeeper, health, roll, modes) = join4(
             OptionFuture::from(is_open.then(|| self.read_zookeeper())),
-            OptionFuture::from((restarts_first && !has_taken_over).then(|| self.read_health())),
+            OptionFuture::from((self.route.uses_migration_mode && !has_taken_over).then(|| self.read_health())),
             OptionFuture::from(question.as_ref().map(|it| self.assess_roll(it))),
             self.read_modes(&controllers),
         )

@@ -24,7 +24,7 @@ pub(super) fn unsupported_releases(ClusterFacts { brokers, controllers, .. }: &C
                 "whose replicas have no topic ids, so Kafka 4 would set them aside, and beside which transactions would hang",
                 format!(
                     "it takes three restarts of each broker: into Kafka 3.9 with its present {PROTOCOL_VERSION}, without that line, and into \
-                     KRaft mode. `zk2kraft report` has the plan; {EXPORT}"
+                     KRaft mode. `zk2kraft check --plan FILE` writes the plan; {EXPORT}"
                 ),
             ),
             _ if release.needs_agent() && controllers.procedure != MigrationProcedure::OneRestart => {
@@ -39,12 +39,8 @@ pub(super) fn unsupported_releases(ClusterFacts { brokers, controllers, .. }: &C
 
 pub(super) fn releases_to_follow(ClusterFacts { brokers, controllers, .. }: &ClusterFacts) -> Vec<Finding> {
     let version = controllers.metadata_version;
-    let way = match &brokers.interim_release {
-        Some(folder) => format!("`migrate` first restarts it with the release in {folder}, so no broker gets the Java agent"),
-        None => "new brokers run with a small Java agent until the end of the migration. docs/guides/old-releases.md has what it changes, \
-                 and the way without it, which takes one more restart"
-            .to_owned(),
-    };
+    let way = "new brokers run with a small Java agent until the end of the migration. docs/guides/old-releases.md has what it changes, \
+                 and the way without it, which takes an upgrade to Kafka 3.9 first";
     let finding = |(id, release): (&NodeId, &BrokerRelease)| match release.highest_metadata_version() {
         Some(fits) if fits < version => Some(Finding::new(
             Code::MetadataVersion,
@@ -56,7 +52,7 @@ pub(super) fn releases_to_follow(ClusterFacts { brokers, controllers, .. }: &Clu
             Code::OldRelease,
             *id,
             format!("it runs {release}, from which an unchanged broker in KRaft mode can't replicate"),
-            &way,
+            way,
         )),
         _ => None,
     };

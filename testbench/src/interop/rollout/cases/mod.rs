@@ -28,9 +28,6 @@ macro_rules! case {
     };
 }
 
-const OLD_TUTORIALS: ClusterLayout =
-    Mixed(MixedCluster { shapes: &["tutorial"; 3], has_ensemble: false, is_secured: false, is_old: true });
-
 /// Neighbours with the same layout share a cluster, so those that pass the point of no return come last, in the order
 /// of the stages.
 pub(in crate::interop) const ROLLOUT: ScenarioCatalog<RolloutStory> = ScenarioCatalog {
@@ -63,7 +60,6 @@ pub(in crate::interop) const ROLLOUT: ScenarioCatalog<RolloutStory> = ScenarioCa
         case!("lost-agent", WithAgent, services::start_without_agent),
         case!("left-behind", WithAgent, losses::leave_broker_behind),
         case!("open-permit", WithAgent, two_operators::roll_back_before_restart),
-        case!("interim-release", OLD_TUTORIALS, crossing::go_by_interim_release),
         case!("migration-mode", MigrationMode, crossing::go_back_and_on),
         case!("own-tool", Usual, own_tool::go_back_and_on),
     ],

@@ -16,18 +16,6 @@ use crate::hosts::{BrokerHost, describe_failure};
 use crate::machine::{ScriptOutput, ShellScript, encode};
 use crate::setup::FILE_NAME;
 
-/// The variables for Kafka 3.9 on ZooKeeper. They outlast a rollback, as that release does.
-pub(crate) const INTERIM_ENVIRONMENT_FILE: &str = "kafka-3.9-env.sh";
-
-/// Which release a launch is for.
-#[derive(Clone, Copy)]
-pub(crate) enum LaunchedRelease<'a> {
-    /// Kafka 3.9 in this folder, with the broker's present file.
-    Interim(&'a str),
-    /// The new release, with these settings.
-    New(&'a Properties),
-}
-
 /// A launch, and the process from which it was derived.
 #[derive(Clone)]
 pub(crate) struct BrokerLaunch {
@@ -62,26 +50,16 @@ impl BrokerHost<'_> {
     ///
     /// # Errors
     /// The machine can't be reached or has no suitable Java, or the broker has no process to derive anything from.
-    pub(crate) async fn derive_launch(&self, launched: LaunchedRelease<'_>) -> Result<Option<BrokerLaunch>, Failure> {
-        let (brokers, old_config) = (&self.file.brokers, self.file.brokers.config_of(self.id));
-        let mut added_options = Vec::new();
-        let (release, java, config, environment_file) = match launched {
-            LaunchedRelease::Interim(release) if self.unit.is_some() => {
-                (release, None, old_config.clone(), INTERIM_ENVIRONMENT_FILE)
-            }
-            LaunchedRelease::New(settings) if self.unit.is_some() || self.file.commands.uses_launcher() => {
-                added_options.extend(allowed_urls_option(settings));
-                added_options.extend_from_slice(&brokers.add_options);
-                (brokers.release.as_str(), brokers.java.as_deref(), brokers.kraft_config_of(self.id), ENVIRONMENT_FILE)
-            }
-            _ => return Ok(None),
-        };
+    pub(crate) async fn derive_launch(&self, settings: &Properties) -> Result<Option<BrokerLaunch>, Failure> {
+        if self.unit.is_none() && !self.file.commands.uses_launcher() {
+            return Ok(None);
+        }
+        let brokers = &self.file.brokers;
+        let mut added_options = Vec::from_iter(allowed_urls_option(settings));
+        added_options.extend_from_slice(&brokers.add_options);
         let programs = self.unit.as_ref().map(|it| it.list_programs()).unwrap_or_default();
         let script = self.begin_trial(&self.unit.as_ref().map(|it| it.render_sandbox()).unwrap_or_default());
-        let mut script = script
-            .with("release", release)
-            .with("named_java", java.unwrap_or_default())
-            .then(shell_command!("read_launch {}", INTERIM_ENVIRONMENT_FILE));
+        let mut script = script.then(shell_command!("read_launch"));
         for (number, program) in programs.iter().enumerate() {
             script = script.then(shell_command!("emit_script script-{} {}", number, program));
         }
@@ -95,21 +73,20 @@ impl BrokerHost<'_> {
             brokers.add_options.contains(it)
                 || it.split('=').next().and_then(|name| process.find_option(name)).is_none()
         });
-        let environment_file = format!("{}/{environment_file}", brokers.directory_of(self.id));
+        let environment_file = format!("{}/{ENVIRONMENT_FILE}", brokers.directory_of(self.id));
         let target = LaunchTarget {
-            earlier_environment: &output.text("interim-environment"),
-            release,
+            release: &brokers.release,
             jars: &Vec::from_iter(output.text("jars").lines().map(str::to_owned)),
             java: parse_java(&output)?,
-            config: &config,
-            old_config: &old_config,
+            config: &brokers.kraft_config_of(self.id),
+            old_config: &brokers.config_of(self.id),
             environment_file: &environment_file,
             added_options: &added_options,
             dropped_options: &brokers.drop_options,
         };
         let plan = LaunchPlan::derive(&process, self.describe_service(programs, &output).as_ref(), &target);
         let edited_environment = output.has("edited-environment").then(|| output.text("edited-environment"));
-        Ok(Some(BrokerLaunch { process, plan, environment_file, release: release.to_owned(), edited_environment }))
+        Ok(Some(BrokerLaunch { process, plan, environment_file, release: brokers.release.clone(), edited_environment }))
     }
 
     fn describe_service(&self, programs: Vec<String>, output: &ScriptOutput) -> Option<BrokerService> {

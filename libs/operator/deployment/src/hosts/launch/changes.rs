@@ -45,10 +45,10 @@ fn compare_command_lines(launch: &BrokerLaunch, tried: &JavaProcess) -> Vec<Stri
 }
 
 /// The same for a restart on ZooKeeper, for which the operator's file gets the `added` settings.
-pub fn describe_first_restart(host: &BrokerHost<'_>, purpose: &str, added: &Properties) -> Vec<String> {
+pub fn describe_first_restart(host: &BrokerHost<'_>, added: &Properties) -> Vec<String> {
     let path = host.file.brokers.config.replace("{id}", "ID");
     [
-        vec![format!("first a restart {purpose}, for which {path} gets")],
+        vec![format!("first a restart with migration settings, for which {path} gets")],
         describe_settings_changes(&Properties::new(), added),
     ]
     .concat()
@@ -62,8 +62,7 @@ pub(crate) fn describe_changes(
     tried: Option<&JavaProcess>,
 ) -> Vec<String> {
     let (brokers, id) = (&host.file.brokers, host.id);
-    let is_extended = brokers.migration_mode || brokers.interim_release.is_some();
-    let rest = if is_extended { "" } else { ", which stays as it is" };
+    let rest = if brokers.migration_mode { "" } else { ", which stays as it is" };
     let mut lines = vec![format!("new {}, from {}{rest}", brokers.kraft_config_of(id), brokers.config_of(id))];
     lines.extend(describe_settings_changes(host.config().written(), new));
     let overrides = Vec::from_iter(host.found.process.iter().flat_map(|it| &it.overrides).map(|(key, _)| key.as_str()));

@@ -11,7 +11,7 @@ mod process;
 mod trial;
 mod way_back;
 
-pub(super) use self::broker::{BrokerLaunch, INTERIM_ENVIRONMENT_FILE, LaunchedRelease};
+pub(super) use self::broker::BrokerLaunch;
 pub(super) use self::changes::describe_changes;
 pub use self::changes::{describe_first_restart, describe_settings_changes};
 pub(super) use self::process::parse_java;

@@ -15,16 +15,11 @@ impl BrokerHost<'_> {
     ///
     /// # Errors
     /// The machine can't be reached.
-    pub(crate) async fn try_old_launch(
-        &self,
-        old: &JavaProcess,
-        is_upgraded: bool,
-    ) -> Result<Option<Failure>, Failure> {
+    pub(crate) async fn try_old_launch(&self, old: &JavaProcess) -> Result<Option<Failure>, Failure> {
         if self.file.accept.covers(Code::OldLaunchFails, self.id) {
             return Ok(None);
         }
-        let unit = self.unit.as_ref().filter(|_| !is_upgraded);
-        let (variables, start) = choose_commands(old, unit);
+        let (variables, start) = choose_commands(old, self.unit.as_ref());
         let sandbox = format!(
             "{}User={}",
             self.unit.as_ref().map(|it| it.render_sandbox()).unwrap_or_default(),
