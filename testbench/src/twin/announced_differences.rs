@@ -61,7 +61,7 @@ impl DifferencePeriod {
             Self::WithKafka4 => "on brokers of Kafka 4, for good",
             Self::FromFinalize => "from `finalize` on, for good",
             Self::FromTheHandOver => "with Kafka 4's own controllers, for good",
-            Self::AfterTheUpgrade => "once you have [raised `metadata.version`](cli/hand-over.md) to Kafka 4's",
+            Self::AfterTheUpgrade => "once you have [raised `metadata.version`](cli/migrate.md) to Kafka 4's",
         }
     }
 }
@@ -226,7 +226,7 @@ const EXPLANATIONS: &[AnnouncedDifference] = &[
     AnnouncedDifference {
         name: "tiny segments",
         period: DifferencePeriod::WithKafka4,
-        text: "Kafka 4 does not start with a `log.segment.bytes` below 1 MiB, so `next` and `step brokers` raise it to that. \
+        text: "Kafka 4 does not start with a `log.segment.bytes` below 1 MiB, so `migrate` raises it to that. \
                A topic with such a `segment.bytes` is a blocker, and you must raise that yourself.",
         covers: |it, _| {
             let before =

@@ -1,7 +1,7 @@
 # Prometheus alerts for a migration: docs/reference/monitoring.md. They are quiet until the takeover, and after the hand-over.
 #
-# The labels `job` and `instance` say which cluster and which controller an alert is about. DIR is the controller's data
-# directory, with the Debian package /var/lib/zk2kraft/ID.
+# The labels `job` and `instance` say which cluster and which controller an alert is about. Run `zk2kraft status` in the
+# folder with zk2kraft.toml.
 
 groups:
   - name: zk2kraft
@@ -40,7 +40,7 @@ groups:
             Don't restart any other broker. Start those that are down:
             {{- range printf "max by (broker) (zk2kraft_broker_fenced{job='%s'})" .Labels.job | query }}
             {{ .Labels.broker }}{{ end }}.
-            `zk2kraft step wait --data-dir DIR --broker ID` returns when a broker is back.
+            `zk2kraft status --follow` shows when they are back.
 
       - alert: Zk2kraftBrokerCutOff
         expr: zk2kraft_unserved_brokers > 0
@@ -49,7 +49,7 @@ groups:
         annotations:
           summary: "Brokers that run but don't work with the new controllers: {{ $value }}. Clients may get errors."
           description: >-
-            `zk2kraft status --data-dir DIR` on {{ $labels.instance }} names them, and says what is wrong with each.
+            `zk2kraft status --details` names them, and says what is wrong with each.
 
       - alert: Zk2kraftUncleanElection
         expr: |
@@ -59,6 +59,7 @@ groups:
         annotations:
           summary: A replica that was not in sync became the leader of a partition. Messages may be lost.
           description: >-
+            With a controller's data directory as DIR,
             `zk2kraft tool dump-log DIR | grep '"leaderRecoveryState":1'` lists the partitions. To prevent more of this,
             remove `unclean.leader.election.enable=true` from the topics and brokers that have it.
 
@@ -69,7 +70,7 @@ groups:
         annotations:
           summary: Topics and settings can't be changed, because ZooKeeper is too far behind.
           description: >-
-            Check that ZooKeeper is running. `zk2kraft status --data-dir DIR` on {{ $labels.instance }} says how far it
+            Check that ZooKeeper is running. `zk2kraft status --details` says how far it
             is behind, and why.
 
       - alert: Zk2kraftZooKeeperBehind
@@ -79,7 +80,7 @@ groups:
         annotations:
           summary: "ZooKeeper lacks the last {{ $value }} changes. Above 50000 no topic can be changed."
           description: >-
-            Pause scripts that change many topics at once. `zk2kraft status --data-dir DIR` on {{ $labels.instance }}
+            Pause scripts that change many topics at once. `zk2kraft status --details`
             shows whether ZooKeeper catches up.
 
       - alert: Zk2kraftMigrationWaits
@@ -87,7 +88,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The migration has been waiting for {{ $value | humanizeDuration }}.
-          description: "`zk2kraft status --data-dir DIR` on {{ $labels.instance }} says what for, and what to do."
+          description: "`zk2kraft status --details` says what for, and what to do."
 
       - alert: Zk2kraftControllerSilent
         expr: |
@@ -99,7 +100,7 @@ groups:
           summary: "Controller {{ $labels.controller }} is silent. If another one fails, the cluster may have none."
           description: >-
             On its machine: `systemctl restart zk2kraft-{{ $labels.controller }}`, then
-            `zk2kraft status --data-dir DIR`.
+            `zk2kraft status` in your folder.
 
       - alert: Zk2kraftBrokerAway
         expr: max by (job, broker) (zk2kraft_broker_fenced and on (job, instance) zk2kraft_metadata_type > 1) > 0
@@ -108,5 +109,4 @@ groups:
         annotations:
           summary: "Broker {{ $labels.broker }} has been away for 15 minutes. Don't restart another one."
           description: >-
-            Its own log says why it does not start. On the machine of the active controller,
-            `zk2kraft step wait --data-dir DIR --broker {{ $labels.broker }}` returns when it is back, or says what it lacks.
+            Its own log says why it does not start. `zk2kraft status` says what the migration is waiting for.
