@@ -3,10 +3,10 @@
 use std::time::Instant;
 
 use async_trait::async_trait;
+use control_protocol::roll::RestartBaseline;
 use diagnostics::Failure;
 use kafka_config::Properties;
 use metadata_core::id::NodeId;
-use restart_control::roll::RestartBaseline;
 use rollout::broker_file::ConfigFile;
 use rollout::port::{
     BrokerServers, BrokerState, ClientReading, KraftConfig, PreparedSwitch, SwitchOrder, SwitchOutcome,

@@ -6,6 +6,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
+use control_protocol::roll::RollQuestion;
 use controller::BrokerModes;
 use controller::control::{ControlRequest, ask};
 use data_directory::hand_over::HandOverOutcome;
@@ -13,7 +14,6 @@ use deployment::fleet::{ControllerClient, ControllersArgs, data_dir};
 use diagnostics::Failure;
 use kafka_config::kraft_mode::KafkaRelease;
 use metadata_core::id::{NodeId, TimestampMs};
-use restart_control::roll::RollQuestion;
 use rollout::port::{
     CheckVerdict, ClusterInspector, ControllerServers, ControllerState, DataDirState, OperatorConsole, OutdatedFiles,
     ZooKeeperHealth, ZooKeeperState,

@@ -71,13 +71,13 @@ const ARROWS: [(&str, &str); 33] = [
          kafka-common kafka-config kafka-wire metadata-core migration restart-control store-kraft store-zk \
          zk-session znodes",
     ),
-    ("rollout", "checks controller data-directory diagnostics kafka-common kafka-config metadata-core restart-control"),
+    ("rollout", "checks controller data-directory diagnostics kafka-common kafka-config metadata-core"),
     ("rollout-sim", "controller data-directory diagnostics kafka-config metadata-core restart-control rollout"),
-    ("terminal", "checks controller diagnostics metadata-core migration restart-control rollout store-zk"),
+    ("terminal", "checks controller diagnostics metadata-core migration rollout store-zk"),
     (
         "deployment",
         "checks controller data-directory decisions diagnostics kafka-config kafka-log kafka-wire launch \
-         metadata-core migration restart-control rollout store-kraft terminal zk-session",
+         metadata-core migration rollout store-kraft terminal zk-session",
     ),
     (
         "planning",

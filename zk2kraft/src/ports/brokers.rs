@@ -1,13 +1,13 @@
 //! Brokers under systemd, or under the operator's commands.
 
 use async_trait::async_trait;
+use control_protocol::roll::RestartBaseline;
 use deployment::hosts::{BrokerHost, BrokerPlace, BrokerSwitch};
 use deployment::restart::prepare::{PreparedConfig, prepare_on_machine};
 use diagnostics::Failure;
 use kafka_config::Properties;
 use kafka_config::kraft_mode::in_kraft_mode;
 use metadata_core::id::NodeId;
-use restart_control::roll::RestartBaseline;
 use rollout::broker_file::select_migration_settings;
 use rollout::port::{
     BrokerServers, BrokerState, ClientReading, KraftConfig, PreparedSwitch, SwitchOrder, SwitchTarget,

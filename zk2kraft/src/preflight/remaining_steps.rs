@@ -2,9 +2,10 @@
 //! ZooKeeper any more.
 
 use checks::{AcceptedFindings, BrokerFile, BrokerMode, CheckStage, ClusterFacts, Code, FactSource, Finding, check};
+use control_protocol::roll::RollQuestion;
 use metadata_core::image::MetadataImage;
 use metadata_core::record::ZkMigrationState;
-use restart_control::roll::{RollQuestion, RollReport};
+use restart_control::roll::report_roll;
 
 use super::log_directories::compare_log_directories;
 
@@ -25,7 +26,7 @@ pub fn check_remaining_steps(
     facts.brokers.running = image.cluster().brokers().filter(|(_, broker)| !broker.fenced).map(|(id, _)| id).collect();
     let is_finalized = image.zk_migration_state() == ZkMigrationState::PostMigration;
     if !is_finalized {
-        let remaining = RollReport::of(image, [], &RollQuestion::default()).remaining;
+        let remaining = report_roll(image, [], &RollQuestion::default()).remaining;
         let restarted = image.cluster().brokers().map(|(id, _)| id).filter(|id| !remaining.contains(&id.0));
         facts.brokers.modes = restarted.map(|id| (id, BrokerMode::KRaft)).collect();
         facts.brokers.files =

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use control_protocol::roll::RollQuestion;
 use deployment::setup::MigrationSetup;
-use restart_control::roll::RollQuestion;
 use rollout::{RolloutOptions, StageName};
 use terminal::{InterruptSignal, Shell, VerbOutcome, VerbResult};
 

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use checks::Code;
+use control_protocol::roll::{RestartBaseline, RollQuestion, RollReport, RollStage, refuse_concurrent_restart};
 use controller::audit::operator;
 use controller::control::ControlRequest;
 use deployment::fleet::{ControllerTarget, ControllersArgs};
@@ -15,7 +16,6 @@ use deployment::setup::MigrationFile;
 use diagnostics::{Failure, OperatorAction};
 use kafka_config::{BrokerConfig, Properties};
 use metadata_core::id::NodeId;
-use restart_control::roll::{RestartBaseline, RollQuestion, RollReport, RollStage, refuse_concurrent_restart};
 use rollout::roll::{NOT_REGISTERED, no_such_broker};
 use rollout::wording::too_few_replicas;
 use terminal::{Shell, VerbOutcome, VerbResult, fields_of};
@@ -158,7 +158,7 @@ fn choose(roll: &RollReport, asked_for: Option<NodeId>) -> Result<NextChoice, Fa
         let reasons = ids.iter().map(|id| format!("broker {id} {NOT_REGISTERED}"));
         blocked().whys(reasons).next("see `status` for the reason")
     };
-    roll.direction.require(restart_control::roll::RollDirection::Forward)?;
+    roll.direction.require(control_protocol::roll::RollDirection::Forward)?;
     roll.check_nothing_lost()?;
     roll.check_none_vanished(&BTreeSet::new(), 1)?;
     match asked_for.map(|id| (id, roll.stage_of(id.0))) {

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use checks::Code;
+use control_protocol::roll::{RollQuestion, RollReport};
 use controller::control::ControlRequest;
 use deployment::fleet::ControllersArgs;
 use diagnostics::{ExitStatus, Failure, OperatorAction};
-use restart_control::roll::{RollQuestion, RollReport};
 use rollout::roll::list_unmet_conditions;
 use terminal::{Shell, VerbOutcome, VerbResult};
 use tokio::time::{Instant, sleep};

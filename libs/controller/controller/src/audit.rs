@@ -10,12 +10,12 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
+use control_protocol::roll::RollDirection;
+use control_protocol::verdict::RollCall;
 use data_directory::data_dir::AUDIT_FILE;
 use data_directory::hand_over::SET_ASIDE_DIR;
 use diagnostics::{Failure, run_blocking};
 use metadata_core::id::TimestampMs;
-use restart_control::roll::RollDirection;
-use restart_control::verdict::RollCall;
 use serde::{Deserialize, Serialize};
 
 use crate::control::ControlRequest;

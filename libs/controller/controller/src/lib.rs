@@ -37,12 +37,12 @@ mod zookeeper_store;
 
 pub use checks::Code;
 pub use checks::{Acceptance, AcceptedFindings};
+pub use control_protocol::roll::{RestartBaseline, RollDirection, RollQuestion, RollReport, RollStage};
+pub use control_protocol::verdict::{ClientFault, ClientVerdict};
 pub use data_directory::data_dir::{DataDir, DirectoryHold};
 pub use data_directory::hand_over;
 pub use data_directory::on_disk::LogOnDisk;
 pub use diagnostics as failure;
-pub use restart_control::roll::{RestartBaseline, RollDirection, RollQuestion, RollReport, RollStage};
-pub use restart_control::verdict::{ClientFault, ClientVerdict};
 
 pub use self::compare::ComparisonDetail;
 pub use self::control::{ChangeReport, ProgressReporter, RequestProgress};

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use control_protocol::roll::RollQuestion;
+use restart_control::roll::schedule;
 use restart_control::roll::testkit::{image, partition};
-use restart_control::roll::{RollQuestion, schedule};
 
 #[test]
 fn every_broker_has_its_turn_rack_by_rack_and_those_that_are_needed_are_named() {

@@ -3,13 +3,13 @@
 use std::cell::RefCell;
 use std::time::Duration;
 
+use control_protocol::roll::RollQuestion;
 use controller::{AcceptedFindings, Code};
 use diagnostics::Failure;
 use futures::FutureExt as _;
 use futures::stream::{self, StreamExt as _};
 use metadata_core::id::NodeId;
 use metadata_core::message_code::MessageCode;
-use restart_control::roll::RollQuestion;
 use tokio::time::Instant;
 
 use crate::port::timed::{BULK_WORK, TimedPort};

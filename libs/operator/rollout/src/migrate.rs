@@ -1,7 +1,7 @@
 //! Walks the stages forwards.
 
+use control_protocol::roll::RollDirection;
 use diagnostics::Failure;
-use restart_control::roll::RollDirection;
 use tokio::time::sleep;
 
 use crate::port::timed::BULK_WORK;

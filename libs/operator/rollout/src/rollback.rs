@@ -1,9 +1,9 @@
 //! Walks the stages backwards.
 
 use checks::{Acceptance, Code};
+use control_protocol::roll::{RollDirection, RollQuestion, refuse_concurrent_restart};
 use diagnostics::Failure;
 use metadata_core::id::NodeId;
-use restart_control::roll::{RollDirection, RollQuestion, refuse_concurrent_restart};
 use tokio::time::{Instant, sleep};
 
 use crate::context::for_each_broker;

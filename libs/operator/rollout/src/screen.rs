@@ -1,10 +1,10 @@
 //! The screen that `status`, `migrate` and `rollback` show.
 
+use control_protocol::roll::RollDirection;
 use controller::StatusReport;
 use diagnostics::Failure;
 use metadata_core::id::NodeId;
 use metadata_core::message_code::MessageCode;
-use restart_control::roll::RollDirection;
 
 use crate::broker_file::find_ignored_edits;
 use crate::port::{ControllerState, DataDirState};
@@ -176,7 +176,7 @@ fn describe_health(status: &StatusReport) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use restart_control::roll::RollReport;
+    use control_protocol::roll::RollReport;
 
     use super::*;
     use crate::survey::tests::{copy, survey};

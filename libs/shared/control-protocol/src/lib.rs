@@ -1,1 +1,4 @@
 //! What the controllers and the command line say to each other.
+
+pub mod roll;
+pub mod verdict;

@@ -1,10 +1,10 @@
 //! The brokers' machines.
 
 use async_trait::async_trait;
+use control_protocol::roll::RestartBaseline;
 use diagnostics::Failure;
 use kafka_config::Properties;
 use metadata_core::id::NodeId;
-use restart_control::roll::RestartBaseline;
 use rollout::port::{
     BrokerServers, BrokerState, ClientCounters, ClientReading, KraftConfig, PreparedSwitch, RefusalLog, SwitchOrder,
     SwitchOutcome,

@@ -3,15 +3,14 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
+use control_protocol::roll::{RestartBaseline, RollDirection, RollQuestion, RollReport, refuse_way_back};
 use controller::{
     AcceptedFindings, BrokerModes, FinalizeReport, GoOrder, GoReport, HandOverOptions, HandOverReport, RollbackOrder,
 };
 use diagnostics::Failure;
 use kafka_config::kraft_mode::KafkaRelease;
 use metadata_core::id::NodeId;
-use restart_control::roll::{
-    PermitRequest, RestartBaseline, RollDirection, RollQuestion, RollReport, check_retirement, refuse_way_back,
-};
+use restart_control::roll::{PermitRequest, check_request, check_retirement};
 use rollout::port::{ActiveController, RoleReturn};
 use tokio::time::Instant;
 
@@ -84,7 +83,7 @@ impl ActiveController for SimPorts<'_> {
             let request =
                 PermitRequest { holder, brokers: &brokers, direction: question.direction, valid_for: Some(valid_for) };
             if !world.quorum.ledger.has_granted(&request) {
-                let are_down = world.assess_roll(&image, question)?.check_request(&request, question)?;
+                let are_down = check_request(&world.assess_roll(&image, question)?, &request, question)?;
                 world.quorum.ledger.grant(&request, are_down, &image)?;
             }
             world.quorum.renewals.renew(holder, Instant::now());

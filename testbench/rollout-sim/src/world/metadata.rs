@@ -1,12 +1,13 @@
 //! What our controllers would report of the world. The image is made up; the rules that read it are the real ones.
 
+use control_protocol::roll::{RollDirection, RollQuestion, RollReport};
 use controller::{BrokerModes, MemberReport, QuorumReport, StatusReport};
 use diagnostics::Failure;
 use metadata_core::id::{BrokerEpoch, NodeId, PartitionId, Position, TimestampMs, TopicId};
 use metadata_core::image::{MetadataDelta, MetadataImage};
 use metadata_core::record::{MetadataRecord, PartitionRecord, RegisterBrokerRecord, TopicRecord, ZkMigrationState};
 use metadata_core::uuid::Uuid;
-use restart_control::roll::{RollDirection, RollQuestion, RollReport};
+use restart_control::roll::report_roll;
 use tokio::time::Instant;
 
 use super::{LogPhase, ProcessMode, SimWorld, fail_fixably};
@@ -80,7 +81,7 @@ impl SimWorld {
         if let Some(obstacle) = obstacle.as_ref().filter(|_| question.direction == RollDirection::Forward) {
             return Err(fail_fixably(obstacle));
         }
-        let report = RollReport::of(image, self.list_in_zookeeper().into_iter().map(NodeId), question);
+        let report = report_roll(image, self.list_in_zookeeper().into_iter().map(NodeId), question);
         let is_refusing = |id: &i32| !self.brokers[id].is_off && self.brokers[id].process.is_none();
         Ok(RollReport {
             direction: self.quorum.ledger.direction(),

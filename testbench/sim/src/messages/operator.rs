@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use control_protocol::roll::RollQuestion;
 use controller::{Acceptance, Code, Controller, GoOrder, RollbackOrder};
 use diagnostics::Failure;
 use metadata_core::id::NodeId;
-use restart_control::roll::RollQuestion;
 use stand_ins::seed::SeededRandom;
 use store_kraft::QuorumSeal;
 use tokio::time::sleep;

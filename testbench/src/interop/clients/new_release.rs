@@ -6,6 +6,7 @@ use cluster::{
     ClusterFixture as _, ClusterSetup, MessageCode, REACTION_MAX, ScenarioRun, TestCluster, holds_within,
     includes_code, wait_until,
 };
+use control_protocol::roll::RollQuestion;
 use controller::control::{self, ControlRequest};
 use diagnostics::Failure;
 use kafka_protocol::ResponseError;
@@ -16,7 +17,6 @@ use kafka_protocol::messages::{
     CreateTopicsRequest, DeleteTopicsRequest, DescribeConfigsRequest, IncrementalAlterConfigsRequest,
 };
 use metadata_core::image::ConfigResourceType;
-use restart_control::roll::RollQuestion;
 use serde_json::Value;
 use testbed::kafka::{check_code, topic_name};
 use zk_session::{ZkAcl, ZkOp};

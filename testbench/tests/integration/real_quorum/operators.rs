@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use control_protocol::roll::RollDirection;
 use controller::control::{ControlHandler as _, ControlRequest};
 use controller::{ProgressReporter, RollbackOrder};
 use metadata_core::id::NodeId;
 use metadata_core::record::ZkMigrationState;
-use restart_control::roll::RollDirection;
 
 use super::trio::{IDS, PATIENCE, Trio};
 

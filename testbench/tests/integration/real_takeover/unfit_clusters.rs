@@ -7,6 +7,7 @@ use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 
 use checks::Code;
+use control_protocol::roll::RollQuestion;
 use controller::control::ControlServer;
 use controller::{Controller, ControllerOptions, GoOrder};
 use data_directory::data_dir::DataDir;
@@ -16,7 +17,6 @@ use kafka_config::Properties;
 use kafka_config::controller_config::ControllerConfig;
 use kafka_protocol::messages::ApiKey;
 use local_process::free_port;
-use restart_control::roll::RollQuestion;
 use stand_ins::stand_in::{FaultBehaviour, FaultTrigger};
 use zk_session::{ZkAcl, ZkAclEntry, ZkOp, ZkPermissions};
 

@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use checks::AcceptedFindings;
+use control_protocol::roll::{RollDirection, RollQuestion};
 use diagnostics::{Failure, FailureFields, NextStep};
 use kafka_config::kraft_mode::KafkaRelease;
-use restart_control::roll::{RollDirection, RollQuestion};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use checks::{Finding, group_findings};
+use control_protocol::roll::{RestartBaseline, RollDirection, RollQuestion, RollReport};
 use data_directory::hand_over::KAFKA_PROPERTIES;
 use diagnostics::{Failure, OperatorAction, refuse, run_blocking};
 use metadata_core::brokers::{BrokerIds as _, BrokerPresence};
@@ -11,9 +12,7 @@ use metadata_core::id::NodeId;
 use metadata_core::message_code::MessageCode;
 use metadata_core::record::ZkMigrationState;
 use migration::DriverState;
-use restart_control::roll::{
-    PermitRequest, RestartBaseline, RollDirection, RollQuestion, RollReport, check_retirement,
-};
+use restart_control::roll::{PermitRequest, add_uncompared, check_request, check_retirement, report_roll_leaving_out};
 
 use super::{Controller, RollObservers};
 use crate::quorum::{wait_until_active, wait_until_leading};
@@ -55,8 +54,8 @@ impl Controller {
         let uncompared = StoredOrder::uncompared_brokers(&*self.log);
         let unheard = self.handle.unheard_brokers(&image, present);
         let alive = present.unwrap_or(&status.brokers).keys().copied();
-        let mut report = RollReport::leaving_out(&image, alive, question, &left_out)
-            .with_uncompared(&image, &uncompared)
+        let report = report_roll_leaving_out(&image, alive, question, &left_out);
+        let mut report = add_uncompared(report, &image, &uncompared)
             .with_wait_reasons(self.describe_unserved_brokers(&left_out))
             .with_wait_reasons(
                 unheard
@@ -85,9 +84,8 @@ impl Controller {
         let Some(RollObservers { restarts, leadership, clients }) = &self.observers else { return Ok(report) };
         report.down = report.away.iter().copied().filter(|id| restarts.is_down(NodeId(*id))).collect();
         restarts.accept(&image, &question.accepted).await;
-        report = report
-            .with_listener_status(restarts.check_listeners(&image).await)
-            .with_message_retention(restarts.compare_end_offsets(&image).await);
+        report = restarts.check_listeners(&image).await.add_to(report);
+        report = restarts.compare_end_offsets(&image).await.add_to(report);
         let due = leadership.list_due_brokers().into_iter().filter(|id| !report.worse_at.contains(&id.0));
         let returns = due.map(|id| format!("broker {id} is getting its partitions back")).collect();
         Ok(RollReport { clients: clients.judge(&question.accepted), ..report.with_wait_reasons(returns) })
@@ -156,7 +154,7 @@ impl Controller {
         let roll = self.assess_roll_among(&all_at_once, present.as_ref().ok().and_then(Option::as_ref)).await?;
         // Checked only now, because the roll gives a better reason when dual-write is not running.
         present?;
-        let are_down = roll.check_request(&request, &question)?;
+        let are_down = check_request(&roll, &request, &question)?;
         // A permit that has ended since the lock was taken still counts, because the report may not show its restart.
         ledger.clone().grant(&request, are_down, &self.log.image())?;
         guard.update(|it| it.grant(&request, are_down, &self.log.image())).await

@@ -79,7 +79,7 @@ impl Controller {
     pub async fn go(&self, order: GoOrder) -> Result<GoReport, Failure> {
         wait_until_active(&*self.log).await?;
         let Some(verdict_sender) = &self.takeover else { return Err(not_taken_over_by_go(self.rules.serves)) };
-        self.ledger.read()?.direction().require(restart_control::roll::RollDirection::Forward)?;
+        self.ledger.read()?.direction().require(control_protocol::roll::RollDirection::Forward)?;
         let mut verdict = verdict_sender.subscribe();
         match self.log.image().zk_migration_state() {
             ZkMigrationState::Migration if self.is_proved() => return self.answer_repeated_go(&order).await,

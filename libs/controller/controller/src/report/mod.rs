@@ -131,7 +131,7 @@ pub struct StatusReport {
     pub on_trial: bool,
     /// Where operators are taking the cluster.
     #[serde(default)]
-    pub direction: restart_control::roll::RollDirection,
+    pub direction: control_protocol::roll::RollDirection,
     /// Whether a rollback or a hand-over has closed the log, so that no broker is served.
     #[serde(default)]
     pub sealed: bool,

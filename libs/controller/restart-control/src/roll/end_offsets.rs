@@ -8,11 +8,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use control_protocol::roll::format_partition_sample;
 use kafka_wire::client::PartitionName;
 use metadata_core::id::{LeaderEpoch, NodeId, PartitionId, TopicId};
 use metadata_core::image::{MetadataImage, TopicPartition};
-
-use super::report::format_partition_sample;
 
 /// The leader epochs of some partitions, to ask their leader about.
 pub(super) type LeaderEpochs = BTreeMap<PartitionName, LeaderEpoch>;

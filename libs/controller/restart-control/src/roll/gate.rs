@@ -11,24 +11,15 @@
 
 use std::collections::BTreeSet;
 
-use checks::{Acceptance, AcceptedFindings, Code};
+use checks::Code;
+use control_protocol::roll::{RETENTION_UNKNOWN, RollDirection, RollQuestion, RollReport, never_compared};
 use diagnostics::{Failure, OperatorAction};
 use metadata_core::id::NodeId;
 use metadata_core::image::MetadataImage;
 use metadata_core::message_code::MessageCode;
 
-use super::downtime::DOWN_AFTER;
+use super::PermitRequest;
 use super::restarts::MessageRetention;
-use super::{PermitRequest, RollDirection, RollQuestion, RollReport};
-
-const RETENTION_UNKNOWN: &str = "it is not known whether a restarted broker still has its messages";
-
-fn never_compared(id: i32) -> String {
-    format!(
-        "the takeover left broker {id} out, and its topic ids were never compared with the log's, or differ; in KRaft mode \
-         it would set aside every replica with another id"
-    )
-}
 
 fn refuse_for_now(reasons: Vec<String>) -> Failure {
     Failure::blocked("these brokers can't be restarted now")
@@ -67,7 +58,7 @@ impl MessageRetention {
         let awaited = self.compared.iter().filter(|(id, _)| !is_skipped(*id));
         let (brokers, pending): (Vec<_>, Vec<_>) =
             awaited.filter_map(|(id, it)| Some((*id, it.pending.clone()?))).unzip();
-        RollReport::default().with_message_retention(self).check_nothing_lost()?;
+        self.add_to(RollReport::default()).check_nothing_lost()?;
         if pending.is_empty() {
             return Ok(());
         }
@@ -78,152 +69,67 @@ impl MessageRetention {
     }
 }
 
-impl RollReport {
-    /// Adds the brokers whose topic ids were never compared. That only matters while they have replicas.
-    pub fn with_uncompared(self, image: &MetadataImage, brokers: &BTreeSet<i32>) -> Self {
-        let with_replicas = image.topics().tally().brokers().map(|id| id.0);
-        let uncompared: Vec<_> =
-            with_replicas.filter(|id| brokers.contains(id) && !self.in_kraft_mode.contains(id)).collect();
-        let reasons = uncompared.iter().copied().map(never_compared).collect();
-        Self { uncompared, ..self.with_wait_reasons(reasons) }
-    }
+/// Adds the brokers whose topic ids were never compared. That only matters while they have replicas.
+pub fn add_uncompared(report: RollReport, image: &MetadataImage, brokers: &BTreeSet<i32>) -> RollReport {
+    let with_replicas = image.topics().tally().brokers().map(|id| id.0);
+    let uncompared: Vec<_> =
+        with_replicas.filter(|id| brokers.contains(id) && !report.in_kraft_mode.contains(id)).collect();
+    let reasons = uncompared.iter().copied().map(never_compared).collect();
+    RollReport { uncompared, ..report.with_wait_reasons(reasons) }
+}
 
-    /// Checks that no restart has lost messages.
-    ///
-    /// # Errors
-    /// Blocked, with the partitions; or with the brokers of which that is not known.
-    pub fn check_nothing_lost(&self) -> Result<(), Failure> {
-        if self.lost.is_empty() && self.unmeasured.is_empty() {
-            return Ok(());
-        }
-        if self.lost.is_empty() {
-            return Err(Failure::blocked(RETENTION_UNKNOWN)
-                .whys(self.unmeasured.iter().map(|id| {
-                    format!(
-                        "broker {id} has partitions without another in-sync replica, and the active controller has \
-                         no end offsets of them from before the restart"
-                    )
-                }))
-                .with_codes(self.unmeasured.iter().map(|id| Acceptance::new(Code::MessagesLost, id)))
-                .next("check with kafka-get-offsets that these partitions are not empty, or shorter than before")
-                .next_by(OperatorAction::accept_for(Code::MessagesLost, &self.unmeasured), "then go on"));
-        }
-        Err(Failure::blocked("a restarted broker has lost messages")
-            .whys(self.lost.iter().cloned())
-            .with_codes(self.lost_at.iter().map(|id| Acceptance::new(Code::MessagesLost, id)))
-            .next("restart no other broker before you know why: check its log.dirs, and that its disks are mounted")
-            .next("if the old directories still exist, stop the broker, put them back, and start it")
-            .next_by(OperatorAction::accept_for(Code::MessagesLost, &self.lost_at), "or accept the loss"))
+/// Checks that the cluster can spare the brokers of a request. Returns whether they are down already.
+///
+/// # Errors
+/// Blocked, by this module's rules.
+pub fn check_request(
+    report: &RollReport,
+    request: &PermitRequest<'_>,
+    question: &RollQuestion,
+) -> Result<bool, Failure> {
+    let PermitRequest { brokers, holder, .. } = *request;
+    if request.direction == RollDirection::Forward {
+        check_permit(report, brokers, question.at_once, holder)?;
+        return Ok(brokers.iter().all(|id| report.down.contains(id)));
     }
-
-    /// Checks that the topic ids of these brokers were compared.
-    ///
-    /// # Errors
-    /// Blocked, with the ways out.
-    pub fn check_compared(&self, is_meant: impl Fn(i32) -> bool) -> Result<(), Failure> {
-        let reasons: Vec<_> = self.uncompared.iter().copied().filter(|id| is_meant(*id)).map(never_compared).collect();
-        if reasons.is_empty() {
-            return Ok(());
-        }
-        Err(Failure::blocked("a broker can't be started in KRaft mode yet")
-            .whys(reasons)
-            .next_by(
-                OperatorAction::ShowStatus,
-                "let it run with its old file where the controllers reach it, then see which ids differ",
-            )
-            .next("if it is gone for good, reassign its replicas, and delete the topics that only it had"))
+    if !brokers.iter().any(|id| report.serving.contains(id)) {
+        return Ok(true);
     }
-
-    /// Checks that brokers have not vanished together, which points to a fault of the network or of ZooKeeper. Brokers
-    /// with a permit, those in `restarted` and those that were away at the takeover don't count. Up to `at_once` brokers may be
-    /// down, as after an interrupted roll.
-    ///
-    /// # Errors
-    /// Blocked, with the brokers.
-    pub fn check_none_vanished(&self, restarted: &BTreeSet<i32>, at_once: usize) -> Result<(), Failure> {
-        let is_explained =
-            |id: &i32| self.permitted.contains_key(id) || restarted.contains(id) || self.uncompared.contains(id);
-        let vanished: Vec<i32> = self.away.iter().copied().filter(|id| !is_explained(id)).collect();
-        if vanished.len() < 2 || vanished.len() <= at_once && vanished.iter().all(|id| self.down.contains(id)) {
-            return Ok(());
-        }
-        Err(Failure::blocked("several brokers have left /brokers/ids, so none is restarted")
-            .why(format!("brokers {} are missing", vanished.iter().map(i32::to_string).collect::<Vec<_>>().join(", ")))
-            .next("find out why; start those that are down with their old files")
-            .next("run the same command again once they are back"))
+    report.check_nothing_lost()?;
+    let mut reasons = report.list_obstacles_to_return(&question.accepted);
+    reasons.extend((brokers.len() > 1).then(|| "brokers go back one at a time".to_owned()));
+    if reasons.is_empty() {
+        return Ok(false);
     }
+    Err(refuse_for_now(reasons))
+}
 
-    /// Checks that a broker that has left `/brokers/ids` may be started in KRaft mode.
-    ///
-    /// # Errors
-    /// Blocked: its topic ids were never compared, or it may still be running.
-    pub fn check_start(&self, id: i32) -> Result<(), Failure> {
-        self.check_compared(|other| other == id)?;
-        if self.down.contains(&id) {
-            return Ok(());
-        }
-        Err(Failure::blocked(format!("broker {id} has left /brokers/ids, but may still be running"))
-            .why(format!("it counts as down once its listener has refused connections for {} s", DOWN_AFTER.as_secs()))
-            .next("ask again in a moment; if its machine does not answer at all, start it with its old file"))
+/// Applies this module's table to a report about `brokers`, which `by` wants to restart.
+fn check_permit(report: &RollReport, brokers: &[i32], at_once: usize, by: &str) -> Result<(), Failure> {
+    report.check_nothing_lost()?;
+    report.check_none_vanished(&BTreeSet::new(), at_once)?;
+
+    let is_own = |id: &&i32| report.permitted.get(id).is_some_and(|holder| holder == by) && !brokers.contains(id);
+    let (count, limit) = (brokers.len() + report.away.iter().filter(is_own).count(), at_once.max(1));
+    if brokers.is_empty() || count > limit {
+        return Err(refuse_for_now(vec![format!(
+            "{by} would be restarting {count} brokers, and may restart 1 to {limit} at once"
+        )]));
     }
-
-    /// Why no broker that serves clients can be restarted into ZooKeeper mode now.
-    pub fn list_obstacles_to_return(&self, accepted: &AcceptedFindings) -> Vec<String> {
-        let is_accepted = accepted.covers_each(Code::ReplicaOutOfSync, &self.out_of_sync);
-        // Whatever goes wrong only in KRaft mode or with the new release may be the very reason for going back.
-        let counts = |it: &&String| !is_accepted && !self.start_blockers.contains(it) && !self.worse.contains(it);
-        self.controller_obstacles.iter().chain(self.waiting_for.iter().filter(counts)).cloned().collect()
+    if brokers.iter().all(|id| report.away.contains(id)) {
+        return brokers.iter().try_for_each(|id| report.check_start(*id));
     }
-
-    /// Checks that the cluster can spare the brokers of a request. Returns whether they are down already.
-    ///
-    /// # Errors
-    /// Blocked, by this module's rules.
-    pub fn check_request(&self, request: &PermitRequest<'_>, question: &RollQuestion) -> Result<bool, Failure> {
-        let PermitRequest { brokers, holder, .. } = *request;
-        if request.direction == RollDirection::Forward {
-            self.check_permit(brokers, question.at_once, holder)?;
-            return Ok(brokers.iter().all(|id| self.down.contains(id)));
-        }
-        if !brokers.iter().any(|id| self.serving.contains(id)) {
-            return Ok(true);
-        }
-        self.check_nothing_lost()?;
-        let mut reasons = self.list_obstacles_to_return(&question.accepted);
-        reasons.extend((brokers.len() > 1).then(|| "brokers go back one at a time".to_owned()));
-        if reasons.is_empty() {
-            return Ok(false);
-        }
-        Err(refuse_for_now(reasons))
+    report.clients.check()?;
+    if report.together == brokers {
+        return if report.clients.awaited.is_empty() {
+            Ok(())
+        } else {
+            Err(refuse_for_now(report.clients.awaited.clone()))
+        };
     }
-
-    /// Applies this module's table to a report about `brokers`, which `by` wants to restart.
-    pub(crate) fn check_permit(&self, brokers: &[i32], at_once: usize, by: &str) -> Result<(), Failure> {
-        self.check_nothing_lost()?;
-        self.check_none_vanished(&BTreeSet::new(), at_once)?;
-
-        let is_own = |id: &&i32| self.permitted.get(id).is_some_and(|holder| holder == by) && !brokers.contains(id);
-        let (count, limit) = (brokers.len() + self.away.iter().filter(is_own).count(), at_once.max(1));
-        if brokers.is_empty() || count > limit {
-            return Err(refuse_for_now(vec![format!(
-                "{by} would be restarting {count} brokers, and may restart 1 to {limit} at once"
-            )]));
-        }
-        if brokers.iter().all(|id| self.away.contains(id)) {
-            return brokers.iter().try_for_each(|id| self.check_start(*id));
-        }
-        self.clients.check()?;
-        if self.together == brokers {
-            return if self.clients.awaited.is_empty() {
-                Ok(())
-            } else {
-                Err(refuse_for_now(self.clients.awaited.clone()))
-            };
-        }
-        let unavailable = self.unavailable.iter().filter(|it| brokers.contains(&it.broker)).map(|it| it.reason());
-        let reasons = self.waiting_for.iter().cloned().chain(unavailable).collect();
-        Err(refuse_for_now(reasons).with_codes(&self.waiting_codes))
-    }
+    let unavailable = report.unavailable.iter().filter(|it| brokers.contains(&it.broker)).map(|it| it.reason());
+    let reasons = report.waiting_for.iter().cloned().chain(unavailable).collect();
+    Err(refuse_for_now(reasons).with_codes(&report.waiting_codes))
 }
 
 #[cfg(test)]
@@ -231,9 +137,9 @@ mod tests {
     use metadata_core::id::NodeId;
 
     use super::*;
-    use crate::roll::RollQuestion;
     use crate::roll::end_offsets::EndOffsetComparison;
     use crate::roll::testkit::{broker, image, partition};
+    use crate::roll::{report_roll, report_roll_leaving_out};
 
     const BY: &str = "one@ops";
 
@@ -247,8 +153,8 @@ mod tests {
             at_once: brokers.len(),
             ..RollQuestion::default()
         };
-        let report = RollReport::of(&image, alive.into_iter().map(NodeId), &question);
-        RollReport { down: down.to_vec(), ..report.with_uncompared(&image, &uncompared.iter().copied().collect()) }
+        let report = report_roll(&image, alive.into_iter().map(NodeId), &question);
+        RollReport { down: down.to_vec(), ..add_uncompared(report, &image, &uncompared.iter().copied().collect()) }
     }
 
     #[test]
@@ -273,7 +179,7 @@ mod tests {
             ("another one was never asked", [&[], &[], &[2]], &[1], 1, Some("never compared")),
         ];
         for (what, [away, down, uncompared], brokers, at_once, expected) in rows {
-            let refusal = report(away, down, uncompared, brokers).check_permit(brokers, at_once, BY).err();
+            let refusal = check_permit(&report(away, down, uncompared, brokers), brokers, at_once, BY).err();
             let refusal = refusal.map(|it| format!("{}: {:?}", it.what(), it.reasons()));
             assert_eq!(refusal.is_some(), expected.is_some(), "{what}: {refusal:?}");
             assert!(
@@ -285,13 +191,15 @@ mod tests {
 
     #[test]
     fn only_a_broker_that_is_down_gets_a_permit_before_clients_are_known_to_be_served() {
-        let fault =
-            crate::verdict::ClientFault { accept: "TRANSACTION_HANGS:t".parse().unwrap(), cause: "t hangs".to_owned() };
-        let awaited = crate::verdict::ClientVerdict { awaited: vec!["t".to_owned()], ..Default::default() };
-        for clients in [awaited, crate::verdict::ClientVerdict { faults: vec![fault], ..Default::default() }] {
+        let fault = control_protocol::verdict::ClientFault {
+            accept: "TRANSACTION_HANGS:t".parse().unwrap(),
+            cause: "t hangs".to_owned(),
+        };
+        let awaited = control_protocol::verdict::ClientVerdict { awaited: vec!["t".to_owned()], ..Default::default() };
+        for clients in [awaited, control_protocol::verdict::ClientVerdict { faults: vec![fault], ..Default::default() }]
+        {
             let permits = |down: &[i32]| {
-                RollReport { clients: clients.clone(), ..report(down, down, &[], &[1]) }
-                    .check_permit(&[1], 1, BY)
+                check_permit(&RollReport { clients: clients.clone(), ..report(down, down, &[], &[1]) }, &[1], 1, BY)
                     .is_ok()
             };
             assert_eq!([permits(&[]), permits(&[1])], [false, true], "{clients:?}");
@@ -301,7 +209,7 @@ mod tests {
     #[test]
     fn no_permit_while_it_is_unknown_whether_a_restarted_broker_has_its_messages() {
         let roll = RollReport { unmeasured: vec![3], ..report(&[], &[], &[], &[1]) };
-        let refusal = roll.check_permit(&[1], 1, BY).unwrap_err();
+        let refusal = check_permit(&roll, &[1], 1, BY).unwrap_err();
         assert!(refusal.reasons()[0].starts_with("broker 3 has partitions"), "{refusal}");
         assert_eq!(refusal.list_codes(), ["MESSAGES_LOST:3"]);
     }
@@ -335,7 +243,7 @@ mod tests {
     #[test]
     fn brokers_that_an_operator_has_stopped_count_towards_the_limit() {
         let roll = RollReport { permitted: [(1, BY.to_owned())].into(), ..report(&[1, 2], &[1, 2], &[], &[2]) };
-        let permitted = |at_once, by| roll.check_permit(&[2], at_once, by).is_ok();
+        let permitted = |at_once, by| check_permit(&roll, &[2], at_once, by).is_ok();
         assert_eq!([permitted(1, BY), permitted(2, BY), permitted(1, "two@ops")], [false, true, true]);
     }
 
@@ -346,14 +254,14 @@ mod tests {
         {
             let brokers = (1..=3).map(|id| broker(id, true, id == 3));
             let (image, left_out) = (image(brokers.chain([partition(0, replicas, &[1, 2])])), left_out.into());
-            let roll = RollReport::leaving_out(&image, [1, 2].map(NodeId), &RollQuestion::default(), &left_out);
-            assert_eq!(roll.with_uncompared(&image, &left_out).ready, ready, "{replicas:?} {left_out:?}");
+            let roll = report_roll_leaving_out(&image, [1, 2].map(NodeId), &RollQuestion::default(), &left_out);
+            assert_eq!(add_uncompared(roll, &image, &left_out).ready, ready, "{replicas:?} {left_out:?}");
         }
     }
 
     #[test]
     fn a_cluster_without_brokers_is_not_done_and_a_broker_that_is_not_fenced_yet_is_missed() {
-        let waits_for = |records: Vec<_>| RollReport::of(&image(records), [], &RollQuestion::default()).waiting_for;
+        let waits_for = |records: Vec<_>| report_roll(&image(records), [], &RollQuestion::default()).waiting_for;
         assert_eq!(waits_for(vec![]), ["no broker is registered"]);
         assert_eq!(waits_for(vec![broker(1, true, false)]), ["broker 1 has left /brokers/ids"]);
         assert_eq!(waits_for(vec![partition(0, &[5], &[5])]), ["broker 5 has replicas, and is not running"]);

@@ -14,7 +14,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use diagnostics::{Failure, OperatorAction};
+use control_protocol::roll::{PERMIT_VALIDITY, RollDirection, refuse_concurrent_restart, refuse_way_back};
+use diagnostics::Failure;
 use metadata_core::id::NodeId;
 use metadata_core::image::MetadataImage;
 use metadata_core::record::ZkMigrationState;
@@ -22,48 +23,6 @@ use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use super::broker_run::BrokerRun;
-
-/// How long a permit is valid, unless its holder asks for less. An operator who needs longer asks again.
-const PERMIT_VALIDITY: Duration = Duration::from_secs(600);
-
-/// The refusal of a restart while other operators have a permit. Each reason names one of them, and the broker.
-pub fn refuse_concurrent_restart(reasons: Vec<String>) -> Failure {
-    Failure::blocked("another broker is being restarted")
-        .whys(reasons)
-        .next_by(OperatorAction::AwaitBroker, "wait until it is back")
-        .next(format!(
-            "if it is not restarted after all, its permit expires within {} minutes",
-            PERMIT_VALIDITY.as_secs() / 60
-        ))
-}
-
-/// Where operators are taking the cluster.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum RollDirection {
-    /// To KRaft.
-    #[default]
-    Forward,
-    /// To ZooKeeper.
-    Back,
-}
-
-impl RollDirection {
-    /// Checks that a step in the direction `wanted` may be taken while this is the cluster's.
-    ///
-    /// # Errors
-    /// Blocked, with both ways on.
-    pub fn require(self, wanted: Self) -> Result<(), Failure> {
-        match (self, wanted) {
-            (Self::Back, Self::Forward) => Err(Failure::blocked("a rollback of this cluster has begun")
-                .next_by(OperatorAction::RollBack, "finish it")
-                .next_by(OperatorAction::CancelRollback, "or call it off, and go on to KRaft")),
-            (Self::Forward, Self::Back) => Err(Failure::blocked("another operator has called the rollback off")
-                .next_by(OperatorAction::RollBack, "agree on a direction; to go back after all")),
-            (Self::Forward, Self::Forward) | (Self::Back, Self::Back) => Ok(()),
-        }
-    }
-}
 
 /// What an operator wants to restart.
 #[derive(Debug, Clone, Copy)]
@@ -205,13 +164,6 @@ fn check_possible(direction: RollDirection, image: &MetadataImage) -> Result<(),
         return Err(refuse_way_back());
     }
     Ok(())
-}
-
-/// The refusal of a rollback after the finalization.
-pub fn refuse_way_back() -> Failure {
-    Failure::blocked("there is no way back")
-        .why("the migration is finalized")
-        .next_by(OperatorAction::Migrate, "go on to its end")
 }
 
 #[cfg(test)]

@@ -97,9 +97,11 @@ fn encode(ledger: &RollLedger) -> Option<StandingOrder> {
 
 #[cfg(test)]
 mod tests {
+    use control_protocol::roll::RollDirection;
+
     use super::*;
+    use crate::roll::PermitRequest;
     use crate::roll::testkit::image;
-    use crate::roll::{PermitRequest, RollDirection};
 
     #[test]
     fn a_ledger_is_read_back_whatever_an_operator_is_called() {

@@ -17,12 +17,10 @@ mod schedule;
 pub mod testkit;
 
 pub(crate) use self::broker_run::BrokerRun;
-pub use self::gate::check_retirement;
+pub use self::gate::{add_uncompared, check_request, check_retirement};
 pub use self::leadership::LeadershipKeeper;
-pub use self::ledger::{
-    PermitRenewals, PermitRequest, RollDirection, RollLedger, refuse_concurrent_restart, refuse_way_back,
-};
+pub use self::ledger::{PermitRenewals, PermitRequest, RollLedger};
 pub use self::ledger_keeper::LedgerKeeper;
-pub use self::report::{RollQuestion, RollReport, RollStage, list_lagging_brokers};
-pub use self::restarts::{RestartBaseline, RestartTracker};
+pub use self::report::{list_lagging_brokers, report_roll, report_roll_leaving_out};
+pub use self::restarts::RestartTracker;
 pub use self::schedule::{RestartSchedule, schedule};

@@ -3,258 +3,115 @@
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 
-use checks::{AcceptedFindings, Code, MinInSync, list_throttled_topics, without_spare_replica};
+use checks::{Code, MinInSync, list_throttled_topics, without_spare_replica};
+use control_protocol::roll::{NAMED_MAX, RollQuestion, RollReport, UnavailablePartitions, format_partition_sample};
 use decisions::trigger_alter_partition::undeleted_topics;
-use metadata_core::foreign_text::abbreviate_list;
 use metadata_core::id::{NodeId, PartitionId};
 use metadata_core::image::{MetadataImage, TopicPartition};
 use metadata_core::message_code::MessageCode;
-use serde::{Deserialize, Serialize};
 
-use super::RollDirection;
 use super::restarts::{ListenerStatus, MessageRetention};
 use super::schedule::choose_restart_group;
-use crate::verdict::ClientVerdict;
 
-/// How many partitions are named for one reason; all are counted.
-const NAMED_MAX: usize = 5;
-
-/// How far a broker is on its way into KRaft mode.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum RollStage {
-    /// It was started in KRaft mode. It may be down now.
-    InKraftMode,
-    /// It runs in ZooKeeper mode.
-    InZooKeeperMode,
-    /// It has left `/brokers/ids`, and was not started in KRaft mode yet.
-    Away,
-    /// It is alive in `/brokers/ids`, but not in the log.
-    NotRegistered,
-    /// Neither the log nor `/brokers/ids` has it, and it has no replicas.
-    Unknown,
+/// Judges the present metadata. `alive` are the brokers in `/brokers/ids`.
+pub fn report_roll(
+    image: &MetadataImage,
+    alive: impl IntoIterator<Item = NodeId>,
+    question: &RollQuestion,
+) -> RollReport {
+    report_roll_leaving_out(image, alive, question, &BTreeSet::new())
 }
 
-/// What an operator asks about the roll.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub struct RollQuestion {
-    /// Whether the brokers are to be restarted into KRaft mode, or back.
-    #[serde(default)]
-    pub direction: RollDirection,
-    /// The `min.insync.replicas` that the brokers have in their files. It applies where nothing else is configured.
-    pub min_in_sync: Option<usize>,
-    /// The brokers that the question is about; all if it is empty.
-    #[serde(default)]
-    pub among: BTreeSet<i32>,
-    /// How many brokers may be restarted at the same time; 0 means 1.
-    #[serde(default)]
-    pub at_once: usize,
-    /// What the operator accepts. `LISTENER_CHANGED` and `MESSAGES_LOST` accept a restarted broker as it is now, for later questions too.
-    #[serde(default)]
-    pub accepted: AcceptedFindings,
-}
-
-impl RollQuestion {
-    /// Whether the question includes this broker.
-    pub fn is_about(&self, id: i32) -> bool {
-        self.among.is_empty() || self.among.contains(&id)
-    }
-}
-
-/// How far the roll of the brokers into KRaft mode is.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct RollReport {
-    /// Where operators are taking the cluster.
-    pub direction: RollDirection,
-    /// Brokers in either mode that are registered and not fenced.
-    pub serving: Vec<i32>,
-    /// Why the controllers can't serve a broker that returns to ZooKeeper mode now. A question about the way forward fails instead.
-    pub controller_obstacles: Vec<String>,
-    /// Brokers that were started in KRaft mode.
-    pub in_kraft_mode: Vec<i32>,
-    /// Brokers that are still to be restarted.
-    pub remaining: Vec<i32>,
-    /// Remaining brokers that are not in `/brokers/ids`. They may still run. Some may be known only by their replicas.
-    pub away: Vec<i32>,
-    /// Those of `away` whose listener has refused connections for ten seconds or more.
-    pub down: Vec<i32>,
-    /// Remaining brokers with replicas whose topic ids were never compared with the log's, because `takeover` left them out.
-    pub uncompared: Vec<i32>,
-    /// Brokers that are alive in `/brokers/ids`, but not in the log.
-    pub not_registered: Vec<i32>,
-    /// Remaining brokers of which any one may be restarted now, whichever were meant.
-    pub ready: Vec<i32>,
-    /// Of the brokers that were meant, those to restart next: one, or as many as may be restarted at the same time.
-    #[serde(default)]
-    pub together: Vec<i32>,
-    /// Brokers that an operator was allowed to restart, and that are not back yet, each with its operator.
-    #[serde(default)]
-    pub permitted: BTreeMap<i32, String>,
-    /// Why no broker may be restarted now. Each reason is transient, or can be fixed.
-    pub waiting_for: Vec<String>,
-    /// The codes of those reasons that have one.
-    #[serde(default)]
-    pub waiting_codes: Vec<String>,
-    /// Partitions that can't be written, or perhaps not even read, while a broker is down, by broker. Waiting does not
-    /// help.
-    pub unavailable: Vec<UnavailablePartitions>,
-    /// Restarted brokers, and their listeners that answer clients as they did before. Missing are brokers whose
-    /// listeners this controller has not tried before the restart.
-    pub as_before: BTreeMap<i32, Vec<String>>,
-    /// What the metadata has that keeps a broker from starting in KRaft mode, a sentence for each cause. They are in `waiting_for`, too.
-    pub start_blockers: Vec<String>,
-    /// What clients of restarted brokers can't do any more, a sentence for each listener. They are in `waiting_for`, too.
-    pub worse: Vec<String>,
-    /// Listeners of restarted brokers with another certificate than before, a sentence for each.
-    pub renewed: Vec<String>,
-    /// Messages that restarted brokers have lost, a sentence for each broker. They are in `waiting_for`, too.
-    pub lost: Vec<String>,
-    /// Brokers in KRaft mode that have the only in-sync replica of a partition, and whose end offsets from before the
-    /// restart this controller does not know.
-    pub unmeasured: Vec<i32>,
-    /// The brokers that `lost` is about.
-    pub lost_at: Vec<i32>,
-    /// The brokers that `worse` is about.
-    pub worse_at: Vec<i32>,
-    /// Brokers that don't serve, or have a replica that is out of sync.
-    pub out_of_sync: Vec<i32>,
-    /// What is known of the clients. No running broker is restarted into KRaft mode while that has a fault, or awaits anything.
-    pub clients: ClientVerdict,
-}
-
-/// Partitions that have too few replicas to do without a broker.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct UnavailablePartitions {
-    /// The broker's id.
-    pub broker: i32,
-    /// How many partitions there are, named or not.
-    pub count: usize,
-    /// The names of some of them.
-    pub partitions: Vec<String>,
-}
-
-impl RollReport {
-    /// Judges the present metadata. `alive` are the brokers in `/brokers/ids`.
-    pub fn of(image: &MetadataImage, alive: impl IntoIterator<Item = NodeId>, question: &RollQuestion) -> Self {
-        Self::leaving_out(image, alive, question, &BTreeSet::new())
-    }
-
-    /// The same after a `takeover` that has left brokers out. One of them that is gone, and whose replicas were moved away,
-    /// is no longer waited for. It can't be unregistered yet, because only a broker in KRaft mode forwards that
-    /// request.
-    pub fn leaving_out(
-        image: &MetadataImage,
-        alive: impl IntoIterator<Item = NodeId>,
-        question: &RollQuestion,
-        left_out: &BTreeSet<i32>,
-    ) -> Self {
-        let min_in_sync = MinInSync::of(image, question.min_in_sync);
-        let alive: BTreeSet<NodeId> = alive.into_iter().collect();
-        let with_replicas: BTreeSet<NodeId> = image.topics().tally().brokers().collect();
-        let is_retired = |id: &NodeId| left_out.contains(&id.0) && !alive.contains(id) && !with_replicas.contains(id);
-        let brokers =
-            || image.cluster().brokers().filter(|(id, broker)| !(broker.is_migrating_zk_broker && is_retired(id)));
-        let registered: BTreeSet<NodeId> = brokers().map(|(id, _)| id).collect();
-        let not_registered: BTreeSet<NodeId> = alive.difference(&registered).copied().collect();
-        let (old, new): (Vec<_>, Vec<_>) = brokers().partition(|(_, broker)| broker.is_migrating_zk_broker);
-        let mut partitions = BlockingPartitions::of(image, question);
-        // A broker that was down from the beginning was never registered.
-        let mut away: BTreeSet<NodeId> = &(&with_replicas - &registered) - &alive;
-        let mut waiting_for: Vec<String> =
-            away.iter().map(|id| format!("broker {id} has replicas, and is not running")).collect();
-        let remaining: BTreeSet<NodeId> = old.iter().map(|(id, _)| *id).chain(away.iter().copied()).collect();
-        away.extend(old.iter().filter(|(id, broker)| broker.fenced && !alive.contains(id)).map(|(id, _)| *id));
-        waiting_for.extend(brokers().filter_map(|(id, broker)| match (broker.fenced, broker.in_controlled_shutdown) {
-            (true, _) => Some(format!("broker {id} is not back yet")),
-            (false, true) => Some(format!("broker {id} is shutting down")),
-            // It is about to be fenced.
-            _ if broker.is_migrating_zk_broker && !alive.contains(&id) => {
-                Some(format!("broker {id} has left /brokers/ids"))
-            }
-            (false, false) => None,
-        }));
-        if registered.is_empty() && waiting_for.is_empty() {
-            waiting_for.push("no broker is registered".to_owned());
+/// The same after a `takeover` that has left brokers out. One of them that is gone, and whose replicas were moved away,
+/// is no longer waited for. It can't be unregistered yet, because only a broker in KRaft mode forwards that
+/// request.
+pub fn report_roll_leaving_out(
+    image: &MetadataImage,
+    alive: impl IntoIterator<Item = NodeId>,
+    question: &RollQuestion,
+    left_out: &BTreeSet<i32>,
+) -> RollReport {
+    let min_in_sync = MinInSync::of(image, question.min_in_sync);
+    let alive: BTreeSet<NodeId> = alive.into_iter().collect();
+    let with_replicas: BTreeSet<NodeId> = image.topics().tally().brokers().collect();
+    let is_retired = |id: &NodeId| left_out.contains(&id.0) && !alive.contains(id) && !with_replicas.contains(id);
+    let brokers =
+        || image.cluster().brokers().filter(|(id, broker)| !(broker.is_migrating_zk_broker && is_retired(id)));
+    let registered: BTreeSet<NodeId> = brokers().map(|(id, _)| id).collect();
+    let not_registered: BTreeSet<NodeId> = alive.difference(&registered).copied().collect();
+    let (old, new): (Vec<_>, Vec<_>) = brokers().partition(|(_, broker)| broker.is_migrating_zk_broker);
+    let mut partitions = BlockingPartitions::of(image, question);
+    // A broker that was down from the beginning was never registered.
+    let mut away: BTreeSet<NodeId> = &(&with_replicas - &registered) - &alive;
+    let mut waiting_for: Vec<String> =
+        away.iter().map(|id| format!("broker {id} has replicas, and is not running")).collect();
+    let remaining: BTreeSet<NodeId> = old.iter().map(|(id, _)| *id).chain(away.iter().copied()).collect();
+    away.extend(old.iter().filter(|(id, broker)| broker.fenced && !alive.contains(id)).map(|(id, _)| *id));
+    waiting_for.extend(brokers().filter_map(|(id, broker)| match (broker.fenced, broker.in_controlled_shutdown) {
+        (true, _) => Some(format!("broker {id} is not back yet")),
+        (false, true) => Some(format!("broker {id} is shutting down")),
+        // It is about to be fenced.
+        _ if broker.is_migrating_zk_broker && !alive.contains(&id) => {
+            Some(format!("broker {id} has left /brokers/ids"))
         }
-        waiting_for.extend(partitions.unsettled());
-        // A broker that is down when one is deleted would keep its directory.
-        waiting_for.extend(undeleted_topics(image));
-        let unavailable = remaining.iter().filter_map(|id| {
-            let PartitionSample { count, named } = partitions.by_broker.remove(id)?;
-            Some(UnavailablePartitions { broker: id.0, count, partitions: named })
-        });
-        let unavailable: Vec<_> = unavailable.collect();
-        let ids = |ids: &BTreeSet<NodeId>| ids.iter().map(|id| id.0).collect::<Vec<_>>();
-        let without: BTreeSet<i32> = unavailable.iter().map(|partitions| partitions.broker).collect();
-        let mut ready = if waiting_for.is_empty() { ids(&remaining) } else { Vec::new() };
-        ready.retain(|id| !without.contains(id));
-        let meant: Vec<i32> = ready.iter().copied().filter(|id| question.is_about(*id)).collect();
-        let rack = |id: i32| image.cluster().broker(NodeId(id)).and_then(|broker| broker.rack.as_deref());
-        let together = choose_restart_group(image, rack, &min_in_sync, &meant, question.at_once);
-        let mut out_of_sync = &list_lagging_brokers(image) | &away;
-        out_of_sync.extend(brokers().filter(|(_, it)| it.fenced || it.in_controlled_shutdown).map(|(id, _)| id));
-        Self {
-            out_of_sync: ids(&out_of_sync),
-            in_kraft_mode: new.iter().map(|(id, _)| id.0).collect(),
-            remaining: ids(&remaining),
-            serving: brokers().filter(|(_, broker)| !broker.fenced).map(|(id, _)| id.0).collect(),
-            away: ids(&away),
-            not_registered: ids(&not_registered),
-            ready,
-            together,
-            waiting_for,
-            waiting_codes: partitions
-                .throttled
-                .named
-                .iter()
-                .map(|it| MessageCode::ReplicationThrottled.about(it))
-                .collect(),
-            unavailable,
-            ..Self::default()
-        }
+        (false, false) => None,
+    }));
+    if registered.is_empty() && waiting_for.is_empty() {
+        waiting_for.push("no broker is registered".to_owned());
     }
-
-    /// How far broker `id` is.
-    pub fn stage_of(&self, id: i32) -> RollStage {
-        match id {
-            id if self.in_kraft_mode.contains(&id) => RollStage::InKraftMode,
-            id if self.away.contains(&id) => RollStage::Away,
-            id if self.remaining.contains(&id) => RollStage::InZooKeeperMode,
-            id if self.not_registered.contains(&id) => RollStage::NotRegistered,
-            _ => RollStage::Unknown,
-        }
-    }
-
-    /// All known brokers, by id.
-    pub fn known(&self) -> BTreeSet<i32> {
-        [&self.in_kraft_mode, &self.remaining, &self.not_registered].into_iter().flatten().copied().collect()
+    waiting_for.extend(partitions.unsettled());
+    // A broker that is down when one is deleted would keep its directory.
+    waiting_for.extend(undeleted_topics(image));
+    let unavailable = remaining.iter().filter_map(|id| {
+        let PartitionSample { count, named } = partitions.by_broker.remove(id)?;
+        Some(UnavailablePartitions { broker: id.0, count, partitions: named })
+    });
+    let unavailable: Vec<_> = unavailable.collect();
+    let ids = |ids: &BTreeSet<NodeId>| ids.iter().map(|id| id.0).collect::<Vec<_>>();
+    let without: BTreeSet<i32> = unavailable.iter().map(|partitions| partitions.broker).collect();
+    let mut ready = if waiting_for.is_empty() { ids(&remaining) } else { Vec::new() };
+    ready.retain(|id| !without.contains(id));
+    let meant: Vec<i32> = ready.iter().copied().filter(|id| question.is_about(*id)).collect();
+    let rack = |id: i32| image.cluster().broker(NodeId(id)).and_then(|broker| broker.rack.as_deref());
+    let together = choose_restart_group(image, rack, &min_in_sync, &meant, question.at_once);
+    let mut out_of_sync = &list_lagging_brokers(image) | &away;
+    out_of_sync.extend(brokers().filter(|(_, it)| it.fenced || it.in_controlled_shutdown).map(|(id, _)| id));
+    RollReport {
+        out_of_sync: ids(&out_of_sync),
+        in_kraft_mode: new.iter().map(|(id, _)| id.0).collect(),
+        remaining: ids(&remaining),
+        serving: brokers().filter(|(_, broker)| !broker.fenced).map(|(id, _)| id.0).collect(),
+        away: ids(&away),
+        not_registered: ids(&not_registered),
+        ready,
+        together,
+        waiting_for,
+        waiting_codes: partitions
+            .throttled
+            .named
+            .iter()
+            .map(|it| MessageCode::ReplicationThrottled.about(it))
+            .collect(),
+        unavailable,
+        ..RollReport::default()
     }
 }
 
-impl RollReport {
+impl ListenerStatus {
     /// Adds how the listeners of restarted brokers answer.
-    #[must_use]
-    pub fn with_listener_status(self, ListenerStatus { worse, worse_at, renewed, as_before }: ListenerStatus) -> Self {
-        Self { as_before, renewed, worse_at, worse: worse.clone(), ..self.with_wait_reasons(worse) }
+    pub fn add_to(self, report: RollReport) -> RollReport {
+        let Self { worse, worse_at, renewed, as_before } = self;
+        RollReport { as_before, renewed, worse_at, worse: worse.clone(), ..report.with_wait_reasons(worse) }
     }
+}
 
+impl MessageRetention {
     /// Adds whether restarted brokers still have their messages.
-    #[must_use]
-    pub fn with_message_retention(self, MessageRetention { compared, unmeasured }: MessageRetention) -> Self {
+    pub fn add_to(self, report: RollReport) -> RollReport {
+        let Self { compared, unmeasured } = self;
         let (lost_at, lost) = compared.iter().filter_map(|(id, it)| Some((id.0, it.loss.clone()?))).unzip();
         let reasons = compared.into_iter().flat_map(|(_, it)| [it.loss, it.pending]).flatten().collect();
-        Self { lost, lost_at, unmeasured, ..self.with_wait_reasons(reasons) }
-    }
-
-    /// Adds reasons that keep every broker from being restarted: while there are any, none is ready.
-    #[must_use]
-    pub fn with_wait_reasons(mut self, reasons: Vec<String>) -> Self {
-        if !reasons.is_empty() {
-            self.ready.clear();
-            self.together.clear();
-            self.waiting_for.extend(reasons);
-        }
-        self
+        RollReport { lost, lost_at, unmeasured, ..report.with_wait_reasons(reasons) }
     }
 }
 
@@ -336,24 +193,9 @@ impl BlockingPartitions {
     }
 }
 
-/// Some of the partitions, and how many more there are.
-pub(super) fn format_partition_sample(partitions: &[String], count: usize) -> String {
-    abbreviate_list(partitions, NAMED_MAX, count)
-}
-
-impl UnavailablePartitions {
-    /// The reason as a sentence.
-    pub fn reason(&self) -> String {
-        let some = format_partition_sample(&self.partitions, self.count);
-        format!(
-            "while broker {} is down, clients can't write to {some}, because there are too few replicas",
-            self.broker
-        )
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use control_protocol::roll::RollStage;
     use metadata_core::id::{KRaftLeaderEpoch, Offset, Position, TimestampMs, TopicId};
     use metadata_core::image::MetadataDelta;
     use metadata_core::record::{
@@ -415,7 +257,7 @@ mod tests {
             delta.replay(record).expect("a record that fits");
         }
         let image = delta.apply(Position { epoch: KRaftLeaderEpoch(1), end_offset: Offset(9) }, TimestampMs(0));
-        RollReport::of(&image, alive.iter().copied().map(NodeId), question)
+        report_roll(&image, alive.iter().copied().map(NodeId), question)
     }
 
     #[test]
@@ -455,7 +297,7 @@ mod tests {
 
     #[test]
     fn a_broker_is_known_by_the_log_by_brokers_ids_or_by_its_replicas() {
-        use RollStage::{Away, InKraftMode, InZooKeeperMode, NotRegistered, Unknown};
+        use control_protocol::roll::RollStage::{Away, InKraftMode, InZooKeeperMode, NotRegistered, Unknown};
         let unregistered: MetadataRecord = UnregisterBrokerRecord { broker_id: NodeId(2), ..Default::default() }.into();
         let alone = partition(0, &[0, 1], &[0, 1], &[]);
         type Row<'a> = (&'a str, &'a [i32], Vec<MetadataRecord>, i32, RollStage);

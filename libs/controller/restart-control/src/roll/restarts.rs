@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use checks::{AcceptedFindings, Code, MissingFact};
+use control_protocol::roll::{RestartBaseline, RollDirection};
 use futures::future::join_all;
 use kafka_config::BrokerRelease;
 use kafka_config::kraft_mode::needed_at_start;
@@ -20,13 +21,12 @@ use metadata_core::image::{BrokerRegistration, ListenerEndpoint, MetadataImage};
 use metadata_core::log::MetadataLog;
 use metadata_core::record::ZkMigrationState;
 use parking_lot::{Mutex, MutexGuard};
-use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep, timeout};
 
+use super::LedgerKeeper;
 use super::downtime::{DowntimeTracker, is_refusing_connections};
 use super::end_offset_files::EndOffsetFiles;
 use super::end_offsets::{EndOffsetComparison, EndOffsets, LeaderEpochs, sole_replicas};
-use super::{LedgerKeeper, RollDirection};
 
 /// How often the listeners of fenced brokers are tried.
 const TRIED_EVERY: Duration = Duration::from_secs(1);
@@ -44,29 +44,6 @@ const NOTED_AFTER_FAILURE: Duration = Duration::from_secs(300);
 
 /// How long a broker may take to report end offsets.
 const ANSWERED_WITHIN: Duration = Duration::from_secs(5);
-
-/// What the active controller knows of a broker that is about to be restarted. It has no `Debug`, because it may contain
-/// passwords.
-#[derive(Serialize, Deserialize)]
-pub struct RestartBaseline {
-    /// Dynamic configs that a broker in KRaft mode must have in its file, passwords included.
-    pub needed_at_start: BTreeMap<String, String>,
-    /// The settings with which the broker was started, without secrets; or why they are not known.
-    pub started_with: Result<BTreeMap<String, Option<String>>, MissingFact>,
-    /// The configuration with which the controller would continue as Apache Kafka's. It shows how brokers in KRaft mode
-    /// reach the controllers. Or why it can't be read.
-    pub controller: Result<String, MissingFact>,
-    /// Listeners and end offsets that can't be compared after the restart, because there is no answer now: a sentence
-    /// for each.
-    pub silent: Vec<String>,
-    /// The oldest release that was taken over, if the broker needs the Java agent because of it.
-    pub old_release: Option<BrokerRelease>,
-    /// The broker's replicas, as in `orders-0`, if they may lack their topic's id on disk. Kafka 2.8 leaves it behind when it moves a
-    /// replica to another disk, and writes it again at its controller's next request.
-    pub replicas_to_check: BTreeSet<String>,
-    /// The level of the log's `metadata.version`, if the log has one yet.
-    pub metadata_level: Option<i16>,
-}
 
 /// How the listeners of a broker answered.
 #[derive(Clone)]

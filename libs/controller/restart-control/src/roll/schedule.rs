@@ -3,10 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use checks::{Code, MinInSync, without_spare_replica};
+use control_protocol::roll::RollQuestion;
 use metadata_core::image::MetadataImage;
 use serde::Serialize;
-
-use super::report::RollQuestion;
 
 /// Brokers of one rack that may all be down at the same time, at most `at_most`: the first of `ready`, and others beside
 /// which every partition can still be written. Brokers without a rack count as one rack.

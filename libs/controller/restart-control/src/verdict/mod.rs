@@ -1,24 +1,18 @@
 //! What the controllers see of the clients during the restarts (`docs/design/verdict.md`).
 //!
 //! Every controller keeps asking the brokers for offsets (`observer`, `requests`), and never for a message. Everything else is pure:
-//! `watch` has what was seen of `topics` and `groups`, with the `moves` of each offset, and makes the [`ClientVerdict`] from that.
-//! The command line adds what only the brokers' machines show, and the result is a [`RollCall`].
+//! `watch` has what was seen of `topics` and `groups`, with the `moves` of each offset, and makes the `ClientVerdict` from that.
+//! The command line adds what only the brokers' machines show, and the result is a `RollCall`.
 
-mod coverage;
 mod groups;
 mod moves;
 mod observer;
 mod periods;
-mod report;
 mod requests;
-mod roll_call;
 #[cfg(test)]
 mod tests;
 mod topics;
 mod watch;
 
-pub use self::coverage::{ClientCoverage, NameSample};
 pub use self::observer::ClientObserver;
 pub(crate) use self::periods::RestartPeriods;
-pub use self::report::{ClientFault, ClientVerdict};
-pub use self::roll_call::{ClientAnswer, RollCall, RollCallRow, RowSubject};

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use checks::AcceptedFindings;
+use control_protocol::verdict::ClientVerdict;
 use decisions::trigger_alter_partition::proof_topics;
 use futures::future::join_all;
 use kafka_wire::client::ChannelSecurity;
@@ -19,10 +20,10 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
 use self::broker_line::{BrokerLine, DeniedNames};
+use super::RestartPeriods;
 use super::requests::PartitionsByTopic;
 use super::topics::{PATIENCE, TransactionStatus};
 use super::watch::{ClientWatch, ClusterActivity, RollPosition};
-use super::{ClientVerdict, RestartPeriods};
 use crate::roll::{BrokerRun, LeadershipKeeper};
 
 /// The pause between two looks while a verdict is due, and at other times. It is also at least `PAUSE_TIMES` times as long as a look

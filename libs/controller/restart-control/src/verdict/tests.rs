@@ -4,13 +4,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use checks::AcceptedFindings;
+use control_protocol::verdict::{ClientCoverage, ClientVerdict};
 use metadata_core::id::{NodeId, PartitionId};
 use tokio::time::Instant;
 
+use super::RestartPeriods;
 use super::groups::GroupActivity;
 use super::topics::{PartitionOffsets, TransactionStatus};
 use super::watch::{ClientWatch, ClusterActivity, RollPosition};
-use super::{ClientCoverage, ClientVerdict, RestartPeriods};
 
 const RESTART: std::ops::Range<i64> = 60..80;
 

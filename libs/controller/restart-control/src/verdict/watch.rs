@@ -5,15 +5,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use checks::{Acceptance, AcceptedFindings, Code};
+use control_protocol::verdict::{ClientCoverage, ClientFault, ClientVerdict};
 use kafka_wire::client::PartitionName;
 use metadata_core::foreign_text::{abbreviate_list, excerpt};
 use metadata_core::id::{NodeId, PartitionId};
 use tokio::time::Instant;
 
+use super::RestartPeriods;
 use super::groups::{GroupActivity, GroupWatch};
 use super::moves::OffsetUsage;
 use super::topics::{DelayState, PartitionOffsets, TopicWatch, UNSEEN_AFTER};
-use super::{ClientCoverage, ClientFault, ClientVerdict, RestartPeriods};
 
 /// No broker is restarted until the looks span this time, or up to `BASELINE_MAX` while it is not known whether an open
 /// transaction is an ordinary one.

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use control_protocol::roll::{RestartBaseline, RollDirection, RollQuestion, RollReport};
 use controller::control::ControlRequest;
 use controller::{
     AcceptedFindings, FinalizeReport, GoOrder, GoReport, HandOverOptions, HandOverReport, QuorumReport, RollbackOrder,
@@ -12,7 +13,6 @@ use controller::{
 use diagnostics::Failure;
 use kafka_config::kraft_mode::KafkaRelease;
 use metadata_core::id::NodeId;
-use restart_control::roll::{RestartBaseline, RollDirection, RollQuestion, RollReport};
 use rollout::port::{ActiveController, RoleReturn};
 use terminal::wording::describe_rollback;
 

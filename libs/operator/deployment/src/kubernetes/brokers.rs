@@ -6,6 +6,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use control_protocol::roll::{RestartBaseline, RollDirection};
 use diagnostics::Failure;
 use kafka_config::Properties;
 use launch::{JavaProcess, redact_output, remove_temporary_lines};
@@ -13,7 +14,6 @@ use metadata_core::foreign_text::ShellCommand;
 use metadata_core::id::NodeId;
 use metadata_core::message_code::MessageCode;
 use metadata_core::shell_command;
-use restart_control::roll::{RestartBaseline, RollDirection};
 use rollout::broker_file::ConfigFile;
 use rollout::port::{
     BrokerServers, BrokerState, ClientReading, KraftConfig, PreparedSwitch, SwitchOrder, SwitchOutcome, SwitchTarget,

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use checks::{BrokerFile, ClusterFacts, MachineFacts, MachineFault, MissingFact};
+use control_protocol::roll::RestartBaseline;
 use diagnostics::Failure;
 use futures::stream::{self, StreamExt as _};
 use kafka_config::Properties;
@@ -15,7 +16,6 @@ use kafka_wire::client::ChannelSecurity;
 use launch::WayBack;
 use metadata_core::id::NodeId;
 use migration::propagate::PROOF_TOPIC_PREFIX;
-use restart_control::roll::RestartBaseline;
 use rollout::PARALLEL_MACHINES_MAX;
 use rollout::port::{BrokerServers as _, ClientReading, KraftConfig};
 

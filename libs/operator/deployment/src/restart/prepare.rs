@@ -8,6 +8,7 @@ use ::checks::{
     AcceptedFindings, CheckStage, ClusterFacts, Code, FactSource, MachineFacts, MissingFact, Severity, check,
 };
 use async_trait::async_trait;
+use control_protocol::roll::RestartBaseline;
 use diagnostics::{Failure, OperatorAction, refuse};
 use kafka_config::controller_config::keys;
 use kafka_config::kraft_mode::{KafkaRelease, TargetRelease, allowed_urls_option, find_refusals, in_kraft_mode};
@@ -15,7 +16,6 @@ use kafka_config::{BrokerConfig, BrokerRelease, Properties};
 use kafka_log::BrokerDir;
 use metadata_core::id::NodeId;
 use metadata_core::metadata_version::MetadataVersion;
-use restart_control::roll::RestartBaseline;
 use tokio::time::sleep;
 
 use super::checks::{

@@ -3,9 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use checks::ClusterFacts;
+use control_protocol::roll::RollQuestion;
 use deployment::setup::MigrationFile;
 use kafka_config::{BrokerRelease, ProtocolVersion, SecurityProtocol};
-use restart_control::roll::{RestartSchedule, RollQuestion, schedule};
+use restart_control::roll::{RestartSchedule, schedule};
 
 /// What the operator has chosen.
 #[derive(Debug, Clone, Default)]

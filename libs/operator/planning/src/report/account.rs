@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use control_protocol::roll::{RollQuestion, RollReport};
 use data_directory::hand_over::is_handed_over;
 use data_directory::on_disk::LogOnDisk;
 use data_directory::rollback_seal::RollbackSeal;
@@ -10,7 +11,7 @@ use diagnostics::Failure;
 use metadata_core::image::{ConfigResource, MetadataImage};
 use metadata_core::message_code::MessageCode;
 use metadata_core::record::ZkMigrationState;
-use restart_control::roll::{RollQuestion, RollReport};
+use restart_control::roll::report_roll;
 use serde::Serialize;
 
 use super::timeline::{TimelineBuilder, TimelineEvent, TimelineEventKind};
@@ -111,7 +112,7 @@ impl MigrationAccount {
             events.extend(rollback.map(|(at_ms, what)| TimelineEvent { at_ms, offset, what }));
         }
         let RollReport { in_kraft_mode, remaining, serving, .. } =
-            RollReport::of(&now.image, [], &RollQuestion::default());
+            report_roll(&now.image, [], &RollQuestion::default());
         let (in_kraft_mode, fenced) = in_kraft_mode.iter().partition(|id| serving.contains(id));
         let account = Self {
             stage: ReportedStage::of(state, seal.as_ref()),

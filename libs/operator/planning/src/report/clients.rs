@@ -1,9 +1,9 @@
 //! The clients: their inventory before a migration, and the roll calls at its end.
 
 use checks::ClientInventory;
+use control_protocol::verdict::{RollCall, RollCallRow};
 use controller::audit::AuditEntry;
 use maud::{Markup, html};
-use restart_control::verdict::{RollCall, RollCallRow};
 
 use super::page::{SECONDS, format_utc, render_inline_code, table};
 

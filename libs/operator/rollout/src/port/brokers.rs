@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 
 use async_trait::async_trait;
+use control_protocol::roll::{RestartBaseline, RollDirection};
 use diagnostics::Failure;
 use kafka_config::Properties;
 use metadata_core::id::NodeId;
-use restart_control::roll::{RestartBaseline, RollDirection};
 use tokio::time::Instant;
 
 use super::ClientReading;

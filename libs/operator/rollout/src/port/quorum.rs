@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
+use control_protocol::roll::{RestartBaseline, RollDirection, RollQuestion, RollReport};
 use controller::{AcceptedFindings, FinalizeReport, GoOrder, GoReport, HandOverOptions, HandOverReport, RollbackOrder};
 use diagnostics::Failure;
 use kafka_config::kraft_mode::KafkaRelease;
 use metadata_core::id::NodeId;
-use restart_control::roll::{RestartBaseline, RollDirection, RollQuestion, RollReport};
 
 /// What came of giving the controller role back.
 #[derive(Debug, Clone, Default)]

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use control_protocol::roll::{RollQuestion, RollReport};
 use diagnostics::Failure;
-use restart_control::roll::{RollQuestion, RollReport};
 
 use super::RollStep;
 use super::readiness::{NOT_REGISTERED, list_unmet_conditions};

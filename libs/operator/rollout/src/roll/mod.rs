@@ -19,9 +19,9 @@ use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::time::Duration;
 
+use control_protocol::roll::{RollDirection, RollQuestion};
 use diagnostics::{ExitStatus, Failure};
 use futures::future::join;
-use restart_control::roll::{RollDirection, RollQuestion};
 use tokio::time::{Instant, sleep};
 
 pub use self::readiness::{NOT_REGISTERED, list_unmet_conditions, no_such_broker};

@@ -3,9 +3,9 @@
 
 use std::collections::BTreeSet;
 
+use control_protocol::roll::RollReport;
 use controller::{AcceptedFindings, Code};
 use diagnostics::Failure;
-use restart_control::roll::RollReport;
 
 use super::{RollGoal, RollStep};
 use crate::broker_file::derive_returned_file;

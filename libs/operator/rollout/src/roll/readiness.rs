@@ -1,7 +1,7 @@
 //! Whether a restarted broker is back.
 
+use control_protocol::roll::{RollReport, RollStage};
 use diagnostics::Failure;
-use restart_control::roll::{RollReport, RollStage};
 
 /// Describes a broker that is in ZooKeeper but not in the log.
 pub const NOT_REGISTERED: &str = "is alive in /brokers/ids, but not registered in the metadata log";

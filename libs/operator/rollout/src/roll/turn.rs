@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::time::Duration;
 
+use control_protocol::roll::{RestartBaseline, RollQuestion, RollReport};
 use diagnostics::{Failure, counted};
 use futures::future::{join, join_all, try_join_all};
 use metadata_core::id::NodeId;
 use metadata_core::message_code::MessageCode;
-use restart_control::roll::{RestartBaseline, RollQuestion, RollReport};
 use tokio::time::{Instant, sleep};
 
 use super::watch::{ClusterView, RollWatch};

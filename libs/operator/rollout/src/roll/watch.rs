@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use control_protocol::roll::{RollReport, RollStage};
 use controller::{AcceptedFindings, Code};
 use diagnostics::Failure;
 use metadata_core::message_code::MessageCode;
-use restart_control::roll::{RollReport, RollStage};
 use tokio::time::Instant;
 
 use super::on_zookeeper::{self, ClusterMembers, list_needs};

@@ -3,10 +3,10 @@
 use std::ops::ControlFlow;
 
 use async_trait::async_trait;
+use control_protocol::roll::{RollDirection, RollQuestion};
 use controller::{BrokerModes, Code};
 use diagnostics::{Failure, counted};
 use metadata_core::message_code::MessageCode;
-use restart_control::roll::{RollDirection, RollQuestion};
 
 use super::{MigrationStage, StageName, StageResult};
 use crate::broker_file::{ReturnedFile, derive_returned_file};

@@ -3,10 +3,10 @@
 use std::ops::ControlFlow;
 
 use async_trait::async_trait;
+use control_protocol::roll::refuse_way_back;
 use diagnostics::Failure;
 use metadata_core::id::NodeId;
 use metadata_core::message_code::MessageCode;
-use restart_control::roll::refuse_way_back;
 use tokio::time::{Instant, sleep};
 
 use super::{MigrationStage, StageName, StageResult, describe_unless_done};
@@ -103,7 +103,7 @@ impl Rollout<'_> {
     /// clients has something that is not accepted.
     pub async fn prepare_finalization(&self) -> Result<(), Failure> {
         let survey = self.survey().await;
-        survey.direction().require(restart_control::roll::RollDirection::Forward)?;
+        survey.direction().require(control_protocol::roll::RollDirection::Forward)?;
         survey.require_brokers_in_kraft_mode()?;
         self.check_source().await?;
         self.keep_last_roll_call().await?;

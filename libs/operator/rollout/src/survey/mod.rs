@@ -7,12 +7,12 @@ pub(crate) mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use control_protocol::roll::{RollDirection, RollQuestion, RollReport};
 use controller::{AcceptedFindings, BrokerModes, Code};
 use diagnostics::Failure;
 use futures::future::{OptionFuture, join, join_all, join4};
 use metadata_core::id::NodeId;
 use metadata_core::message_code::MessageCode;
-use restart_control::roll::{RollDirection, RollQuestion, RollReport};
 
 pub use self::controllers::ControllerSurvey;
 pub(crate) use self::controllers::SurveyedMachine;

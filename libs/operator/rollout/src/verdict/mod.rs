@@ -17,12 +17,12 @@ mod wording;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use control_protocol::roll::{RollDirection, RollQuestion, RollReport};
+use control_protocol::verdict::{ClientAnswer, RollCall};
 use diagnostics::Failure;
 use futures::future::join;
 use metadata_core::id::NodeId;
 use metadata_core::message_code::MessageCode;
-use restart_control::roll::{RollDirection, RollQuestion, RollReport};
-use restart_control::verdict::{ClientAnswer, RollCall};
 use tokio::time::{Instant, sleep_until};
 
 use self::baseline::ClusterBaseline;

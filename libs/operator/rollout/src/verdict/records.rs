@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use control_protocol::verdict::RollCall;
 use controller::ClientRequestCounts;
 use controller::audit::AuditEntry;
 use diagnostics::Failure;
-use restart_control::verdict::RollCall;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 

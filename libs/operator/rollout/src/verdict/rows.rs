@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use checks::{Acceptance, AcceptedFindings, Code};
+use control_protocol::verdict::ClientAnswer::{Harmed, NotSeen, Served};
+use control_protocol::verdict::{ClientAnswer, ClientVerdict, NameSample, RollCall, RollCallRow, RowSubject};
 use controller::ClientRequestCounts;
 use diagnostics::counted;
 use metadata_core::foreign_text::abbreviate_list;
-use restart_control::verdict::ClientAnswer::{Harmed, NotSeen, Served};
-use restart_control::verdict::{ClientAnswer, ClientVerdict, NameSample, RollCall, RollCallRow, RowSubject};
 
 use super::baseline::ClusterBaseline;
 use super::error_class::{ErrorClass, classify};

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use checks::{ClientLogin, ClientSoftware, Kafka4Support, predict_kafka_4_support};
-use restart_control::verdict::ClientAnswer::{NotSeen, Served};
-use restart_control::verdict::{RollCallRow, RowSubject};
+use control_protocol::verdict::ClientAnswer::{NotSeen, Served};
+use control_protocol::verdict::{RollCallRow, RowSubject};
 
 use super::rows::{ClientEvidence, RollCallOccasion};
 use crate::port::{ClientCounters, FAILED_LOGIN};

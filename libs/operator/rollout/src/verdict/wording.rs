@@ -1,8 +1,8 @@
 //! A roll call as lines for the terminal, and as a refusal. Pure.
 
 use checks::Code;
+use control_protocol::verdict::{ClientAnswer, RollCall, RollCallRow};
 use diagnostics::{Failure, OperatorAction};
-use restart_control::verdict::{ClientAnswer, RollCall, RollCallRow};
 
 /// How many rows a refusal spells out.
 const REASONS_MAX: usize = 10;

@@ -217,7 +217,7 @@ mod tests {
     #[test]
     fn a_status_names_unserved_brokers() {
         let status = StatusReport {
-            direction: restart_control::roll::RollDirection::Forward,
+            direction: control_protocol::roll::RollDirection::Forward,
             sealed: false,
             on_trial: false,
             remedies: Vec::new(),

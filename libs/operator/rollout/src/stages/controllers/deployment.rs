@@ -1,9 +1,9 @@
 //! Which machine gets new files when, so that the quorum never loses its majority or a vote that it has counted.
 
+use control_protocol::roll::RollDirection;
 use diagnostics::{Failure, OperatorAction};
 use futures::future::try_join_all;
 use metadata_core::message_code::MessageCode;
-use restart_control::roll::RollDirection;
 
 use super::lockout::refuse_lockout;
 use super::startup::BEGIN_ANEW;
