@@ -35,12 +35,23 @@ pub struct StoreCapability {
     pub batches_in_flight_max: usize,
     /// Whether brokers register in this store, and lose their controller when it is claimed. Then a migration must watch them.
     pub has_brokers: bool,
+    /// Whether a [`MetadataStore::load`] that succeeds is certain to be complete, because the store lists its entities and fails
+    /// unless it gets an answer for each. Otherwise a migration compares its copy with the store, which reads everything again.
+    pub checks_loads: bool,
 }
 
 impl StoreCapability {
     /// A lossless backend that supports everything, with one batch in flight.
     pub fn new(name: &'static str) -> Self {
-        Self { name, full_sync: true, transactions: true, lossless: true, batches_in_flight_max: 1, has_brokers: false }
+        Self {
+            name,
+            full_sync: true,
+            transactions: true,
+            lossless: true,
+            batches_in_flight_max: 1,
+            has_brokers: false,
+            checks_loads: false,
+        }
     }
 
     /// The same with or without [`Self::full_sync`].
@@ -68,6 +79,13 @@ impl StoreCapability {
     #[must_use]
     pub fn with_brokers(mut self, has_brokers: bool) -> Self {
         self.has_brokers = has_brokers;
+        self
+    }
+
+    /// The same with or without [`Self::checks_loads`].
+    #[must_use]
+    pub fn with_checked_loads(mut self, checks_loads: bool) -> Self {
+        self.checks_loads = checks_loads;
         self
     }
 

@@ -4,6 +4,8 @@
 //! that memory stays bounded by `APPENDS_IN_FLIGHT_MAX` batches however large the cluster is. Before End, a barrier
 //! confirms that the ZooKeeper claim still holds: if a broker had become controller in the meantime, the records read
 //! could mix two states of the metadata.
+//!
+//! Unless a store checks its loads itself, what it has returned is also kept as an image, and compared with the store before End.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -19,7 +21,7 @@ use metadata_core::record::{
 use metadata_core::store::{MetadataStore, RecordSink, StoreWriter, TransactionPart, WriteReceipt};
 use tokio::sync::watch;
 
-use crate::store_answers::LoadHistory;
+use crate::store_answers::{CopyCheck, LoadedContent};
 
 /// The most appends that may be unanswered while the next records are read.
 #[doc(hidden)]
@@ -51,22 +53,25 @@ pub(crate) async fn copy(
     writer: &mut dyn StoreWriter,
     epoch: KRaftLeaderEpoch,
     progress: &watch::Sender<CopyProgress>,
-    loads: &LoadHistory,
+    check: &CopyCheck,
 ) -> Result<Position> {
     progress.send_replace(CopyProgress::default());
+    let loaded = if zookeeper.capability().checks_loads { None } else { Some(LoadedContent::new()) };
     let mut sink = LogAppender {
         log,
         epoch,
         chunker: AppendChunker::default(),
         in_flight: VecDeque::new(),
         batches: 0,
-        accepted: 0,
+        loaded,
         progress,
     };
     let begin = BeginTransactionRecord { name: Some(TRANSACTION_NAME.to_owned()), ..Default::default() };
     sink.append(vec![VersionedRecord::new(begin, 0)], TransactionPart::Begin).await?;
-    zookeeper.load(&mut sink).await?;
-    loads.check_copy(sink.accepted)?;
+    let position = zookeeper.load(&mut sink).await?;
+    if let Some(loaded) = sink.loaded.take() {
+        check.confirm(loaded, position).await?;
+    }
     // In the same transaction, so that the log never hands out an id before it has its own.
     let reserved = writer.reserve_producer_ids(None).await?;
     sink.accept(reserved.map(ReservedRange::to_record).into_iter().collect()).await?;
@@ -86,27 +91,21 @@ pub(crate) async fn copy(
 }
 
 /// Reads everything as the copy would, and discards it. If this succeeds, the copy can succeed too, unless ZooKeeper is
-/// changed in between. It runs before the claim, because after the claim no broker can be controller any more. Returns the
-/// number of records.
+/// changed in between. It runs before the claim, because after the claim no broker can be controller any more.
 ///
 /// # Errors
 /// What the copy would fail with; `Invalid` lists everything that can't be copied.
 #[doc(hidden)]
-pub async fn rehearse(store: &dyn MetadataStore) -> Result<u64> {
-    let mut sink = DiscardingSink { accepted: 0 };
-    store.load(&mut sink).await?;
-    Ok(sink.accepted)
+pub async fn rehearse(store: &dyn MetadataStore) -> Result<()> {
+    store.load(&mut DiscardingSink).await.map(drop)
 }
 
 /// Accepts what the log would accept, and discards it.
-struct DiscardingSink {
-    accepted: u64,
-}
+struct DiscardingSink;
 
 #[async_trait]
 impl RecordSink for DiscardingSink {
     async fn accept(&mut self, records: Vec<VersionedRecord>) -> Result<()> {
-        self.accepted += records.len() as u64;
         let mut scratch = Vec::new();
         records.iter().try_for_each(|record| {
             scratch.clear();
@@ -121,7 +120,8 @@ struct LogAppender<'a> {
     chunker: AppendChunker,
     in_flight: VecDeque<WriteReceipt>,
     batches: u32,
-    accepted: u64,
+    /// While a load runs that must be compared with the store afterwards.
+    loaded: Option<LoadedContent>,
     progress: &'a watch::Sender<CopyProgress>,
 }
 
@@ -174,7 +174,9 @@ pub(crate) fn is_transaction_record(record: &MetadataRecord) -> bool {
 #[async_trait]
 impl RecordSink for LogAppender<'_> {
     async fn accept(&mut self, records: Vec<VersionedRecord>) -> Result<()> {
-        self.accepted += records.len() as u64;
+        if let Some(loaded) = &mut self.loaded {
+            loaded.add(&records);
+        }
         for record in records {
             let name = record.record.name();
             if let Some(full) = self.chunker.add(record).map_err(unwritable(name))? {

@@ -1,9 +1,16 @@
 //! Checks what a store says against what the driver knows itself. A store may be a plug-in, and what follows its answer
 //! can't be undone: a full sync from a log that has copied nothing would delete all of its metadata.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
+
 use metadata_core::error::{Error, ErrorKind, Result};
+use metadata_core::foreign_text::PrintableText;
+use metadata_core::id::{Position, TimestampMs};
+use metadata_core::image::{MetadataDelta, MetadataImage, ReplayError};
 use metadata_core::leadership::{ClaimFollowUp, ExpectedContent};
-use parking_lot::Mutex;
+use metadata_core::projection::StoreProjection;
+use metadata_core::record::VersionedRecord;
 
 /// Checks that the store asks for the copy if and only if the log has copied nothing.
 ///
@@ -24,36 +31,85 @@ pub(crate) fn check_claim_follow_up(expected: &ExpectedContent, next: ClaimFollo
     Err(Error::not_applied(ErrorKind::Invalid, message))
 }
 
-/// How many records the store's last load has returned. The full sync after the copy deletes whatever the copy has missed, so each
-/// copy is compared with the load before it.
-#[derive(Debug, Default)]
-pub(crate) struct LoadHistory(Mutex<Option<u64>>);
+/// How many copies in a row may differ from the store before the migration is blocked.
+const DIFFERING_COPIES_MAX: u32 = 5;
 
-impl LoadHistory {
-    pub(crate) fn note_rehearsal(&self, records: u64) {
-        *self.0.lock() = Some(records);
+/// How many of the entities that differ are named.
+const DIFFERENCES_NAMED: usize = 5;
+
+/// Compares what a copy has loaded with the store, because the full sync after the copy deletes whatever that has missed.
+pub(crate) struct CopyCheck {
+    projection: Arc<dyn StoreProjection>,
+    differing_copies: AtomicU32,
+}
+
+impl CopyCheck {
+    pub(crate) fn new(projection: Arc<dyn StoreProjection>) -> Self {
+        Self { projection, differing_copies: AtomicU32::new(0) }
     }
 
-    /// Checks the number of records that a copy has read. Topics may have been deleted before the claim, so a much lower number
-    /// counts once the next copy has confirmed it. But a store that has had records is never taken for empty.
+    /// Checks that the store holds exactly what its load, which returned `position`, has given to `loaded`.
     ///
     /// # Errors
-    /// `Unavailable`, so that the copy is made again: the brokers have no controller until one has succeeded.
-    pub(crate) fn check_copy(&self, records: u64) -> Result<()> {
-        let mut last = self.0.lock();
-        let doubt = match last.replace(records) {
-            None if records == 0 => "and no earlier load confirms that it is empty".to_owned(),
-            Some(before @ 1..) if records == 0 => {
-                *last = Some(before);
-                format!("after {before} before (if it was emptied on purpose, restart this controller)")
-            }
-            Some(before) if records < before - before / 5 => format!("after {before} before"),
-            _ => return Ok(()),
+    /// `Unavailable`, so that the copy is made again: the brokers have no controller until one has succeeded. `Invalid` once
+    /// that has not helped several times. Or the error of the comparison.
+    pub(crate) async fn confirm(&self, loaded: LoadedContent, position: Position) -> Result<()> {
+        let Some(difference) = self.find_difference(loaded, position).await? else {
+            self.differing_copies.store(0, Ordering::Relaxed);
+            return Ok(());
         };
+        let copies = self.differing_copies.fetch_add(1, Ordering::Relaxed) + 1;
+        if copies < DIFFERING_COPIES_MAX {
+            let message = format!("{difference}. Its metadata is unchanged, and the copy is made again");
+            return Err(Error::not_applied(ErrorKind::Unavailable, message));
+        }
+        self.differing_copies.store(0, Ordering::Relaxed);
         let message = format!(
-            "the store has returned {records} records for the copy, {doubt}. Its metadata is unchanged, and the copy is made again"
+            "none of {copies} copies could be confirmed: {difference}. Its metadata is unchanged. If others keep writing into \
+             the store, stop them until the copy is done. Otherwise its `load` misses metadata, or its `compare` is faulty: run \
+             `metadata_core::contract_tests!` on it"
         );
-        Err(Error::not_applied(ErrorKind::Unavailable, message))
+        Err(Error::not_applied(ErrorKind::Invalid, message))
+    }
+
+    async fn find_difference(&self, loaded: LoadedContent, position: Position) -> Result<Option<String>> {
+        if let Some(error) = loaded.contradiction {
+            return Ok(Some(format!("the store has returned records that don't fit together ({error})")));
+        }
+        let image = loaded.delta.apply(position, TimestampMs(0));
+        let comparison = self.projection.compare(&image, DIFFERENCES_NAMED).await?;
+        let total = comparison.total();
+        if total.compared == 0 && !image.is_free_of_cluster_metadata() {
+            return Ok(Some("the store has compared nothing with the copy".to_owned()));
+        }
+        if total.divergent == 0 {
+            return Ok(None);
+        }
+        let mut difference = format!("the store differs from the copy in {} of its entities", total.divergent);
+        let names: Vec<_> = comparison.differences.iter().map(|it| it.entity.as_str()).collect();
+        if !names.is_empty() {
+            difference = format!("{difference} ({})", PrintableText(names.join(", ")));
+        }
+        Ok(Some(difference))
+    }
+}
+
+/// The metadata that a load has returned so far.
+pub(crate) struct LoadedContent {
+    delta: MetadataDelta,
+    /// The first record that could not be replayed, for example a partition whose topic was missed.
+    contradiction: Option<ReplayError>,
+}
+
+impl LoadedContent {
+    pub(crate) fn new() -> Self {
+        Self { delta: MetadataDelta::new(&MetadataImage::empty()), contradiction: None }
+    }
+
+    pub(crate) fn add(&mut self, records: &[VersionedRecord]) {
+        if self.contradiction.is_none() {
+            self.contradiction = self.delta.replay_all(records).err();
+        }
     }
 }
 
@@ -62,23 +118,6 @@ mod tests {
     use metadata_core::leadership::LogExtent;
 
     use super::*;
-
-    #[test]
-    fn a_copy_that_lacks_much_counts_only_once_it_is_confirmed() {
-        for (rehearsal, copies, expected) in [
-            (Some(100), [80, 200], [true, true]),
-            (Some(100), [79, 79], [false, true]),
-            (Some(100), [0, 100], [false, true]),
-            (Some(100), [0, 0], [false, false]),
-            (Some(0), [0, 100], [true, true]),
-            (None, [0, 0], [false, true]),
-            (None, [100, 0], [true, false]),
-        ] {
-            let loads = LoadHistory::default();
-            rehearsal.into_iter().for_each(|records| loads.note_rehearsal(records));
-            assert_eq!(copies.map(|records| loads.check_copy(records).is_ok()), expected, "{rehearsal:?}, {copies:?}");
-        }
-    }
 
     #[test]
     fn the_copy_follows_exactly_the_claim_of_a_log_that_has_copied_nothing() {

@@ -271,6 +271,8 @@ impl MetadataStore for ZkStore {
             .with_transactions(false)
             .with_brokers(true)
             .with_lossless(false)
+            // A list of children arrives whole or not at all, and the load fails unless the read of each child is answered.
+            .with_checked_loads(true)
             .with_batches_in_flight_max(BATCHES_IN_FLIGHT_MAX)
     }
 

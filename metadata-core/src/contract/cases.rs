@@ -395,6 +395,10 @@ async fn a_whole_migration_loses_nothing(harness: &mut dyn StoreHarness) -> Case
 
     let copied = load(&*store).await?;
     ensure!(same(&copied, &original, false), "the copy is incomplete: {}", difference(&copied, &original));
+    if !store.capability().checks_loads {
+        let counts = projection.compare(&copied, 1).await.map_err(text("the comparison with the copy"))?.total();
+        ensure!(counts.compared > 0 && counts.divergent == 0, "the comparison does not confirm the copy: {counts:?}");
+    }
     let mut log = MetadataDelta::new(&copied);
     log.replay_all(&features(false)).map_err(BrokenPromise::from_error)?;
     let copied = log.apply(Position { epoch: leadership.epoch, end_offset: Offset(500) }, TimestampMs(0));

@@ -53,6 +53,7 @@ use crate::ports::MigrationPorts;
 use crate::propagate::DeletedTopics;
 use crate::resignation::should_resign;
 use crate::status::{MigrationStatus, WaitCause, WaitReasons};
+use crate::store_answers::CopyCheck;
 
 /// The order under way.
 struct RunningOrder {
@@ -170,6 +171,7 @@ impl Migration {
         });
         let (telling, tells) = telling.unzip();
         let permit = if options.among_brokers.is_empty() { TakeoverPermit::NotNeeded } else { TakeoverPermit::Missing };
+        let copy_check = Arc::new(CopyCheck::new(Arc::clone(&ports.projection)));
         let migration = Self {
             shared: OrderContext {
                 log: ports.log,
@@ -180,7 +182,7 @@ impl Migration {
                 channel,
                 voters: Arc::new(watch::Sender::new(WatchState::NotYet)),
                 copy: Arc::default(),
-                loads: Arc::default(),
+                copy_check,
                 dual_write: Arc::new(watch::Sender::new(DualWriteProgress::default())),
                 acknowledged: AcknowledgedImage::default(),
                 disclosure,

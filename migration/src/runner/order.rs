@@ -31,7 +31,7 @@ use crate::dual_write::{
 use crate::first_configs::TopicDisclosure;
 use crate::propagate::{BrokerChannel, DeletedTopics, in_zookeeper_mode};
 use crate::shared_settings;
-use crate::store_answers::{LoadHistory, check_claim_follow_up};
+use crate::store_answers::{CopyCheck, check_claim_follow_up};
 
 /// How many producer ids the log leaves to a controller in ZooKeeper mode that may be active without our knowledge: a
 /// thousand blocks. The ids suffice for nine million million such steps.
@@ -72,7 +72,7 @@ pub(super) struct OrderContext {
     pub(super) channel: Option<(Arc<dyn BrokerChannel>, String)>,
     pub(super) voters: Arc<watch::Sender<WatchState<VoterAnnouncements>>>,
     pub(super) copy: Arc<watch::Sender<CopyProgress>>,
-    pub(super) loads: Arc<LoadHistory>,
+    pub(super) copy_check: Arc<CopyCheck>,
     pub(super) dual_write: Arc<watch::Sender<DualWriteProgress>>,
     pub(super) acknowledged: AcknowledgedImage,
     pub(super) disclosure: TopicDisclosure,
@@ -213,7 +213,7 @@ impl OrderContext {
     ) -> OrderFuture {
         let options = options.clone();
         let rehearsing = async move {
-            self.loads.note_rehearsal(rehearse(&*self.store).await?);
+            rehearse(&*self.store).await?;
             let judged = self.assess_brokers(leadership).await?;
             if !matches!(judged, DriverEvent::BrokersJudged(ClaimReadiness::Ready { .. })) {
                 return Ok(judged);
@@ -288,7 +288,9 @@ impl OrderContext {
     pub(super) fn copy(self, mut claim: ClaimState, leadership: KraftLeadership) -> OrderFuture {
         Box::pin(async move {
             let copied = match claim.writer.as_deref_mut() {
-                Some(writer) => copy(&*self.log, &*self.store, writer, leadership.epoch, &self.copy, &self.loads).await,
+                Some(writer) => {
+                    copy(&*self.log, &*self.store, writer, leadership.epoch, &self.copy, &self.copy_check).await
+                }
                 None => Err(no_claim()),
             };
             (event_or_failure(copied.map(|_| DriverEvent::Copied)), claim)

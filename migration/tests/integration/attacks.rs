@@ -16,7 +16,7 @@ use metadata_core::rollback::{
     ActiveZkController, ControllerRole, OwnLogState, PartitionSurvey, RollbackKeeper, RollbackPlan, RollbackProgress,
     RollbackStage,
 };
-use metadata_core::store::TransactionPart;
+use metadata_core::store::{StoreCapability, TransactionPart};
 use migration::finalization::{FinalizationBlocker, FinalizationOutcome, FinalizeOptions};
 use migration::rollback::{RollbackOptions, RollbackPorts, roll_back};
 use migration::{DriverDecision, DriverState};
@@ -95,7 +95,7 @@ async fn a_broker_that_registers_during_the_comparison_forbids_finalization() {
     cluster.calls.comparing.send_replace(false);
     let asker = handle.clone();
     let asked = tokio::spawn(async move { asker.finalize(FinalizeOptions::default()).await });
-    cluster.calls.called("compare").await;
+    cluster.calls.called_again("compare").await;
 
     let end_offset = cluster.log.image().position().end_offset;
     let epoch = cluster.log.wait_for_leadership(None).await.expect("the log runs").epoch;
@@ -261,7 +261,7 @@ async fn a_rollback_behind_a_finalization_is_refused_as_such() {
     let asker = handle.clone();
     let finalizing =
         tokio::spawn(async move { asker.finalize(FinalizeOptions { despite_brokers: true, dry_run: false }).await });
-    cluster.calls.called("compare").await;
+    cluster.calls.called_again("compare").await;
     let (role, keeper) = (Arc::new(Role), Arc::new(Role));
     let ports = RollbackPorts { log: Arc::new(cluster.log.clone()), role, keeper };
     let asker = handle.clone();
@@ -315,7 +315,9 @@ async fn a_store_that_asks_to_skip_the_copy_is_not_claimed_and_keeps_its_metadat
 
 #[tokio::test(start_paused = true)]
 async fn a_comparison_of_nothing_does_not_let_the_migration_be_finalized() {
-    let cluster = over_a_broken_store(StoreMutant::ComparesNothing);
+    let mut cluster = over_a_broken_store(StoreMutant::ComparesNothing);
+    // Otherwise the copy would not be confirmed.
+    cluster.store = cluster.store.declaring(StoreCapability::new("memory").with_checked_loads(true));
     let (handle, task) = cluster.start(BrokerServiceKind::None);
     cluster.log.elect(CONTROLLER);
     cluster.in_step(&handle).await;

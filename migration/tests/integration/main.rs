@@ -14,3 +14,4 @@ mod misfits;
 mod ports;
 mod propagation;
 mod rollback;
+mod short_loads;

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicI64, AtomicUsize, Ordering};
 use async_trait::async_trait;
 use metadata_core::contract::{ChangeWorkload, MemLog, MemStore};
 use metadata_core::error::{Error, ErrorKind, Result};
-use metadata_core::id::{Offset, Position, ZkControllerEpoch, ZkVersion};
+use metadata_core::id::{Offset, Position, TimestampMs, ZkControllerEpoch, ZkVersion};
 use metadata_core::image::{ConfigResource, ConfigResourceType, MetadataDelta, MetadataImage};
 use metadata_core::leadership::{ExpectedContent, KraftLeadership, LogExtent, StoreFence, ZkClaim};
 use metadata_core::log::{AppendRequest, LeaderAndEpoch, LogBatch, MetadataLog};
@@ -56,6 +56,9 @@ pub(crate) struct Calls {
     pub(crate) loads_refused: AtomicUsize,
     /// How many loads succeed without returning any record.
     pub(crate) loads_empty: AtomicUsize,
+    /// How many loads succeed without one record, and which of the records that is.
+    pub(crate) loads_short: AtomicUsize,
+    pub(crate) missed_record: AtomicUsize,
     /// Changes that others made in ZooKeeper after the copy. Full syncs report them until the log has them.
     pub(crate) ahead: Mutex<Vec<VersionedRecord>>,
     /// The config [`SHARED`] of each broker, by its id, as it is in ZooKeeper, where brokers write it as well; `None`
@@ -71,6 +74,8 @@ pub(crate) struct Calls {
     pub(crate) created_by_tools: Mutex<Vec<VersionedRecord>>,
     /// How many comparisons find a difference.
     pub(crate) differing: AtomicUsize,
+    /// How many comparisons are preceded by a write of others: [`SHARED`] of the broker whose id is the comparison's number.
+    pub(crate) written_before_comparisons: AtomicUsize,
     /// Where the log begins; earlier records came in a snapshot.
     pub(crate) begins_at: AtomicI64,
     /// How many reads of the log find that it has grown again.
@@ -107,6 +112,8 @@ impl Calls {
             appends: AtomicUsize::new(0),
             loads_refused: AtomicUsize::new(0),
             loads_empty: AtomicUsize::new(0),
+            loads_short: AtomicUsize::new(0),
+            missed_record: AtomicUsize::new(0),
             ahead: Mutex::default(),
             shared: watch::Sender::new(None),
             emptied: Mutex::default(),
@@ -114,6 +121,7 @@ impl Calls {
             restores_lost: AtomicUsize::new(0),
             created_by_tools: Mutex::default(),
             differing: AtomicUsize::new(0),
+            written_before_comparisons: AtomicUsize::new(0),
             begins_at: AtomicI64::new(0),
             growing: AtomicUsize::new(0),
         })
@@ -138,6 +146,14 @@ impl Calls {
     /// Returns once this call was made.
     pub(crate) async fn called(&self, call: &str) {
         while self.count(call) == 0 {
+            tokio::task::yield_now().await;
+        }
+    }
+
+    /// Returns once this call was made once more than so far.
+    pub(crate) async fn called_again(&self, call: &str) {
+        let before = self.count(call);
+        while self.count(call) == before {
             tokio::task::yield_now().await;
         }
     }
@@ -265,6 +281,13 @@ impl MetadataStore for Store {
         if take(&self.1.loads_empty) {
             return self.0.read_position().await;
         }
+        if take(&self.1.loads_short) {
+            let mut records = Vec::new();
+            let position = self.0.load(&mut records).await?;
+            records.remove(self.1.missed_record.load(Ordering::SeqCst));
+            sink.accept(records).await?;
+            return Ok(position);
+        }
         let loaded = self.0.load(&mut Sink(sink, Arc::clone(&self.1))).await;
         if take(&self.1.loads_refused) {
             return Err(Error::not_applied(ErrorKind::Invalid, "/brokers/topics/odd can't be copied"));
@@ -329,6 +352,11 @@ pub(crate) struct FakeProjection(pub(crate) MemStore, pub(crate) Arc<Calls>);
 impl StoreProjection for FakeProjection {
     async fn compare(&self, image: &MetadataImage, differences_max: usize) -> Result<StoreComparison> {
         self.1.pass("compare").await;
+        if take(&self.1.written_before_comparisons) {
+            let mut delta = MetadataDelta::new(&self.0.image());
+            delta.replay(&shared(&self.1.count("compare").to_string(), Some("1")).record).expect("a config");
+            self.0.fill(&delta.apply(Position::START, TimestampMs(0)));
+        }
         let mut comparison = self.0.compare(image, differences_max).await?;
         if take(&self.1.differing) {
             comparison.families.values_mut().for_each(|counts| counts.divergent = 1);

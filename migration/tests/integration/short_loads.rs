@@ -1,0 +1,96 @@
+//! A store whose load succeeds without some of its metadata loses none of it.
+
+use std::sync::atomic::Ordering;
+
+use broker_registry::BrokerServiceKind;
+use metadata_core::contract::{ChangeWorkload, MemStore, StoreMutant};
+use metadata_core::id::{Position, TimestampMs};
+use metadata_core::image::{MetadataDelta, MetadataImage};
+use metadata_core::record::{MetadataRecord, VersionedRecord, ZkMigrationState};
+use metadata_core::store::MetadataStore;
+use migration::{DriverState, MigrationHandle};
+
+use crate::cluster::{CONTROLLER, Cluster, end, reach, zookeeper_content};
+use crate::ports::shared;
+
+/// The store's records, without those that only a log has.
+async fn load_metadata(store: &MemStore) -> Vec<VersionedRecord> {
+    let mut records = Vec::new();
+    store.load(&mut records).await.expect("the store is in memory");
+    records.retain(|it| !matches!(it.record, MetadataRecord::FeatureLevel(_) | MetadataRecord::ZkMigrationState(_)));
+    records
+}
+
+/// Waits until the migration is blocked, and returns why. Nothing may have been written by then.
+async fn wait_until_blocked(cluster: &Cluster, handle: &MigrationHandle) -> String {
+    let status = reach(handle, |it| matches!(it.state, DriverState::Blocked | DriverState::DualWrite)).await;
+    assert_eq!(status.state, DriverState::Blocked);
+    assert_eq!(cluster.calls.count("full_sync"), 0);
+    assert_eq!(status.log_state, ZkMigrationState::PreMigration);
+    status.reason.expect("it says why").to_string()
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_load_that_misses_any_one_record_deletes_nothing() {
+    let mut delta = MetadataDelta::new(&MetadataImage::empty());
+    delta.replay_all(&ChangeWorkload::new(7).draw_changes(&MetadataImage::empty(), 60).concat()).unwrap();
+    let content = delta.apply(Position::START, TimestampMs(0));
+    let before = load_metadata(&MemStore::holding(&content)).await;
+    assert!(before.len() > 20, "one record is a small share of {}", before.len());
+    for (index, missed) in before.iter().enumerate().rev() {
+        let cluster = Cluster::holding(&content);
+        // The rehearsal, and the first copy.
+        cluster.calls.loads_short.store(2, Ordering::SeqCst);
+        cluster.calls.missed_record.store(index, Ordering::SeqCst);
+        let (handle, task) = cluster.start(BrokerServiceKind::None);
+        cluster.log.elect(CONTROLLER);
+        cluster.in_step(&handle).await;
+        let after = load_metadata(&cluster.store).await;
+        assert!(after == before, "record {index}, a {}, is lost", missed.record.name());
+        end(handle, task).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_load_that_always_misses_a_record_blocks_the_migration() {
+    let mut cluster = Cluster::new();
+    cluster.store = MemStore::broken(StoreMutant::LoadStopsEarly);
+    cluster.store.fill(&zookeeper_content());
+    let (handle, task) = cluster.start(BrokerServiceKind::None);
+    cluster.log.elect(CONTROLLER);
+    let reason = wait_until_blocked(&cluster, &handle).await;
+    assert!(reason.contains("`load` misses metadata"), "{reason}");
+    assert!(cluster.store.image().same_metadata(&zookeeper_content()));
+    end(handle, task).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_comparison_of_nothing_confirms_no_copy() {
+    let mut cluster = Cluster::new();
+    cluster.store = MemStore::broken(StoreMutant::ComparesNothing);
+    cluster.store.fill(&zookeeper_content());
+    let (handle, task) = cluster.start(BrokerServiceKind::None);
+    cluster.log.elect(CONTROLLER);
+    let reason = wait_until_blocked(&cluster, &handle).await;
+    assert!(reason.contains("has compared nothing"), "{reason}");
+    end(handle, task).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn what_others_write_during_a_copy_is_copied_and_endless_writes_block() {
+    for (writes, is_copied) in [(2, true), (usize::MAX, false)] {
+        let cluster = Cluster::new();
+        cluster.calls.written_before_comparisons.store(writes, Ordering::SeqCst);
+        let (handle, task) = cluster.start(BrokerServiceKind::None);
+        cluster.log.elect(CONTROLLER);
+        if is_copied {
+            cluster.in_step(&handle).await;
+            let records = load_metadata(&cluster.store).await;
+            assert!(records.contains(&shared("1", Some("1"))) && records.contains(&shared("2", Some("1"))));
+        } else {
+            let reason = wait_until_blocked(&cluster, &handle).await;
+            assert!(reason.contains("others keep writing"), "{reason}");
+        }
+        end(handle, task).await;
+    }
+}
