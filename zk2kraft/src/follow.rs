@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use controller::{Controller, ShutdownReason, StatusReport, explain_stop, peak_resident_bytes};
+use control_protocol::StatusReport;
+use controller::{Controller, ShutdownReason, explain_stop, peak_resident_bytes};
 use diagnostics::Failure;
 use metadata_core::error::ErrorKind;
 use metadata_core::id::NodeId;

@@ -218,7 +218,10 @@ fn conclude(told: StoryReport, seeded: &SeedManifest, kept: Option<PathBuf>, she
         ("divergent_znodes", told.verified.total.divergent.into()),
         ("families", serde_json::to_value(&told.verified.families).unwrap_or_default()),
         ("migration_state", told.status.migration_state.to_string().into()),
-        ("driver_state", told.status.driver_state.map_or(controller::NOT_RUNNING, migration::DriverState::name).into()),
+        (
+            "driver_state",
+            told.status.driver_state.map_or(control_protocol::NOT_RUNNING, migration::DriverState::name).into(),
+        ),
         ("peak_resident_bytes", controller::peak_resident_bytes().into()),
         ("data_dir", kept.as_ref().map(|dir| dir.display().to_string()).into()),
         ("differences", serde_json::to_value(&told.verified.differences).unwrap_or_default()),
@@ -257,7 +260,7 @@ fn conclude(told: StoryReport, seeded: &SeedManifest, kept: Option<PathBuf>, she
         .add_line(format!(
             "  log state {}, driver state {}: nothing was lost",
             told.status.migration_state,
-            told.status.driver_state.map_or(controller::NOT_RUNNING, migration::DriverState::name)
+            told.status.driver_state.map_or(control_protocol::NOT_RUNNING, migration::DriverState::name)
         ));
     if let Some(dir) = &kept {
         outcome = outcome.add_line(format!("  the log is in {0}: try `cargo xtask tool dump-log {0}`", dir.display()));

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use controller::control::{ChangeReport, ControlRequest, ask};
+use control_protocol::{ChangeReport, ControlRequest, ask};
 use controller::{StatusReport, VerifyReport};
 use deployment::fleet::{FleetView, compare_logs, members_in};
 use diagnostics::Failure;
@@ -177,7 +177,7 @@ async fn run_story(args: &DemoArgs, fleet: &mut LocalQuorum, shell: &Shell) -> R
     ));
     let mut changes = 0;
     for (change, _) in build_named_changes()? {
-        let made: ChangeReport = ask_controller(&fleet.data_dir(leader), &ControlRequest::Change { change }).await?;
+        let made: ChangeReport = ask_controller(&fleet.data_dir(leader), &ControlRequest::from(change)).await?;
         changes += made.changes;
     }
     if args.kill_leader {

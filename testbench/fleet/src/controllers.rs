@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use controller::control::{ControlRequest, ask};
+use control_protocol::{ControlRequest, ask};
 use controller::{HealthReport, peak_resident_bytes_of};
 use diagnostics::{Failure, run_blocking};
 use futures::future::join_all;

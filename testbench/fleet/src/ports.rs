@@ -7,9 +7,8 @@ use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 use control_protocol::roll::RollQuestion;
+use control_protocol::{ControlRequest, HandOverOutcome, ask};
 use controller::BrokerModes;
-use controller::control::{ControlRequest, ask};
-use data_directory::hand_over::HandOverOutcome;
 use deployment::fleet::{ControllerClient, ControllersArgs, data_dir};
 use diagnostics::Failure;
 use kafka_config::kraft_mode::KafkaRelease;

@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
+use control_protocol::{ChangeReport, ControlRequest, ask};
 use controller::change::{MetadataChange, QuotaOwner};
-use controller::control::{ChangeReport, ControlRequest, ask};
 use data_directory::data_dir::not_running;
 use deployment::fleet::find_leader_dir;
 use diagnostics::Failure;
@@ -12,7 +12,7 @@ use tokio::time::timeout;
 
 /// Makes a change, and returns once the log has it. `data_dir` is a controller's, or the folder of several.
 pub async fn make_change(data_dir: &Path, change: MetadataChange) -> Result<ChangeReport, Failure> {
-    send(data_dir, &ControlRequest::Change { change }).await
+    send(data_dir, &ControlRequest::from(change)).await
 }
 
 /// Makes changes of every kind, many at a time.

@@ -6,8 +6,8 @@ use std::process::{Child, Command, Output, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
 
+use control_protocol::ChangeReport;
 use controller::change::MetadataChange;
-use controller::control::ChangeReport;
 use diagnostics::Failure;
 use kafka_config::Properties;
 use serde_json::Value;

@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use control_protocol::VerifyReport;
 use controller::control::ProgressReporter;
-use controller::{ComparisonDetail, ComparisonTarget, VerifyReport, compare as compare_with};
+use controller::{ComparisonDetail, ComparisonTarget, compare as compare_with};
 use diagnostics::Failure;
 use metadata_core::store::MetadataStore as _;
 use tokio::time::sleep;

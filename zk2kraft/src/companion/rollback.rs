@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use control_protocol::{RollbackOrder, RollbackReport};
 use controller::control::ProgressReporter;
-use controller::{ComparisonDetail, ComparisonTarget, RollbackOrder, RollbackReport, compare, roll_back_for_others};
+use controller::{ComparisonDetail, ComparisonTarget, compare, roll_back_for_others};
 use data_directory::at_rest::LogAtRest;
 use data_directory::on_disk::LogOnDisk;
 use diagnostics::Failure;

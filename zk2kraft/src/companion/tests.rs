@@ -5,9 +5,10 @@ use std::fs;
 use std::path::Path;
 use std::sync::Arc;
 
+use control_protocol::RollbackOrder;
 use controller::change::MetadataChange;
 use controller::control::ProgressReporter;
-use controller::{ComparisonDetail, Controller, ControllerOptions, RollbackOrder, inspect_cluster};
+use controller::{ComparisonDetail, Controller, ControllerOptions, inspect_cluster};
 use data_directory::data_dir::DataDir;
 use diagnostics::ExitStatus;
 use metadata_core::id::NodeId;

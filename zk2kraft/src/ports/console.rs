@@ -3,7 +3,7 @@
 use std::time::SystemTime;
 
 use async_trait::async_trait;
-use controller::audit::operator;
+use control_protocol::operator;
 use diagnostics::Failure;
 use metadata_core::id::TimestampMs;
 use rollout::port::OperatorConsole;

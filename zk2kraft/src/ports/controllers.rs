@@ -3,8 +3,7 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
-use controller::{BrokerModes, RollbackReport, StatusReport};
-use data_directory::hand_over::HandOverOutcome;
+use control_protocol::{BrokerModes, HandOverOutcome, RollbackReport, StatusReport};
 use deployment::hosts::{ControllerHost, OwnProgram};
 use deployment::kubernetes::ControllerPods;
 use deployment::machine::name_pod;

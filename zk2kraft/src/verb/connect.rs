@@ -3,7 +3,6 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use controller::control;
 use diagnostics::Failure;
 use terminal::{VerbOutcome, VerbResult};
 use tokio::io::{AsyncWriteExt as _, copy, stdin, stdout};
@@ -47,7 +46,7 @@ async fn open(args: &ConnectArgs) -> Result<UnixStream, Failure> {
     })?;
     let mut running = Vec::new();
     for dir in candidates {
-        running.extend(control::connect(&dir).await?);
+        running.extend(control_protocol::connect(&dir).await?);
     }
     match (running.pop(), running.is_empty()) {
         (Some(stream), true) => Ok(stream),
@@ -68,7 +67,11 @@ pub(crate) async fn run(args: ConnectArgs) -> VerbResult {
         Err(failure) => {
             // The verb at the other end reads it as an answer.
             let what = failure.to_string();
-            output.write_all(&control::write_failure_line(&failure)?).await.and(output.flush().await).map_err(lost)?;
+            output
+                .write_all(&control_protocol::write_failure_line(&failure)?)
+                .await
+                .and(output.flush().await)
+                .map_err(lost)?;
             return Err(Failure::failed(what));
         }
     };

@@ -7,9 +7,10 @@ use std::time::Duration;
 
 use checks::{CheckStage, ClusterFacts, FactSource, MigrationProcedure, check, check_part};
 use clap::ValueEnum;
-use controller::control::{ControlRequest, ControlServer, ask};
+use control_protocol::{ControlRequest, StatusReport, ask};
+use controller::control::ControlServer;
 use controller::{
-    Controller, ControllerOptions, MonitoringServer, PortInterceptor, StatusReport, describe_controller,
+    Controller, ControllerOptions, MonitoringServer, PortInterceptor, describe_controller,
     inspect_cluster_if_reachable, peak_resident_bytes, set_aside,
 };
 use data_directory::data_dir::DataDir;

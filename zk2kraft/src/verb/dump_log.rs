@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use controller::control::is_held;
+use control_protocol::is_held;
 use data_directory::on_disk::is_torn_end;
 use diagnostics::{Failure, run_blocking};
 use kafka_log::{

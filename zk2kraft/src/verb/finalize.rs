@@ -4,9 +4,9 @@ use std::path::Path;
 use std::sync::Arc;
 
 use checks::{AcceptedFindings, Code};
-use controller::audit::{AuditLog, operator};
-use controller::control::ControlRequest;
-use controller::{Controller, ControllerOptions, FinalizeReport, inspect_cluster};
+use control_protocol::{ControlRequest, FinalizeReport, operator};
+use controller::audit::AuditLog;
+use controller::{Controller, ControllerOptions, inspect_cluster};
 use data_directory::data_dir::DataDir;
 use data_directory::on_disk::LogOnDisk;
 use deployment::fleet::{ControllersArgs, RequestOutcome};

@@ -3,12 +3,11 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use controller::HandOverReport;
-use controller::control::{ControlRequest, RequestProgress, ask};
+use control_protocol::{ControlRequest, HandOverOutcome, HandOverReport, RequestProgress, ask};
 use data_directory::data_dir::describe_holder;
 use data_directory::hand_over::{
-    HandOverOutcome, HandOverRecord, HandedOverDirectories, KAFKA_PROPERTIES, SET_ASIDE_DIR, check_left_behind,
-    confirm_hand_over, is_handed_over,
+    HandOverRecord, HandedOverDirectories, KAFKA_PROPERTIES, SET_ASIDE_DIR, check_left_behind, confirm_hand_over,
+    is_handed_over,
 };
 use deployment::fleet::{ControllersArgs, find_leader_dir, members_in};
 use diagnostics::Failure;

@@ -6,8 +6,7 @@ use std::time::Duration;
 
 use checks::Code;
 use control_protocol::roll::{RestartBaseline, RollQuestion, RollReport, RollStage, refuse_concurrent_restart};
-use controller::audit::operator;
-use controller::control::ControlRequest;
+use control_protocol::{ControlRequest, operator};
 use deployment::fleet::{ControllerTarget, ControllersArgs};
 use deployment::hosts::BrokerHost;
 use deployment::restart::disks::BrokerDisks;

@@ -4,12 +4,10 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use controller::audit::{AuditLog, operator};
-use controller::control::{ControlRequest, ProgressReporter};
-use controller::{
-    ControllerOptions, PortInterceptor, RollbackOrder, RollbackReport, check_nothing_to_roll_back, inspect_cluster,
-    roll_back_on_disk,
-};
+use control_protocol::{ControlRequest, RollbackOrder, RollbackReport, operator};
+use controller::audit::AuditLog;
+use controller::control::ProgressReporter;
+use controller::{ControllerOptions, PortInterceptor, check_nothing_to_roll_back, inspect_cluster, roll_back_on_disk};
 use data_directory::data_dir::DataDir;
 use deployment::fleet::{ControllerTarget, ControllersArgs, RequestOutcome};
 use deployment::setup::MigrationSetup;

@@ -3,8 +3,8 @@
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
-use controller::control::ControlRequest;
-use controller::{BrokerModes, NOT_RUNNING, StatusReport, describe_rollback_seal};
+use control_protocol::{BrokerModes, ControlRequest, NOT_RUNNING, StatusReport};
+use controller::describe_rollback_seal;
 use data_directory::data_dir::{DataDir, describe_holder};
 use data_directory::hand_over::is_handed_over;
 use data_directory::on_disk::{LogOnDisk, is_torn_end};

@@ -1,7 +1,6 @@
 //! `zk2kraft step takeover`: takes over brokers that run without migration settings.
 
-use controller::control::ControlRequest;
-use controller::{GoOrder, GoReport, describe_kept_topics};
+use control_protocol::{ControlRequest, GoOrder, GoReport, describe_kept_topics};
 use deployment::fleet::ControllersArgs;
 use rollout::wording::describe_warnings;
 use terminal::wording::counted;

@@ -3,8 +3,9 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use controller::control::{ControlRequest, ProgressReporter};
-use controller::{ComparisonDetail, ComparisonTarget, SyncedReport, VerifyReport, compare, inspect_cluster, zk_store};
+use control_protocol::{ControlRequest, SyncedReport, VerifyReport};
+use controller::control::ProgressReporter;
+use controller::{ComparisonDetail, ComparisonTarget, compare, inspect_cluster, zk_store};
 use data_directory::data_dir::DirectoryHold;
 use data_directory::on_disk::LogOnDisk;
 use deployment::fleet::{ControllerTarget, ControllersArgs, RequestOutcome};
@@ -186,7 +187,7 @@ pub(super) fn conclude(report: &VerifyReport, mend: &str, shell: &Shell) -> Verb
 
 #[cfg(test)]
 mod tests {
-    use controller::{DifferenceReport, FamilyReport};
+    use control_protocol::{DifferenceReport, FamilyReport};
     use diagnostics::ExitStatus;
     use terminal::wording::FailureText as _;
 

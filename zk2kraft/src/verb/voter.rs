@@ -3,8 +3,7 @@
 use std::path::PathBuf;
 
 use clap::Subcommand;
-use controller::control::{ControlRequest, ask};
-use controller::{MemberReport, QuorumReport};
+use control_protocol::{ControlRequest, MemberReport, QuorumReport, ask};
 use data_directory::data_dir::not_running;
 use deployment::fleet::find_leader_dir;
 use diagnostics::Failure;

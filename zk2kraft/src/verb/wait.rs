@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use checks::Code;
+use control_protocol::ControlRequest;
 use control_protocol::roll::{RollQuestion, RollReport};
-use controller::control::ControlRequest;
 use deployment::fleet::ControllersArgs;
 use diagnostics::{ExitStatus, Failure, OperatorAction};
 use rollout::roll::list_unmet_conditions;

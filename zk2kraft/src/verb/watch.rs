@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use clap::ValueEnum;
-use controller::StatusReport;
+use control_protocol::StatusReport;
 use data_directory::rollback_seal::RollbackSeal;
 use deployment::fleet::{ControllersArgs, members_in};
 use diagnostics::{Failure, FailureFields};

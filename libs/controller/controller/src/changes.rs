@@ -5,6 +5,7 @@ use std::time::Instant;
 
 use broker_service::serve::AdminOptions;
 use broker_service::write::{GATE_WAIT_MAX, MetadataWriteError, MetadataWriter};
+use control_protocol::ChangeReport;
 use data_directory::random_ids::generate_uuid;
 use decisions::elections::ClusterFitness;
 use diagnostics::{Failure, OperatorAction};
@@ -16,7 +17,6 @@ use metadata_core::log::MetadataLog;
 use migration::gate::{GateError, LogPhase};
 
 use crate::change::{ChangeContext, MetadataChange, decide, with_all_brokers};
-use crate::control::ChangeReport;
 
 /// The epoch in which this controller may append, provided that the log may be changed.
 pub(crate) async fn check_ready(log: &dyn MetadataLog) -> Result<KRaftLeaderEpoch, Failure> {

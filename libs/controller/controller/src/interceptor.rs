@@ -32,7 +32,7 @@ pub trait PortInterceptor: Send + Sync {
         _count: u64,
         _seed: u64,
         _reporter: &'a crate::ProgressReporter,
-    ) -> Option<futures::future::BoxFuture<'a, Result<crate::ChangeReport, diagnostics::Failure>>> {
+    ) -> Option<futures::future::BoxFuture<'a, Result<control_protocol::ChangeReport, diagnostics::Failure>>> {
         None
     }
 }

@@ -39,47 +39,38 @@ pub use checks::Code;
 pub use checks::{Acceptance, AcceptedFindings};
 pub use control_protocol::roll::{RestartBaseline, RollDirection, RollQuestion, RollReport, RollStage};
 pub use control_protocol::verdict::{ClientFault, ClientVerdict};
+pub use control_protocol::{
+    BrokerModes, BrokerReport, ChangeReport, ClaimReport, ClientRequestCounts, ControllerReport, CopyReport,
+    DifferenceReport, FamilyReport, FinalizeChecks, FinalizeReport, GateReport, GoOrder, GoReport, HandOverOptions,
+    HandOverReport, HealthReport, HeldBackReport, IgnoredRequestReport, MemberReport, QuorumReport, RequestProgress,
+    RequestTally, RollbackOrder, RollbackReport, RollbackStep, ServedReport, StatusReport, SyncedReport, UnreadyReport,
+    VerifyReport,
+};
 pub use data_directory::data_dir::{DataDir, DirectoryHold};
 pub use data_directory::hand_over;
 pub use data_directory::on_disk::LogOnDisk;
 pub use diagnostics as failure;
 
 pub use self::compare::ComparisonDetail;
-pub use self::control::{ChangeReport, ProgressReporter, RequestProgress};
+pub use self::control::ProgressReporter;
 pub use self::interceptor::PortInterceptor;
 pub use self::inventory::ClusterInventory;
 #[cfg(feature = "test-requests")]
 pub use self::log_entrance::LogEntrance;
 pub use self::options::{BrokerServiceOptions, ControllerOptions};
-pub use self::process::{Controller, GoReport, HandOverOptions, HandOverReport, MonitoringServer, roll_back_on_disk};
-pub use self::quorum::{MemberReport, QuorumReport};
-pub use self::report::client_requests::{ClientRequestCounts, RequestTally};
-pub use self::report::health::HealthReport;
+pub use self::process::{Controller, MonitoringServer, roll_back_on_disk};
 pub use self::report::measured_store::CopyTimes;
-pub use self::report::modes::BrokerModes;
-pub use self::report::served_brokers::ServedReport;
-pub use self::report::tool_requests::IgnoredRequestReport;
-pub use self::report::{
-    BrokerReport, ClaimReport, ControllerReport, CopyReport, DifferenceReport, FamilyReport, FinalizeChecks,
-    FinalizeReport, GateReport, HeldBackReport, StatusReport, SyncedReport, UnreadyReport, VerifyReport,
-};
-pub use self::rollback::report::{RollbackReport, RollbackStep};
-pub use self::rollback::{RollbackOrder, ShutdownReason};
+pub use self::rollback::ShutdownReason;
 pub use self::startup::inspection::{ClusterSummary, inspect_cluster};
-pub use self::takeover::GoOrder;
 // What the program needs beyond that.
-pub use self::{
-    compare::{ComparisonTarget, compare},
-    configure::{describe_controller, describe_controllers, read_client_security},
-    quorum::SILENT_MS,
-    report::refusal::{explain_stop, reasons_of},
-    report::state_names::NOT_RUNNING,
-    report::{peak_resident_bytes, peak_resident_bytes_of},
-    rollback::next_migration::set_aside,
-    rollback::{check_nothing_to_roll_back, describe_rollback_seal, roll_back_for_others},
-    startup::inspection::inspect_cluster_if_reachable,
-    startup::secret::secret_of,
-    startup::start::{gather_start_facts, refuse_start},
-    takeover::deletions::{describe_kept_topics, find_stuck_deletions},
-    zookeeper_store::{check_topic_config, zk_store},
-};
+pub use self::compare::{ComparisonTarget, compare};
+pub use self::configure::{describe_controller, describe_controllers, read_client_security};
+pub use self::report::refusal::{explain_stop, reasons_of};
+pub use self::report::{peak_resident_bytes, peak_resident_bytes_of};
+pub use self::rollback::next_migration::set_aside;
+pub use self::rollback::{check_nothing_to_roll_back, describe_rollback_seal, roll_back_for_others};
+pub use self::startup::inspection::inspect_cluster_if_reachable;
+pub use self::startup::secret::secret_of;
+pub use self::startup::start::{gather_start_facts, refuse_start};
+pub use self::takeover::deletions::find_stuck_deletions;
+pub use self::zookeeper_store::{check_topic_config, zk_store};

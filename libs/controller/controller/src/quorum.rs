@@ -2,93 +2,32 @@
 
 use std::time::Duration;
 
+use control_protocol::{MemberReport, QuorumReport};
 use diagnostics::{Failure, OperatorAction};
 use metadata_core::error::{Error, ErrorKind, WriteOutcome};
 use metadata_core::id::NodeId;
-use serde::{Deserialize, Serialize};
 use store_kraft::{QuorumLog, QuorumMember, QuorumSeal, QuorumStatus};
 use tokio::time::timeout;
 
 /// How long a command waits for a leader: as long as a change waits at the gate.
 const LEADER_WITHIN: Duration = Duration::from_secs(30);
 
-/// After this many milliseconds without a message a controller is called silent, and what it last reported no longer
-/// counts.
-pub const SILENT_MS: u64 = 15_000;
-
-/// Running controllers exchange several messages within this time, in milliseconds.
-const IN_STEP_MS: u64 = 3_000;
-
-/// The state of the quorum, as one of its controllers sees it.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct QuorumReport {
-    /// The leader's id; `None` while none is known.
-    pub leader: Option<i32>,
-    /// The epoch, also while there is no leader.
-    pub epoch: i32,
-    /// Whether this controller votes.
-    pub voter: bool,
-    /// Whether more than half of the voters were heard from lately.
-    pub majority: bool,
-    /// All controllers of the quorum, by id.
-    pub members: Vec<MemberReport>,
-}
-
-/// One controller of the quorum.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct MemberReport {
-    /// The controller's id.
-    pub id: i32,
-    /// The address that it listens on for the others; empty for a quorum of one.
-    pub address: String,
-    /// Whether it votes.
-    pub voter: bool,
-    /// End of its log (exclusive), if it reported that within the last seconds.
-    pub end_offset: Option<i64>,
-    /// How many records its log is behind this controller's, if it reported its end lately.
-    pub lag_records: Option<i64>,
-    /// How long nothing has been received from it, in milliseconds; `None` if nothing ever was.
-    pub silent_ms: Option<u64>,
-}
-
-impl MemberReport {
-    /// Whether something was received from it just now.
-    pub fn is_in_step(&self) -> bool {
-        matches!(self.silent_ms, Some(..IN_STEP_MS))
-    }
-}
-
-impl QuorumReport {
-    pub(crate) fn of(status: &QuorumStatus, own_end: i64) -> Self {
-        let member = |member: &QuorumMember| MemberReport {
-            id: member.id.0,
-            address: member.address.clone(),
-            voter: member.voter,
-            end_offset: member.end_offset.map(|end| end.0),
-            lag_records: member.end_offset.map(|end| (own_end - end.0).max(0)),
-            silent_ms: member.silent.map(|silent| u64::try_from(silent.as_millis()).unwrap_or(u64::MAX)),
-        };
-        Self {
-            leader: status.leader.map(|leader| leader.0),
-            epoch: status.epoch.0,
-            voter: status.is_voter(),
-            majority: status.has_majority(),
-            members: status.members.iter().map(member).collect(),
-        }
-    }
-
-    /// The members from which nothing was received just now, a sentence for each, long before one of them is called
-    /// silent.
-    pub fn describe_silent_members(&self) -> Vec<String> {
-        let word = |member: &MemberReport| {
-            let silence = match member.silent_ms {
-                _ if member.is_in_step() => return None,
-                Some(silent) => format!("has sent nothing for {} s", silent / 1000),
-                None => "has never sent anything".to_owned(),
-            };
-            Some(format!("controller {} at {} {silence}: check its log, and start it", member.id, member.address))
-        };
-        self.members.iter().filter_map(word).collect()
+/// The quorum as seen by a controller whose log ends at `own_end` (exclusive).
+pub(crate) fn report_quorum(status: &QuorumStatus, own_end: i64) -> QuorumReport {
+    let member = |member: &QuorumMember| MemberReport {
+        id: member.id.0,
+        address: member.address.clone(),
+        voter: member.voter,
+        end_offset: member.end_offset.map(|end| end.0),
+        lag_records: member.end_offset.map(|end| (own_end - end.0).max(0)),
+        silent_ms: member.silent.map(|silent| u64::try_from(silent.as_millis()).unwrap_or(u64::MAX)),
+    };
+    QuorumReport {
+        leader: status.leader.map(|leader| leader.0),
+        epoch: status.epoch.0,
+        voter: status.is_voter(),
+        majority: status.has_majority(),
+        members: status.members.iter().map(member).collect(),
     }
 }
 

@@ -1,7 +1,7 @@
 //! The screen that `status`, `migrate` and `rollback` show.
 
+use control_protocol::StatusReport;
 use control_protocol::roll::RollDirection;
-use controller::StatusReport;
 use diagnostics::Failure;
 use metadata_core::id::NodeId;
 use metadata_core::message_code::MessageCode;

@@ -3,7 +3,8 @@
 use std::fmt::Display;
 use std::time::Duration;
 
-use controller::{Acceptance, BrokerModes, Code, FinalizeChecks, GoReport};
+use control_protocol::{BrokerModes, FinalizeChecks, GoReport};
+use controller::{Acceptance, Code};
 use diagnostics::Failure;
 
 use crate::broker_file::find_ignored_edits;

@@ -2,7 +2,7 @@
 
 use std::pin::pin;
 
-use controller::control::RequestProgress;
+use control_protocol::RequestProgress;
 use tokio::sync::mpsc;
 
 use crate::{ProgressDisplay, Shell};
@@ -55,18 +55,16 @@ pub async fn show_while<T>(
 
 #[cfg(test)]
 mod tests {
-    use controller::control::ProgressReporter;
-
     use super::*;
 
     #[tokio::test]
     async fn work_is_done_while_its_reports_are_heard() {
         let shell = Shell::new("test", true);
-        let (reporter, reports) = ProgressReporter::new();
+        let (reporter, reports) = mpsc::channel(16);
         // More than the channel holds, because the work must not wait for the listener.
         let work = async {
             for done in 0..100 {
-                reporter.report(done, Some(100), "changes");
+                drop(reporter.try_send(RequestProgress { done, total: Some(100), unit: "changes".to_owned() }));
                 tokio::task::yield_now().await;
             }
             7

@@ -3,8 +3,7 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
-use controller::BrokerModes;
-use data_directory::hand_over::HandOverOutcome;
+use control_protocol::{BrokerModes, HandOverOutcome};
 use diagnostics::Failure;
 use kafka_config::kraft_mode::KafkaRelease;
 use metadata_core::id::NodeId;

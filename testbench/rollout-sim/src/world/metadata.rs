@@ -1,7 +1,7 @@
 //! What our controllers would report of the world. The image is made up; the rules that read it are the real ones.
 
 use control_protocol::roll::{RollDirection, RollQuestion, RollReport};
-use controller::{BrokerModes, MemberReport, QuorumReport, StatusReport};
+use control_protocol::{BrokerModes, MemberReport, QuorumReport, StatusReport};
 use diagnostics::Failure;
 use metadata_core::id::{BrokerEpoch, NodeId, PartitionId, Position, TimestampMs, TopicId};
 use metadata_core::image::{MetadataDelta, MetadataImage};

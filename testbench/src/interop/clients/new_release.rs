@@ -6,8 +6,8 @@ use cluster::{
     ClusterFixture as _, ClusterSetup, MessageCode, REACTION_MAX, ScenarioRun, TestCluster, holds_within,
     includes_code, wait_until,
 };
+use control_protocol::ControlRequest;
 use control_protocol::roll::RollQuestion;
-use controller::control::{self, ControlRequest};
 use diagnostics::Failure;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
@@ -169,7 +169,7 @@ async fn check_new_leader(cluster: &TestCluster<'_>) -> Result<(), Failure> {
         for id in
             controllers.voters.0.keys().filter(|id| **id != leader).cycle().take_while(|_| Instant::now() < deadline)
         {
-            match control::ask::<Value>(&controllers.data_dir(*id), &request, drop).await {
+            match control_protocol::ask::<Value>(&controllers.data_dir(*id), &request, drop).await {
                 Ok(Some(_)) => return Err("it was allowed"),
                 Err(refusal) if refusal.reasons().concat().contains("log.cleanup.policy") => return Ok(()),
                 // That reason passes with the next heartbeat, so it must not be the only one.

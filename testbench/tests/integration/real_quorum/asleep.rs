@@ -4,7 +4,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use controller::control::{ChangeReport, ControlRequest, ask};
+use control_protocol::{ChangeReport, ControlRequest, ask};
 use controller::{RollbackReport, StatusReport, VerifyReport};
 use deployment::fleet::{FleetView, compare_logs, find_leader_dir, members_in};
 use metadata_core::id::NodeId;
@@ -39,7 +39,7 @@ async fn asked<T: serde::de::DeserializeOwned>(data_dir: &Path, request: &Contro
 }
 
 async fn make(fleet: &LocalQuorum, id: NodeId, topic: &str) {
-    let made: ChangeReport = asked(&fleet.data_dir(id), &ControlRequest::Change { change: topic_named(topic) }).await;
+    let made: ChangeReport = asked(&fleet.data_dir(id), &ControlRequest::from(topic_named(topic))).await;
     assert_eq!(made.changes, 1);
 }
 

@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use control_protocol::ControlRequest;
 use control_protocol::roll::RollDirection;
-use controller::control::{ControlHandler as _, ControlRequest};
+use controller::control::ControlHandler as _;
 use controller::{ProgressReporter, RollbackOrder};
 use metadata_core::id::NodeId;
 use metadata_core::record::ZkMigrationState;

@@ -135,6 +135,13 @@ pub enum MetadataChange {
     },
 }
 
+#[cfg(feature = "test-requests")]
+impl From<MetadataChange> for control_protocol::ControlRequest {
+    fn from(change: MetadataChange) -> Self {
+        Self::Change { change: control_protocol::EncodedChange(serde_json::json!(change)) }
+    }
+}
+
 impl MetadataChange {
     /// How the gate before the log treats the change.
     pub(crate) fn write_class(&self) -> WriteClass {

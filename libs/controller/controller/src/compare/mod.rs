@@ -6,6 +6,7 @@ mod tests;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use control_protocol::{FamilyReport, VerifyReport};
 use diagnostics::Failure;
 use metadata_core::id::ZkControllerEpoch;
 use metadata_core::image::MetadataImage;
@@ -20,7 +21,6 @@ use znodes::project::{ImageProjector, ProjectedEntity, ProjectionContext, Settin
 use znodes::znode::path::{self, ZnodeKind};
 
 use crate::control::ProgressReporter;
-use crate::report::VerifyReport;
 use crate::startup::secret::secret_of;
 
 /// How many differences are kept in memory to be compared again. Any further ones count as divergent.
@@ -113,17 +113,41 @@ pub(crate) async fn compare_during_dual_write<F: Future<Output = Result<DualWrit
         let held = pause().await?;
         for (path, outcome) in zookeeper.store.finish_recheck(recheck, &held.image).await.map_err(explain)? {
             match outcome {
-                RecheckOutcome::Equal => report.count_as_equal(&path),
+                RecheckOutcome::Equal => count_as_equal(&mut report, &path),
                 RecheckOutcome::Different => {}
                 RecheckOutcome::Changing => undecided.push(path),
             }
         }
     }
     for path in undecided {
-        report.count_as_changing(path);
+        count_as_changing(&mut report, path);
     }
     report.differences.truncate(showing.differences_max);
     Ok(report)
+}
+
+/// Takes back a listed difference, because the znode turned out to be equal.
+fn count_as_equal(report: &mut VerifyReport, path: &str) {
+    report.differences.retain(|difference| difference.path != path);
+    for counts in counts_of(report, path) {
+        counts.divergent = counts.divergent.saturating_sub(1);
+    }
+}
+
+/// Takes back a listed difference, because the znode could not be compared.
+fn count_as_changing(report: &mut VerifyReport, path: String) {
+    report.differences.retain(|difference| difference.path != path);
+    for counts in counts_of(report, &path) {
+        counts.divergent = counts.divergent.saturating_sub(1);
+        counts.compared = counts.compared.saturating_sub(1);
+    }
+    report.changing.push(path);
+}
+
+/// The counts of a znode's family, and the total.
+fn counts_of<'a>(report: &'a mut VerifyReport, path: &str) -> impl Iterator<Item = &'a mut FamilyReport> + use<'a> {
+    let family = report.families.get_mut(&ZnodeKind::of(path).family().to_string());
+    family.into_iter().chain([&mut report.total])
 }
 
 /// Whether brokers in ZooKeeper mode write this znode themselves: a setting, or a part of a topic that the log lacks.

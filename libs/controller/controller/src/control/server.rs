@@ -6,6 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use control_protocol::{
+    BoundSocket, ControlRequest, ControlResponse, REQUEST_BYTES_MAX, RequestProgress, SignedRequest, bind_socket,
+    from_line, to_line,
+};
 use diagnostics::Failure;
 use serde_json::Value;
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
@@ -15,10 +19,6 @@ use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::{interval, timeout};
 
-use super::protocol::{
-    ControlRequest, ControlResponse, REQUEST_BYTES_MAX, RequestProgress, SignedRequest, from_line, to_line,
-};
-use super::socket::{self, BoundSocket};
 use crate::audit::AuditLog;
 
 /// How long a client may take to send its request.
@@ -80,7 +80,7 @@ impl ControlServer {
     /// # Errors
     /// The socket can't be created.
     pub fn start(data_dir: &Path, handler: Arc<dyn ControlHandler>) -> Result<Self, Failure> {
-        let (listener, place) = socket::bind(data_dir)?;
+        let (listener, place) = bind_socket(data_dir)?;
         let (finish, finishing) = watch::channel(false);
         Ok(Self {
             task: tokio::spawn(accept(listener, handler, AuditLog::of(data_dir), finishing)),

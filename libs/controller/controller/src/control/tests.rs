@@ -6,13 +6,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use async_trait::async_trait;
+use control_protocol::{ControlRequest, REQUEST_BYTES_MAX, RequestProgress, SOCKET_FILE, ask, from_line, to_line};
 use diagnostics::{ExitStatus, Failure};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::UnixStream;
 use tokio::sync::Notify;
 
-use super::protocol::{from_line, to_line};
 use super::*;
 use crate::change::MetadataChange;
 
@@ -239,7 +239,7 @@ fn requests_survive_the_way_and_errors_quote_no_secrets() {
     for request in [
         ControlRequest::Status,
         ControlRequest::Health,
-        ControlRequest::Change { change: MetadataChange::DeleteTopic { name: "t".into() } },
+        MetadataChange::DeleteTopic { name: "t".into() }.into(),
         ControlRequest::Random { count: 3, seed: u64::MAX },
         ControlRequest::Finalize { accepted: "BROKER_NOT_ASKED:1".parse().unwrap() },
         ControlRequest::Verify { differences_max: 100, show_secrets: true },
@@ -247,7 +247,7 @@ fn requests_survive_the_way_and_errors_quote_no_secrets() {
         let line = to_line(&request).unwrap();
         assert_eq!(from_line::<ControlRequest>(&line).unwrap(), request);
     }
-    let failure = from_line::<ControlRequest>(br#"{"v":1,"ask":"change","change":{"kind":"hunter2"}}"#).unwrap_err();
+    let failure = from_line::<ControlRequest>(br#"{"v":1,"ask":"random","count":"hunter2"}"#).unwrap_err();
     assert!(!format!("{failure:#}").contains("hunter2"), "{failure}");
 }
 
@@ -292,5 +292,5 @@ async fn the_audit_log_has_who_changed_something_and_neither_questions_nor_dry_r
     }
     let entries = crate::audit::read(&[crate::audit::audit_log_path(dir.path())]).unwrap();
     let entries: Vec<_> = entries.into_iter().map(|it| (it.operator, it.command, it.result)).collect();
-    assert_eq!(entries, [(crate::audit::operator(), "finalize".to_owned(), Some("done".to_owned()))]);
+    assert_eq!(entries, [(control_protocol::operator(), "finalize".to_owned(), Some("done".to_owned()))]);
 }

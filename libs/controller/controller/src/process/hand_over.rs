@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use checks::AcceptedFindings;
+use control_protocol::{HandOverOptions, HandOverReport, SILENT_MS};
 use data_directory::hand_over::{HandOverFacts, HandOverVerdict, assess_hand_over};
 use decisions::ControllerResult;
 use diagnostics::{Failure, NextStep, OperatorAction};
@@ -20,44 +20,17 @@ use metadata_core::id::NodeId;
 use metadata_core::image::MetadataImage;
 use metadata_core::record::ZkMigrationState;
 use migration::gate::WriteClass;
-use serde::{Deserialize, Serialize};
 use store_kraft::QuorumSeal;
 
 use super::Controller;
 use crate::control::ProgressReporter;
-use crate::quorum::{SILENT_MS, wait_until_leading};
+use crate::quorum::wait_until_leading;
 use crate::rollback::{EndingError, ShutdownReason};
 
 /// How long reachable members may take to get the last entries before they are left behind.
 const REPLICATED_WITHIN: Duration = Duration::from_secs(5);
 /// How long it takes at most until followers learn, with the next heartbeats, that the last entries are committed.
 const COMMITTED_WITHIN: Duration = Duration::from_secs(1);
-
-/// How to hand over.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct HandOverOptions {
-    /// Check every condition, but change nothing.
-    pub dry_run: bool,
-    /// `BROKER_NOT_ASKED` accepts a broker that can't be asked for its settings.
-    pub accepted: AcceptedFindings,
-}
-
-/// The result of a hand-over, or what it would be.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct HandOverReport {
-    /// The release that takes over.
-    pub release: KafkaRelease,
-    /// Whether nothing was changed.
-    pub dry_run: bool,
-    /// End of the log (exclusive).
-    pub end_offset: i64,
-    /// Controllers that have all of it.
-    pub complete: Vec<i32>,
-    /// Controllers that were unreachable.
-    pub left_behind: Vec<i32>,
-    /// What an operator should know.
-    pub notes: Vec<String>,
-}
 
 impl Controller {
     /// Hands the log over, or only checks whether it could. Afterwards this controller and all that it reaches stop,

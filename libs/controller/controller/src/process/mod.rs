@@ -36,10 +36,8 @@ use tokio::task::JoinHandle;
 use zk_session::ZkConnector;
 use zk_session::config::ZkSettings;
 
-pub use self::hand_over::{HandOverOptions, HandOverReport};
 pub use self::monitoring_server::MonitoringServer;
 pub use self::rollback::roll_back_on_disk;
-pub use self::takeover::GoReport;
 use crate::changes::ChangeRules;
 use crate::compare::estimate_znode_count;
 use crate::end_conditions::EndConditions;

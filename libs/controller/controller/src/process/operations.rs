@@ -4,6 +4,9 @@ use std::time::Duration;
 
 use broker_service::serve::live_zk_mode_brokers;
 use checks::{AcceptedFindings, Code};
+use control_protocol::{
+    BrokerModes, ChangeReport, FinalizeChecks, FinalizeReport, QuorumReport, SyncedReport, VerifyReport,
+};
 use diagnostics::{Failure, NextStep, OperatorAction, list_mending_steps};
 use metadata_core::error::{Error, ErrorKind, WriteOutcome};
 use metadata_core::id::NodeId;
@@ -18,11 +21,9 @@ use super::Controller;
 use crate::change::MetadataChange;
 use crate::changes::{self};
 use crate::compare::{ComparisonDetail, ComparisonTarget, compare_during_dual_write};
-use crate::control::{ChangeReport, ProgressReporter};
-use crate::quorum::{QuorumReport, explain_membership_failure, wait_until_active};
-use crate::report::modes::BrokerModes;
+use crate::control::ProgressReporter;
+use crate::quorum::{explain_membership_failure, report_quorum, wait_until_active};
 use crate::report::refusal::reasons_of;
-use crate::report::{FinalizeChecks, FinalizeReport, SyncedReport, VerifyReport};
 
 /// How long dual-write may take to settle what is in flight, before a comparison gives up.
 const SETTLE_MAX: Duration = Duration::from_secs(60);
@@ -84,7 +85,7 @@ impl Controller {
     }
 
     pub(super) fn quorum(&self) -> QuorumReport {
-        QuorumReport::of(&self.log.quorum(), self.log.image().position().end_offset.0)
+        report_quorum(&self.log.quorum(), self.log.image().position().end_offset.0)
     }
 
     /// The status of the gate that holds back administrative changes.

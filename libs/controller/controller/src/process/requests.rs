@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
+use control_protocol::{ControlRequest, RollbackOrder};
 use diagnostics::Failure;
 use metadata_core::id::NodeId;
 use serde::Serialize;
@@ -10,8 +11,7 @@ use serde_json::Value;
 
 use super::Controller;
 use crate::compare::ComparisonDetail;
-use crate::control::{ControlHandler, ControlRequest, ProgressReporter};
-use crate::rollback::RollbackOrder;
+use crate::control::{ControlHandler, ProgressReporter};
 
 /// How many differences an answer lists at most.
 const DIFFERENCES_MAX: usize = 10_000;
@@ -38,7 +38,12 @@ impl ControlHandler for Controller {
             ControlRequest::RetireBroker { broker } => to_value(self.retire_broker(NodeId(broker)).await?),
             ControlRequest::BeforeRestart { broker } => to_value(self.prepare_restart(NodeId(broker)).await?),
             #[cfg(feature = "test-requests")]
-            ControlRequest::Change { change } => to_value(self.change(&change).await?),
+            ControlRequest::Change { change } => {
+                // The error of the decoder is left out, because it may quote a secret.
+                let change = serde_json::from_value(change.0)
+                    .map_err(|_| Failure::usage("this is not a change of the metadata"))?;
+                to_value(self.change(&change).await?)
+            }
             #[cfg(feature = "test-requests")]
             ControlRequest::Random { count, seed } => {
                 let entrance = self.open_log_entrance().await?;
@@ -50,7 +55,7 @@ impl ControlHandler for Controller {
             ControlRequest::RemoveVoter { id } => to_value(self.remove_voter(NodeId(id)).await?),
             ControlRequest::Finalize { accepted } => to_value(self.finalize(&accepted).await?),
             ControlRequest::HandOver { release, dry_run, accepted } => {
-                let options = crate::HandOverOptions { dry_run, accepted };
+                let options = control_protocol::HandOverOptions { dry_run, accepted };
                 to_value(self.hand_over_with_progress(release, options, reporter).await?)
             }
             ControlRequest::CallOffHandOver => to_value(self.call_off_hand_over().await?),

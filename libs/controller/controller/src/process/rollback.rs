@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use control_protocol::{RollbackOrder, RollbackReport};
 use data_directory::at_rest::LogAtRest;
 use data_directory::data_dir::DataDir;
 use data_directory::on_disk::LogOnDisk;
@@ -19,8 +20,8 @@ use tokio::time::{Instant, sleep};
 
 use super::{Controller, explain_open_failure};
 use crate::options::ControllerOptions;
-use crate::rollback::report::{RollbackReport, RollbackTarget};
-use crate::rollback::{RollbackJob, RollbackOrder, ShutdownReason};
+use crate::rollback::report::RollbackTarget;
+use crate::rollback::{RollbackJob, ShutdownReason};
 use crate::zookeeper_store::zk_store;
 
 /// How long a rollback waits for the topics of a proof to be deleted. A broker that works needs a second or two.

@@ -4,6 +4,10 @@ use std::collections::BTreeSet;
 use std::time::{Duration, SystemTime};
 
 use broker_registry::ClaimReadiness;
+use control_protocol::{
+    BrokerModes, BrokerReport, ClaimReport, ControllerReport, GateReport, HealthReport, ServedReport, StatusReport,
+    SyncedReport, UnreadyReport,
+};
 use data_directory::hand_over::HandOverRecord;
 use diagnostics::{NextStep, OperatorAction, list_mending_steps};
 use metadata_core::id::TimestampMs;
@@ -19,13 +23,10 @@ use znodes::project::ImageProjector;
 
 use super::Controller;
 use crate::compare::context;
-use crate::quorum::{QuorumReport, describe_seal, explain_missing_leader};
-use crate::report::health::{HealthReport, IN_DOUBT, ServiceFacts};
-use crate::report::modes::BrokerModes;
-use crate::report::served_brokers::ServedReport;
-use crate::report::{
-    BrokerReport, ClaimReport, ControllerReport, CopyReport, GateReport, StatusReport, SyncedReport, UnreadyReport,
-};
+use crate::quorum::{describe_seal, explain_missing_leader, report_quorum};
+use crate::report::health::{IN_DOUBT, ServiceFacts};
+use crate::report::served_brokers::{lacks_if_known, report_served_brokers};
+use crate::report::{add_held_back, report_copy};
 use crate::settings::list_controller_differences;
 use crate::takeover::{StoredOrder, TakeoverVerdict};
 
@@ -115,7 +116,7 @@ impl Controller {
             client_requests: self.client_requests.read(),
             foreign_writes: self.store.foreign_writes(),
             hold_given_up: self.log.hold_given_up(),
-            copy: CopyReport::of(
+            copy: report_copy(
                 &status,
                 self.measured.times(),
                 self.store.last_import(),
@@ -159,14 +160,16 @@ impl Controller {
                         .map(|fingerprint| fingerprint.to_string()),
                 })
                 .collect(),
-            quorum: Some(QuorumReport::of(&quorum, end.end_offset.0)),
+            quorum: Some(report_quorum(&quorum, end.end_offset.0)),
         };
         if report.lag_records.is_none() {
             return report;
         }
         let mut lost = ImageProjector::new(&image, &context(&self.settings)).unrepresentable();
         lost.extend(self.store.oversized_entities());
-        report.with_unrepresentable(&lost).with_held_back(&self.store.held_back())
+        let mut report = report.with_unrepresentable(&lost);
+        add_held_back(&mut report, &self.store.held_back());
+        report
     }
 
     /// Why no controller is active on a sealed log; `None` if one may be.
@@ -219,7 +222,7 @@ impl Controller {
         self.watch().borrow().leadership?;
         let service = self.service()?;
         let end = self.log.image().position().end_offset;
-        Some(ServedReport::of_all(&service.evidence()?, self.data_dir.node_id, end, Instant::now()))
+        Some(report_served_brokers(&service.evidence()?, self.data_dir.node_id, end, Instant::now()))
     }
 
     /// What live brokers in ZooKeeper mode have not shown yet, as sentences, except for those in `without`. Empty if no
@@ -229,7 +232,7 @@ impl Controller {
         if !self.rules.serves || self.log.image().zk_migration_state() != ZkMigrationState::Migration {
             return Vec::new();
         }
-        ServedReport::lacks_if_known(self.served().as_deref(), without)
+        lacks_if_known(self.served().as_deref(), without)
     }
 
     /// The differences that the last comparison found, without asking any broker.

@@ -5,21 +5,21 @@ use std::time::Duration;
 
 use broker_registry::{ClaimReadiness, UnreadyReason};
 use checks::{CheckStage, ClusterFacts, FactSource, check_part};
+use control_protocol::{GoOrder, GoReport, describe_kept_topics};
 use diagnostics::{Failure, OperatorAction, describe_error_chain, refuse};
 use kafka_config::BrokerRelease;
 use metadata_core::id::NodeId;
 use metadata_core::image::MetadataImage;
 use metadata_core::record::ZkMigrationState;
 use migration::{DriverState, MigrationStatus};
-use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::Controller;
 use crate::quorum::wait_until_active;
 use crate::report::refusal::reasons_of;
-use crate::takeover::deletions::{describe_kept_topics, find_stuck_deletions};
+use crate::takeover::deletions::find_stuck_deletions;
 use crate::takeover::one_restart::not_taken_over_by_go;
-use crate::takeover::{GoOrder, StoredOrder, TakeoverVerdict, proof};
+use crate::takeover::{StoredOrder, TakeoverVerdict, proof};
 
 /// How often the state is checked.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
@@ -33,28 +33,6 @@ const PROBED_WITHIN: Duration = Duration::from_secs(300);
 /// Advice on how to proceed without an unreachable broker.
 const LEAVE_OUT: &str = "a broker that is down or can't be reached can be left out; it must then run once more in \
     ZooKeeper mode before it is restarted into KRaft mode";
-
-/// The result of a takeover.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct GoReport {
-    /// The live brokers in ZooKeeper mode. Each has shown that it works with this controller; in a dry run,
-    /// each has passed the checks.
-    pub brokers: Vec<i32>,
-    /// The brokers that the order leaves out. They are not among `brokers`.
-    pub left_out: Vec<i32>,
-    /// The brokers' listeners at which clients find no controller until a broker runs in KRaft mode: clients there
-    /// can't create, grow or delete topics.
-    pub without_controller: BTreeSet<String>,
-    /// Controllers that don't respond, a sentence for each.
-    pub silent_controllers: Vec<String>,
-    /// Topics that were copied although they are marked for deletion in ZooKeeper. Some of their replicas may be empty. After a
-    /// trial they have lost their marks.
-    pub marked_for_deletion: BTreeSet<String>,
-    /// After a trial, the broker that is the controller in ZooKeeper again.
-    pub rolled_back_to: Option<i32>,
-    /// The oldest release among the brokers, if brokers in KRaft mode need the Java agent because of it.
-    pub old_release: Option<BrokerRelease>,
-}
 
 impl Controller {
     /// Whether no takeover is under way: every one was proved, or there was none. An order that can't be read is not

@@ -1,37 +1,11 @@
 //! The few figures that monitoring polls again and again.
 
 use migration::DriverState;
-use serde::{Deserialize, Serialize};
 
 pub(crate) const IN_DOUBT: &str =
     "another controller may be active in ZooKeeper, so no broker is served until that is settled";
 
 const UNCOPIED: &str = "the copy is not finished, and until then the brokers may have no controller";
-
-/// The health of a controller, in figures that cost the same however large the cluster is. A status contains more, but
-/// needs a look through the whole image.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct HealthReport {
-    /// Why this controller can't do its part now, or, on the leader, which broker does not work with it, or which
-    /// settings differ; `None` while all is well. Waiting for a broker or an operator is not such a reason, while the
-    /// brokers have a controller.
-    pub unfit: Option<String>,
-    /// The driver's state.
-    #[serde(with = "super::state_names")]
-    pub driver_state: DriverState,
-    /// The quorum's leader, as far as this controller knows.
-    pub leader: Option<i32>,
-    /// The quorum's epoch, also while there is no leader.
-    pub epoch: i32,
-    /// End of the log (exclusive).
-    pub log_end_offset: i64,
-    /// Up to which offset ZooKeeper has the log (exclusive), as far as this controller knows.
-    pub zookeeper_end_offset: Option<i64>,
-    /// How many records ZooKeeper is behind, once everything is copied and while its position is known.
-    pub lag_records: Option<i64>,
-    /// Seconds that this process has spent in full syncs of ZooKeeper.
-    pub sync_seconds: f64,
-}
 
 /// The facts that show whether the brokers in ZooKeeper mode have a working controller.
 #[derive(Debug, Clone, Copy)]

@@ -5,11 +5,11 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use control_protocol::IgnoredRequestReport;
 use diagnostics::{NextStep, OperatorAction};
 use metadata_core::message_code::MessageCode;
 use metadata_core::shell_command;
 use migration::{DriverState, MigrationStatus};
-use serde::{Deserialize, Serialize};
 use store_kraft::{QuorumLog, SupervisedTask};
 use store_zk::{ToolRequest, ZkStore};
 use tokio::sync::watch;
@@ -22,52 +22,39 @@ const ADMIN_READ_EVERY: Duration = Duration::from_secs(2);
 const TOPICS_READ_EVERY_MIN: Duration = Duration::from_secs(10);
 const TOPICS_PAUSE_TIMES: u32 = 100;
 
-/// A request of an old tool that was not carried out.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct IgnoredRequestReport {
-    /// The znode's path.
-    pub path: String,
-    /// What the tool has asked for.
-    pub reason: String,
-    /// What the operator can do about it.
-    pub next: NextStep,
-}
-
-impl From<&ToolRequest> for IgnoredRequestReport {
-    fn from(request: &ToolRequest) -> Self {
-        let (wish, command) = match request {
-            ToolRequest::DeleteTopic(topic) | ToolRequest::IgnoredDeletion(topic) => {
-                (format!("to delete topic {topic}"), shell_command!("kafka-topics.sh --delete --topic {}", topic))
-            }
-            ToolRequest::ReassignPartitions => (
-                "to move replicas; only moves that had begun before the takeover are finished".to_owned(),
-                shell_command!("kafka-reassign-partitions.sh"),
-            ),
-            ToolRequest::ElectPreferredLeaders => (
-                "to elect preferred leaders".to_owned(),
-                shell_command!("kafka-leader-election.sh --election-type preferred"),
-            ),
-            ToolRequest::AddPartitions { topic, partitions } => (
-                format!("for {partitions} partitions of topic {topic}"),
-                shell_command!("kafka-topics.sh --alter --topic {} --partitions {}", topic, partitions),
-            ),
-        };
-        let (removal, action) = match request {
-            ToolRequest::AddPartitions { .. } => ("otherwise restore the znode", Some(OperatorAction::Mend)),
-            ToolRequest::IgnoredDeletion(_) => ("in either case delete the znode", None),
-            ToolRequest::DeleteTopic(_) => {
-                ("in either case delete the znode, or a broker would carry it out after a rollback by hand", None)
-            }
-            _ => ("in either case delete the znode, or a broker would carry it out after a rollback", None),
-        };
-        Self {
-            path: request.path(),
-            reason: format!("a tool that writes to ZooKeeper has asked {wish}"),
-            next: NextStep {
-                text: format!("if that is wanted, use `{command}` with --bootstrap-server; {removal}"),
-                action,
-            },
+fn report_ignored_request(request: &ToolRequest) -> IgnoredRequestReport {
+    let (wish, command) = match request {
+        ToolRequest::DeleteTopic(topic) | ToolRequest::IgnoredDeletion(topic) => {
+            (format!("to delete topic {topic}"), shell_command!("kafka-topics.sh --delete --topic {}", topic))
         }
+        ToolRequest::ReassignPartitions => (
+            "to move replicas; only moves that had begun before the takeover are finished".to_owned(),
+            shell_command!("kafka-reassign-partitions.sh"),
+        ),
+        ToolRequest::ElectPreferredLeaders => (
+            "to elect preferred leaders".to_owned(),
+            shell_command!("kafka-leader-election.sh --election-type preferred"),
+        ),
+        ToolRequest::AddPartitions { topic, partitions } => (
+            format!("for {partitions} partitions of topic {topic}"),
+            shell_command!("kafka-topics.sh --alter --topic {} --partitions {}", topic, partitions),
+        ),
+    };
+    let (removal, action) = match request {
+        ToolRequest::AddPartitions { .. } => ("otherwise restore the znode", Some(OperatorAction::Mend)),
+        ToolRequest::IgnoredDeletion(_) => ("in either case delete the znode", None),
+        ToolRequest::DeleteTopic(_) => {
+            ("in either case delete the znode, or a broker would carry it out after a rollback by hand", None)
+        }
+        _ => ("in either case delete the znode, or a broker would carry it out after a rollback", None),
+    };
+    IgnoredRequestReport {
+        path: request.path(),
+        reason: format!("a tool that writes to ZooKeeper has asked {wish}"),
+        next: NextStep {
+            text: format!("if that is wanted, use `{command}` with --bootstrap-server; {removal}"),
+            action,
+        },
     }
 }
 
@@ -87,7 +74,7 @@ impl ToolRequests {
 
     /// The requests as of the last look; none unless this controller dual-writes.
     pub(crate) fn reports(&self) -> Vec<IgnoredRequestReport> {
-        self.found.borrow().iter().map(Into::into).collect()
+        self.found.borrow().iter().map(report_ignored_request).collect()
     }
 }
 
@@ -117,8 +104,20 @@ async fn look_during_dual_write(
         }
         let now: BTreeSet<_> = in_admin.iter().chain(&in_topics).cloned().collect();
         let before = found.send_replace(now.clone());
-        for IgnoredRequestReport { path, reason, next } in now.difference(&before).map(Into::into) {
+        for IgnoredRequestReport { path, reason, next } in now.difference(&before).map(report_ignored_request) {
             tracing::warn!(code = %MessageCode::RequestIgnored, path, reason, next = next.text, "a request in ZooKeeper is ignored");
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_ignored_request_names_its_znode_and_what_was_asked_for() {
+        let report = report_ignored_request(&ToolRequest::DeleteTopic("orders".into()));
+        assert_eq!(report.path, "/admin/delete_topics/orders");
+        assert_eq!(report.reason, "a tool that writes to ZooKeeper has asked to delete topic orders");
     }
 }

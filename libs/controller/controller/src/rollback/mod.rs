@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use broker_service::write::WriteLocks;
+use control_protocol::{RollbackOrder, RollbackReport};
 use data_directory::data_dir::DataDir;
 use data_directory::rollback_seal::{RollbackSeal, SealKeeper};
 use decisions::trigger_alter_partition::proof_topic_names;
@@ -37,20 +38,9 @@ use crate::interceptor::PortInterceptor;
 use crate::options::ControllerOptions;
 use crate::quorum::wait_until_leading;
 use crate::rollback::late_topics::{has_brokers_without_migration_settings, repair_late_topics};
-use crate::rollback::report::{RollbackReport, RollbackTarget};
+use crate::rollback::report::{RollbackTarget, report_dry_run, report_nothing_taken, report_outcome, with_objections};
 use crate::takeover::StoredOrder;
 use crate::zookeeper_store::zk_store;
-
-/// The options of a rollback.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct RollbackOrder {
-    /// Whether to make only the plan.
-    pub dry_run: bool,
-    /// How long live brokers may take to elect a controller.
-    pub election_max: Duration,
-    /// See [`RollbackOptions::despite_brokers`].
-    pub despite_brokers: bool,
-}
 
 /// Everything that a rollback needs. It goes on even if the client that asked for it disconnects.
 pub(crate) struct RollbackJob {
@@ -137,17 +127,16 @@ impl RollbackJob {
         if self.order.dry_run {
             let plan = plan_rollback(&self.ports).await.map_err(explain_rollback_error)?;
             let governance = self.ports.role.read_active_controller().await.map_err(explain_rollback_error)?;
-            let report = RollbackReport::planned(self.target, state, &plan, &governance, &brokers);
+            let report = report_dry_run(self.target, state, &plan, &governance, &brokers);
             let objections =
                 find_objections(&self.ports, self.handle.as_ref(), &plan).await.map_err(explain_rollback_error)?;
-            return Ok(report.with_objections(objections));
+            return Ok(with_objections(report, objections));
         }
         let done =
             roll_back(&self.ports, self.handle.as_ref(), self.options()).await.map_err(explain_rollback_error)?;
         let image = self.ports.log.image();
         let leftover_topics = proof_topic_names(&image).map(ToString::to_string).collect();
-        let mut report =
-            RollbackReport { leftover_topics, ..RollbackReport::done(self.target, state, &done, &brokers) };
+        let mut report = RollbackReport { leftover_topics, ..report_outcome(self.target, state, &done, &brokers) };
         // Before the copy no broker has heard of a controller.
         let was_among_brokers = state == ZkMigrationState::Migration && has_brokers_without_migration_settings(&image);
         if was_among_brokers && done.other_kraft_controller.is_none() {
@@ -479,7 +468,7 @@ pub async fn check_nothing_to_roll_back(
             data_dir: None,
             zookeeper: options.connector.describe(),
         };
-        return Ok(RollbackReport::nothing(place, &governance));
+        return Ok(report_nothing_taken(place, &governance));
     }
     let kraft = governance.controller.and_then(|(_, epoch)| epoch);
     let raised = fencing::choose_rollback_epoch(governance.epoch.max(partitions), kraft);

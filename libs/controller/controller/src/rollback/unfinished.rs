@@ -11,11 +11,12 @@
 
 use std::time::Duration;
 
+use control_protocol::RollbackOrder;
 use metadata_core::record::ZkMigrationState;
 use store_kraft::{QuorumLog, QuorumSeal};
 use tokio::time::sleep;
 
-use super::{RollbackContext, RollbackOrder, end_after_rollback, seal_keeper};
+use super::{RollbackContext, end_after_rollback, seal_keeper};
 
 /// The pause before each attempt. It is longer than an election takes, so that a leader gets to tell all members.
 const RETRY_PAUSE: Duration = Duration::from_secs(5);

@@ -13,7 +13,6 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use metadata_core::error::Result;
-use metadata_core::foreign_text::abbreviate_list;
 use store_zk::{ToolRequest, ZkStore};
 use tokio::time::{Instant, sleep};
 
@@ -21,9 +20,6 @@ use tokio::time::{Instant, sleep};
 const DELETED_WITHIN: Duration = Duration::from_secs(10);
 
 const LOOK_EVERY: Duration = Duration::from_secs(1);
-
-/// How many topics a sentence names.
-const NAMED_MAX: usize = 20;
 
 /// The topics that are marked for deletion now, and still are ten seconds later. Returns as soon as none is left.
 ///
@@ -37,18 +33,6 @@ pub async fn find_stuck_deletions(store: &ZkStore) -> Result<BTreeSet<String>> {
         stuck = &stuck & &list_marked_topics(store).await?;
     }
     Ok(stuck)
-}
-
-/// What to tell the operator about the topics whose marks a rollback removes, if there are any.
-pub fn describe_kept_topics<'a>(topics: impl ExactSizeIterator<Item = &'a String>) -> Option<String> {
-    let count = topics.len();
-    (count > 0).then(|| {
-        format!(
-            "these topics lose their marks for deletion, because clients may have written to them since: {}. They stay unless a tool \
-             repeats its request, or you delete them",
-            abbreviate_list(topics, NAMED_MAX, count)
-        )
-    })
 }
 
 async fn list_marked_topics(store: &ZkStore) -> Result<BTreeSet<String>> {

@@ -17,6 +17,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use broker_service::serve::BrokerService;
+use control_protocol::{GoOrder, RollbackOrder, RollbackReport};
 use diagnostics::Failure;
 use metadata_core::id::{KRaftLeaderEpoch, NodeId};
 use metadata_core::message_code::MessageCode;
@@ -26,14 +27,12 @@ use store_kraft::QuorumLog;
 use tokio::sync::watch;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
-pub use self::order::GoOrder;
 pub(crate) use self::order::StoredOrder;
 use self::step::{
     TakeoverActivity, TakeoverState, TakeoverStep, TimeSpent, decide_next_step, has_waited_for_zookeeper,
 };
 use crate::report::refusal::reasons_of;
-use crate::rollback::report::RollbackReport;
-use crate::rollback::{RollbackContext, RollbackOrder};
+use crate::rollback::RollbackContext;
 
 /// How often it is checked what brokers have shown.
 const LOOK_EVERY: Duration = Duration::from_millis(500);

@@ -1,8 +1,8 @@
 //! The operator's order to take over, as it is kept for every later leader.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
+use control_protocol::GoOrder;
 use diagnostics::Failure;
 use kafka_config::BrokerRelease;
 use metadata_core::brokers::{BrokerIncarnation, BrokerPresence};
@@ -11,26 +11,6 @@ use metadata_core::image::MetadataImage;
 use metadata_core::record::ZkMigrationState;
 use serde::{Deserialize, Serialize};
 use store_kraft::{QuorumLog, StandingOrder};
-
-/// How brokers that run without migration settings are to be taken over.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub struct GoOrder {
-    /// How many seconds live brokers have after the takeover to show that they work with the new controller. If one
-    /// doesn't, the controller role goes back.
-    pub within_seconds: u64,
-    /// For a trial: how many seconds after every broker has shown it the role goes back.
-    pub trial_seconds: Option<u64>,
-    /// Brokers that need not show anything, and may be down or unreachable.
-    pub without: BTreeSet<i32>,
-}
-
-impl Default for GoOrder {
-    /// A minute, no trial, and every broker.
-    fn default() -> Self {
-        Self { within_seconds: 60, trial_seconds: None, without: BTreeSet::new() }
-    }
-}
 
 /// An order as it is kept in the log.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -128,20 +108,6 @@ impl StoredOrder {
 
     fn read(order: &StandingOrder) -> Option<Self> {
         serde_json::from_str(order.as_str()).ok()
-    }
-}
-
-impl GoOrder {
-    pub(crate) fn left_out(&self) -> BTreeSet<NodeId> {
-        self.without.iter().copied().map(NodeId).collect()
-    }
-
-    pub(crate) fn within(&self) -> Duration {
-        Duration::from_secs(self.within_seconds)
-    }
-
-    pub(crate) fn trial(&self) -> Option<Duration> {
-        self.trial_seconds.map(Duration::from_secs)
     }
 }
 

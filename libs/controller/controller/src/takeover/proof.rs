@@ -8,7 +8,7 @@ use metadata_core::id::NodeId;
 use metadata_core::image::MetadataImage;
 use tokio::time::Instant;
 
-use crate::report::served_brokers::{BROKERS_UNKNOWN, ServedReport};
+use crate::report::served_brokers::{BROKERS_UNKNOWN, list_lacks, report_served_brokers};
 
 /// Everything that is missing, as sentences. The proof is owed to controller `own` by every broker in ZooKeeper mode
 /// that runs, that has replicas, or that this leader has `seen` since the order, except for those in `without`.
@@ -27,10 +27,7 @@ pub(crate) fn describe_missing_proof(
     let gone = expected
         .into_iter()
         .filter(|id| !evidence.contains_key(id) && !is_in_kraft_mode(*id) && !without.contains(&id.0));
-    let mut lacks = ServedReport::describe_missing_proof(
-        &ServedReport::of_all(evidence, own, image.position().end_offset, now),
-        without,
-    );
+    let mut lacks = list_lacks(&report_served_brokers(evidence, own, image.position().end_offset, now), without);
     lacks.extend(gone.map(|id| format!("broker {id} has left /brokers/ids since the takeover began")));
     if lacks.is_empty() {
         lacks.extend(undeleted_topics(image));

@@ -15,9 +15,8 @@
 
 use std::time::Duration;
 
+use control_protocol::GoOrder;
 use migration::{DriverDecision, DriverState, MigrationStatus};
-
-use super::order::GoOrder;
 
 /// How long the migration may wait after the order. Whatever has not passed by then needs an operator.
 const WAITS_MAX: Duration = Duration::from_secs(60);

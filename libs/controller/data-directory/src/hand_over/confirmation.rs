@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use control_protocol::HandOverOutcome;
 use diagnostics::{Failure, OperatorAction};
 use kafka_config::{Properties, QuorumVoters};
 use kafka_protocol::messages::{MetadataRequest, MetadataResponse};
@@ -13,7 +14,6 @@ use kafka_wire::error::ChannelError;
 use metadata_core::foreign_text::abbreviate_list;
 use metadata_core::id::{NodeId, Offset, PartitionId, TopicId};
 use metadata_core::image::{ListenerEndpoint, MetadataImage, TopicPartition, TopicsImage};
-use serde::Serialize;
 use tokio::time::{Instant, sleep};
 
 use super::directory::{HandOverRecord, read_quorum_state};
@@ -31,21 +31,6 @@ const NAMED_MAX: usize = 5;
 
 /// A version of the Metadata request that every broker with KRaft supports.
 const METADATA_VERSION: i16 = 12;
-
-/// The cluster after a hand-over.
-#[derive(Debug, Clone, PartialEq, Serialize, serde::Deserialize)]
-pub struct HandOverOutcome {
-    /// The id of Kafka's controller that leads.
-    pub leader: i32,
-    /// The epoch in which it leads.
-    pub epoch: i32,
-    /// Seconds until one of them led, counted from the stop of our controllers.
-    pub led_after_seconds: f64,
-    /// How many partitions the brokers report to clients.
-    pub partitions: usize,
-    /// How many of them have a leader.
-    pub partitions_online: usize,
-}
 
 /// What a directory contained when it was handed over.
 struct HandOverBaseline {

@@ -22,7 +22,7 @@ mod successor;
 
 pub use kafka_config::kraft_mode::KafkaRelease;
 
-pub use self::confirmation::{HandOverOutcome, confirm_hand_over};
+pub use self::confirmation::confirm_hand_over;
 pub use self::directory::HandOverRecord;
 pub use self::left_behind::check_left_behind;
 pub use self::ownership::HandedOverDirectories;

@@ -5,8 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
 
-use controller::StatusReport;
-use controller::control::{ControlRequest, NoAnswer, RequestProgress, ask, ask_over};
+use control_protocol::{ControlRequest, NoAnswer, RequestProgress, StatusReport, ask, ask_over};
 use diagnostics::{ExitStatus, Failure};
 use futures::stream::{FuturesUnordered, StreamExt as _};
 use metadata_core::id::NodeId;
@@ -352,8 +351,8 @@ mod on_files {
 
     #[tokio::test]
     async fn a_greeting_of_the_login_shell_is_skipped() {
-        let line = String::from_utf8(controller::control::write_failure_line(&Failure::failed("its answer")).unwrap())
-            .unwrap();
+        let line =
+            String::from_utf8(control_protocol::write_failure_line(&Failure::failed("its answer")).unwrap()).unwrap();
         for greeting in ["Welcome\n\n{}\n", "no line break"] {
             assert_eq!(refusal(&format!("{greeting}{line}"), 1).await.reasons()[0], "a: its answer");
         }
@@ -361,7 +360,7 @@ mod on_files {
 
     #[tokio::test]
     async fn the_program_is_found_on_the_path_and_where_migrate_installs_it() {
-        let line = controller::control::write_failure_line(&Failure::failed("its answer")).unwrap();
+        let line = control_protocol::write_failure_line(&Failure::failed("its answer")).unwrap();
         let line = String::from_utf8(line).unwrap();
         for (program, reason) in
             [("zk2kraft", "its answer"), (INSTALLED_PROGRAM, "its answer"), ("/elsewhere", "; zk2kraft: not found")]
@@ -378,7 +377,7 @@ mod on_files {
     #[tokio::test]
     async fn each_machine_gets_one_line_with_what_it_said_and_advice_is_given_once() {
         let failure = || Failure::failed("/d is closed").why("permission denied").next("use sudo");
-        let (there, line) = (failure(), controller::control::write_failure_line(&failure()).unwrap());
+        let (there, line) = (failure(), control_protocol::write_failure_line(&failure()).unwrap());
         let ours = refusal(&String::from_utf8(line).unwrap(), 1).await;
         assert_eq!(ours.reasons(), ["a", "b"].map(|host| format!("{host}: {there}")));
         assert_eq!(ours.steps().iter().filter(|step| *step == "use sudo").count(), 1);

@@ -2,8 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use controller::HealthReport;
-use controller::control::{ControlRequest, ask};
+use control_protocol::{ControlRequest, HealthReport, ask};
 use data_directory::data_dir::describe_holder;
 use data_directory::on_disk::LogOnDisk;
 use diagnostics::Failure;

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use control_protocol::roll::{RestartBaseline, RollDirection, RollQuestion, RollReport};
-use controller::control::ControlRequest;
-use controller::{
-    AcceptedFindings, FinalizeReport, GoOrder, GoReport, HandOverOptions, HandOverReport, QuorumReport, RollbackOrder,
+use control_protocol::{
+    ControlRequest, FinalizeReport, GoOrder, GoReport, HandOverOptions, HandOverReport, QuorumReport, RollbackOrder,
     RollbackReport,
 };
+use controller::AcceptedFindings;
 use diagnostics::Failure;
 use kafka_config::kraft_mode::KafkaRelease;
 use metadata_core::id::NodeId;

@@ -13,7 +13,7 @@ mod view;
 use std::path::Path;
 use std::time::Duration;
 
-use controller::control::{ControlRequest, ask};
+use control_protocol::{ControlRequest, ask};
 use tokio::time::timeout;
 
 pub use self::client::{ControllerClient, ControllerTarget, ControllersArgs, RequestOutcome};

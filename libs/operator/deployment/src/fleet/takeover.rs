@@ -2,8 +2,7 @@
 
 use std::time::Duration;
 
-use controller::control::ControlRequest;
-use controller::{GoReport, HealthReport};
+use control_protocol::{ControlRequest, GoReport, HealthReport};
 use diagnostics::{ExitStatus, Failure};
 use tokio::time::{Instant, sleep};
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use controller::StatusReport;
+use control_protocol::StatusReport;
 use metadata_core::id::NodeId;
 use terminal::wording::name_state;
 

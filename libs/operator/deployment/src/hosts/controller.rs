@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
 use checks::{CheckStage, ClusterFacts, FactSource, MachineFacts, MachineFault, Severity, check_part};
-use controller::control::ControlRequest;
+use control_protocol::ControlRequest;
 use data_directory::hand_over::HandOverRecord;
 use data_directory::rollback_seal::RollbackSeal;
 use diagnostics::{Failure, refuse};

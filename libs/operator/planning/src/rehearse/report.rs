@@ -1,6 +1,6 @@
 //! The report of a rehearsal.
 
-use controller::{CopyReport, DifferenceReport};
+use control_protocol::{CopyReport, DifferenceReport};
 use serde::Serialize;
 use terminal::wording::describe_copy;
 

@@ -5,11 +5,12 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use control_protocol::{RollbackOrder, VerifyReport};
 use controller::change::MetadataChange;
 use controller::control::ProgressReporter;
 use controller::{
-    ClusterSummary, ComparisonDetail, ComparisonTarget, Controller, ControllerOptions, RollbackOrder, VerifyReport,
-    compare, explain_stop, inspect_cluster, peak_resident_bytes, zk_store,
+    ClusterSummary, ComparisonDetail, ComparisonTarget, Controller, ControllerOptions, compare, explain_stop,
+    inspect_cluster, peak_resident_bytes, zk_store,
 };
 use data_directory::data_dir::DataDir;
 use diagnostics::Failure;

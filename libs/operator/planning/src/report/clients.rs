@@ -1,8 +1,8 @@
 //! The clients: their inventory before a migration, and the roll calls at its end.
 
 use checks::ClientInventory;
+use control_protocol::AuditEntry;
 use control_protocol::verdict::{RollCall, RollCallRow};
-use controller::audit::AuditEntry;
 use maud::{Markup, html};
 
 use super::page::{SECONDS, format_utc, render_inline_code, table};

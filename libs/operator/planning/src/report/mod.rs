@@ -11,7 +11,7 @@ mod runbook;
 mod timeline;
 
 use checks::{ClientInventory, Finding, Severity};
-use controller::audit::AuditEntry;
+use control_protocol::AuditEntry;
 use serde::Serialize;
 
 use crate::plan::Runbook;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use controller::audit::AuditEntry;
+use control_protocol::AuditEntry;
 use maud::{Markup, html};
 
 use super::MigrationReport;

@@ -3,8 +3,7 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
-use controller::{BrokerModes, StatusReport};
-use data_directory::hand_over::HandOverOutcome;
+use control_protocol::{BrokerModes, HandOverOutcome, StatusReport};
 use diagnostics::Failure;
 use kafka_config::Properties;
 use kafka_config::kraft_mode::KafkaRelease;

@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use control_protocol::roll::{RestartBaseline, RollDirection, RollQuestion, RollReport};
-use controller::{AcceptedFindings, FinalizeReport, GoOrder, GoReport, HandOverOptions, HandOverReport, RollbackOrder};
+use control_protocol::{FinalizeReport, GoOrder, GoReport, HandOverOptions, HandOverReport, RollbackOrder};
+use controller::AcceptedFindings;
 use diagnostics::Failure;
 use kafka_config::kraft_mode::KafkaRelease;
 use metadata_core::id::NodeId;

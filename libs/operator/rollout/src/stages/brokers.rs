@@ -3,8 +3,9 @@
 use std::ops::ControlFlow;
 
 use async_trait::async_trait;
+use control_protocol::BrokerModes;
 use control_protocol::roll::{RollDirection, RollQuestion};
-use controller::{BrokerModes, Code};
+use controller::Code;
 use diagnostics::{Failure, counted};
 use metadata_core::message_code::MessageCode;
 

@@ -6,8 +6,7 @@ use std::pin::pin;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use controller::HandOverOptions;
-use data_directory::hand_over::HandOverOutcome;
+use control_protocol::{HandOverOptions, HandOverOutcome};
 use diagnostics::{ExitStatus, Failure};
 use futures::future::{join_all, try_join_all};
 use kafka_config::kraft_mode::KafkaRelease;

@@ -4,7 +4,8 @@ use std::ops::ControlFlow;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use controller::{AcceptedFindings, Code, GoOrder, RollbackOrder, describe_kept_topics};
+use control_protocol::{GoOrder, RollbackOrder, describe_kept_topics};
+use controller::{AcceptedFindings, Code};
 use diagnostics::{Failure, NextStep, OperatorAction, counted};
 use metadata_core::message_code::MessageCode;
 use tokio::time::{Instant, sleep};

@@ -1,6 +1,6 @@
 //! What the controllers' machines show. Pure.
 
-use controller::{MemberReport, StatusReport};
+use control_protocol::{MemberReport, StatusReport};
 use diagnostics::Failure;
 use metadata_core::id::NodeId;
 use metadata_core::record::ZkMigrationState;

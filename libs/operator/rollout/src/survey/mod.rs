@@ -7,8 +7,9 @@ pub(crate) mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use control_protocol::BrokerModes;
 use control_protocol::roll::{RollDirection, RollQuestion, RollReport};
-use controller::{AcceptedFindings, BrokerModes, Code};
+use controller::{AcceptedFindings, Code};
 use diagnostics::Failure;
 use futures::future::{OptionFuture, join, join_all, join4};
 use metadata_core::id::NodeId;

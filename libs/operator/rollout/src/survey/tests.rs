@@ -1,4 +1,4 @@
-use controller::{MemberReport, QuorumReport, StatusReport};
+use control_protocol::{MemberReport, QuorumReport, StatusReport};
 use metadata_core::record::ZkMigrationState;
 
 use super::*;

@@ -3,8 +3,7 @@
 use std::collections::BTreeMap;
 
 use control_protocol::verdict::RollCall;
-use controller::ClientRequestCounts;
-use controller::audit::AuditEntry;
+use control_protocol::{AuditEntry, ClientRequestCounts};
 use diagnostics::Failure;
 use serde::Serialize;
 use serde::de::DeserializeOwned;

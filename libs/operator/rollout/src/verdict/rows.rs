@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use checks::{Acceptance, AcceptedFindings, Code};
+use control_protocol::ClientRequestCounts;
 use control_protocol::verdict::ClientAnswer::{Harmed, NotSeen, Served};
 use control_protocol::verdict::{ClientAnswer, ClientVerdict, NameSample, RollCall, RollCallRow, RowSubject};
-use controller::ClientRequestCounts;
 use diagnostics::counted;
 use metadata_core::foreign_text::abbreviate_list;
 
@@ -149,7 +149,7 @@ impl ClientEvidence {
 
     fn sum_at_controllers(
         &self,
-        select: fn(&ClientRequestCounts) -> &BTreeMap<String, controller::RequestTally>,
+        select: fn(&ClientRequestCounts) -> &BTreeMap<String, control_protocol::RequestTally>,
     ) -> BTreeMap<String, ClusterTally> {
         let mut all = BTreeMap::<_, ClusterTally>::new();
         for (host, counts) in &self.controllers {

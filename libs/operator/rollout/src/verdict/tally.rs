@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use checks::ClientSoftware;
-use controller::RequestTally;
+use control_protocol::RequestTally;
 use serde::{Deserialize, Serialize};
 
 use super::error_class::is_denial;

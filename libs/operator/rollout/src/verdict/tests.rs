@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use checks::{AcceptedFindings, ClientSoftware, MissingFact};
 use control_protocol::verdict::{ClientAnswer, RollCall, RowSubject};
-use controller::{ClientRequestCounts, RequestTally};
+use control_protocol::{ClientRequestCounts, RequestTally};
 
 use super::baseline::{BrokerBaseline, ClusterBaseline};
 use super::frequent::{READ_AGAIN_AFTER, SuspectErrors, find_suspects, keep_lasting};

@@ -1,6 +1,6 @@
 //! A copy, and a comparison of ZooKeeper with the log.
 
-use controller::{CopyReport, FamilyReport, VerifyReport};
+use control_protocol::{CopyReport, FamilyReport, VerifyReport};
 use metadata_core::foreign_text::abbreviate_list;
 
 use crate::wording::counted;

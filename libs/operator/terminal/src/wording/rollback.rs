@@ -1,6 +1,6 @@
 //! A rollback.
 
-use controller::{RollbackReport, describe_kept_topics};
+use control_protocol::{RollbackReport, describe_kept_topics};
 use metadata_core::rollback::RollbackStage;
 use metadata_core::shell_command;
 

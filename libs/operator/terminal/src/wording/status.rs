@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use controller::{
+use control_protocol::{
     HeldBackReport, IgnoredRequestReport, NOT_RUNNING, QuorumReport, SILENT_MS, ServedReport, StatusReport,
 };
 use migration::DriverState;
@@ -195,7 +195,7 @@ pub fn describe_quorum(quorum: &QuorumReport) -> Vec<String> {
 mod tests {
     use std::collections::BTreeMap;
 
-    use controller::{
+    use control_protocol::{
         BrokerModes, BrokerReport, ClaimReport, ControllerReport, GateReport, MemberReport, UnreadyReport,
     };
 
@@ -261,7 +261,11 @@ mod tests {
             unrepresentable_count: 0,
             held_back: Vec::new(),
             held_back_count: 0,
-            ignored_requests: vec![(&store_zk::ToolRequest::DeleteTopic("orders".into())).into()],
+            ignored_requests: vec![IgnoredRequestReport {
+                path: "/admin/delete_topics/orders".into(),
+                reason: "a tool that writes to ZooKeeper has asked to delete topic orders".into(),
+                next: "delete the znode".into(),
+            }],
             client_requests: Default::default(),
             foreign_writes: 0,
             hold_given_up: false,

@@ -6,6 +6,7 @@ use std::time::{Duration, SystemTime};
 use std::{fs, io};
 
 use broker_service::serve::AnswerObserver;
+use control_protocol::ClientRequestCounts;
 use kafka_common::KafkaError;
 use kafka_config::kraft_mode::TargetRelease;
 use kafka_config::private_file::write_private;
@@ -14,7 +15,7 @@ use metadata_core::id::TimestampMs;
 use tokio::sync::Notify;
 use tokio::task::spawn_blocking;
 
-use super::{ClientRequestCounts, add_request, describe_client, kafka_4};
+use super::{add_request, describe_client, kafka_4};
 
 const FILE: &str = "client-requests.json";
 

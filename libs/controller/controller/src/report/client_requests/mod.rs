@@ -3,12 +3,12 @@
 mod counter;
 mod kafka_4;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 
+use control_protocol::RequestTally;
 use kafka_common::KafkaPrincipal;
 use metadata_core::foreign_text::{PrintableText, excerpt};
-use serde::{Deserialize, Serialize};
 
 pub(crate) use self::counter::ClientRequestCounter;
 
@@ -20,36 +20,6 @@ const OTHER_KINDS: &str = "other";
 
 /// How many clients are named for each kind.
 const CLIENTS_MAX: usize = 5;
-
-/// How the clients of one controller have fared. The totals outlast its process, and end with its log.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ClientRequestCounts {
-    /// When counting began, in milliseconds since 1970; 0 if this is not the report of a controller that counts.
-    pub since: i64,
-    /// What it has refused, by kind:
-    ///
-    /// - `login`: a failed login or TLS handshake;
-    /// - `CreateTopics.TOPIC_AUTHORIZATION_FAILED`: an error in a response, with the names of a broker's metrics;
-    /// - `Produce.v2`: a request or a version that it does not serve;
-    /// - `DescribeAcls.NETWORK_EXCEPTION`: it could not relay the request, and closed the connection so that the client asks
-    ///   a broker;
-    /// - `other`: anything new once there are a hundred kinds.
-    pub refused: BTreeMap<String, RequestTally>,
-    /// What it has allowed and Kafka 4 will refuse, by the request and what is wrong with it, such as
-    /// `CreateTopics.message.format.version` or `CreateTopics.v1`. Empty if the target is Kafka 3.9.
-    pub refused_by_kafka_4: BTreeMap<String, RequestTally>,
-}
-
-/// The requests of one kind.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct RequestTally {
-    /// How many there were. A request counts once, however many topics it names.
-    pub count: u64,
-    /// When the last one came, in milliseconds since 1970.
-    pub last_at: i64,
-    /// The first few clients: `User:alice at 10.0.0.7`, or only the address.
-    pub clients: BTreeSet<String>,
-}
 
 fn add_request(tallies: &mut BTreeMap<String, RequestTally>, kind: &str, client: &str, now_ms: i64) {
     let has_room = tallies.len() < KINDS_MAX || tallies.contains_key(kind);

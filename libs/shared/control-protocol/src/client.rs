@@ -10,11 +10,11 @@ use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, AsyncWrite, 
 use tokio::net::UnixStream;
 use tokio::time::timeout;
 
-use super::protocol::{
+use crate::audit::operator;
+use crate::message::{
     ANSWER_BYTES_MAX, ControlRequest, ControlResponse, RequestProgress, SignedRequest, from_line, to_line,
 };
-use super::socket;
-use crate::audit::operator;
+use crate::socket;
 
 /// A controller that sends nothing for this long hangs or is dead, because it reports every second while it works.
 const SILENCE_MAX: Duration = Duration::from_secs(30);
@@ -69,7 +69,7 @@ impl From<Failure> for NoAnswer {
 
 impl NoAnswer {
     /// The failure for an operator. `next` is what to do if the connection was lost.
-    pub(crate) fn into_failure(self, next: NextStep) -> Failure {
+    fn into_failure(self, next: NextStep) -> Failure {
         match self {
             Self::Failed(failure) => failure,
             Self::Lost(reason) => {

@@ -18,7 +18,7 @@ use tokio::net::UnixListener;
 /// The name of the socket's file.
 pub const SOCKET_FILE: &str = "control.sock";
 /// The name of the file that contains the socket's path, if the socket can't be in the data directory.
-pub const POINTER_FILE: &str = "control.path";
+const POINTER_FILE: &str = "control.path";
 
 /// Bytes that a socket's path may have on every Unix: 104 with the closing zero on the smallest, less a little.
 const PATH_BYTES_MAX: usize = 100;
@@ -32,7 +32,7 @@ const POINTER_BYTES_MAX: u64 = 4096;
 
 /// A bound socket. Dropping it removes its files.
 #[derive(Debug)]
-pub(super) struct BoundSocket {
+pub struct BoundSocket {
     socket: PathBuf,
     pointer: Option<PathBuf>,
     _folder: Option<TempDir>,
@@ -54,7 +54,10 @@ fn fits(path: &Path) -> bool {
 }
 
 /// Binds the socket of a data directory whose lock we hold, so any socket that is there belongs to a dead process.
-pub(super) fn bind(data_dir: &Path) -> Result<(UnixListener, BoundSocket), Failure> {
+///
+/// # Errors
+/// The socket or its folder can't be created.
+pub fn bind_socket(data_dir: &Path) -> Result<(UnixListener, BoundSocket), Failure> {
     bind_in(data_dir, &std::env::temp_dir()).map_err(|error| {
         Failure::failed(format!("can't create the control socket of {}", data_dir.display()))
             .because(&error)
@@ -121,7 +124,7 @@ fn ignore(result: io::Result<()>) {
 }
 
 /// Where the socket of a data directory would be.
-pub(super) fn find(data_dir: &Path) -> PathBuf {
+pub(crate) fn find(data_dir: &Path) -> PathBuf {
     read_pointer(data_dir).unwrap_or_else(|| data_dir.join(SOCKET_FILE))
 }
 
@@ -143,7 +146,7 @@ mod tests {
     #[tokio::test]
     async fn the_socket_is_private_and_goes_with_its_owner() {
         let dir = tempfile::tempdir().unwrap();
-        let (listener, place) = bind(dir.path()).unwrap();
+        let (listener, place) = bind_socket(dir.path()).unwrap();
         let socket = find(dir.path());
         assert_eq!(socket, dir.path().join(SOCKET_FILE));
         assert_eq!(fs::metadata(&socket).unwrap().permissions().mode() & 0o777, 0o600);
@@ -157,12 +160,12 @@ mod tests {
     #[tokio::test]
     async fn the_socket_of_a_dead_process_is_replaced() {
         let dir = tempfile::tempdir().unwrap();
-        let (listener, place) = bind(dir.path()).unwrap();
+        let (listener, place) = bind_socket(dir.path()).unwrap();
         // Killed: the files are left.
         std::mem::forget(place);
         drop(listener);
         assert!(UnixStream::connect(find(dir.path())).await.is_err(), "no process listens");
-        let (_listener, _place) = bind(dir.path()).unwrap();
+        let (_listener, _place) = bind_socket(dir.path()).unwrap();
         assert!(UnixStream::connect(find(dir.path())).await.is_ok());
     }
 

@@ -41,35 +41,48 @@ impl BrokerModes {
 
 #[cfg(test)]
 mod tests {
-    use metadata_core::id::{NodeId, Position, TimestampMs};
+    use metadata_core::id::{NodeId, Position, TimestampMs, TopicId};
     use metadata_core::image::MetadataDelta;
-    use metadata_core::record::RegisterBrokerRecord;
-    use restart_control::roll::testkit::{broker, image, partition};
+    use metadata_core::record::{MetadataRecord, PartitionRecord, RegisterBrokerRecord, TopicRecord};
 
     use super::*;
 
+    fn broker(id: i32, is_migrating_zk_broker: bool, fenced: bool) -> MetadataRecord {
+        RegisterBrokerRecord { broker_id: NodeId(id), is_migrating_zk_broker, fenced, ..Default::default() }.into()
+    }
+
+    /// The modes of these brokers, beside a partition with these replicas.
+    fn modes_of(brokers: Vec<MetadataRecord>, replicas: &[i32]) -> BrokerModes {
+        let mut records = brokers;
+        if !replicas.is_empty() {
+            let topic_id = TopicId(metadata_core::uuid::Uuid::from_u64_pair(1, 1));
+            let replicas: Vec<_> = replicas.iter().copied().map(NodeId).collect();
+            records.push(TopicRecord { name: "orders".to_owned(), topic_id, ..Default::default() }.into());
+            records.push(PartitionRecord { topic_id, isr: replicas.clone(), replicas, ..Default::default() }.into());
+        }
+        let mut delta = MetadataDelta::new(&MetadataImage::empty());
+        for record in &records {
+            delta.replay(record).unwrap();
+        }
+        BrokerModes::of(&delta.apply(Position::START, TimestampMs(0)))
+    }
+
     #[test]
     fn brokers_are_not_all_back_with_none_there_one_missing_or_one_never_registered() {
-        let (up, replicas) = (|id| broker(id, false, false), || partition(0, &[1, 2], &[1]));
-        for (what, records, expected) in [
-            ("both are back", vec![up(1), up(2), replicas()], true),
-            ("no broker is there", vec![], false),
-            ("one is missing", vec![up(1), broker(2, false, true), replicas()], false),
-            ("one has never registered", vec![up(1), replicas()], false),
+        let up = |id| broker(id, false, false);
+        for (what, brokers, replicas, expected) in [
+            ("both are back", vec![up(1), up(2)], &[1, 2][..], true),
+            ("no broker is there", vec![], &[][..], false),
+            ("one is missing", vec![up(1), broker(2, false, true)], &[1, 2][..], false),
+            ("one has never registered", vec![up(1)], &[1, 2][..], false),
         ] {
-            assert_eq!(BrokerModes::of(&image(records)).are_all_back(), expected, "{what}");
+            assert_eq!(modes_of(brokers, replicas).are_all_back(), expected, "{what}");
         }
     }
 
     #[test]
     fn a_broker_that_died_after_its_restart_is_not_hidden_among_those_that_are_done() {
-        let mut delta = MetadataDelta::new(&MetadataImage::empty());
-        for (id, is_migrating_zk_broker, fenced) in [(10, true, false), (2, true, false), (1, false, true)] {
-            let broker =
-                RegisterBrokerRecord { broker_id: NodeId(id), is_migrating_zk_broker, fenced, ..Default::default() };
-            delta.replay(&broker.into()).unwrap();
-        }
-        let modes = BrokerModes::of(&delta.apply(Position::START, TimestampMs(0)));
+        let modes = modes_of(vec![broker(10, true, false), broker(2, true, false), broker(1, false, true)], &[]);
         assert_eq!(modes, BrokerModes { in_kraft_mode: vec![1], remaining: vec![2, 10], fenced: vec![1] });
         let all_back = |remaining: &[i32], fenced: &[i32]| {
             BrokerModes { in_kraft_mode: vec![1], remaining: remaining.into(), fenced: fenced.into() }.are_all_back()

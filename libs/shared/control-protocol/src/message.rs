@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 use checks::AcceptedFindings;
-use control_protocol::roll::{RollDirection, RollQuestion};
 use diagnostics::{Failure, FailureFields, NextStep};
 use kafka_config::kraft_mode::KafkaRelease;
 use serde::de::DeserializeOwned;
@@ -11,18 +10,17 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::GoOrder;
-#[cfg(feature = "test-requests")]
-use crate::change::MetadataChange;
+use crate::roll::{RollDirection, RollQuestion};
 
 /// The version of this protocol. Controller and client come from the same build, or nearly so; another version is
 /// refused.
-pub const VERSION: u32 = 1;
+const VERSION: u32 = 1;
 
 /// Longest request, including its line end, in bytes.
 pub const REQUEST_BYTES_MAX: usize = 1 << 20;
 
 /// Longest line of an answer, including its line end, in bytes.
-pub(super) const ANSWER_BYTES_MAX: usize = 64 << 20;
+pub(crate) const ANSWER_BYTES_MAX: usize = 64 << 20;
 
 /// A request to a controller.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -93,7 +91,7 @@ pub enum ControlRequest {
     #[cfg(feature = "test-requests")]
     Change {
         /// The change.
-        change: MetadataChange,
+        change: EncodedChange,
     },
     /// Make random changes of every kind that a controller makes, many in flight.
     #[cfg(feature = "test-requests")]
@@ -191,13 +189,26 @@ impl ControlRequest {
     }
 }
 
+/// A change of the metadata as JSON, which only the controller interprets. `Debug` does not show it, because it may contain secrets.
+#[cfg(feature = "test-requests")]
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
+pub struct EncodedChange(pub Value);
+
+#[cfg(feature = "test-requests")]
+impl std::fmt::Debug for EncodedChange {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("EncodedChange")
+    }
+}
+
 /// A request, and who sends it.
 #[derive(Serialize, Deserialize)]
-pub(super) struct SignedRequest<R> {
+pub struct SignedRequest<R> {
     /// The name for the audit log. Scripts that speak the protocol themselves may leave it out.
-    pub(super) operator: Option<String>,
+    pub operator: Option<String>,
     #[serde(flatten)]
-    pub(super) request: R,
+    /// What is asked for.
+    pub request: R,
 }
 
 /// The result of a request for changes.
@@ -256,7 +267,8 @@ pub enum ControlResponse {
 }
 
 impl ControlResponse {
-    pub(super) fn failed(failure: &Failure) -> Self {
+    /// The end of a request that has failed.
+    pub fn failed(failure: &Failure) -> Self {
         Self::Failed {
             exit_code: failure.exit().code(),
             what: failure.what().to_owned(),
@@ -267,7 +279,7 @@ impl ControlResponse {
     }
 
     /// The end of the request, or `None` while it is under way.
-    pub(super) fn into_result(self) -> Option<Result<Value, Failure>> {
+    pub(crate) fn into_result(self) -> Option<Result<Value, Failure>> {
         match self {
             Self::Working { .. } => None,
             Self::Done { result } => Some(Ok(result)),
@@ -296,7 +308,10 @@ struct VersionedMessage<T> {
 }
 
 /// A message as a line.
-pub(super) fn to_line(message: &impl Serialize) -> Result<Vec<u8>, Failure> {
+///
+/// # Errors
+/// The message can't be written as JSON.
+pub fn to_line(message: &impl Serialize) -> Result<Vec<u8>, Failure> {
     let mut line = serde_json::to_vec(&VersionedMessage { v: VERSION, message })
         .map_err(|error| Failure::failed("a message can't be written as JSON").because(&error))?;
     line.push(b'\n');
@@ -304,7 +319,10 @@ pub(super) fn to_line(message: &impl Serialize) -> Result<Vec<u8>, Failure> {
 }
 
 /// A line as a message. Errors quote nothing of the line, because it may contain secrets.
-pub(super) fn from_line<T: DeserializeOwned>(line: &[u8]) -> Result<T, Failure> {
+///
+/// # Errors
+/// The line is not such a message, or has another version.
+pub fn from_line<T: DeserializeOwned>(line: &[u8]) -> Result<T, Failure> {
     let not_ours = |reason: String| {
         Failure::failed("this is not a message of the control protocol")
             .why(reason)

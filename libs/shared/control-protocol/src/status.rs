@@ -1,0 +1,393 @@
+//! The state of a controller, as it goes over the control socket and into `--json`.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use diagnostics::NextStep;
+use metadata_core::record::ZkMigrationState;
+use metadata_core::store::{SyncReport, UnrepresentableEntity};
+use migration::DriverState;
+use serde::{Deserialize, Serialize};
+
+use crate::roll::RollDirection;
+use crate::{BrokerModes, QuorumReport, state_names};
+
+/// How many warnings of a copy or a sync a report lists; all are counted.
+pub const WARNINGS_MAX: usize = 100;
+
+/// The state of a controller, as `status` shows it.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub struct StatusReport {
+    /// The driver's state; `None` when no process holds the data directory.
+    #[serde(with = "state_names")]
+    pub driver_state: Option<DriverState>,
+    /// The migration state in the log.
+    #[serde(with = "state_names")]
+    pub migration_state: ZkMigrationState,
+    /// Why the migration does not go on, if it does not.
+    pub reason: Option<String>,
+    /// What an operator can do about `reason`, beyond what that says.
+    #[serde(default)]
+    pub remedies: Vec<NextStep>,
+    /// The latest decision of the decision table; `None` unless this controller leads.
+    pub decision: Option<String>,
+    /// What an operator should repair although the migration goes on.
+    pub warnings: Vec<String>,
+    /// The codes of those warnings that have one.
+    #[serde(default)]
+    pub warning_codes: Vec<String>,
+    /// When this state, or the reason for staying in it, began, in milliseconds since 1970.
+    pub since_ms: Option<i64>,
+    /// How long something has kept the migration waiting, in milliseconds.
+    pub waiting_ms: Option<i64>,
+    /// How long until the next automatic retry, in milliseconds.
+    pub next_attempt_ms: Option<i64>,
+    /// How long until the migration is finalized automatically because no controller has the flag any more, in
+    /// milliseconds.
+    pub finalized_in_ms: Option<i64>,
+    /// Whether ZooKeeper is no longer needed and can be shut down: the migration is finalized.
+    pub zookeeper_may_go: bool,
+    /// How many attempts have failed in a row.
+    pub attempt: u32,
+    /// The cluster's id.
+    pub cluster_id: String,
+    /// The controller's node id.
+    pub node_id: i32,
+    /// The controller's data directory.
+    pub data_dir: String,
+    /// The id of the process that holds the data directory.
+    pub process: Option<u32>,
+    /// ZooKeeper's connect string.
+    pub zookeeper: Option<String>,
+    /// The log's metadata version, once it has one.
+    pub metadata_version: Option<String>,
+    /// End of the log (exclusive).
+    pub log_end_offset: i64,
+    /// The epoch of the log's last record.
+    pub log_epoch: i32,
+    /// How many records ZooKeeper is behind, once everything is copied and while its position is known.
+    pub lag_records: Option<i64>,
+    /// The age of the first record that ZooKeeper lacks, in milliseconds; 0 if it lacks none.
+    pub lag_ms: Option<i64>,
+    /// This controller's claim of ZooKeeper's controller role, while there is one.
+    pub claim: Option<ClaimReport>,
+    /// How many changes ZooKeeper has acknowledged since dual-write began in this process.
+    pub dual_write_records: u64,
+    /// The gate before the log; `None` unless this controller leads.
+    pub gate: Option<GateReport>,
+    /// What ZooKeeper can't hold of the log, or what is too large for it: the first hundred; empty without a process.
+    pub unrepresentable: Vec<String>,
+    /// How many such things there are, listed or not.
+    pub unrepresentable_count: u64,
+    /// What brokers have written to ZooKeeper and no log can hold: the first hundred; empty without a process.
+    pub held_back: Vec<HeldBackReport>,
+    /// How many such things there are, listed or not.
+    pub held_back_count: u64,
+    /// What old tools have requested in ZooKeeper and is not carried out; empty unless this controller dual-writes.
+    #[serde(default)]
+    pub ignored_requests: Vec<IgnoredRequestReport>,
+    /// What this controller has refused its clients, and what Kafka 4 will refuse them. Each controller has its own totals.
+    #[serde(default)]
+    pub client_requests: ClientRequestCounts,
+    /// How often this process found that another client had written where it was about to write.
+    pub foreign_writes: u64,
+    /// Whether the log is no longer kept back to ZooKeeper's position, so that the next resumption is a full sync.
+    pub hold_given_up: bool,
+    /// The copy made by this process, or its progress so far.
+    pub copy: Option<CopyReport>,
+    /// The last full sync of this process.
+    pub sync: Option<SyncedReport>,
+    /// Topics in the image.
+    pub topics: u64,
+    /// Partitions in the image.
+    pub partitions: u64,
+    /// The brokers in `/brokers/ids`.
+    pub brokers: Vec<BrokerReport>,
+    /// How far the restarts of the brokers are.
+    #[serde(default)]
+    pub modes: BrokerModes,
+    /// Whether a takeover is on trial, or not proved yet, so that the brokers may still get their own controller back.
+    #[serde(default)]
+    pub taking_over: bool,
+    /// Whether that takeover is a trial.
+    #[serde(default)]
+    pub on_trial: bool,
+    /// Where operators are taking the cluster.
+    #[serde(default)]
+    pub direction: RollDirection,
+    /// Whether a rollback or a hand-over has closed the log, so that no broker is served.
+    #[serde(default)]
+    pub sealed: bool,
+    /// How each live broker in ZooKeeper mode is served, as measured; `None` unless this controller leads and
+    /// everything is copied.
+    pub served: Option<Vec<ServedReport>>,
+    /// Brokers that are not ready for the migration, or that have warnings.
+    pub unready: Vec<UnreadyReport>,
+    /// Whether `reason` says no more than `unready` does.
+    #[serde(default)]
+    pub waits_for_brokers: bool,
+    /// Brokers that no controller serves.
+    pub unserved_brokers: Vec<i32>,
+    /// The voters of the metadata quorum.
+    pub controllers: Vec<ControllerReport>,
+    /// The metadata quorum; `None` without a process.
+    pub quorum: Option<QuorumReport>,
+}
+
+/// Something that brokers have written to ZooKeeper and no log can hold. It stays there unchanged.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HeldBackReport {
+    /// The znode's path.
+    pub path: String,
+    /// The config, if it is one, and why the log can't hold it.
+    pub reason: String,
+    /// What the operator can do about it.
+    pub next: String,
+}
+
+/// A broker that is not ready for the migration, or that has warnings.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct UnreadyReport {
+    /// The broker's id.
+    pub id: i32,
+    /// The broker's epoch in the log; `None` if it is not registered.
+    pub registered: Option<i64>,
+    /// Whether it is fenced in the log.
+    pub fenced: Option<bool>,
+    /// How many replicas are assigned to the broker.
+    pub replicas: u64,
+    /// Every reason why the migration waits for the broker.
+    pub reasons: Vec<String>,
+    /// What the operator should know about the broker.
+    pub warnings: Vec<String>,
+}
+
+/// A controller of the quorum.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ControllerReport {
+    /// The controller's id.
+    pub id: i32,
+    /// Whether it has `zookeeper.metadata.migration.enable`; `None` until it has announced that.
+    pub migration_enabled: Option<bool>,
+    /// The metadata versions that it supports.
+    pub metadata_versions: Option<String>,
+    /// A digest of its ZooKeeper settings, shortened.
+    pub zookeeper_fingerprint: Option<String>,
+}
+
+/// The gate before the log: how far ZooKeeper may be behind, and which changes wait for it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct GateReport {
+    /// How many records ZooKeeper may be behind (inclusive).
+    pub lag_records_max: u64,
+    /// How many milliseconds ZooKeeper may be behind (inclusive).
+    pub lag_ms_max: u64,
+    /// How long administrative changes have had to wait, in milliseconds; `None` while they need not.
+    pub closed_ms: Option<u64>,
+    /// Changes that wait now.
+    pub waiting: u64,
+    /// Changes that have had to wait.
+    pub waited: u64,
+    /// Changes that have given up waiting.
+    pub timed_out: u64,
+    /// The total time for which any change has been waiting for ZooKeeper, in milliseconds.
+    pub zookeeper_blocking_kraft_ms: u64,
+}
+
+/// A claim of ZooKeeper's controller role.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ClaimReport {
+    /// The epoch in `/controller_epoch`.
+    pub zk_epoch: i32,
+    /// The version of that znode, which every write checks.
+    pub zk_version: i32,
+    /// The quorum's epoch in which the role was claimed.
+    pub kraft_epoch: i32,
+}
+
+/// A broker in `/brokers/ids`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BrokerReport {
+    /// The broker's id.
+    pub id: i32,
+    /// The `host:port` of each listener, by the listener's name.
+    pub endpoints: BTreeMap<String, String>,
+    /// The broker's rack.
+    pub rack: Option<String>,
+    /// What is wrong with the broker's znode, if anything.
+    pub malformed: Option<String>,
+}
+
+/// A copy: what was copied, how long it took and what it cost.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub struct CopyReport {
+    /// Records copied, without those that begin and end the transaction.
+    pub records: u64,
+    /// Records copied, by Kafka's name for the record type.
+    pub by_type: BTreeMap<String, u64>,
+    /// Batches that they took in the log.
+    pub batches: u32,
+    /// Seconds in state ZK_MIGRATION.
+    pub seconds: f64,
+    /// Seconds spent waiting for ZooKeeper.
+    pub read_seconds: f64,
+    /// Seconds spent turning znodes into records.
+    pub transform_seconds: f64,
+    /// Seconds spent waiting for the log, the end of the transaction included.
+    pub append_seconds: f64,
+    /// Requests sent to ZooKeeper.
+    pub zookeeper_requests: u64,
+    /// Znodes read.
+    pub znodes_read: u64,
+    /// Bytes of data in the znodes read.
+    pub bytes_read: u64,
+    /// Topics that were left out because they are being deleted.
+    pub pending_deletions: u64,
+    /// What an operator should know: the first hundred warnings.
+    pub warnings: Vec<String>,
+    /// How many warnings there are, listed or not.
+    pub warning_count: u64,
+}
+
+/// A full sync of ZooKeeper with the image.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub struct SyncedReport {
+    /// Seconds in state SYNC_KRAFT_TO_ZK.
+    pub seconds: f64,
+    /// Entities compared.
+    pub compared: u64,
+    /// Entities created or changed.
+    pub written: u64,
+    /// Entities deleted.
+    pub deleted: u64,
+    /// What ZooKeeper can't hold.
+    pub unrepresentable: Vec<String>,
+    /// What an operator should know before a rollback: the first hundred warnings.
+    pub warnings: Vec<String>,
+}
+
+impl SyncedReport {
+    /// The report of a sync that took this long.
+    pub fn of(sync: &SyncReport, seconds: f64) -> Self {
+        Self {
+            seconds,
+            compared: sync.compared,
+            written: sync.written,
+            deleted: sync.deleted,
+            unrepresentable: sync.unrepresentable.iter().map(|it| format!("{}: {}", it.entity, it.reason)).collect(),
+            warnings: sync.warnings.iter().take(WARNINGS_MAX).cloned().collect(),
+        }
+    }
+}
+
+impl StatusReport {
+    /// Adds what ZooKeeper can't hold.
+    #[must_use]
+    pub fn with_unrepresentable(mut self, lost: &[UnrepresentableEntity]) -> Self {
+        self.unrepresentable_count = lost.len() as u64;
+        self.unrepresentable =
+            lost.iter().take(WARNINGS_MAX).map(|it| format!("{}: {}", it.entity, it.reason)).collect();
+        self
+    }
+}
+
+/// A request of an old tool that was not carried out.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct IgnoredRequestReport {
+    /// The znode's path.
+    pub path: String,
+    /// What the tool has asked for.
+    pub reason: String,
+    /// What the operator can do about it.
+    pub next: NextStep,
+}
+
+/// The health of a controller, in figures that cost the same however large the cluster is. A status contains more, but
+/// needs a look through the whole image.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct HealthReport {
+    /// Why this controller can't do its part now, or, on the leader, which broker does not work with it, or which
+    /// settings differ; `None` while all is well. Waiting for a broker or an operator is not such a reason, while the
+    /// brokers have a controller.
+    pub unfit: Option<String>,
+    /// The driver's state.
+    #[serde(with = "state_names")]
+    pub driver_state: DriverState,
+    /// The quorum's leader, as far as this controller knows.
+    pub leader: Option<i32>,
+    /// The quorum's epoch, also while there is no leader.
+    pub epoch: i32,
+    /// End of the log (exclusive).
+    pub log_end_offset: i64,
+    /// Up to which offset ZooKeeper has the log (exclusive), as far as this controller knows.
+    pub zookeeper_end_offset: Option<i64>,
+    /// How many records ZooKeeper is behind, once everything is copied and while its position is known.
+    pub lag_records: Option<i64>,
+    /// Seconds that this process has spent in full syncs of ZooKeeper.
+    pub sync_seconds: f64,
+}
+
+/// How the clients of one controller have fared. The totals outlast its process, and end with its log.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ClientRequestCounts {
+    /// When counting began, in milliseconds since 1970; 0 if this is not the report of a controller that counts.
+    pub since: i64,
+    /// What it has refused, by kind:
+    ///
+    /// - `login`: a failed login or TLS handshake;
+    /// - `CreateTopics.TOPIC_AUTHORIZATION_FAILED`: an error in a response, with the names of a broker's metrics;
+    /// - `Produce.v2`: a request or a version that it does not serve;
+    /// - `DescribeAcls.NETWORK_EXCEPTION`: it could not relay the request, and closed the connection so that the client asks
+    ///   a broker;
+    /// - `other`: anything new once there are a hundred kinds.
+    pub refused: BTreeMap<String, RequestTally>,
+    /// What it has allowed and Kafka 4 will refuse, by the request and what is wrong with it, such as
+    /// `CreateTopics.message.format.version` or `CreateTopics.v1`. Empty if the target is Kafka 3.9.
+    pub refused_by_kafka_4: BTreeMap<String, RequestTally>,
+}
+
+/// The requests of one kind.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RequestTally {
+    /// How many there were. A request counts once, however many topics it names.
+    pub count: u64,
+    /// When the last one came, in milliseconds since 1970.
+    pub last_at: i64,
+    /// The first few clients: `User:alice at 10.0.0.7`, or only the address.
+    pub clients: BTreeSet<String>,
+}
+
+/// How the leader serves one broker in ZooKeeper mode.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ServedReport {
+    /// The broker's id.
+    pub id: i32,
+    /// Up to which offset the broker has acknowledged the log (exclusive); `None` before its first answer.
+    pub told_offset: Option<i64>,
+    /// How many records the log has after `told_offset`, while a request is unanswered; 0 if the broker has answered
+    /// everything.
+    pub behind_records: i64,
+    /// How long the oldest unanswered request has waited, in milliseconds; `None` if there is none.
+    pub unanswered_ms: Option<i64>,
+    /// For which tasks the broker has not yet shown that it works with this controller, each as the rest of a sentence
+    /// that begins with "broker 1". Empty if it works with this controller.
+    pub lacks: Vec<String>,
+}
+
+impl ServedReport {
+    /// What the broker has not shown yet, as sentences.
+    pub fn sentences(&self) -> impl Iterator<Item = String> {
+        self.lacks.iter().map(|lack| format!("broker {} {lack}", self.id))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_status_lists_the_first_hundred_and_counts_all() {
+        let lost = |n: i32| UnrepresentableEntity { entity: format!("topic {n}"), reason: "too large".to_owned() };
+        let status = StatusReport::default().with_unrepresentable(&(0..120).map(lost).collect::<Vec<_>>());
+        assert_eq!((status.unrepresentable.len(), status.unrepresentable_count), (100, 120));
+    }
+}
