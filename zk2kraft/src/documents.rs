@@ -13,14 +13,12 @@ use terminal::wording::{ActionUsage, find_usage};
 
 use crate::ProgramVerb;
 
-/// Checks that docs/reference/cli.md, the pages behind it, or docs/guides/companion.md have the fields that a verb prints.
+/// Checks that docs/reference/cli.md or the pages behind it have the fields that a verb prints.
 pub(crate) fn assert_fields_are_documented<'a>(fields: impl IntoIterator<Item = &'a str>) {
     let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs");
     let pages = fs::read_dir(docs.join("reference/cli")).unwrap().map(|page| page.unwrap().path());
-    let text: String = pages
-        .chain(["reference/cli.md", "guides/companion.md"].map(|page| docs.join(page)))
-        .map(|page| fs::read_to_string(page).unwrap())
-        .collect();
+    let text: String =
+        pages.chain([docs.join("reference/cli.md")]).map(|page| fs::read_to_string(page).unwrap()).collect();
     for field in fields {
         assert!(text.contains(&format!("`{field}`")), "the reference does not have `{field}`");
     }
@@ -41,29 +39,27 @@ fn the_command_for_each_action_exists() {
     let path = || "/data".into();
     #[rustfmt::skip]
         let actions = [
-            ShowStatus, ShowStatusOf(path()), DumpLog(path()), TakeOver, TakeOverWithoutBroker, AwaitBroker, Verify, Mend, Finalize, HandOver,
+            ShowStatus, ShowStatusOf(path()), DumpLog(path()), TakeOver, CheckCluster, AwaitBroker, Verify, Mend, Finalize, HandOver,
             CallOffHandOver, TakeBack(path()), HandOverLeftBehind(path()), RollBack, RollBackWith(path()), PlanRollback, 
             OperatorAction::accept_for(checks::Code::MessagesLost, [1, 2]), OverruleZooKeeper, ServeNoBrokers, LogInAtBrokers,
         ];
     let required = |verb: &str| match verb {
-        "step controller" => " FILE",
-        "step hand-over" => " --to 4.4 --wait 1",
+        "controller run" => " FILE",
+        "controller hand-over" => " --data-dir DIR --wait 1",
+        "controller rollback" => " --data-dir DIR",
         _ => "",
     };
     for action in actions {
         let lines = match find_usage(&action) {
             ActionUsage::Run(arguments) => vec![arguments],
-            ActionUsage::Repeat(flag) => {
-                ["migrate", "status", "rollback", "step brokers", "step next", "step finalize", "step hand-over"]
-                    .map(|verb| format!("{verb}{} {}", required(verb), flag.trim_matches('`')))
-                    .into()
-            }
+            ActionUsage::Repeat(flag) => ["migrate", "status", "rollback", "controller rollback"]
+                .map(|verb| format!("{verb}{} {}", required(verb), flag.trim_matches('`')))
+                .into(),
             ActionUsage::Add(flag, verbs) => {
                 verbs.iter().map(|verb| format!("{verb}{} {flag}", required(verb))).collect()
             }
         };
         for line in lines {
-            let line = line.replace("ID", "1").replace("RELEASE", "4.4");
             let program = ProgramVerb::augment_subcommands(clap::Command::new("zk2kraft").no_binary_name(true));
             program.try_get_matches_from(line.split(' ')).unwrap_or_else(|error| panic!("{line}: {error}"));
         }

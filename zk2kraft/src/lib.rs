@@ -4,12 +4,10 @@
 //! - `ports` connects the stages of [`rollout`] with the machines of [`deployment`].
 //! - [`preflight`] gathers the facts for `check`, and `installation` is the day after.
 //! - [`export`] and `compose` convert a stopped cluster.
-//! - [`companion`] supports migrations by Apache Kafka's own controllers.
 //! - [`backup`] saves Kafka's part of a ZooKeeper to a file.
 
 pub mod backup;
 pub mod cli;
-pub mod companion;
 mod compose;
 #[cfg(test)]
 mod documents;

@@ -25,9 +25,9 @@ pub trait VerbSet: Subcommand {
 }
 
 /// The verbs that only hold other verbs.
-pub(crate) const VERB_GROUPS: [&str; 2] = ["step", "tool"];
+pub(crate) const VERB_GROUPS: [&str; 2] = ["tool", "controller"];
 
-/// Every verb that does something, with the words that name it, for example `step takeover`.
+/// Every verb that does something, with the words that name it, for example `tool backup`.
 pub fn all_verbs(program: &Command) -> impl Iterator<Item = (Vec<&str>, &Command)> {
     program.get_subcommands().flat_map(|verb| match VERB_GROUPS.contains(&verb.get_name()) {
         true => verb.get_subcommands().map(|inner| (vec![verb.get_name(), inner.get_name()], inner)).collect(),
@@ -60,7 +60,7 @@ pub fn command_line<V: VerbSet>(name: &'static str) -> Command {
         .about(V::ABOUT)
         .version(env!("CARGO_PKG_VERSION"))
         .after_help(
-            "Exit codes: 0 done, 1 failed, 2 wrong usage, 3 blocked, 4 divergence found, 5 damaged data or a broken invariant.",
+            "Exit codes: 0 done, 1 failed, 2 wrong usage, 3 blocked, 4 divergence found, 5 damaged data or a broken invariant, 6 the operator has steps to do.",
         )
         .subcommand_required(true)
         .arg_required_else_help(true)

@@ -5,7 +5,6 @@ use std::time::{Duration, Instant};
 
 use control_protocol::{ChangeReport, ControlRequest, ask};
 use controller::{StatusReport, VerifyReport};
-use deployment::fleet::{FleetView, compare_logs, members_in};
 use diagnostics::Failure;
 use kafka_config::Properties;
 use metadata_core::id::NodeId;
@@ -14,6 +13,7 @@ use serde_json::Value;
 use stand_ins::seed::{ClusterBlueprint, HeldBrokers, SeedOptions};
 use terminal::wording::describe_comparison;
 use terminal::{InterruptSignal, Shell, VerbOutcome, VerbResult};
+use testbed::local_quorum::{FleetView, compare_logs, members_in};
 use testbed::local_quorum::{LocalQuorum, LocalQuorumSpec};
 use testbed::subprocess;
 use testbed::zookeeper::{for_large_work, open_or_start, within};

@@ -203,7 +203,7 @@ impl FleetControllers {
     /// The directories of our controllers that have a status.
     pub(super) fn directories(&self) -> Vec<PathBuf> {
         match self {
-            Self::Ours { folder, .. } => IDS.iter().map(|id| folder.join(format!("controller-{id}"))).collect(),
+            Self::Ours { folder, .. } => IDS.iter().map(|id| folder.join(id.to_string())).collect(),
             Self::Kafkas(_) => Vec::new(),
         }
     }

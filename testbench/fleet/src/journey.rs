@@ -57,7 +57,7 @@ impl FleetMigration<'_> {
         let leadership = self.is_still_led(leadership).await?;
         if let Some(ports) = FleetPorts::of(self).filter(|_| restarts.is_none()) {
             self.wait_for_stage(&ports, StageName::Finalize).await?;
-            ports.begin(&[]).take_step(StageName::Finalize).await?;
+            ports.begin(&[]).migrate(StageName::Finalize).await?;
             self.report.finalize_seconds = ports.work_seconds.get();
             self.wait_for_full_state("the migration is finalized").await?;
             self.is_still_led(leadership).await?;
@@ -84,7 +84,7 @@ impl FleetMigration<'_> {
             }
             return Ok(());
         };
-        let rolled = ports.begin(&due).take_step(StageName::Brokers).await;
+        let rolled = ports.begin(&due).migrate(StageName::Brokers).await;
         self.report.restarts = ports.restarts.take();
         rolled?;
         let (last, asked) = (self.report.restarts.last().map_or(away, |it| it.broker), Instant::now());
@@ -216,7 +216,7 @@ impl FleetMigration<'_> {
         let proved = async {
             let Some(ports) = &ports else { return Ok(None) };
             self.wait_for_stage(ports, StageName::Takeover).await?;
-            ports.begin(&[]).take_step(StageName::Takeover).await.map(|_| ports.work_seconds.get())
+            ports.begin(&[]).migrate(StageName::Takeover).await.map(|_| ports.work_seconds.get())
         };
         let told = async {
             self.wait_until("the old controller has lost its role", || !self.brokers.govern_themselves()).await?;

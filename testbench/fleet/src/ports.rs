@@ -9,7 +9,8 @@ use async_trait::async_trait;
 use control_protocol::roll::RollQuestion;
 use control_protocol::{ControlRequest, HandOverOutcome, ask};
 use controller::BrokerModes;
-use deployment::fleet::{ControllerClient, ControllersArgs, data_dir};
+use deployment::controller_client::ControllerClient;
+use deployment::setup::example_file;
 use diagnostics::Failure;
 use kafka_config::kraft_mode::KafkaRelease;
 use metadata_core::id::{NodeId, TimestampMs};
@@ -18,6 +19,8 @@ use rollout::port::{
     ZooKeeperHealth, ZooKeeperState,
 };
 use rollout::{MigrationRoute, Rollout, RolloutOptions, RolloutPorts};
+use testbed::local_quorum::data_dir;
+use testbed::subprocess::find_own_program;
 
 use crate::controllers::{FleetControllers, IDS};
 use crate::journey::FleetMigration;
@@ -39,7 +42,13 @@ impl<'a> FleetPorts<'a> {
     /// `None` for Kafka's controllers, which know no stages.
     pub(super) fn of(fleet: &'a FleetMigration<'a>) -> Option<Self> {
         let FleetControllers::Ours { folder, .. } = &fleet.controllers else { return None };
-        let leader = ControllerClient::new(ControllersArgs::from_local_dir(folder));
+        let mut file = example_file();
+        file.cluster = fleet.brokers.cluster_id().to_owned();
+        file.reach = "env".to_owned();
+        file.controllers.hosts = IDS.map(|id| format!("controller-{id}")).into();
+        file.controllers.program = find_own_program().ok()?.display().to_string();
+        file.controllers.data_directory = folder.display().to_string();
+        let leader = ControllerClient::new(&file);
         Some(Self {
             fleet,
             folder,
@@ -215,7 +224,7 @@ impl ControllerServers for FleetPorts<'_> {
         refuse("hand_over_left_behind")
     }
 
-    async fn confirm_hand_over(&self, _: NodeId, _: KafkaRelease) -> Result<HandOverOutcome, Failure> {
+    async fn confirm_hand_over(&self, _: NodeId) -> Result<HandOverOutcome, Failure> {
         refuse("confirm_hand_over")
     }
 

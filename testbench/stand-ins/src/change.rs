@@ -2,11 +2,10 @@
 
 use std::path::Path;
 
-use control_protocol::{ChangeReport, ControlRequest, ask};
+use control_protocol::{ChangeReport, ControlRequest};
 use controller::change::{MetadataChange, QuotaOwner};
-use data_directory::data_dir::not_running;
-use deployment::fleet::find_leader_dir;
 use diagnostics::Failure;
+use testbed::ask_leader;
 use testbed::subprocess::RUN_MAX;
 use tokio::time::timeout;
 
@@ -21,9 +20,8 @@ pub async fn make_random_changes(data_dir: &Path, count: u64, seed: u64) -> Resu
 }
 
 async fn send(data_dir: &Path, request: &ControlRequest) -> Result<ChangeReport, Failure> {
-    let leader = find_leader_dir(data_dir).await?;
-    let answer = timeout(RUN_MAX, ask(&leader, request, |_| {})).await;
-    answer.map_err(|_| Failure::failed("a change was never answered"))??.ok_or_else(|| not_running(&leader))
+    let answer = timeout(RUN_MAX, ask_leader(data_dir, request)).await;
+    answer.map_err(|_| Failure::failed("a change was never answered"))?
 }
 
 /// The change that sets a user's quota, or deletes it.

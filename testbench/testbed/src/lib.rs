@@ -19,6 +19,8 @@ use clap::ValueEnum;
 use diagnostics::Failure;
 use local_process::free_port;
 
+pub use self::local_quorum::ask_leader;
+
 /// The name by which all programs of the test bench are called.
 pub const PROGRAM_NAME: &str = "cargo xtask";
 
@@ -41,14 +43,12 @@ impl fmt::Display for ControllerKind {
     }
 }
 
-/// A command line whose first word is the name of a verb, with `step` or `tool` before it if that is its home.
+/// A command line whose first word is the name of a verb, with `tool` before it if that is its home.
 pub fn typed<T: AsRef<str>>(arguments: &[T]) -> Vec<String> {
-    let (program, first) =
-        (zk2kraft::program::command_line::<zk2kraft::ProgramVerb>("zk2kraft"), arguments.first().map(AsRef::as_ref));
-    let mut homes = zk2kraft::program::all_verbs(&program)
-        .filter(|(words, _)| words.get(1).copied() == first)
-        .map(|(words, _)| words[0]);
-    homes.next().into_iter().chain(arguments.iter().map(AsRef::as_ref)).map(str::to_owned).collect()
+    let program = zk2kraft::program::command_line::<zk2kraft::ProgramVerb>("zk2kraft");
+    let first = arguments.first().map(AsRef::as_ref).unwrap_or_default();
+    let is_tool = program.find_subcommand("tool").is_some_and(|tools| tools.find_subcommand(first).is_some());
+    is_tool.then_some("tool").into_iter().chain(arguments.iter().map(AsRef::as_ref)).map(str::to_owned).collect()
 }
 
 /// A loopback port that is currently free.

@@ -63,12 +63,12 @@ pub fn controller_command(
     let settings = more.iter().fold(Properties::read(shared)?, |all, (key, value)| all.with(key, value));
     let file = data_dir.with_added_extension("properties");
     write_controller_file(&file, &settings, data_dir)?;
-    let mut command = build_verb_command(program, "controller");
+    let mut command = build_verb_command(program, "controller run");
     command.arg(file);
     Ok(command)
 }
 
-/// A command that runs this program with a verb. The child is killed when it is dropped.
+/// A command that runs this program with a verb, such as `controller status`. The child is killed when it is dropped.
 pub fn this_program(verb: &str) -> Result<Command, Failure> {
     Ok(build_verb_command(&find_own_program()?, verb))
 }
@@ -77,7 +77,8 @@ pub fn this_program(verb: &str) -> Result<Command, Failure> {
 pub fn build_verb_command(program: &Path, verb: &str) -> Command {
     let mut command = Command::new(program);
     command
-        .args(crate::typed(&[verb, "--json"]))
+        .args(crate::typed(&Vec::from_iter(verb.split(' '))))
+        .arg("--json")
         .stdin(Stdio::null())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
@@ -100,7 +101,7 @@ pub async fn wait_for_status(
 ) -> Result<(), Failure> {
     let deadline = Instant::now() + RUN_MAX;
     loop {
-        let mut status = this_program("status")?;
+        let mut status = this_program("controller status")?;
         status.arg("--data-dir").arg(data_dir);
         let (status, object) = run_for_output(status).await?;
         if status.success() && is_so(&object) {

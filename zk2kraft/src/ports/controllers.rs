@@ -150,16 +150,12 @@ impl ControllerServers for MachinePorts<'_> {
     }
 
     async fn hand_over_left_behind(&self, id: NodeId) -> Result<(), Failure> {
-        self.find_host(id)?.run_verb(shell_command!("step hand-over --left-behind")).await.map(drop)
+        self.find_host(id)?.run_verb(shell_command!("hand-over --left-behind")).await.map(drop)
     }
 
-    async fn confirm_hand_over(&self, id: NodeId, release: KafkaRelease) -> Result<HandOverOutcome, Failure> {
-        let flags = shell_command!(
-            "--to {} --wait {} --broker-client-config \"$own_file\"",
-            release.to_string(),
-            KAFKA_LEADER_TIMEOUT_SECONDS
-        );
-        self.run_verb(id, shell_command!("step hand-over {}", flags)).await.map_err(|failure| {
+    async fn confirm_hand_over(&self, id: NodeId) -> Result<HandOverOutcome, Failure> {
+        let flags = shell_command!("--wait {} --broker-client-config \"$own_file\"", KAFKA_LEADER_TIMEOUT_SECONDS);
+        self.run_verb(id, shell_command!("hand-over {}", flags)).await.map_err(|failure| {
             match self.setup.file.statefulset.as_ref().and_then(|_| self.name_log_command(id)) {
                 Some(command) => failure.next(format!("`{command}` has Kafka's log")),
                 None => {

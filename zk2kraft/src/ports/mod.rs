@@ -10,7 +10,7 @@ mod on_files;
 
 use std::cell::OnceCell;
 
-use deployment::fleet::{ControllerClient, ControllersArgs};
+use deployment::controller_client::ControllerClient;
 use deployment::hosts::{OwnProgram, TriedBrokers};
 use deployment::kubernetes::BrokerPods;
 use deployment::setup::MigrationSetup;
@@ -36,7 +36,7 @@ pub(crate) struct MachinePorts<'a> {
 impl<'a> MachinePorts<'a> {
     pub(crate) fn new(setup: &'a MigrationSetup, interrupt: InterruptSignal, shell: &'a Shell) -> Self {
         Self {
-            leader: ControllerClient::new(ControllersArgs::of_file(&setup.file)),
+            leader: ControllerClient::new(&setup.file),
             setup,
             pods: BrokerPods::of(setup),
             creating: Default::default(),

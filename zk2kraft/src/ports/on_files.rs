@@ -111,7 +111,7 @@ async fn run(case: impl AsyncFn(&dyn MachineProbe) -> Result<(), Failure>) -> Re
         stop_broker: command("stop broker"),
         start_broker: command("start broker new kafka.Kafka {config}"),
         start_old_broker: command("start broker old kafka.Kafka {config}"),
-        start_controller: command("start ours - controller {config}"),
+        start_controller: command("start ours - controller run {config}"),
         stop_controller: command("stop ours"),
         start_kafka_controller: command("start kafka new kafka.Kafka {config}"),
     };

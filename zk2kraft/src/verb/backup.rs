@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use deployment::setup::MigrationSetup;
 use terminal::{Shell, VerbOutcome, VerbResult};
 
 use super::output::OutputTarget;
@@ -14,7 +15,7 @@ const SHOWN_MAX: usize = 10;
 #[derive(clap::Args)]
 pub struct BackupArgs {
     #[command(flatten)]
-    pub(super) zookeeper: ZooKeeperArgs,
+    zookeeper: ZooKeeperArgs,
 
     /// The file to create, or - for standard output. Only you can read the file, because it contains credentials
     #[arg(long, value_name = "FILE")]
@@ -23,7 +24,12 @@ pub struct BackupArgs {
 
 pub(crate) async fn run(args: BackupArgs, shell: &Shell) -> VerbResult {
     let output = OutputTarget::begin_new(&args.to, shell)?;
-    let zookeeper = args.zookeeper.open(shell)?;
+    let setup = if args.zookeeper.is_named() { None } else { MigrationSetup::find()? };
+    let zookeeper = match &setup {
+        Some(setup) => ZooKeeperArgs::of_setup(setup).await?,
+        None => args.zookeeper,
+    };
+    let zookeeper = zookeeper.open(shell)?;
     let (backup, moved) = backup::read_until_stable(&zookeeper).await?;
     let mut outcome = VerbOutcome::done();
     if !moved.is_empty() {

@@ -1,6 +1,5 @@
-//! `zk2kraft tool connect`: the other end of a verb that runs on another machine.
+//! `zk2kraft controller connect`: the other end of a verb that runs on another machine.
 
-use std::io;
 use std::path::{Path, PathBuf};
 
 use diagnostics::Failure;
@@ -10,59 +9,29 @@ use tokio::net::UnixStream;
 
 #[derive(clap::Args)]
 pub struct ConnectArgs {
-    /// The controller's data directory on this machine, or its parent folder
+    /// The data directory of a controller on this machine
     #[arg(long, value_name = "DIR")]
     data_dir: PathBuf,
 }
 
-/// The directory itself, or those in it: as a service, a controller has a folder that is named
-/// after its id.
-fn list_candidates(dir: &Path) -> io::Result<Vec<PathBuf>> {
-    let is_data_dir = |dir: &Path| if dir.is_dir() { dir.join("meta.properties").try_exists() } else { Ok(false) };
-    if !dir.try_exists()? {
-        return Ok(Vec::new());
-    }
-    if is_data_dir(dir)? {
-        return Ok(vec![dir.to_owned()]);
-    }
-    let (mut found, mut unreadable) = (Vec::new(), None);
-    for entry in std::fs::read_dir(dir)? {
-        let path = entry?.path();
-        match is_data_dir(&path) {
-            Ok(is) => found.extend(is.then_some(path)),
-            Err(error) => unreadable = Some(error),
-        }
-    }
-    // The folder may have others that are closed to us, such as lost+found.
-    unreadable.filter(|_| found.is_empty()).map_or(Ok(found), Err)
-}
-
-async fn open(args: &ConnectArgs) -> Result<UnixStream, Failure> {
-    let there = args.data_dir.display();
-    let candidates = list_candidates(&args.data_dir).map_err(|error| {
+async fn open(data_dir: &Path) -> Result<UnixStream, Failure> {
+    let there = data_dir.display();
+    data_dir.join("meta.properties").try_exists().map_err(|error| {
         Failure::failed(format!("{there} can't be looked at"))
             .because(&error)
-            .next("run this as the controller's user or as root, for example with --reach 'ssh {host} sudo'")
+            .next("run this as the controller's user or as root: see `reach` in zk2kraft.toml")
     })?;
-    let mut running = Vec::new();
-    for dir in candidates {
-        running.extend(control_protocol::connect(&dir).await?);
-    }
-    match (running.pop(), running.is_empty()) {
-        (Some(stream), true) => Ok(stream),
-        (None, _) => Err(Failure::failed(format!("no controller runs in {there}"))
-            .next("`zk2kraft migrate` starts those of zk2kraft.toml")),
-        (Some(_), false) => {
-            Err(Failure::usage(format!("several controllers run in {there}")).next("name the directory of one"))
-        }
-    }
+    control_protocol::connect(data_dir).await?.ok_or_else(|| {
+        Failure::failed(format!("no controller runs in {there}"))
+            .next("`zk2kraft migrate` starts those of zk2kraft.toml")
+    })
 }
 
 /// Connects standard input and output with the controller's socket, until either side ends.
 pub(crate) async fn run(args: ConnectArgs) -> VerbResult {
     let lost = |error| Failure::failed("the connection broke").because(&error);
     let (mut input, mut output) = (stdin(), stdout());
-    let stream = match open(&args).await {
+    let stream = match open(&args.data_dir).await {
         Ok(stream) => stream,
         Err(failure) => {
             // The verb at the other end reads it as an answer.
@@ -86,7 +55,6 @@ pub(crate) async fn run(args: ConnectArgs) -> VerbResult {
 
 #[cfg(test)]
 mod on_files {
-    use std::fs;
     use std::os::unix::fs::symlink;
 
     use super::*;
@@ -95,17 +63,10 @@ mod on_files {
     #[tokio::test]
     async fn a_directory_that_can_not_be_looked_at_is_not_reported_as_one_without_a_controller() {
         let outer = tempfile::tempdir().unwrap();
-        let refusal =
-            async || open(&ConnectArgs { data_dir: outer.path().to_owned() }).await.unwrap_err().what().to_owned();
+        let refusal = async || open(outer.path()).await.unwrap_err().what().to_owned();
         assert!(refusal().await.starts_with("no controller runs in"));
 
-        let [closed, open] = ["3000", "3001"].map(|name| outer.path().join(name));
-        fs::create_dir(&closed).unwrap();
-        symlink("meta.properties", closed.join("meta.properties")).unwrap();
+        symlink("meta.properties", outer.path().join("meta.properties")).unwrap();
         assert!(refusal().await.ends_with("can't be looked at"));
-
-        fs::create_dir(&open).unwrap();
-        fs::write(open.join("meta.properties"), "").unwrap();
-        assert_eq!(list_candidates(outer.path()).unwrap(), [open]);
     }
 }

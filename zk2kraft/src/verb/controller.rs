@@ -1,4 +1,4 @@
-//! `zk2kraft step controller`: runs a controller in the foreground.
+//! `zk2kraft controller run`: runs a controller in the foreground.
 
 use std::path::{Path, PathBuf};
 use std::pin::pin;
@@ -332,7 +332,7 @@ async fn run_until_stopped(
         return follow(controller, FollowGoal::Stopped, topics, interrupt, shell).await;
     }
     shell.print_line(format_args!(
-        "dual-writing; `zk2kraft status --data-dir {}` shows the state, Ctrl-C stops it",
+        "dual-writing; `zk2kraft controller status --data-dir {}` shows the state, Ctrl-C stops it",
         config.data_dir.display()
     ));
     follow(controller, FollowGoal::Stopped, topics, interrupt, shell).await

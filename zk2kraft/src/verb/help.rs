@@ -4,37 +4,30 @@ use clap::{Arg, ArgAction, Command};
 
 use crate::program::VERB_GROUPS;
 
-const EXAMPLES: [&str; 30] = [
+const EXAMPLES: &[&str] = &[
     "init --broker b1 --controllers c1,c2,c3 --kafka /opt/kafka_2.13-4.4.0",
     "check --zookeeper zk1:2181/kafka",
     "migrate --until brokers",
     "status --follow",
     "rollback --dry-run",
-    "report --name payments --to report.html",
+    "retire --broker 4",
     "compose kafka --image apache/kafka:4.4.0",
     "export --zookeeper zk1:2181/kafka --data-dir DIR --controller one:9093",
-    "step start-controllers",
-    "step controller zk2kraft-3000.properties",
-    "step takeover --dry-run",
-    "step brokers --brokers 1,2",
-    "step retire --broker 4",
-    "step next --broker-config server.properties --write kraft.properties",
-    "step wait --broker 1",
-    "step verify",
-    "step finalize --dry-run",
-    "step hand-over --to 4.4",
-    "step start-kafka",
-    "step finish",
+    "tool verify",
     "tool rehearse --dump metadata.dump",
     "tool backup --to zookeeper.backup",
     "tool restore --zookeeper zk1:2181/kafka --from zookeeper.backup /config/users --dry-run",
     "tool agent --kafka /opt/kafka_2.13-4.4.0 --to /opt/zk2kraft-agent",
-    "tool voter --data-dir DIR remove 3002",
     "tool dump-log DIR",
-    "tool connect --data-dir DIR",
-    "tool listen c1:9093",
     "tool completions bash",
     "tool manual",
+    "controller run zk2kraft-3000.properties",
+    "controller status --data-dir /var/lib/zk2kraft/3000",
+    "controller rollback --data-dir /var/lib/zk2kraft/3000 --dry-run",
+    "controller hand-over --data-dir /var/lib/zk2kraft/3000 --wait 300",
+    "controller report --data-dir /var/lib/zk2kraft/3000 --to report.html",
+    "controller connect --data-dir /var/lib/zk2kraft/3000",
+    "controller listen c1:9093",
 ];
 
 const ACCEPT: (&str, &str) = ("accept", "Go on in spite of a finding, as in TOO_FEW_REPLICAS:orders");
@@ -87,15 +80,23 @@ pub(super) fn examples() -> impl Iterator<Item = (Vec<&'static str>, String)> {
         let count = if VERB_GROUPS.iter().any(|home| example.starts_with(home)) { 2 } else { 1 };
         (example.split(' ').take(count).collect(), format!("zk2kraft {example}"))
     };
-    EXAMPLES.into_iter().map(with_words)
+    EXAMPLES.iter().copied().map(with_words)
 }
 
 fn with_example(command: Command, words: &[&str], example: &str) -> Command {
-    match words.split_first() {
-        Some((word, rest)) => command
-            .mut_subcommands(|verb| if verb.get_name() == *word { with_example(verb, rest, example) } else { verb }),
-        None => shorten_help(command, &format!("Example:\n  {example}")),
+    let text = format!("Example:\n  {example}");
+    match words {
+        [name] => change_verb(command, name, |verb| shorten_help(verb, &text)),
+        [group, name] => {
+            change_verb(command, group, |group| change_verb(group, name, |verb| verb.after_help(text.clone())))
+        }
+        _ => command,
     }
+}
+
+/// Unlike `Command::mut_subcommand`, it keeps the order of the verbs.
+fn change_verb(command: Command, name: &str, change: impl Fn(Command) -> Command) -> Command {
+    command.mut_subcommands(|verb| if verb.get_name() == name { change(verb) } else { verb })
 }
 
 /// Ends the help with `example`. If the verb has everyday flags, the others move to `--help-all`.
@@ -147,9 +148,9 @@ mod tests {
     }
 
     #[test]
-    fn ten_verbs_are_shown_and_every_verb_has_an_example_that_can_be_typed() {
+    fn nine_verbs_are_shown_and_every_verb_has_an_example_that_can_be_typed() {
         let command = command_line::<ProgramVerb>("zk2kraft");
-        assert_eq!(command.get_subcommands().count(), 10);
+        assert_eq!(command.get_subcommands().filter(|verb| !verb.is_hide_set()).count(), 9);
         let verbs: Vec<_> = all_verbs(&command).map(|(words, _)| words).collect();
         assert_eq!(examples().map(|(words, _)| words).collect::<Vec<_>>(), verbs);
         examples().for_each(|(_, example)| assert_command_line_parses(&example));

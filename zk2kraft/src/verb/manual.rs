@@ -3,6 +3,7 @@
 
 use std::io::{self, Write as _};
 
+use clap::Command;
 use clap_complete::Shell as Kind;
 use clap_mangen::Man;
 use clap_mangen::roff::{Roff, bold, roman};
@@ -11,7 +12,7 @@ use terminal::{VerbOutcome, VerbResult};
 
 use super::ProgramVerb;
 use super::help::{DOCUMENTS, examples};
-use crate::program::{all_verbs, command_line};
+use crate::program::{VerbSet as _, all_verbs, command_line};
 
 /// The name under which the program is installed.
 const NAME: &str = "zk2kraft";
@@ -22,9 +23,23 @@ pub struct CompletionsArgs {
     shell: Kind,
 }
 
+/// The command line without its hidden verbs, which the generators would offer like any other.
+fn build_shown_command_line() -> Command {
+    let whole = command_line::<ProgramVerb>(NAME);
+    let shown_verbs = whole.get_subcommands().filter(|verb| !verb.is_hide_set());
+    Command::new(NAME)
+        .about(ProgramVerb::ABOUT)
+        .version(env!("CARGO_PKG_VERSION"))
+        .after_help(whole.get_after_help().cloned().unwrap_or_default())
+        .args(whole.get_arguments().cloned())
+        .subcommands(shown_verbs.cloned())
+        .subcommand_required(true)
+        .disable_help_subcommand(true)
+}
+
 pub(crate) fn completions(args: &CompletionsArgs) -> VerbResult {
     let mut text = Vec::new();
-    clap_complete::generate(args.shell, &mut command_line::<ProgramVerb>(NAME), NAME, &mut text);
+    clap_complete::generate(args.shell, &mut build_shown_command_line(), NAME, &mut text);
     print(&text)
 }
 
@@ -35,7 +50,7 @@ pub(crate) fn manual() -> VerbResult {
 /// There is only one page, so each verb gets a section. clap's own list of verbs would refer to a page for each.
 fn render_page() -> io::Result<Vec<u8>> {
     let mut text = Vec::new();
-    let command = command_line::<ProgramVerb>(NAME);
+    let command = build_shown_command_line();
     let page = Man::new(command.clone());
     page.render_title(&mut text)?;
     page.render_name_section(&mut text)?;
@@ -74,17 +89,19 @@ mod tests {
     #[test]
     fn the_manual_has_a_section_for_each_verb_and_refers_to_no_other_page() {
         let page = String::from_utf8(render_page().unwrap()).unwrap();
-        assert_eq!(page.matches("\n.SH \"ZK2KRAFT ").count(), all_verbs(&command_line::<ProgramVerb>(NAME)).count());
+        assert_eq!(page.matches("\n.SH \"ZK2KRAFT ").count(), all_verbs(&build_shown_command_line()).count());
+        assert!(!page.contains("ZK2KRAFT CONTROLLER"), "{page}");
         assert!(page.contains(".SH \"EXIT STATUS\"") && !page.contains("(1)"), "{page}");
     }
 
     #[test]
-    fn every_verb_can_be_completed() {
+    fn only_the_shown_verbs_are_completed() {
         for shell in [Kind::Bash, Kind::Zsh, Kind::Fish] {
             let mut text = Vec::new();
-            let mut command = command_line::<ProgramVerb>(NAME);
+            let mut command = build_shown_command_line();
             clap_complete::generate(shell, &mut command, NAME, &mut text);
             let text = String::from_utf8(text).unwrap();
+            assert!(!text.contains("left-behind"), "{shell}");
             for verb in command.get_subcommands() {
                 assert!(text.contains(verb.get_name()), "{shell}: {}", verb.get_name());
             }

@@ -1,12 +1,15 @@
-//! `zk2kraft migrate`: goes on from wherever the cluster is; and the steps that do one of its stages.
+//! `zk2kraft migrate`: goes on from wherever the cluster is.
+
+use std::time::Duration;
 
 use clap::builder::{PossibleValuesParser, TypedValueParser};
+use control_protocol::roll::RollQuestion;
 use deployment::setup::MigrationSetup;
 use metadata_core::id::NodeId;
-use rollout::{ClusterSurvey, RolloutOptions, StageName};
+use rollout::{RolloutOptions, StageName};
 use terminal::{InterruptSignal, Shell, VerbOutcome, VerbResult};
 
-use super::brokers::RestartArgs;
+use crate::cli::AcceptArgs;
 use crate::ports::MachinePorts;
 
 #[derive(clap::Args)]
@@ -34,6 +37,33 @@ pub struct MigrateArgs {
     cancel_rollback: bool,
 }
 
+/// Which brokers are restarted, and what is accepted.
+#[derive(clap::Args)]
+struct RestartArgs {
+    /// Restart only these brokers
+    #[arg(long, value_name = "ID,..", value_delimiter = ',')]
+    brokers: Vec<i32>,
+    /// Restart up to this many brokers of one rack at the same time, if every partition can be written meanwhile
+    #[arg(long, value_name = "COUNT", default_value_t = 1)]
+    at_once: usize,
+    /// How long a broker may take, in seconds, until it is back and everything is in sync
+    #[arg(long, value_name = "SECONDS", default_value_t = 1800)]
+    within: u64,
+    #[command(flatten)]
+    accept: AcceptArgs,
+}
+
+impl RestartArgs {
+    fn into_options(self) -> RolloutOptions {
+        let restarts = RollQuestion {
+            among: self.brokers.into_iter().collect(),
+            at_once: self.at_once,
+            ..RollQuestion::default()
+        };
+        RolloutOptions { restarts, within: Duration::from_secs(self.within), ..RolloutOptions::default() }
+    }
+}
+
 fn parse_stage() -> impl TypedValueParser<Value = StageName> {
     PossibleValuesParser::new(StageName::list_all().map(StageName::as_str))
         .try_map(|name| StageName::list_all().find(|it| it.as_str() == name).ok_or("there is no such stage"))
@@ -50,25 +80,14 @@ pub(crate) async fn run(args: MigrateArgs, shell: &Shell) -> VerbResult {
         ..args.restarts.into_options()
     });
     if args.dry_run {
-        rollout.check_stage(None).await?;
+        rollout.check_next_stage().await?;
         return Ok(VerbOutcome::done().add_line("this was a dry run: nothing was changed").field("dry_run", true));
     }
     let survey = rollout.migrate(args.until).await?;
-    Ok(conclude(&survey).field("roll_call", rollout.read_latest_roll_call()))
-}
-
-pub(super) fn conclude(survey: &ClusterSurvey) -> VerbOutcome {
-    VerbOutcome::done()
+    Ok(VerbOutcome::done()
         .field("stage", survey.stage())
         .field("can_be_undone", survey.controllers.can_be_undone())
-        .add_line(survey.summarize())
-}
-
-/// Does one stage without a question.
-pub(super) async fn run_stage(stage: StageName, shell: &Shell) -> VerbResult {
-    let setup = MigrationSetup::require()?;
-    let ports = MachinePorts::new(&setup, InterruptSignal::listen()?, shell);
-    Ok(conclude(
-        &ports.begin(RolloutOptions { is_confirmed: true, ..RolloutOptions::default() }).take_step(stage).await?,
-    ))
+        .field("restarted", rollout.list_restarted())
+        .field("roll_call", rollout.read_latest_roll_call())
+        .add_line(survey.summarize()))
 }

@@ -5,7 +5,6 @@ use std::path::PathBuf;
 use checks::{ClientInventory, group_findings};
 use chrono::Utc;
 use controller::audit;
-use deployment::fleet::{find_leader_dir, members_in};
 use deployment::setup::MigrationSetup;
 use diagnostics::{Failure, run_blocking};
 use metadata_core::image::MetadataImage;
@@ -18,7 +17,6 @@ use super::directory;
 use super::output::OutputTarget;
 use crate::backup;
 use crate::cli::ZooKeeperArgs;
-use crate::companion::KafkaDir;
 use crate::ports::MachinePorts;
 use crate::preflight::{CheckArgs, CheckResults, check_remaining_steps, save_remedies, summarize_by_severity};
 
@@ -95,7 +93,7 @@ async fn write_report(args: ReportArgs, shell: &Shell) -> VerbResult {
     let output = OutputTarget::begin(&args.to, shell)?;
     let mut report = begin_report(&args.examined, &args.night);
     let log = match &args.data_dir {
-        Some(data_dir) => Some(read(find_leader_dir(data_dir).await?).await?),
+        Some(data_dir) => Some(read(data_dir.clone()).await?),
         None => None,
     };
     match log {
@@ -131,8 +129,7 @@ async fn write_report(args: ReportArgs, shell: &Shell) -> VerbResult {
 
 /// The audit logs of the controllers on this machine, and those that were copied here.
 fn audit_logs(args: &ReportArgs) -> Vec<PathBuf> {
-    let members = args.data_dir.iter().flat_map(|folder| members_in(folder)).map(|member| member.data_dir);
-    let here = members.chain(args.data_dir.clone()).map(|dir| audit::audit_log_path(&dir)).filter(|file| file.exists());
+    let here = args.data_dir.iter().map(|dir| audit::audit_log_path(dir)).filter(|file| file.exists());
     here.chain(args.audit_log.iter().cloned()).collect()
 }
 
@@ -190,13 +187,8 @@ struct DirectoryContent {
 
 async fn read(data_dir: PathBuf) -> Result<DirectoryContent, Failure> {
     let reading = move || {
-        let kafkas = KafkaDir::open(&data_dir)?;
-        let is_kafkas = kafkas.is_some();
-        let cluster_id = match kafkas {
-            Some(dir) => dir.cluster_id,
-            None => directory::open(&data_dir)?.cluster_id,
-        };
-        let (account, image) = MigrationAccount::read(&data_dir, is_kafkas)?;
+        let cluster_id = directory::open(&data_dir)?.cluster_id;
+        let (account, image) = MigrationAccount::read(&data_dir, false)?;
         Ok(DirectoryContent { account, image, cluster_id })
     };
     run_blocking("the log was not read", reading).await

@@ -1,4 +1,4 @@
-//! `zk2kraft step retire`: forgets a broker that is gone for good.
+//! `zk2kraft retire`: forgets a broker that is gone for good.
 
 use deployment::setup::{FILE_NAME, MigrationSetup};
 use metadata_core::id::NodeId;

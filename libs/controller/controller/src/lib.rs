@@ -58,7 +58,9 @@ pub use self::inventory::ClusterInventory;
 #[cfg(feature = "test-requests")]
 pub use self::log_entrance::LogEntrance;
 pub use self::options::{BrokerServiceOptions, ControllerOptions};
-pub use self::process::{Controller, MonitoringServer, roll_back_on_disk};
+pub use self::process::{
+    Controller, MonitoringServer, StatusOnDisk, compare_on_disk, read_status_on_disk, roll_back_on_disk,
+};
 pub use self::report::measured_store::CopyTimes;
 pub use self::rollback::ShutdownReason;
 pub use self::startup::inspection::{ClusterSummary, inspect_cluster};
@@ -67,8 +69,8 @@ pub use self::compare::{ComparisonTarget, compare};
 pub use self::configure::{describe_controller, describe_controllers, read_client_security};
 pub use self::report::refusal::{explain_stop, reasons_of};
 pub use self::report::{peak_resident_bytes, peak_resident_bytes_of};
+pub use self::rollback::check_nothing_to_roll_back;
 pub use self::rollback::next_migration::set_aside;
-pub use self::rollback::{check_nothing_to_roll_back, describe_rollback_seal, roll_back_for_others};
 pub use self::startup::inspection::inspect_cluster_if_reachable;
 pub use self::startup::secret::secret_of;
 pub use self::startup::start::{gather_start_facts, refuse_start};

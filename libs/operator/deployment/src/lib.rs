@@ -6,11 +6,11 @@
 //! - [`containers`] reads a broker in a container, and [`kubernetes`] changes a StatefulSet.
 //! - [`restart`] is the gate that a broker's settings for KRaft mode must pass.
 //! - [`agent`] builds what such a broker needs beside releases before 3.5.
-//! - [`fleet`] finds the controllers, and talks to them.
+//! - [`controller_client`] finds the active controller, and sends it requests.
 
 pub mod agent;
 pub mod containers;
-pub mod fleet;
+pub mod controller_client;
 pub mod hosts;
 pub mod kubernetes;
 pub mod machine;

@@ -27,7 +27,12 @@ impl Rollout<'_> {
 
     /// Returns the survey which has shown that nothing more is due.
     async fn walk_forwards(&self, until: StageName) -> Result<ClusterSurvey, Failure> {
-        let mut survey = self.begin().await?;
+        let mut survey = self.show_first_survey().await?;
+        // A rollback needs running controllers too, so they can be started in either direction.
+        let only_starts_controllers = until == StageName::Controllers;
+        if !only_starts_controllers && !self.options.cancels_rollback {
+            self.find_due_stage(&survey)?;
+        }
         // Every run brings the controllers' files up to date, and starts those that are down.
         if let Some(first) = list_stages(&self.route).next().filter(|_| !survey.controllers.is_any_handed_over()) {
             _ = self.run_stage(first, &survey).await?;
@@ -37,6 +42,9 @@ impl Rollout<'_> {
             self.set_direction(RollDirection::Forward).await?;
             self.console.print_event("the rollback is called off");
             survey = self.survey().await;
+        }
+        if only_starts_controllers && survey.direction() == RollDirection::Back {
+            return Ok(survey);
         }
         let last = if self.options.restarts.among.is_empty() { until } else { until.min(StageName::Brokers) };
         let mut begun = Vec::new();
@@ -67,44 +75,23 @@ impl Rollout<'_> {
         Ok(survey)
     }
 
-    /// Does one stage, if those before it are done. Returns the survey at the end, which it has shown.
-    ///
-    /// # Errors
-    /// As [`Self::migrate`], or that stage is not due.
-    pub async fn take_step(&self, name: StageName) -> Result<ClusterSurvey, Failure> {
-        let survey = self.survey().await;
-        let stepping = async {
-            if let Some(stage) = self.find_step(name, &survey)? {
-                _ = self.run_stage(stage, &survey).await?;
-            }
-            Ok(self.survey().await)
-        };
-        self.conclude(stepping.await).await
-    }
-
-    /// Applies the checks of the stage `name`, or else of the next one, and changes nothing. Returns the survey, which
-    /// it has shown.
+    /// Applies the checks of the next stage, and changes nothing.
     ///
     /// # Errors
     /// That stage would be refused.
-    pub async fn check_stage(&self, name: Option<StageName>) -> Result<ClusterSurvey, Failure> {
-        let survey = self.begin().await?;
-        let stage = match name {
-            Some(name) => self.find_step(name, &survey)?,
-            None => survey.controllers.require_all_machines().and_then(|()| self.find_due_stage(&survey))?,
-        };
-        if let Some(stage) = stage {
+    pub async fn check_next_stage(&self) -> Result<(), Failure> {
+        let survey = self.show_first_survey().await?;
+        let due = self.find_due_stage(&survey)?;
+        survey.controllers.require_all_machines()?;
+        if let Some(stage) = due {
             self.print_lines(&self.run_unless_interrupted(stage.check(self, &survey)).await?);
         }
-        Ok(survey)
+        Ok(())
     }
 
-    async fn begin(&self) -> Result<ClusterSurvey, Failure> {
+    async fn show_first_survey(&self) -> Result<ClusterSurvey, Failure> {
         let survey = self.run_unless_interrupted(async { Ok(self.survey().await) }).await?;
         self.show(&survey);
-        if !self.options.cancels_rollback {
-            self.find_due_stage(&survey)?;
-        }
         Ok(survey)
     }
 
@@ -122,28 +109,6 @@ impl Rollout<'_> {
             return Err(Failure::blocked(format!("this can't be a trial: {why}")).next("leave out --trial"));
         }
         Ok(list_stages(&self.route).find(|it| !it.is_done(survey)))
-    }
-
-    /// The stage of this name, unless it is done. The controllers can be started for as long as they are ours, in
-    /// either direction.
-    fn find_step(
-        &self,
-        name: StageName,
-        survey: &ClusterSurvey,
-    ) -> Result<Option<&'static dyn MigrationStage>, Failure> {
-        let go_on = "`zk2kraft migrate` goes on from where the cluster is";
-        if name == StageName::Controllers {
-            return match survey.controllers.is_any_handed_over() {
-                true => Err(Failure::blocked("the log was handed over to Kafka's controllers").next(go_on)),
-                false => Ok(list_stages(&self.route).next()),
-            };
-        }
-        match self.find_due_stage(survey)? {
-            Some(due) if due.name() < name => {
-                Err(Failure::blocked(format!("the stage {} comes first, and is not done", due.name())).next(go_on))
-            }
-            due => Ok(due.filter(|it| it.name() == name)),
-        }
     }
 
     async fn run_stage(&self, stage: &dyn MigrationStage, survey: &ClusterSurvey) -> StageResult {

@@ -120,7 +120,7 @@ pub(crate) fn advise_on_absent_broker(id: i32) -> String {
 }
 
 pub(crate) fn advise_on_retirement(id: i32) -> String {
-    format!("if it is gone for good, move its replicas to other brokers, and run `zk2kraft step retire --broker {id}`")
+    format!("if it is gone for good, move its replicas to other brokers, and run `zk2kraft retire --broker {id}`")
 }
 
 /// The way on, if the file that we wrote for KRaft mode was replaced with one that is not.

@@ -45,8 +45,8 @@ pub enum OperatorAction {
     DumpLog(PathBuf),
     /// Take the brokers over.
     TakeOver,
-    /// Take them over, except for some.
-    TakeOverWithoutBroker,
+    /// Check the cluster, and see what to do about each finding.
+    CheckCluster,
     /// Wait until a restarted broker is back.
     AwaitBroker,
     /// Compare ZooKeeper with the log.

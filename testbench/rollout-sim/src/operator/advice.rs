@@ -89,7 +89,7 @@ pub(super) fn find_command(
     let advises = |action| failure.remedies().iter().any(|it| it.action.as_ref() == Some(&action));
     let dead = BROKER_IDS
         .into_iter()
-        .find(|id| world.brokers[id].is_dead && text.contains(&format!("`zk2kraft step retire --broker {id}`")));
+        .find(|id| world.brokers[id].is_dead && text.contains(&format!("`zk2kraft retire --broker {id}`")));
     let is_stuck = text.contains("BROKER_LEFT_BEHIND")
         && BROKER_IDS.iter().any(|id| world.brokers[id].is_dead && text.contains(&format!("broker {id}")));
     let lost = CONTROLLER_IDS.into_iter().find(|id| text.contains(&format!("--lost-log {id}")));
@@ -107,7 +107,7 @@ pub(super) fn find_command(
         _ if advises(OperatorAction::RollBack) || text.contains("`zk2kraft rollback` re") => {
             (FollowedAdvice::RollbackFirst, TypedCommand::Rollback)
         }
-        _ if text.contains("`zk2kraft step start-controllers`") => {
+        _ if text.contains("`zk2kraft migrate --until controllers`") => {
             (FollowedAdvice::ControllersFirst, TypedCommand::StartControllers)
         }
         _ => return None,

@@ -158,7 +158,7 @@ impl SimOperator<'_> {
             TypedCommand::Retire(id) => return rollout.retire_broker(NodeId(id)).await.map(|()| true),
             TypedCommand::Status => (rollout.survey().await.require_controller().map(|()| String::new())?, true),
             TypedCommand::Rollback | TypedCommand::RollbackDespiteBrokers => (rollout.roll_back().await?, true),
-            TypedCommand::StartControllers => (rollout.take_step(StageName::Controllers).await?.summarize(), true),
+            TypedCommand::StartControllers => (rollout.migrate(StageName::Controllers).await?.summarize(), true),
             TypedCommand::Migrate(until) => {
                 rollout.migrate(until).await.map(|it| (it.summarize(), it.stage().is_none_or(|it| it > until)))?
             }

@@ -134,7 +134,7 @@ impl ControllerServers for SimPorts<'_> {
         .await
     }
 
-    async fn confirm_hand_over(&self, id: NodeId, _: KafkaRelease) -> Result<HandOverOutcome, Failure> {
+    async fn confirm_hand_over(&self, id: NodeId) -> Result<HandOverOutcome, Failure> {
         self.call("confirm_hand_over", |world| {
             reach_kafka(world, id).map(|_| HandOverOutcome {
                 leader: id.0,

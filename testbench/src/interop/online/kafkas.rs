@@ -1,18 +1,25 @@
 //! The operator who follows Kafka's documentation, with Kafka's own controllers.
 
 use std::fs;
+use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
 use cluster::broker_mode::{set_kraft_mode, set_migration_mode};
 use cluster::{FIRST_CONTROLLER, PASSWORD_ENCODER_SECRET, SUPER_USERS, TOKEN_SECRET, TestBroker, failed, wait_until};
+use control_protocol::VerifyReport;
 use controller::control::ProgressReporter;
-use controller::{ComparisonDetail, RollbackOrder, inspect_cluster};
-use diagnostics::{ExitStatus, Failure};
+use controller::{ComparisonDetail, ComparisonTarget, compare, inspect_cluster, zk_store};
+use data_directory::on_disk::LogOnDisk;
+use diagnostics::Failure;
+use fencing::{FixedQuorum, QuorumIdentity};
 use metadata_core::id::NodeId;
+use terminal::wording::describe_comparison;
 use testbed::kafka::{KafkaInstallation, KafkaProgram, Properties, TestedRelease};
+use tokio::time::sleep;
+use zk_session::ZkOp;
 use zk_session::config::ZkSettings;
 use zk2kraft::cli::ZooKeeperTarget;
-use zk2kraft::companion::{self, CompanionReport, CompanionStatus, KafkaDir};
 
 use super::{BROKERS, MigrationPhase, OnlineMigration};
 
@@ -24,6 +31,12 @@ const DUAL_WRITE: &str = "to DUAL_WRITE state";
 /// What a ZooKeeper-mode broker logs when it receives metadata (`state.change.logger`), followed by the controller's
 /// id.
 const UPDATE: &str = "in response to UpdateMetadata request sent by controller ";
+
+const COMPARISONS_MAX: u32 = 10;
+const COMPARISON_PAUSE: Duration = Duration::from_millis(500);
+
+/// More than Kafka's controllers hold in any run.
+const ELECTIONS_MAX: i32 = 1000;
 
 /// Whether the last state in a controller's log is dual write.
 pub(super) fn is_in_dual_write(log: &str) -> bool {
@@ -152,7 +165,6 @@ impl OnlineMigration<'_> {
         self.wait_for_leader(None).await?;
         if kafka.release() == TestedRelease::V3_6 {
             // These don't register, so one that was started late would never be asked whether it is ready.
-            // `zk2kraft status` gives operators the same advice.
             self.pause_leader(false).await?;
         }
         Ok(())
@@ -162,30 +174,34 @@ impl OnlineMigration<'_> {
         ZooKeeperTarget::new(ZkSettings::from_properties(&self.controllers_file, &|_| Ok(String::new()))?)
     }
 
-    /// The directory of a controller, for reading only.
-    fn open_directory(&self, id: NodeId) -> Result<KafkaDir, Failure> {
-        let path = self.cluster.controllers.data_dir(id);
-        KafkaDir::open(&path)?.ok_or_else(|| Failure::failed(format!("no controller has run in {}", path.display())))
+    /// Compares every znode with the leader's log while the controllers run. Returns how many were compared, and what
+    /// still differs after [`COMPARISONS_MAX`] tries.
+    pub(super) async fn verify_kafkas_log(&self) -> Result<(u64, Option<String>), Failure> {
+        let data_dir = self.cluster.controllers.data_dir(self.wait_for_leader(None).await?);
+        let mut tries = 1;
+        let mut report = self.compare_with_log(&data_dir).await;
+        // Kafka writes to ZooKeeper after the log, and may delete a segment while it is read.
+        while tries < COMPARISONS_MAX && !report.as_ref().is_ok_and(|it| it.total.divergent == 0) {
+            sleep(COMPARISON_PAUSE).await;
+            report = self.compare_with_log(&data_dir).await;
+            tries += 1;
+        }
+        let report = report?;
+        let differences = (report.total.divergent > 0).then(|| describe_comparison(&report).join("; "));
+        Ok((report.total.compared, differences))
     }
 
-    /// Compares every znode with the leader's log, like `zk2kraft step verify`, while the controllers run. Returns how
-    /// many were compared, and what differs or is still awaited.
-    pub(super) async fn verify_kafkas_log(&self) -> Result<(u64, Option<String>), Failure> {
-        let (zookeeper, dir) = (&self.open_zookeeper()?, self.open_directory(self.wait_for_leader(None).await?)?);
+    async fn compare_with_log(&self, data_dir: &Path) -> Result<VerifyReport, Failure> {
+        let ZooKeeperTarget { settings, connector } = self.open_zookeeper()?;
+        let cluster_id = inspect_cluster(connector.as_ref()).await?.cluster_id;
+        let log = LogOnDisk::read_async(data_dir, None).await?;
+        let voters = self.cluster.controllers.ids().collect();
+        let quorum = Arc::new(FixedQuorum::new(QuorumIdentity::for_apache_kafka(&cluster_id), voters));
+        let store = zk_store(Arc::clone(&connector), &settings, quorum, log.image.metadata_version_or_lowest(), None);
+        let target = ComparisonTarget { store: &store, connector: connector.as_ref(), settings: &settings };
+        let detail = ComparisonDetail { differences_max: 20, secrets: false };
         let (reporter, _reports) = ProgressReporter::new();
-        let showing = ComparisonDetail { differences_max: 20, secrets: false };
-        let report = companion::compare(&dir, zookeeper, showing, &reporter).await?;
-        let CompanionStatus { stage, waits_for, .. } = CompanionReport::read(&dir, Some(zookeeper)).await?.standing;
-        let odd = report.total.divergent > 0 || !waits_for.is_empty();
-        let told = || {
-            format!(
-                "{} {}: {}",
-                stage.name(),
-                waits_for.join("; "),
-                terminal::wording::describe_comparison(&report).join("; ")
-            )
-        };
-        Ok((report.total.compared, odd.then(told)))
+        compare(target, &log.image, log.end.end_offset.0, detail, &reporter).await
     }
 
     /// Brokers in KRaft mode return to migration mode, the role is given back, and the migration settings are removed.
@@ -208,46 +224,19 @@ impl OnlineMigration<'_> {
         fs::remove_dir_all(folder).map_err(Failure::unwritten(folder))
     }
 
-    /// Stops the controllers, and gives the role back like `zk2kraft rollback`.
+    /// Stops the controllers, and deletes their znodes. Kafka's documentation does not raise the controller's epoch,
+    /// but a broker ignores the partitions that were written in a higher one.
     async fn give_role_back(&mut self) -> Result<(), Failure> {
-        let (zookeeper, dir) = (self.open_zookeeper()?, self.open_directory(NodeId(FIRST_CONTROLLER))?);
-        let order = RollbackOrder { dry_run: false, election_max: Duration::from_secs(60), despite_brokers: false };
-        let (reporter, _reports) = ProgressReporter::new();
-        let early = companion::roll_back(&dir, &zookeeper, order, &reporter).await;
-        if !early.is_err_and(|failure| failure.exit() == ExitStatus::Blocked) {
-            return Err(Failure::damaged("the role was taken from running controllers"));
-        }
         self.cluster.controllers.stop_kafkas(|_| true).await?;
-        // The controller that was stopped last has the whole log.
-        let mut newest = dir;
-        let mut end = newest.read(None).await?.end;
-        for id in self.cluster.controllers.ids() {
-            let other = self.open_directory(id)?;
-            let its_end = other.read(None).await?.end;
-            if (its_end.epoch, its_end.end_offset) > (end.epoch, end.end_offset) {
-                (newest, end) = (other, its_end);
-            }
-        }
-        // Without a controller, neither the restarts nor the deletions of this run can be checked, and the refusal must
-        // name both.
-        let plan =
-            companion::roll_back(&newest, &zookeeper, RollbackOrder { dry_run: true, ..order }, &reporter).await?;
-        let unforced = companion::roll_back(&newest, &zookeeper, order, &reporter).await;
-        let is_refused = unforced.is_err_and(|failure| failure.exit() == ExitStatus::Blocked);
-        let names_all = plan.unseen_restarts == plan.alive && plan.leftover_replicas.keys().eq(&plan.alive);
-        if !is_refused || !names_all || !plan.in_kraft_mode.is_empty() {
-            return Err(Failure::damaged(
-                "the rollback was not refused for the brokers' restarts and the deleted topics",
-            )
-            .why(format!("{plan:?}")));
-        }
-        // No machine was down, and no disk has failed.
-        let order = RollbackOrder { despite_brokers: true, ..order };
-        let report = companion::roll_back(&newest, &zookeeper, order, &reporter).await?;
-        match report.elected {
-            Some(_) if report.troubles.is_empty() => Ok(()),
-            _ => Err(Failure::failed("no broker is the controller after the rollback").whys(report.troubles)),
-        }
+        let session = self.open_zookeeper()?.connector.connect().await.map_err(failed("there is no session"))?;
+        let epoch = session.get_data("/controller_epoch").await.map_err(failed("the epoch can't be read"))?;
+        let epoch: i32 = String::from_utf8_lossy(&epoch.data).parse().map_err(failed("the epoch is not a number"))?;
+        let operations = vec![
+            ZkOp::set_data("/controller_epoch", (epoch + ELECTIONS_MAX).to_string(), None),
+            ZkOp::delete("/migration", None),
+            ZkOp::delete("/controller", None),
+        ];
+        session.multi(operations).await.map(drop).map_err(failed("the role can't be given back"))
     }
 }
 

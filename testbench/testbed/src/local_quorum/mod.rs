@@ -1,12 +1,14 @@
 //! Several controllers on this machine, each a process of its own, that can be killed, paused and started again.
 
+mod directories;
+mod log_comparison;
 mod member;
+mod view;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use deployment::fleet::{FleetView, MemberView, data_dir, query_member};
 use diagnostics::Failure;
 use kafka_config::controller_config::keys;
 use kafka_config::{Properties, QuorumVoters};
@@ -14,7 +16,10 @@ use local_process::free_port;
 use metadata_core::id::NodeId;
 use tokio::time::{Instant, sleep, timeout};
 
+pub use self::directories::{FleetMember, ask_leader, data_dir, find_leader_dir, members_in};
+pub use self::log_comparison::{LogAgreement, compare_logs};
 pub use self::member::MemberProcess;
+pub use self::view::{FleetView, MemberView, query_member};
 
 /// The pause between two looks at them.
 const LOOK_EVERY: Duration = Duration::from_millis(10);
@@ -32,7 +37,7 @@ pub struct LocalQuorumSpec {
     pub ids: Vec<NodeId>,
     /// The settings that their files have in common.
     pub settings: Properties,
-    /// The flags of `zk2kraft step controller`.
+    /// The flags of `zk2kraft controller run`.
     pub flags: Vec<String>,
     /// Where each of them listens for brokers; `None` if they serve none.
     pub brokers: Option<QuorumVoters>,
@@ -94,7 +99,7 @@ impl LocalQuorum {
         }
         let file = self.log_file(id).with_extension("properties");
         write_controller_file(&file, &settings, &self.data_dir(id))?;
-        let arguments = ["step".to_owned(), "controller".to_owned(), file.display().to_string(), "--json".to_owned()];
+        let arguments = ["controller".to_owned(), "run".to_owned(), file.display().to_string(), "--json".to_owned()];
         let arguments = [&arguments[..], &self.spec.flags].concat();
         let process = MemberProcess::start(&self.spec.program, &arguments, &self.log_file(id))?;
         self.members.insert(id, process);

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use control_protocol::{ChangeReport, ControlRequest, ask};
 use controller::{RollbackReport, StatusReport, VerifyReport};
-use deployment::fleet::{FleetView, compare_logs, find_leader_dir, members_in};
 use metadata_core::id::NodeId;
 use stand_ins::seed::PASSWORD_ENCODER_SECRET;
+use testbed::local_quorum::{FleetView, compare_logs, find_leader_dir, members_in};
 use testbed::local_quorum::{LocalQuorum, LocalQuorumSpec};
 use zk_servers::server::ZkServer;
 

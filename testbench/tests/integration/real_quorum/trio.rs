@@ -10,7 +10,6 @@ use controller::change::MetadataChange;
 use controller::control::ProgressReporter;
 use controller::{ComparisonDetail, Controller, ControllerOptions, StatusReport, VerifyReport, inspect_cluster};
 use data_directory::data_dir::DataDir;
-use deployment::fleet::{FleetMember, compare_logs};
 use diagnostics::Failure;
 use kafka_config::Properties;
 use local_process::free_port;
@@ -21,6 +20,7 @@ use stand_ins::seed::{ClusterBlueprint, PASSWORD_ENCODER_SECRET, SeedOptions};
 use store_kraft::{PeerOptions, QuorumTimeouts};
 use tempfile::TempDir;
 use terminal::{InterruptSignal, ProgressDisplay};
+use testbed::local_quorum::{FleetMember, compare_logs};
 use testbench::zk_history::{HistoryVerdict, ZkHistory};
 use tokio::time::{sleep, timeout};
 use zk_servers::proxy::FaultProxy;
@@ -127,7 +127,7 @@ impl Trio {
     }
 
     pub(crate) fn data_dir(&self, id: NodeId) -> PathBuf {
-        self.folder.path().join(format!("controller-{id}"))
+        self.folder.path().join(id.to_string())
     }
 
     pub(crate) fn options(&self, id: NodeId) -> ControllerOptions {

@@ -4,6 +4,7 @@
 mod hand_over;
 mod metrics;
 mod monitoring_server;
+mod on_disk;
 mod operations;
 mod requests;
 mod restarts;
@@ -37,6 +38,7 @@ use zk_session::ZkConnector;
 use zk_session::config::ZkSettings;
 
 pub use self::monitoring_server::MonitoringServer;
+pub use self::on_disk::{StatusOnDisk, compare_on_disk, read_status_on_disk};
 pub use self::rollback::roll_back_on_disk;
 use crate::changes::ChangeRules;
 use crate::compare::estimate_znode_count;

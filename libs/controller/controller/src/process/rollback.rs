@@ -18,6 +18,7 @@ use store_kraft::{KraftLog, QuorumLog};
 use store_zk::ZkStore;
 use tokio::time::{Instant, sleep};
 
+use super::on_disk::check_same_cluster;
 use super::{Controller, explain_open_failure};
 use crate::options::ControllerOptions;
 use crate::rollback::report::RollbackTarget;
@@ -83,12 +84,13 @@ impl Controller {
 /// is half written, as a controller would.
 ///
 /// # Errors
-/// As [`Controller::roll_back`]; or the directory is in use, damaged or can't be read.
+/// As [`Controller::roll_back`]; or the directory is in use, damaged, can't be read, or belongs to another cluster.
 pub async fn roll_back_on_disk(
     options: ControllerOptions,
     data_dir: DataDir,
     order: RollbackOrder,
 ) -> Result<RollbackReport, Failure> {
+    check_same_cluster(&options, &data_dir).await?;
     let log = match KraftLog::open(options.log_options(&data_dir)).await {
         Ok(log) => Arc::new(log) as Arc<dyn QuorumLog>,
         // One of several controllers can't open its log alone, and need not once the rollback is done.

@@ -31,8 +31,8 @@ const CHECKED_WITHIN: Duration = Duration::from_secs(10);
 const PROBED_WITHIN: Duration = Duration::from_secs(300);
 
 /// Advice on how to proceed without an unreachable broker.
-const LEAVE_OUT: &str = "a broker that is down or can't be reached can be left out; it must then run once more in \
-    ZooKeeper mode before it is restarted into KRaft mode";
+const ABSENT_BROKER_ADVICE: &str = "start a broker that is down, and make one reachable that is not; if it is gone for good, \
+    stop it, and see how to move its replicas to the others";
 
 impl Controller {
     /// Whether no takeover is under way: every one was proved, or there was none. An order that can't be read is not
@@ -143,7 +143,7 @@ impl Controller {
         let old_release = self.check_settings_for_go().await?;
         if !is_ready {
             let now = status.borrow();
-            return Err(add_leave_out_advice(refused(obstacles(&now, without)), &now));
+            return Err(add_absence_advice(refused(obstacles(&now, without)), &now));
         }
         self.check_deletions().await?;
         migration::copy::rehearse(self.store.as_ref()).await.map_err(|error| refused(describe_error_chain(&error)))?;
@@ -274,11 +274,11 @@ fn obstacles(status: &MigrationStatus, without: &BTreeSet<i32>) -> Vec<String> {
     }
 }
 
-/// If a broker is down or unreachable, adds the advice to leave it out.
-fn add_leave_out_advice(refusal: Failure, status: &MigrationStatus) -> Failure {
+/// If a broker is down or unreachable, adds what to do about it.
+fn add_absence_advice(refusal: Failure, status: &MigrationStatus) -> Failure {
     match status.assessment.iter().flat_map(|it| &it.brokers).flat_map(|it| &it.unready).any(UnreadyReason::is_absence)
     {
-        true => refusal.next_by(OperatorAction::TakeOverWithoutBroker, LEAVE_OUT),
+        true => refusal.next_by(OperatorAction::CheckCluster, ABSENT_BROKER_ADVICE),
         false => refusal,
     }
 }
@@ -304,7 +304,7 @@ fn report_verdict(
                 ))
         }
         TakeoverVerdict::Proved => Ok(report),
-        TakeoverVerdict::NotTakenOver { why } => Err(add_leave_out_advice(
+        TakeoverVerdict::NotTakenOver { why } => Err(add_absence_advice(
             Failure::blocked("the brokers are not taken over")
                 .whys(why)
                 .next("fix these problems, then run the same command again; until then nothing happens"),

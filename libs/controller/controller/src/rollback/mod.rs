@@ -420,21 +420,6 @@ impl EndingError {
     }
 }
 
-/// Rolls back other controllers than ours, which have stopped.
-///
-/// # Errors
-/// As [`crate::Controller::roll_back`].
-pub async fn roll_back_for_others(
-    ports: RollbackPorts,
-    store: Arc<ZkStore>,
-    cluster_id: &str,
-    zookeeper: String,
-    order: RollbackOrder,
-) -> Result<RollbackReport, Failure> {
-    let place = RollbackTarget { cluster_id: cluster_id.to_owned(), data_dir: None, zookeeper };
-    RollbackJob::at_rest(ports, store, place, order).run().await
-}
-
 /// Checks ZooKeeper for a data directory that does not exist: there must be no trace of a migration.
 ///
 /// # Errors
@@ -483,7 +468,7 @@ pub async fn check_nothing_to_roll_back(
 }
 
 /// Why no controller may start in this directory, for commands that only read; `None` if one may.
-pub fn describe_rollback_seal(data_dir: &Path) -> Option<String> {
+pub(crate) fn describe_rollback_seal(data_dir: &Path) -> Option<String> {
     match RollbackSeal::read(data_dir) {
         Ok(seal) => seal.map(|seal| seal.describe()),
         Err(failure) => Some(failure.to_string()),

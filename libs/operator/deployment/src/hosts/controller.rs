@@ -25,7 +25,7 @@ use super::inspection::{
 };
 use super::plugin_trial::{PluginTrial, find_broken_plugin};
 use super::units::{controller_unit, kafka_service};
-use crate::fleet::ControllerTarget;
+use crate::controller_client::RemoteController;
 use crate::kubernetes::{START_COMMAND, STOP_COMMAND};
 use crate::machine::{RemoteMachine, ScriptOutput, ShellScript, checksum, encode, read_release};
 use crate::restart::parse_storage_tool_output;
@@ -150,7 +150,7 @@ impl<'a> ControllerHost<'a> {
     /// # Errors
     /// The machine can't be reached, or its data directory belongs to another cluster or controller.
     pub async fn read_state(&self) -> Result<ControllerState, Failure> {
-        let place = ControllerTarget::of_member(self.file, self.id, self.host());
+        let place = RemoteController::new(self.file, self.id, self.host());
         let (output, status) =
             tokio::join!(self.call(shell_command!("read_state")), place.ask(&ControlRequest::Status));
         let (output, data_dir) = (output?, format!("{}:{}", self.host(), self.file.controllers.data_dir(self.id)));
@@ -426,7 +426,7 @@ impl<'a> ControllerHost<'a> {
         self.machine.run_to_end(&self.script().then(call)).await.map(drop)
     }
 
-    /// Runs a verb there, on the controller's directory, and returns its object. `flags` may name `"$data"` and
+    /// Runs a verb of `zk2kraft controller` there, on the controller's directory, and returns its object. `flags` may name `"$data"` and
     /// `"$kafka_file"`.
     ///
     /// # Errors
@@ -434,7 +434,7 @@ impl<'a> ControllerHost<'a> {
     pub async fn run_verb(&self, flags: ShellCommand) -> Result<Value, Failure> {
         let output = self
             .machine
-            .run_to_end(&self.script().then(shell_command!("run_verb {} --data-dir \"$data\"", flags)))
+            .run_to_end(&self.script().then(shell_command!("run_verb controller {} --data-dir \"$data\"", flags)))
             .await?;
         match serde_json::from_str::<Value>(&output.text("object")) {
             Ok(Value::Object(fields)) if fields.get("ok") != Some(&Value::Bool(true)) => {
@@ -460,10 +460,10 @@ impl<'a> ControllerHost<'a> {
         Ok(output.bytes("audit").unwrap_or_default().to_vec())
     }
 
-    /// The page of `report` for this directory, with this audit log.
+    /// The page of `controller report` for this directory, with this audit log.
     pub async fn make_report(&self, audit_log: &[u8], name: &str) -> Result<String, Failure> {
         let report = shell_command!(
-            "page=$(decode {} | \"$program\" report --name={}{} --data-dir \"$data\" --audit-log /dev/stdin --to -); printf %s \"$page\" | emit page",
+            "page=$(decode {} | \"$program\" controller report --name={}{} --data-dir \"$data\" --audit-log /dev/stdin --to -); printf %s \"$page\" | emit page",
             encode(audit_log),
             name,
             self.file.accept.iter().map(|it| shell_command!(" --accept {}", it.to_string())).collect::<ShellCommand>()

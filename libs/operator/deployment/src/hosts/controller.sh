@@ -26,7 +26,7 @@ read_state() {
 is_running() {
     head -c 2097152 /proc/[0-9]*/cmdline 2>/dev/null | tr '\0' '\t' | while IFS= read -r line || [ -n "$line" ]; do
         case $line in *"$1"*) printf '%s\n' "$line" ;; esac
-    done | tr '\t' '\n' | grep -qa "$2"
+    done | grep -qa "$2"
 }
 
 read_journal() { if [ -n "$service" ]; then journalctl --unit "$1" --lines 12 --output cat --no-pager | emit journal; fi; }
@@ -46,13 +46,13 @@ listen() {
     shift
     stop_all_listeners
     said=$(mktemp)
-    "$copy" tool listen "$@" >"$said" 2>&1 &
+    "$copy" controller listen "$@" >"$said" 2>&1 &
     while [ ! -s "$said" ] && kill -0 $! 2>/dev/null; do sleep 0.1; done
     if grep -q '^listening' "$said"; then emit listening </dev/null; else wait $! || sed 's/^error: //; s/^ *why://' "$said" | paste -sd : | emit not-listening; fi
     rm -f "$copy" "$said"
 }
 
-is_listener() { tr '\0' ' ' <"/proc/$1/cmdline" 2>/dev/null | grep -q "^$program\.$id\.part tool listen "; }
+is_listener() { tr '\0' ' ' <"/proc/$1/cmdline" 2>/dev/null | grep -q "^$program\.$id\.part controller listen "; }
 
 # An interrupted check may have left one, which would keep the ports from the next check and from the controller.
 stop_all_listeners() {
@@ -185,7 +185,7 @@ remove_ours_beside_kafka() {
 
 remove_everything() {
     { [ ! -f "$kafka_file" ] && [ ! -d "$data/before-hand-over/raft" ]; } || fail "$data belongs to Kafka's controller"
-    ! is_running "$own_file" '^controller$' || fail "another operator has started the controller again"
+    ! is_running "$own_file" "$(printf '\tcontroller\trun\t')" || fail "another operator has started the controller again"
     run_command "$stop"
     remove_service
     # A directory that is half deleted must not look like a log.

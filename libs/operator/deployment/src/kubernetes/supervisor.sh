@@ -10,7 +10,7 @@ while true; do
     [[ -d $data/raft || ! -f $kafka_file ]] || start_kafka
     # A stop waits for the file with the process id, so that is there before the second look.
     if [[ -e $files/enabled ]] && : >/tmp/controller.pid && [[ -e $files/enabled ]]; then
-        "$program" step controller "$files/zk2kraft-$id.properties" &
+        "$program" controller run "$files/zk2kraft-$id.properties" &
         echo $! >/tmp/controller.pid
         if wait $!; then rm -f "$files/enabled" && continue; fi
         rm -f /tmp/controller.pid

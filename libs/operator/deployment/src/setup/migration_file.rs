@@ -21,7 +21,7 @@ pub const FIRST_PORT: u16 = 9090;
 /// The default place of the controllers' files.
 pub(super) const DIRECTORY: &str = "/etc/kafka-controller";
 /// The default place of zk2kraft on the controllers' machines.
-pub(crate) const INSTALLED_PROGRAM: &str = "/usr/local/libexec/zk2kraft";
+const INSTALLED_PROGRAM: &str = "/usr/local/libexec/zk2kraft";
 
 /// The default place of each broker's new files. They stay, so it is not named after us.
 pub const BROKER_DIRECTORY: &str = "/etc/kafka-broker-{id}";

@@ -21,12 +21,12 @@ pub use self::broker_machine::BrokerMachine;
 pub use self::controller_file::SECRETS;
 pub use self::draft::ControllerDraft;
 pub use self::folder::{FILE_NAME, MigrationFolder};
+pub(crate) use self::migration_file::CommandPlaceholders;
 #[cfg(any(test, feature = "testkit"))]
 pub use self::migration_file::example_file;
 pub use self::migration_file::{
     BROKER_DIRECTORY, BrokersSection, CommandsSection, ControllerPort, ControllersSection, FIRST_PORT, MigrationFile,
 };
-pub(crate) use self::migration_file::{CommandPlaceholders, INSTALLED_PROGRAM};
 pub use self::migration_setup::MigrationSetup;
 pub use self::recovery::SavedSetup;
 

@@ -117,7 +117,7 @@ pub trait ControllerServers {
     async fn hand_over_left_behind(&self, id: NodeId) -> Result<(), Failure>;
 
     /// Waits until Kafka's controllers lead, and every partition has a leader that had one before.
-    async fn confirm_hand_over(&self, id: NodeId, release: KafkaRelease) -> Result<HandOverOutcome, Failure>;
+    async fn confirm_hand_over(&self, id: NodeId) -> Result<HandOverOutcome, Failure>;
 
     /// The brokers, as the log of Kafka's controller has them. It needs our program and the files that were set aside.
     async fn read_brokers(&self, id: NodeId) -> Result<BrokerModes, Failure>;

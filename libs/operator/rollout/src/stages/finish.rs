@@ -49,7 +49,7 @@ impl MigrationStage for FinishStage {
         let release = rollout.find_release(controllers).await?;
         rollout.wait_for_brokers(survey).await?;
         // An earlier run may have ended before that, and the machines don't show it.
-        rollout.confirm_hand_over(controllers, release).await?;
+        rollout.confirm_hand_over(controllers).await?;
         // It is asked on each machine, because nothing of ours is removed beside a controller that does not work.
         for SurveyedMachine { id, host, .. } in &controllers.machines {
             rollout

@@ -70,7 +70,7 @@ impl MigrationStage for HandOverStage {
         rollout.start_kafka_everywhere(&rollout.survey_controllers().await).await?;
         let controllers = rollout.survey_controllers().await;
         controllers.require_all_machines()?;
-        let outcome = rollout.confirm_hand_over(&controllers, rollout.find_release(&controllers).await?).await?;
+        let outcome = rollout.confirm_hand_over(&controllers).await?;
         if let Some(HandOverOutcome { leader, partitions, partitions_online, .. }) = &outcome {
             rollout
                 .console
@@ -215,13 +215,11 @@ impl Rollout<'_> {
     pub(super) async fn confirm_hand_over(
         &self,
         survey: &ControllerSurvey,
-        release: KafkaRelease,
     ) -> Result<Option<HandOverOutcome>, Failure> {
         let checks = survey.select(|it| it.has_files_set_aside && it.has_program).into_iter().map(
             |SurveyedMachine { id, host, .. }| {
-                self.controllers.call(format!("the check of Kafka's controller on {host}"), WORK, |it| {
-                    it.confirm_hand_over(*id, release)
-                })
+                self.controllers
+                    .call(format!("the check of Kafka's controller on {host}"), WORK, |it| it.confirm_hand_over(*id))
             },
         );
         Ok(try_join_all(checks).await?.pop())

@@ -106,7 +106,7 @@ impl ClusterSurvey {
             None if controllers.is_finalized() => Err(lack.why("none of ours was seen to lead").next(start)),
             None => Err(lack
                 .why("none of ours was seen to lead")
-                .next("start the machines that are down, then run `zk2kraft step start-controllers`")),
+                .next("start the machines that are down, then run `zk2kraft migrate --until controllers`")),
         }
     }
 

@@ -22,27 +22,27 @@ pub fn find_usage(action: &OperatorAction) -> ActionUsage {
     let run_on = |arguments: &str, path: &Path| ActionUsage::Run(format!("{arguments} {}", path.quoted()));
     match action {
         OperatorAction::ShowStatus => run("status"),
-        OperatorAction::ShowStatusOf(path) => run_on("status --data-dir", path),
+        OperatorAction::ShowStatusOf(path) => run_on("controller status --data-dir", path),
         OperatorAction::DumpLog(path) => run_on("tool dump-log", path),
-        OperatorAction::TakeOver => run("step takeover"),
-        OperatorAction::TakeOverWithoutBroker => run("step takeover --without-broker ID"),
-        OperatorAction::AwaitBroker => run("step wait --broker ID"),
-        OperatorAction::Verify => run("step verify"),
-        OperatorAction::Mend => run("step verify --mend"),
-        OperatorAction::Finalize => run("step finalize"),
-        OperatorAction::HandOver => run("step hand-over --to RELEASE"),
-        OperatorAction::CallOffHandOver => run("step hand-over --undo"),
-        OperatorAction::TakeBack(path) => run_on("step hand-over --undo --data-dir", path),
-        OperatorAction::HandOverLeftBehind(path) => run_on("step hand-over --left-behind --data-dir", path),
+        OperatorAction::TakeOver => run("migrate --until takeover"),
+        OperatorAction::CheckCluster => run("check"),
+        OperatorAction::AwaitBroker => run("status --follow"),
+        OperatorAction::Verify => run("tool verify"),
+        OperatorAction::Mend => run("tool verify --mend"),
+        OperatorAction::Finalize => run("migrate --until finalize"),
+        OperatorAction::HandOver => run("migrate --until hand-over"),
+        OperatorAction::CallOffHandOver => run("controller hand-over --undo --data-dir DIR"),
+        OperatorAction::TakeBack(path) => run_on("controller hand-over --undo --data-dir", path),
+        OperatorAction::HandOverLeftBehind(path) => run_on("controller hand-over --left-behind --data-dir", path),
         OperatorAction::Migrate => run("migrate"),
         OperatorAction::CancelRollback => run("migrate --cancel-rollback"),
         OperatorAction::RollBack => run("rollback"),
-        OperatorAction::RollBackWith(path) => run_on("rollback --data-dir", path),
+        OperatorAction::RollBackWith(path) => run_on("controller rollback --data-dir", path),
         OperatorAction::PlanRollback => ActionUsage::Add("--dry-run", &["rollback"]),
         OperatorAction::Accept(all) => ActionUsage::Repeat(Acceptance::format_flag(all)),
-        OperatorAction::OverruleZooKeeper => ActionUsage::Add("--overrule-zk-governed", &["step controller"]),
-        OperatorAction::ServeNoBrokers => ActionUsage::Add("--unserved-brokers", &["step controller"]),
-        OperatorAction::LogInAtBrokers => ActionUsage::Add("--broker-client-config FILE", &["step hand-over"]),
+        OperatorAction::OverruleZooKeeper => ActionUsage::Add("--overrule-zk-governed", &["controller run"]),
+        OperatorAction::ServeNoBrokers => ActionUsage::Add("--unserved-brokers", &["controller run"]),
+        OperatorAction::LogInAtBrokers => ActionUsage::Add("--broker-client-config FILE", &["controller hand-over"]),
     }
 }
 
@@ -63,6 +63,6 @@ mod tests {
     #[test]
     fn a_path_is_one_word_of_the_command() {
         let remedy = NextStep::by(OperatorAction::RollBackWith("/my data".into()), "finish it");
-        assert_eq!(describe_remedy(&remedy), "finish it: `zk2kraft rollback --data-dir '/my data'`");
+        assert_eq!(describe_remedy(&remedy), "finish it: `zk2kraft controller rollback --data-dir '/my data'`");
     }
 }

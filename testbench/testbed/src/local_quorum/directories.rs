@@ -1,23 +1,20 @@
-//! Where the controllers of a fleet have their directories.
+//! Finds the controllers in a folder on this machine, and asks their leader.
 
 use std::path::{Path, PathBuf};
 
 use control_protocol::{ControlRequest, HealthReport, ask};
-use data_directory::data_dir::describe_holder;
+use data_directory::data_dir::{describe_holder, not_running};
 use data_directory::on_disk::LogOnDisk;
 use diagnostics::Failure;
 use metadata_core::id::NodeId;
+use serde::de::DeserializeOwned;
 use tokio::time::timeout;
 
-use super::view::{FleetView, MemberView};
-use super::{STATUS_TIMEOUT, query_member};
-
-/// The prefix of each data directory's name.
-const PREFIX: &str = "controller-";
+use super::view::STATUS_TIMEOUT;
 
 /// The data directory of a fleet's controller.
 pub fn data_dir(folder: &Path, id: NodeId) -> PathBuf {
-    folder.join(format!("{PREFIX}{id}"))
+    folder.join(id.to_string())
 }
 
 /// A controller of a fleet.
@@ -37,8 +34,7 @@ pub fn members_in(folder: &Path) -> Vec<FleetMember> {
     let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
     let member = |entry: std::fs::DirEntry| {
         let name = entry.file_name();
-        // The package's service names a directory by the id alone.
-        let id = name.to_str()?.trim_start_matches(PREFIX).parse().ok().map(NodeId)?;
+        let id = name.to_str()?.parse().ok().map(NodeId)?;
         let data_dir = entry.path();
         data_dir.join("meta.properties").exists().then_some(FleetMember { id, data_dir })
     };
@@ -47,18 +43,13 @@ pub fn members_in(folder: &Path) -> Vec<FleetMember> {
     members
 }
 
-/// Asks all controllers whose data directories lie in `folder`.
-pub async fn query_fleet(folder: &Path) -> FleetView {
-    let mut members = std::collections::BTreeMap::new();
-    for FleetMember { id, data_dir } in members_in(folder) {
-        let running = describe_holder(&data_dir).is_some();
-        let view = match query_member(&data_dir).await {
-            MemberView::Silent(_) if !running => MemberView::Absent,
-            view => view,
-        };
-        members.insert(id, view);
-    }
-    FleetView { members }
+/// Sends a request to the leader of the controllers in `folder`, which may also be the data directory of one.
+///
+/// # Errors
+/// No controller runs or leads there; or the leader's own failure.
+pub async fn ask_leader<T: DeserializeOwned>(folder: &Path, request: &ControlRequest) -> Result<T, Failure> {
+    let leader = find_leader_dir(folder).await?;
+    ask(&leader, request, |_| {}).await?.ok_or_else(|| not_running(&leader))
 }
 
 /// The data directory to ask: that of the leader, if `path` is the folder of a fleet, otherwise `path` itself.
@@ -89,7 +80,7 @@ pub async fn find_leader_dir(path: &Path) -> Result<PathBuf, Failure> {
     }
     Err(Failure::blocked(format!("no controller in {} leads", path.display()))
         .whys(reasons)
-        .next("start the missing controllers, or wait for an election; to ask only one of them, use its directory as --data-dir"))
+        .next("start the missing controllers, or wait for an election"))
 }
 
 /// The directory with the longest log, for when no controller runs. If any log has all acknowledged records, it is this
@@ -112,17 +103,17 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         assert_eq!(members_in(folder.path()), []);
         assert_eq!(find_leader_dir(folder.path()).await.unwrap(), folder.path());
-        for name in ["3001", "controller-3000", "controller-x", "other-3002"] {
+        for name in ["3001", "3000", "other-3002"] {
             std::fs::create_dir(folder.path().join(name)).unwrap();
             std::fs::write(folder.path().join(name).join("meta.properties"), "").unwrap();
         }
-        std::fs::create_dir(folder.path().join("controller-3003")).unwrap();
+        std::fs::create_dir(folder.path().join("3003")).unwrap();
         let ids: Vec<_> = members_in(folder.path()).into_iter().map(|member| member.id.0).collect();
         assert_eq!(ids, [3000, 3001]);
         // No controller runs, so any of them will do.
         assert!(find_leader_dir(folder.path()).await.unwrap().starts_with(folder.path()));
 
-        let one = folder.path().join("controller-3000");
+        let one = folder.path().join("3000");
         assert_eq!(find_leader_dir(&one).await.unwrap(), one);
     }
 }

@@ -1,4 +1,4 @@
-//! The active controller, at its control socket.
+//! The port of [`rollout`] to the active controller.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -16,17 +16,17 @@ use metadata_core::id::NodeId;
 use rollout::port::{ActiveController, RoleReturn};
 use terminal::wording::describe_rollback;
 
-use crate::fleet::ControllerClient;
-use crate::setup::{FILE_NAME, QUORUM};
+use super::ControllerClient;
+use crate::setup::QUORUM;
 
 #[async_trait(?Send)]
 impl ActiveController for ControllerClient {
     async fn check_takeover(&self) -> Result<GoReport, Failure> {
-        self.args.send_takeover_request(&ControlRequest::CheckGo { without: BTreeSet::new() }).await
+        self.send_takeover_request(&ControlRequest::CheckGo { without: BTreeSet::new() }).await
     }
 
     async fn take_over(&self, order: GoOrder) -> Result<GoReport, Failure> {
-        self.args.send_takeover_request(&ControlRequest::Go { order }).await
+        self.send_takeover_request(&ControlRequest::Go { order }).await
     }
 
     async fn assess_roll(&self, question: &RollQuestion) -> Result<RollReport, Failure> {
@@ -71,11 +71,12 @@ impl ActiveController for ControllerClient {
     }
 
     async fn add_voter(&self, id: NodeId) -> Result<(), Failure> {
-        let unknown = || Failure::usage(format!("without {FILE_NAME} the address of controller {id} is not known"));
-        let file = self.args.from_file.as_ref().ok_or_else(unknown)?;
-        self.ask::<QuorumReport>(&ControlRequest::AddVoter { id: id.0, address: file.advertised_address(QUORUM, id) })
-            .await
-            .map(drop)
+        self.ask::<QuorumReport>(&ControlRequest::AddVoter {
+            id: id.0,
+            address: self.file.advertised_address(QUORUM, id),
+        })
+        .await
+        .map(drop)
     }
 
     async fn check_finalization(&self, accepted: &AcceptedFindings) -> Result<FinalizeReport, Failure> {

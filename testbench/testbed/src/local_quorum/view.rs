@@ -1,10 +1,26 @@
 //! The status of the controllers of a fleet.
 
 use std::collections::BTreeMap;
+use std::path::Path;
+use std::time::Duration;
 
-use control_protocol::StatusReport;
+use control_protocol::{ControlRequest, StatusReport, ask};
 use metadata_core::id::NodeId;
 use terminal::wording::name_state;
+use tokio::time::timeout;
+
+/// How long to wait for a controller's status.
+pub(super) const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Asks the controller of a data directory for its status.
+pub async fn query_member(data_dir: &Path) -> MemberView {
+    match timeout(STATUS_TIMEOUT, ask(data_dir, &ControlRequest::Status, |_| {})).await {
+        Ok(Ok(Some(status))) => MemberView::Answers(Box::new(status)),
+        Ok(Ok(None)) => MemberView::Silent("it is starting or stopping".to_owned()),
+        Ok(Err(failure)) => MemberView::Silent(failure.to_string()),
+        Err(_) => MemberView::Silent(format!("no answer within {} s", STATUS_TIMEOUT.as_secs())),
+    }
+}
 
 /// The state of a controller.
 #[derive(Debug, Clone)]
@@ -64,11 +80,6 @@ impl FleetView {
 
     /// A line for each controller, for people.
     pub fn lines(&self) -> Vec<String> {
-        self.lines_without(None)
-    }
-
-    /// The same, without the controller that is shown in full.
-    pub fn lines_without(&self, excluded_id: Option<NodeId>) -> Vec<String> {
         let leader = self.leader().map(|(id, _)| id);
         let line = |(id, view): (&NodeId, &MemberView)| match view {
             MemberView::Answers(status) => {
@@ -94,6 +105,6 @@ impl FleetView {
             }
             other => format!("controller {id}: {}", other.describe()),
         };
-        self.members.iter().filter(|(id, _)| excluded_id != Some(**id)).map(line).collect()
+        self.members.iter().map(line).collect()
     }
 }
