@@ -1,11 +1,11 @@
 //! Follows a migration, and prints its progress.
 
+use std::pin::pin;
 use std::time::Duration;
 
 use control_protocol::StatusReport;
-use controller::{Controller, ShutdownReason, explain_stop, peak_resident_bytes};
+use controller::{Controller, ControllerEnd, peak_resident_bytes};
 use diagnostics::Failure;
-use metadata_core::error::ErrorKind;
 use metadata_core::id::NodeId;
 use metadata_core::record::{MetadataRecord, TopicRecord};
 use migration::{DriverDecision, DriverState, MigrationStatus, WaitReasons};
@@ -34,10 +34,8 @@ pub enum FollowEnd {
     Interrupted,
     /// There is nothing to follow: the migration is finalized.
     Finalized,
-    /// The migration was rolled back.
-    RolledBack,
-    /// Apache Kafka's controllers take over.
-    HandedOver,
+    /// The controller has nothing left to do.
+    Ended(ControllerEnd),
 }
 
 /// Follows the migration as long as `until` says, or until it can't continue. `topics` is how many topics a copy will
@@ -54,40 +52,27 @@ pub async fn follow(
 ) -> Result<FollowEnd, Failure> {
     let mut status = controller.watch();
     let mut narrator = StatusNarrator::new(topics, shell);
-    let mut ended = Box::pin(controller.wait_until_ended());
+    let mut end = pin!(controller.wait_for_end());
     let mut look = interval(POLL_INTERVAL);
     let mut closed = false;
     loop {
-        {
-            let now = status.borrow_and_update();
-            // The brokers get their own controller back before the failure is reported.
-            let gives_back = now.state == DriverState::Blocked
-                && now.blocked_by != Some(ErrorKind::Corrupt)
-                && controller.is_taking_over();
-            if let Some(failure) = explain_stop(&now).filter(|_| !gives_back && !controller.is_rolling_back()) {
-                return Err(failure);
-            }
-            for line in narrator.narrate(&now) {
-                shell.note(line);
-            }
-            if until == FollowGoal::DualWrite && now.decision == Some(DriverDecision::Finalized) {
-                return Ok(FollowEnd::Finalized);
-            }
-            if until == FollowGoal::DualWrite && now.state == DriverState::DualWrite && now.lag_records() == Some(0) {
-                return Ok(FollowEnd::Reached);
-            }
-        }
         tokio::select! {
             biased;
             () = interrupt.wait_until_requested() => return Ok(FollowEnd::Interrupted),
-            over = controller.wait_until_over() => return over.map(|ending| match ending {
-                ShutdownReason::RolledBack => FollowEnd::RolledBack,
-                ShutdownReason::HandedOver => FollowEnd::HandedOver,
-            }),
-            // If it closes, another branch reports why.
+            end = &mut end => return end.map(FollowEnd::Ended),
+            // If it closes, the end reports why.
             changed = status.changed(), if !closed => closed = changed.is_err(),
-            failure = &mut ended => return Err(failure),
             _ = look.tick() => narrator.show_walk_progress(controller.znodes_read(), || controller.znodes_expected()),
+        }
+        let now = status.borrow_and_update();
+        for line in narrator.narrate(&now) {
+            shell.note(line);
+        }
+        if until == FollowGoal::DualWrite && now.decision == Some(DriverDecision::Finalized) {
+            return Ok(FollowEnd::Finalized);
+        }
+        if until == FollowGoal::DualWrite && now.state == DriverState::DualWrite && now.lag_records() == Some(0) {
+            return Ok(FollowEnd::Reached);
         }
     }
 }

@@ -3,11 +3,11 @@
 #[path = "../../examples/custom_controller.rs"]
 #[expect(dead_code, reason = "its main function is for the command line")]
 mod custom_controller;
-#[path = "../../../libs/controller/controller/examples/embedded.rs"]
-#[expect(dead_code, reason = "its main function is for the command line")]
-mod embedded;
 
 use broker_registry::BrokerServiceKind;
+use controller::{Controller, ControllerConfig, RunOptions};
+use kafka_config::Properties;
+use migration::DriverState;
 use stand_ins::seed;
 use stand_ins::seed::{ClusterBlueprint, PASSWORD_ENCODER_SECRET, SeedOptions};
 use terminal::{InterruptSignal, ProgressDisplay};
@@ -66,10 +66,24 @@ async fn a_whole_controller_is_embedded_in_a_few_lines() {
     let (hidden, never) = (ProgressDisplay::hidden(), InterruptSignal::never());
     seed::write(session.as_ref(), &blueprint, false, &hidden, &never).await.unwrap();
     let folder = tempfile::tempdir().unwrap();
-    let config = folder.path().join("kafka.properties");
-    let properties = format!("zookeeper.connect={place}\npassword.encoder.secret={PASSWORD_ENCODER_SECRET}\n");
-    std::fs::write(&config, properties).unwrap();
-    let report = embedded::migrate(&config, folder.path().join("data")).await.unwrap();
+    let data_dir = folder.path().join("data");
+    let properties = Properties::new()
+        .with("process.roles", "controller")
+        .with("node.id", "3000")
+        .with("log.dirs", data_dir.to_str().unwrap())
+        .with("zookeeper.connect", &place)
+        .with("password.encoder.secret", PASSWORD_ENCODER_SECRET);
+    let config = ControllerConfig::of(properties).unwrap();
+    let options = || {
+        let mut options = RunOptions::from(config.clone());
+        options.unserved_brokers = true;
+        options
+    };
+    let controller = Controller::run(options()).await.unwrap();
+    controller.watch().wait_for(|it| it.state == DriverState::DualWrite && it.lag_records() == Some(0)).await.unwrap();
+    let second = Controller::run(options()).await.err().unwrap();
+    assert!(second.what().contains("is in use"), "{second}");
+    let report = controller.stop().await.unwrap();
     assert_eq!((report.migration_state.to_string().as_str(), report.lag_records), ("MIGRATION", Some(0)));
     assert!(session.exists("/migration").await.unwrap().is_some());
 }

@@ -1,40 +1,22 @@
 //! `zk2kraft controller run`: runs a controller in the foreground.
 
-use std::path::{Path, PathBuf};
-use std::pin::pin;
+use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
 
-use checks::{CheckStage, ClusterFacts, FactSource, MigrationProcedure, check, check_part};
 use clap::ValueEnum;
-use control_protocol::{ControlRequest, StatusReport, ask};
-use controller::control::ControlServer;
+use control_protocol::StatusReport;
 use controller::{
-    Controller, ControllerOptions, MonitoringServer, PortInterceptor, describe_controller,
-    inspect_cluster_if_reachable, peak_resident_bytes, set_aside,
+    Controller, ControllerConfig, ControllerEnd, PortInterceptor, RunOptions, RunningController,
+    peak_resident_bytes,
 };
-use data_directory::data_dir::DataDir;
-use data_directory::hand_over::{HandOverRecord, KAFKA_PROPERTIES};
-use data_directory::on_disk::LogOnDisk;
-use data_directory::rollback_seal::RollbackSeal;
-use diagnostics::{Failure, refuse, run_blocking};
-use kafka_config::controller_config::{ControllerConfig, keys};
-use metadata_core::metadata_version::MetadataVersion;
-use metadata_core::record::ZkMigrationState;
+use data_directory::hand_over::KAFKA_PROPERTIES;
+use diagnostics::Failure;
 use serde_json::Value;
-use terminal::wording::{counted, describe_completeness, name_state};
+use terminal::wording::{describe_completeness, name_state};
 use terminal::{InterruptSignal, Shell, VerbOutcome, VerbResult};
-use tokio::time::timeout;
 
-use crate::cli::{raise_open_files_limit, unusable_file};
+use crate::cli::raise_open_files_limit;
 use crate::follow::{FollowEnd, FollowGoal, follow, manifest};
-
-/// How long a controller that can run without ZooKeeper waits for it at startup. Kept short, because the other
-/// controllers may need this one.
-const ZOOKEEPER_STARTUP_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// The states of a log in which a controller starts without ZooKeeper.
-const WITHOUT_ZOOKEEPER: [ZkMigrationState; 2] = [ZkMigrationState::Migration, ZkMigrationState::PostMigration];
 
 /// The field in a controller's last object that shows that it has handed over.
 const HANDED_OVER: &str = "handed_over";
@@ -93,237 +75,58 @@ enum UntilState {
     DualWrite,
 }
 
-/// A note for an operator who named another metadata version than the log has.
-fn version_note(given: Option<MetadataVersion>, in_log: Option<&str>) -> Option<String> {
-    let (given, in_log) = (given?.to_string(), in_log?);
-    let differs = given != in_log;
-    differs.then(|| {
-        format!(
-            "note: the log keeps its metadata version {in_log}; {}={given} applies only to new logs",
-            keys::METADATA_VERSION
-        )
-    })
-}
-
 pub(crate) async fn run(
     args: ControllerArgs,
     interceptor: Option<Arc<dyn PortInterceptor>>,
     shell: &Shell,
 ) -> VerbResult {
     let interrupt = InterruptSignal::listen()?;
+    raise_open_files_limit();
     loop {
-        let (config, followed, last) = run_one_attempt(&args, interceptor.clone(), &interrupt, shell).await?;
-        if followed != FollowEnd::RolledBack || !last.on_trial || args.until.is_some() {
+        let mut options = RunOptions::read(&args.file)?;
+        options.unserved_brokers = args.unserved_brokers;
+        options.overrule_zk_governed = args.overrule_zk_governed;
+        options.accepts_loss = args.despite_loss;
+        options.interceptor = interceptor.clone();
+        let config = options.config.clone();
+        let controller = Controller::run(attach_terminal(options, &interrupt, shell)).await?;
+
+        let followed = run_until_stopped(&args, &config, &controller, &interrupt, shell).await;
+        let (last, stopped) = controller.stop_with_status().await;
+        let followed = followed.map_err(|failure| with_status(failure, &last))?;
+        stopped?;
+        if followed != FollowEnd::Ended(ControllerEnd::TrialOver) || args.until.is_some() {
             return build_final_outcome(&args, &config, followed, &last);
         }
         shell.print_line("the trial is over, and the brokers have their own controller again; waiting with a new log");
     }
 }
 
-/// Runs a controller until its log has ended, or it is stopped. Returns its file as it was read, why it has ended, and its last status.
-async fn run_one_attempt(
-    args: &ControllerArgs,
-    interceptor: Option<Arc<dyn PortInterceptor>>,
-    interrupt: &InterruptSignal,
-    shell: &Shell,
-) -> Result<(ControllerConfig, FollowEnd, StatusReport), Failure> {
-    let unusable = |error| unusable_file(&args.file, &error);
-    let read = ControllerConfig::read(&args.file).map_err(unusable)?;
-    let config = &read;
-    let mut options = ControllerOptions::from_config(config).map_err(unusable)?;
-    options.unserved_brokers = args.unserved_brokers;
-    options.overrule_zk_governed = args.overrule_zk_governed;
-    options.accepts_loss = args.despite_loss;
-    options.interceptor = interceptor;
-    if args.unserved_brokers && config.listener.is_some() {
-        return Err(Failure::usage("--unserved-brokers is for a controller that serves no brokers")
-            .next(format!("leave it out, or remove {} from the file", keys::LISTENERS)));
-    }
-    let serving_notes = options.serving.notes.iter().filter(|_| config.listener.is_some());
-    options.settings.notes.iter().chain(serving_notes).for_each(|note| shell.note(format_args!("note: {note}")));
-    if options.settings.migration_enable == Some(false) && !has_migrated(&config.data_dir).await {
-        return Err(Failure::blocked("the configuration forbids the migration")
-            .why("zookeeper.metadata.migration.enable is false, and nothing was copied into this directory's log")
-            .next("set it to true on every controller and broker, or leave it out of this file"));
-    }
-    let mut facts =
-        ClusterFacts { controllers: describe_controller(config).map_err(unusable)?, ..ClusterFacts::default() };
-    if args.unserved_brokers {
-        facts.controllers.procedure = MigrationProcedure::Unserved { is_accepted: true };
-    }
-    // The file alone is judged before ZooKeeper is waited for.
-    refuse(&check_part(CheckStage::Launch, &[FactSource::ControllerFile], &facts), "the controller was not started")?;
-    let looked = interrupt.run_unless_requested(inspect_zookeeper(config, &options, facts, shell)).await;
-    let ClusterIdentity { cluster_id, place, topics } = match looked {
-        Ok(identity) => identity,
-        // A finalized migration needs no ZooKeeper.
-        Err(failure) => {
-            start_without_zookeeper(&config.data_dir, &[ZkMigrationState::PostMigration], failure, shell).await?
-        }
-    };
-    // The lock prevents this, too, unless its file was taken for a stale one and removed.
-    if let Ok(Some(running)) = ask::<StatusReport>(&config.data_dir, &ControlRequest::Status, |_| {}).await {
-        let holder = running.process.map_or_else(|| "another process".to_owned(), |id| format!("process {id}"));
-        return Err(Failure::blocked(format!(
-            "the data directory {} is in use by {holder}",
-            config.data_dir.display()
-        ))
-        .why("a controller answers at its control socket")
-        .next("use that one, or stop it first"));
-    }
-    if !config.quorum.relays.is_empty() {
-        let path = config.data_dir.clone();
-        if let Some(apart) = run_blocking("the data directory was not looked at", move || set_aside(&path)).await? {
-            shell.note(format_args!("starting again; the log of the last try is in {}", apart.display()));
-        }
-    }
-    RollbackSeal::check(&config.data_dir, options.peers.is_some())?;
-    HandOverRecord::check(&config.data_dir)?;
-    let data_dir =
-        DataDir::prepare_async(config.data_dir.clone(), config.node_id, cluster_id.clone(), options.metadata_version)
-            .await?;
-    shell.note(format_args!(
-        "cluster {cluster_id} at {place}, {}; {} {}",
-        counted(topics, "topic"),
-        if data_dir.is_new { "formatted" } else { "continuing in" },
-        data_dir.path.display()
-    ));
-    raise_open_files_limit();
-    let controller = Arc::new(Controller::start(options, data_dir).await?);
-    if let Some(note) =
-        version_note(config.quorum.metadata_version, controller.read_status().await.metadata_version.as_deref())
-    {
-        shell.note(note);
-    }
-    let started = async {
-        let server = ControlServer::start(&config.data_dir, Arc::<Controller>::clone(&controller))?;
-        Ok::<_, Failure>((server, start_monitoring_server(config, &controller, shell).await?))
-    };
-    let result = match started.await {
-        Ok((server, _monitoring)) => {
-            let result = run_until_stopped(args, config, &controller, topics, interrupt, shell).await;
-            // A client that requested a rollback still waits for the answer.
-            server.finish().await;
-            result
-        }
-        Err(failure) => Err(failure),
-    };
-    let last = controller.read_status().await;
-    let stopped = controller.stop().await;
-    let followed = result.map_err(|failure| with_status(failure, &last))?;
-    stopped?;
-    Ok((read, followed, last))
-}
-
-/// The cluster as found at startup, in ZooKeeper or in the log.
-struct ClusterIdentity {
-    cluster_id: String,
-    place: String,
-    topics: u64,
-}
-
-/// Looks at ZooKeeper before anything is written anywhere.
-async fn inspect_zookeeper(
-    config: &ControllerConfig,
-    options: &ControllerOptions,
-    mut facts: ClusterFacts,
-    shell: &Shell,
-) -> Result<ClusterIdentity, Failure> {
-    let data_dir = &config.data_dir;
-    let mut look = pin!(inspect_cluster_if_reachable(options.connector.as_ref()));
-    let looked = match timeout(ZOOKEEPER_STARTUP_TIMEOUT, &mut look).await {
-        Ok(looked) => looked?,
-        Err(_) => {
-            let (place, seconds) = (options.connector.describe(), ZOOKEEPER_STARTUP_TIMEOUT.as_secs());
-            let late = Failure::failed(format!("no ZooKeeper session with {place} within {seconds} s"));
-            match start_without_zookeeper(data_dir, &WITHOUT_ZOOKEEPER, late, shell).await {
-                Ok(identity) => return Ok(identity),
-                Err(_) => look.await?,
-            }
-        }
-    };
-    let seen = match looked {
-        Ok(seen) => seen,
-        // Even without ZooKeeper, the quorum may need this controller for a majority, and brokers in KRaft mode need
-        // the quorum.
-        Err(error) => return start_without_zookeeper(data_dir, &WITHOUT_ZOOKEEPER, error.into(), shell).await,
-    };
-    (facts.zookeeper.alive, facts.zookeeper.ownerless) = (seen.alive, seen.ownerless);
-    facts.gathered.extend([FactSource::ControllerFile, FactSource::Registrations]);
-    refuse(&check(CheckStage::Launch, &facts), &format!("the migration of cluster {} can't start", seen.cluster_id))
-        .map_err(|failure| failure.field("cluster_id", &seen.cluster_id))?;
-    Ok(ClusterIdentity { cluster_id: seen.cluster_id, place: seen.connect_string, topics: seen.topics })
-}
-
-/// Whether the log of a directory has reached dual-write. From then on zookeeper.metadata.migration.enable may be
-/// false.
-async fn has_migrated(data_dir: &Path) -> bool {
-    let path = data_dir.to_owned();
-    let state = tokio::task::spawn_blocking(move || {
-        DataDir::read(&path).ok()??;
-        Some(LogOnDisk::read(&path, None).ok()?.image.zk_migration_state())
-    });
-    matches!(state.await, Ok(Some(ZkMigrationState::Migration | ZkMigrationState::PostMigration)))
-}
-
-/// Continues without ZooKeeper if the log is in one of these states; otherwise returns `failure`.
-async fn start_without_zookeeper(
-    data_dir: &Path,
-    states: &[ZkMigrationState],
-    failure: Failure,
-    shell: &Shell,
-) -> Result<ClusterIdentity, Failure> {
-    let path = data_dir.to_owned();
-    let read = tokio::task::spawn_blocking(move || {
-        let found = DataDir::read(&path).ok()??;
-        let log = LogOnDisk::read(&path, None).ok()?;
-        Some((log.image.zk_migration_state(), found.cluster_id, log.image.topics().len() as u64))
-    });
-    let (state, cluster_id, topics) = match read.await {
-        Ok(Some(found)) if states.contains(&found.0) => found,
-        _ => return Err(failure),
-    };
-    let (why, place) = match state {
-        ZkMigrationState::PostMigration => {
-            ("the migration is finalized, so ZooKeeper is no longer needed", "no ZooKeeper")
-        }
-        _ => ("everything is copied, so this controller starts, and waits for ZooKeeper", "an unreachable ZooKeeper"),
-    };
-    shell.note(format_args!("{why}; the error was: {failure}"));
-    Ok(ClusterIdentity { cluster_id, place: place.to_owned(), topics })
-}
-
-async fn start_monitoring_server(
-    config: &ControllerConfig,
-    controller: &Arc<Controller>,
-    shell: &Shell,
-) -> Result<Option<MonitoringServer>, Failure> {
-    let Some(address) = &config.metrics_listener else { return Ok(None) };
-    let server = MonitoringServer::start(address, Arc::clone(controller)).await.map_err(|error| {
-        Failure::failed(format!("can't listen for monitoring at {address}"))
-            .because(&error)
-            .next(format!("choose another address in {}", keys::METRICS_LISTENER))
-    })?;
-    shell.note(format_args!("metrics at http://{}/metrics", server.address));
-    Ok(Some(server))
+/// Prints the notes of the start, and lets Ctrl-C end the wait for ZooKeeper.
+fn attach_terminal(options: RunOptions, interrupt: &InterruptSignal, shell: &Shell) -> RunOptions {
+    let shell = shell.clone();
+    let interrupt = interrupt.clone();
+    options
+        .with_notes(move |note| shell.note(note))
+        .with_cancellation(async move { interrupt.wait_until_requested().await })
 }
 
 /// Follows the migration to the requested state, or until it is interrupted.
 async fn run_until_stopped(
     args: &ControllerArgs,
     config: &ControllerConfig,
-    controller: &Controller,
-    topics: u64,
+    controller: &RunningController,
     interrupt: &InterruptSignal,
     shell: &Shell,
 ) -> Result<FollowEnd, Failure> {
+    let topics = controller.topics_at_start();
     let first = follow(controller, FollowGoal::DualWrite, topics, interrupt, shell).await?;
     if first == FollowEnd::Reached {
         for line in manifest(&controller.read_status().await) {
             shell.print_line(line);
         }
     }
-    let over = matches!(first, FollowEnd::Interrupted | FollowEnd::RolledBack | FollowEnd::HandedOver);
+    let over = matches!(first, FollowEnd::Interrupted | FollowEnd::Ended(_));
     if over || args.until.is_some() {
         return Ok(first);
     }
@@ -344,11 +147,11 @@ fn build_final_outcome(
     followed: FollowEnd,
     last: &StatusReport,
 ) -> VerbResult {
-    if followed == FollowEnd::RolledBack {
+    if matches!(followed, FollowEnd::Ended(ControllerEnd::RolledBack | ControllerEnd::TrialOver)) {
         return rolled_back(args, config, last);
     }
-    if followed == FollowEnd::HandedOver {
-        return handed_over(config, last);
+    if followed == FollowEnd::Ended(ControllerEnd::HandedOver) {
+        return Ok(handed_over(config, last));
     }
     if followed == FollowEnd::Interrupted && args.until.is_some() {
         let failure = Failure::failed("stopped before DUAL_WRITE was reached").why("it was interrupted");
@@ -363,7 +166,7 @@ fn build_final_outcome(
     let outcome = VerbOutcome::done()
         .add_line(match followed {
             FollowEnd::Reached => format!("{}, and {}", name_state(last), describe_completeness(last)),
-            FollowEnd::Interrupted | FollowEnd::Finalized | FollowEnd::RolledBack | FollowEnd::HandedOver => {
+            FollowEnd::Interrupted | FollowEnd::Finalized | FollowEnd::Ended(_) => {
                 format!("stopped in {}", name_state(last))
             }
         })
@@ -389,9 +192,7 @@ fn rolled_back(args: &ControllerArgs, config: &ControllerConfig, last: &StatusRe
     Ok(outcome.fields(fields(last)))
 }
 
-/// Leaves the directory to Apache Kafka's controller.
-fn handed_over(config: &ControllerConfig, last: &StatusReport) -> VerbResult {
-    HandOverRecord::hand_over(&config.data_dir)?;
+fn handed_over(config: &ControllerConfig, last: &StatusReport) -> VerbOutcome {
     let outcome = VerbOutcome::done()
         .add_line("handed over: this controller is done")
         .add_line(format!(
@@ -399,7 +200,7 @@ fn handed_over(config: &ControllerConfig, last: &StatusReport) -> VerbResult {
             config.data_dir.join(KAFKA_PROPERTIES).display()
         ))
         .field(HANDED_OVER, true);
-    Ok(outcome.fields(fields(last)))
+    outcome.fields(fields(last))
 }
 
 fn with_status(failure: Failure, last: &StatusReport) -> Failure {
@@ -413,23 +214,3 @@ fn fields(last: &StatusReport) -> Vec<(String, Value)> {
     fields
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_version_that_is_not_used_is_told() {
-        let given = Some(MetadataVersion::V3_6_IV1);
-        for (given, in_log, told) in [
-            (None, None, false),
-            (None, Some("3.9-IV0"), false),
-            (given, None, false),
-            (given, Some("3.6-IV1"), false),
-            (given, Some("3.9-IV0"), true),
-        ] {
-            let note = version_note(given, in_log);
-            assert_eq!(note.is_some(), told, "{given:?} {in_log:?}");
-            assert!(note.is_none_or(|note| note.contains("3.9-IV0") && note.contains("3.6-IV1")));
-        }
-    }
-}

@@ -1,12 +1,10 @@
 //! A whole controller, for programs that embed one: the metadata log of a data directory, a ZooKeeper, the migration
 //! between them, and the brokers that are served. `zk2kraft` is a command line around it.
 //!
-//! - [`Controller`] is a running one, started with [`ControllerOptions`]. [`inspect_cluster`] and [`DataDir`] come before
-//!   it, so that nothing is written before it is certain that the ZooKeeper belongs to a Kafka cluster;
+//! - [`Controller::run`] starts one;
 //! - `control` is how other processes talk to a running controller, and [`change`] has the changes that they can ask
 //!   for;
 //! - `audit` records which operator asked for which step;
-//! - [`MonitoringServer`] answers Prometheus and health checks;
 //! - [`hand_over`] hands a cluster over to Apache Kafka's own controllers;
 //! - [`failure`] is how all of it reports what went wrong.
 //!
@@ -50,6 +48,7 @@ pub use data_directory::data_dir::{DataDir, DirectoryHold};
 pub use data_directory::hand_over;
 pub use data_directory::on_disk::LogOnDisk;
 pub use diagnostics as failure;
+pub use kafka_config::controller_config::ControllerConfig;
 
 pub use self::compare::ComparisonDetail;
 pub use self::control::ProgressReporter;
@@ -58,9 +57,8 @@ pub use self::inventory::ClusterInventory;
 #[cfg(feature = "test-requests")]
 pub use self::log_entrance::LogEntrance;
 pub use self::options::{BrokerServiceOptions, ControllerOptions};
-pub use self::process::{
-    Controller, MonitoringServer, StatusOnDisk, compare_on_disk, read_status_on_disk, roll_back_on_disk,
-};
+pub use self::process::{Controller, ControllerEnd, RunOptions, RunningController};
+pub use self::process::{StatusOnDisk, compare_on_disk, read_status_on_disk, roll_back_on_disk};
 pub use self::report::measured_store::CopyTimes;
 pub use self::rollback::ShutdownReason;
 pub use self::startup::inspection::{ClusterSummary, inspect_cluster};
@@ -70,8 +68,6 @@ pub use self::configure::{describe_controller, describe_controllers, read_client
 pub use self::report::refusal::{explain_stop, reasons_of};
 pub use self::report::{peak_resident_bytes, peak_resident_bytes_of};
 pub use self::rollback::check_nothing_to_roll_back;
-pub use self::rollback::next_migration::set_aside;
-pub use self::startup::inspection::inspect_cluster_if_reachable;
 pub use self::startup::secret::secret_of;
 pub use self::startup::start::{gather_start_facts, refuse_start};
 pub use self::takeover::deletions::find_stuck_deletions;

@@ -24,6 +24,13 @@ pub struct RollbackOrder {
     pub despite_brokers: bool,
 }
 
+impl Default for RollbackOrder {
+    /// A real rollback, with half a minute for the election, and no broker left behind.
+    fn default() -> Self {
+        Self { dry_run: false, election_max: Duration::from_secs(30), despite_brokers: false }
+    }
+}
+
 /// A step of the plan, with what must hold before and what holds after it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RollbackStep {

@@ -145,7 +145,7 @@ impl SimOperator {
                 trial_seconds: (self.goal == OperatorGoal::Trial).then_some(15),
                 without,
             };
-            if self.ask("takeover", async |it| it.go(order).await).await.is_some() {
+            if self.ask("takeover", async |it| it.take_over(order).await).await.is_some() {
                 self.cluster.lock().note("go has succeeded");
                 return self.goal != OperatorGoal::Trial;
             }

@@ -315,7 +315,7 @@ impl<'a> ClusterUnderTest<'a> {
         // Together, so that they wait for the same minute.
         let (verb, call) = tokio::join!(
             self.report_open_verb("step takeover --data-dir data", words),
-            controller.go(GoOrder::default())
+            controller.take_over(GoOrder::default())
         );
         open.extend(verb.into_iter().chain(report_open_call("takeover", call, words)));
         open.extend((read_epoch().await != before).then(|| "one of them: the controller role has moved".to_owned()));
@@ -327,7 +327,7 @@ impl<'a> ClusterUnderTest<'a> {
         controller: &Controller,
         (_, action, defects, words): BlockerRow,
     ) -> Vec<String> {
-        controller.go(GoOrder::default()).await.unwrap();
+        controller.take_over(GoOrder::default()).await.unwrap();
         self.old.brokers.keep_up();
         let question = RollQuestion {
             among: [1].into(),

@@ -1,4 +1,4 @@
-//! The metrics that [`crate::MonitoringServer`] serves, in Prometheus' text format.
+//! The metrics that a controller serves, in Prometheus' text format.
 //!
 //! - [`MetricsReading`] has the values of one moment; [`MetricsReading::families`] turns them into metrics, under the names of
 //!   Kafka's own metrics where there are any.

@@ -1,6 +1,7 @@
 //! The controller itself: what it consists of, its start and its stop. Each module here has the methods for one job, and no module
 //! outside knows [`Controller`].
 
+mod end;
 mod hand_over;
 mod metrics;
 mod monitoring_server;
@@ -9,6 +10,7 @@ mod operations;
 mod requests;
 mod restarts;
 mod rollback;
+mod run;
 mod status;
 mod takeover;
 mod wiring;
@@ -37,8 +39,9 @@ use tokio::task::JoinHandle;
 use zk_session::ZkConnector;
 use zk_session::config::ZkSettings;
 
-pub use self::monitoring_server::MonitoringServer;
+pub use self::end::ControllerEnd;
 pub use self::on_disk::{StatusOnDisk, compare_on_disk, read_status_on_disk};
+pub use self::run::{RunOptions, RunningController};
 pub use self::rollback::roll_back_on_disk;
 use crate::changes::ChangeRules;
 use crate::compare::estimate_znode_count;
@@ -98,7 +101,7 @@ struct RollObservers {
     clients: Arc<ClientObserver>,
 }
 
-/// A running controller.
+/// A controller, which [`Self::run`] starts.
 pub struct Controller {
     log: Arc<dyn QuorumLog>,
     store: Arc<ZkStore>,
@@ -142,13 +145,15 @@ pub struct Controller {
 }
 
 impl Controller {
-    /// Opens the log, waits until it leads, and starts the migration. Must be called within a tokio runtime.
+    /// The core of [`Self::run`], for rehearsals and tests, which have no file and prepare the directory themselves: opens the log, and
+    /// starts the migration. There is no control socket.
     ///
     /// # Errors
     /// The directory is in use, damaged, or can't be read; a rollback sealed it; the log holds passwords that could not
     /// be written to ZooKeeper; or it is to serve a cluster with access control entries, and
     /// `authorizer.class.name` is not set. Until the claim it also refuses what `check` names, such as a port without a login
     /// beside protected ones, the id of a broker, or live brokers that it would not serve.
+    #[doc(hidden)]
     pub async fn start(options: ControllerOptions, data_dir: DataDir) -> Result<Self, Failure> {
         check_not_ended(&data_dir.path, options.peers.is_some())?;
         // Opening the log opens the port for the other controllers.
@@ -158,11 +163,12 @@ impl Controller {
         Self::launch(Self::open_log(&options, &data_dir).await?, options, data_dir).await
     }
 
-    /// [`Self::start`] on a log that is open already, and announces [`ControllerOptions::announcement`]. Only small files
+    /// [`Self::start`] for the simulator, on a log that is open already, and announces [`ControllerOptions::announcement`]. Only small files
     /// are kept in `data_dir`, and [`ControllerOptions::peers`] is not used.
     ///
     /// # Errors
     /// As [`Self::start`].
+    #[doc(hidden)]
     pub async fn start_on(
         log: Arc<dyn QuorumLog>,
         options: ControllerOptions,
@@ -216,6 +222,7 @@ impl Controller {
     }
 
     /// Returns when the migration has ended by itself, because the log has stopped.
+    #[doc(hidden)]
     pub async fn wait_until_ended(&self) -> Failure {
         let mut status = self.watch();
         while status.changed().await.is_ok() {}
@@ -237,6 +244,7 @@ impl Controller {
     ///
     /// # Errors
     /// The log had stopped before, or could not be synced. Nothing that was acknowledged is lost.
+    #[doc(hidden)]
     pub async fn stop(&self) -> Result<(), Failure> {
         self.suspend().await;
         self.log.transfer_leadership().await;

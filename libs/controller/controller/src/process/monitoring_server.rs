@@ -38,9 +38,9 @@ const LOOK_EVERY: Duration = Duration::from_secs(1);
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// The server of `/metrics` and `/health`. It runs until it is dropped.
-pub struct MonitoringServer {
+pub(super) struct MonitoringServer {
     /// The address that it listens on.
-    pub address: SocketAddr,
+    pub(super) address: SocketAddr,
     _running: JoinSet<()>,
 }
 
@@ -57,7 +57,7 @@ impl MonitoringServer {
     ///
     /// # Errors
     /// It can't listen on the address.
-    pub async fn start(address: &str, controller: Arc<Controller>) -> std::io::Result<Self> {
+    pub(super) async fn start(address: &str, controller: Arc<Controller>) -> std::io::Result<Self> {
         let listener = TcpListener::bind(address).await?;
         let address = listener.local_addr()?;
         let answering = Arc::new(MonitoringState {

@@ -22,7 +22,7 @@ impl ControlHandler for Controller {
         match request {
             ControlRequest::Status => to_value(self.read_status().await),
             ControlRequest::Health => to_value(self.health()),
-            ControlRequest::Go { order } => to_value(self.go(order).await?),
+            ControlRequest::Go { order } => to_value(self.take_over(order).await?),
             ControlRequest::CheckGo { without } => to_value(self.check_go(&without).await?),
             ControlRequest::CheckFinalize { accepted } => to_value(self.check_finalize(&accepted).await?),
             ControlRequest::Roll(question) => to_value(self.assess_roll(&question).await?),

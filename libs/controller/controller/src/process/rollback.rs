@@ -30,7 +30,7 @@ const PROOF_ENDS_WITHIN: Duration = Duration::from_secs(10);
 const PROOF_POLL: Duration = Duration::from_millis(100);
 
 impl Controller {
-    /// Rolls the migration back, or only plans that. Once it is done, the migration has stopped and [`Self::wait_until_over`]
+    /// Rolls the migration back, or only plans that. Once it is done, the migration has stopped and [`Self::wait_for_end`]
     /// returns.
     ///
     /// # Errors
@@ -65,6 +65,7 @@ impl Controller {
     ///
     /// # Errors
     /// One of them stopped the migration but was not finished. The client that asked for it got the full failure.
+    #[doc(hidden)]
     pub async fn wait_until_over(&self) -> Result<ShutdownReason, Failure> {
         let mut over = self.rollback_context.outcome.subscribe();
         let over = over.wait_for(Option::is_some).await.map(|over| over.clone());

@@ -54,7 +54,7 @@ impl Controller {
     /// This controller does not lead. Something else has kept it waiting for a minute: the failure lists every reason,
     /// and nothing happens until the next `takeover`. A broker has not shown in time that it works with this controller: then
     /// the brokers have their own one back, and this one exits.
-    pub async fn go(&self, order: GoOrder) -> Result<GoReport, Failure> {
+    pub async fn take_over(&self, order: GoOrder) -> Result<GoReport, Failure> {
         wait_until_active(&*self.log).await?;
         let Some(verdict_sender) = &self.takeover else { return Err(not_taken_over_by_go(self.rules.serves)) };
         self.ledger.read()?.direction().require(control_protocol::roll::RollDirection::Forward)?;
@@ -113,7 +113,7 @@ impl Controller {
         Ok(if is_trial { report } else { self.add_marked_topics(report).await })
     }
 
-    /// Checks everything that [`Self::go`] checks before its first write if it leaves out the brokers in `without`, and
+    /// Checks everything that [`Self::take_over`] checks before its first write if it leaves out the brokers in `without`, and
     /// takes nothing over.
     ///
     /// # Errors

@@ -26,7 +26,7 @@ const LOCK: &str = ".lock";
 ///
 /// # Errors
 /// A process holds the directory, or something in it can't be moved.
-pub fn set_aside(data_dir: &Path) -> Result<Option<PathBuf>, Failure> {
+pub(crate) fn set_aside(data_dir: &Path) -> Result<Option<PathBuf>, Failure> {
     let Some(done_ms) = RollbackSeal::read(data_dir)?.and_then(|seal| seal.done_ms) else { return Ok(None) };
     let _hold = DirectoryHold::take(data_dir)?;
     let apart = data_dir.join(FOLDER).join(done_ms.to_string());

@@ -53,7 +53,7 @@ pub async fn inspect_cluster(connector: &dyn ZkConnector) -> Result<ClusterSumma
 ///
 /// # Errors
 /// The other errors of [`inspect_cluster`].
-pub async fn inspect_cluster_if_reachable(
+pub(crate) async fn inspect_cluster_if_reachable(
     connector: &dyn ZkConnector,
 ) -> Result<Result<ClusterSummary, ConnectError>, Failure> {
     let mut connecting = connector.connect();

@@ -1,0 +1,71 @@
+//! When a controller has nothing left to do, or can't go on.
+
+use std::time::Duration;
+
+use diagnostics::Failure;
+use metadata_core::error::ErrorKind;
+use migration::DriverState;
+use tokio::time::timeout;
+
+use super::Controller;
+use crate::report::refusal::explain_stop;
+use crate::rollback::ShutdownReason;
+use crate::takeover::StoredOrder;
+
+/// A takeover can end without a change of the migration's status.
+const LOOK_EVERY: Duration = Duration::from_millis(500);
+
+/// Why a controller has nothing left to do.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ControllerEnd {
+    /// The migration was rolled back: on request, or because the brokers did not work with the controllers after the takeover.
+    RolledBack,
+    /// A takeover on trial was rolled back. Stop the controller and run it again, and it waits for the next takeover.
+    TrialOver,
+    /// Apache Kafka's controllers take over. Stop this one, and start Kafka's in its data directory.
+    HandedOver,
+}
+
+impl Controller {
+    /// Returns once there is nothing left to control. Temporary problems, such as an unreachable ZooKeeper, are waited out. Dropping the
+    /// future changes nothing.
+    ///
+    /// # Errors
+    /// The controller can't go on without an operator: for example its disk is full, or another controller has been active in ZooKeeper.
+    pub async fn wait_for_end(&self) -> Result<ControllerEnd, Failure> {
+        let reason = tokio::select! {
+            biased;
+            failure = self.wait_until_stuck() => return Err(failure),
+            over = self.wait_until_over() => over?,
+            failure = self.wait_until_ended() => return Err(failure),
+        };
+        Ok(match reason {
+            ShutdownReason::RolledBack if StoredOrder::is_on_trial(&*self.log) => ControllerEnd::TrialOver,
+            ShutdownReason::RolledBack => ControllerEnd::RolledBack,
+            ShutdownReason::HandedOver => ControllerEnd::HandedOver,
+        })
+    }
+
+    async fn wait_until_stuck(&self) -> Failure {
+        let mut status = self.watch();
+        loop {
+            {
+                let now = status.borrow_and_update();
+                // The brokers get their own controller back before the failure is reported.
+                let gives_back = now.state == DriverState::Blocked
+                    && now.blocked_by != Some(ErrorKind::Corrupt)
+                    && self.is_taking_over();
+                if !gives_back
+                    && !self.is_rolling_back()
+                    && let Some(failure) = explain_stop(&now)
+                {
+                    return failure;
+                }
+            }
+            let has_ended = matches!(timeout(LOOK_EVERY, status.changed()).await, Ok(Err(_)));
+            if has_ended {
+                tokio::time::sleep(LOOK_EVERY).await;
+            }
+        }
+    }
+}

@@ -1,0 +1,414 @@
+//! [`Controller::run`]: a controller from its file, with its control socket and its metrics, and its orderly end.
+
+use std::ops::Deref;
+use std::path::{Path, PathBuf};
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use checks::{CheckStage, ClusterFacts, FactSource, MigrationProcedure, check, check_part};
+use control_protocol::{ControlRequest, StatusReport, ask};
+use data_directory::data_dir::DataDir;
+use data_directory::hand_over::HandOverRecord;
+use data_directory::on_disk::LogOnDisk;
+use diagnostics::{Failure, counted, refuse, run_blocking};
+use futures::future::BoxFuture;
+use kafka_config::ConfigError;
+use kafka_config::controller_config::{ControllerConfig, keys};
+use metadata_core::metadata_version::MetadataVersion;
+use metadata_core::record::ZkMigrationState;
+use tokio::time::timeout;
+
+use super::monitoring_server::MonitoringServer;
+use super::{Controller, check_not_ended};
+use crate::configure::describe_controller;
+use crate::control::ControlServer;
+use crate::interceptor::PortInterceptor;
+use crate::options::ControllerOptions;
+use crate::rollback::ShutdownReason;
+use crate::rollback::next_migration::set_aside;
+use crate::startup::inspection::inspect_cluster_if_reachable;
+
+/// How long a controller that can run without ZooKeeper waits for it at startup. Kept short, because the other
+/// controllers may need this one.
+const ZOOKEEPER_STARTUP_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The states of a log in which a controller starts without ZooKeeper.
+const WITHOUT_ZOOKEEPER: [ZkMigrationState; 2] = [ZkMigrationState::Migration, ZkMigrationState::PostMigration];
+
+/// A controller's file, and what an operator can allow beyond it. By default nothing is allowed.
+#[non_exhaustive]
+pub struct RunOptions {
+    /// The file's content.
+    pub config: ControllerConfig,
+    /// Take over although no controller will serve the brokers, so that their partitions get no new leaders. Meant for a copy of
+    /// ZooKeeper, never for a cluster in use, and refused if the file has `listeners`.
+    pub unserved_brokers: bool,
+    /// Go on although ZooKeeper has had another controller since this log was last written to it (state ZK_GOVERNED).
+    pub overrule_zk_governed: bool,
+    /// When overruling, go on even if a partition may have had two leaders, of which one then loses messages.
+    pub accepts_loss: bool,
+    #[doc(hidden)]
+    pub interceptor: Option<Arc<dyn PortInterceptor>>,
+    /// The name of the file in failures.
+    file: Option<PathBuf>,
+    notes: NoteReceiver,
+    cancellation: BoxFuture<'static, ()>,
+}
+
+type NoteReceiver = Box<dyn Fn(&str) + Send + Sync>;
+
+impl From<ControllerConfig> for RunOptions {
+    fn from(config: ControllerConfig) -> Self {
+        Self {
+            config,
+            unserved_brokers: false,
+            overrule_zk_governed: false,
+            accepts_loss: false,
+            interceptor: None,
+            file: None,
+            notes: Box::new(|note| tracing::info!("{note}")),
+            cancellation: Box::pin(std::future::pending()),
+        }
+    }
+}
+
+impl RunOptions {
+    /// Reads a controller's file. Failures of [`Controller::run`] then name it.
+    ///
+    /// # Errors
+    /// As [`ControllerConfig::read`].
+    pub fn read(file: &Path) -> Result<Self, Failure> {
+        let config = ControllerConfig::read(file).map_err(|error| unusable_file(Some(file), &error))?;
+        Ok(Self { file: Some(file.to_owned()), ..config.into() })
+    }
+
+    /// Passes the notes of the start, such as the cluster that was found, to `receiver`. By default they are logged with `tracing`.
+    #[must_use]
+    pub fn with_notes(self, receiver: impl Fn(&str) + Send + Sync + 'static) -> Self {
+        Self { notes: Box::new(receiver), ..self }
+    }
+
+    /// Makes [`Controller::run`] fail if `cancellation` resolves while it still waits for ZooKeeper. Nothing is written by then.
+    #[must_use]
+    pub fn with_cancellation(self, cancellation: impl Future<Output = ()> + Send + 'static) -> Self {
+        Self { cancellation: Box::pin(cancellation), ..self }
+    }
+}
+
+fn unusable_file(file: Option<&Path>, error: &ConfigError) -> Failure {
+    let name = file.map_or_else(|| "the controller's file".to_owned(), |file| file.display().to_string());
+    Failure::usage(format!("{name} can't be used"))
+        .because(error)
+        .next("correct the file; docs/reference/cli/controller.md describes its keys")
+}
+
+/// A [`Controller`] that answers at its control socket, and serves metrics if its file says so. It has all methods of the controller.
+///
+/// End it with [`Self::stop`]. A program that exits without that loses nothing, as after a crash.
+#[must_use = "the controller is given up when this is dropped"]
+pub struct RunningController {
+    controller: Arc<Controller>,
+    control: ControlServer,
+    monitoring: Option<MonitoringServer>,
+    topics_at_start: u64,
+}
+
+impl Deref for RunningController {
+    type Target = Controller;
+
+    fn deref(&self) -> &Controller {
+        &self.controller
+    }
+}
+
+impl RunningController {
+    /// How many topics the cluster had when the controller started, which is about how many a copy will find.
+    pub fn topics_at_start(&self) -> u64 {
+        self.topics_at_start
+    }
+
+    /// Answers the open requests, makes another voter the leader, closes the log, and returns the last status. After a hand-over it
+    /// also leaves the data directory to Kafka's controller.
+    ///
+    /// This does not give the controller role back: that takes [`Controller::roll_back`]. Without it the next [`Controller::run`] goes
+    /// on where this one was, and until then the brokers depend on the other controllers.
+    ///
+    /// # Errors
+    /// The log had stopped before, or could not be synced; or the directory can't be left to Kafka. Nothing that was acknowledged is lost.
+    pub async fn stop(self) -> Result<StatusReport, Failure> {
+        let (last, stopped) = self.stop_with_status().await;
+        stopped.map(|()| last)
+    }
+
+    /// [`Self::stop`], with the last status even if it fails.
+    #[doc(hidden)]
+    pub async fn stop_with_status(self) -> (StatusReport, Result<(), Failure>) {
+        let Self { controller, control, monitoring, .. } = self;
+        // A client that requested a rollback still waits for the answer.
+        control.finish().await;
+        drop(monitoring);
+        let last = controller.read_status().await;
+        let is_handed_over =
+            matches!(*controller.rollback_context.outcome.borrow(), Some(Ok(ShutdownReason::HandedOver)));
+        let data_dir = controller.data_dir.path.clone();
+        let mut stopped = controller.stop().await;
+        drop(controller);
+        if is_handed_over && stopped.is_ok() {
+            let hand_over = move || HandOverRecord::hand_over(&data_dir).map(drop);
+            stopped = run_blocking("the data directory was not left to Kafka", hand_over).await;
+        }
+        (last, stopped)
+    }
+}
+
+impl Controller {
+    /// Starts the controller that a [`ControllerConfig`] or [`RunOptions`] describe, on the current tokio runtime.
+    ///
+    /// It checks the file against the cluster before it writes anything, and formats the data directory or goes on with the log in
+    /// it. Once everything is copied it also starts without ZooKeeper. If the file has relays, the cluster is left alone until
+    /// [`Self::take_over`], and the log of a migration that was rolled back is set aside. Without relays it takes over as soon as
+    /// all brokers run in migration mode.
+    ///
+    /// # Errors
+    /// The file can't be used, or does not fit the cluster: the failure lists every reason. ZooKeeper or a port is not available. The
+    /// data directory is in use, damaged, handed over, or belongs to another cluster.
+    pub async fn run(config: impl Into<RunOptions>) -> Result<RunningController, Failure> {
+        let RunOptions {
+            config,
+            unserved_brokers,
+            overrule_zk_governed,
+            accepts_loss,
+            interceptor,
+            file,
+            notes,
+            cancellation,
+        } = config.into();
+        let unusable = |error| unusable_file(file.as_deref(), &error);
+        let options = ControllerOptions::from_config(&config).map_err(unusable)?;
+        let options = ControllerOptions { unserved_brokers, overrule_zk_governed, accepts_loss, interceptor, ..options };
+        let controllers = describe_controller(&config).map_err(unusable)?;
+        let facts = check_file(&config, &options, ClusterFacts { controllers, ..ClusterFacts::default() }, &notes).await?;
+
+        let looked = tokio::select! {
+            biased;
+            () = cancellation => return Err(Failure::failed("interrupted").next("start it again")),
+            looked = inspect_zookeeper(&config, &options, facts, &notes) => looked,
+        };
+        let cluster = match looked {
+            Ok(cluster) => cluster,
+            // A finalized migration needs no ZooKeeper.
+            Err(failure) => {
+                start_without_zookeeper(&config.data_dir, &[ZkMigrationState::PostMigration], failure, &notes).await?
+            }
+        };
+        let data_dir = prepare_data_dir(&config, &options, &cluster, &notes).await?;
+
+        let controller = Arc::new(Self::start(options, data_dir).await?);
+        let status = controller.read_status().await;
+        if let Some(note) = version_note(config.quorum.metadata_version, status.metadata_version.as_deref()) {
+            notes(&note);
+        }
+        match start_servers(&config, &controller, &notes).await {
+            Ok((control, monitoring)) => {
+                Ok(RunningController { controller, control, monitoring, topics_at_start: cluster.topics })
+            }
+            Err(failure) => {
+                if let Err(unstopped) = controller.stop().await {
+                    tracing::warn!("{unstopped}");
+                }
+                Err(failure)
+            }
+        }
+    }
+}
+
+/// Judges the file alone, before ZooKeeper is waited for. Returns the facts for the remaining rules.
+async fn check_file(
+    config: &ControllerConfig,
+    options: &ControllerOptions,
+    mut facts: ClusterFacts,
+    notes: &NoteReceiver,
+) -> Result<ClusterFacts, Failure> {
+    let serves_brokers = config.listener.is_some();
+    if options.unserved_brokers {
+        if serves_brokers {
+            return Err(Failure::usage("only a controller that serves no brokers can leave them unserved")
+                .next(format!("leave that option out, or remove {} from the file", keys::LISTENERS)));
+        }
+        facts.controllers.procedure = MigrationProcedure::Unserved { is_accepted: true };
+    }
+    let serving_notes = options.serving.notes.iter().filter(|_| serves_brokers);
+    for note in options.settings.notes.iter().chain(serving_notes) {
+        notes(&format!("note: {note}"));
+    }
+    if options.settings.migration_enable == Some(false) && !has_migrated(&config.data_dir).await {
+        return Err(Failure::blocked("the configuration forbids the migration")
+            .why("zookeeper.metadata.migration.enable is false, and nothing was copied into this directory's log")
+            .next("set it to true on every controller and broker, or leave it out of this file"));
+    }
+    refuse(&check_part(CheckStage::Launch, &[FactSource::ControllerFile], &facts), "the controller was not started")?;
+    Ok(facts)
+}
+
+/// Formats the data directory, or makes sure that this controller may go on in it.
+async fn prepare_data_dir(
+    config: &ControllerConfig,
+    options: &ControllerOptions,
+    cluster: &ClusterIdentity,
+    notes: &NoteReceiver,
+) -> Result<DataDir, Failure> {
+    let path = &config.data_dir;
+    // The lock prevents this, too, unless its file was taken for a stale one and removed.
+    if let Ok(Some(running)) = ask::<StatusReport>(path, &ControlRequest::Status, |_| {}).await {
+        let holder = running.process.map_or_else(|| "another process".to_owned(), |id| format!("process {id}"));
+        return Err(Failure::blocked(format!("the data directory {} is in use by {holder}", path.display()))
+            .why("a controller answers at its control socket")
+            .next("use that one, or stop it first"));
+    }
+    if !config.quorum.relays.is_empty() {
+        let path = path.clone();
+        if let Some(apart) = run_blocking("the data directory was not looked at", move || set_aside(&path)).await? {
+            notes(&format!("starting again; the log of the last try is in {}", apart.display()));
+        }
+    }
+    check_not_ended(path, options.peers.is_some())?;
+    let ClusterIdentity { cluster_id, place, topics } = cluster;
+    let data_dir =
+        DataDir::prepare_async(path.clone(), config.node_id, cluster_id.clone(), options.metadata_version).await?;
+    notes(&format!(
+        "cluster {cluster_id} at {place}, {}; {} {}",
+        counted(*topics, "topic"),
+        if data_dir.is_new { "formatted" } else { "continuing in" },
+        data_dir.path.display()
+    ));
+    Ok(data_dir)
+}
+
+async fn start_servers(
+    config: &ControllerConfig,
+    controller: &Arc<Controller>,
+    notes: &NoteReceiver,
+) -> Result<(ControlServer, Option<MonitoringServer>), Failure> {
+    let control = ControlServer::start(&config.data_dir, Arc::<Controller>::clone(controller))?;
+    let Some(address) = &config.metrics_listener else { return Ok((control, None)) };
+    let monitoring = MonitoringServer::start(address, Arc::clone(controller)).await.map_err(|error| {
+        Failure::failed(format!("can't listen for monitoring at {address}"))
+            .because(&error)
+            .next(format!("choose another address in {}", keys::METRICS_LISTENER))
+    })?;
+    notes(&format!("metrics at http://{}/metrics", monitoring.address));
+    Ok((control, Some(monitoring)))
+}
+
+/// A note for an operator who named another metadata version than the log has.
+fn version_note(given: Option<MetadataVersion>, in_log: Option<&str>) -> Option<String> {
+    let (given, in_log) = (given?.to_string(), in_log?);
+    let differs = given != in_log;
+    differs.then(|| {
+        format!(
+            "note: the log keeps its metadata version {in_log}; {}={given} applies only to new logs",
+            keys::METADATA_VERSION
+        )
+    })
+}
+
+/// The cluster as found at startup, in ZooKeeper or in the log.
+struct ClusterIdentity {
+    cluster_id: String,
+    place: String,
+    topics: u64,
+}
+
+/// Looks at ZooKeeper before anything is written anywhere.
+async fn inspect_zookeeper(
+    config: &ControllerConfig,
+    options: &ControllerOptions,
+    mut facts: ClusterFacts,
+    notes: &NoteReceiver,
+) -> Result<ClusterIdentity, Failure> {
+    let data_dir = &config.data_dir;
+    let mut look = pin!(inspect_cluster_if_reachable(options.connector.as_ref()));
+    let looked = match timeout(ZOOKEEPER_STARTUP_TIMEOUT, &mut look).await {
+        Ok(looked) => looked?,
+        Err(_) => {
+            let (place, seconds) = (options.connector.describe(), ZOOKEEPER_STARTUP_TIMEOUT.as_secs());
+            let late = Failure::failed(format!("no ZooKeeper session with {place} within {seconds} s"));
+            match start_without_zookeeper(data_dir, &WITHOUT_ZOOKEEPER, late, notes).await {
+                Ok(identity) => return Ok(identity),
+                Err(_) => look.await?,
+            }
+        }
+    };
+    let seen = match looked {
+        Ok(seen) => seen,
+        // Even without ZooKeeper, the quorum may need this controller for a majority, and brokers in KRaft mode need
+        // the quorum.
+        Err(error) => return start_without_zookeeper(data_dir, &WITHOUT_ZOOKEEPER, error.into(), notes).await,
+    };
+    facts.zookeeper.alive = seen.alive;
+    facts.zookeeper.ownerless = seen.ownerless;
+    facts.gathered.extend([FactSource::ControllerFile, FactSource::Registrations]);
+    refuse(&check(CheckStage::Launch, &facts), &format!("the migration of cluster {} can't start", seen.cluster_id))
+        .map_err(|failure| failure.field("cluster_id", &seen.cluster_id))?;
+    Ok(ClusterIdentity { cluster_id: seen.cluster_id, place: seen.connect_string, topics: seen.topics })
+}
+
+/// Whether the log of a directory has reached dual-write. From then on zookeeper.metadata.migration.enable may be
+/// false.
+async fn has_migrated(data_dir: &Path) -> bool {
+    let path = data_dir.to_owned();
+    let state = tokio::task::spawn_blocking(move || {
+        DataDir::read(&path).ok()??;
+        Some(LogOnDisk::read(&path, None).ok()?.image.zk_migration_state())
+    });
+    matches!(state.await, Ok(Some(ZkMigrationState::Migration | ZkMigrationState::PostMigration)))
+}
+
+/// Continues without ZooKeeper if the log is in one of these states; otherwise returns `failure`.
+async fn start_without_zookeeper(
+    data_dir: &Path,
+    states: &[ZkMigrationState],
+    failure: Failure,
+    notes: &NoteReceiver,
+) -> Result<ClusterIdentity, Failure> {
+    let path = data_dir.to_owned();
+    let read = tokio::task::spawn_blocking(move || {
+        let found = DataDir::read(&path).ok()??;
+        let log = LogOnDisk::read(&path, None).ok()?;
+        Some((log.image.zk_migration_state(), found.cluster_id, log.image.topics().len() as u64))
+    });
+    let (state, cluster_id, topics) = match read.await {
+        Ok(Some(found)) if states.contains(&found.0) => found,
+        _ => return Err(failure),
+    };
+    let (why, place) = match state {
+        ZkMigrationState::PostMigration => {
+            ("the migration is finalized, so ZooKeeper is no longer needed", "no ZooKeeper")
+        }
+        _ => ("everything is copied, so this controller starts, and waits for ZooKeeper", "an unreachable ZooKeeper"),
+    };
+    notes(&format!("{why}; the error was: {failure}"));
+    Ok(ClusterIdentity { cluster_id, place: place.to_owned(), topics })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_version_that_is_not_used_is_told() {
+        let given = Some(MetadataVersion::V3_6_IV1);
+        for (given, in_log, told) in [
+            (None, None, false),
+            (None, Some("3.9-IV0"), false),
+            (given, None, false),
+            (given, Some("3.6-IV1"), false),
+            (given, Some("3.9-IV0"), true),
+        ] {
+            let note = version_note(given, in_log);
+            assert_eq!(note.is_some(), told, "{given:?} {in_log:?}");
+            assert!(note.is_none_or(|note| note.contains("3.9-IV0") && note.contains("3.6-IV1")));
+        }
+    }
+}
