@@ -4,6 +4,8 @@
 #[cfg(test)]
 mod common;
 #[cfg(test)]
+mod example;
+#[cfg(test)]
 mod plan;
 #[cfg(test)]
 mod properties;

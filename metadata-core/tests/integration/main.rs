@@ -4,6 +4,7 @@
 
 #[cfg(feature = "contract")]
 mod contract;
+mod example;
 mod golden_records;
 mod image_records;
 mod record_properties;

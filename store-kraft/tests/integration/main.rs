@@ -2,5 +2,6 @@
 
 #![cfg(test)]
 
+mod example;
 mod kraft;
 mod quorum;

@@ -5,6 +5,7 @@
 
 mod brokers;
 mod contract;
+mod example;
 mod fake_ahead;
 mod fake_authority;
 mod fake_captured;

@@ -1,0 +1,4 @@
+//! The rules, through the public API.
+
+mod example;
+mod histories;
