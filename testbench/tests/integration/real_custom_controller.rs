@@ -1,6 +1,6 @@
 //! Runs the examples for developers who build or embed a controller, on a real ZooKeeper.
 
-#[path = "../../examples/custom_controller.rs"]
+#[path = "../../../libs/controller/controller/examples/custom_controller.rs"]
 #[expect(dead_code, reason = "its main function is for the command line")]
 mod custom_controller;
 

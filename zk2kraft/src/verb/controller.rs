@@ -6,8 +6,7 @@ use std::sync::Arc;
 use clap::ValueEnum;
 use control_protocol::StatusReport;
 use controller::{
-    Controller, ControllerConfig, ControllerEnd, PortInterceptor, RunOptions, RunningController,
-    peak_resident_bytes,
+    Controller, ControllerConfig, ControllerEnd, PortInterceptor, RunOptions, RunningController, peak_resident_bytes,
 };
 use data_directory::hand_over::KAFKA_PROPERTIES;
 use diagnostics::Failure;
@@ -213,4 +212,3 @@ fn fields(last: &StatusReport) -> Vec<(String, Value)> {
     fields.push(("peak_resident_bytes".to_owned(), peak_resident_bytes().into()));
     fields
 }
-

@@ -4,6 +4,7 @@
 
 mod cluster_in_use;
 mod control_plane;
+mod library;
 mod old_release;
 mod plugins;
 mod rights;
@@ -21,6 +22,7 @@ pub(super) const KINDS: ScenarioCatalog = ScenarioCatalog {
         scenario!("own-authorizer", plugins::run, PluginClasses::OwnAuthorizer),
         scenario!("own-builder", plugins::run, PluginClasses::OwnBuilder),
         scenario!("opa-authorizer", plugins::run, PluginClasses::OpaAndBuilder),
+        scenario!("library", library::run),
         scenario!("tutorial", tutorial::run),
     ],
     sample: &["own-authorizer"],

@@ -41,8 +41,8 @@ use zk_session::config::ZkSettings;
 
 pub use self::end::ControllerEnd;
 pub use self::on_disk::{StatusOnDisk, compare_on_disk, read_status_on_disk};
-pub use self::run::{RunOptions, RunningController};
 pub use self::rollback::roll_back_on_disk;
+pub use self::run::{RunOptions, RunningController};
 use crate::changes::ChangeRules;
 use crate::compare::estimate_znode_count;
 use crate::end_conditions::EndConditions;

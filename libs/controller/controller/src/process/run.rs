@@ -186,9 +186,11 @@ impl Controller {
         } = config.into();
         let unusable = |error| unusable_file(file.as_deref(), &error);
         let options = ControllerOptions::from_config(&config).map_err(unusable)?;
-        let options = ControllerOptions { unserved_brokers, overrule_zk_governed, accepts_loss, interceptor, ..options };
+        let options =
+            ControllerOptions { unserved_brokers, overrule_zk_governed, accepts_loss, interceptor, ..options };
         let controllers = describe_controller(&config).map_err(unusable)?;
-        let facts = check_file(&config, &options, ClusterFacts { controllers, ..ClusterFacts::default() }, &notes).await?;
+        let facts =
+            check_file(&config, &options, ClusterFacts { controllers, ..ClusterFacts::default() }, &notes).await?;
 
         let looked = tokio::select! {
             biased;

@@ -1,7 +1,7 @@
 //! A custom controller that moves a Kafka cluster out of ZooKeeper.
 //!
 //! ```text
-//! cargo run --package testbench --example custom_controller -- [--unserved-brokers] HOST:PORT[/chroot]|FILE
+//! cargo run --package zk2kraft-controller --example custom_controller -- [--unserved-brokers] HOST:PORT[/chroot]|FILE
 //! ```
 //!
 //! FILE is a Kafka configuration file with `zookeeper.connect` and related settings. Encrypted passwords can be copied

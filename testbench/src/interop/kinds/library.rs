@@ -1,0 +1,107 @@
+//! Builds the controller of `docs/guides/library.md` as a crate outside the workspace, and lets it govern real brokers.
+
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+use std::process::Stdio;
+
+use cluster::{
+    ClusterFixture as _, ClusterSetup, FIRST_CONTROLLER, REACTION_MAX, STEP_MAX, ScenarioRun, TestCluster, failed,
+    holds_within, reserve_port, wait_until,
+};
+use diagnostics::Failure;
+use local_process::ChildProcess;
+use metadata_core::shell_command;
+use testbed::repository_root;
+
+const GUIDE: &str = include_str!("../../../../docs/guides/library.md");
+
+pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
+    run.step("the guide's crate is built");
+    let program = build(run)?;
+    let mut cluster = TestCluster::start(run, ClusterSetup::brokers(2)).await?;
+    cluster.fill_topic("orders", &[&[0, 1], &[1, 0]], 100).await?;
+
+    run.step("the program starts with the guide's file");
+    let settings = find_block("properties")?
+        .replace("localhost:2181", &cluster.zookeeper.connect_string())
+        .replace(":9093", &format!(":{}", reserve_port()?))
+        .replace(":9192", &format!(":{}", reserve_port()?));
+    write(&run.folder.join("controller.properties"), &settings)?;
+    let output = run.folder.join("my-controller.log");
+    let process = File::create(&output).and_then(|stdout| {
+        let stderr = stdout.try_clone()?;
+        ChildProcess::spawn(&program.to_string_lossy(), &["controller.properties".to_owned()], |command| {
+            command.current_dir(&run.folder).stdin(Stdio::null()).stdout(stdout).stderr(stderr);
+        })
+    });
+    let process = process.map_err(failed("the program does not start"))?;
+    let read_output = || fs::read_to_string(&output).unwrap_or_default();
+    wait_until("the program has taken over or failed", async || !read_output().is_empty()).await?;
+    let controller = cluster.zookeeper.read_controller().await;
+    let is_in_charge = controller == Some(FIRST_CONTROLLER) && process.poll_exit_status().is_none();
+    if !run.check("it is the controller", is_in_charge, read_output()) {
+        return Ok(());
+    }
+
+    run.step("a topic is created");
+    cluster.wait_until_in_sync().await?;
+    let created = cluster.client.create_topic(0, "payments", &[&[0, 1]]).await;
+    run.check("it creates a topic", created.is_ok(), format!("{created:?}"));
+    let is_stored = holds_within(REACTION_MAX, async || cluster.zookeeper.has("/brokers/topics/payments").await).await;
+    run.check("ZooKeeper gets the topic", is_stored, read_output());
+    cluster.client.write(0, "payments", 0, 100).await?;
+
+    run.step("broker 0 dies");
+    cluster.brokers[0].kill(&cluster.zookeeper).await?;
+    let has_moved = async || cluster.client.read_partition(1, "orders", 0).await.is_ok_and(|it| it.leader == Some(1));
+    run.check("its partition gets a new leader", holds_within(REACTION_MAX, has_moved).await, read_output());
+    cluster.client.write(1, "orders", 0, 100).await?;
+    cluster.brokers[0].start().await?;
+    cluster.check_works().await?;
+
+    run.step("Ctrl-C");
+    process.signal("INT").map_err(failed("the program gets no signal"))?;
+    holds_within(STEP_MAX, async || process.poll_exit_status().is_some()).await;
+    run.check("the program succeeds", process.poll_exit_status().is_some_and(|it| it.success()), read_output());
+    run.check("a broker is the controller again", cluster.is_governed_by_broker().await, read_output());
+    cluster.check_works().await
+}
+
+/// Builds the crate with our versions of its dependencies, and returns its program. The dependencies are kept for the next run.
+fn build(run: &ScenarioRun) -> Result<PathBuf, Failure> {
+    let root = repository_root();
+    let folder = run.folder.join("my-controller");
+    let manifest = find_block("toml")?.replace("../zk2kraft/", &format!("{}/", root.display()));
+    fs::create_dir_all(folder.join("src")).map_err(Failure::unwritten(&folder))?;
+    write(&folder.join("Cargo.toml"), &manifest)?;
+    write(&folder.join("src/main.rs"), find_block("rust,no_run")?)?;
+    fs::copy(root.join("Cargo.lock"), folder.join("Cargo.lock")).map_err(Failure::unwritten(&folder))?;
+    let target = root.join("target/library-guide");
+    run.run_shell(&shell_command!(
+        "cd my-controller && CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_DEBUG=false cargo build --offline --quiet --target-dir {}",
+        target
+    ))?;
+    Ok(target.join("debug/my-controller"))
+}
+
+/// The guide's first block of code in this language.
+fn find_block(language: &str) -> Result<&'static str, Failure> {
+    let block = GUIDE.split_once(&format!("```{language}\n")).and_then(|(_, rest)| rest.split_once("```"));
+    block.map(|(code, _)| code).ok_or_else(|| Failure::failed(format!("the guide has no block of {language}")))
+}
+
+fn write(file: &Path, text: &str) -> Result<(), Failure> {
+    fs::write(file, text).map_err(Failure::unwritten(file))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_guide_shows_the_example() {
+        let example = include_str!("../../../../libs/controller/controller/examples/take_over.rs");
+        let (_header, code) = example.split_once("\n\n").unwrap();
+        assert_eq!(find_block("rust,no_run").unwrap(), code);
+    }
+}
