@@ -36,6 +36,7 @@ codes! {
     BrokerOutOfOrder = "BROKER_OUT_OF_ORDER";
     BrokerUnfit = "BROKER_UNFIT";
     BrokerHasReplicas = "BROKER_HAS_REPLICAS";
+    BrokerAlive = "BROKER_ALIVE";
     BrokerUnnamed = "BROKER_UNNAMED";
     EditIgnored = "EDIT_IGNORED";
     ManifestsMixed = "MANIFESTS_MIXED";

@@ -7,15 +7,13 @@ use checks::{BrokerFile, ControllerFacts, check_all};
 use diagnostics::Failure;
 use kafka_config::{BrokerConfig, Properties};
 use kafka_wire::client::ChannelSecurity;
+use preflight::{CheckResults, CheckSummary, ZooKeeperTarget, gather};
 use rollout::{MigrationRoute, RolloutOptions, StageName};
 use rollout_sim::CalmCluster;
 use terminal::wording::FailureText as _;
 use zk_session::config::ZkSettings;
 use zk_session::fake::FakeZooKeeper;
 use znodes::backup::ZkBackup;
-
-use crate::cli::ZooKeeperTarget;
-use crate::preflight::{CheckResults, CheckSummary, gather};
 
 const CAPTURED: &str = include_str!("../../libs/kafka/znodes/testdata/captured/kafka-3.9.2.jsonl");
 

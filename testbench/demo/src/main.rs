@@ -13,12 +13,13 @@ use diagnostics::Failure;
 use kafka_config::Properties;
 use metadata_core::id::NodeId;
 use metadata_core::metadata_version::MetadataVersion;
+use preflight::ZooKeeperTarget;
 use stand_ins::seed::{ClusterBlueprint, HeldBrokers, PASSWORD_ENCODER_SECRET, SeedManifest, SeedOptions, write_seed};
 use terminal::wording::describe_comparison;
 use terminal::{InterruptSignal, Shell, VerbOutcome, VerbResult};
 use testbed::zookeeper::{for_large_work, open_or_start};
 use zk_session::config::{PasswordEncoderSettings, ZkSettings};
-use zk2kraft::cli::{ZooKeeperArgs, ZooKeeperTarget};
+use zk2kraft::cli::ZooKeeperArgs;
 
 use self::story::{StoryReport, run_story};
 use zk2kraft::follow::{FollowEnd, FollowGoal, follow, manifest};

@@ -8,6 +8,7 @@ use controller::{StatusReport, VerifyReport};
 use diagnostics::Failure;
 use kafka_config::Properties;
 use metadata_core::id::NodeId;
+use preflight::ZooKeeperTarget;
 use serde::Serialize;
 use serde_json::Value;
 use stand_ins::seed::{ClusterBlueprint, HeldBrokers, SeedOptions};
@@ -17,7 +18,6 @@ use testbed::local_quorum::{FleetView, compare_logs, members_in};
 use testbed::local_quorum::{LocalQuorum, LocalQuorumSpec};
 use testbed::subprocess;
 use testbed::zookeeper::{for_large_work, open_or_start, within};
-use zk2kraft::cli::ZooKeeperTarget;
 
 use super::story::build_named_changes;
 use super::{DemoArgs, NODE_ID, interrupted, password_encoder, seed};

@@ -11,6 +11,7 @@ use futures::future::join_all;
 use kafka_config::QuorumVoters;
 use kafka_config::controller_config::keys;
 use metadata_core::id::NodeId;
+use preflight::ZooKeeperTarget;
 use serde_json::Value;
 use stand_ins::seed::PASSWORD_ENCODER_SECRET;
 use stand_ins::stand_in::StandIns;
@@ -22,7 +23,6 @@ use testbed::local_quorum::{LocalQuorum, LocalQuorumSpec, MemberProcess};
 use testbed::subprocess::{find_tested_program, run_to_success, this_program};
 use testbed::{ControllerKind, reserve_port};
 use tokio::time::timeout;
-use zk2kraft::cli::ZooKeeperTarget;
 
 /// The controllers' ids, well above those of the brokers.
 pub(super) const IDS: [i32; 3] = [3000, 3001, 3002];

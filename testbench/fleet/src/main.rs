@@ -29,13 +29,14 @@ use std::str::FromStr;
 use std::sync::Arc;
 
 use diagnostics::Failure;
+use preflight::ZooKeeperTarget;
 use stand_ins::seed::{ClusterBlueprint, SeedOptions, write_seed};
 use stand_ins::stand_in::StandIns;
 use terminal::{InterruptSignal, Shell, VerbOutcome, VerbResult};
 use testbed::ControllerKind;
 use testbed::zookeeper::{HEAP, TICK, for_large_work, start_zookeeper};
 use zk_servers::server::{ServerOptions, ZkServer};
-use zk2kraft::cli::{ZooKeeperArgs, ZooKeeperTarget};
+use zk2kraft::cli::ZooKeeperArgs;
 
 use self::controllers::FleetControllers;
 use self::journey::{FleetMigration, PATIENCE_AT_FIRST};

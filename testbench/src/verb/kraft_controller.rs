@@ -13,8 +13,8 @@ use diagnostics::Failure;
 use kafka_config::controller_config::{ControllerConfig, keys};
 use kafka_config::{Properties, SecurityProtocol};
 use metadata_core::metadata_version::MetadataVersion;
+use preflight::unusable_file;
 use terminal::{InterruptSignal, Shell, VerbOutcome, VerbResult};
-use zk2kraft::cli::unusable_file;
 
 /// The settings that the file need not have. Its ZooKeeper is never connected to: a log that begins with the migration flag off
 /// was created in KRaft mode.

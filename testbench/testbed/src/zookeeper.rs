@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use diagnostics::Failure;
+use preflight::ZooKeeperTarget;
 use terminal::Shell;
 use zk_servers::server::{ServerError, ServerOptions, ZkServer};
 use zk_session::config::ConnectString;
-use zk2kraft::cli::{ZooKeeperArgs, ZooKeeperTarget};
+use zk2kraft::cli::ZooKeeperArgs;
 
 /// Largest Java heap of a server that we start: a million partitions take half of it. Memory that is not used is not
 /// taken from the machine.

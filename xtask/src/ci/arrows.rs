@@ -27,7 +27,7 @@ const TEST_BENCH: [(&str, &str); 15] = [
 ];
 
 /// All our other crates, each with those of our crates that it may use. Development dependencies count.
-const ARROWS: [(&str, &str); 33] = [
+const ARROWS: [(&str, &str); 35] = [
     ("connection-slots", ""),
     ("launch", ""),
     ("local-process", ""),
@@ -80,15 +80,25 @@ const ARROWS: [(&str, &str); 33] = [
          metadata-core migration rollout store-kraft terminal zk-session",
     ),
     (
+        "preflight",
+        "checks control-protocol controller data-directory deployment diagnostics fencing kafka-config kafka-log \
+         kafka-wire metadata-core restart-control rollout store-zk zk-session znodes",
+    ),
+    (
         "planning",
-        "checks controller data-directory deployment diagnostics kafka-config kafka-log metadata-core migration \
-         restart-control rollout terminal zk-session znodes",
+        "checks control-protocol controller data-directory deployment diagnostics kafka-config kafka-log \
+         metadata-core migration preflight restart-control rollout zk-session znodes",
+    ),
+    (
+        "offline",
+        "checks controller data-directory deployment diagnostics fencing kafka-config kafka-log kafka-wire launch \
+         metadata-core preflight store-zk terminal zk-session znodes",
     ),
     (
         "zk2kraft",
-        "broker-service checks controller data-directory deployment diagnostics fencing kafka-config kafka-log \
-         kafka-wire launch metadata-core migration planning restart-control rollout rollout-sim store-kraft store-zk \
-         terminal zk-session znodes",
+        "broker-service checks control-protocol controller data-directory deployment diagnostics kafka-config \
+         kafka-log kafka-wire metadata-core migration offline planning preflight restart-control rollout rollout-sim \
+         store-zk terminal zk-session znodes",
     ),
 ];
 

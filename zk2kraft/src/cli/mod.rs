@@ -6,5 +6,5 @@ mod zookeeper;
 
 pub(crate) use self::accept::AcceptArgs;
 pub use self::open_files::raise_open_files_limit;
-pub(crate) use self::zookeeper::read_channel_security;
-pub use self::zookeeper::{ZooKeeperArgs, ZooKeeperTarget, unusable_file};
+pub use self::zookeeper::ZooKeeperArgs;
+pub(crate) use self::zookeeper::print_notes;

@@ -1,24 +1,14 @@
 //! The flags by which every verb finds its ZooKeeper.
 
-use std::cell::RefCell;
-use std::fs;
-use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::path::PathBuf;
 
-use clap::Args;
-use controller::inspect_cluster;
-use deployment::machine::ContainerTunnel;
-use deployment::setup::MigrationSetup;
 use diagnostics::Failure;
-use kafka_config::controller_config::QuorumConfig;
-use kafka_config::{ConfigError, Properties};
-use kafka_wire::client::ChannelSecurity;
+use preflight::{ZooKeeperSource, ZooKeeperTarget};
 use terminal::Shell;
-use zk_session::ZkConnector;
 use zk_session::config::{ConnectString, ZkSettings};
 
 /// Where the ZooKeeper is.
-#[derive(Debug, Clone, Default, Args)]
+#[derive(Debug, Clone, Default, clap::Args)]
 pub struct ZooKeeperArgs {
     /// ZooKeeper's servers, and the chroot after the last one; overrides zookeeper.connect in the configuration file
     #[arg(long, value_name = "HOST:PORT[,..][/chroot]")]
@@ -27,252 +17,45 @@ pub struct ZooKeeperArgs {
     /// A controller's file, or any other with Kafka's zookeeper.connect, timeouts, zookeeper.ssl.* and password.encoder.*
     #[arg(long, value_name = "FILE")]
     pub zookeeper_config: Option<PathBuf>,
-
-    /// `zk2kraft.toml`, if it stands in for these flags.
-    #[arg(skip)]
-    pub(crate) setup: Option<Box<MigrationSetup>>,
-
-    /// The way to ZooKeeper and to the brokers, if that is through a container.
-    #[arg(skip)]
-    pub(crate) tunnel: Option<ContainerTunnel>,
-}
-
-/// A ZooKeeper that a verb works with.
-pub struct ZooKeeperTarget {
-    /// How to reach it, and the other settings for it in Kafka's configuration.
-    pub settings: ZkSettings,
-    /// Opens sessions with it, within the chroot if there is one.
-    pub connector: Arc<dyn ZkConnector>,
-}
-
-impl ZooKeeperTarget {
-    /// The ZooKeeper of these settings. Nothing is opened yet.
-    ///
-    /// # Errors
-    /// This program can't use them, for example because they need TLS and it was built without it.
-    pub fn new(settings: ZkSettings) -> Result<Self, Failure> {
-        let connector = settings.client.connector()?;
-        Ok(Self { settings, connector })
-    }
 }
 
 impl ZooKeeperArgs {
-    /// The flags that name the ZooKeeper of `zk2kraft.toml`.
-    ///
-    /// # Errors
-    /// That ZooKeeper can't be reached, or has another cluster.
-    pub(crate) async fn of_setup(setup: &MigrationSetup) -> Result<Self, Failure> {
-        let path = setup.folder.write_local_file(&setup.file, &setup.missing)?;
-        let args = Self { tunnel: setup.file.open_tunnel()?, ..Self::in_file(path) };
-        let found = inspect_cluster(args.open_quietly()?.connector.as_ref()).await?;
-        if found.cluster_id != setup.file.cluster {
-            return Err(setup
-                .file
-                .wrong_cluster_failure(&found.cluster_id, &format!("ZooKeeper at {}", found.connect_string)));
-        }
-        Ok(Self { setup: Some(Box::new(setup.clone())), ..args })
-    }
-
-    /// Only a file, which names the ZooKeeper.
-    pub fn in_file(path: PathBuf) -> Self {
-        Self { zookeeper_config: Some(path), ..Self::default() }
-    }
-
     /// Only a ZooKeeper, without a file.
     pub fn from_connect_string(zookeeper: ConnectString) -> Self {
-        Self { zookeeper: Some(zookeeper), ..Self::default() }
+        Self { zookeeper: Some(zookeeper), zookeeper_config: None }
     }
 
     /// Whether a flag names a ZooKeeper.
     pub(crate) fn is_named(&self) -> bool {
-        self.zookeeper.is_some() || self.zookeeper_config.is_some()
+        self.to_source().is_named()
     }
 
-    /// Where the ZooKeeper is; `None` if no flag names one. Opens no connection.
-    ///
-    /// # Errors
-    /// A configuration file that can't be read or used.
-    pub fn read_settings(&self) -> Result<Option<ZkSettings>, Failure> {
-        if !self.is_named() {
-            return Ok(None);
-        }
-        let mut properties = self.read_properties()?;
-        if let Some(connect) = &self.zookeeper {
-            properties.set("zookeeper.connect", connect);
-        }
-        // If a file of credentials can't be read, report that, not the errors that follow from it.
-        let unreadable = RefCell::new(None);
-        let read_credentials = |file: &Path| {
-            Ok(read(file).unwrap_or_else(|failure| {
-                unreadable.replace(Some(failure));
-                String::new()
-            }))
-        };
-        let settings = ZkSettings::from_properties(&properties, &read_credentials);
-        if let Some(failure) = unreadable.into_inner() {
-            return Err(failure);
-        }
-        settings.map(Some).map_err(|error| match &self.zookeeper_config {
-            Some(file) => Failure::failed(format!("{} can't be used", file.display()))
-                .because(&error)
-                .next("correct that key in the file"),
-            None => {
-                Failure::usage("--zookeeper can't be used").because(&error).next("write it as HOST:PORT[,..][/chroot]")
-            }
-        })
+    pub(crate) fn to_source(&self) -> ZooKeeperSource {
+        ZooKeeperSource { connect: self.zookeeper.clone(), config_file: self.zookeeper_config.clone(), tunnel: None }
     }
 
-    /// The configuration file; empty without one.
+    /// The ZooKeeper that the flags name, if they name one.
     ///
     /// # Errors
-    /// It can't be read.
-    pub(crate) fn read_properties(&self) -> Result<Properties, Failure> {
-        let Some(file) = &self.zookeeper_config else { return Ok(Properties::new()) };
-        kafka_config::load(file).map_err(|error| {
-            Failure::failed("the file of --zookeeper-config can't be used")
-                .because(&error)
-                .next("check --zookeeper-config")
-        })
-    }
-
-    /// What the controllers' file says about all of them; Kafka's defaults without a file.
-    ///
-    /// # Errors
-    /// It can't be read, or a value in it can't be used.
-    pub(crate) fn read_quorum_config(&self) -> Result<QuorumConfig, Failure> {
-        let Some(file) = &self.zookeeper_config else { return Ok(QuorumConfig::default()) };
-        Properties::read(file).and_then(QuorumConfig::of).map_err(|error| unusable_file(file, &error))
-    }
-
-    /// The ZooKeeper that the flags name, if they name one. Notes on the configuration go to stderr.
-    ///
-    /// # Errors
-    /// As [`ZooKeeperArgs::read_settings`] and [`ZooKeeperTarget::new`].
+    /// As [`Self::open`].
     pub fn resolve(&self, shell: &Shell) -> Result<Option<ZooKeeperTarget>, Failure> {
-        let Some(settings) = self.read_settings()? else { return Ok(None) };
-        for note in &settings.notes {
-            shell.note(format_args!("note: {note}"));
-        }
-        self.connect(settings).map(Some)
+        if self.is_named() { self.open(shell).map(Some) } else { Ok(None) }
     }
 
-    /// The same, for a verb that needs one.
+    /// The same, for a verb that needs one. Notes on the configuration go to stderr.
     ///
     /// # Errors
-    /// As [`Self::resolve`]; wrong usage if no flag names one.
+    /// As [`ZooKeeperSource::open`].
     pub fn open(&self, shell: &Shell) -> Result<ZooKeeperTarget, Failure> {
-        self.resolve(shell)?.ok_or_else(missing_zookeeper_failure)
-    }
-
-    /// The same without notes.
-    pub(crate) fn open_quietly(&self) -> Result<ZooKeeperTarget, Failure> {
-        self.connect(self.read_settings()?.ok_or_else(missing_zookeeper_failure)?)
-    }
-
-    /// A ZooKeeper with TLS is reached directly, because its certificate does not name the loopback interface.
-    fn connect(&self, mut settings: ZkSettings) -> Result<ZooKeeperTarget, Failure> {
-        let Some(tunnel) = self.tunnel.as_ref().filter(|_| settings.client.tls.is_none()) else {
-            return ZooKeeperTarget::new(settings);
-        };
-        let connector = tunnel.forward_zookeeper(&mut settings.client)?;
-        Ok(ZooKeeperTarget { settings, connector })
-    }
-
-    /// The same connections to brokers, through the tunnel if there is one.
-    pub(crate) fn route(&self, security: ChannelSecurity) -> ChannelSecurity {
-        self.tunnel.iter().fold(security, |security, tunnel| security.over(Arc::new(tunnel.clone())))
+        let zookeeper = self.to_source().open()?;
+        print_notes(&zookeeper.settings, shell);
+        Ok(zookeeper)
     }
 }
 
-fn missing_zookeeper_failure() -> Failure {
-    Failure::usage("no ZooKeeper is named")
-        .next("add --zookeeper HOST:PORT[,..][/chroot] or --zookeeper-config FILE, or run this in the folder with zk2kraft.toml")
-}
-
-/// The failure for a controller's file that can't be used.
-pub fn unusable_file(file: &Path, error: &ConfigError) -> Failure {
-    Failure::usage(format!("{} can't be used", file.display()))
-        .because(error)
-        .next("correct the file; docs/reference/cli/controller.md describes its keys")
-}
-
-/// How to connect to brokers, by the file of `--broker-client-config`, if there is one.
-pub(crate) fn read_channel_security(file: Option<&Path>) -> Result<ChannelSecurity, Failure> {
-    if let Some(file) = file.filter(|file| {
-        Properties::read(file).is_ok_and(|it| {
-            it.get("process.roles") != Some("controller") && it.get("log.dirs").or(it.get("broker.id")).is_some()
-        })
-    }) {
-        return Err(Failure::usage(format!(
-            "{} is a broker's file, and --broker-client-config takes a client's",
-            file.display()
-        ))
-        .next("leave that file as it is; name it in --broker-config, or have `zk2kraft init` take the login from it")
-        .next(
-            "or write a new one with security.protocol, sasl.mechanism and sasl.jaas.config, as for kafka-topics.sh",
-        ));
-    }
-    let security = file.map(kafka_wire::settings::channel_security).transpose().map_err(|error| {
-        Failure::failed("the file of --broker-client-config can't be used").because(&error).next("correct the file")
-    })?;
-    Ok(security.unwrap_or_default())
-}
-
-fn read(file: &Path) -> Result<String, Failure> {
-    fs::read_to_string(file).map_err(|error| {
-        Failure::failed(format!("{} can't be read", file.display())).because(&error).next("check --zookeeper-config")
-    })
-}
-
-#[cfg(test)]
-mod tests {
-    use terminal::wording::FailureText as _;
-
-    use super::*;
-
-    fn args(zookeeper: Option<&str>, config: Option<&Path>) -> ZooKeeperArgs {
-        ZooKeeperArgs {
-            zookeeper: zookeeper.map(|connect| connect.parse().unwrap()),
-            zookeeper_config: config.map(Path::to_path_buf),
-            ..ZooKeeperArgs::default()
-        }
-    }
-
-    #[test]
-    fn the_flag_overrides_the_file_and_the_file_fills_the_rest() {
-        let folder = tempfile::tempdir().unwrap();
-        let file = folder.path().join("kafka.properties");
-        // The last line is left open.
-        fs::write(&file, "zookeeper.connect=file:1\nzookeeper.session.timeout.ms=4000\nx=y\\").unwrap();
-        let connect = |args: ZooKeeperArgs| {
-            let settings = args.read_settings().unwrap().unwrap();
-            (settings.client.connect.to_string(), settings.client.session_timeout.as_millis())
-        };
-        assert_eq!(connect(args(Some("flag:2/kafka"), None)), ("flag:2/kafka".to_owned(), 18_000));
-        assert_eq!(connect(args(None, Some(&file))), ("file:1".to_owned(), 4000));
-        assert_eq!(connect(args(Some("flag:2/kafka"), Some(&file))), ("flag:2/kafka".to_owned(), 4000));
-        fs::write(&file, "zookeeper.session.timeout.ms=4000").unwrap();
-        assert_eq!(connect(args(Some("flag:2"), Some(&file))), ("flag:2".to_owned(), 4000));
-        assert!(args(None, None).read_settings().unwrap().is_none());
-    }
-
-    #[test]
-    fn a_file_that_cannot_be_used_is_named() {
-        let folder = tempfile::tempdir().unwrap();
-        let file = folder.path().join("kafka.properties");
-        let absent = args(None, Some(&file)).read_settings().unwrap_err();
-        assert!(absent.reasons()[0].contains("kafka.properties: No such file"), "{absent}");
-        fs::write(&file, "zookeeper.connect=a:1\nzookeeper.set.acl=perhaps").unwrap();
-        let wrong = args(None, Some(&file)).read_settings().unwrap_err();
-        assert!(wrong.what().contains("kafka.properties"), "{wrong}");
-        assert!(wrong.reasons()[0].contains("zookeeper.set.acl"), "{wrong}");
-    }
-
-    #[test]
-    fn a_verb_that_needs_a_zookeeper_says_which_flag_names_it() {
-        let refused = args(None, None).open(&Shell::new("test", false));
-        let failure = refused.err().unwrap();
-        assert_eq!(failure.exit(), diagnostics::ExitStatus::Usage);
-        assert!(failure.lines().last().unwrap().contains("--zookeeper HOST:PORT"));
+/// Prints what the operator should know about the settings for ZooKeeper.
+pub(crate) fn print_notes(settings: &ZkSettings, shell: &Shell) {
+    for note in &settings.notes {
+        shell.note(format_args!("note: {note}"));
     }
 }

@@ -2,7 +2,6 @@
 //! decisions are in that crate, and the work on a machine is in `hosts`.
 
 mod brokers;
-mod cluster;
 mod console;
 mod controllers;
 #[cfg(test)]
@@ -14,6 +13,7 @@ use deployment::controller_client::ControllerClient;
 use deployment::hosts::{OwnProgram, TriedBrokers};
 use deployment::kubernetes::BrokerPods;
 use deployment::setup::MigrationSetup;
+use preflight::SetupInspector;
 use rollout::port::BrokerServers;
 use rollout::{MigrationRoute, Rollout, RolloutOptions, RolloutPorts};
 use terminal::{InterruptSignal, Shell};
@@ -27,6 +27,7 @@ pub(crate) struct MachinePorts<'a> {
     /// Held while the controllers' pods are created.
     creating: tokio::sync::Mutex<()>,
     leader: ControllerClient,
+    inspector: SetupInspector<'a>,
     /// Read at its first use, because `status` and `rollback` don't need it.
     program: OnceCell<Result<OwnProgram, diagnostics::Failure>>,
     interrupt: InterruptSignal,
@@ -38,6 +39,7 @@ impl<'a> MachinePorts<'a> {
         Self {
             leader: ControllerClient::new(&setup.file),
             setup,
+            inspector: SetupInspector::new(setup),
             pods: BrokerPods::of(setup),
             creating: Default::default(),
             tried_brokers: TriedBrokers::default(),
@@ -64,7 +66,7 @@ impl<'a> MachinePorts<'a> {
                 brokers: self.pods.as_ref().map_or(self as &dyn BrokerServers, |it| it),
                 controllers: self,
                 leader: &self.leader,
-                cluster: self,
+                cluster: &self.inspector,
                 console: self,
             },
         )

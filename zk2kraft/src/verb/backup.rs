@@ -3,10 +3,11 @@
 use std::path::PathBuf;
 
 use deployment::setup::MigrationSetup;
+use diagnostics::Failure;
+use preflight::{ZooKeeperSource, ZooKeeperTarget, backup};
 use terminal::{Shell, VerbOutcome, VerbResult};
 
 use super::output::OutputTarget;
-use crate::backup;
 use crate::cli::ZooKeeperArgs;
 
 /// How many of the znodes that changed meanwhile are listed.
@@ -20,17 +21,19 @@ pub struct BackupArgs {
     /// The file to create, or - for standard output. Only you can read the file, because it contains credentials
     #[arg(long, value_name = "FILE")]
     to: PathBuf,
+
+    /// Replace every password and credential, so that you can send the file with a bug report. It can be checked with `check --from`, but not restored
+    #[arg(long)]
+    without_secrets: bool,
 }
 
 pub(crate) async fn run(args: BackupArgs, shell: &Shell) -> VerbResult {
     let output = OutputTarget::begin_new(&args.to, shell)?;
-    let setup = if args.zookeeper.is_named() { None } else { MigrationSetup::find()? };
-    let zookeeper = match &setup {
-        Some(setup) => ZooKeeperArgs::of_setup(setup).await?,
-        None => args.zookeeper,
-    };
-    let zookeeper = zookeeper.open(shell)?;
-    let (backup, moved) = backup::read_until_stable(&zookeeper).await?;
+    let zookeeper = open_zookeeper(&args.zookeeper, shell).await?;
+    let (mut backup, moved) = backup::read_until_stable(&zookeeper).await?;
+    if args.without_secrets {
+        backup = backup.without_secrets();
+    }
     let mut outcome = VerbOutcome::done();
     if !moved.is_empty() {
         outcome = outcome.add_line(format!(
@@ -46,4 +49,14 @@ pub(crate) async fn run(args: BackupArgs, shell: &Shell) -> VerbResult {
         .field("changed_meanwhile", moved)
         .field("file", args.to.display().to_string());
     output.write(&backup.to_text(), outcome, shell)
+}
+
+/// The ZooKeeper of the flags, or else that of `zk2kraft.toml`.
+async fn open_zookeeper(flags: &ZooKeeperArgs, shell: &Shell) -> Result<ZooKeeperTarget, Failure> {
+    if !flags.is_named()
+        && let Some(setup) = MigrationSetup::find()?
+    {
+        return ZooKeeperSource::of_setup(&setup).await?.open();
+    }
+    flags.open(shell)
 }

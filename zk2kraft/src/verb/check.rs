@@ -1,21 +1,23 @@
 //! `zk2kraft check`: finds what would go wrong before the migration starts.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use checks::{ClientInventory, Code};
 use deployment::setup::MigrationSetup;
-use diagnostics::Failure;
-use planning::report::page;
+use diagnostics::{Failure, counted};
+use planning::rehearse::{ActReport, RehearsalReport, rehearse_checked};
+use planning::report::{MigrationReport, PlanOptions, page};
+use preflight::{
+    CheckRequest, CheckResults, CheckSummary, MigrationRemains, ZooKeeperSource, check_cluster, find_remains,
+    format_inventory, save_remedies,
+};
 use rollout::RolloutOptions;
-use terminal::wording::counted;
 use terminal::{InterruptSignal, Shell, VerbOutcome, VerbResult};
 
 use super::output::OutputTarget;
-use super::report::{NightArgs, build_pre_migration_report};
-use crate::cli::ZooKeeperArgs;
-use crate::installation::report_remains;
+use crate::cli::{AcceptArgs, ZooKeeperArgs, print_notes};
 use crate::ports::MachinePorts;
-use crate::preflight::{CheckArgs, CheckSummary, format_inventory, save_remedies};
 
 /// Where the plan is written beside `zk2kraft.toml`.
 const PLAN: &str = "plan.html";
@@ -23,7 +25,19 @@ const PLAN: &str = "plan.html";
 #[derive(clap::Args)]
 pub struct CheckVerbArgs {
     #[command(flatten)]
-    pub(super) checks: CheckArgs,
+    zookeeper: ZooKeeperArgs,
+    /// Check this file, written by `tool backup`, instead of a live ZooKeeper
+    #[arg(long, value_name = "FILE")]
+    from: Option<PathBuf>,
+    /// The brokers' server.properties, to check their settings too, for example brokers/*.properties
+    #[arg(long, value_name = "FILE", num_args = 1..)]
+    broker_config: Vec<PathBuf>,
+    /// How to connect to brokers whose listener is not PLAINTEXT, to ask for their settings: a file with Kafka's client
+    /// settings; by default the keys zk2kraft.client.* in the controllers' file
+    #[arg(long, value_name = "FILE")]
+    broker_client_config: Option<PathBuf>,
+    #[command(flatten)]
+    accept: AcceptArgs,
     /// Rehearse the migration in memory too, and write the plan into this HTML file. With zk2kraft.toml that is done
     /// anyway, into plan.html
     #[arg(long, value_name = "FILE")]
@@ -31,11 +45,18 @@ pub struct CheckVerbArgs {
     /// Whether the plan gets a rehearsal; by default up to 100,000 partitions, because above that it takes minutes
     #[arg(long, value_name = "BOOL")]
     rehearse: Option<bool>,
-    #[command(flatten)]
-    night: NightArgs,
+    /// What you call the cluster, for the heading of the page
+    #[arg(long, value_name = "NAME")]
+    name: Option<String>,
+    /// For the plan: how many minutes the restart of a broker takes, until all its replicas are in sync
+    #[arg(long, value_name = "MINUTES", default_value_t = 8)]
+    restart_minutes: u16,
+    /// Plan to restart up to this many brokers of one rack at the same time
+    #[arg(long, value_name = "COUNT", default_value_t = 1)]
+    at_once: usize,
     /// Explain this code of a finding, for example BROKER_ABSENT, and check nothing
     #[arg(long, value_name = "CODE", exclusive = true)]
-    pub(super) explain: Option<String>,
+    explain: Option<String>,
 }
 
 fn explain_code(asked: &str) -> VerbResult {
@@ -60,10 +81,18 @@ pub(crate) async fn run(args: CheckVerbArgs, shell: &Shell) -> VerbResult {
 }
 
 /// After the migration ZooKeeper may be gone, so the controllers' machines are asked first.
-async fn check_before_or_after(mut args: CheckVerbArgs, shell: &Shell) -> VerbResult {
-    if args.checks.from.is_none()
-        && !args.checks.zookeeper.is_named()
-        && let Some(setup) = MigrationSetup::find()?.map(|it| args.checks.accept.add_to(it))
+async fn check_before_or_after(args: CheckVerbArgs, shell: &Shell) -> VerbResult {
+    let mut request = CheckRequest {
+        zookeeper: args.zookeeper.to_source(),
+        backup_file: args.from.clone(),
+        setup: None,
+        broker_configs: args.broker_config.clone(),
+        broker_client_config: args.broker_client_config.clone(),
+        accepted: args.accept.with_file(None),
+    };
+    if args.from.is_none()
+        && !args.zookeeper.is_named()
+        && let Some(setup) = MigrationSetup::find()?.map(|it| args.accept.add_to(it))
     {
         let ports = MachinePorts::new(&setup, InterruptSignal::never(), shell);
         let rollout = ports.begin(RolloutOptions::default());
@@ -72,23 +101,28 @@ async fn check_before_or_after(mut args: CheckVerbArgs, shell: &Shell) -> VerbRe
             rollout.describe(&survey).iter().for_each(|line| shell.print_line(line));
             survey.require_controller()?;
             survey.require_brokers_in_kraft_mode()?;
-            return report_remains(&setup, shell).await;
+            return Ok(describe_remains(&find_remains(&setup).await?));
         }
-        args.checks.zookeeper = ZooKeeperArgs::of_setup(&setup).await?;
+        request.zookeeper = ZooKeeperSource::of_setup(&setup).await?;
+        request.setup = Some(setup.clone());
     }
-    check(&args, shell).await
+    check(&args, &request, shell).await
 }
 
-async fn check(args: &CheckVerbArgs, shell: &Shell) -> VerbResult {
-    let has_setup = args.checks.zookeeper.setup.is_some();
+async fn check(args: &CheckVerbArgs, request: &CheckRequest, shell: &Shell) -> VerbResult {
+    let has_setup = request.setup.is_some();
     let output = args
         .plan
         .as_deref()
         .or(has_setup.then_some(Path::new(PLAN)))
         .map(|to| OutputTarget::begin(to, shell))
         .transpose()?;
-    let examined = args.checks.examine(shell).await?;
-    let (verdict, cluster) = (CheckSummary::of(&examined), &examined.cluster);
+    if let Some(settings) = request.zookeeper.read_settings()? {
+        print_notes(&settings, shell);
+    }
+    let examined = check_cluster(request).await?;
+    let verdict = CheckSummary::of(&examined);
+    let cluster = &examined.cluster;
     let clients = ClientInventory::of(&cluster.facts);
     examined
         .changes
@@ -111,27 +145,22 @@ async fn check(args: &CheckVerbArgs, shell: &Shell) -> VerbResult {
         .field("changes", &examined.changes)
         .field("deferred", &examined.deferred);
     if let Some(output) = output {
-        let rehearses = args.rehearse.unwrap_or(!examined.is_large()) && verdict.blockers == 0;
-        let report = build_pre_migration_report(&args.checks, &args.night, &examined, rehearses, shell).await?;
+        let options =
+            PlanOptions { name: args.name.clone(), at_once: args.at_once, restart_minutes: args.restart_minutes };
+        let mut report = MigrationReport::of_check(request, &examined, &options);
+        if args.rehearse.unwrap_or(!examined.is_large()) && verdict.blockers == 0 {
+            report.rehearsal = rehearse(&examined, shell).await?;
+        }
         let written = format!("the plan is {output}");
         output.write(&page(&report), VerbOutcome::done(), shell)?;
-        match &report.rehearsal {
-            Some(rehearsal) if rehearsal.divergent > 0 => {
-                return Err(Failure::divergent(format!(
-                    "{} znodes differ from what they should be in the rehearsal",
-                    rehearsal.divergent
-                ))
-                .next("this is a bug: report it, with a file written by `zk2kraft tool rehearse --dump FILE`"));
-            }
-            Some(_) => shell
-                .print_line("the migration and the way back were rehearsed on a copy in memory, and nothing was lost"),
-            None if verdict.blockers == 0 => {
-                shell.print_line("the migration was not rehearsed: --rehearse true does that")
-            }
-            None => {}
+        if let Some(rehearsal) = &report.rehearsal {
+            rehearsal.refuse_differences()?;
+            shell.print_line("the migration and the way back were rehearsed on a copy in memory, and nothing was lost");
+        } else if verdict.blockers == 0 {
+            shell.print_line("the migration was not rehearsed: --rehearse true does that");
         }
         shell.print_line(written);
-        outcome = outcome.field("plan", &report.plan);
+        outcome = outcome.field("plan", &report.plan).field("rehearsal", &report.rehearsal);
     }
     if let Err(failure) = verdict.refuse_blockers() {
         return Err(failure.fields(outcome.into_fields().unwrap_or_default()));
@@ -143,6 +172,53 @@ async fn check(args: &CheckVerbArgs, shell: &Shell) -> VerbResult {
         }
     };
     Ok(outcome.add_line(verdict.summary).add_line(next))
+}
+
+/// `None` if the metadata can't be copied.
+async fn rehearse(examined: &CheckResults, shell: &Shell) -> Result<Option<RehearsalReport>, Failure> {
+    if examined.cluster.facts.image.is_none() {
+        return Ok(None);
+    }
+    shell.print_line("A rehearsal on a copy in memory, which does not touch the cluster:");
+    rehearse_checked(examined, &|act: &ActReport| shell.print_line(act.line())).await.map(Some)
+}
+
+fn describe_remains(remains: &MigrationRemains) -> VerbOutcome {
+    let seen = match remains.has_zookeeper_answered {
+        true => "and it has no other program's znodes",
+        false => "but it does not answer, so other programs' znodes were not looked for",
+    };
+    let mut lines = Vec::new();
+    if !remains.holds_on_zookeeper.is_empty() {
+        let step = "the cluster itself no longer uses it: move or stop these, then run this again";
+        lines.extend(describe_holds("ZooKeeper", &remains.holds_on_zookeeper, step));
+    } else if remains.were_machines_inspected {
+        lines.push(String::new());
+        lines.push(format!("ZooKeeper can go: nothing on the brokers' machines uses it, {seen}"));
+    } else {
+        lines.push(format!("ZooKeeper can go unless other pods use it: the brokers don't, {seen}"));
+    }
+    if !remains.holds_on_old_release.is_empty() {
+        let step = "one broker at a time: stop it, move these files elsewhere, change those lines, run `systemctl daemon-reload`, \
+            and start it. Never delete a folder in log.dirs. Until then leave the link to that release alone";
+        lines.extend(describe_holds("the old release", &remains.holds_on_old_release, step));
+    } else if remains.were_machines_inspected {
+        lines.push(String::new());
+        lines.push(
+            "the old release can go: no process, service or cron job on the brokers' machines uses it".to_owned(),
+        );
+    }
+    let outcome = VerbOutcome::done()
+        .field("holds_on_zookeeper", &remains.holds_on_zookeeper)
+        .field("holds_on_old_release", &remains.holds_on_old_release);
+    lines.into_iter().fold(outcome, VerbOutcome::add_line)
+}
+
+fn describe_holds(subject: &str, holds: &BTreeSet<String>, step: &str) -> Vec<String> {
+    let mut lines = vec![String::new(), format!("{subject} is still needed:")];
+    lines.extend(holds.iter().map(|hold| format!("    {hold}")));
+    lines.push(format!("    -> {step}"));
+    lines
 }
 
 #[cfg(test)]

@@ -2,10 +2,10 @@
 
 use std::path::PathBuf;
 
-use terminal::{InterruptSignal, Shell, VerbResult, confirm};
+use offline::compose::{ConversionRequest, FOLDER, OVERRIDE_FILE, SavedConversion, WORK_FOLDER, prepare_conversion};
+use terminal::{InterruptSignal, Shell, VerbOutcome, VerbResult, confirm};
 
 use crate::cli::AcceptArgs;
-use crate::compose::{ConversionRequest, SavedConversion, prepare_conversion};
 
 #[derive(clap::Args)]
 pub struct ComposeArgs {
@@ -35,11 +35,21 @@ pub struct ComposeArgs {
 }
 
 pub(crate) async fn run(args: ComposeArgs, shell: &Shell) -> VerbResult {
-    match args {
-        ComposeArgs { verify: true, .. } => SavedConversion::require()?.verify(shell).await,
-        ComposeArgs { undo: true, .. } => SavedConversion::require()?.undo().await,
-        _ => convert(args, shell).await,
+    if args.verify {
+        let verified = SavedConversion::require()?.verify(&|line| shell.print_line(line)).await?;
+        return Ok(VerbOutcome::done()
+            .add_line(format!("as before: {}", verified.summary))
+            .add_line(format!("ZooKeeper, its volumes and the folder {WORK_FOLDER} can go"))
+            .add_line(format!("next: {}", verified.upgrade))
+            .field("upgrade", &verified.upgrade));
     }
+    if args.undo {
+        SavedConversion::require()?.undo().await?;
+        return Ok(VerbOutcome::done()
+            .add_line("the volumes are as they were")
+            .add_line("next: docker compose up --detach"));
+    }
+    convert(args, shell).await
 }
 
 async fn convert(args: ComposeArgs, shell: &Shell) -> VerbResult {
@@ -47,12 +57,13 @@ async fn convert(args: ComposeArgs, shell: &Shell) -> VerbResult {
     let image = image.unwrap_or_default();
     let request = ConversionRequest { services, image, broker_client_config, accepted: accept.with_file(None) };
     let interrupt = InterruptSignal::listen()?;
+    let print = |line: &str| shell.print_line(line);
     let conversion = match SavedConversion::find_interrupted().await? {
         Some(interrupted) => interrupted,
-        None => interrupt.run_unless_requested(prepare_conversion(&request, shell)).await?,
+        None => interrupt.run_unless_requested(prepare_conversion(&request, &print)).await?,
     };
     if dry_run {
-        return Ok(terminal::VerbOutcome::done()
+        return Ok(VerbOutcome::done()
             .add_line("this was a dry run: only the folder kraft was written")
             .field("dry_run", true));
     }
@@ -60,5 +71,8 @@ async fn convert(args: ComposeArgs, shell: &Shell) -> VerbResult {
         let question = "Type yes to stop the brokers, and to convert their volumes:";
         interrupt.run_unless_requested(confirm(question, "no broker was stopped", shell)).await?;
     }
-    conversion.convert(shell).await
+    conversion.convert(&print).await?;
+    Ok(VerbOutcome::done()
+        .add_line(format!("converted the volumes, and wrote {OVERRIDE_FILE}; keep it, and the folder {FOLDER}"))
+        .add_line("next: docker compose up --detach; then zk2kraft compose --verify. Until the first, `zk2kraft compose --undo` goes back"))
 }

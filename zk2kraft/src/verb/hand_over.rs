@@ -11,10 +11,10 @@ use data_directory::hand_over::{
     HandOverRecord, KAFKA_PROPERTIES, SET_ASIDE_DIR, check_left_behind, confirm_hand_over, is_handed_over,
 };
 use diagnostics::{Failure, OperatorAction};
+use preflight::read_channel_security;
 use terminal::{Shell, VerbOutcome, VerbResult};
 
 use super::directory;
-use crate::cli::read_channel_security;
 
 #[derive(clap::Args)]
 #[command(group(ArgGroup::new("task").required(true).args(["wait", "undo", "left_behind"])))]

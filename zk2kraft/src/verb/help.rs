@@ -14,7 +14,6 @@ const EXAMPLES: &[&str] = &[
     "compose kafka --image apache/kafka:4.4.0",
     "export --zookeeper zk1:2181/kafka --data-dir DIR --controller one:9093",
     "tool verify",
-    "tool rehearse --dump metadata.dump",
     "tool backup --to zookeeper.backup",
     "tool restore --zookeeper zk1:2181/kafka --from zookeeper.backup /config/users --dry-run",
     "tool agent --kafka /opt/kafka_2.13-4.4.0 --to /opt/zk2kraft-agent",

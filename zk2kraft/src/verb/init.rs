@@ -1,34 +1,11 @@
 //! `zk2kraft init`: writes the one file of a migration from what the cluster says of itself.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use checks::ClusterFacts;
-use controller::{describe_controllers, read_client_security};
-use deployment::hosts::BrokerHost;
-use deployment::kubernetes::FoundStatefulSet;
-use deployment::machine::RemoteMachine;
-use deployment::setup::{
-    BROKER_DIRECTORY, BrokerMachine, BrokersSection, CommandsSection, ControllerDraft, ControllersSection, FILE_NAME,
-    FIRST_PORT, MigrationFile, MigrationFolder, SavedSetup, generate_digits,
-};
-use diagnostics::Failure;
-use futures::stream::{self, StreamExt as _};
-use kafka_config::controller_config::{QuorumConfig, keys};
-use kafka_config::kraft_mode::TargetRelease;
-use metadata_core::id::NodeId;
-use rollout::PARALLEL_MACHINES_MAX;
-use terminal::wording::counted;
+use deployment::setup::{FILE_NAME, MigrationFile, MigrationFolder};
+use diagnostics::{Failure, counted};
+use preflight::{SetupOrigin, SetupRequest, WrittenSetup, write_setup};
 use terminal::{InterruptSignal, Shell, VerbOutcome, VerbResult, confirm};
-
-use crate::cli::{ZooKeeperArgs, ZooKeeperTarget, unusable_file};
-use crate::preflight::{ZooKeeperCluster, gather_from_brokers, read_dynamic_configs};
-
-/// The first of the controllers' ports if one shares its machine with a broker, which may have 9092.
-const FIRST_PORT_BESIDE_BROKER: u16 = 19090;
-
-const FIRST_ID: u16 = 3000;
-
-const AGENT_FOLDER: &str = "/opt/zk2kraft-agent";
 
 #[derive(clap::Args)]
 pub struct InitArgs {
@@ -82,289 +59,34 @@ pub struct InitArgs {
 }
 
 pub(crate) async fn run(args: InitArgs, shell: &Shell) -> VerbResult {
-    let folder = MigrationFolder::open_current()?;
-    match folder.read()? {
-        Some(file) => {
-            Err(Failure::blocked(format!("this folder has the {FILE_NAME} of cluster {} already", file.cluster))
-                .next("use one folder for each cluster")
-                .next("to write that file again, delete it, but keep the folder secrets: controllers may run with its keys and passwords"))
-        }
-        None => InterruptSignal::listen()?.run_unless_requested(describe_cluster(args, &folder, shell)).await,
-    }
-}
-
-async fn describe_cluster(mut args: InitArgs, folder: &MigrationFolder, shell: &Shell) -> VerbResult {
-    let pods = match args.statefulset.as_ref().zip(args.image.take()) {
-        Some((name, image)) => Some(FoundStatefulSet::read(name, image).await?),
-        None => None,
-    };
-    if let Some(FoundStatefulSet { section, pods, .. }) = &pods {
-        (args.reach, args.controllers) = (section.render_reach(), section.list_controller_hosts());
-        // The image will show the true folder. The operator has named these pods, so there is nothing to confirm.
-        (args.broker, args.kafka, args.yes) = (pods.values().next().cloned(), Some("/".to_owned()), true);
-    }
-    let (host, release) = (args.broker.unwrap_or_default(), args.kafka.unwrap_or_default());
-    let machine = BrokerMachine::read(RemoteMachine::new(&args.reach, &host)?, args.broker_config.as_deref()).await?;
-    // With its own keys the folder is not lost: the operator wants a new file.
-    if (!folder.has_quorum() || machine.config.get("process.roles").is_some())
-        && let Some(cluster) = machine.read_cluster_id().await
-        && let Some(saved) = SavedSetup::find(&args.reach, &args.controllers, &cluster).await?
-    {
-        return rebuild_folder(&saved, args.yes, folder, shell).await;
-    }
-    let zookeeper = machine.config.get("zookeeper.connect").ok_or_else(|| {
-        Failure::failed(format!("{} on {host} has no zookeeper.connect", machine.config_path))
-            .next("name a broker that runs on ZooKeeper")
-    })?;
-    let jaas = machine.read_jaas().await?;
-    let mut draft = ControllerDraft::of(&machine.config, &jaas);
-    let mut file = MigrationFile {
-        cluster: String::new(),
-        zookeeper: args.zookeeper.unwrap_or_else(|| zookeeper.to_owned()),
+    // The operator has named the pods of a StatefulSet, so there is nothing to confirm.
+    let is_confirmed = args.yes || args.statefulset.is_some();
+    let request = SetupRequest {
+        broker: args.broker.unwrap_or_default(),
+        controllers: args.controllers,
+        kafka: args.kafka.unwrap_or_default(),
         reach: args.reach,
+        statefulset: args.statefulset.zip(args.image),
+        java: args.java,
+        broker_config: args.broker_config,
+        zookeeper: args.zookeeper,
+        migration_mode: args.migration_mode,
         restarts_by_operator: args.restarts_by_operator,
-        accept: Default::default(),
-        controllers: ControllersSection::with_defaults(
-            args.controllers,
-            FIRST_ID,
-            FIRST_PORT,
-            machine.config.controllers_listener(),
-            draft.own_protocol(),
-        ),
-        brokers: BrokersSection {
-            config: machine.config_path.clone(),
-            service: if pods.is_some() { None } else { machine.find_service().await? },
-            directory: BROKER_DIRECTORY.to_owned(),
-            java: args.java.map(|it| it.trim_end_matches('/').to_owned()),
-            release: release.trim_end_matches('/').to_owned(),
-
-            migration_mode: args.migration_mode,
-            inter_broker_listener: draft.inter_broker_listener(),
-            listeners: draft.listeners.iter().map(|(name, protocol)| (name.clone(), protocol.to_string())).collect(),
-            ..BrokersSection::default()
-        },
-        commands: CommandsSection::default(),
-        statefulset: None,
-        settings: BTreeMap::new(),
     };
-    let target = match &pods {
-        Some(pods) => Some(pods.complete(&mut file).await?),
-        None => machine.find_release(&file.brokers.release).await,
-    };
-    file.validate().map_err(|why| {
-        Failure::usage(format!("no {FILE_NAME} can be written from these flags")).because(&why).next("correct them")
-    })?;
-    copy_authorities(&machine, &mut draft, folder, is_for_zookeeper).await?;
-    match target {
-        None => draft.notes.push(format!("{host} has no release of Kafka 3.9 or 4 in {release} yet")),
-        Some(target @ TargetRelease::Kafka3_9) => draft.settings.set(keys::TARGET_RELEASE, target),
-        Some(TargetRelease::Kafka4) => {}
-    }
-
-    // The brokers are asked with what is known so far.
-    let earlier = folder.read_secret_lines()?;
-    let mut first = draft.clone();
-    first.add_own_users(&earlier, generate_digits)?;
-    let missing = save(&first, &mut file, folder)?;
-    let zookeeper = open_zookeeper(&file, &missing, folder, shell)?;
-    match read_dynamic_configs(&zookeeper)
-        .await?
-        .iter()
-        .find(|(key, value)| draft.is_truststore_replaced_by(key, value))
-    {
-        Some((key, _)) => draft.notes.push(format!(
-            "the truststores in the broker's file were not copied, because a broker has the dynamic config {key}"
-        )),
-        None => copy_authorities(&machine, &mut draft, folder, |name| !is_for_zookeeper(name)).await?,
-    }
-    let ZooKeeperCluster { summary, facts } = ask_brokers(&zookeeper, &file, folder).await?;
-    draft.add_shared_settings(&facts.brokers, args.migration_mode);
-    draft.add_own_users(&folder.read_secret_lines()?, generate_digits)?;
-    if let Some(release) = facts.brokers.old_release().filter(|it| it.is_migratable_with_agent()) {
-        file.brokers.agent = Some(AGENT_FOLDER.to_owned());
-        draft.notes.push(format!(
-            "beside {release}, new brokers will run with a small Java agent until the end of the migration. docs/guides/old-releases.md has what it \
-             changes, and the way without it"
-        ));
-    }
-    file.cluster = summary.cluster_id;
-    if pods.is_none() {
-        file.brokers.hosts = find_machines(&facts, &file.brokers.inter_broker_listener);
-        confirm_machines(&file.brokers.hosts, args.yes, shell).await?;
-        draft.notes.extend(find_installations(&mut file).await);
-    }
-    avoid_brokers(&mut file.controllers, &facts, &host);
-    let missing = save(&draft, &mut file, folder)?;
-    folder.create(&file.text())?;
-
-    let (asked, all) = (facts.brokers.settings.len(), facts.brokers.running.len());
-    if asked < all {
-        draft.notes.push(
-            "not every broker could be asked for its settings: `zk2kraft check` says why, and compares them".to_owned(),
-        );
-    }
-    let outcome = VerbOutcome::done()
-        .add_line(format!("read {host}:{}, and asked {asked} of {}", machine.config_path, counted(all, "broker")))
-        .add_line(format!("wrote {FILE_NAME} and secrets/ for cluster {}; keep a copy of both", file.cluster));
-    let lines = draft
-        .notes
-        .iter()
-        .map(|note| format!("note: {note}"))
-        .chain(list_missing(&missing).map(|it| format!("missing: {it}")));
-    let next =
-        if missing.is_empty() { "next: zk2kraft check" } else { "next: add what is missing, then run zk2kraft check" };
-    let outcome = lines.fold(outcome, VerbOutcome::add_line).add_line(next);
-    Ok(outcome
-        .field("cluster_id", &file.cluster)
-        .field("brokers_asked", asked)
-        .field("broker_hosts", &file.brokers.hosts)
-        .field("notes", &draft.notes)
-        .field("missing", &missing))
-}
-
-/// Notes each broker whose file or service is not like the first one's, and returns what the operator should know.
-/// `check` names a machine that can't be read.
-async fn find_installations(file: &mut MigrationFile) -> Vec<String> {
-    let read = async |(id, host): (&i32, &String)| {
-        let machine = BrokerMachine::read(RemoteMachine::new(&file.reach, host).ok()?, None).await.ok()?;
-        let is_meant =
-            machine.config.id().is_none_or(|it| it.0 == *id) && machine.read_cluster_id().await? == file.cluster;
-        Some((*id, machine.find_service().await.ok().filter(|_| is_meant)?, machine.config_path))
-    };
-    let found: Vec<_> = stream::iter(&file.brokers.hosts).map(read).buffered(PARALLEL_MACHINES_MAX).collect().await;
-    let brokers = &mut file.brokers;
-    for (id, service, config) in found.into_iter().flatten() {
-        brokers.configs.extend((config != brokers.config).then_some((id, config)));
-        brokers.services.extend((service != brokers.service).then(|| (id, service.unwrap_or_default())));
-    }
-    let (served, others): (Vec<_>, Vec<_>) =
-        brokers.hosts.keys().copied().partition(|id| brokers.service_of(NodeId(*id)).is_some());
-    let mut notes = Vec::from_iter((!others.is_empty()).then(|| {
-        format!(
-            "no systemd service was found for {} ({}): add commands to {FILE_NAME}, as in docs/guides/machines.md",
-            counted(others.len(), "broker"),
-            rollout::wording::ids(others.iter().copied())
-        )
-    }));
-    if let Some(id) = served.first()
-        && let Ok(host) = BrokerHost::read(file, NodeId(*id)).await
-    {
-        notes.push(match host.find_java().await {
-            Ok(java) if java.is_the_brokers => {
-                format!("on {} the new release will use the broker's Java {}", host.host(), java.version)
-            }
-            Ok(java) => format!(
-                "on {} the new release will use Java {} in {}; the old one keeps its own",
-                host.host(),
-                java.version,
-                java.home
-            ),
-            Err(failure) => format!("on {} {failure}", host.host()),
-        });
-    }
-    notes
-}
-
-async fn rebuild_folder(saved: &SavedSetup, is_confirmed: bool, folder: &MigrationFolder, shell: &Shell) -> VerbResult {
-    let file = &saved.file;
-    shell.print_line(format_args!(
-        "a migration of cluster {} to {} has begun, so its settings are taken from the controllers' machines",
-        file.cluster, file.brokers.release
-    ));
-    confirm_machines(&file.brokers.hosts, is_confirmed, shell).await?;
-    let notes: Vec<_> = saved.restore(folder).await?.iter().map(ToString::to_string).collect();
-    let missing = folder.complete_secrets(file)?;
-    let lines = notes
-        .iter()
-        .map(|note| format!("note: {note}"))
-        .chain(list_missing(&missing).map(|it| format!("missing: {it}")));
-    Ok(lines
-        .fold(
-            VerbOutcome::done().add_line(format!("rebuilt {FILE_NAME} and secrets/; keep a copy of both")),
-            VerbOutcome::add_line,
-        )
-        .add_line("next: zk2kraft status")
-        .field("cluster_id", &file.cluster)
-        .field("broker_hosts", &file.brokers.hosts)
-        .field("notes", notes)
-        .field("missing", missing))
-}
-
-fn is_for_zookeeper(name: &str) -> bool {
-    name.starts_with("zookeeper")
-}
-
-/// A file that the operator has supplied, or that was copied earlier, stays.
-async fn copy_authorities(
-    machine: &BrokerMachine,
-    draft: &mut ControllerDraft<'_>,
-    folder: &MigrationFolder,
-    is_due: fn(&str) -> bool,
-) -> Result<(), Failure> {
-    for (name, stores) in
-        draft.authorities.iter().filter(|(name, stores)| is_due(name) && !stores.is_empty() && !folder.has_secret(name))
-    {
-        match futures::future::try_join_all(stores.iter().map(|store| machine.read_certificates(store))).await {
-            Ok(certificates) => folder.write_secret(name, &certificates.concat())?,
-            Err(failure) => draft.notes.push(format!("the certificates for secrets/{name} were not copied: {failure}")),
+    let ask = async |file: &MigrationFile, origin: &SetupOrigin| {
+        if *origin == SetupOrigin::Controllers {
+            shell.print_line(format_args!(
+                "a migration of cluster {} to {} has begun, so its settings are taken from the controllers' machines",
+                file.cluster, file.brokers.release
+            ));
         }
-    }
-    Ok(())
+        confirm_machines(&file.brokers.hosts, is_confirmed, shell).await
+    };
+    let folder = MigrationFolder::open_current()?;
+    let written = InterruptSignal::listen()?.run_unless_requested(write_setup(request, &folder, ask)).await?;
+    Ok(conclude(&written))
 }
 
-/// Writes the secrets of a draft, and puts its settings into `file`. Returns what is missing.
-fn save(
-    draft: &ControllerDraft<'_>,
-    file: &mut MigrationFile,
-    folder: &MigrationFolder,
-) -> Result<BTreeMap<String, String>, Failure> {
-    file.set_settings(&draft.settings);
-    folder.add_secret_lines(&draft.secrets)?;
-    draft.files.iter().try_for_each(|(name, content)| folder.write_secret(name, &content.text()))?;
-    folder.complete_secrets(file)
-}
-
-fn open_zookeeper(
-    file: &MigrationFile,
-    missing: &BTreeMap<String, String>,
-    folder: &MigrationFolder,
-    shell: &Shell,
-) -> Result<ZooKeeperTarget, Failure> {
-    let for_zookeeper: BTreeMap<_, _> =
-        missing.clone().into_iter().filter(|(name, _)| is_for_zookeeper(name)).collect();
-    if !for_zookeeper.is_empty() {
-        return Err(Failure::blocked("ZooKeeper can't be asked yet")
-            .whys(list_missing(&for_zookeeper))
-            .next("add these files, then run the same command again"));
-    }
-    ZooKeeperArgs { tunnel: file.open_tunnel()?, ..ZooKeeperArgs::in_file(folder.write_local_file(file, missing)?) }
-        .open(shell)
-}
-
-async fn ask_brokers(
-    zookeeper: &ZooKeeperTarget,
-    file: &MigrationFile,
-    folder: &MigrationFolder,
-) -> Result<ZooKeeperCluster, Failure> {
-    let path = folder.write_local_file(file, &folder.complete_secrets(file)?)?;
-    let (quorum, unusable): (QuorumConfig, _) =
-        (ZooKeeperArgs::in_file(path.clone()).read_quorum_config()?, |error| unusable_file(&path, &error));
-    let (controllers, security) =
-        (describe_controllers(&quorum).map_err(unusable)?, read_client_security(&quorum).map_err(unusable)?);
-    let security = ZooKeeperArgs { tunnel: file.open_tunnel()?, ..ZooKeeperArgs::default() }.route(security);
-    gather_from_brokers(zookeeper, &controllers, &security).await
-}
-
-/// The hosts that the brokers have registered. If any broker has accepted the controllers' login, those that have not
-/// are left to the operator.
-fn find_machines(facts: &ClusterFacts, listener: &str) -> BTreeMap<i32, String> {
-    let asked = &facts.brokers.settings;
-    let believed = facts.zookeeper.registrations.iter().filter(|(id, _)| asked.is_empty() || asked.contains_key(id));
-    believed.filter_map(|(id, broker)| Some((id.0, broker.endpoints.get(listener)?.host.clone()?))).collect()
-}
-
-/// Any client that may write to ZooKeeper can register a broker, and only the operator knows which machines are the
-/// cluster's.
 async fn confirm_machines(hosts: &BTreeMap<i32, String>, is_confirmed: bool, shell: &Shell) -> Result<(), Failure> {
     let machines: Vec<_> = hosts.iter().map(|(id, host)| format!("{id} on {host}")).collect();
     shell.print_line(format_args!("`migrate` will send passwords to these brokers' machines: {}", machines.join(", ")));
@@ -375,20 +97,32 @@ async fn confirm_machines(hosts: &BTreeMap<i32, String>, is_confirmed: bool, she
     answer.map_err(|failure| failure.next("if one is not yours, find out who has written its znode in /brokers/ids"))
 }
 
-/// Chooses ids and ports that no broker has.
-fn avoid_brokers(controllers: &mut ControllersSection, facts: &ClusterFacts, read_host: &str) {
-    let registrations = &facts.zookeeper.registrations;
-    while controllers.members().any(|(id, _)| registrations.contains_key(&id)) && controllers.first_id < u16::MAX - 1000
-    {
-        controllers.first_id += 1000;
+fn conclude(written: &WrittenSetup) -> VerbOutcome {
+    let WrittenSetup { file, origin, notes, missing } = written;
+    let mut outcome = match origin {
+        SetupOrigin::Brokers { config_location, asked, running } => VerbOutcome::done()
+            .add_line(format!("read {config_location}, and asked {asked} of {}", counted(running, "broker")))
+            .add_line(format!("wrote {FILE_NAME} and secrets/ for cluster {}; keep a copy of both", file.cluster))
+            .field("brokers_asked", asked),
+        SetupOrigin::Controllers => {
+            VerbOutcome::done().add_line(format!("rebuilt {FILE_NAME} and secrets/; keep a copy of both"))
+        }
+    };
+    for note in notes {
+        outcome = outcome.add_line(format!("note: {note}"));
     }
-    let hosts = registrations.values().flat_map(|broker| broker.endpoints.values()).filter_map(|it| it.host.as_deref());
-    let hosts: BTreeSet<_> = hosts.chain([read_host]).collect();
-    if controllers.hosts.iter().any(|host| hosts.contains(host.as_str())) {
-        controllers.first_port = FIRST_PORT_BESIDE_BROKER;
+    for line in written.describe_missing() {
+        outcome = outcome.add_line(format!("missing: {line}"));
     }
-}
-
-fn list_missing(missing: &BTreeMap<String, String>) -> impl Iterator<Item = String> {
-    missing.iter().map(|(name, how)| format!("secrets/{name}: {how}"))
+    let next = match origin {
+        SetupOrigin::Controllers => "next: zk2kraft status",
+        SetupOrigin::Brokers { .. } if missing.is_empty() => "next: zk2kraft check",
+        SetupOrigin::Brokers { .. } => "next: add what is missing, then run zk2kraft check",
+    };
+    outcome
+        .add_line(next)
+        .field("cluster_id", &file.cluster)
+        .field("broker_hosts", &file.brokers.hosts)
+        .field("notes", notes)
+        .field("missing", missing)
 }

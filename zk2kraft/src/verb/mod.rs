@@ -18,7 +18,6 @@ mod listen;
 mod manual;
 mod migrate;
 mod output;
-mod rehearse;
 mod report;
 mod restore;
 mod retire;
@@ -32,7 +31,6 @@ use ::controller::PortInterceptor;
 use clap::Subcommand;
 use terminal::{Shell, VerbResult};
 
-pub use self::dump_log::record_fields;
 use crate::program::{VerbSet, on_tokio};
 
 /// The verbs of the command line.
@@ -67,9 +65,6 @@ pub enum ProgramVerb {
 pub enum ToolVerb {
     /// Compare ZooKeeper with the metadata log, znode by znode
     Verify(verify::VerifyArgs),
-    /// Rehearse the whole migration, rollback included, on an in-memory copy of your ZooKeeper. Writes nothing to
-    /// ZooKeeper
-    Rehearse(Box<rehearse::RehearseArgs>),
     /// Save Kafka's part of a ZooKeeper to a file: data, versions, access lists
     Backup(backup::BackupArgs),
     /// Put parts of a backup back into ZooKeeper
@@ -121,7 +116,6 @@ impl ToolVerb {
     fn run(self, shell: &Shell) -> VerbResult {
         match self {
             Self::Verify(args) => on_tokio(verify::run(args, shell)),
-            Self::Rehearse(args) => on_tokio(rehearse::run(*args, shell)),
             Self::Backup(args) => on_tokio(backup::run(args, shell)),
             Self::Restore(args) => on_tokio(restore::run(args, shell)),
             Self::Agent(args) => agent::run(&args),

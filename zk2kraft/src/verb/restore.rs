@@ -2,22 +2,17 @@
 
 use std::path::PathBuf;
 
-use diagnostics::Failure;
-use store_zk::backup::{RestorePlan, SkipReason, SkippedZnode, plan_restore};
+use offline::restore::{RestoreRequest, plan_restoration, restore};
+use store_zk::backup::{RestorePlan, SkipReason, SkippedZnode};
 use terminal::{Shell, VerbOutcome, VerbResult};
 use zk_session::ZkOp;
-use znodes::backup::ZkBackup;
-use znodes::znode::controller::ControllerZnode;
-use znodes::znode::path;
-use znodes::znode::path::ZnodeKind;
 
-use crate::backup;
 use crate::cli::ZooKeeperArgs;
 
 #[derive(clap::Args)]
 pub struct RestoreArgs {
     #[command(flatten)]
-    pub(super) zookeeper: ZooKeeperArgs,
+    zookeeper: ZooKeeperArgs,
 
     /// A file written by `backup`
     #[arg(long, value_name = "FILE")]
@@ -38,31 +33,12 @@ pub struct RestoreArgs {
 }
 
 pub(crate) async fn run(args: RestoreArgs, shell: &Shell) -> VerbResult {
-    let kept = backup::open(&args.from)?;
     let zookeeper = args.zookeeper.open(shell)?;
-    let present = backup::read_without_access_lists(&zookeeper).await?;
-    let blocked = blockers(&kept, &present, args.despite_brokers);
-    if !blocked.is_empty() {
-        let failure = Failure::blocked("nothing was put back");
-        return Err(blocked.into_iter().fold(failure, |failure, (reason, step)| failure.why(reason).next(step)));
-    }
-    let paths: Vec<_> = args.paths.iter().map(|path| format!("/{}", path.trim_matches('/'))).collect();
-    if let Some(unknown) = paths.iter().find(|path| *path != "/" && !kept.znodes.contains_key(*path)) {
-        return Err(Failure::failed(format!("{} has no {unknown}", args.from.display()))
-            .next("look for the path in that file, which has one znode per line"));
-    }
-    let plan = plan_restore(&kept, &present, &paths);
+    let request = RestoreRequest { backup_file: args.from, paths: args.paths, despite_brokers: args.despite_brokers };
+    let plan = plan_restoration(&request, &zookeeper).await?;
     let outcome = conclude(&plan, args.dry_run);
     if !args.dry_run {
-        let session = zookeeper.connector.connect().await?;
-        plan.carry_out(session.as_ref()).await.map_err(|error| {
-            Failure::from(error)
-                .while_doing("not everything was put back")
-                .next("run the same command again: it does the rest")
-        })?;
-        if let Err(error) = session.close().await {
-            tracing::debug!("the session of a restoration was not closed: {error}");
-        }
+        restore(plan, &zookeeper).await?;
     }
     Ok(outcome)
 }
@@ -109,75 +85,12 @@ fn described(op: &ZkOp) -> String {
     format!("{what} {}", op.path())
 }
 
-/// The reasons against writing, each with what to do about it.
-fn blockers(kept: &ZkBackup, present: &ZkBackup, despite_brokers: bool) -> Vec<(String, &'static str)> {
-    let mut reasons = Vec::new();
-    if kept.origin.without_secrets {
-        let reason = "the file has no secrets, because `tool rehearse --dump` wrote it: users could not authenticate";
-        reasons.push((reason.to_owned(), "name a file written by `tool backup`"));
-    }
-    let cluster = |backup: &ZkBackup| backup.znodes.get(path::CLUSTER_ID).map(|znode| znode.data.clone());
-    if let (Some(kept), Some(present)) = (cluster(kept), cluster(present))
-        && kept != present
-    {
-        let reason = "the file belongs to another cluster: /cluster/id differs";
-        reasons.push((reason.to_owned(), "check --from and --zookeeper"));
-    }
-    let holder = present.znodes.get(path::CONTROLLER).and_then(|znode| ControllerZnode::decode(&znode.data).ok());
-    if let Some(holder) = holder.filter(ControllerZnode::is_kraft) {
-        let reason = format!("KRaft controller {} is active, and its log decides what ZooKeeper contains", holder.id);
-        reasons.push((
-            reason,
-            "make the change with Kafka's own tools; `tool verify --mend` makes ZooKeeper equal to the log",
-        ));
-    }
-    let alive: Vec<_> = present
-        .znodes
-        .iter()
-        .filter_map(|(path, znode)| match ZnodeKind::of(path) {
-            ZnodeKind::BrokerId(id) if znode.ephemeral => Some(id),
-            _ => None,
-        })
-        .collect();
-    if !alive.is_empty() && !despite_brokers {
-        reasons.push((
-            format!("brokers {} are alive, and work with the metadata that they have in memory", alive.join(", ")),
-            "stop the brokers first, or use Kafka's own tools; use --despite-brokers if you will restart them afterwards",
-        ));
-    }
-    reasons
-}
-
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use store_zk::backup::plan_restore;
+    use znodes::backup::ZkBackup;
 
-    #[test]
-    fn nothing_is_written_under_a_cluster_that_works_or_is_another() {
-        let kept =
-            ZkBackup::parse(include_str!("../../../libs/kafka/znodes/testdata/captured/kafka-3.9.2.jsonl")).unwrap();
-        let stopped = ZkBackup {
-            znodes: kept
-                .znodes
-                .iter()
-                .filter(|(_, it)| !it.ephemeral)
-                .map(|(path, it)| (path.clone(), it.clone()))
-                .collect(),
-            ..kept.clone()
-        };
-        assert_eq!(blockers(&kept, &stopped, false), []);
-        assert_eq!(blockers(&kept, &kept, true), []);
-        assert!(blockers(&kept, &kept, false)[0].0.contains("are alive"));
-        let told = |backup: ZkBackup| blockers(&kept, &backup, true).remove(0).0;
-        let mut governed = kept.clone();
-        governed.znodes.get_mut(path::CONTROLLER).unwrap().data =
-            r#"{"version":2,"brokerid":3000,"timestamp":"1","kraftControllerEpoch":4}"#.into();
-        assert!(told(governed).contains("KRaft controller 3000"));
-        let mut other = kept.clone();
-        other.znodes.get_mut(path::CLUSTER_ID).unwrap().data = r#"{"version":"1","id":"x"}"#.into();
-        assert!(told(other).contains("another cluster"));
-        assert!(blockers(&kept.clone().without_secrets(), &stopped, false)[0].0.contains("no secrets"));
-    }
+    use super::*;
 
     #[test]
     fn a_topic_that_has_grown_stays_and_what_it_would_lose_is_said() {

@@ -5,6 +5,7 @@
 //! - [`machine`] runs a shell script somewhere, and [`hosts`] has the scripts for brokers and controllers.
 //! - [`containers`] reads a broker in a container, and [`kubernetes`] changes a StatefulSet.
 //! - [`restart`] is the gate that a broker's settings for KRaft mode must pass.
+//! - [`installation`] reads what stays on the machines after a migration.
 //! - [`agent`] builds what such a broker needs beside releases before 3.5.
 //! - [`controller_client`] finds the active controller, and sends it requests.
 
@@ -12,6 +13,7 @@ pub mod agent;
 pub mod containers;
 pub mod controller_client;
 pub mod hosts;
+pub mod installation;
 pub mod kubernetes;
 pub mod machine;
 pub mod restart;

@@ -1,8 +1,8 @@
 //! A record in a form that can be compared: its identity and its content.
 
 use metadata_core::record::{FieldValue, NamedFields, VersionedRecord};
+use offline::log_dump::record_fields;
 use serde_json::{Value, json};
-use zk2kraft::record_fields;
 
 /// A record in a log.
 #[derive(Debug, Clone, PartialEq)]

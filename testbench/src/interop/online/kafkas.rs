@@ -14,12 +14,12 @@ use data_directory::on_disk::LogOnDisk;
 use diagnostics::Failure;
 use fencing::{FixedQuorum, QuorumIdentity};
 use metadata_core::id::NodeId;
+use preflight::ZooKeeperTarget;
 use terminal::wording::describe_comparison;
 use testbed::kafka::{KafkaInstallation, KafkaProgram, Properties, TestedRelease};
 use tokio::time::sleep;
 use zk_session::ZkOp;
 use zk_session::config::ZkSettings;
-use zk2kraft::cli::ZooKeeperTarget;
 
 use super::{BROKERS, MigrationPhase, OnlineMigration};
 

@@ -5,11 +5,12 @@ use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
 use diagnostics::Failure;
+use preflight::ZooKeeperTarget;
 use terminal::{InterruptSignal, Shell, VerbOutcome, VerbResult};
 use testbed::repository_root;
 use testbed::zookeeper::{for_large_work, open_or_start};
 use zk_session::ZkConnector;
-use zk2kraft::cli::{ZooKeeperArgs, ZooKeeperTarget};
+use zk2kraft::cli::ZooKeeperArgs;
 
 use crate::seed::{self, ClusterBlueprint, HeldBrokers, PASSWORD_ENCODER_SECRET, SeedManifest, SeedOptions};
 

@@ -12,11 +12,11 @@ use metadata_core::log::{AppendRequest, MetadataLog as _};
 use metadata_core::metadata_version::MetadataVersion;
 use metadata_core::record::{FeatureLevelRecord, VersionedRecord, ZkMigrationState};
 use metadata_core::store::{MetadataStore as _, TransactionPart};
+use preflight::ZooKeeperSource;
 use serde_json::Value;
 use stand_ins::change::topic_creation;
 use store_kraft::{KraftLog, KraftLogOptions};
 use zk_session::{CreateMode, ZkAcl, ZkOp};
-use zk2kraft::cli::ZooKeeperArgs;
 
 use crate::harness::{Cluster, FinishedRun, RunningController, xtask};
 
@@ -101,8 +101,8 @@ async fn claimed_and_nothing_copied(cluster: &Cluster) {
     let records =
         vec![VersionedRecord::new(level, 0), VersionedRecord::new(ZkMigrationState::PreMigration.to_record(), 0)];
     append(&log, records).await;
-    let args = ZooKeeperArgs::in_file(cluster.file("kafka.properties"));
-    let settings = args.read_settings().unwrap().unwrap();
+    let source = ZooKeeperSource::in_file(cluster.file("kafka.properties"));
+    let settings = source.read_settings().unwrap().unwrap();
     let store = zk_store(cluster.connector().await, &settings, found.quorum(), VERSION, None);
     let leadership = KraftLeadership { id: NodeId(3000), epoch };
     store.claim(&leadership, &ExpectedContent::Nothing).await.unwrap();

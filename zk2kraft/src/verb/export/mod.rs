@@ -1,26 +1,18 @@
 //! `zk2kraft export`: turns a stopped cluster in ZooKeeper mode into directories that KRaft starts from.
-//!
-//! `plan` reads and decides everything, this module writes it, and `report` describes it.
 
-mod combined;
-mod named_brokers;
-mod plan;
 mod report;
 
 use std::path::{Path, PathBuf};
 
-use data_directory::data_dir::create_private_dir;
 use diagnostics::{Failure, run_blocking};
 use kafka_config::{ConfigError, QuorumVoters, parse_host_port};
-use kafka_log::{BACKUP, convert, write_full_directory, write_topic_id};
 use metadata_core::id::NodeId;
 use metadata_core::metadata_version::MetadataVersion;
+use offline::export::{ExportRequest, plan_export, supported_version, undo_export, write_export};
 use terminal::{InterruptSignal, Shell, VerbResult};
 
-use self::plan::{ExportPlan, plan};
-use self::report::{print_records, report};
+use self::report::{print_records, report, report_undone};
 use crate::cli::ZooKeeperArgs;
-use crate::export::{list_conversion_steps, supported_version};
 
 #[derive(clap::Args)]
 #[command(group = clap::ArgGroup::new("brokers").multiple(true))]
@@ -90,9 +82,21 @@ pub struct ExportArgs {
 }
 
 impl ExportArgs {
-    /// Whether the brokers' log directories are changed.
-    fn converts(&self) -> bool {
-        self.convert_brokers || self.combined
+    fn to_request(&self) -> ExportRequest {
+        ExportRequest {
+            data_dir: self.data_dir.clone(),
+            combined: self.combined,
+            metadata_version: self.metadata_version,
+            node_id: NodeId(self.node_id),
+            broker_dirs: self.broker_dir.clone(),
+            broker_configs: self.broker_config.clone(),
+            absent_brokers: self.absent_broker.iter().copied().map(NodeId).collect(),
+            convert_brokers: self.convert_brokers,
+            make_topic_ids: self.make_topic_ids,
+            controller: self.controller.clone(),
+            quorum_voters: self.quorum_voters.clone(),
+            dry_run: self.dry_run,
+        }
     }
 }
 
@@ -114,12 +118,16 @@ fn path_of_broker(text: &str) -> Result<(NodeId, PathBuf), ConfigError> {
 
 pub(crate) async fn run(args: ExportArgs, shell: &Shell) -> VerbResult {
     let interrupt = InterruptSignal::listen()?;
+    let request = args.to_request();
     if args.undo {
-        return run_blocking("the export was not undone", move || combined::undo(&args)).await;
+        return run_blocking("the export was not undone", move || {
+            undo_export(&request).map(|dirs| report_undone(&dirs))
+        })
+        .await;
     }
     let zookeeper = args.zookeeper.open(shell)?;
     let planned = tokio::select! {
-        planned = plan(&args, &zookeeper) => planned?,
+        planned = plan_export(&request, &zookeeper) => planned?,
         () = interrupt.wait_until_requested() => return Err(Failure::failed("interrupted").why("nothing was written")),
     };
     if args.records {
@@ -128,50 +136,12 @@ pub(crate) async fn run(args: ExportArgs, shell: &Shell) -> VerbResult {
     // Not interruptible, because it is short, and can be repeated after a kill.
     let shell = shell.clone();
     let writing = move || {
-        if !args.dry_run {
-            write(&args, &planned, &shell)?;
+        if !request.dry_run {
+            write_export(&request, &planned, &|dir: &Path| shell.note(format_args!("converting {}", dir.display())))?;
         }
-        Ok(report(&args, &planned))
+        Ok(report(&request, &planned))
     };
     run_blocking("the export did not finish", writing).await
-}
-
-/// Writes everything. The controller's directory comes last, so that everything is complete if it is.
-fn write(args: &ExportArgs, plan: &ExportPlan, shell: &Shell) -> Result<(), Failure> {
-    if let Some(quorum) = &plan.quorum {
-        let steps =
-            list_conversion_steps(&plan.checked_brokers, &quorum.metadata_dirs, &plan.prepared.image, &plan.cluster_id);
-        return combined::run_steps(steps);
-    }
-    if args.convert_brokers {
-        convert_brokers(plan, shell)?;
-    }
-    let Some(dir) = &args.data_dir else { return Ok(()) };
-    create_private_dir(dir)?;
-    write_full_directory(dir, &plan.properties, &plan.prepared.image).map_err(|error| {
-        Failure::from(error)
-            .while_doing(format!("can't write {}", dir.display()))
-            .next("the directory is incomplete, and no controller starts on it; run the same command again")
-    })
-}
-
-fn convert_brokers(plan: &ExportPlan, shell: &Shell) -> Result<(), Failure> {
-    let failed = |dir: &Path, error: metadata_core::error::Error| {
-        Failure::from(error).while_doing(format!("can't convert {}", dir.display())).next(format!(
-            "run the same command again, or undo it: rename {BACKUP} to meta.properties in each directory that has it, and delete \
-             meta.properties in those that were new"
-        ))
-    };
-    for missing in &plan.checked_brokers.without_topic_id {
-        write_topic_id(&missing.dir, &missing.replica, missing.topic_id)
-            .map_err(|error| failed(&missing.dir.join(&missing.replica), error))?;
-    }
-    for conversion in plan.checked_brokers.conversions.iter().filter(|conversion| !conversion.is_done) {
-        shell.note(format_args!("converting {}", conversion.dir.display()));
-        convert(&conversion.dir, conversion.broker, &plan.cluster_id, conversion.directory_id)
-            .map_err(|error| failed(&conversion.dir, error))?;
-    }
-    Ok(())
 }
 
 #[cfg(test)]

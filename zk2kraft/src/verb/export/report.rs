@@ -1,26 +1,24 @@
 //! What an export wrote, or would write, for people and programs.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use checks::HOW_TO_RESTORE;
-use diagnostics::Failure;
+use diagnostics::{Failure, counted};
 use kafka_config::kraft_mode::removed::{SettingAdvice, advice_of_all};
-use kafka_config::kraft_mode::{
-    PASSWORD_PLACEHOLDER, PluginClass, QuorumAddresses, format_redacted_lines, list_plugins, needed_at_start,
-};
-use kafka_config::{BrokerConfig, QuorumVoters};
-use kafka_log::{BACKUP, DumpedRecord, RecordContent, list_full_directory_files};
+use kafka_config::kraft_mode::{format_redacted_lines, needed_at_start};
+use kafka_log::{DumpedRecord, RecordContent};
 use metadata_core::foreign_text::PrintableText;
-use metadata_core::id::{NodeId, Offset};
+use metadata_core::id::Offset;
+use offline::export::{
+    CombinedQuorum, ExportPlan, ExportRequest, NamedBrokers, count_records_by_type, list_cautions, list_files,
+    list_metadata_dirs, propose_configs,
+};
+use offline::log_dump::record_line;
+use preflight::DirectoryConversion;
 use serde::Serialize;
 use serde_json::json;
 use terminal::VerbOutcome;
-
-use super::super::dump_log::record_line;
-use super::combined::describe_nodes;
-use super::{ExportArgs, ExportPlan};
-use crate::export::DirectoryConversion;
 
 /// A log directory, for programs.
 #[derive(Serialize)]
@@ -59,22 +57,23 @@ pub(super) fn print_records(plan: &ExportPlan) -> Result<(), Failure> {
 }
 
 /// The verb's outcome.
-pub(super) fn report(args: &ExportArgs, plan: &ExportPlan) -> VerbOutcome {
+pub(super) fn report(request: &ExportRequest, plan: &ExportPlan) -> VerbOutcome {
     let (image, judged) = (&plan.prepared.image, &plan.checked_brokers);
-    let (counts, files) = (count_records_by_type(plan), files(args, plan));
+    let counts = count_records_by_type(plan);
+    let files = list_files(request, plan);
     let total: u64 = counts.values().sum();
-    let verb = if args.dry_run { "would write" } else { "wrote" };
+    let verb = if request.dry_run { "would write" } else { "wrote" };
     let mut lines = Vec::new();
-    let dirs = list_log_dirs(args, plan);
+    let dirs = list_metadata_dirs(request, plan);
     if !dirs.is_empty() {
         lines.push(format!(
             "{verb} {total} metadata records of cluster {} at metadata version {} into {}",
             plan.cluster_id,
-            args.metadata_version,
+            request.metadata_version,
             dirs.iter().map(|dir| dir.display().to_string()).collect::<Vec<_>>().join(", ")
         ));
     }
-    if !args.combined {
+    if !request.combined {
         lines.extend(counts.iter().filter(|_| !dirs.is_empty()).map(|(name, count)| format!("  {name}: {count}")));
         lines.extend(files.iter().map(|file| format!("{verb} {file}")));
     }
@@ -96,7 +95,7 @@ pub(super) fn report(args: &ExportArgs, plan: &ExportPlan) -> VerbOutcome {
         &mut judged.lost_topics.iter().map(|topic| format!("{topic}: {HOW_TO_RESTORE}")),
     ));
     let pending = judged.without_topic_id.iter().map(|it| format!("{}/{}", it.dir.display(), it.replica));
-    if !args.converts() {
+    if !request.converts() {
         lines.extend(format_section(
             "replicas without partition.metadata, which Kafka would set aside (--convert-brokers writes it)",
             &mut pending.clone(),
@@ -110,13 +109,13 @@ pub(super) fn report(args: &ExportArgs, plan: &ExportPlan) -> VerbOutcome {
     ));
     lines.extend(format_section(
         "before you use the configurations",
-        &mut list_cautions(args, &plan.brokers.configs).into_iter(),
+        &mut list_cautions(request, &plan.brokers.configs).into_iter(),
     ));
-    let proposals = if args.combined { BTreeMap::new() } else { proposals(args, plan) };
+    let proposals = if request.combined { BTreeMap::new() } else { propose_configs(request, plan) };
     for (name, config) in &proposals {
         lines.extend(format_section(&format!("configuration of {name}"), &mut config.iter().cloned()));
     }
-    let directories: Vec<_> = judged.conversions.iter().map(|it| directory(args, it)).collect();
+    let directories: Vec<_> = judged.conversions.iter().map(|it| directory(request, it)).collect();
     let settings: Vec<_> = advice
         .into_iter()
         .map(|it| SettingObject { replacement: it.describe_replacements(), setting: it.setting, why: it.why })
@@ -128,15 +127,15 @@ pub(super) fn report(args: &ExportArgs, plan: &ExportPlan) -> VerbOutcome {
         outcome = outcome.add_line(line);
     }
     outcome = match &plan.quorum {
-        Some(quorum) => describe_nodes(args, plan, quorum, outcome),
-        None => outcome.field("node_id", args.node_id).field("proposed", proposals),
+        Some(quorum) => describe_nodes(request, plan, quorum, outcome),
+        None => outcome.field("node_id", request.node_id.0).field("proposed", proposals),
     };
     outcome
         .field("cluster_id", &plan.cluster_id)
-        .field("data_dir", args.data_dir.as_ref().map(|dir| dir.display().to_string()))
-        .field("metadata_version", args.metadata_version.to_string())
+        .field("data_dir", request.data_dir.as_ref().map(|dir| dir.display().to_string()))
+        .field("metadata_version", request.metadata_version.to_string())
         .field("migration_state", image.zk_migration_state().to_string())
-        .field("dry_run", args.dry_run)
+        .field("dry_run", request.dry_run)
         .field("records", total)
         .field("by_type", counts)
         .field("topics", image.topics().len())
@@ -154,91 +153,8 @@ pub(super) fn report(args: &ExportArgs, plan: &ExportPlan) -> VerbOutcome {
         .field("settings", settings)
 }
 
-/// What the operator must do before the proposed configurations work.
-pub(super) fn list_cautions(args: &ExportArgs, configs: &[(NodeId, BrokerConfig)]) -> BTreeSet<String> {
-    let is_local = !args.combined && args.quorum_voters.is_none();
-    let local_port = args.controller.strip_prefix("localhost:").filter(|_| is_local);
-    let mut cautions = BTreeSet::new();
-    for (id, config) in configs {
-        if config.adds_login() {
-            cautions.insert(format!(
-                "this cluster has logins or an authorizer, so all nodes log in at the controllers, as user `controller`: put the \
-                 same password in place of {PASSWORD_PLACEHOLDER} on all nodes; on a shared network, use SASL_SSL"
-            ));
-        }
-        cautions.extend(list_plugins(&config.without_zookeeper()).into_iter().map(
-            |PluginClass { name, setting, .. }| {
-                format!("{name} must work with the new release and without ZooKeeper, on every node that has {setting}")
-            },
-        ));
-        if let Some(port) =
-            local_port.filter(|port| config.listeners().iter().any(|it| it.ends_with(&format!(":{port}"))))
-        {
-            cautions.insert(format!(
-                "broker {id} has port {port} too: choose another for the controller with --controller"
-            ));
-        }
-    }
-    cautions
-}
-
-/// The directories that get a metadata log.
-fn list_log_dirs<'a>(args: &'a ExportArgs, plan: &'a ExportPlan) -> &'a [PathBuf] {
-    plan.quorum.as_ref().map_or(args.data_dir.as_slice(), |quorum| &quorum.metadata_dirs)
-}
-
-/// The paths of the files that are written.
-fn files(args: &ExportArgs, plan: &ExportPlan) -> Vec<String> {
-    let mut files: Vec<String> = Vec::new();
-    if args.converts() {
-        let topic_ids = plan.checked_brokers.without_topic_id.iter();
-        files.extend(topic_ids.map(|it| it.dir.join(&it.replica).join("partition.metadata").display().to_string()));
-        for conversion in plan.checked_brokers.conversions.iter().filter(|conversion| !conversion.is_done) {
-            let names = if conversion.is_new { &["meta.properties"][..] } else { &[BACKUP, "meta.properties"] };
-            files.extend(names.iter().map(|name| conversion.dir.join(name).display().to_string()));
-        }
-    }
-    for dir in list_log_dirs(args, plan) {
-        let written = list_full_directory_files(plan.prepared.image.position());
-        let written = written.iter().map(|file| dir.join(file).display().to_string());
-        files.extend(written.filter(|file| !files.contains(file)).collect::<Vec<_>>());
-    }
-    files
-}
-
-fn count_records_by_type(plan: &ExportPlan) -> BTreeMap<&'static str, u64> {
-    let mut counts = BTreeMap::new();
-    for record in plan.prepared.image.to_records().into_iter().flatten() {
-        *counts.entry(record.record.name()).or_default() += 1;
-    }
-    counts
-}
-
-/// The proposed configurations, by node, without secrets.
-fn proposals(args: &ExportArgs, plan: &ExportPlan) -> BTreeMap<String, Vec<String>> {
-    let node_id = NodeId(args.node_id);
-    let alone = || QuorumVoters([(node_id, args.controller.clone())].into());
-    let voters = args.quorum_voters.clone().unwrap_or_else(alone);
-    let data_dir = args.data_dir.clone().unwrap_or_else(|| "the controller's --data-dir".into());
-    let quorum = QuorumAddresses { node_id, voters, data_dir };
-    let mut proposals: BTreeMap<_, _> = plan
-        .brokers
-        .configs
-        .iter()
-        .map(|(id, config)| {
-            let config = config.clone().with_settings(&needed_at_start(&plan.prepared.image, *id));
-            (format!("broker {id}"), format_redacted_lines(&config.as_broker(*id, &quorum)))
-        })
-        .collect();
-    if let Some((_, config)) = plan.brokers.configs.first() {
-        proposals
-            .insert(format!("controller {}", quorum.node_id), format_redacted_lines(&config.as_controller(&quorum)));
-    }
-    proposals
-}
-
-fn directory(args: &ExportArgs, conversion: &DirectoryConversion) -> DirectoryObject {
-    let state = match (conversion.is_done, args.converts() && !args.dry_run) {
+fn directory(request: &ExportRequest, conversion: &DirectoryConversion) -> DirectoryObject {
+    let state = match (conversion.is_done, request.converts() && !request.dry_run) {
         (true, _) => "done",
         (false, true) => "converted",
         (false, false) => "to do",
@@ -250,4 +166,62 @@ fn directory(args: &ExportArgs, conversion: &DirectoryConversion) -> DirectoryOb
         replicas: conversion.replicas,
         state,
     }
+}
+
+/// Where each directory must be. An image's default may not be where the old one had it, and an image formats an empty directory.
+fn list_mounts(brokers: &NamedBrokers) -> impl Iterator<Item = String> {
+    brokers.configs.iter().flat_map(|(id, config)| {
+        let dirs = brokers.logs.iter().filter(move |it| it.id == *id).flat_map(|it| &it.dirs);
+        dirs.zip(config.log_dirs()).map(move |(dir, path)| {
+            format!(
+                "IMPORTANT: node {id} must find at {} the directory that is {} here",
+                path.display(),
+                dir.path.display()
+            )
+        })
+    })
+}
+
+/// How to start each node.
+fn describe_nodes(
+    request: &ExportRequest,
+    plan: &ExportPlan,
+    quorum: &CombinedQuorum,
+    mut outcome: VerbOutcome,
+) -> VerbOutcome {
+    let mut proposed = BTreeMap::new();
+    let mut lines = Vec::new();
+    for (id, config) in &plan.brokers.configs {
+        let config = config.clone().with_settings(&needed_at_start(&plan.prepared.image, *id));
+        let new = config.as_combined_node(*id, &quorum.voters);
+        lines.push(format!("configuration of node {id}:"));
+        lines.extend(format_redacted_lines(&new).iter().map(|line| format!("  {line}")));
+        proposed.insert(format!("node {id}"), format_redacted_lines(&new));
+    }
+    let count = quorum.voters.0.len();
+    if count > 1 {
+        lines.push(format!(
+            "{} of the {} must run for any change, even of a leader",
+            count / 2 + 1,
+            counted(count, "controller")
+        ));
+    }
+    lines.push("keep every line: some of them hold on to a default that Kafka 4 has changed".to_owned());
+    lines.extend(list_mounts(&plan.brokers));
+    lines.push("let only the nodes reach the controllers' ports".to_owned());
+    lines.push(match request.dry_run {
+        true => "next: run this without --dry-run, before any node starts with these settings".to_owned(),
+        false => "next: start all nodes with Kafka 4. Until then the same command with --undo reverts this".to_owned(),
+    });
+    outcome = lines.into_iter().fold(outcome, VerbOutcome::add_line);
+    outcome.field("voters", quorum.voters.to_string()).field("proposed", proposed)
+}
+
+/// The outcome of `--undo`.
+pub(super) fn report_undone(dirs: &[PathBuf]) -> VerbOutcome {
+    let paths: Vec<_> = dirs.iter().map(|dir| dir.display().to_string()).collect();
+    VerbOutcome::done()
+        .add_line(format!("restored {}", paths.join(", ")))
+        .add_line("next: start the brokers with the old release and the old settings")
+        .field("undone", paths)
 }

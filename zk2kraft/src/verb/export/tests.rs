@@ -4,14 +4,15 @@ use std::sync::Arc;
 
 use clap::Parser as _;
 use kafka_config::Properties;
-use kafka_log::{BrokerDir, MetaPropertiesVersion};
+use kafka_log::{BrokerDir, MetaPropertiesVersion, write_topic_id};
 use metadata_core::id::TopicId;
+use offline::export::ExportPlan;
+use preflight::ZooKeeperTarget;
 use zk_session::config::ZkSettings;
 use zk_session::fake::FakeZooKeeper;
 use zk_session::{ZkAcl, ZkOp};
 
 use super::*;
-use crate::cli::ZooKeeperTarget;
 
 #[derive(clap::Parser)]
 struct Command {
@@ -82,19 +83,19 @@ impl Stage {
     async fn export_into(&self, out: Option<&str>, more: &[&str]) -> VerbResult {
         let logs = format!("1={}", self.logs().display());
         let into: Vec<_> = out.into_iter().flat_map(|out| ["--data-dir", out]).collect();
-        let args = parse(&[&into[..], &["--broker-dir", &logs], more].concat()).unwrap();
+        let args = parse(&[&into[..], &["--broker-dir", &logs], more].concat()).unwrap().to_request();
         let planned = self.plan(&args).await?;
         if !args.dry_run {
-            write(&args, &planned, &Shell::new("export", true))?;
+            write_export(&args, &planned, &|_| {})?;
         }
         Ok(report(&args, &planned))
     }
 
-    async fn plan(&self, args: &ExportArgs) -> Result<ExportPlan, Failure> {
+    async fn plan(&self, args: &ExportRequest) -> Result<ExportPlan, Failure> {
         let properties = Properties::parse("zookeeper.connect=fake:1\n").unwrap();
         let settings = ZkSettings::from_properties(&properties, &|_| Ok(String::new())).unwrap();
         let connector = Arc::new(self.zookeeper.connector());
-        plan(args, &ZooKeeperTarget { settings, connector }).await
+        plan_export(args, &ZooKeeperTarget { settings, connector }).await
     }
 
     fn everything(&self) -> Vec<(PathBuf, Vec<u8>)> {
@@ -282,21 +283,4 @@ fn flags_that_make_no_sense_are_refused() {
     let args = parse(&["--data-dir", "d", "--broker-dir", "1=/x=y", "--dry-run", "--records"]).unwrap();
     assert_eq!(args.broker_dir, [(NodeId(1), PathBuf::from("/x=y"))]);
     assert_eq!(args.metadata_version, MetadataVersion::V3_9_IV0);
-}
-
-#[test]
-fn the_operator_is_told_what_the_proposed_files_lack() {
-    for (file, flags, expected) in [
-        ("listeners=PLAINTEXT://:9092", "", None),
-        ("listeners=SASL_SSL://:9092", "", Some("this cluster has logins")),
-        ("principal.builder.class=a.Builder", "", Some("a.Builder must work")),
-        ("listeners=SSL://:9093", "", Some("broker 1 has port 9093 too")),
-        ("listeners=SSL://:9093", " --controller other:9093", None),
-    ] {
-        let args = parse(&Vec::from_iter(format!("--data-dir c{flags}").split(' '))).unwrap();
-        let configs = [(metadata_core::id::NodeId(1), kafka_config::BrokerConfig::parse(file).unwrap())];
-        let cautions = Vec::from_iter(report::list_cautions(&args, &configs));
-        assert_eq!(cautions.len(), usize::from(expected.is_some()), "{file}: {cautions:?}");
-        assert!(cautions.concat().starts_with(expected.unwrap_or_default()), "{cautions:?}");
-    }
 }

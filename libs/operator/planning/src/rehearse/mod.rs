@@ -13,4 +13,4 @@ mod run;
 pub use self::brokers::ControllerCandidate;
 pub use self::report::{ActReport, RehearsalReport};
 pub use self::run::wait_until_in_step;
-pub use self::run::{RehearsalContext, rehearse};
+pub use self::run::{RehearsalContext, rehearse, rehearse_checked};

@@ -1,10 +1,13 @@
 //! The report of a rehearsal.
 
 use control_protocol::{CopyReport, DifferenceReport};
+use diagnostics::Failure;
 use serde::Serialize;
-use terminal::wording::describe_copy;
 
 use crate::digest::FamilyDigest;
+
+pub(super) const REPORT_BUG: &str =
+    "this is a bug: report it, with a file written by `zk2kraft tool backup --without-secrets`";
 
 /// A finished act of the rehearsal.
 #[derive(Debug, Clone, PartialEq, Serialize)]
@@ -66,13 +69,21 @@ pub struct RehearsalReport {
 }
 
 impl RehearsalReport {
-    /// The lines for people, without those of the acts.
-    pub fn lines(&self) -> Vec<String> {
-        let mut lines = describe_copy(&self.copy);
-        for DifferenceReport { path, expected, found } in &self.differences {
-            let side = |text: &Option<String>| text.clone().unwrap_or_else(|| "(absent)".to_owned());
-            lines.push(format!("DIFFERS {path}: {} expected, {} found", side(expected), side(found)));
+    /// Lets only a rehearsal pass in which both sides were always equal.
+    ///
+    /// # Errors
+    /// Divergent, with the differences.
+    pub fn refuse_differences(&self) -> Result<(), Failure> {
+        if self.divergent == 0 {
+            return Ok(());
         }
-        lines
+        let mut failure =
+            Failure::divergent(format!("{} znodes differ from what they should be in the rehearsal", self.divergent));
+        for DifferenceReport { path, expected, found } in &self.differences {
+            let expected = expected.as_deref().unwrap_or("(absent)");
+            let found = found.as_deref().unwrap_or("(absent)");
+            failure = failure.why(format!("{path}: {expected} expected, {found} found"));
+        }
+        Err(failure.next(REPORT_BUG))
     }
 }

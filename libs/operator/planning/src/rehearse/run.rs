@@ -18,7 +18,7 @@ use metadata_core::id::NodeId;
 use metadata_core::image::MetadataImage;
 use metadata_core::metadata_version::MetadataVersion;
 use migration::DriverState;
-use terminal::Shell;
+use preflight::{CheckResults, backup};
 use tokio::time::timeout;
 use zk_session::config::ZkSettings;
 use zk_session::fake::FakeZooKeeper;
@@ -28,7 +28,7 @@ use znodes::znode::path;
 
 use super::brokers::ControllerCandidate;
 use super::changes::{self, RehearsalChanges};
-use super::report::{ActReport, RehearsalReport};
+use super::report::{ActReport, REPORT_BUG, RehearsalReport};
 use crate::digest::FamilyDigest;
 
 /// The controllers' id, unless a broker's id is at least as high.
@@ -50,8 +50,26 @@ pub struct RehearsalContext<'a> {
     pub metadata_version: MetadataVersion,
     /// An empty folder for the controllers' directories.
     pub folder: &'a Path,
-    /// Prints each finished act.
-    pub shell: &'a Shell,
+    /// Is called with each finished act.
+    pub on_act: &'a dyn Fn(&ActReport),
+}
+
+/// Copies the ZooKeeper of a check into memory, and rehearses in a temporary folder. `on_act` is called with each finished act.
+///
+/// # Errors
+/// As [`rehearse`], or ZooKeeper can't be read.
+pub async fn rehearse_checked(checked: &CheckResults, on_act: &dyn Fn(&ActReport)) -> Result<RehearsalReport, Failure> {
+    let copy = backup::read_without_access_lists(&checked.zookeeper).await?;
+    let folder = tempfile::Builder::new().prefix("zk2kraft-rehearsal-").tempdir().map_err(|error| {
+        Failure::failed("no temporary folder can be created").because(&error).next("check the space and TMPDIR")
+    })?;
+    let context = RehearsalContext {
+        settings: checked.zookeeper.settings.clone(),
+        metadata_version: checked.cluster.facts.controllers.metadata_version,
+        folder: folder.path(),
+        on_act,
+    };
+    rehearse(&copy, context).await
 }
 
 /// Does everything with the copy that a migration does with a cluster. Dropping the future cancels it.
@@ -140,7 +158,7 @@ impl RehearsalRun<'_> {
         let mended = controller.mend().await?;
         if found == 0 || mended.written == 0 {
             return Err(Failure::damaged("a znode that was changed behind the controller's back was not found")
-                .next("this is a bug: report it, with a file written by --dump"));
+                .next(REPORT_BUG));
         }
         self.compare_and_end_act(
             "mend",
@@ -195,7 +213,7 @@ impl RehearsalRun<'_> {
             return Err(Failure::damaged(format!(
                 "ZooKeeper was written {late} times after the migration was finalized"
             ))
-            .next("this is a bug: report it, with a file written by --dump"));
+            .next(REPORT_BUG));
         }
         self.end_act("finalize", format!("{made} more changes, and ZooKeeper is no longer written to"), None);
         Ok(())
@@ -280,7 +298,7 @@ impl RehearsalRun<'_> {
         }
         self.report.divergent += divergent;
         let act = ActReport { act, told, seconds, compared, divergent };
-        self.context.shell.print_line(act.line());
+        (self.context.on_act)(&act);
         self.report.acts.push(act);
     }
 }
@@ -336,8 +354,7 @@ mod on_files {
         settings.password_encoder = Some(PasswordEncoderSettings::new(secret));
         let folder = tempfile::tempdir().unwrap();
         let metadata_version = MetadataVersion::LATEST_PRODUCTION;
-        let stage =
-            RehearsalContext { settings, metadata_version, folder: folder.path(), shell: &Shell::new("test", true) };
+        let stage = RehearsalContext { settings, metadata_version, folder: folder.path(), on_act: &|_| {} };
         rehearse(backup, stage).await
     }
 

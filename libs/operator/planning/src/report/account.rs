@@ -8,6 +8,7 @@ use data_directory::hand_over::is_handed_over;
 use data_directory::on_disk::LogOnDisk;
 use data_directory::rollback_seal::RollbackSeal;
 use diagnostics::Failure;
+use kafka_log::layout::RAFT_DIR;
 use metadata_core::image::{ConfigResource, MetadataImage};
 use metadata_core::message_code::MessageCode;
 use metadata_core::record::ZkMigrationState;
@@ -16,6 +17,9 @@ use serde::Serialize;
 
 use super::timeline::{TimelineBuilder, TimelineEvent, TimelineEventKind};
 use crate::digest::FamilyDigest;
+
+/// The file in which a controller keeps the state of the quorum.
+const QUORUM_STATE: &str = "__cluster_metadata-0/quorum-state";
 
 /// What was done in a migration.
 #[derive(Debug, Clone, PartialEq, Serialize)]
@@ -75,12 +79,14 @@ impl ReportedStage {
 }
 
 impl MigrationAccount {
-    /// Reads a controller's directory, also while it runs, and returns the present metadata, too. `is_kafkas` says that
-    /// Apache Kafka's own controllers did the migration, which compare nothing.
+    /// Reads a controller's directory, also while it runs, and returns the present metadata, too.
     ///
     /// # Errors
     /// It can't be read, or it is Kafka's and has no record of a migration.
-    pub fn read(data_dir: &Path, is_kafkas: bool) -> Result<(Self, MetadataImage), Failure> {
+    pub(super) fn read(data_dir: &Path) -> Result<(Self, MetadataImage), Failure> {
+        // That is so on a machine that has joined Kafka's quorum without a log, or once `before-hand-over` is deleted.
+        let is_kafkas =
+            !data_dir.join(RAFT_DIR).exists() && !is_handed_over(data_dir) && data_dir.join(QUORUM_STATE).exists();
         let now = LogOnDisk::read(data_dir, None)?;
         let state = now.image.zk_migration_state();
         if is_kafkas && state == ZkMigrationState::None {

@@ -5,6 +5,7 @@
 
 mod account;
 mod clients;
+mod contents;
 mod operators;
 mod page;
 mod runbook;
@@ -18,6 +19,7 @@ use crate::plan::Runbook;
 use crate::rehearse::RehearsalReport;
 
 pub use self::account::{MigrationAccount, ReportedStage};
+pub use self::contents::PlanOptions;
 pub use self::page::page;
 pub use self::timeline::{TimelineEvent, TimelineEventKind};
 

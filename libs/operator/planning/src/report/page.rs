@@ -3,9 +3,9 @@
 
 use checks::{Finding, FindingGroup, FindingSubject, Severity, group_findings, summarize_subjects};
 use chrono::DateTime;
+use diagnostics::counted;
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 use metadata_core::id::NodeId;
-use terminal::wording::counted;
 
 use super::clients::{render_inventory, render_roll_calls};
 use super::operators::render_audit_log;

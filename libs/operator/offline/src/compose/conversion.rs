@@ -1,0 +1,280 @@
+//! The stop, the change of the volumes, and the comparison afterwards.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use controller::{ClusterInventory, read_client_security};
+use deployment::machine::ContainerTunnel;
+use diagnostics::{ExitStatus, Failure};
+use kafka_config::SecurityProtocol;
+use kafka_config::private_file::write_private;
+use kafka_wire::client::ChannelSecurity;
+use metadata_core::id::NodeId;
+use metadata_core::image::ListenerEndpoint;
+use metadata_core::message_code::MessageCode;
+use preflight::{ZooKeeperSource, read_channel_security};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use terminal::wording::failure_of_object;
+use tokio::time::{Instant, sleep};
+
+use super::docker::{attempt_docker, reach_service, run_docker};
+use super::override_file::{has_override, withdraw_override, write_override};
+use super::{ConversionRequest, FOLDER, OVERRIDE_FILE, WORK_FOLDER};
+
+/// The file in [`WORK_FOLDER`] with the logins at ZooKeeper and at the brokers.
+pub(super) const ZOOKEEPER_FILE: &str = "logins.properties";
+const SAVED_FILE: &str = "conversion.json";
+
+/// How long the nodes may take to start; and from then until their partitions have leaders.
+const STARTED_WITHIN: Duration = Duration::from_secs(180);
+const LEADERS_WITHIN: Duration = Duration::from_secs(30);
+/// How long a broker that was killed may stay in ZooKeeper.
+const SESSION_ENDS_WITHIN: Duration = Duration::from_secs(45);
+const POLL_INTERVAL: Duration = Duration::from_secs(3);
+
+/// A broker's listener for the other brokers.
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct BrokerAddress {
+    pub(super) host: String,
+    pub(super) port: u16,
+    pub(super) protocol: String,
+}
+
+/// All that can't be read again once the brokers are stopped. It is on disk from just before that.
+#[derive(Default, Serialize, Deserialize)]
+pub struct SavedConversion {
+    services: Vec<String>,
+    client_config: Option<PathBuf>,
+    /// The flags of `docker compose run`, and those of `export` there.
+    container: Vec<String>,
+    pub(super) export: Vec<String>,
+    pub(super) addresses: BTreeMap<i32, BrokerAddress>,
+    pub(super) override_text: String,
+    /// The command that raises the features.
+    pub(super) upgrade: String,
+    before: Option<ClusterInventory>,
+}
+
+fn locate_saved() -> PathBuf {
+    Path::new(WORK_FOLDER).join(SAVED_FILE)
+}
+
+impl SavedConversion {
+    /// `user` owns the volumes, and `work` is the absolute path of [`WORK_FOLDER`].
+    pub(super) fn begin(request: &ConversionRequest, user: &str, work: &Path) -> Result<Self, Failure> {
+        let (program, work) = (std::env::current_exe().map_err(Failure::from_error)?, work.display());
+        let volumes = [format!("--volume={}:/zk2kraft:ro", program.display()), format!("--volume={work}:{work}:ro")];
+        Ok(Self {
+            services: request.services.clone(),
+            client_config: request.broker_client_config.clone(),
+            container: [format!("--user={user}"), "--entrypoint=/zk2kraft".to_owned()]
+                .into_iter()
+                .chain(volumes)
+                .collect(),
+            export: vec![format!("--zookeeper-config={work}/{ZOOKEEPER_FILE}")],
+            override_text: format!(
+                "# Kafka in KRaft mode. A node's settings are in {FOLDER}/SERVICE/SERVICE.properties, and no longer in its variables.\nservices:\n"
+            ),
+            ..Self::default()
+        })
+    }
+
+    /// Names a log directory, which is at the path `rest` in this volume.
+    pub(super) fn add_log_dir(&mut self, id: NodeId, volume: &str, rest: &str) {
+        let place = format!("/volumes/{}", self.container.len());
+        self.container.push(format!("--volume={volume}:{place}"));
+        self.export.push(format!("--broker-dir={id}={place}/{rest}"));
+    }
+
+    /// That of the working directory.
+    ///
+    /// # Errors
+    /// There is none in this folder.
+    pub fn require() -> Result<Self, Failure> {
+        let saved = fs::read(locate_saved()).ok().and_then(|it| serde_json::from_slice(&it).ok());
+        saved.ok_or_else(|| {
+            Failure::usage(format!("this folder has no {}", locate_saved().display()))
+                .next("run this where you have run `zk2kraft compose`")
+        })
+    }
+
+    /// One that has stopped the brokers, and has not ended. Brokers that run again may have changed, so they are read anew.
+    ///
+    /// # Errors
+    /// Docker can't be asked.
+    pub async fn find_interrupted() -> Result<Option<Self>, Failure> {
+        let Some(saved) = Self::require().ok().filter(|_| !has_override(OVERRIDE_FILE)) else { return Ok(None) };
+        Ok(saved.run_on_services(&["ps", "--quiet"]).await?.is_empty().then_some(saved))
+    }
+
+    async fn run_on_services(&self, words: &[&str]) -> Result<String, Failure> {
+        run_docker(&[&["compose"], words, &Vec::from_iter(self.services.iter().map(String::as_str))].concat()).await
+    }
+
+    pub(super) fn open_tunnel(&self) -> Result<ContainerTunnel, Failure> {
+        Ok(ContainerTunnel::through(self.services.iter().map(|it| reach_service(it)).collect::<Result<Vec<_>, _>>()?))
+    }
+
+    pub(super) fn read_security(&self) -> Result<ChannelSecurity, Failure> {
+        let security = match &self.client_config {
+            Some(file) => read_channel_security(Some(file))?,
+            None => read_client_security(
+                &ZooKeeperSource::in_file(Path::new(WORK_FOLDER).join(ZOOKEEPER_FILE)).read_quorum_config()?,
+            )
+            .map_err(|error| {
+                Failure::blocked("the brokers' own login can't be used from here")
+                    .because(&error)
+                    .next("name a client's settings in --broker-client-config")
+            })?,
+        };
+        Ok(security.over(Arc::new(self.open_tunnel()?)))
+    }
+
+    pub(super) async fn take_inventory(&self) -> Result<ClusterInventory, Failure> {
+        let endpoint = |(id, BrokerAddress { host, port, protocol }): (&i32, &BrokerAddress)| {
+            let security_protocol = protocol.parse().unwrap_or(SecurityProtocol::PLAINTEXT).number();
+            (NodeId(*id), ListenerEndpoint { host: host.clone(), port: *port, security_protocol })
+        };
+        ClusterInventory::take(&self.addresses.iter().map(endpoint).collect(), &self.read_security()?).await.map_err(|error| {
+            Failure::failed("the brokers can't be asked for their settings, topics and rights")
+                .because(&error)
+                .next("look at `docker compose logs`; if it is about the login, name an administrator's settings in --broker-client-config")
+        })
+    }
+
+    /// Runs this program in a new container of the first service, so that it reaches ZooKeeper.
+    async fn run_program(&self, arguments: &[&str]) -> Result<std::process::Output, Failure> {
+        let flags = Vec::from_iter(self.container.iter().chain(self.services.first()).map(String::as_str));
+        attempt_docker(&[&["compose", "run", "--rm", "--no-deps", "-T"], &flags[..], arguments].concat()).await
+    }
+
+    pub(super) async fn try_program(&self) -> Result<(), Failure> {
+        match self.run_program(&["--version"]).await? {
+            output if output.status.success() => Ok(()),
+            output => Err(Failure::failed("zk2kraft does not run in the brokers' image")
+                .why(String::from_utf8_lossy(&output.stderr).trim().to_owned())
+                .next("use the static program of docs/guides/install.md, on the machine where Docker runs")),
+        }
+    }
+
+    async fn run_export(&self, more: &[&str]) -> Result<(), Failure> {
+        let output = self
+            .run_program(
+                &[
+                    &["export", "--combined", "--json"],
+                    &Vec::from_iter(self.export.iter().map(String::as_str))[..],
+                    more,
+                ]
+                .concat(),
+            )
+            .await?;
+        match String::from_utf8_lossy(&output.stdout).lines().rev().find_map(|it| serde_json::from_str(it).ok()) {
+            _ if output.status.success() => Ok(()),
+            Some(Value::Object(fields)) => Err(failure_of_object(&fields)),
+            _ => Err(Failure::failed("the container that converts the volumes has failed")
+                .why(String::from_utf8_lossy(&output.stderr).trim().to_owned())),
+        }
+    }
+
+    /// Stops the brokers, and converts their volumes.
+    ///
+    /// Kafka 4 must not start on volumes without a metadata log, so the override file comes last.
+    ///
+    /// # Errors
+    /// `export` refuses, and then the brokers are started again; or something fails, and then this can be repeated.
+    pub async fn convert(mut self, on_progress: &dyn Fn(&str)) -> Result<(), Failure> {
+        let is_resumed = self.before.is_some();
+        if !is_resumed {
+            self.before = Some(self.take_inventory().await?);
+            write_private(&locate_saved(), &serde_json::to_vec(&self).map_err(Failure::from_error)?)
+                .map_err(Failure::unwritten(&locate_saved()))?;
+        }
+        on_progress("stopping the brokers");
+        self.run_on_services(&["stop", "--timeout=120"]).await?;
+        let deadline = Instant::now() + SESSION_ENDS_WITHIN;
+        while let Err(failure) = self.run_export(&["--dry-run"]).await {
+            if is_any_broker_alive(&failure) && Instant::now() < deadline {
+                sleep(POLL_INTERVAL).await;
+            } else if is_resumed {
+                return Err(failure.next("or go back, with `zk2kraft compose --undo`"));
+            } else {
+                self.run_on_services(&["start"]).await?;
+                return Err(failure.why("no volume was changed, and the brokers are started again"));
+            }
+        }
+        self.run_export(&[]).await.map_err(|it| {
+            it.next("the brokers are stopped: run the same command again, or `zk2kraft compose --undo`")
+        })?;
+        write_override(&self.override_text)
+    }
+
+    /// Puts the volumes back as they were.
+    ///
+    /// # Errors
+    /// Kafka has started in KRaft mode, or a volume can't be written.
+    pub async fn undo(self) -> Result<(), Failure> {
+        // Without that file a start finds volumes that the old release refuses. With it, it could find some without their metadata.
+        let text = fs::read(OVERRIDE_FILE).ok();
+        withdraw_override().await?;
+        if let Err(failure) = self.run_export(&["--undo"]).await {
+            let is_untouched = failure.exit() == ExitStatus::Blocked;
+            if is_untouched && let Some(text) = text {
+                write_override(text)?;
+            }
+            return Err(failure);
+        }
+        for folder in self.services.iter().map(|it| Path::new(FOLDER).join(it)).chain([WORK_FOLDER.into()]) {
+            fs::remove_dir_all(&folder).map_err(Failure::unwritten(&folder))?;
+        }
+        _ = fs::remove_dir(FOLDER);
+        Ok(())
+    }
+
+    /// Compares the cluster in KRaft mode with what it was before the stop.
+    ///
+    /// # Errors
+    /// Divergent: something differs. Or the nodes don't answer in time.
+    pub async fn verify(self, on_progress: &dyn Fn(&str)) -> Result<VerifiedConversion, Failure> {
+        if !has_override(OVERRIDE_FILE) {
+            return Err(Failure::blocked(format!("there is no {OVERRIDE_FILE}")).next("run `zk2kraft compose` again"));
+        }
+        let (before, mut deadline) = (self.before.clone().unwrap_or_default(), Instant::now() + STARTED_WITHIN);
+        on_progress("comparing the cluster with what it was before the stop; the nodes get three minutes to start");
+        loop {
+            let failure = match self.take_inventory().await.map(|now| before.list_differences(&now)) {
+                Ok(differences) if differences.is_empty() => break,
+                Ok(differences) => Failure::divergent("the cluster is not as it was").whys(differences).next(format!(
+                    "keep ZooKeeper's volumes. Settings are in the folder {FOLDER}: correct them, and restart the nodes"
+                )),
+                Err(failure) => failure,
+            };
+            if failure.exit() == ExitStatus::Divergent {
+                deadline = deadline.min(Instant::now() + LEADERS_WITHIN);
+            }
+            if Instant::now() > deadline {
+                return Err(failure);
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+        Ok(VerifiedConversion { summary: before.summarize(), upgrade: self.upgrade })
+    }
+}
+
+/// A cluster that is as it was before the stop.
+#[derive(Debug, Clone)]
+pub struct VerifiedConversion {
+    /// What was compared, in words.
+    pub summary: String,
+    /// The command that raises the features.
+    pub upgrade: String,
+}
+
+/// Whether `export` has refused because the session of a broker has not expired yet.
+fn is_any_broker_alive(refusal: &Failure) -> bool {
+    let prefix = MessageCode::BrokerAlive.about("");
+    refusal.list_codes().iter().any(|code| code.starts_with(&prefix))
+}

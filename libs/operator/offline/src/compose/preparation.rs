@@ -1,0 +1,259 @@
+//! All that is done while the brokers still run.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::{self, Permissions};
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::{Path, PathBuf};
+
+use checks::{
+    AcceptedFindings, CheckStage, ClusterFacts, FactSource, MachineFault, Severity, check_part, group_findings,
+};
+use data_directory::data_dir::create_private_dir;
+use deployment::containers::{ContainerBroker, ContainerFiles, TriedImage};
+use deployment::hosts::describe_settings_changes;
+use deployment::setup::{ControllerDraft, SECRETS, generate_digits};
+use diagnostics::{Failure, refuse};
+use futures::future::try_join_all;
+use kafka_config::controller_config::keys::CLIENT_PREFIX;
+use kafka_config::kraft_mode::needed_at_start;
+use kafka_config::{Properties, QuorumVoters};
+use launch::CONTAINER_FOLDER;
+use metadata_core::message_code::MessageCode;
+use preflight::{ZooKeeperSource, gather};
+use serde_json::{Value, json};
+
+use super::conversion::{BrokerAddress, SavedConversion, ZOOKEEPER_FILE};
+use super::docker::{ServiceContainer, TrialContainer, reach_service, read_json};
+use super::node::{QuorumLogin, derive_admin_settings, derive_node};
+use super::override_file::{has_override, require_override_is_read};
+use super::{FOLDER, OVERRIDE_FILE, WORK_FOLDER};
+
+/// The first port that a controller may get.
+const FIRST_PORT: u16 = 9093;
+
+/// The files that compose reads by itself beside the main one. It takes only one of them.
+const OVERRIDE_FILES: [&str; 4] =
+    [OVERRIDE_FILE, "compose.override.yml", "docker-compose.override.yaml", "docker-compose.override.yml"];
+
+/// What to convert.
+#[derive(Debug, Clone)]
+pub struct ConversionRequest {
+    /// The services of all brokers.
+    pub services: Vec<String>,
+    /// The image that they will run.
+    pub image: String,
+    /// Kafka's client settings for the listener between brokers, if their own login can't be used.
+    pub broker_client_config: Option<PathBuf>,
+    /// The findings that the operator has accepted.
+    pub accepted: AcceptedFindings,
+}
+
+struct ComposeBroker {
+    container: ServiceContainer,
+    broker: ContainerBroker,
+}
+
+/// A container's user may be any, so its files can be read by all who get into their folder. [`FOLDER`] keeps the others out.
+fn write_for_container(folder: &Path, name: &str, bytes: impl AsRef<[u8]>) -> Result<(), Failure> {
+    let path = folder.join(name);
+    let writing = fs::create_dir_all(folder).and_then(|()| fs::set_permissions(folder, Permissions::from_mode(0o755)));
+    let writing = writing
+        .and_then(|()| fs::write(&path, bytes))
+        .and_then(|()| fs::set_permissions(&path, Permissions::from_mode(0o644)));
+    writing.map_err(Failure::unwritten(&path))
+}
+
+/// Writes how a broker reaches ZooKeeper and the other brokers, for us to do the same.
+async fn write_logins(broker: &ContainerBroker, folder: &Path) -> Result<String, Failure> {
+    let jaas = broker.found.read_jaas().await?;
+    let draft = ControllerDraft::of(&broker.found.config, &jaas);
+    let mut file =
+        Properties::new().with("zookeeper.connect", broker.found.config.get("zookeeper.connect").unwrap_or_default());
+    let is_needed = |key: &str| ["zookeeper.", "password.encoder.", CLIENT_PREFIX].iter().any(|it| key.starts_with(it));
+    for (key, value) in draft.settings.iter().chain(draft.secrets.iter()).filter(|(key, _)| is_needed(key)) {
+        file.set(key, value.replace(SECRETS, &format!("{}/", folder.display())));
+    }
+    draft.files.iter().try_for_each(|(name, content)| write_for_container(folder, name, content.text()))?;
+    for (name, stores) in draft.authorities.iter().filter(|(name, _)| file.iter().any(|(_, it)| it.ends_with(*name))) {
+        write_for_container(
+            folder,
+            name,
+            try_join_all(stores.iter().map(|it| broker.found.read_certificates(it))).await?.concat(),
+        )?;
+    }
+    write_for_container(folder, ZOOKEEPER_FILE, file.text()).map(|()| draft.inter_broker_listener())
+}
+
+/// Where each broker is now, and will be in its next container.
+fn find_addresses(
+    brokers: &[ComposeBroker],
+    facts: &ClusterFacts,
+    listener: &str,
+) -> Result<BTreeMap<i32, BrokerAddress>, Failure> {
+    if let Some(id) = facts.zookeeper.registrations.keys().find(|id| brokers.iter().all(|it| it.broker.id != **id)) {
+        return Err(Failure::blocked(format!("broker {id} runs, and its service is not named"))
+            .with_code(MessageCode::BrokerUnnamed.about(id))
+            .next("name all, because they are converted at once"));
+    }
+    let find = |ComposeBroker { container, broker }: &ComposeBroker| {
+        let registered = facts.zookeeper.registrations.get(&broker.id).and_then(|it| it.endpoints.get(listener));
+        let address = registered.and_then(|it| {
+            let host = it.host.clone().filter(|host| !broker.is_passing_host(host, &container.definition));
+            Some(BrokerAddress {
+                host: host.unwrap_or_else(|| broker.name().to_owned()),
+                port: it.port.try_into().ok()?,
+                protocol: it.security_protocol.clone(),
+            })
+        });
+        let absent = || {
+            Failure::blocked(format!("the broker of {} is not in ZooKeeper", broker.name()))
+                .next("wait until it has started")
+        };
+        Ok((broker.id.0, address.ok_or_else(absent)?))
+    };
+    brokers.iter().map(find).collect()
+}
+
+/// Each controller is found by its service's name. With TLS it needs the name in its certificate.
+fn choose_voters(brokers: &[ComposeBroker], addresses: &BTreeMap<i32, BrokerAddress>) -> QuorumVoters {
+    let mut taken = BTreeSet::from_iter(brokers.iter().flat_map(|it| &it.broker.process.ports).copied());
+    let mut voters = QuorumVoters::default();
+    for (ComposeBroker { container, broker }, address) in
+        brokers.iter().filter_map(|it| Some((it, addresses.get(&it.broker.id.0)?)))
+    {
+        let port = (FIRST_PORT..u16::MAX).find(|it| !taken.contains(it)).unwrap_or(FIRST_PORT);
+        taken.extend(container.is_on_host.then_some(port));
+        let host =
+            if container.is_on_host || address.protocol.ends_with("SSL") { &address.host } else { broker.name() };
+        voters.0.insert(broker.id, format!("{host}:{port}"));
+    }
+    voters
+}
+
+/// Writes a node's folder, and returns its part of the override file.
+fn write_node(
+    broker: &ContainerBroker,
+    files: &ContainerFiles,
+    image: &str,
+    declared: &Value,
+) -> Result<String, Failure> {
+    let (name, [user, group]) = (broker.name(), broker.owner);
+    let folder = Path::new(FOLDER).join(name);
+    let admin = derive_admin_settings(&files.settings).map_err(Failure::from_error)?;
+    write_for_container(&folder, "admin.properties", admin.text())?;
+    write_for_container(&folder, &format!("{name}.properties"), files.settings.text())?;
+    write_for_container(&folder, &format!("{name}.sh"), files.launch.render())?;
+    files.copies.iter().try_for_each(|(name, bytes)| write_for_container(&folder, name, bytes))?;
+    let build = if declared["build"].is_null() { "" } else { "    build: !reset null\n" };
+    Ok(format!(
+        "  {name}:\n    image: {}\n{build}    user: \"{user}:{group}\"\n    entrypoint: [bash, {CONTAINER_FOLDER}/{name}.sh]\n    \
+         volumes: [\"./{FOLDER}/{name}:{CONTAINER_FOLDER}:ro\"]\n",
+        json!(image)
+    ))
+}
+
+/// Reads and tries everything, and writes the folder `kraft`. The brokers go on as they are. `on_progress` is called with
+/// each line for the operator.
+///
+/// # Errors
+/// A broker or ZooKeeper can't be read, or there is a blocker.
+pub async fn prepare_conversion(
+    request: &ConversionRequest,
+    on_progress: &dyn Fn(&str),
+) -> Result<SavedConversion, Failure> {
+    if let Some(name) = OVERRIDE_FILES.iter().find(|it| has_override(it)) {
+        return Err(Failure::blocked(format!("there is a {name} already"))
+            .next("if `zk2kraft compose` has written it, go on with `docker compose up --detach`")
+            .next("if it is yours, move its lines into your compose file, because compose reads only one such file"));
+    }
+    require_override_is_read().await?;
+    let declared = &read_json(&["compose", "config", "--format=json"]).await?["services"];
+    let read = async |service: &String| {
+        let container = ServiceContainer::read(service, &declared[service]).await?;
+        Ok::<_, Failure>(ComposeBroker { container, broker: ContainerBroker::read(reach_service(service)?).await? })
+    };
+    let brokers = try_join_all(request.services.iter().map(read)).await?;
+    let Some(first) = brokers.first() else { return Err(Failure::usage("no service is named")) };
+    if let Some(other) = brokers.iter().find(|it| it.broker.found.config.get("zookeeper.connect").is_none()) {
+        return Err(Failure::blocked(format!("{} does not run on ZooKeeper", other.broker.name()))
+            .next("name only brokers that do"));
+    }
+    create_private_dir(Path::new(FOLDER))?;
+    fs::set_permissions(FOLDER, Permissions::from_mode(0o700)).map_err(Failure::unwritten(Path::new(FOLDER)))?;
+    let work = std::path::absolute(WORK_FOLDER).map_err(Failure::from_error)?;
+    let listener = write_logins(&first.broker, &work).await?;
+    let user = format!("{}:{}", first.broker.owner[0], first.broker.owner[1]);
+    let mut saved = SavedConversion::begin(request, &user, &work)?;
+
+    let zookeeper =
+        ZooKeeperSource { tunnel: Some(saved.open_tunnel()?), ..ZooKeeperSource::in_file(work.join(ZOOKEEPER_FILE)) }
+            .open()?;
+    let cluster = gather(&zookeeper, &Default::default(), Vec::new(), &saved.read_security()?).await?.facts;
+    let metadata = cluster.image.as_ref().ok_or_else(|| {
+        Failure::blocked("ZooKeeper's metadata can't be copied").next("`zk2kraft check --zookeeper` says why")
+    })?;
+    saved.addresses = find_addresses(&brokers, &cluster, &listener)?;
+    let voters = choose_voters(&brokers, &saved.addresses);
+    let login = QuorumLogin { user: format!("node-{}", generate_digits(8)?), password: generate_digits(48)? };
+
+    on_progress(&format!("trying {}", request.image));
+    let trial = TrialContainer::start(&request.image, &first.container.id, &user).await?;
+    let image = TriedImage::inspect(trial.reach()?, &request.image).await?;
+    let mut facts = ClusterFacts { accepted: request.accepted.clone(), ..ClusterFacts::default() };
+    facts.controllers.target = image.version.target();
+    for ComposeBroker { container, broker } in &brokers {
+        let (id, config) =
+            (broker.id, broker.found.config.clone().with_settings(&needed_at_start(metadata, broker.id)));
+        let mut node = derive_node(id, &config, &voters, &login);
+        cluster.brokers.old_release().into_iter().for_each(|release| config.keep_behaviour_of(release, &mut node));
+        let files = broker.derive_files(&node, &image, &container.definition, [&[], &[]]).await?;
+        let ((mut machine, _), counters) =
+            tokio::join!(broker.inspect(&container.definition, &[]), broker.read_counters());
+        image.try_files(&files, &mut machine).await?;
+        let mut advertised = cluster.zookeeper.registrations.get(&id).into_iter().flat_map(|it| it.endpoints.values());
+        let passing = container.list_passing_ports().await?;
+        machine.faults.extend(advertised.find(|it| passing.contains(&it.port.to_string())).map(|it| {
+            MachineFault::Unusable {
+                cause: format!(
+                    "it advertises port {}, which Docker has chosen, and which its next container won't have",
+                    it.port
+                ),
+                remedy: "give the service a fixed port on the host, such as \"9092:9092\"".to_owned(),
+            }
+        }));
+        machine.requests = Some(counters.map(|it| it.requests));
+        facts.machines.push(machine);
+        on_progress(&format!(
+            "broker {id} gets {FOLDER}/{0}/{0}.properties, from the file that it runs with:",
+            broker.name()
+        ));
+        describe_settings_changes(broker.found.config.written(), &files.settings)
+            .iter()
+            .for_each(|line| on_progress(line));
+        saved.override_text += &write_node(broker, &files, &request.image, &declared[broker.name()])?;
+        write_for_container(&work, &format!("{id}.properties"), config.written().clone().with("broker.id", id).text())?;
+        saved.export.push(format!("--broker-config={}/{id}.properties", work.display()));
+        for dir in broker.found.list_log_dirs() {
+            // Without a volume there is a blocker.
+            container.locate(&dir).await.into_iter().for_each(|(volume, rest)| saved.add_log_dir(id, &volume, &rest));
+        }
+    }
+    saved.export.push(format!("--quorum-voters={voters}"));
+    // With the broker's variables the tool would want the broker's ports.
+    saved.upgrade = format!(
+        "docker compose exec -e JMX_PORT= -e KAFKA_JMX_OPTS= -e KAFKA_OPTS= {} {}/bin/kafka-features.sh --bootstrap-controller {} --command-config {CONTAINER_FOLDER}/admin.properties upgrade {} {}",
+        first.broker.name(),
+        image.release,
+        voters.0.get(&first.broker.id).map_or("", String::as_str),
+        if image.version.is_4() { "--release-version" } else { "--metadata" },
+        image.version
+    );
+    let findings =
+        check_part(CheckStage::Restart, &[FactSource::Machines, FactSource::NewRelease, FactSource::Requests], &facts);
+    let shown = Vec::from_iter(findings.iter().filter(|it| it.severity != Severity::Note).cloned());
+    group_findings(&shown).iter().for_each(|it| on_progress(it.text().trim_end()));
+    let blockers = Vec::from_iter(shown.into_iter().filter(|it| it.severity == Severity::Blocker));
+    refuse(&blockers, "no broker was stopped")?;
+    saved.try_program().await?;
+    saved.take_inventory().await.map(|_| saved)
+}

@@ -1,0 +1,136 @@
+//! `export --combined`: the brokers become controllers too, on the directories that they have.
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+
+use data_directory::on_disk::{LogOnDisk, PARTITION_DIR};
+use diagnostics::Failure;
+use kafka_config::QuorumVoters;
+use kafka_config::kraft_mode::propose_voters;
+use kafka_log::{BrokerDir, MetaPropertiesVersion, is_metadata_log_used};
+use metadata_core::id::NodeId;
+use metadata_core::image::MetadataImage;
+use metadata_core::message_code::MessageCode;
+use preflight::CheckedBrokers;
+
+use super::ExportRequest;
+use super::named_brokers::NamedBrokers;
+use super::volumes::{VolumeStep, find_metadata_dirs, list_undo_steps};
+
+/// The controllers among the brokers.
+pub struct CombinedQuorum {
+    /// Their ids and addresses.
+    pub voters: QuorumVoters,
+    /// The directories that get a metadata log.
+    pub(super) metadata_dirs: Vec<PathBuf>,
+}
+
+/// Refuses directories on which Kafka has run in KRaft mode, before ZooKeeper's outdated metadata can suggest anything else. A metadata log that
+/// an earlier export has left no longer counts afterwards.
+pub(super) fn refuse_used_logs(brokers: &mut NamedBrokers) -> Result<(), Failure> {
+    let mut reasons = Vec::new();
+    for dir in brokers.logs.iter_mut().flat_map(|it| &mut it.dirs) {
+        dir.has_metadata_log = false;
+        if is_metadata_log_used(&dir.path)? {
+            reasons.push(format!("{}/__cluster_metadata-0 has been written to", dir.path.display()));
+        }
+    }
+    match reasons.is_empty() {
+        true => Ok(()),
+        false => Err(Failure::blocked("ZooKeeper may no longer have this cluster's metadata, so nothing was changed")
+            .whys(reasons)
+            .with_code(MessageCode::MetadataLogUsed)
+            .next("if Kafka has started here in KRaft mode, the migration is done: go on with the new release, and move nothing")
+            .next(
+                "only if the brokers last ran on ZooKeeper is that directory left from a migration that was rolled back, or a topic of \
+                 yours: move it out of the volume, or delete that topic",
+            )),
+    }
+}
+
+fn find_unnamed_brokers(request: &ExportRequest, brokers: &NamedBrokers, image: &MetadataImage) -> Vec<String> {
+    let is_left_out = |id: &NodeId| !brokers.logs.iter().any(|it| it.id == *id) && !request.absent_brokers.contains(id);
+    let explain = |id| {
+        format!(
+            "broker {id} has replicas: name it too, because all volumes are changed at once; or, if it is gone for good, use --absent-broker {id}"
+        )
+    };
+    image.topics().tally().brokers().filter(is_left_out).map(explain).collect()
+}
+
+/// Chooses the voters, and adds to `reasons` whatever could leave a node without its metadata, or a replica without its topic.
+pub(super) fn plan_quorum(
+    request: &ExportRequest,
+    brokers: &NamedBrokers,
+    (image, judged): (&MetadataImage, &CheckedBrokers),
+    reasons: &mut Vec<String>,
+) -> CombinedQuorum {
+    let named: BTreeSet<NodeId> = brokers.logs.iter().map(|it| it.id).collect();
+    // Two nodes that were left out could elect one of themselves, with empty metadata.
+    reasons.extend(find_unnamed_brokers(request, brokers, image));
+    reasons.extend(judged.conversions.iter().filter(|it| it.is_new).map(|it| {
+        format!(
+            "{} was never used by a broker: name the directory in the volume that has meta.properties",
+            it.dir.display()
+        )
+    }));
+    reasons.extend(judged.lost_topics.iter().map(|topic| {
+        format!(
+            "ZooKeeper has nothing of topic {topic}, so Kafka would set its messages aside: if it was deleted on purpose, move its directories \
+             out of the volumes; otherwise check that this is the brokers' ZooKeeper, with its own volume"
+        )
+    }));
+    let voters =
+        request.quorum_voters.clone().map_or_else(|| propose_voters(&brokers.configs), Ok).unwrap_or_else(|id| {
+            reasons.push(format!(
+                "the settings of broker {id} don't say at which host the others reach it: use --quorum-voters"
+            ));
+            QuorumVoters::default()
+        });
+    reasons.extend(
+        voters
+            .0
+            .keys()
+            .filter(|id| !named.contains(id))
+            .map(|id| format!("--quorum-voters names {id}, which is not among the brokers that are converted")),
+    );
+    CombinedQuorum { metadata_dirs: find_metadata_dirs(&brokers.logs, |id| voters.0.contains_key(&id)), voters }
+}
+
+pub(super) fn run_steps(steps: Vec<VolumeStep<'_>>) -> Result<(), Failure> {
+    steps.into_iter().try_for_each(VolumeStep::run).map_err(|error| {
+        Failure::from(error)
+            .while_doing("can't change a log directory")
+            .next("correct that, then run the same command again")
+    })
+}
+
+/// Reverts a combined export, and returns the directories that were restored. It needs no ZooKeeper, and it blocks.
+///
+/// # Errors
+/// Kafka has started in KRaft mode since, a broker is not named or runs, or a file can't be written.
+pub fn undo_export(request: &ExportRequest) -> Result<Vec<PathBuf>, Failure> {
+    let mut brokers = NamedBrokers::read(request)?;
+    refuse_used_logs(&mut brokers)?;
+    let dirs: Vec<_> = brokers.logs.iter().flat_map(|it| &it.dirs).collect();
+    let mut reasons: Vec<_> = brokers.find_foreign_owners().collect();
+    // Kafka may have run on the others. Beside a converted `meta.properties` a log is complete, and names them.
+    let is_converted = |dir: &BrokerDir| matches!(dir.properties, Some((MetaPropertiesVersion::V1, _)));
+    if let Some(dir) = dirs.iter().find(|it| is_converted(it) && it.path.join(PARTITION_DIR).exists()) {
+        reasons.extend(find_unnamed_brokers(request, &brokers, &LogOnDisk::read(&dir.path, None)?.image));
+    }
+    reasons.extend(
+        dirs.iter().filter_map(|it| Some(format!("{} is in use by {}", it.path.display(), it.held_by.as_ref()?))),
+    );
+    reasons.extend(
+        dirs.iter()
+            .filter(|it| it.properties.is_none())
+            .map(|it| format!("{} has no meta.properties", it.path.display())),
+    );
+    if !reasons.is_empty() {
+        return Err(Failure::blocked("the export can't be undone").whys(reasons).next("nothing was changed"));
+    }
+    let cluster_id = dirs.iter().filter_map(|it| Some(it.properties.as_ref()?.1.cluster_id.as_str())).max();
+    run_steps(list_undo_steps(&brokers.logs, cluster_id.unwrap_or_default()))?;
+    Ok(dirs.iter().map(|it| it.path.clone()).collect())
+}

@@ -1,0 +1,91 @@
+//! The brokers that the request names: their settings and their log directories.
+
+use std::collections::BTreeMap;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::PathBuf;
+
+use deployment::restart::disks::BrokerLogs;
+use diagnostics::Failure;
+use kafka_config::{BrokerConfig, ConfigError};
+use kafka_log::BrokerDir;
+use metadata_core::id::NodeId;
+use nix::unistd::geteuid;
+
+use super::ExportRequest;
+
+/// The brokers that an export was given.
+pub struct NamedBrokers {
+    /// Each broker's directories, in the order in which they were named.
+    pub logs: Vec<BrokerLogs>,
+    /// The settings of those whose file was named.
+    pub configs: Vec<(NodeId, BrokerConfig)>,
+}
+
+impl NamedBrokers {
+    pub(super) fn read(request: &ExportRequest) -> Result<Self, Failure> {
+        let mut configs = Vec::new();
+        for file in &request.broker_configs {
+            let unusable = |error| Failure::failed("a broker's configuration can't be used").because(&error);
+            let config = BrokerConfig::read(file).map_err(unusable)?;
+            let id = config.id().ok_or_else(|| {
+                unusable(ConfigError::new(format!("{} has no broker.id", file.display())))
+                    .next("add broker.id: it is in meta.properties of the broker's log directories")
+            })?;
+            configs.push((id, config));
+        }
+        // A volume may be mounted elsewhere than in the broker's container.
+        let is_elsewhere = |id: &NodeId| request.combined && request.broker_dirs.iter().any(|(it, _)| it == id);
+        let configured = configs.iter().filter(|(id, _)| !is_elsewhere(id));
+        let configured = configured.flat_map(|(id, config)| config.log_dirs().into_iter().map(|dir| (*id, dir)));
+        let logs = inspect_log_dirs(request.broker_dirs.iter().cloned().chain(configured))?;
+        // Only the settings show whether a directory was left out.
+        if let Some(BrokerLogs { id, .. }) =
+            logs.iter().find(|it| request.combined && !configs.iter().any(|(id, _)| *id == it.id))
+        {
+            return Err(Failure::usage(format!("the settings of broker {id} are not known"))
+                .next("name them with --broker-config"));
+        }
+        for (id, config) in configs.iter().filter(|_| request.combined) {
+            let named = logs.iter().find(|it| it.id == *id).map_or(0, |it| it.dirs.len());
+            if named != config.log_dirs().len().max(1) {
+                return Err(Failure::usage(format!(
+                    "{named} log directories of broker {id} are named, but its settings have {}",
+                    config.log_dirs().len()
+                ))
+                .next("give --broker-dir once for each, in the order of log.dirs"));
+            }
+        }
+        Ok(Self { logs, configs })
+    }
+
+    /// Kafka could not read the files that another user writes there.
+    pub(super) fn find_foreign_owners(&self) -> impl Iterator<Item = String> {
+        self.logs.iter().flat_map(|it| &it.dirs).filter_map(|dir| {
+            let found = dir.path.join("meta.properties").metadata().or_else(|_| dir.path.metadata()).ok()?;
+            let (user, group) = (found.uid(), found.gid());
+            (user != geteuid().as_raw()).then(|| {
+                format!(
+                    "{} belongs to user {user}: run this as that user, in a container with --user {user}:{group}",
+                    dir.path.display()
+                )
+            })
+        })
+    }
+}
+
+fn inspect_log_dirs(named: impl Iterator<Item = (NodeId, PathBuf)>) -> Result<Vec<BrokerLogs>, Failure> {
+    let mut brokers: BTreeMap<NodeId, Vec<BrokerDir>> = BTreeMap::new();
+    for (id, path) in named {
+        // Two paths may lead to the same directory.
+        let path = path.canonicalize().map_err(|error| {
+            Failure::failed(format!("{} of broker {id} can't be used", path.display()))
+                .because(&error)
+                .next(format!("mount its log directory there, or name that with --broker-dir {id}=DIR; this user must be able to read and write it"))
+        })?;
+        let dirs = brokers.entry(id).or_default();
+        if !dirs.iter().any(|it| it.path == path) {
+            dirs.push(BrokerDir::inspect(&path)?);
+        }
+    }
+    Ok(brokers.into_iter().map(|(id, dirs)| BrokerLogs { id, dirs }).collect())
+}

@@ -1,0 +1,235 @@
+//! Builds the metadata that KRaft starts with from that of a stopped cluster.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use kafka_config::ConfigError;
+use kafka_config::kraft_mode::in_metadata::{ConfigChange, translate};
+use metadata_core::id::{DirectoryId, KRaftLeaderEpoch, NodeId, Offset, PartitionId, Position, TimestampMs, TopicId};
+use metadata_core::image::{MetadataDelta, MetadataImage, ReplayError};
+use metadata_core::metadata_version::MetadataVersion;
+use metadata_core::record::{FeatureLevelRecord, MetadataRecord, PartitionRecord, VersionedRecord, ZkMigrationState};
+
+/// The epoch of the exported records. A new quorum's first election has epoch 1, and the one after the export a later
+/// one.
+const EPOCH: KRaftLeaderEpoch = KRaftLeaderEpoch(1);
+
+/// The lowest metadata version that both Kafka 3.9 and Kafka 4.x start from.
+const LOWEST_METADATA_VERSION: MetadataVersion = MetadataVersion::V3_3_IV3;
+
+/// The metadata to export.
+#[derive(Debug, Clone)]
+pub struct ExportMetadata {
+    /// All metadata, at the position after its own records.
+    pub image: MetadataImage,
+    /// Configs that are not exported as they are.
+    pub config_changes: Vec<ConfigChange>,
+}
+
+/// Whether metadata can be exported at a version.
+///
+/// # Errors
+/// The reason why it can't.
+pub fn supported_version(version: MetadataVersion) -> Result<MetadataVersion, ConfigError> {
+    if version < LOWEST_METADATA_VERSION {
+        return Err(ConfigError::new(format!("Kafka 4.x needs metadata version {LOWEST_METADATA_VERSION} or newer")));
+    }
+    if !version.is_production() {
+        return Err(ConfigError::new(format!(
+            "Kafka 3.9 does not run at {version}: choose {} at most, and raise it with kafka-features once Kafka 4.x runs",
+            MetadataVersion::LATEST_PRODUCTION
+        )));
+    }
+    Ok(version)
+}
+
+/// Builds the metadata from what was read from ZooKeeper.
+///
+/// - The migration state is POST_MIGRATION, if the version has one, because Kafka 3.9 and 4.x take that for a finished
+///   migration.
+/// - No partition has a leader, because a stopped cluster has none. The first in-sync replica that starts becomes the
+///   leader, even if the last leader never comes back.
+/// - In-sync replicas that are `absent`, or not replicas at all, are left out unless none would remain. When a broker
+///   registers again, Kafka 4.x removes it from the in-sync replicas as long as there is another one, so the last of
+///   them must come back, or the partition has no leader.
+/// - Configs are translated if Kafka 4.x does not accept them, see [`translate`].
+///
+/// # Errors
+/// The records contradict each other, which none that `store-zk` imports do.
+pub(super) fn prepare(
+    records: Vec<VersionedRecord>,
+    version: MetadataVersion,
+    time: TimestampMs,
+    absent: &BTreeSet<NodeId>,
+) -> Result<ExportMetadata, ReplayError> {
+    let mut configured: BTreeMap<(i8, String), BTreeSet<String>> = BTreeMap::new();
+    for record in &records {
+        if let MetadataRecord::Config(config) = &record.record {
+            let of = (config.resource_type, config.resource_name.clone());
+            configured.entry(of).or_default().insert(config.name.clone());
+        }
+    }
+    let mut delta = MetadataDelta::new(&MetadataImage::empty());
+    let level = FeatureLevelRecord {
+        name: MetadataVersion::FEATURE_NAME.to_owned(),
+        feature_level: version.level(),
+        ..Default::default()
+    };
+    delta.replay(&level.into())?;
+    if version.supports_zk_migration_state() {
+        delta.replay(&ZkMigrationState::PostMigration.to_record().into())?;
+    }
+    let mut config_changes = Vec::new();
+    for VersionedRecord { record, .. } in records {
+        match record {
+            MetadataRecord::Partition(partition) => {
+                let isr = in_sync(&partition, absent);
+                delta.replay(&PartitionRecord { leader: NodeId::NONE, isr, ..partition }.into())?;
+            }
+            MetadataRecord::Config(config) => {
+                let of = configured.get(&(config.resource_type, config.resource_name.clone()));
+                let (made, change) = translate(config, |name| of.is_some_and(|names| names.contains(name)));
+                for config in made {
+                    delta.replay(&config.into())?;
+                }
+                config_changes.extend(change);
+            }
+            other => delta.replay(&other)?,
+        }
+    }
+    Ok(ExportMetadata { image: apply_at_log_end(delta, time), config_changes })
+}
+
+/// The in-sync replicas as they are exported.
+fn in_sync(partition: &PartitionRecord, absent: &BTreeSet<NodeId>) -> Vec<NodeId> {
+    let only = |wanted: &dyn Fn(&NodeId) -> bool| partition.isr.iter().copied().filter(|id| wanted(id)).collect();
+    let is_replica = |id: &NodeId| partition.replicas.contains(id);
+    let tries: [Vec<NodeId>; 2] = [only(&|id| is_replica(id) && !absent.contains(id)), only(&is_replica)];
+    tries.into_iter().find(|isr| !isr.is_empty()).unwrap_or_else(|| partition.isr.clone())
+}
+
+/// The same metadata with the directories of replicas, as far as `directory` has them; all others are MIGRATING, until
+/// their brokers report them. Nothing changes at a metadata version that has no directories.
+///
+/// # Errors
+/// As [`prepare`].
+pub(super) fn assign_directories(
+    image: &MetadataImage,
+    directory: impl Fn(TopicId, PartitionId, NodeId) -> Option<DirectoryId>,
+) -> Result<MetadataImage, ReplayError> {
+    let version = image.metadata_version_or_lowest();
+    if !version.supports_directories() {
+        return Ok(image.clone());
+    }
+    let mut delta = MetadataDelta::new(image);
+    for (key, partition) in image.topics().all_partitions() {
+        let of = |replica: &NodeId| directory(key.topic_id, key.partition, *replica).unwrap_or(DirectoryId::MIGRATING);
+        let directories = partition.replicas.iter().map(of).collect();
+        let record = partition.to_record(key.topic_id, key.partition, version.partition_record_version());
+        delta.replay(&PartitionRecord { directories, ..record }.into())?;
+    }
+    Ok(apply_at_log_end(delta, image.timestamp()))
+}
+
+/// Places the image at the end of a log that has the first leader's own record, and then these. Records that can't be
+/// written are ignored here, because writing them fails later.
+fn apply_at_log_end(delta: MetadataDelta, time: TimestampMs) -> MetadataImage {
+    let records = delta.image().to_records().map_or(0, Iterator::count);
+    let end_offset = Offset(i64::try_from(records).unwrap_or(i64::MAX - 1) + 1);
+    delta.apply(Position { epoch: EPOCH, end_offset }, time)
+}
+
+#[cfg(test)]
+mod tests {
+    use metadata_core::record::{ConfigRecord, TopicRecord};
+    use metadata_core::uuid::Uuid;
+
+    use super::*;
+
+    const TOPIC: TopicId = TopicId(Uuid::from_u64_pair(1, 1));
+    const TIME: TimestampMs = TimestampMs(1_700_000_000_000);
+
+    fn records() -> Vec<VersionedRecord> {
+        let replicas = vec![NodeId(1), NodeId(2)];
+        let partition = PartitionRecord {
+            topic_id: TOPIC,
+            isr: replicas.clone(),
+            replicas,
+            leader: NodeId(2),
+            leader_epoch: metadata_core::id::LeaderEpoch(5),
+            ..Default::default()
+        };
+        let config = |name: &str| ConfigRecord {
+            resource_type: 2,
+            resource_name: "t".into(),
+            name: name.into(),
+            value: Some("7".into()),
+            ..Default::default()
+        };
+        vec![
+            VersionedRecord::new(TopicRecord { name: "t".into(), topic_id: TOPIC, ..Default::default() }, 0),
+            VersionedRecord::new(config("retention.ms"), 0),
+            VersionedRecord::new(config("message.format.version"), 0),
+            VersionedRecord::new(partition, 0),
+        ]
+    }
+
+    fn prepared(version: MetadataVersion) -> ExportMetadata {
+        prepare(records(), version, TIME, &BTreeSet::new()).unwrap()
+    }
+
+    #[test]
+    fn partitions_lose_their_leaders_and_everything_else_stays() {
+        let ExportMetadata { image, config_changes } = prepared(MetadataVersion::V3_9_IV0);
+        let (_, partition) = image.topics().all_partitions().next().unwrap();
+        assert_eq!((partition.leader, partition.leader_epoch.0, partition.isr.len()), (None, 5, 2));
+        assert_eq!(image.zk_migration_state(), ZkMigrationState::PostMigration);
+        assert_eq!(config_changes.len(), 1);
+        assert_eq!(image.configs().len(), 1);
+        let records = image.to_records().unwrap().count();
+        assert_eq!(image.position().end_offset.0 as usize, records + 1);
+        assert_eq!((image.position().epoch, image.timestamp()), (EPOCH, TIME));
+    }
+
+    #[test]
+    fn who_is_in_sync_is_a_replica_that_comes_wherever_there_is_one() {
+        let ids = |ids: &[i32]| ids.iter().copied().map(NodeId).collect::<Vec<_>>();
+        for (isr, absent, expected) in [
+            (&[1, 2][..], &[][..], &[1, 2][..]),
+            (&[1, 7, 2], &[], &[1, 2]),
+            (&[7], &[], &[7]),
+            (&[1, 2], &[2], &[1]),
+            (&[2], &[2], &[2]),
+            (&[7, 2], &[2], &[2]),
+        ] {
+            let partition = PartitionRecord { replicas: ids(&[1, 2]), isr: ids(isr), ..Default::default() };
+            assert_eq!(in_sync(&partition, &ids(absent).into_iter().collect()), ids(expected), "{isr:?} {absent:?}");
+        }
+    }
+
+    #[test]
+    fn every_version_that_is_offered_can_be_written() {
+        for version in MetadataVersion::all() {
+            if let Ok(version) = supported_version(version) {
+                let image = prepared(version).image;
+                let has_state = image.zk_migration_state() == ZkMigrationState::PostMigration;
+                assert_eq!(has_state, version.supports_zk_migration_state(), "{version}");
+                assert!(image.to_records().is_ok(), "{version}");
+            }
+        }
+        let offered: Vec<_> = MetadataVersion::all().filter(|it| supported_version(*it).is_ok()).collect();
+        assert_eq!(offered.first(), Some(&MetadataVersion::V3_3_IV3));
+        assert_eq!(offered.last(), Some(&MetadataVersion::V3_9_IV0));
+    }
+
+    #[test]
+    fn replicas_are_placed_where_they_are_known_to_lie() {
+        let image = prepared(MetadataVersion::V3_9_IV0).image;
+        let known = DirectoryId(Uuid::from_u64_pair(1 << 40, 3));
+        let placed = assign_directories(&image, |_, _, broker| (broker == NodeId(2)).then_some(known)).unwrap();
+        let (_, partition) = placed.topics().all_partitions().next().unwrap();
+        assert_eq!(partition.directories_per_replica(), [DirectoryId::MIGRATING, known]);
+        assert_eq!(placed.position(), image.position());
+        let older = prepared(MetadataVersion::V3_6_IV2).image;
+        assert!(assign_directories(&older, |_, _, _| Some(known)).unwrap().same_metadata(&older));
+    }
+}

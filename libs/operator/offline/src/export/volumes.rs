@@ -1,0 +1,81 @@
+//! The order in which the log directories of all brokers become those of nodes with both roles, and in which that is undone.
+//!
+//! The old release starts while every `meta.properties` is its own, whatever else was written. Kafka in KRaft mode starts with either
+//! kind, but must find its metadata log and every topic id, or it would set all replicas aside. So those are written before the first
+//! `meta.properties` is converted, and removed after the last one is back: wherever the steps end, one release or the other can start.
+
+use std::path::{Path, PathBuf};
+
+use deployment::restart::disks::BrokerLogs;
+use kafka_log::{
+    BrokerDir, convert, remove_metadata_log, remove_topic_id, restore_meta_properties, write_metadata_log,
+    write_topic_id,
+};
+use metadata_core::error::Result;
+use metadata_core::id::NodeId;
+use metadata_core::image::MetadataImage;
+use preflight::{CheckedBrokers, DirectoryConversion, TopicIdToWrite};
+use znodes::import::derived_topic_id;
+
+/// A change of one log directory. Each can be repeated.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum VolumeStep<'a> {
+    RestoreMetaProperties(&'a Path),
+    WriteTopicId(&'a TopicIdToWrite),
+    WriteMetadataLog(&'a Path, &'a MetadataImage),
+    /// With the cluster's id.
+    ConvertMetaProperties(&'a DirectoryConversion, &'a str),
+    RemoveMetadataLog(&'a Path),
+    /// With the cluster's id, from which the export has derived them.
+    RemoveDerivedTopicIds(&'a BrokerDir, &'a str),
+}
+
+impl VolumeStep<'_> {
+    /// # Errors
+    /// A server uses the directory, or it can't be written.
+    pub(super) fn run(self) -> Result<()> {
+        match self {
+            Self::RestoreMetaProperties(dir) => restore_meta_properties(dir),
+            Self::WriteTopicId(TopicIdToWrite { dir, replica, topic_id }) => write_topic_id(dir, replica, *topic_id),
+            Self::WriteMetadataLog(dir, image) => write_metadata_log(dir, image),
+            Self::ConvertMetaProperties(it, cluster_id) => convert(&it.dir, it.broker, cluster_id, it.directory_id),
+            Self::RemoveMetadataLog(dir) => remove_metadata_log(dir),
+            // After an upgrade to Kafka 2.8 the topics would get other ids.
+            Self::RemoveDerivedTopicIds(dir, cluster_id) => {
+                let mut derived =
+                    dir.replicas.iter().filter(|it| it.topic_id == Some(derived_topic_id(cluster_id, &it.topic)));
+                derived.try_for_each(|replica| remove_topic_id(&dir.path, &replica.name()))
+            }
+        }
+    }
+}
+
+/// The directory of each voter's metadata log, which is the first of its `log.dirs`.
+pub(super) fn find_metadata_dirs(brokers: &[BrokerLogs], is_voter: impl Fn(NodeId) -> bool) -> Vec<PathBuf> {
+    brokers.iter().filter(|it| is_voter(it.id)).filter_map(|it| Some(it.dirs.first()?.path.clone())).collect()
+}
+
+/// An earlier export is undone first, because the old release may have changed the metadata since.
+pub(super) fn list_conversion_steps<'a>(
+    judged: &'a CheckedBrokers,
+    metadata_dirs: &'a [PathBuf],
+    image: &'a MetadataImage,
+    cluster_id: &'a str,
+) -> Vec<VolumeStep<'a>> {
+    let dirs = || judged.conversions.iter().map(|it| it.dir.as_path());
+    let steps = dirs().map(VolumeStep::RestoreMetaProperties).chain(dirs().map(VolumeStep::RemoveMetadataLog));
+    steps
+        .chain(judged.without_topic_id.iter().map(VolumeStep::WriteTopicId))
+        .chain(metadata_dirs.iter().map(|dir| VolumeStep::WriteMetadataLog(dir, image)))
+        .chain(judged.conversions.iter().map(|it| VolumeStep::ConvertMetaProperties(it, cluster_id)))
+        .collect()
+}
+
+pub(super) fn list_undo_steps<'a>(brokers: &'a [BrokerLogs], cluster_id: &'a str) -> Vec<VolumeStep<'a>> {
+    let dirs = || brokers.iter().flat_map(|it| &it.dirs);
+    let steps = dirs().map(|it| VolumeStep::RestoreMetaProperties(&it.path));
+    steps
+        .chain(dirs().map(|it| VolumeStep::RemoveMetadataLog(&it.path)))
+        .chain(dirs().map(|it| VolumeStep::RemoveDerivedTopicIds(it, cluster_id)))
+        .collect()
+}

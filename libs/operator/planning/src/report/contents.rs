@@ -1,0 +1,131 @@
+//! Fills a report: before the migration from a check, and afterwards from a controller's directory.
+
+use std::path::{Path, PathBuf};
+
+use checks::{AcceptedFindings, ClientInventory};
+use chrono::Utc;
+use controller::audit;
+use diagnostics::Failure;
+use kafka_log::{DirectoryOccupancy, occupancy};
+use preflight::{CheckRequest, CheckResults, check_remaining_steps};
+
+use super::{MigrationAccount, MigrationReport, ReportedStage};
+use crate::plan::{OperatorChoices, Runbook, RunbookFacts};
+
+/// What only the operator knows about the maintenance window.
+#[derive(Debug, Clone)]
+pub struct PlanOptions {
+    /// What people call the cluster.
+    pub name: Option<String>,
+    /// How many brokers of one rack may be restarted at the same time.
+    pub at_once: usize,
+    /// How long the restart of a broker takes, until all its replicas are in sync.
+    pub restart_minutes: u16,
+}
+
+impl MigrationReport {
+    fn begin(cluster_id: String) -> Self {
+        let made = Utc::now().format("%Y-%m-%d %H:%M UTC").to_string();
+        Self { made, version: env!("CARGO_PKG_VERSION"), cluster_id, ..Self::default() }
+    }
+
+    /// The plan for a migration that has not begun, without a rehearsal.
+    pub fn of_check(request: &CheckRequest, results: &CheckResults, options: &PlanOptions) -> Self {
+        let facts = &results.cluster.facts;
+        let choices = OperatorChoices {
+            file: request.setup.as_ref().map(|setup| setup.file.clone()),
+            migration_mode: request.uses_migration_mode(),
+            at_once: options.at_once,
+            restart_minutes: options.restart_minutes.into(),
+        };
+        Self {
+            name: options.name.clone(),
+            zookeeper: Some(results.zookeeper.connector.describe()),
+            migration_mode: request.uses_migration_mode(),
+            plan: Some(Runbook::of(&RunbookFacts::of(facts, choices))),
+            findings: results.findings.clone(),
+            clients: Some(ClientInventory::of(facts)),
+            changes: results.changes.clone(),
+            deferred: results.deferred.iter().copied().collect(),
+            ..Self::begin(results.cluster.summary.cluster_id.clone())
+        }
+    }
+
+    /// What was done so far, as the directory of a controller shows it, running or not. `audit_logs` are those of the
+    /// other controllers. It blocks while it reads the files.
+    ///
+    /// # Errors
+    /// A file can't be read, or the directory has no record of a migration.
+    pub fn of_directory(data_dir: &Path, audit_logs: &[PathBuf], accepted: AcceptedFindings) -> Result<Self, Failure> {
+        let DirectoryOccupancy::Formatted(properties) = occupancy(data_dir)? else {
+            return Err(Failure::failed(format!("{} is not a data directory", data_dir.display()))
+                .why("it has no meta.properties")
+                .next("check --data-dir; a controller creates the one in its log.dirs"));
+        };
+        let (account, image) = MigrationAccount::read(data_dir)?;
+        let mut report = Self::begin(properties.cluster_id);
+        match account.stage {
+            ReportedStage::Prepared => {
+                return Err(Failure::blocked("there is nothing to report yet")
+                    .why(format!("no metadata was copied into {}", data_dir.display()))
+                    .next("`zk2kraft check` writes the plan"));
+            }
+            ReportedStage::UnderWay | ReportedStage::Finished => {
+                report.findings = check_remaining_steps(&image, &report.cluster_id, &[], accepted);
+            }
+            ReportedStage::RollingBack | ReportedStage::RolledBack => {}
+        }
+        let mut files = audit_logs.to_vec();
+        let own = audit::audit_log_path(data_dir);
+        if own.exists() {
+            files.insert(0, own);
+        }
+        report.audit = audit::read(&files)?;
+        report.audit_logs = files.iter().map(|file| file.display().to_string()).collect();
+        report.migration = Some(account);
+        Ok(report)
+    }
+}
+
+#[cfg(test)]
+mod on_files {
+    use metadata_core::metadata_version::MetadataVersion;
+    use preflight::{ZooKeeperSource, backup};
+
+    use super::*;
+    use crate::rehearse::{RehearsalContext, rehearse};
+    use crate::report::TimelineEventKind;
+
+    #[tokio::test]
+    async fn what_was_done_is_told_by_the_log() {
+        let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../kafka/znodes/testdata/captured/kafka-3.9.2.jsonl");
+        let zookeeper = backup::load_in_memory(&file, &ZooKeeperSource::default()).unwrap();
+        let kept = backup::read(&zookeeper).await.unwrap();
+        let folder = tempfile::tempdir().unwrap();
+        let metadata_version = MetadataVersion::LATEST_PRODUCTION;
+        let stage =
+            RehearsalContext { settings: zookeeper.settings, metadata_version, folder: folder.path(), on_act: &|_| {} };
+        let rehearsal = rehearse(&kept, stage).await.unwrap();
+
+        let read =
+            |name| MigrationReport::of_directory(&folder.path().join(name), &[], AcceptedFindings::default()).unwrap();
+        let MigrationReport { migration, cluster_id, .. } = read("second");
+        let told = migration.unwrap();
+        assert_eq!((told.stage, told.is_compared, cluster_id), (ReportedStage::Finished, true, rehearsal.cluster_id));
+        assert_eq!(told.migration_state, "POST_MIGRATION");
+        let events: Vec<_> = told.events.iter().map(|event| event.what.to_string()).collect();
+        assert!(
+            events[0] == "the first controller was elected" && events.last().unwrap().starts_with("finalized"),
+            "{events:#?}"
+        );
+        assert!(events.iter().any(|what| what.ends_with("dual-write began")), "{events:#?}");
+        let back = read("first").migration.unwrap();
+        assert_eq!(
+            (back.stage, back.events.last().map(|event| event.what)),
+            (ReportedStage::RolledBack, Some(TimelineEventKind::RolledBack))
+        );
+        // What was made after the finalization shows, and what was not touched does not.
+        let family = |name| told.families.iter().find(|it| it.family == name).unwrap();
+        assert!(!family("topics").same() && family("delegation tokens").same(), "{:#?}", told.families);
+    }
+}

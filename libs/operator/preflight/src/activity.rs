@@ -1,0 +1,252 @@
+//! Checks that the cluster of a ZooKeeper is stopped, and that no migration of it is under way.
+
+use checks::{CheckStage, ClusterFacts, ControllerRoleHolder, FactSource, MarkerState, MigrationTraces, check_part};
+use controller::{ClusterSummary, inspect_cluster};
+use diagnostics::Failure;
+use metadata_core::id::{NodeId, Offset, TimestampMs};
+use zk_session::{NodeData, ReadOutcome, ZkCode, ZkConnector, ZkError, ZkRead, ZkSession};
+use znodes::znode::controller::ControllerZnode;
+use znodes::znode::marker::MigrationMarker;
+use znodes::znode::path;
+
+/// A cluster as its ZooKeeper shows it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct StoppedCluster {
+    /// The cluster's id, its ZooKeeper's address, and so on.
+    pub summary: ClusterSummary,
+    /// When a broker last became the controller. It is used as the time of the exported records, because it doesn't
+    /// change while the cluster is stopped, so that two exports are identical.
+    pub time: TimestampMs,
+    /// Why it must not be exported now.
+    pub reasons: Vec<String>,
+    /// Notes for the operator.
+    pub notes: Vec<String>,
+}
+
+/// Checks whether the cluster of a ZooKeeper is stopped. Writes nothing.
+///
+/// # Errors
+/// As [`inspect_cluster`], and when ZooKeeper refuses a read.
+pub async fn check_stopped(connector: &dyn ZkConnector) -> Result<StoppedCluster, Failure> {
+    let seen = inspect_cluster(connector).await?;
+    let nodes = read_activity_znodes(connector).await?;
+    let (mut reasons, notes) = assess(&seen.alive, &nodes);
+    let mut facts = ClusterFacts::default();
+    facts.zookeeper.ownerless.clone_from(&seen.ownerless);
+    reasons.extend(
+        check_part(CheckStage::Launch, &[FactSource::Registrations], &facts)
+            .iter()
+            .map(|it| format!("{} {}", it.subject, it.sentence())),
+    );
+    let time = nodes.epoch.map_or(TimestampMs(0), |epoch| TimestampMs(epoch.stat.mtime_ms));
+    Ok(StoppedCluster { summary: seen, time, reasons, notes })
+}
+
+fn read_traces(nodes: &ActivityZnodes) -> MigrationTraces {
+    let role = nodes.controller.as_ref().map(|node| {
+        let controller = ControllerZnode::decode(&node.data);
+        let id = controller.as_ref().map_or(NodeId::NONE, |controller| controller.id);
+        match controller {
+            Ok(controller) if controller.is_kraft() => ControllerRoleHolder::KRaft(id),
+            _ if node.stat.ephemeral_owner == 0 => ControllerRoleHolder::Orphaned(id),
+            _ => ControllerRoleHolder::Broker(id),
+        }
+    });
+    let marker = nodes.marker.as_ref().filter(|node| !node.data.is_empty());
+    let marker = match marker.map(|node| MigrationMarker::decode(Some(&node.data))) {
+        None => MarkerState::None,
+        Some(Err(reason)) => MarkerState::Unreadable(reason.to_string()),
+        Some(Ok(marker)) if marker.copy_is_complete() => {
+            MarkerState::Copied(marker.position.last().unwrap_or(Offset(-1)))
+        }
+        Some(Ok(_)) => MarkerState::Begun,
+    };
+    MigrationTraces { role, marker }
+}
+
+/// Checks whether a migration is under way. Writes nothing.
+///
+/// # Errors
+/// ZooKeeper is out of reach, or refuses a read.
+pub(crate) async fn check_no_migration(connector: &dyn ZkConnector) -> Result<MigrationTraces, Failure> {
+    read_activity_znodes(connector).await.map(|nodes| read_traces(&nodes))
+}
+
+async fn read_activity_znodes(connector: &dyn ZkConnector) -> Result<ActivityZnodes, Failure> {
+    let session = connector.connect().await?;
+    let read = read(session.as_ref()).await;
+    if let Err(error) = session.close().await {
+        tracing::debug!("the session of a look was not closed: {error}");
+    }
+    read.map_err(|error: ZkError| Failure::from(error).while_doing("can't look at ZooKeeper"))
+}
+
+/// The znodes that show whether a cluster or a migration is active.
+#[derive(Debug, Default)]
+struct ActivityZnodes {
+    controller: Option<NodeData>,
+    marker: Option<NodeData>,
+    epoch: Option<NodeData>,
+}
+
+async fn read(session: &dyn ZkSession) -> Result<ActivityZnodes, ZkError> {
+    let paths = [path::CONTROLLER, path::MIGRATION, path::CONTROLLER_EPOCH];
+    let outcomes = session.multi_read(paths.iter().map(|path| ZkRead::Data((*path).to_owned())).collect()).await?;
+    let mut found = Vec::new();
+    for (path, outcome) in paths.iter().zip(outcomes) {
+        found.push(match outcome {
+            ReadOutcome::Data(node) => Some(node),
+            ReadOutcome::Failed(code) if code != ZkCode::NoNode => return Err(ZkError::definite(code, *path)),
+            ReadOutcome::Failed(_) | ReadOutcome::Children(_) => None,
+        });
+    }
+    let mut found = found.into_iter();
+    let mut next = || found.next().flatten();
+    Ok(ActivityZnodes { controller: next(), marker: next(), epoch: next() })
+}
+
+/// Every reason against an export, and what is worth knowing.
+fn assess(alive: &[String], nodes: &ActivityZnodes) -> (Vec<String>, Vec<String>) {
+    let mut reasons: Vec<String> =
+        alive.iter().map(|id| format!("broker {id} is alive in {}: stop it", path::BROKER_IDS)).collect();
+    let mut notes = Vec::new();
+    let MigrationTraces { role, marker } = read_traces(nodes);
+    reasons.extend(role.as_ref().map(controller_reason));
+    match marker {
+        MarkerState::None => {}
+        MarkerState::Unreadable(reason) => reasons.push(format!(
+            "{} can't be understood ({reason}), so ZooKeeper may not have everything",
+            path::MIGRATION
+        )),
+        MarkerState::Copied(offset) => reasons.push(format!(
+            "according to {}, this metadata was copied to a KRaft log up to offset {offset}: that log may have newer changes, \
+             which ZooKeeper lacks. If that migration was rolled back, delete {0}",
+            path::MIGRATION
+        )),
+        MarkerState::Begun => {
+            notes.push(format!("{} is there: a KRaft controller began a migration and copied nothing", path::MIGRATION))
+        }
+    }
+    if nodes.epoch.is_none() {
+        notes.push(format!("{} is not there: this cluster has never had a controller", path::CONTROLLER_EPOCH));
+    }
+    (reasons, notes)
+}
+
+fn controller_reason(role: &ControllerRoleHolder) -> String {
+    let place = path::CONTROLLER;
+    match role {
+        ControllerRoleHolder::KRaft(id) => format!(
+            "KRaft controller {id} has the controller role ({place}): a migration is under way; finish it, or roll it back"
+        ),
+        ControllerRoleHolder::Orphaned(id) => {
+            format!(
+                "{place} names {id} and belongs to no session, so no broker created it: find out what did, then delete it"
+            )
+        }
+        ControllerRoleHolder::Broker(id) => format!(
+            "broker {id} is the controller ({place}): stop it, or wait until its session has expired if it was killed"
+        ),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use zk_session::fake::FakeZooKeeper;
+    use zk_session::{ZkAcl, ZkOp};
+
+    use super::*;
+
+    fn cluster() -> FakeZooKeeper {
+        let zookeeper = FakeZooKeeper::new();
+        let nodes = [
+            ("/cluster", ""),
+            ("/cluster/id", r#"{"version":"1","id":"c"}"#),
+            ("/brokers", ""),
+            ("/brokers/topics", ""),
+            ("/brokers/ids", ""),
+            ("/controller_epoch", "7"),
+            ("/admin", ""),
+        ];
+        make(&zookeeper, &nodes);
+        zookeeper
+    }
+
+    fn make(zookeeper: &FakeZooKeeper, nodes: &[(&str, &str)]) {
+        let made = nodes.iter().map(|(path, data)| ZkOp::create(*path, (*data).to_owned(), ZkAcl::world_all()));
+        zookeeper.foreign(made.collect()).unwrap();
+    }
+
+    #[tokio::test]
+    async fn a_stopped_cluster_has_nothing_against_it() {
+        let zookeeper = cluster();
+        let stopped = check_stopped(&zookeeper.connector()).await.unwrap();
+        assert_eq!((stopped.reasons, stopped.notes), (Vec::new(), Vec::new()));
+        assert_eq!(stopped.time, check_stopped(&zookeeper.connector()).await.unwrap().time);
+    }
+
+    /// Each by itself, and all at once.
+    #[tokio::test]
+    async fn every_reason_and_every_note_is_told() {
+        let marker = |offset: i64| {
+            format!(
+                r#"{{"version":0,"kraft_controller_id":3000,"kraft_controller_epoch":2,"kraft_metadata_offset":{offset},"kraft_metadata_epoch":2}}"#
+            )
+        };
+        let (copied, begun) = (marker(900), marker(-1));
+        let broker = r#"{"version":2,"brokerid":1,"timestamp":"1","kraftControllerEpoch":-1}"#;
+        let kraft = r#"{"version":2,"brokerid":3000,"timestamp":"1","kraftControllerEpoch":4}"#;
+        let rows: [(&str, &str, Option<&str>, Option<&str>); 6] = [
+            ("/brokers/ids/1", "{}", Some("/brokers/ids/1 belongs to no session"), None),
+            ("/controller", broker, Some("belongs to no session"), None),
+            ("/controller", kraft, Some("a migration is under way"), None),
+            ("/migration", &copied, Some("up to offset 900"), None),
+            ("/migration", "{}", Some("can't be understood"), None),
+            ("/migration", &begun, None, Some("copied nothing")),
+        ];
+        for (path, data, reason, note) in rows {
+            let zookeeper = cluster();
+            make(&zookeeper, &[(path, data)]);
+            let stopped = check_stopped(&zookeeper.connector()).await.unwrap();
+            for (found, expected) in [(&stopped.reasons, reason), (&stopped.notes, note)] {
+                assert_eq!(found.len(), usize::from(expected.is_some()), "{path} {found:?}");
+                assert!(expected.is_none_or(|part| found[0].contains(part)), "{path} {found:?}");
+            }
+        }
+        let zookeeper = cluster();
+        make(&zookeeper, &[("/brokers/ids/1", "{}"), ("/controller", broker), ("/migration", &copied)]);
+        assert_eq!(check_stopped(&zookeeper.connector()).await.unwrap().reasons.len(), 3);
+    }
+
+    #[test]
+    fn an_empty_marker_says_nothing_and_a_live_controller_is_named() {
+        let node = |data: &str, ephemeral_owner| {
+            let stat = zk_session::Stat {
+                czxid: 1,
+                mzxid: 1,
+                ctime_ms: 1,
+                mtime_ms: 1,
+                version: metadata_core::id::ZkVersion(0),
+                cversion: 0,
+                ephemeral_owner,
+                data_length: 0,
+                num_children: 0,
+            };
+            Some(NodeData { data: data.to_owned().into(), stat })
+        };
+        let nodes = ActivityZnodes { marker: node("", 0), epoch: node("7", 0), ..ActivityZnodes::default() };
+        assert_eq!(assess(&[], &nodes), (Vec::new(), Vec::new()));
+        let nodes = ActivityZnodes {
+            controller: node(r#"{"version":1,"brokerid":4}"#, 77),
+            epoch: node("7", 0),
+            ..ActivityZnodes::default()
+        };
+        let (reasons, _) = assess(&["1".to_owned(), "odd".to_owned()], &nodes);
+        for (reason, part) in
+            reasons.iter().zip(["broker 1 is alive", "broker odd is alive", "broker 4 is the controller"])
+        {
+            assert!(reason.contains(part), "{reasons:?}");
+        }
+        assert_eq!(reasons.len(), 3);
+    }
+}

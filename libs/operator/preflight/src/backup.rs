@@ -1,0 +1,93 @@
+//! Kafka's part of a ZooKeeper as a file: what `backup` writes, and `restore` and `check --from` read.
+
+use std::fs;
+use std::path::Path;
+use std::sync::Arc;
+
+use diagnostics::{Failure, zookeeper_read_failure};
+use kafka_config::Properties;
+use zk_session::config::{PasswordEncoderSettings, ZkSettings};
+use zk_session::fake::FakeZooKeeper;
+use znodes::backup::{BackupOrigin, ZkBackup};
+
+use crate::{ZooKeeperSource, ZooKeeperTarget};
+
+/// Reads a ZooKeeper once.
+///
+/// # Errors
+/// It can't be reached, or refuses a read.
+pub async fn read(zookeeper: &ZooKeeperTarget) -> Result<ZkBackup, Failure> {
+    store_zk::backup::read_backup(zookeeper.connector.as_ref(), origin(zookeeper)).await.map_err(zookeeper_read_failure)
+}
+
+/// The same without access lists, which is faster, and enough for callers that only read.
+///
+/// # Errors
+/// As [`read`].
+pub async fn read_without_access_lists(zookeeper: &ZooKeeperTarget) -> Result<ZkBackup, Failure> {
+    store_zk::backup::read_backup_without_lists(zookeeper.connector.as_ref(), origin(zookeeper))
+        .await
+        .map_err(zookeeper_read_failure)
+}
+
+/// Reads until nothing changes any longer; also returns the znodes that kept changing.
+///
+/// # Errors
+/// As [`read`].
+pub async fn read_until_stable(zookeeper: &ZooKeeperTarget) -> Result<(ZkBackup, Vec<String>), Failure> {
+    store_zk::backup::read_backup_at_rest(zookeeper.connector.as_ref(), origin(zookeeper))
+        .await
+        .map_err(zookeeper_read_failure)
+}
+
+fn origin(zookeeper: &ZooKeeperTarget) -> BackupOrigin {
+    BackupOrigin::live(format!("read from {}", zookeeper.connector.describe()))
+}
+
+/// Reads a backup file.
+///
+/// # Errors
+/// It can't be read, or is not a backup; then the reason has the line.
+pub fn open(file: &Path) -> Result<ZkBackup, Failure> {
+    let unusable = || Failure::failed(format!("{} can't be used", file.display()));
+    let next = "name a file that `zk2kraft tool backup` has written";
+    let text = fs::read_to_string(file).map_err(|error| unusable().because(&error).next(next))?;
+    ZkBackup::parse(&text).map_err(|reason| unusable().because(&reason).next(next))
+}
+
+/// A backup file as a ZooKeeper in memory, with the settings of `source` or, if that names none, those that the file needs.
+///
+/// # Errors
+/// The file, or that of `source`, can't be used.
+pub fn load_in_memory(file: &Path, source: &ZooKeeperSource) -> Result<ZooKeeperTarget, Failure> {
+    let backup = open(file)?;
+    let settings = match source.read_settings()? {
+        Some(settings) => settings,
+        None => {
+            let nowhere = Properties::parse("zookeeper.connect=localhost:2181")?;
+            let mut settings = ZkSettings::from_properties(&nowhere, &|_| Ok(String::new()))?;
+            let secret = backup.origin.password_encoder_secret.as_str();
+            settings.password_encoder = (!secret.is_empty()).then(|| PasswordEncoderSettings::new(secret));
+            settings
+        }
+    };
+    let connector = FakeZooKeeper::holding(&backup).connector().as_superuser().called(file.display().to_string());
+    Ok(ZooKeeperTarget { settings, connector: Arc::new(connector) })
+}
+
+#[cfg(test)]
+mod on_files {
+    use super::*;
+
+    #[test]
+    fn a_file_that_is_not_a_backup_is_refused_with_the_line() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join("kafka.jsonl");
+        let backup = ZkBackup { origin: BackupOrigin::live("x"), znodes: [].into() };
+        fs::write(&file, backup.to_text()).unwrap();
+        assert_eq!(open(&file).unwrap(), backup);
+        fs::write(&file, "{}\nodd").unwrap();
+        let failure = open(&file).unwrap_err();
+        assert!(failure.reasons()[0].starts_with("line 1"), "{failure}");
+    }
+}

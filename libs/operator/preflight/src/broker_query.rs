@@ -1,0 +1,47 @@
+//! Asks a broker something, at whichever of its listeners lets us in.
+
+use std::time::Duration;
+
+use checks::ClusterFacts;
+use kafka_wire::client::resolve_endpoint;
+use kafka_wire::error::ChannelError;
+use metadata_core::id::NodeId;
+use metadata_core::image::ListenerEndpoint;
+use tokio::time::timeout;
+
+/// How long a broker may take for one reading.
+const ANSWERED_WITHIN: Duration = Duration::from_secs(10);
+
+/// Returns the first answer, or the reason why the last listener gave none.
+pub(crate) async fn ask_at_any_listener<T>(
+    facts: &ClusterFacts,
+    id: NodeId,
+    ask: impl AsyncFn(&ListenerEndpoint) -> Result<T, ChannelError>,
+) -> Result<T, ChannelError> {
+    let mut reason = ChannelError::transient("none of its listeners can be reached");
+    for endpoint in list_endpoints(facts, id) {
+        match limit_time(ask(&endpoint)).await {
+            Ok(answer) => return Ok(answer),
+            Err(error) => reason = error,
+        }
+    }
+    Err(reason)
+}
+
+pub(crate) async fn limit_time<T>(asking: impl Future<Output = Result<T, ChannelError>>) -> Result<T, ChannelError> {
+    let late = |_| format!("it did not respond within {} s", ANSWERED_WITHIN.as_secs());
+    timeout(ANSWERED_WITHIN, asking).await.map_err(late)?
+}
+
+/// The listener that the controllers will use. If none is chosen yet, all that can be reached, with the one between brokers first.
+fn list_endpoints(facts: &ClusterFacts, id: NodeId) -> Vec<ListenerEndpoint> {
+    let Some(broker) = facts.zookeeper.registrations.get(&id) else { return Vec::new() };
+    if let Some(chosen) = facts.controllers.inter_broker_listener.as_ref().and_then(|name| broker.endpoints.get(name)) {
+        return resolve_endpoint(chosen).into_iter().collect();
+    }
+    let between_brokers = facts.brokers.settings.get(&id).map(|it| it.inter_broker_listener());
+    let mut listeners = Vec::from_iter(&broker.endpoints);
+    listeners.retain(|(_, it)| !facts.brokers.unreachable.iter().any(|(_, address, _)| *address == it.to_string()));
+    listeners.sort_by_key(|(name, _)| Some(*name) != between_brokers.as_ref());
+    listeners.into_iter().filter_map(|(_, it)| resolve_endpoint(it).ok()).collect()
+}

@@ -1,0 +1,190 @@
+//! The whole check: gathers the facts, and applies every rule.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+use checks::{AcceptedFindings, BrokerFile, Code, ControllerFacts, Finding, MigrationProcedure, check_all};
+use controller::{describe_controllers, read_client_security};
+use deployment::setup::MigrationSetup;
+use diagnostics::Failure;
+use kafka_config::BrokerConfig;
+use kafka_wire::client::ChannelSecurity;
+use metadata_core::id::NodeId;
+use metadata_core::metadata_version::MetadataVersion;
+use store_zk::access_lists::PARTITIONS_READ_MAX;
+
+use crate::changes::describe_changes;
+use crate::clients::read_groups;
+use crate::gather::list_znodes_outside_chroot;
+use crate::machines::add_machines;
+use crate::second_reading::confirm_differences;
+use crate::transactions::FirstReading;
+use crate::{ZooKeeperCluster, ZooKeeperSource, ZooKeeperTarget, backup, gather, read_channel_security, unusable_file};
+
+/// The ids that the controllers are expected to have until a file names them.
+const USUAL_CONTROLLER_IDS: [NodeId; 3] = [NodeId(3000), NodeId(3001), NodeId(3002)];
+
+/// What to check.
+#[derive(Debug, Clone, Default)]
+pub struct CheckRequest {
+    /// The cluster's ZooKeeper. Its file, if there is one, also describes the controllers.
+    pub zookeeper: ZooKeeperSource,
+    /// A backup to check instead of the live ZooKeeper.
+    pub backup_file: Option<PathBuf>,
+    /// With `zk2kraft.toml` its machines are inspected too.
+    pub setup: Option<MigrationSetup>,
+    /// The brokers' `server.properties` on this machine.
+    pub broker_configs: Vec<PathBuf>,
+    /// Kafka's client settings for the connections to brokers; by default those in the controllers' file.
+    pub broker_client_config: Option<PathBuf>,
+    /// The findings that the operator has accepted, beside those in `zk2kraft.toml`.
+    pub accepted: AcceptedFindings,
+}
+
+/// Gathers the facts, and applies every rule.
+///
+/// # Errors
+/// ZooKeeper or a file on this machine can't be read. A blocker is a finding, and not an error.
+pub async fn check_cluster(request: &CheckRequest) -> Result<CheckResults, Failure> {
+    let (zookeeper, mut cluster) = request.gather().await?;
+    let security = request.read_security()?;
+    let is_live = request.backup_file.is_none();
+    let offsets = FirstReading::take(&cluster.facts, &security).await;
+    if is_live {
+        cluster.facts.zookeeper.beside_chroot = list_znodes_outside_chroot(&zookeeper).await?;
+        cluster.facts.brokers.groups = read_groups(&cluster.facts, &security).await;
+    }
+    let mut changes = Vec::new();
+    if let Some(setup) = &request.setup {
+        add_machines(setup, &security, &mut cluster.facts).await?;
+        changes = describe_changes(&setup.file, &cluster.facts.machines);
+    }
+    if is_live {
+        confirm_differences(&zookeeper, request.setup.as_ref(), &mut cluster).await?;
+    }
+    cluster.facts.transactions = offsets.confirm(&security).await;
+    let has_file = request.zookeeper.config_file.is_some();
+    let (findings, deferred) = defer_file_findings(check_all(&cluster.facts), has_file);
+    Ok(CheckResults { zookeeper, cluster, findings, changes, deferred })
+}
+
+impl CheckRequest {
+    /// The cluster and the machines of `zk2kraft.toml`.
+    ///
+    /// # Errors
+    /// Its ZooKeeper can't be reached, or has another cluster.
+    pub async fn of_setup(setup: &MigrationSetup) -> Result<Self, Failure> {
+        let zookeeper = ZooKeeperSource::of_setup(setup).await?;
+        Ok(Self { zookeeper, setup: Some(setup.clone()), ..Self::default() })
+    }
+
+    /// Whether the brokers will get migration settings before the takeover.
+    pub fn uses_migration_mode(&self) -> bool {
+        self.setup.as_ref().is_some_and(|setup| setup.file.brokers.migration_mode)
+    }
+
+    /// Only what ZooKeeper and the brokers say.
+    pub(crate) async fn gather(&self) -> Result<(ZooKeeperTarget, ZooKeeperCluster), Failure> {
+        let zookeeper = match &self.backup_file {
+            Some(file) => backup::load_in_memory(file, &self.zookeeper)?,
+            None => self.zookeeper.open()?,
+        };
+        let controllers = self.read_controller_facts()?;
+        let security = self.read_security()?;
+        let mut cluster = gather(&zookeeper, &controllers, self.read_broker_configs()?, &security).await?;
+        let accepted_in_file = self.setup.iter().flat_map(|setup| setup.file.accept.iter());
+        cluster.facts.accepted = accepted_in_file.chain(self.accepted.iter()).cloned().collect();
+        Ok((zookeeper, cluster))
+    }
+
+    fn read_security(&self) -> Result<ChannelSecurity, Failure> {
+        let security = match (&self.broker_client_config, &self.zookeeper.config_file) {
+            (None, Some(path)) => {
+                let quorum = self.zookeeper.read_quorum_config()?;
+                read_client_security(&quorum).map_err(|error| unusable_file(path, &error))?
+            }
+            (client, _) => read_channel_security(client.as_deref())?,
+        };
+        Ok(self.zookeeper.route(security))
+    }
+
+    /// What is known of the controllers from their file, which may be unfinished or absent.
+    fn read_controller_facts(&self) -> Result<ControllerFacts, Failure> {
+        let quorum = self.zookeeper.read_quorum_config()?;
+        let path = self.zookeeper.config_file.as_deref().unwrap_or(Path::new(""));
+        let mut facts = describe_controllers(&quorum).map_err(|error| unusable_file(path, &error))?;
+        if facts.ids.is_empty() {
+            facts.ids = USUAL_CONTROLLER_IDS.into();
+        }
+        facts.metadata_version = quorum.metadata_version.unwrap_or(MetadataVersion::LATEST_PRODUCTION);
+        if self.uses_migration_mode() {
+            facts.procedure = MigrationProcedure::MigrationMode;
+        }
+        let missing = self.setup.iter().flat_map(|setup| &setup.missing);
+        facts.missing_files = missing.map(|(name, how)| (format!("secrets/{name}"), how.clone())).collect();
+        Ok(facts)
+    }
+
+    fn read_broker_configs(&self) -> Result<Vec<BrokerFile>, Failure> {
+        let mut files = Vec::new();
+        for path in &self.broker_configs {
+            let config = BrokerConfig::read(path)
+                .map_err(|error| Failure::failed("a broker's configuration can't be used").because(&error))?;
+            files.push(BrokerFile { name: path.display().to_string(), config });
+        }
+        Ok(files)
+    }
+}
+
+/// Findings that only say what the controllers' file lacks, and that `init` writes into it.
+const WRITTEN_BY_INIT: [Code; 7] = [
+    Code::AuthorizerMissing,
+    Code::ControlPlaneListener,
+    Code::ControllerListenerOpen,
+    Code::ListenerMismatch,
+    Code::SettingDiffers,
+    Code::SettingUnverified,
+    Code::ZnodesOpen,
+];
+
+/// Without a controllers' file, nearly every cluster would be blocked by what that file lacks. Returns the other
+/// findings, and the codes of those.
+fn defer_file_findings(findings: Vec<Finding>, has_file: bool) -> (Vec<Finding>, BTreeSet<&'static str>) {
+    let (kept, deferred): (_, Vec<_>) =
+        findings.into_iter().partition(|it| has_file || !WRITTEN_BY_INIT.contains(&it.code));
+    (kept, deferred.iter().map(|it| it.code.name()).collect())
+}
+
+/// What was looked at, and what was found.
+pub struct CheckResults {
+    /// The ZooKeeper that was read, which is in memory for a backup.
+    pub zookeeper: ZooKeeperTarget,
+    /// The facts.
+    pub cluster: ZooKeeperCluster,
+    /// What the rules have found.
+    pub findings: Vec<Finding>,
+    /// What will change on the machines, as the lines of a diff.
+    pub changes: Vec<String>,
+    /// What can't be judged until there is a controllers' file.
+    pub deferred: BTreeSet<&'static str>,
+}
+
+impl CheckResults {
+    /// Whether it takes minutes to read every znode with its access list, as a backup and a rehearsal do.
+    pub fn is_large(&self) -> bool {
+        self.cluster.facts.image.as_ref().is_some_and(|image| image.topics().partition_count() > PARTITIONS_READ_MAX)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_the_controllers_file_lacks_is_a_finding_only_if_there_is_one() {
+        let all =
+            [Code::SettingDiffers, Code::BrokersDisagree].map(|code| Finding::new(code, NodeId(1), "cause", "remedy"));
+        assert_eq!(defer_file_findings(all.to_vec(), true), (all.to_vec(), BTreeSet::new()));
+        assert_eq!(defer_file_findings(all.to_vec(), false), (all[1..].to_vec(), ["SETTING_DIFFERS"].into()));
+    }
+}

@@ -1,0 +1,97 @@
+//! Asks the brokers for their groups, and words the inventory of the clients.
+
+use std::collections::BTreeMap;
+
+use checks::{ClientInventory, ClusterFacts, CoordinatedGroups, MissingFact};
+use diagnostics::counted;
+use futures::future::join_all;
+use kafka_wire::client::{BrokerConnection, ChannelSecurity, describe_groups, list_groups};
+use kafka_wire::error::ChannelError;
+use metadata_core::foreign_text::abbreviate_list;
+use metadata_core::id::NodeId;
+use metadata_core::image::ListenerEndpoint;
+
+use crate::broker_query::ask_at_any_listener;
+
+/// The most groups that one broker is asked to describe.
+const DESCRIBED_MAX: usize = 1000;
+
+/// How many rows of software and of groups the terminal gets. The plan has all.
+const SOFTWARE_SHOWN_MAX: usize = 30;
+const GROUPS_SHOWN_MAX: usize = 10;
+
+/// The groups of each running broker. One that has not shown its settings is not asked, because it has a finding already.
+pub(crate) async fn read_groups(
+    facts: &ClusterFacts,
+    security: &ChannelSecurity,
+) -> BTreeMap<NodeId, Result<CoordinatedGroups, MissingFact>> {
+    let read = async |id: NodeId| {
+        if !facts.brokers.settings.contains_key(&id) {
+            return Err(MissingFact::new("it could not be asked"));
+        }
+        ask_at_any_listener(facts, id, async |endpoint| ask_for_groups(endpoint, security).await)
+            .await
+            .map_err(MissingFact::new)
+    };
+    join_all(facts.brokers.running.iter().map(async |id| (*id, read(*id).await))).await.into_iter().collect()
+}
+
+async fn ask_for_groups(
+    endpoint: &ListenerEndpoint,
+    security: &ChannelSecurity,
+) -> Result<CoordinatedGroups, ChannelError> {
+    let mut broker = BrokerConnection::open(endpoint, security, NodeId::NONE).await?;
+    let listed = list_groups(&mut broker).await?;
+    let listed =
+        listed.map_err(|code| ChannelError::transient(format!("it answers ListGroups with the error {code}")))?;
+    let with_members =
+        Vec::from_iter(listed.iter().filter(|it| it.has_members).take(DESCRIBED_MAX).map(|it| it.name.clone()));
+    let mut members = BTreeMap::from_iter(describe_groups(&mut broker, &with_members).await?);
+    let mut groups = CoordinatedGroups::new();
+    for group in listed {
+        let described = members.remove(&group.name);
+        groups.push((group, described));
+    }
+    Ok(groups)
+}
+
+/// The lines for the terminal.
+pub fn format_inventory(inventory: &ClientInventory) -> Vec<String> {
+    let mut lines = vec!["clients that the brokers have seen since their starts:".to_owned()];
+    let shown = Vec::from_iter(inventory.software.iter().take(SOFTWARE_SHOWN_MAX));
+    let listener_width = shown.iter().map(|it| it.software.listener.len()).max().unwrap_or_default();
+    let name_width = shown.iter().map(|it| it.software.describe().len()).max().unwrap_or_default();
+    for entry in &shown {
+        let connections = match usize::try_from(entry.connections).unwrap_or(usize::MAX) {
+            0 => "none connected".to_owned(),
+            count => counted(count, "connection"),
+        };
+        let listener = &entry.software.listener;
+        let name = entry.software.describe();
+        lines.push(format!("  {listener:<listener_width$}  {name:<name_width$}  {connections:<15}  {}", entry.outlook));
+    }
+    if inventory.software.len() > shown.len() {
+        lines
+            .push(format!("  and {} more kinds of software: the plan has all", inventory.software.len() - shown.len()));
+    }
+    for group in inventory.groups.iter().take(GROUPS_SHOWN_MAX) {
+        let members = match group.members {
+            Some(count) => {
+                format!("{} on {}", counted(count, "member"), abbreviate_list(&group.hosts, 3, group.hosts.len()))
+            }
+            None => "its members were not described".to_owned(),
+        };
+        lines.push(format!("  group {}: {members}", group.name));
+    }
+    if inventory.groups.len() > GROUPS_SHOWN_MAX {
+        lines.push(format!(
+            "  and {} more groups with members: the plan has all",
+            inventory.groups.len() - GROUPS_SHOWN_MAX
+        ));
+    }
+    if inventory.empty_groups > 0 {
+        lines.push(format!("  {} without members", counted(inventory.empty_groups, "group")));
+    }
+    lines.extend(inventory.unseen.iter().map(|gap| format!("  not seen: {gap}")));
+    lines
+}

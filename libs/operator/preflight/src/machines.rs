@@ -1,0 +1,150 @@
+//! Looks at the machines of `zk2kraft.toml`. Only a copy of this program is brought to the controllers' machines, to
+//! try their ports, and it is deleted as soon as it runs.
+
+use checks::{BrokerFile, ClusterFacts, FactSource, MachineFacts, MachineFault};
+use deployment::hosts::{BrokerHost, ControllerHost, OwnProgram, describe_failure, describe_first_restart};
+use deployment::restart::broker_facts::{
+    InspectedBroker, convert_settings, find_changed_settings, ignore_partial_zk_outage,
+};
+use deployment::restart::disks::BrokerLogs;
+use deployment::setup::{FILE_NAME, MigrationSetup, QUORUM};
+use diagnostics::Failure;
+use futures::future::join_all;
+use futures::stream::{self, StreamExt as _};
+use kafka_config::Properties;
+use kafka_config::kraft_mode::needed_at_start;
+use kafka_wire::client::ChannelSecurity;
+use metadata_core::id::NodeId;
+use rollout::PARALLEL_MACHINES_MAX;
+use rollout::broker_file::select_migration_settings;
+
+use crate::log_directories::check_log_directories;
+use crate::platform::choose_platform;
+
+/// Adds the facts of every machine, with the brokers' files and log directories. `security` is for the connections to
+/// brokers.
+///
+/// # Errors
+/// This program or a secret can't be read. What is wrong with a machine is a fact.
+pub(crate) async fn add_machines(
+    setup: &MigrationSetup,
+    security: &ChannelSecurity,
+    facts: &mut ClusterFacts,
+) -> Result<(), Failure> {
+    let (mut machines, brokers) = choose_platform(setup).inspect_all(security, facts).await?;
+    let mut logs = Vec::new();
+    for (machine, found) in brokers {
+        machines.push(machine);
+        if let Some((file, dirs)) = found {
+            facts.brokers.files.push(file);
+            logs.extend(Some(dirs).filter(|it| !it.dirs.is_empty()));
+        }
+    }
+    if let Some(image) = &facts.image {
+        facts.log_directories = check_log_directories(&logs, image, &setup.file.cluster);
+    }
+    facts.gathered.extend([FactSource::Machines, FactSource::NewRelease, FactSource::Requests]);
+    facts.machines = machines;
+    Ok(())
+}
+
+pub(crate) async fn inspect_machines(
+    setup: &MigrationSetup,
+    security: &ChannelSecurity,
+    facts: &ClusterFacts,
+) -> Result<(Vec<MachineFacts>, Vec<InspectedBroker>), Failure> {
+    let (hosts, program) = (ControllerHost::list_all(&setup.file)?, OwnProgram::read()?);
+    let listen = async |host: &ControllerHost<'_>| match host.read_state().await?.status {
+        Some(_) => Ok(()),
+        None => host.listen(&program).await,
+    };
+    let listeners: Vec<Result<_, Failure>> = join_all(hosts.iter().map(listen)).await;
+    let listening = || hosts.iter().zip(&listeners).filter(|(_, it)| it.is_ok()).map(|(host, _)| host);
+    let addresses = |names: &[&str]| -> Vec<_> {
+        listening().flat_map(|host| names.iter().map(|name| setup.file.advertised_address(name, host.id))).collect()
+    };
+    let own = setup.file.controllers.listener.as_str();
+    let is_for_brokers = |name: &&str| {
+        *name == setup.file.brokers.inter_broker_listener
+            || facts.brokers.settings.values().any(|it| it.listeners_for_controller().any(|it| it == *name))
+    };
+    let relays = setup.file.relays().map(|(name, _)| name.as_str()).filter(is_for_brokers);
+    let for_brokers = addresses(&[own].into_iter().chain(relays).collect::<Vec<_>>());
+    let relayed = facts
+        .zookeeper
+        .registrations
+        .values()
+        .flat_map(|it| &it.endpoints)
+        .filter(|(name, _)| setup.file.brokers.listeners.contains_key(*name));
+    let mut for_controllers = addresses(&[QUORUM, own]);
+    for_controllers.extend(relayed.map(|(_, listener)| listener.to_string()));
+    let servers = setup.file.zookeeper_servers();
+    for_controllers.extend(servers.iter().cloned());
+
+    // While a certificate is missing there is no such file, and that has its own finding.
+    let kafkas_file = |id| setup.derive_kafka_file(id).ok();
+    let inspect = async |(host, listener): (&ControllerHost<'_>, &Result<_, Failure>)| match listener {
+        Ok(_) => {
+            ignore_partial_zk_outage(host.inspect(kafkas_file(host.id).as_ref(), &for_controllers).await, &servers)
+        }
+        Err(failure) => MachineFacts::new(host.host(), None).with(describe_failure(failure)),
+    };
+    let controller = hosts.first().and_then(|host| kafkas_file(host.id));
+    let context = BrokerInspection { setup, facts, security, controller: controller.as_ref(), addresses: &for_brokers };
+    let brokers = stream::iter(facts.zookeeper.registrations.keys().map(|id| context.inspect(*id)))
+        .buffered(PARALLEL_MACHINES_MAX);
+    let (machines, brokers) =
+        tokio::join!(join_all(hosts.iter().zip(&listeners).map(inspect)), brokers.collect::<Vec<_>>());
+    join_all(listening().map(ControllerHost::stop_listening)).await.into_iter().collect::<Result<(), _>>()?;
+    Ok((machines, brokers))
+}
+
+/// What the look at each broker's machine needs.
+struct BrokerInspection<'a> {
+    setup: &'a MigrationSetup,
+    facts: &'a ClusterFacts,
+    security: &'a ChannelSecurity,
+    /// The file of Kafka's controller, which shows how brokers reach the controllers.
+    controller: Option<&'a Properties>,
+    /// The controllers' addresses.
+    addresses: &'a [String],
+}
+
+impl BrokerInspection<'_> {
+    async fn inspect(&self, id: NodeId) -> InspectedBroker {
+        let host = match BrokerHost::read(&self.setup.file, id).await {
+            Ok(host) => host,
+            Err(failure) => {
+                let host = self.setup.file.brokers.host_of(id).unwrap_or("unknown");
+                return (MachineFacts::new(host, Some(id)).with(describe_failure(&failure)), None);
+            }
+        };
+        let old_release = self.facts.brokers.old_release().filter(|it| it.is_migratable_with_agent());
+        let host = host.with_agent(old_release.is_some());
+        let dynamic = self.facts.image.as_ref().map(|image| needed_at_start(image, id)).unwrap_or_default();
+        let new = self.controller.map(|it| convert_settings(id, host.config(), &dynamic, it, old_release));
+        let (mut machine, mut dirs) = host.inspect(new.as_ref().and_then(|it| it.as_ref().ok()), self.addresses).await;
+        if let Some(Ok(new)) = new.as_ref().filter(|_| self.setup.file.brokers.migration_mode) {
+            let added = select_migration_settings(id, host.config().written(), new);
+            machine.changes.splice(..0, describe_first_restart(&host, &added));
+        }
+        machine.faults.extend(new.and_then(Result::err).map(|error| MachineFault::ConfigRefused(error.to_string())));
+        if self.setup.file.brokers.migration_mode {
+            machine.faults.push(host.inspect_configuration_management().await);
+        }
+        if !host.is_running() {
+            let cause = format!("no broker there was started with {}", host.config_location());
+            machine.faults.push(MachineFault::Unusable {
+                cause,
+                remedy: format!("write the path in brokers.config of {FILE_NAME} as `ps` shows it there"),
+            });
+        }
+        let listener = &self.setup.file.brokers.inter_broker_listener;
+        machine.faults.extend(find_changed_settings(id, host.config(), listener, self.facts, self.security).await);
+        // The machine's own findings name a leftover log, with its remedy.
+        dirs.iter_mut().for_each(|dir| dir.has_metadata_log = false);
+        // ZooKeeper may have generated the id.
+        let config = host.config().clone().with_settings(&[("broker.id".to_owned(), id.to_string())].into());
+        (machine, Some((BrokerFile { name: host.config_location(), config }, BrokerLogs { id, dirs })))
+    }
+}

@@ -1,0 +1,92 @@
+//! Where the brokers run: on machines, or in pods.
+
+use async_trait::async_trait;
+use checks::{ClusterFacts, MachineFacts};
+use deployment::hosts::BrokerHost;
+use deployment::installation::{MachineHolds, find_holds, save_installation};
+use deployment::kubernetes::BrokerPods;
+use deployment::restart::broker_facts::InspectedBroker;
+use deployment::setup::MigrationSetup;
+use diagnostics::Failure;
+use kafka_log::BrokerDir;
+use kafka_wire::client::ChannelSecurity;
+use metadata_core::id::NodeId;
+
+use crate::machines::inspect_machines;
+
+/// What a check reads from the places where brokers and controllers run.
+#[async_trait(?Send)]
+pub(crate) trait BrokerPlatform {
+    /// The facts of the controllers' places, and those of the brokers'.
+    async fn inspect_all(
+        &self,
+        security: &ChannelSecurity,
+        facts: &ClusterFacts,
+    ) -> Result<(Vec<MachineFacts>, Vec<InspectedBroker>), Failure>;
+
+    async fn list_log_directories(&self, id: NodeId) -> Result<Vec<BrokerDir>, Failure>;
+
+    /// Copies what stays after the migration into the operator's folder, and returns the path of the page about it.
+    async fn save_installation(&self) -> Result<String, Failure>;
+
+    /// What still needs ZooKeeper or the old release; `None` if the neighbours of a broker can't be seen.
+    async fn find_holds(&self) -> Result<Option<MachineHolds>, Failure>;
+}
+
+pub(crate) fn choose_platform(setup: &MigrationSetup) -> Box<dyn BrokerPlatform + '_> {
+    match BrokerPods::of(setup) {
+        Some(pods) => Box::new(PodPlatform(pods)),
+        None => Box::new(MachinePlatform(setup)),
+    }
+}
+
+struct MachinePlatform<'a>(&'a MigrationSetup);
+
+#[async_trait(?Send)]
+impl BrokerPlatform for MachinePlatform<'_> {
+    async fn inspect_all(
+        &self,
+        security: &ChannelSecurity,
+        facts: &ClusterFacts,
+    ) -> Result<(Vec<MachineFacts>, Vec<InspectedBroker>), Failure> {
+        inspect_machines(self.0, security, facts).await
+    }
+
+    async fn list_log_directories(&self, id: NodeId) -> Result<Vec<BrokerDir>, Failure> {
+        BrokerHost::read(&self.0.file, id).await?.list_log_directories().await
+    }
+
+    async fn save_installation(&self) -> Result<String, Failure> {
+        save_installation(self.0).await
+    }
+
+    async fn find_holds(&self) -> Result<Option<MachineHolds>, Failure> {
+        find_holds(&self.0.file).await.map(Some)
+    }
+}
+
+struct PodPlatform<'a>(BrokerPods<'a>);
+
+#[async_trait(?Send)]
+impl BrokerPlatform for PodPlatform<'_> {
+    async fn inspect_all(
+        &self,
+        security: &ChannelSecurity,
+        facts: &ClusterFacts,
+    ) -> Result<(Vec<MachineFacts>, Vec<InspectedBroker>), Failure> {
+        self.0.inspect_all(security, facts).await
+    }
+
+    async fn list_log_directories(&self, id: NodeId) -> Result<Vec<BrokerDir>, Failure> {
+        self.0.list_log_directories(id).await
+    }
+
+    async fn save_installation(&self) -> Result<String, Failure> {
+        self.0.save_installation().await
+    }
+
+    /// A pod has nothing of the old image but its init containers, and other pods are not seen.
+    async fn find_holds(&self) -> Result<Option<MachineHolds>, Failure> {
+        Ok(None)
+    }
+}

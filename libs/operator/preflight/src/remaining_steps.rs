@@ -1,0 +1,103 @@
+//! What is left to do in a migration that is under way or over. The controllers' log has all of it, so there may be no
+//! ZooKeeper any more.
+
+use checks::{AcceptedFindings, BrokerFile, BrokerMode, CheckStage, ClusterFacts, Code, FactSource, Finding, check};
+use control_protocol::roll::RollQuestion;
+use metadata_core::image::MetadataImage;
+use metadata_core::record::ZkMigrationState;
+use restart_control::roll::report_roll;
+
+use crate::log_directories::compare_log_directories;
+
+/// What still matters once the migration is finalized: these concern the resulting cluster, not the migration.
+const CODES_AFTER_FINALIZATION: [Code; 4] =
+    [Code::BrokerAbsent, Code::PartitionOffline, Code::PartitionUnderReplicated, Code::SecretReadable];
+
+/// The findings for what remains, in order. The files of brokers that run in KRaft
+/// mode are left out.
+pub fn check_remaining_steps(
+    image: &MetadataImage,
+    cluster_id: &str,
+    files: &[BrokerFile],
+    accepted: AcceptedFindings,
+) -> Vec<Finding> {
+    let mut facts = ClusterFacts { accepted, image: Some(image.clone()), ..ClusterFacts::default() };
+    facts.controllers.metadata_version = image.metadata_version_or_lowest();
+    facts.brokers.running = image.cluster().brokers().filter(|(_, broker)| !broker.fenced).map(|(id, _)| id).collect();
+    let is_finalized = image.zk_migration_state() == ZkMigrationState::PostMigration;
+    if !is_finalized {
+        let remaining = report_roll(image, [], &RollQuestion::default()).remaining;
+        let restarted = image.cluster().brokers().map(|(id, _)| id).filter(|id| !remaining.contains(&id.0));
+        facts.brokers.modes = restarted.map(|id| (id, BrokerMode::KRaft)).collect();
+        facts.brokers.files =
+            files.iter().filter(|file| file.config.id().is_none_or(|id| remaining.contains(&id.0))).cloned().collect();
+        facts.log_directories = compare_log_directories(image, cluster_id, &facts.brokers.files);
+    }
+    facts.gathered.extend([FactSource::Metadata, FactSource::Settings]);
+    let mut found = check(CheckStage::Report, &facts);
+    found.retain(|finding| !is_finalized || CODES_AFTER_FINALIZATION.contains(&finding.code));
+    found
+}
+
+#[cfg(test)]
+mod tests {
+    use metadata_core::id::{NodeId, PartitionId, Position, TimestampMs, TopicId};
+    use metadata_core::image::MetadataDelta;
+    use metadata_core::record::{MetadataRecord, PartitionRecord, RegisterBrokerRecord, TopicRecord};
+    use metadata_core::uuid::Uuid;
+
+    use super::*;
+
+    /// Broker 1 runs in KRaft mode, 2 in ZooKeeper mode, and 3 in neither. Each has a topic of its own.
+    fn image(state: ZkMigrationState) -> MetadataImage {
+        let broker = |id, is_migrating_zk_broker, fenced| -> MetadataRecord {
+            let broker_id = NodeId(id);
+            RegisterBrokerRecord { broker_id, is_migrating_zk_broker, fenced, ..Default::default() }.into()
+        };
+        let mut delta = MetadataDelta::new(&MetadataImage::empty());
+        delta.replay(&state.to_record().into()).unwrap();
+        for record in [broker(1, false, false), broker(2, true, false), broker(3, true, true)] {
+            delta.replay(&record).unwrap();
+        }
+        for id in 1..4 {
+            let topic_id = TopicId(Uuid::from_u64_pair(1, id));
+            let on = vec![NodeId(i32::try_from(id).unwrap())];
+            let topic = TopicRecord { name: format!("t{id}"), topic_id, ..Default::default() };
+            delta.replay(&topic.into()).unwrap();
+            let isr = on.clone();
+            delta
+                .replay(
+                    &PartitionRecord {
+                        topic_id,
+                        partition_id: PartitionId(0),
+                        leader: on[0],
+                        replicas: on,
+                        isr,
+                        ..Default::default()
+                    }
+                    .into(),
+                )
+                .unwrap();
+        }
+        delta.apply(Position::START, TimestampMs(0))
+    }
+
+    #[test]
+    fn only_what_remains_is_told() {
+        let files = ["broker.id=1", "broker.id=2"].map(|id| {
+            let file = format!("{id}\nzookeeper.connect=z\n");
+            BrokerFile { name: id.to_owned(), config: kafka_config::BrokerConfig::parse(&file).unwrap() }
+        });
+        let told = |state| {
+            let found = check_remaining_steps(&image(state), "c", &files, AcceptedFindings::default());
+            let all =
+                found.iter().filter(|it| it.code != Code::SettingGone || it.cause.starts_with("zookeeper.connect"));
+            all.map(|it| (it.code, it.subject.to_string())).collect::<Vec<_>>()
+        };
+        let under_way = told(ZkMigrationState::Migration);
+        let expected =
+            [(Code::BrokerAbsent, "broker 3"), (Code::TooFewReplicas, "topic t2"), (Code::SettingGone, "broker.id=2")];
+        assert_eq!(under_way, expected.map(|(code, thing)| (code, thing.to_owned())));
+        assert_eq!(told(ZkMigrationState::PostMigration), under_way[..1]);
+    }
+}

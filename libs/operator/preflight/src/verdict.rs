@@ -1,0 +1,111 @@
+//! The findings in words.
+
+use std::collections::BTreeMap;
+
+use checks::{BrokerFacts, Finding, FindingGroup, Severity, group_findings};
+use deployment::setup::MigrationFolder;
+use diagnostics::Failure;
+use diagnostics::counted;
+
+use crate::CheckResults;
+
+/// How many groups are shown for a code; `--json` has all findings.
+const SHOWN_MAX: usize = 10;
+
+/// What a check has found.
+pub struct CheckSummary {
+    /// The findings that need a decision, each cause once.
+    pub lines: Vec<String>,
+    /// How many notes those leave out.
+    pub notes: usize,
+    /// The cluster, and how many findings there are.
+    pub summary: String,
+    /// How many findings are blockers.
+    pub blockers: usize,
+    blocker_codes: Vec<String>,
+}
+
+impl CheckSummary {
+    /// Puts the results of a check into words.
+    pub fn of(CheckResults { cluster, findings, deferred, .. }: &CheckResults) -> Self {
+        let (mut groups, seen, facts) = (group_findings(findings), &cluster.summary, &cluster.facts);
+        let blocker_codes =
+            Vec::from_iter(findings.iter().filter(|it| it.severity == Severity::Blocker).map(Finding::format_code));
+        let blockers = blocker_codes.len();
+        let partitions =
+            facts.image.as_ref().map(|image| format!(", {}", counted(image.topics().partition_count(), "partition")));
+        let summary = format!(
+            "cluster {} at {}, {}, {}{}; {}",
+            seen.cluster_id,
+            seen.connect_string,
+            counted(facts.brokers.running.len(), "broker"),
+            counted(seen.topics, "topic"),
+            partitions.unwrap_or_default(),
+            match mention_unasked_brokers(&facts.brokers) {
+                Some(unasked) if blockers == 0 => format!("not finished: {unasked}"),
+                Some(unasked) => format!("{}; {unasked}", summarize_by_severity(&groups)),
+                None => summarize_by_severity(&groups),
+            }
+        );
+        let notes = groups.extract_if(.., |group| group.code.severity() == Severity::Note).count();
+        let mut lines = format_finding_groups(&groups);
+        if !deferred.is_empty() {
+            lines.push(format!(
+                "not judged yet: {}. That depends on the controllers' file, which `zk2kraft init` writes; run `check` again then",
+                deferred.iter().copied().collect::<Vec<_>>().join(", ")
+            ));
+        }
+        Self { lines, notes, summary, blockers, blocker_codes }
+    }
+
+    /// Lets only a cluster without blockers pass.
+    ///
+    /// # Errors
+    /// Blocked, if there is a blocker.
+    pub fn refuse_blockers(&self) -> Result<(), Failure> {
+        if self.blockers == 0 {
+            return Ok(());
+        }
+        Err(Failure::blocked("this cluster can't be migrated yet")
+            .why(&self.summary)
+            .with_codes(&self.blocker_codes)
+            .next("fix each blocker, then run the same command again; `zk2kraft check --explain CODE` explains a code"))
+    }
+}
+
+/// Writes the files that the remedies name, and returns a line for each that could not be written.
+pub fn save_remedies(findings: &[Finding]) -> Vec<String> {
+    let files = BTreeMap::from_iter(findings.iter().flat_map(|it| &it.files).map(|it| (&it.path, &it.text)));
+    let save = |path, text: &str| MigrationFolder::open_current()?.write_nested(path, text.as_bytes());
+    files.into_iter().filter_map(|(path, text)| Some(format!("WARNING: {}", save(path, text).err()?))).collect()
+}
+
+/// What a verdict has to add if it does not hold for all brokers.
+fn mention_unasked_brokers(BrokerFacts { query_failures: not_asked, running, .. }: &BrokerFacts) -> Option<String> {
+    let (unasked, all) = (not_asked.len(), counted(running.len(), "broker"));
+    (unasked > 0).then(|| format!("{unasked} of {all} could not be asked for their settings, which may hold blockers"))
+}
+
+/// How many causes there are of each severity, for example "1 blocker, 2 warnings, 0 notes".
+pub fn summarize_by_severity(groups: &[FindingGroup<'_>]) -> String {
+    let counted = [Severity::Blocker, Severity::Warning, Severity::Note].map(|severity| {
+        let count = groups.iter().filter(|group| group.code.severity() == severity).count();
+        counted(count, severity.name())
+    });
+    counted.join(", ")
+}
+
+/// The text of each group, but for at most [`SHOWN_MAX`] of each code.
+fn format_finding_groups(groups: &[FindingGroup<'_>]) -> Vec<String> {
+    let of_code = groups.chunk_by(|one, next| one.code == next.code);
+    let lines_of = |group: &FindingGroup<'_>| group.text().lines().map(str::to_owned).collect::<Vec<_>>();
+    let lines = of_code.flat_map(|groups| {
+        let more = groups.len().saturating_sub(SHOWN_MAX);
+        let more = groups
+            .first()
+            .filter(|_| more > 0)
+            .map(|group| format!("and {more} more causes of {}: the plan has all", group.code.name()));
+        groups.iter().take(SHOWN_MAX).flat_map(lines_of).chain(more)
+    });
+    lines.collect()
+}
