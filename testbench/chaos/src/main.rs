@@ -285,14 +285,14 @@ impl ChaosCluster {
 
     /// End of the log (exclusive), as reported by the running controller or read from the directory.
     async fn log_end(&self) -> Result<i64, Failure> {
-        let object = run_to_success("status", self.build_command("status", &[])?).await?;
+        let object = run_to_success("status", self.build_command("controller status", &[])?).await?;
         let offset = object.get("log_end_offset").and_then(Value::as_i64);
         offset.ok_or_else(|| Failure::failed("status doesn't show where the log ends").why(object.to_string()))
     }
 
     /// Compares everything. Any divergence is a failure.
     async fn verify(&self) -> Result<ComparisonCounts, Failure> {
-        let mut command = self.build_command("verify", &[])?;
+        let mut command = self.build_command("tool verify", &[])?;
         command.arg("--zookeeper-config").arg(&self.config);
         let object = run_to_success("verify", command).await?;
         counted(&object)

@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use control_protocol::{ControlRequest, GoOrder, GoReport};
 use data_directory::on_disk::LogOnDisk;
 use diagnostics::Failure;
 use kafka_config::Properties;
@@ -22,8 +23,9 @@ use stand_ins::seed::SeededRandom;
 use stand_ins::stand_in::StandIns;
 use stand_ins::write_order::{SettingWrite, ValueOrigin, WriteEnd, origin};
 use terminal::{Shell, VerbOutcome, VerbResult};
+use testbed::ask_leader;
 use testbed::subprocess::{
-    ComparisonCounts, controller_command, end, find_own_program, run_to_success, wait_for_dual_write, wait_for_status,
+    ComparisonCounts, controller_command, end, find_own_program, wait_for_dual_write, wait_for_status,
 };
 use tokio::process::Child;
 use tokio::time::sleep;
@@ -243,7 +245,7 @@ pub(super) async fn run(args: &ChaosArgs, servers: &str, folder: &Path, shell: &
     let mut controller = start()?;
     let waits = |status: &serde_json::Value| status["driver_state"] == "WAIT_FOR_BROKERS";
     wait_for_status(&cluster.data_dir, &mut controller, "WAIT_FOR_BROKERS", waits).await?;
-    run_to_success("takeover", cluster.build_command("takeover", &[])?).await?;
+    ask_leader::<GoReport>(&cluster.data_dir, &ControlRequest::Go { order: GoOrder::default() }).await?;
     shell.print_line("the brokers follow our controller, and both sides change settings");
 
     let ledger = WriteLedger::default();

@@ -1,6 +1,7 @@
 package judge;
 
 import java.io.BufferedReader;
+import java.io.BufferedWriter;
 import java.io.IOException;
 import java.lang.ProcessBuilder.Redirect;
 import java.nio.file.Files;
@@ -83,6 +84,21 @@ final class ControllerProcess {
             if (!process.waitFor(10, TimeUnit.SECONDS)) process.destroyForcibly().waitFor();
         } catch (InterruptedException error) {
             process.destroyForcibly();
+        }
+    }
+
+    /** Sends a line of the control protocol to the controller of a data directory, and returns the line with its result. */
+    static String ask(String dataDirectory, String request) throws IOException {
+        Process process = new ProcessBuilder(PROGRAM, "controller", "connect", "--data-dir", dataDirectory).redirectError(Redirect.DISCARD).start();
+        // Its input stays open until the answer has come, because the controller takes the end for a disconnect.
+        try (BufferedWriter requests = process.outputWriter(); BufferedReader answers = process.inputReader()) {
+            requests.write(request + "\n");
+            requests.flush();
+            for (String line = answers.readLine(); line != null; line = answers.readLine()) {
+                if (line.contains("\"answer\":\"done\"")) return line;
+                if (line.contains("\"answer\":\"failed\"")) throw new IOException(request + " failed: " + line);
+            }
+            throw new IOException(request + " was not answered");
         }
     }
 

@@ -161,7 +161,7 @@ public final class ForeignControllers {
     }
 
     private String directory(int id) {
-        return folder.resolve("controller-" + id).toString();
+        return folder.resolve("" + id).toString();
     }
 
     /** Creates the users that {@code kafka-storage.sh format --add-scram} would have written. */
@@ -176,16 +176,23 @@ public final class ForeignControllers {
         }
     }
 
-    private Optional<ControllerProcess> leader() throws IOException {
-        Matcher found = LEADER.matcher(ControllerProcess.run("status", "--data-dir", folder.toString(), "--json"));
-        if (!found.find()) return Optional.empty();
-        int id = Integer.parseInt(found.group(1));
-        return members.stream().filter(member -> member.nodeId == id).findFirst();
+    /** The controller that says that it leads. One that is {@code disturbed} is not asked, because it would not answer. */
+    private Optional<ControllerProcess> leader(ControllerProcess disturbed) {
+        return members.stream().filter(member -> member != disturbed && leads(member)).findFirst();
+    }
+
+    private boolean leads(ControllerProcess member) {
+        try {
+            Matcher found = LEADER.matcher(ControllerProcess.ask(directory(member.nodeId), "{\"v\":1,\"ask\":\"health\"}"));
+            return found.find() && Integer.parseInt(found.group(1)) == member.nodeId;
+        } catch (IOException isStarting) {
+            return false;
+        }
     }
 
     /** Kills and restarts the leader, or suspends it until another leads; false if there is no leader. */
     synchronized boolean disturb(String way) throws IOException, InterruptedException {
-        Optional<ControllerProcess> found = isStopped ? Optional.empty() : leader();
+        Optional<ControllerProcess> found = isStopped ? Optional.empty() : leader(null);
         if (found.isEmpty()) return false;
         ControllerProcess leader = found.get();
         if (way.equals("kill")) {
@@ -194,7 +201,7 @@ public final class ForeignControllers {
             leader.signal("STOP");
         }
         long until = System.currentTimeMillis() + ELECTION_MAX_MS;
-        while (leader().filter(next -> next != leader).isEmpty() && System.currentTimeMillis() < until) Thread.sleep(POLL_MS);
+        while (leader(leader).isEmpty() && System.currentTimeMillis() < until) Thread.sleep(POLL_MS);
         if (way.equals("kill")) {
             leader.start();
         } else {

@@ -23,11 +23,12 @@ import org.apache.kafka.test.TestUtils;
 import scala.jdk.javaapi.CollectionConverters;
 
 /**
- * Has our controller take over the brokers of a test in ZooKeeper mode, by {@code controller} and {@code go}.
+ * Has our controller take over the brokers of a test in ZooKeeper mode.
  * That happens once the harness has started all its brokers, or after the first broker that a test starts itself.
  */
 public final class Takeover {
     private static final int NODE_ID = 3000;
+    private static final String TAKE_OVER = "{\"v\":1,\"ask\":\"go\",\"order\":{\"within-seconds\":60,\"without\":[]}}";
 
     /** The brokers that the current test has started. */
     private static final List<KafkaServer> BROKERS = new ArrayList<>();
@@ -57,7 +58,7 @@ public final class Takeover {
         try {
             current = new Takeover(BROKERS.get(0));
             current.controller.awaitChecks();
-            ControllerProcess.run("step", "takeover", "--data-dir", current.dataDirectory());
+            ControllerProcess.ask(current.dataDirectory(), TAKE_OVER);
         } catch (IOException | GeneralSecurityException | RuntimeException error) {
             hasBeenRefused = true;
             // The test may not have a reference to them yet, and their threads would fail the next test.
@@ -91,7 +92,7 @@ public final class Takeover {
 
     private Takeover(KafkaServer broker) throws IOException, GeneralSecurityException {
         settings = new TakeoverSettings(broker.config(), NODE_ID, dataDirectory(), folder);
-        controller = new ControllerProcess(NODE_ID, List.of("step", "controller", settings.controllerFile), folder.resolve("controller.log"));
+        controller = new ControllerProcess(NODE_ID, List.of("controller", "run", settings.controllerFile), folder.resolve("controller.log"));
         controller.start();
     }
 

@@ -26,7 +26,7 @@ const POLL: Duration = Duration::from_millis(10);
 
 #[derive(clap::Args)]
 pub(crate) struct KraftControllerArgs {
-    /// The controller's file, as for `zk2kraft step controller`, but without ZooKeeper [default: node 3000 at 127.0.0.1:9093, in a
+    /// The controller's file, as for `zk2kraft controller run`, but without ZooKeeper [default: node 3000 at 127.0.0.1:9093, in a
     /// temporary folder]
     #[arg(value_name = "FILE")]
     file: Option<PathBuf>,

@@ -6,16 +6,18 @@ use std::process::{Child, Command, Output, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
 
-use control_protocol::ChangeReport;
+use control_protocol::{ChangeReport, ControlRequest, FinalizeReport, GoOrder, GoReport};
 use controller::change::MetadataChange;
-use diagnostics::Failure;
+use diagnostics::{ExitStatus, Failure};
 use kafka_config::Properties;
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 use stand_ins::change::{make_change, make_random_changes};
 use stand_ins::seed;
 use stand_ins::seed::{ClusterBlueprint, HeldBrokers, PASSWORD_ENCODER_SECRET, SeedManifest, SeedOptions};
 use tempfile::TempDir;
 use terminal::{InterruptSignal, ProgressDisplay};
+use testbed::ask_leader;
 use testbed::local_quorum::write_controller_file;
 use tokio::time::{Instant, sleep};
 use zk_servers::server::{ServerOptions, ZkServer};
@@ -60,6 +62,13 @@ impl From<Output> for FinishedRun {
         let object = stdout.lines().last().and_then(|line| serde_json::from_str(line).ok()).unwrap_or_default();
         Self { code: output.status.code(), object, stdout, stderr }
     }
+}
+
+/// Checks that a request was refused, with these words.
+#[track_caller]
+pub(crate) fn assert_blocked<T: std::fmt::Debug>(answer: &Result<T, Failure>, words: &str) {
+    let is_so = |failure: &Failure| failure.exit() == ExitStatus::Blocked && format!("{failure:#}").contains(words);
+    assert!(answer.as_ref().is_err_and(is_so), "{words}: {answer:#?}");
 }
 
 /// An unused path in the shared ZooKeeper, which does not exist yet.
@@ -158,7 +167,7 @@ impl Cluster {
         let (file, data_dir) = (self.path("controller.properties"), self.data_dir());
         write_controller_file(file.as_ref(), &settings, settings.get("log.dirs").unwrap_or(&data_dir).as_ref())
             .unwrap();
-        ["controller", &file, "--json"].into_iter().chain(flags).map(str::to_owned).collect()
+        ["controller", "run", &file, "--json"].into_iter().chain(flags).map(str::to_owned).collect()
     }
 
     /// Runs a controller to its end.
@@ -166,11 +175,30 @@ impl Cluster {
         xtask(&self.controller_arguments(more).iter().map(String::as_str).collect::<Vec<_>>()).await
     }
 
-    /// Runs a verb on the data directory, with `--json`.
+    /// Runs `tool verify` or a verb of `controller` on the data directory, with `--json`.
     pub(crate) async fn ask(&self, verb: &str, more: &[&str]) -> FinishedRun {
         let data_dir = self.data_dir();
-        let flags = [verb, "--json"].into_iter().chain(more.iter().copied()).chain(["--data-dir", &data_dir]);
+        let group = if verb == "verify" { "tool" } else { "controller" };
+        let flags = [group, verb, "--json"].into_iter().chain(more.iter().copied()).chain(["--data-dir", &data_dir]);
         xtask(&flags.collect::<Vec<_>>()).await
+    }
+
+    /// Sends a request to the socket of the running controller.
+    pub(crate) async fn request<T: DeserializeOwned>(&self, request: ControlRequest) -> Result<T, Failure> {
+        ask_leader(&self.file("data"), &request).await
+    }
+
+    pub(crate) async fn take_over(&self, order: GoOrder) -> Result<GoReport, Failure> {
+        self.request(ControlRequest::Go { order }).await
+    }
+
+    pub(crate) async fn check_takeover(&self) -> Result<GoReport, Failure> {
+        self.request(ControlRequest::CheckGo { without: [].into() }).await
+    }
+
+    /// Finalizes although the brokers, which are only znodes, are not in KRaft mode.
+    pub(crate) async fn finalize_without_brokers(&self) -> Result<FinalizeReport, Failure> {
+        self.request(ControlRequest::Finalize { accepted: "BROKER_LEFT_BEHIND:*".parse().unwrap() }).await
     }
 
     /// Asks the running controller for a change.
@@ -221,7 +249,7 @@ impl<'a> RunningController<'a> {
     pub(crate) async fn start_until(cluster: &'a Cluster, flags: &[&str], reached: impl Fn(&Value) -> bool) -> Self {
         let log = fs::File::options().create(true).append(true).open(cluster.file("migrate.log")).unwrap();
         let child = Command::new(env!("CARGO_BIN_EXE_testbench"))
-            .args(testbed::typed(&cluster.controller_arguments(flags)))
+            .args(cluster.controller_arguments(flags))
             .stdout(Stdio::piped())
             .stderr(log)
             .spawn()

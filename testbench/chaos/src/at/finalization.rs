@@ -1,7 +1,9 @@
 //! The end of a migration: it is either in the log or not, a retry completes it, and ZooKeeper is no longer written to.
 
+use control_protocol::{ControlRequest, FinalizeReport};
 use diagnostics::Failure;
 use serde_json::Value;
+use testbed::ask_leader;
 use testbed::subprocess::{end, wait_for_status};
 
 use super::life::{ClusterLife, LifeEnd};
@@ -9,8 +11,9 @@ use crate::end_state::EndState;
 
 impl ClusterLife {
     /// Finalizes. The seed's brokers have no processes, so they are left behind.
-    pub(super) async fn finalize(&self) -> Result<Value, Failure> {
-        self.cluster.ask("finalize", &["--yes", "--accept=BROKER_LEFT_BEHIND:*"]).await
+    pub(super) async fn finalize(&self) -> Result<FinalizeReport, Failure> {
+        let accepted = "BROKER_LEFT_BEHIND:*".parse().map_err(Failure::from_error)?;
+        ask_leader(&self.cluster.data_dir, &ControlRequest::Finalize { accepted }).await
     }
 
     /// Finalizes, whether or not a killed controller has already done so, and makes one more change.
@@ -39,8 +42,8 @@ impl ClusterLife {
         end(&mut controller).await;
         let (said, since) = gone_on?;
         let mut broken = Vec::new();
-        if said.get("already").and_then(Value::as_bool) != Some(done) {
-            broken.push(format!("`finalize` reported {said}; whether the migration was already finalized: {done}"));
+        if said.already != done {
+            broken.push(format!("the controller reported {said:?}; whether the migration was already finalized: {done}"));
         }
         broken.extend(self.check_refuses_to_migrate().await?);
         let counts = self.cluster.verify().await?;

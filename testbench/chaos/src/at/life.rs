@@ -240,10 +240,10 @@ impl ChaosCluster {
         Ok((EndState::read(&self.config, &self.data_dir).await?, counts?))
     }
 
-    /// Runs a verb that connects to ZooKeeper itself if no controller answers.
-    pub(super) async fn ask(&self, verb: &str, arguments: &[&str]) -> Result<Value, Failure> {
-        let mut command = self.build_command(verb, arguments)?;
+    /// Runs `controller rollback`, which connects to ZooKeeper itself if no controller answers.
+    pub(super) async fn roll_back(&self, arguments: &[&str]) -> Result<Value, Failure> {
+        let mut command = self.build_command("controller rollback", arguments)?;
         command.arg("--zookeeper-config").arg(&self.config);
-        run_to_success(verb, command).await
+        run_to_success("rollback", command).await
     }
 }

@@ -18,14 +18,14 @@ use crate::end_state::EndState;
 impl ClusterLife {
     /// Tells the running controller to roll back. Fails when the controller dies.
     pub(super) async fn roll_back_running(&mut self) -> Result<(), Failure> {
-        let planned = self.cluster.ask("rollback", &["--dry-run"]).await?;
+        let planned = self.cluster.roll_back(&["--dry-run"]).await?;
         self.epoch_before = planned.get("epoch_before").and_then(Value::as_i64);
-        self.cluster.ask("rollback", &[]).await.map(drop)
+        self.cluster.roll_back(&[]).await.map(drop)
     }
 
     /// The stage of a rollback, according to ZooKeeper and the directory.
     pub(super) async fn read_rollback_stage(&self) -> Result<String, Failure> {
-        let planned = self.cluster.ask("rollback", &["--dry-run"]).await?;
+        let planned = self.cluster.roll_back(&["--dry-run"]).await?;
         let stage = planned.get("stage").and_then(Value::as_str).unwrap_or_default();
         let seal = match RollbackSeal::read(&self.cluster.data_dir)? {
             None => "open",
@@ -38,7 +38,7 @@ impl ClusterLife {
     /// The second run may die at the same moment. This time there is no controller, and only steps that are still to be
     /// done can be reached.
     pub(super) async fn die_again(&self, moment: CrashPoint) -> Result<(), Failure> {
-        let mut command = self.cluster.build_command("rollback", &[])?;
+        let mut command = self.cluster.build_command("controller rollback", &[])?;
         command.arg("--zookeeper-config").arg(&self.cluster.config).env(DIE_AT, moment.to_string());
         let (status, object) = run_for_output(command).await?;
         if status.success() || status.signal() == Some(SIGKILL) {
@@ -50,14 +50,14 @@ impl ClusterLife {
     /// Rolls back, or completes what killed processes have begun; then migrates with another directory.
     pub(super) async fn end_rolled_back(&mut self) -> Result<LifeEnd, Failure> {
         if self.died {
-            self.cluster.ask("rollback", &[]).await?;
+            self.cluster.roll_back(&[]).await?;
         } else {
             let mut controller = self.cluster.start_and_compare().await?;
             let rolled_back = self.roll_back_running().await;
             let ended = check_ended_by_itself(&mut controller).await;
             rolled_back.and(ended)?;
         }
-        let again = self.cluster.ask("rollback", &[]).await?;
+        let again = self.cluster.roll_back(&[]).await?;
         let mut broken = self.failed_rollback(&again);
         let stage = self.read_rollback_stage().await?;
         if stage != "ROLLED_BACK, sealed" {

@@ -1,5 +1,5 @@
 //! Histories with messages: three whole controllers take a cluster of simulated brokers over, in virtual time, while
-//! producers write, machines fail, and an operator runs `takeover`, `step brokers`, `finalize` or `rollback`. Half of the histories
+//! producers write, machines fail, and an operator takes over, restarts brokers, finalizes or rolls back. Half of the histories
 //! that end with a rollback go on with a second migration.
 //!
 //! The controllers are the real [`controller::Controller`], and speak Kafka's protocol with the brokers. Everything

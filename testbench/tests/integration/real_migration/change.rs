@@ -112,7 +112,7 @@ async fn without_a_controller_no_change_is_made() {
     assert_eq!(refusal.exit(), ExitStatus::Failed);
     let text = refusal.lines().concat();
     assert!(text.contains("no controller holds") && text.contains("start the controller"), "{text}");
-    let said = xtask(&["status", "--data-dir", &cluster.path("absent")]).await;
+    let said = xtask(&["controller", "status", "--data-dir", &cluster.path("absent")]).await;
     assert_eq!(said.code, Some(1));
     assert!(said.stderr.contains("is not a data directory"), "{}", said.stderr);
 }

@@ -1,16 +1,14 @@
 //! The finalization on a real ZooKeeper: it has preconditions, is final, and nothing is written to ZooKeeper after it.
 
 use std::collections::BTreeMap;
-use std::process::Stdio;
 
+use control_protocol::{ControlRequest, FinalizeReport};
 use serde_json::Value;
 use stand_ins::change::topic_creation;
-use tokio::io::AsyncWriteExt as _;
-use tokio::process::Command;
 use zk_servers::server::ZkServer;
 use zk_session::{ZkAcl, ZkOp, ZkSession};
 
-use crate::harness::{Cluster, RunningController, xtask};
+use crate::harness::{Cluster, RunningController, assert_blocked, xtask};
 
 /// Every znode of Kafka, with the last transaction that wrote it.
 async fn written_by(session: &dyn ZkSession) -> BTreeMap<String, i64> {
@@ -37,10 +35,9 @@ async fn it_is_refused_with_every_reason_then_done_and_zookeeper_is_written_no_m
     cluster.change_at_random(50, 3).await.unwrap();
 
     // Brokers have replicas, but none is registered in KRaft mode.
-    let refused = cluster.ask("finalize", &["--yes"]).await;
-    assert_eq!(refused.code, Some(3), "{refused:#?}");
+    let refused = cluster.request::<FinalizeReport>(ControlRequest::Finalize { accepted: Default::default() }).await;
     for id in &cluster.manifest.brokers {
-        assert!(reasons(&refused.object).contains(&format!("broker {id} has ")), "{refused:#?}");
+        assert_blocked(&refused, &format!("broker {id} has "));
     }
     let status = cluster.get("status", &[]).await;
     assert_eq!((&status["driver_state"], &status["migration_state"]), (&"DUAL_WRITE".into(), &"MIGRATION".into()));
@@ -53,26 +50,22 @@ async fn it_is_refused_with_every_reason_then_done_and_zookeeper_is_written_no_m
         .multi(vec![ZkOp::create(stray, r#"{"version":1,"config":{"retention.ms":"7"}}"#, ZkAcl::world_all())])
         .await
         .unwrap();
-    let refused = cluster.ask("finalize", &["--yes", "--accept=BROKER_LEFT_BEHIND:*"]).await;
-    assert_eq!(refused.code, Some(3), "{refused:#?}");
-    assert!(reasons(&refused.object).contains(stray), "{refused:#?}");
+    assert_blocked(&cluster.finalize_without_brokers().await, stray);
     session.multi(vec![ZkOp::delete(stray, None)]).await.unwrap();
 
-    // Neither a dry run nor a command that can't ask for confirmation ends the migration.
-    let checked = cluster.get("finalize", &["--dry-run", "--accept=BROKER_LEFT_BEHIND:*"]).await;
-    assert!(checked["checked"]["compared"].as_u64() > Some(50), "{checked:#?}");
-    let unasked = cluster.ask("finalize", &["--accept=BROKER_LEFT_BEHIND:*"]).await;
-    assert_eq!((unasked.code, &unasked.object["next"][0]), (Some(2), &"add --yes".into()), "{unasked:#?}");
+    // A dry run does not end the migration.
+    let dry_run = ControlRequest::CheckFinalize { accepted: "BROKER_LEFT_BEHIND:*".parse().unwrap() };
+    let checked: FinalizeReport = cluster.request(dry_run).await.unwrap();
+    assert!(checked.checked.as_ref().is_some_and(|it| it.compared > 50), "{checked:#?}");
 
-    let done = cluster.get("finalize", &["--yes", "--accept=BROKER_LEFT_BEHIND:*"]).await;
-    assert_eq!(done["already"], false);
+    assert!(!cluster.finalize_without_brokers().await.unwrap().already);
     let before = written_by(session.as_ref()).await;
     assert!(before.len() > 50, "{} znodes", before.len());
     cluster.change_at_random(50, 4).await.unwrap();
     let status = cluster.get("status", &[]).await;
     assert_eq!((&status["driver_state"], &status["migration_state"]), (&"INACTIVE".into(), &"POST_MIGRATION".into()));
     assert_eq!((&status["zookeeper_may_go"], &status["decision"]), (&true.into(), &"FINALIZED".into()));
-    assert_eq!(cluster.get("finalize", &[]).await["already"], true);
+    assert!(cluster.finalize_without_brokers().await.unwrap().already);
     let stopped = running.stop().await;
     assert_eq!(stopped.code, Some(0), "{stopped:#?}");
 
@@ -83,43 +76,15 @@ async fn it_is_refused_with_every_reason_then_done_and_zookeeper_is_written_no_m
     assert_eq!(written_by(session.as_ref()).await, before, "something was written to ZooKeeper");
 }
 
-/// `script`, of util-linux, gives the program a terminal.
 #[tokio::test]
-async fn at_a_terminal_only_a_typed_yes_finalizes() {
-    if !Command::new("script").arg("--version").output().await.is_ok_and(|it| it.status.success()) {
-        return println!("case terminal: not run, it needs `script` of util-linux");
-    }
-    let cluster = Cluster::seeded(33).await;
-    let _running = RunningController::start(&cluster).await;
-    let finalize = format!(
-        "'{}' step finalize '--accept=BROKER_LEFT_BEHIND:*' --data-dir '{}'",
-        env!("CARGO_BIN_EXE_testbench"),
-        cluster.data_dir()
-    );
-    for (typed, state) in [("\n", "MIGRATION"), ("y\n", "MIGRATION"), ("yes\n", "POST_MIGRATION")] {
-        let mut script = Command::new("script");
-        script.args(["--quiet", "--return", "--command", &finalize, "/dev/null"]);
-        let mut script = script.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
-        let mut keyboard = script.stdin.take().unwrap();
-        keyboard.write_all(typed.as_bytes()).await.unwrap();
-        let ended = script.wait_with_output().await.unwrap();
-        let screen = String::from_utf8_lossy(&ended.stdout);
-        assert!(screen.contains("you can't roll back") && screen.contains("Type yes"), "{screen}");
-        assert_eq!(ended.status.success(), state == "POST_MIGRATION", "{screen}");
-        assert_eq!(cluster.get("status", &[]).await["migration_state"], state, "{typed:?}");
-    }
-}
-
-#[tokio::test]
-async fn without_a_process_it_catches_up_first_and_then_zookeeper_may_be_switched_off() {
+async fn after_a_kill_it_catches_up_first_and_then_zookeeper_may_be_switched_off() {
     let (cluster, server): (Cluster, ZkServer) = Cluster::seeded_on_its_own(32).await;
     let running = RunningController::start(&cluster).await;
     cluster.change_at_random(20, 3).await.unwrap();
     running.kill().await;
-    let config = cluster.path("kafka.properties");
-    let done =
-        cluster.get("finalize", &["--yes", "--accept=BROKER_LEFT_BEHIND:*", "--zookeeper-config", &config]).await;
-    assert_eq!(done["already"], false);
+    let running = RunningController::start(&cluster).await;
+    assert!(!cluster.finalize_without_brokers().await.unwrap().already);
+    assert_eq!(running.stop().await.code, Some(0));
     let status = cluster.get("status", &[]).await;
     assert_eq!((&status["migration_state"], &status["zookeeper_may_go"]), (&"POST_MIGRATION".into(), &true.into()));
 
@@ -133,6 +98,6 @@ async fn without_a_process_it_catches_up_first_and_then_zookeeper_may_be_switche
     assert!(status["warnings"][0].as_str().unwrap().contains("ZooKeeper settings have no effect"), "{status}");
     assert_eq!(status["warnings"].as_array().unwrap().len(), 1, "{status}");
     assert_eq!(running.stop().await.code, Some(0));
-    let unreachable = xtask(&["status", "--json", "--data-dir", &cluster.data_dir()]).await;
+    let unreachable = xtask(&["controller", "status", "--json", "--data-dir", &cluster.data_dir()]).await;
     assert_eq!(unreachable.object["migration_state"], "POST_MIGRATION");
 }

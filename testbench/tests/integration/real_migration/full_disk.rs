@@ -36,7 +36,7 @@ async fn a_full_disk_ends_migrate_with_the_file_and_the_remedy() {
     let arguments =
         cluster.controller_arguments(&[&format!("log.dirs={data_dir}"), "--unserved-brokers", "--until", "dual-write"]);
     let migrate: Vec<_> =
-        [env!("CARGO_BIN_EXE_testbench"), "step"].into_iter().chain(arguments.iter().map(String::as_str)).collect();
+        [env!("CARGO_BIN_EXE_testbench")].into_iter().chain(arguments.iter().map(String::as_str)).collect();
     let mut command = on_a_small_disk(way, "64k", &disk, &migrate);
     let output = tokio::task::spawn_blocking(move || command.output().unwrap()).await.unwrap();
     let ended = FinishedRun::from(output);

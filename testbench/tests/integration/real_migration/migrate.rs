@@ -14,7 +14,7 @@ async fn until_dual_write_ends_when_zookeeper_has_everything() {
     let ended = cluster.migrate(&["--unserved-brokers", "--until", "dual-write"]).await;
     assert_eq!(ended.code, Some(0), "{ended:#?}");
     let object = &ended.object;
-    assert_eq!((&object["ok"], &object["verb"]), (&true.into(), &"controller".into()));
+    assert_eq!((&object["ok"], &object["verb"]), (&true.into(), &"run".into()));
     assert_eq!(object["driver_state"], "DUAL_WRITE");
     assert_eq!(object["migration_state"], "MIGRATION");
     assert_eq!(object["lag_records"], 0);
@@ -100,7 +100,7 @@ async fn status_names_the_unserved_brokers() {
     }
     assert_eq!(status["unserved_brokers"], serde_json::json!(cluster.manifest.brokers), "{status}");
     assert_eq!(status["brokers"].as_array().unwrap().len(), cluster.manifest.brokers.len());
-    let said = xtask(&["status", "--data-dir", &cluster.data_dir()]).await;
+    let said = xtask(&["controller", "status", "--data-dir", &cluster.data_dir()]).await;
     assert!(said.stdout.contains("NO CONTROLLER SERVES"), "{}", said.stdout);
     brokers.release().await;
 }

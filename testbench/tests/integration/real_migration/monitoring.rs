@@ -2,17 +2,18 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::process::Stdio;
 use std::time::Duration;
 
+use control_protocol::{ControlRequest, HandOverReport, ask};
+use kafka_config::kraft_mode::KafkaRelease;
 use serde_json::Value;
 use stand_ins::change::topic_creation;
-use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
-use tokio::process::Command;
+use tokio::sync::Notify;
 use tokio::time::sleep;
 
-use crate::harness::{Cluster, RunningController};
+use crate::harness::{Cluster, RunningController, assert_blocked};
 
 /// Sends a request, and returns the status line and the body.
 async fn asked(address: &str, request: &str) -> (String, String) {
@@ -81,19 +82,18 @@ async fn a_hand_over_waits_until_the_scraper_has_seen_the_finalization_and_can_b
     let address = metrics_address(&cluster);
     let scrape = async || values(&asked(&address, "GET /metrics").await.1)["zk2kraft_metadata_type"];
     assert_eq!(scrape().await, 3.0);
-    cluster.get("finalize", &["--yes", "--accept=BROKER_LEFT_BEHIND:*"]).await;
+    cluster.finalize_without_brokers().await.unwrap();
 
-    let waiting = async || {
-        let mut hand_over = Command::new(env!("CARGO_BIN_EXE_testbench"));
-        hand_over.args(["step", "hand-over", "--to", "3.9", "--data-dir", &cluster.data_dir()]);
-        let mut hand_over = hand_over.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
-        let mut said = BufReader::new(hand_over.stderr.take().unwrap()).lines();
-        let first = said.next_line().await.unwrap().unwrap();
-        assert!(first.starts_with("waiting until Prometheus has seen the finalization"), "{first}");
-        (hand_over, said)
-    };
+    let data_dir = cluster.file("data");
+    let request = ControlRequest::HandOver { release: KafkaRelease::V3_9, dry_run: false, accepted: Default::default() };
+    // In a hand-over the controller reports no other progress than this wait.
+    let hand_over = async |waits: &Notify| ask::<HandOverReport>(&data_dir, &request, |_| waits.notify_one()).await;
 
-    waiting().await.0.kill().await.unwrap();
+    let waits = Notify::new();
+    tokio::select! {
+        answer = hand_over(&waits) => panic!("it has not waited: {answer:#?}"),
+        () = waits.notified() => {}
+    }
     // The audit log has one line for the request, and one for its result.
     let audit = || fs::read_to_string(cluster.file("data/audit.jsonl")).unwrap();
     while audit().matches("hand over to").count() < 2 {
@@ -101,12 +101,15 @@ async fn a_hand_over_waits_until_the_scraper_has_seen_the_finalization_and_can_b
     }
     assert!(audit().contains("interrupted before the hand-over began"), "{}", audit());
 
-    let (mut hand_over, said) = waiting().await;
-    assert_eq!(scrape().await, 2.0);
-    let mut rest = String::new();
-    said.into_inner().read_to_string(&mut rest).await.unwrap();
-    assert_eq!(hand_over.wait().await.unwrap().code(), Some(3), "{rest}");
-    assert!(rest.contains("serves no brokers"), "it goes on to its checks, which this controller fails: {rest}");
-    let again = cluster.ask("hand-over", &["--to", "3.9"]).await;
-    assert!(!again.stderr.contains("Prometheus"), "{again:#?}");
+    let waits = Notify::new();
+    let scraping = async {
+        waits.notified().await;
+        scrape().await
+    };
+    let (answer, scraped) = tokio::join!(hand_over(&waits), scraping);
+    assert_eq!(scraped, 2.0);
+    // It goes on to its checks, which this controller fails.
+    assert_blocked(&answer, "serves no brokers");
+    let again = ask::<HandOverReport>(&data_dir, &request, |_| panic!("it waits again")).await;
+    assert_blocked(&again, "serves no brokers");
 }

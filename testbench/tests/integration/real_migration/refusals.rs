@@ -1,4 +1,4 @@
-//! The cases that `controller` refuses, with the exit code, and without writing anything.
+//! The cases that `controller run` refuses, with the exit code, and without writing anything.
 
 use std::fs;
 use std::net::{Ipv4Addr, TcpListener};
@@ -271,7 +271,7 @@ async fn wrong_usage_tries_nothing() {
     for line in ["zookeeper.connect=", "zk2kraft.metadata.version=3.4", "listeners=CONTROLLER://a:1"] {
         assert_refused(&cluster.migrate(&["--unserved-brokers", line]).await, 2, &[line.split('=').next().unwrap()]);
     }
-    for flags in [&["controller", "--json"], &["verify", "--json"]] {
+    for flags in [&["controller", "run", "--json"], &["tool", "verify", "--json"]] {
         let ended = xtask(flags).await;
         assert_eq!((ended.code, &ended.object["exit_code"]), (Some(2), &2.into()), "{flags:?}: {ended:#?}");
     }

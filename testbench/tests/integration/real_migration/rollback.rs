@@ -170,6 +170,7 @@ async fn provisioned_and_claimed_controllers_are_rolled_back() {
     claimed_and_nothing_copied(&claimed).await;
     // Without the directory it is unknown which controller made the claim.
     let elsewhere = xtask(&[
+        "controller",
         "rollback",
         "--json",
         "--zookeeper-config",
@@ -193,7 +194,7 @@ async fn a_rollback_that_was_interrupted_anywhere_is_finished_by_the_next() {
     fs::write(&file, begun).unwrap();
     let refused = cluster.migrate(&["--unserved-brokers", "--until", "dual-write"]).await;
     assert_eq!(refused.code, Some(3), "{refused:#?}");
-    assert!(refused.stderr.contains("finish it: `zk2kraft rollback --data-dir"), "{refused:#?}");
+    assert!(refused.stderr.contains("finish it: `zk2kraft controller rollback --data-dir"), "{refused:#?}");
     assert_done(&roll_back(&cluster, &[]).await, "MIGRATING", true);
     // Killed after the multi, before the seal.
     let mut seal: Value = serde_json::from_slice(&fs::read(&file).unwrap()).unwrap();
@@ -214,7 +215,7 @@ async fn a_rollback_killed_at_any_moment_is_finished_by_the_next() {
             cluster.migrate(&[&format!("log.dirs={data_dir}"), "--unserved-brokers", "--until", "dual-write"]).await;
         assert_eq!(ended.code, Some(0), "{ended:#?}");
         // Each kill comes after another step has left its trace.
-        let rollback = [&["rollback", "--json"][..], &place].concat();
+        let rollback = [&["controller", "rollback", "--json"][..], &place].concat();
         crate::harness::kill_when(&rollback, async || match round {
             0 | 1 => cluster.file(&name).join(ROLLBACK_FILE).exists(),
             2 | 3 => cluster.session().await.exists("/migration").await.unwrap().is_none(),

@@ -8,8 +8,7 @@ use control_protocol::{ChangeReport, ControlRequest, ask};
 use controller::{RollbackReport, StatusReport, VerifyReport};
 use metadata_core::id::NodeId;
 use stand_ins::seed::PASSWORD_ENCODER_SECRET;
-use testbed::local_quorum::{FleetView, compare_logs, find_leader_dir, members_in};
-use testbed::local_quorum::{LocalQuorum, LocalQuorumSpec};
+use testbed::local_quorum::{FleetView, LocalQuorum, LocalQuorumSpec, compare_logs, find_leader_dir, members_in};
 use zk_servers::server::ZkServer;
 
 use super::trio::{IDS, PATIENCE, judged, seeded, topic_named};
@@ -104,7 +103,6 @@ async fn all_are_killed_at_once_and_go_on_where_they_were() {
     let after: StatusReport = asked(&fleet.data_dir(leader), &ControlRequest::Status).await;
     assert!(after.log_end_offset >= before.log_end_offset && after.sync.is_none(), "{after:#?}");
     assert_eq!(after.topics, before.topics);
-    // Verbs find the leader through the folder.
     assert_eq!(find_leader_dir(&folder.path().join("controllers")).await.unwrap(), fleet.data_dir(leader));
     fleet.stop().await;
     let stopped = fleet.poll_all().await;

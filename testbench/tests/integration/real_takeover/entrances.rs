@@ -5,6 +5,7 @@ use std::fs;
 use std::sync::Arc;
 
 use checks::{Code, Severity};
+use control_protocol::GoOrder;
 use controller::{Controller, ControllerOptions};
 use data_directory::data_dir::DataDir;
 use diagnostics::ExitStatus;
@@ -14,7 +15,7 @@ use metadata_core::id::NodeId;
 use store_kraft::{KraftLog, KraftLogOptions};
 use zk_session::{ZkAcl, ZkOp};
 
-use self::BlockerCause::{ControllerLines, OnMachine, OwnerlessZnode, SeenAnywhere};
+use self::BlockerCause::{ControllerLines, OnMachine, OwnerlessZnode};
 use super::machines::ClusterMachines;
 use super::old_cluster::{OldCluster, until};
 use super::unfit_clusters;
@@ -26,10 +27,8 @@ enum BlockerCause {
     ControllerLines(&'static [&'static str]),
     /// By a znode with this path that belongs to no session.
     OwnerlessZnode(&'static str),
-    /// By this script on the machine of broker 1. Without `zk2kraft.toml` it can't be seen.
+    /// By this script on the machine of broker 1.
     OnMachine(&'static str),
-    /// The same, but the files that `step next` is given show it too.
-    SeenAnywhere(&'static str),
 }
 
 const AUTHORIZER: &str = "authorizer.class.name=kafka.security.authorizer.AclAuthorizer";
@@ -95,10 +94,10 @@ const BLOCKERS: &[(Code, BlockerCause, &str)] = &[
         ),
         "lacks its heap of 6G",
     ),
-    (Code::ReleaseUnfit, SeenAnywhere("cd release/libs; mv * kafka-clients-4.2.0.jar"), "KAFKA-20322"),
-    (Code::MachineUnfit, SeenAnywhere("cd release/libs; mv * kafka-clients-3.8.1.jar"), "has Kafka 3.8"),
-    (Code::BrokerConfigRefused, SeenAnywhere("echo 'ConfigException: too odd' > verdict"), "too odd"),
-    (Code::LogDirectory, SeenAnywhere("mkdir logs-1/__cluster_metadata-0"), "left from an earlier attempt"),
+    (Code::ReleaseUnfit, OnMachine("cd release/libs; mv * kafka-clients-4.2.0.jar"), "KAFKA-20322"),
+    (Code::MachineUnfit, OnMachine("cd release/libs; mv * kafka-clients-3.8.1.jar"), "has Kafka 3.8"),
+    (Code::BrokerConfigRefused, OnMachine("echo 'ConfigException: too odd' > verdict"), "too odd"),
+    (Code::LogDirectory, OnMachine("mkdir logs-1/__cluster_metadata-0"), "left from an earlier attempt"),
 ];
 
 /// The blockers that are caused neither here nor in `unfit_clusters`.
@@ -128,19 +127,8 @@ const NOT_CAUSED: &[Code] = &[
     Code::DynamicProtocolMap,
 ];
 
-/// The ways to a restart with `zk2kraft.toml`. The last one restarts the broker.
-pub(crate) const WITH_MACHINES: [&str; 4] = [
-    "step next",
-    "step next --broker-config broker-1.properties --write new",
-    "migrate --dry-run --brokers 1",
-    "step brokers --brokers 1 --within 5",
-];
-
-/// The ways without it.
-pub(crate) const WITHOUT_MACHINES: [&str; 2] = [
-    "step next --data-dir data",
-    "step next --data-dir data --broker-config broker-1.properties --write new --kafka release",
-];
+/// The ways to a restart. The last one restarts the broker.
+pub(crate) const RESTARTS: [&str; 2] = ["migrate --dry-run --brokers 1", "migrate --yes --brokers 1 --within 5"];
 
 #[test]
 fn every_blocker_has_a_row_or_a_reason_to_have_none() {
@@ -156,7 +144,7 @@ pub(crate) async fn find_open_starts(old: &OldCluster, lines: &[&str], words: &s
     let relay = format!("zk2kraft.relay.plaintext=3000@{}", old.controller_at);
     let ended = old.cluster.migrate(&[&[listener.as_str(), &relay], lines].concat()).await;
     let is_refused = ended.code == Some(3) && ended.stdout.contains(words);
-    let mut open = Vec::from_iter((!is_refused).then(|| format!("step controller: {}", ended.stdout)));
+    let mut open = Vec::from_iter((!is_refused).then(|| format!("controller run: {}", ended.stdout)));
     let config = ControllerConfig::read(&old.cluster.file("controller.properties")).unwrap();
     for entrance in ["start", "start_on"] {
         let (options, cluster_id) =
@@ -205,9 +193,9 @@ async fn an_embedded_controller_has_what_the_restart_of_a_broker_needs() {
 const USUAL_FLAGS: &str = "--accept=TOO_FEW_REPLICAS:* --accept=FILE_CHANGED:*";
 
 /// The entrances that allow a restart, or refuse it without these words.
-async fn find_open_restarts(machines: &ClusterMachines<'_>, entrances: &[&str], words: &str) -> Vec<String> {
+async fn find_open_restarts(machines: &ClusterMachines<'_>, words: &str) -> Vec<String> {
     let mut open = Vec::new();
-    for entrance in entrances {
+    for entrance in RESTARTS {
         let ended = machines.run_verb(&format!("{entrance} {USUAL_FLAGS}")).await;
         let is_refused = matches!(ended.code, Some(1 | 3)) && ended.stdout.contains(words);
         open.extend((!is_refused).then(|| format!("{entrance}: {}", ended.stdout)));
@@ -228,40 +216,32 @@ async fn every_blocker_is_refused_at_every_entrance() {
                 session.multi(vec![ZkOp::delete(path, None)]).await.unwrap();
                 found
             }
-            OnMachine(_) | SeenAnywhere(_) => continue,
+            OnMachine(_) => continue,
         };
         open.extend(found.iter().map(|it| format!("{code:?} at {it}")));
     }
 
     let _controller = old.controller().await;
-    old.cluster.get("takeover", &[]).await;
+    old.cluster.take_over(GoOrder::default()).await.unwrap();
     old.brokers.keep_up();
-    let accepting = WITHOUT_MACHINES.map(|entrance| format!("{entrance} --accept=CLIENTS_UNKNOWN:*"));
-    let is_ready = async || {
-        old.cluster.ask("next", &["--accept=TOO_FEW_REPLICAS:*", "--accept=CLIENTS_UNKNOWN:*"]).await.code == Some(0)
-    };
-    until("a broker may be restarted", is_ready).await;
+    old.until_restart_is_due().await;
     for &(code, cause, words) in BLOCKERS {
-        let (OnMachine(script) | SeenAnywhere(script)) = cause else { continue };
+        let OnMachine(script) = cause else { continue };
         let machines = ClusterMachines::lay_out(&old.cluster).await;
+        machines.allow_installation().await;
         machines.run_script(script).await;
-        let mut found = find_open_restarts(&machines, &WITH_MACHINES, words).await;
-        found.extend(match cause {
-            SeenAnywhere(_) => find_open_restarts(&machines, &[&accepting[1]], words).await,
-            _ => find_open_restarts(&machines, &WITHOUT_MACHINES, Code::ClientsUnknown.name()).await,
-        });
+        let found = find_open_restarts(&machines, words).await;
         open.extend(found.iter().map(|it| format!("{code:?} at {it}")));
     }
     assert!(open.is_empty(), "{}", open.join("\n"));
 
     let sound = ClusterMachines::lay_out(&old.cluster).await;
-    for entrance in &WITH_MACHINES[1..] {
-        let ended = sound.run_verb(entrance).await;
+    sound.allow_installation().await;
+    for entrance in RESTARTS {
+        let ended = sound.run_verb(&format!("{entrance} --accept=TOO_FEW_REPLICAS:*")).await;
         assert!(ended.code != Some(0) && ended.stdout.contains("other settings than"), "{entrance}: {ended:#?}");
     }
-    assert!(sound.read_stopped().is_empty() && !old.cluster.file("new").exists());
-    for entrance in WITH_MACHINES[..3].iter().copied().chain(accepting.iter().map(String::as_str)) {
-        let ended = sound.run_verb(&format!("{entrance} {USUAL_FLAGS}")).await;
-        assert_eq!(ended.code, Some(0), "{entrance}: {ended:#?}");
-    }
+    assert_eq!(sound.read_stopped(), "");
+    let ended = sound.run_verb(&format!("{} {USUAL_FLAGS}", RESTARTS[0])).await;
+    assert_eq!(ended.code, Some(0), "{ended:#?}");
 }

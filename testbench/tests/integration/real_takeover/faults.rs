@@ -5,6 +5,9 @@ use std::convert::Infallible;
 use std::panic::AssertUnwindSafe;
 use std::time::Duration;
 
+use control_protocol::roll::RollQuestion;
+use control_protocol::{ControlRequest, GoOrder, GoReport};
+use diagnostics::{ExitStatus, Failure};
 use futures::{FutureExt as _, StreamExt as _, stream};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::ApiKey::{
@@ -23,12 +26,12 @@ use tokio::time::sleep;
 use zk_session::{ZkAcl, ZkOp};
 
 use super::old_cluster::{OldCluster, until};
-use crate::harness::FinishedRun;
+use crate::harness::assert_blocked;
 
 /// The broker that misbehaves.
 const FAULTY: i32 = 2;
 
-/// How long brokers get in these trials, as the value of `--within`. A refusal names only the first act that is missing, and on
+/// How long brokers get in these trials. A refusal names only the first act that is missing, and on
 /// a busy machine that may be one before the faulty act. Such a row is repeated with the longer limit.
 const LIMITS: [Duration; 2] = [Duration::from_secs(5), Duration::from_secs(40)];
 
@@ -69,11 +72,11 @@ fn is_asked_before(request: ApiKey) -> bool {
     matches!(request, ApiVersions | DescribeConfigs | StopReplica)
 }
 
-/// Runs `takeover` while a client creates topics. Returns the result, and the acknowledged topics.
-async fn go(old: &OldCluster, flags: &[&str]) -> (FinishedRun, Vec<String>) {
+/// Orders the takeover while a client creates topics. Returns the result, and the acknowledged topics.
+async fn go(old: &OldCluster, order: GoOrder) -> (Result<GoReport, Failure>, Vec<String>) {
     let acknowledged = Mutex::new(Vec::new());
     let ended = tokio::select! {
-        ended = old.cluster.ask("takeover", flags) => ended,
+        ended = old.cluster.take_over(order) => ended,
         never = create_topics(&old.controller_at, &acknowledged) => match never {},
     };
     (ended, acknowledged.into_inner())
@@ -120,8 +123,7 @@ async fn is_found(number: u64, fault: FaultTrigger, act: &str) -> usize {
     let mut refusals = Vec::new();
     for limit in LIMITS {
         let (ended, created) = take_over_in_vain(number, fault, limit).await;
-        let mut reasons = ended.object["reasons"].as_array().unwrap().iter().filter_map(|reason| reason.as_str());
-        if reasons.any(|reason| reason.contains(&broker) && reason.contains(act)) {
+        if ended.reasons().iter().any(|reason| reason.contains(&broker) && reason.contains(act)) {
             return created;
         }
         refusals.push(ended);
@@ -130,7 +132,7 @@ async fn is_found(number: u64, fault: FaultTrigger, act: &str) -> usize {
 }
 
 /// Checks that a takeover with this fault is taken back. Returns the refusal, and how many topics were created meanwhile.
-async fn take_over_in_vain(number: u64, mut fault: FaultTrigger, limit: Duration) -> (FinishedRun, usize) {
+async fn take_over_in_vain(number: u64, mut fault: FaultTrigger, limit: Duration) -> (Failure, usize) {
     if let FaultBehaviour::Late(delay) = &mut fault.how {
         *delay += limit;
     }
@@ -138,8 +140,9 @@ async fn take_over_in_vain(number: u64, mut fault: FaultTrigger, limit: Duration
     old.brokers.set_fault(FAULTY, Some(fault));
     let before = epoch(&old).await;
     let controller = old.controller().await;
-    let (ended, acknowledged) = go(&old, &["--within", &limit.as_secs().to_string()]).await;
-    assert_eq!(ended.code, Some(3), "{fault:?}: {ended:#?}");
+    let (ended, acknowledged) = go(&old, GoOrder { within_seconds: limit.as_secs(), ..GoOrder::default() }).await;
+    let ended = ended.unwrap_err();
+    assert_eq!(ended.exit(), ExitStatus::Blocked, "{fault:?}: {ended:#?}");
     if !is_asked_before(fault.request) {
         controller.ends().await;
         assert!(epoch(&old).await > before);
@@ -174,10 +177,12 @@ async fn no_topic_is_deleted_while_a_broker_has_not_done_its_part() {
         until("the role is taken", async || status().await["driver_state"] == "DUAL_WRITE").await;
         KafkaConnection::open(&old.controller_at).await?.ask(&request, 5).await
     };
-    let (ended, answer) = tokio::join!(old.cluster.ask("takeover", &["--within", "15"]), deleting);
+    let order = GoOrder { within_seconds: 15, ..GoOrder::default() };
+    let (ended, answer) = tokio::join!(old.cluster.take_over(order), deleting);
     let codes: Vec<_> = answer.unwrap().responses.iter().map(|it| it.error_code).collect();
     assert_eq!(codes, vec![ResponseError::NotController.code(); topics.len()]);
-    assert!(ended.object["rolled_back_to"].is_number(), "{ended:#?}");
+    let ended = ended.unwrap_err();
+    assert!(ended.details()["rolled_back_to"].is_number(), "{ended:#?}");
     is_taken_back(&old, &topics).await;
 }
 
@@ -196,7 +201,7 @@ async fn a_topic_that_is_marked_for_deletion_just_before_the_claim_is_copied() {
         session.multi(vec![ZkOp::create(&*mark, "", ZkAcl::world_all())]).await.unwrap();
         old.brokers.set_fault(FAULTY, None);
     };
-    tokio::join!(old.cluster.get("takeover", &[]), marking);
+    tokio::join!(old.cluster.take_over(GoOrder::default()), marking).0.unwrap();
     let there = session.get_children("/brokers/topics").await.unwrap().names;
     assert!(topics.iter().all(|name| there.contains(name)), "{there:?}");
     let renamed = format!("{mark}:ignored");
@@ -208,8 +213,8 @@ async fn a_trial_is_taken_back_though_all_is_well() {
     let old = OldCluster::start(3, 0).await;
     let before = epoch(&old).await;
     let _controller = old.controller().await;
-    let (ended, acknowledged) = go(&old, &["--trial", "2"]).await;
-    assert_eq!(ended.code, Some(0), "{ended:#?}");
+    let (ended, acknowledged) = go(&old, GoOrder { trial_seconds: Some(2), ..GoOrder::default() }).await;
+    ended.unwrap();
     assert!(epoch(&old).await > before);
     is_taken_back(&old, &acknowledged).await;
     let waits_again = async {
@@ -225,9 +230,8 @@ async fn a_broker_that_is_left_out_by_name_need_not_do_its_part() {
     let old = OldCluster::start(4, 0).await;
     old.brokers.set_fault(FAULTY, Some(FaultTrigger { request: AlterPartition, how: Ignored }));
     let _controller = old.controller().await;
-    let faulty = FAULTY.to_string();
-    let report = old.cluster.get("takeover", &["--without-broker", &faulty]).await;
-    assert_eq!((&report["brokers"], &report["left_out"]), (&json!([1, 3]), &json!([FAULTY])));
+    let report = old.cluster.take_over(GoOrder { without: [FAULTY].into(), ..GoOrder::default() }).await.unwrap();
+    assert_eq!((report.brokers, report.left_out), (vec![1, 3], vec![FAULTY]));
     assert_ne!(old.brokers.asks_at(FAULTY, AllocateProducerIds).as_ref(), Some(&old.controller_at), "it is left alone");
 }
 
@@ -235,19 +239,19 @@ async fn a_broker_that_is_left_out_by_name_need_not_do_its_part() {
 async fn a_broker_that_is_down_blocks_go_unless_it_is_named_and_is_then_not_started_in_kraft_mode() {
     let old = OldCluster::start(5, 0).await;
     let controller = old.controller().await;
-    old.cluster.get("takeover", &["--dry-run"]).await;
+    old.cluster.check_takeover().await.unwrap();
     let gone = ZkOp::delete(format!("/brokers/ids/{FAULTY}"), None);
     old.cluster.session().await.multi(vec![gone]).await.unwrap();
     until("the broker is missed", async || old.cluster.get("status", &[]).await["modes"]["fenced"] == json!([FAULTY]))
         .await;
-    let refused = old.cluster.ask("takeover", &["--dry-run"]).await;
-    assert!(refused.code == Some(3) && refused.stdout.contains("is not in /brokers/ids"), "{refused:#?}");
+    assert_blocked(&old.cluster.check_takeover().await, "is not in /brokers/ids");
 
-    let without = ["--without-broker", &FAULTY.to_string()];
-    old.cluster.get("takeover", &[&without[..], &["--dry-run"]].concat()).await;
-    old.cluster.get("takeover", &without).await;
+    old.cluster.request::<GoReport>(ControlRequest::CheckGo { without: [FAULTY].into() }).await.unwrap();
+    old.cluster.take_over(GoOrder { without: [FAULTY].into(), ..GoOrder::default() }).await.unwrap();
     controller.kill().await;
     let _next_leader = old.controller_that(|status| status["driver_state"] == "DUAL_WRITE").await;
-    let refused = old.cluster.ask("next", &["--accept=TOO_FEW_REPLICAS:*"]).await;
-    assert!(refused.code == Some(3) && refused.stdout.contains("were never compared"), "{refused:#?}");
+    let accepted = "TOO_FEW_REPLICAS:*".parse().unwrap();
+    let question = RollQuestion { among: [FAULTY].into(), accepted, ..RollQuestion::default() };
+    let permit = ControlRequest::AllowRestart { question, by: "a".to_owned(), valid_for: None };
+    assert_blocked(&old.cluster.request::<()>(permit).await, "were never compared");
 }

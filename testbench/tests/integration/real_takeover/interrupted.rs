@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use control_protocol::GoOrder;
 use kafka_protocol::messages::ApiKey::{AlterPartition, ApiVersions};
 use serde_json::Value;
 use stand_ins::stand_in::FaultBehaviour::Ignored;
@@ -10,6 +11,7 @@ use tokio::time::sleep;
 use zk_session::ZkOp;
 
 use super::old_cluster::{CONTROLLER, OldCluster, until};
+use crate::harness::assert_blocked;
 
 /// The broker that is disturbed.
 const FAULTY: i32 = 2;
@@ -40,10 +42,9 @@ async fn a_broker_that_is_gone_has_not_shown_that_it_works_with_the_new_controll
         let gone = ZkOp::delete(format!("/brokers/ids/{FAULTY}"), None);
         old.cluster.session().await.multi(vec![gone]).await.unwrap();
     };
-    let (ended, ()) = tokio::join!(old.cluster.ask("takeover", &["--within", "5"]), goes_away);
-    assert_eq!(ended.code, Some(3), "{ended:#?}");
-    let reasons = ended.object["reasons"].to_string();
-    assert!(reasons.contains("broker 2 has left /brokers/ids"), "{ended:#?}");
+    let order = GoOrder { within_seconds: 5, ..GoOrder::default() };
+    let (ended, ()) = tokio::join!(old.cluster.take_over(order), goes_away);
+    assert_blocked(&ended, "broker 2 has left /brokers/ids");
     controller.ends().await;
     old.govern_themselves().await;
 }
@@ -56,8 +57,8 @@ async fn a_claim_that_no_later_leader_can_go_on_with_is_given_back() {
         is_claimed(&old).await;
         controller.kill().await;
     };
-    let (ended, ()) = tokio::join!(old.cluster.ask("takeover", &[]), dies);
-    assert_ne!(ended.code, Some(0), "{ended:#?}");
+    let (ended, ()) = tokio::join!(old.cluster.take_over(GoOrder::default()), dies);
+    ended.unwrap_err();
     old.brokers.set_fault(FAULTY, Some(FaultTrigger { request: ApiVersions, how: Ignored }));
     // The log has the command, and the broker can't be asked whether it can be taken over.
     old.controller_that(|status| !status["driver_state"].is_null()).await.ends().await;
@@ -72,10 +73,10 @@ async fn a_trial_that_is_under_way_can_be_made_one_for_good() {
         old.are_governed().await;
         // The trial has succeeded by now, or will in a moment.
         sleep(Duration::from_secs(2)).await;
-        old.cluster.ask("takeover", &[]).await
+        old.cluster.take_over(GoOrder::default()).await
     };
-    let (trial, for_good) = tokio::join!(old.cluster.ask("takeover", &["--trial", "3600"]), for_good);
-    assert_eq!((trial.code, for_good.code), (Some(3), Some(0)), "{trial:#?} {for_good:#?}");
-    assert!(trial.object["reasons"].to_string().contains("taken them over for good"), "{trial:#?}");
-    assert!(for_good.object["rolled_back_to"].is_null());
+    let order = GoOrder { trial_seconds: Some(3600), ..GoOrder::default() };
+    let (trial, for_good) = tokio::join!(old.cluster.take_over(order), for_good);
+    assert_blocked(&trial, "taken them over for good");
+    assert_eq!(for_good.unwrap().rolled_back_to, None);
 }

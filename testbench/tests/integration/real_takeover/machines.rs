@@ -8,7 +8,7 @@ use testbed::fake_machines::FakeMachines;
 use super::old_cluster::BROKERS;
 use crate::harness::{Cluster, FinishedRun};
 
-const PROGRAM: &str = env!("CARGO_BIN_EXE_testbench");
+pub(crate) const PROGRAM: &str = env!("CARGO_BIN_EXE_testbench");
 
 pub(crate) struct ClusterMachines<'a> {
     cluster: &'a Cluster,
@@ -24,12 +24,18 @@ impl<'a> ClusterMachines<'a> {
         let machines =
             FakeMachines::lay_out(&folder, id, &cluster.place, BROKERS.unsigned_abs(), &address).await.unwrap();
         machines.run_script(&format!("ln -sf '{PROGRAM}' zk2kraft")).await.unwrap();
-        machines.run_script("mkdir -p controllers-by-id; ln -sfn ../data controllers-by-id/3000").await.unwrap();
+        machines.run_script("rm -rf etc; mkdir -p controllers-by-id; ln -sfn ../data controllers-by-id/3000").await.unwrap();
         Self { cluster, machines }
     }
 
     pub(crate) async fn run_script(&self, script: &str) {
         self.machines.run_script(script).await.unwrap();
+    }
+
+    /// Lets `migrate` get past its first stage: it writes the controller's files, and the controller keeps running with
+    /// those of the test.
+    pub(crate) async fn allow_installation(&self) {
+        self.run_script(r#"sed -i "/^user/s/kafka/$(id -un)/; /^stop_controller/s/false/true/" zk2kraft.toml"#).await;
     }
 
     pub(crate) async fn run_verb(&self, line: &str) -> FinishedRun {

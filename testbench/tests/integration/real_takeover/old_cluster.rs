@@ -4,6 +4,8 @@ use std::fs;
 use std::io::Write as _;
 use std::time::Duration;
 
+use control_protocol::ControlRequest;
+use control_protocol::roll::{RollQuestion, RollReport};
 use kafka_protocol::messages::ApiKey;
 use local_process::free_port;
 use serde_json::Value;
@@ -50,7 +52,7 @@ impl OldCluster {
         Self { cluster, brokers, controller_at }
     }
 
-    /// Starts the controller, and waits until it waits for `takeover`.
+    /// Starts the controller, and waits until it waits for the order to take over.
     pub(crate) async fn controller(&self) -> RunningController<'_> {
         self.controller_that(|status| status["driver_state"] == "WAIT_FOR_BROKERS").await
     }
@@ -71,6 +73,16 @@ impl OldCluster {
                 && all.iter().all(|id| asks(id, ApiKey::AlterPartition) && asks(id, ApiKey::AllocateProducerIds))
         };
         until("every broker works with the new controller", async || governed()).await;
+    }
+
+    /// Which brokers the controller would allow to be restarted, although the stand-ins have few replicas.
+    pub(crate) async fn assess_roll(&self) -> RollReport {
+        let question = RollQuestion { accepted: "TOO_FEW_REPLICAS:*".parse().unwrap(), ..RollQuestion::default() };
+        self.cluster.request(ControlRequest::Roll(question)).await.unwrap()
+    }
+
+    pub(crate) async fn until_restart_is_due(&self) {
+        until("a broker may be restarted", async || !self.assess_roll().await.ready.is_empty()).await;
     }
 
     /// Waits until one of the brokers is ZooKeeper's controller and all others know it, and nothing of ours is left

@@ -2,7 +2,10 @@
 
 use std::fs;
 
+use control_protocol::{ControlRequest, FinalizeReport, GoOrder, HandOverReport};
+
 use super::old_cluster::{OldCluster, until};
+use crate::harness::assert_blocked;
 
 const OTHER: &str = "num.partitions=6\n";
 
@@ -17,20 +20,16 @@ fn append(old: &OldCluster, lines: &str) {
 #[tokio::test]
 async fn other_settings_keep_the_takeover_from_beginning_and_the_migration_from_ending() {
     let old = OldCluster::start(11, 0).await;
-    let is_refused = async |verb: &str, flags: &[&str]| {
-        let ended = old.cluster.ask(verb, flags).await;
-        assert!(ended.code == Some(3) && ended.object.to_string().contains(CURE), "{verb}: {ended:#?}");
-    };
     append(&old, OTHER);
     let controller = old.controller().await;
-    is_refused("takeover", &["--dry-run"]).await;
-    is_refused("takeover", &[]).await;
+    assert_blocked(&old.cluster.check_takeover().await, CURE);
+    assert_blocked(&old.cluster.take_over(GoOrder::default()).await, CURE);
     old.govern_themselves().await;
     controller.stop().await;
 
     append(&old, &format!("{CURE}\n"));
     let controller = old.controller().await;
-    old.cluster.get("takeover", &[]).await;
+    old.cluster.take_over(GoOrder::default()).await.unwrap();
     controller.stop().await;
 
     append(&old, OTHER);
@@ -39,6 +38,9 @@ async fn other_settings_keep_the_takeover_from_beginning_and_the_migration_from_
         old.cluster.get("status", &[]).await["warnings"].to_string().contains(CURE)
     })
     .await;
-    is_refused("finalize", &["--dry-run"]).await;
-    is_refused("hand-over", &["--to", "4.4", "--dry-run"]).await;
+    let finalize = ControlRequest::CheckFinalize { accepted: Default::default() };
+    assert_blocked(&old.cluster.request::<FinalizeReport>(finalize).await, CURE);
+    let release = "4.4".parse().unwrap();
+    let hand_over = ControlRequest::HandOver { release, dry_run: true, accepted: Default::default() };
+    assert_blocked(&old.cluster.request::<HandOverReport>(hand_over).await, CURE);
 }

@@ -22,7 +22,7 @@ use zk_session::{ZkAcl, ZkAclEntry, ZkOp, ZkPermissions};
 
 use self::ClusterDefect::{BrokerLines, Deleted, ReadOnly, Refusing, Script, Topic, VersionsUpTo, Znode};
 use self::RefusedAction::{Migration, Permit, Restart, RestartOnMachine, Start, Takeover};
-use super::entrances::{WITH_MACHINES, WITHOUT_MACHINES, find_open_starts};
+use super::entrances::{RESTARTS, find_open_starts};
 use super::machines::ClusterMachines;
 use super::old_cluster::{BROKERS, CONTROLLER, OldCluster, until};
 
@@ -52,16 +52,15 @@ enum ClusterDefect {
 enum RefusedAction {
     /// The start of a controller.
     Start,
-    /// The takeover by `migrate`. `takeover` can't see the blocker, because it looks at no machine.
+    /// The takeover by `migrate`. The controller can't see the blocker, because it looks at no machine.
     Migration,
     /// The takeover, by any entrance.
     Takeover,
     /// A restart by any entrance, because the controller gives no permit.
     Permit,
-    /// A restart by the entrances that have the broker's file. The defect arises after the takeover, which it would
-    /// prevent.
+    /// A restart by `migrate`. The defect arises after the takeover, which it would prevent.
     Restart,
-    /// A restart by the entrances that look at the broker's machine.
+    /// A restart by `migrate`, because of the broker's machine.
     RestartOnMachine,
 }
 
@@ -92,7 +91,7 @@ const TAKEN_NAME: ClusterDefect = BrokerLines(
     "listeners=PLAINTEXT://:9092,CONTROLLER://:9093\nlistener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT",
 );
 
-/// `takeover` waits a minute for some causes to pass. Those rows come first, so that the others run meanwhile.
+/// The takeover waits a minute for some causes to pass. Those rows come first, so that the others run meanwhile.
 const ROWS: &[BlockerRow] = &[
     (Code::BrokerAbsent, Takeover, &[Deleted("/brokers/ids/2")], "is not in /brokers/ids"),
     (Code::RegistrationUnreadable, Takeover, &[Znode("/brokers/ids/3", "odd")], "can't be parsed"),
@@ -210,12 +209,14 @@ fn read_options(old: &OldCluster) -> (ControllerOptions, ControllerConfig) {
     (ControllerOptions::from_config(&config).unwrap(), config)
 }
 
+const SUCCEEDED: &str = "it has succeeded";
+
 /// What a call of the library has done, unless it has refused with these words.
 fn report_open_call<T>(name: &str, result: Result<T, Failure>, words: &str) -> Option<String> {
     match result {
         Err(failure) if failure.exit() == ExitStatus::Blocked && format!("{failure:#}").contains(words) => None,
         Err(failure) => Some(format!("Controller::{name}: {failure:#}")),
-        Ok(_) => Some(format!("Controller::{name}: it has succeeded")),
+        Ok(_) => Some(format!("Controller::{name}: {SUCCEEDED}")),
     }
 }
 
@@ -279,7 +280,7 @@ impl<'a> ClusterUnderTest<'a> {
         }
     }
 
-    /// Returns once the controller has looked at the cluster, because `takeover` waits only ten seconds for that.
+    /// Returns once the controller has looked at the cluster, because the takeover waits only ten seconds for that.
     async fn start_controller(&self) -> (Arc<Controller>, ControlServer) {
         let (options, _) = read_options(self.old);
         let controller = Arc::new(Controller::start(options, self.data_dir.clone()).await.unwrap());
@@ -307,17 +308,23 @@ impl<'a> ClusterUnderTest<'a> {
         (!is_refused).then(|| format!("{line}: {}", ended.stdout))
     }
 
+    async fn report_open_dry_run(&self, words: &str) -> Option<String> {
+        report_open_call("check_go", self.old.cluster.check_takeover().await, words)
+    }
+
     async fn find_open_takeovers(&self, controller: &Controller, words: &str) -> Vec<String> {
         let session = self.old.cluster.session().await;
         let read_epoch = async || session.get_data("/controller_epoch").await.unwrap().data;
         let before = read_epoch().await;
-        let mut open = Vec::from_iter(self.report_open_verb("step takeover --dry-run --data-dir data", words).await);
-        // Together, so that they wait for the same minute.
-        let (verb, call) = tokio::join!(
-            self.report_open_verb("step takeover --data-dir data", words),
-            controller.take_over(GoOrder::default())
-        );
-        open.extend(verb.into_iter().chain(report_open_call("takeover", call, words)));
+        let mut open = self.report_open_dry_run(words).await;
+        // On a busy machine the controller may not have its answers in time, and refuses for that.
+        for _ in 0..REPEATS_MAX {
+            if open.as_ref().is_some_and(|it| !it.ends_with(SUCCEEDED)) {
+                open = self.report_open_dry_run(words).await;
+            }
+        }
+        let mut open = Vec::from_iter(open);
+        open.extend(report_open_call("take_over", controller.take_over(GoOrder::default()).await, words));
         open.extend((read_epoch().await != before).then(|| "one of them: the controller role has moved".to_owned()));
         open
     }
@@ -339,26 +346,17 @@ impl<'a> ClusterUnderTest<'a> {
         })
         .await;
         let mut open = Vec::new();
-        let without_machines = match action {
-            Permit => {
-                open.extend(report_open_call(
-                    "allow_restart",
-                    controller.allow_restart(question, "a", None).await,
-                    words,
-                ));
-                &WITHOUT_MACHINES[..]
-            }
-            Restart => {
-                self.cause(defects).await;
-                &WITHOUT_MACHINES[1..]
-            }
-            _ => &[],
-        };
-        let accepting = without_machines.iter().map(|it| format!("{it} --accept=CLIENTS_UNKNOWN:*"));
-        for entrance in accepting.chain(WITH_MACHINES.map(str::to_owned)) {
+        if action == Permit {
+            open.extend(report_open_call("allow_restart", controller.allow_restart(question, "a", None).await, words));
+        }
+        if action == Restart {
+            self.cause(defects).await;
+        }
+        self.machines.allow_installation().await;
+        for entrance in RESTARTS {
             open.extend(self.report_open_verb(&format!("{entrance} --accept=TOO_FEW_REPLICAS:*"), words).await);
         }
-        let has_begun = !self.machines.read_stopped().is_empty() || self.old.cluster.file("new").exists();
+        let has_begun = !self.machines.read_stopped().is_empty();
         open.extend(has_begun.then(|| "one of them: the restart has begun".to_owned()));
         open
     }
