@@ -19,7 +19,7 @@ pub(crate) const PROPERTIES: FuzzTarget = FuzzTarget {
     decode: |input| {
         let Ok(properties) = Properties::from_latin1(input) else { return };
         let text = properties.text();
-        // Otherwise a value could add a setting to the file that `next` writes.
+        // Otherwise a value could add a setting to the file that `migrate` writes.
         assert!(
             Properties::from_latin1(text.as_bytes()).is_ok_and(|again| again.iter().eq(properties.iter())),
             "{text}"

@@ -11,9 +11,6 @@ use zk2kraft::program::{all_verbs, command_line};
 
 use crate::interop::{SampleConfiguration, format_client_releases, load_configurations};
 
-/// Steps without flags, which the page of `migrate` describes.
-pub(crate) const SINGLE_STAGES: [&str; 3] = ["start-controllers", "start-kafka", "finish"];
-
 /// A part of a document that is generated from code.
 pub(crate) struct GeneratedFragment {
     /// The document's path, relative to the root of the repository.
@@ -54,14 +51,18 @@ pub(crate) fn fragments() -> Vec<GeneratedFragment> {
         name: "shared-flags",
         content: Box::new(move |_| Ok(shared.clone())),
     });
-    // Verbs that need a checkout are not for operators.
-    for (words, verb) in all_verbs(&program).filter(|(_, verb)| !SINGLE_STAGES.contains(&verb.get_name())) {
+    for (words, verb) in all_verbs(&program) {
+        let (page, name) = match words[..] {
+            ["controller", "run"] => ("controller", "flags"),
+            ["controller", page @ ("status" | "rollback")] => (page, "controller-flags"),
+            _ => (verb.get_name(), "flags"),
+        };
         let usage = verb.clone().bin_name(format!("zk2kraft {}", words.join(" "))).render_usage().to_string();
         let usage = usage.trim_start_matches("Usage: ").trim();
         let content = format!("```text\n{usage}\n```\n\n{}", flags(verb.get_arguments()));
         fragments.push(GeneratedFragment {
-            document: format!("docs/reference/cli/{}.md", verb.get_name()),
-            name: "flags",
+            document: format!("docs/reference/cli/{page}.md"),
+            name,
             content: Box::new(move |_| Ok(content.clone())),
         });
     }

@@ -4,6 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use clap::Subcommand as _;
+use clap::error::{ContextKind, ErrorKind};
 use diagnostics::OperatorAction;
 use metadata_core::message_code::MessageCode;
 use planning::plan::{OperatorChoices, Runbook, RunbookFacts};
@@ -24,13 +25,91 @@ pub(crate) fn assert_fields_are_documented<'a>(fields: impl IntoIterator<Item = 
     }
 }
 
-/// Checks that the program accepts a command line. Words may be in single quotes.
-pub(crate) fn assert_command_line_parses(line: &str) {
+/// Words may be in single quotes.
+fn parse_command_line(line: &str) -> Result<(), clap::Error> {
     let parts = line.split('\'').enumerate();
     let words = parts.flat_map(|(at, part)| if at % 2 == 1 { vec![part] } else { part.split_whitespace().collect() });
-    if let Err(error) = crate::program::command_line::<crate::ProgramVerb>("zk2kraft").try_get_matches_from(words) {
+    crate::program::command_line::<ProgramVerb>("zk2kraft").try_get_matches_from(words).map(drop)
+}
+
+/// Checks that the program accepts a command line.
+pub(crate) fn assert_command_line_parses(line: &str) {
+    if let Err(error) = parse_command_line(line) {
         panic!("{line}\n{error}");
     }
+}
+
+/// The commands in a text: between backticks, in a playbook, and at the start of a line in a block of code. Each ends where
+/// the shell takes over, or where a part is filled in later.
+fn list_quoted_commands(text: &str) -> Vec<String> {
+    let mut starts = Vec::new();
+    for opening in ["`zk2kraft ", "cmd: \"zk2kraft "] {
+        for rest in text.split(opening).skip(1) {
+            starts.extend(rest.split(['`', '"']).next());
+        }
+    }
+    for block in text.split("```").skip(1).step_by(2) {
+        starts.extend(block.lines().filter_map(|line| line.trim_start().strip_prefix("zk2kraft ")));
+    }
+    let mut commands = Vec::new();
+    for start in starts {
+        let typed = start.split(['{', '$', '[', '<', '>', '|', '&', ';', '#', '\\', '"']).next().unwrap_or_default();
+        let words = typed.split_whitespace().take_while(|word| !word.starts_with("//") && *word != "...");
+        commands.push(format!("zk2kraft {}", Vec::from_iter(words).join(" ")));
+    }
+    commands
+}
+
+/// Why a quoted command can't be typed. It may leave out what is required, and have a placeholder such as `ID` for a value.
+fn find_mistake(command: &str) -> Option<clap::Error> {
+    let error = parse_command_line(command).err()?;
+    let value = error.get(ContextKind::InvalidValue).map(ToString::to_string).unwrap_or_default();
+    let is_placeholder = value.is_empty() || value.contains(char::is_uppercase);
+    match error.kind() {
+        ErrorKind::InvalidValue | ErrorKind::ValueValidation if is_placeholder => None,
+        ErrorKind::MissingRequiredArgument
+        | ErrorKind::MissingSubcommand
+        | ErrorKind::DisplayHelp
+        | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand
+        | ErrorKind::DisplayVersion => None,
+        _ => Some(error),
+    }
+}
+
+#[test]
+fn a_quoted_command_with_a_verb_a_flag_or_a_stage_that_does_not_exist_is_found() {
+    for (arguments, is_wrong) in [
+        ("migrate --brokers ID", false),
+        ("retire --broker {id}", false),
+        ("controller rollback", false),
+        ("step next", true),
+        ("status --data-dir DIR", true),
+        ("migrate --until soon", true),
+    ] {
+        let commands = list_quoted_commands(&format!("run `{} {arguments}` now", "zk2kraft"));
+        assert_eq!(find_mistake(&commands[0]).is_some(), is_wrong, "{arguments}");
+    }
+}
+
+#[test]
+fn every_quoted_command_can_be_typed() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+    let mut paths = Vec::from(["README.md", "docs", "libs", "zk2kraft"].map(|name| root.join(name)));
+    let (mut count, mut mistakes) = (0, Vec::new());
+    while let Some(path) = paths.pop() {
+        if path.is_dir() {
+            paths.extend(fs::read_dir(&path).unwrap().map(|entry| entry.unwrap().path()));
+            continue;
+        }
+        // Test data may be binary.
+        let Ok(text) = fs::read_to_string(&path) else { continue };
+        for command in list_quoted_commands(&text) {
+            count += 1;
+            mistakes.extend(find_mistake(&command).map(|error| format!("{}: {command}: {error}", path.display())));
+        }
+    }
+    assert!(count > 100, "only {count} commands were found");
+    assert!(mistakes.is_empty(), "{}", mistakes.concat());
 }
 
 #[test]
@@ -40,7 +119,7 @@ fn the_command_for_each_action_exists() {
     #[rustfmt::skip]
         let actions = [
             ShowStatus, ShowStatusOf(path()), DumpLog(path()), TakeOver, CheckCluster, AwaitBroker, Verify, Mend, Finalize, HandOver,
-            CallOffHandOver, TakeBack(path()), HandOverLeftBehind(path()), RollBack, RollBackWith(path()), PlanRollback, 
+            CallOffHandOver, TakeBack(path()), Migrate, CancelRollback, RollBack, RollBackWith(path()), PlanRollback, 
             OperatorAction::accept_for(checks::Code::MessagesLost, [1, 2]), OverruleZooKeeper, ServeNoBrokers, LogInAtBrokers,
         ];
     let required = |verb: &str| match verb {

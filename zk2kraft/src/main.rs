@@ -1,4 +1,4 @@
-//! `zk2kraft VERB`; see the library.
+//! The program. Its verbs are in the library.
 
 use std::process::ExitCode;
 

@@ -47,15 +47,14 @@ pub fn assert_verbs_are_documented<V: VerbSet>() {
     let sections = read_sections();
     let text_of = |heading: &str| sections.iter().find(|(found, _)| found == heading).map(|(_, text)| text.as_str());
     let shared = ["What all verbs share", "The configuration file"].map(|heading| text_of(heading).unwrap()).concat();
-    for (_, verb) in all_verbs(&program).filter(|(_, verb)| !verb.is_hide_set()) {
+    for (words, verb) in all_verbs(&program).filter(|(_, verb)| !verb.is_hide_set()) {
         let name = verb.get_name();
         if text_of("Verbs").unwrap().contains(&format!("| `{name}")) {
             assert_help_is_complete(verb);
             continue;
         }
-        let as_step = || text_of("migrate").filter(|text| text.contains(&format!("`zk2kraft step {name}`")));
-        let text = text_of(name).or_else(as_step);
-        let text = text.unwrap_or_else(|| panic!("the reference does not have {name}"));
+        let page = if words == ["controller", "run"] { "controller" } else { name };
+        let text = text_of(page).unwrap_or_else(|| panic!("the reference does not have {name}"));
         for flag in flags(verb) {
             let has = |text: &str| text.split(|c: char| c != '-' && !c.is_alphanumeric()).any(|word| word == flag);
             // "what `check` takes" refers to the flags of that section.

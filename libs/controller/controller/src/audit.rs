@@ -125,7 +125,7 @@ impl AuditLog {
             (TimestampMs::from(SystemTime::now()).0, operator.unwrap_or_else(|| "unknown".to_owned()));
         let entry = AuditEntry { at_ms, operator, command, brokers: Vec::new(), result: None, roll_call: None };
         if let ControlRequest::AllowRestart { question, .. } = request {
-            // Refusals are left out, because `step brokers` asks twice a second until it may.
+            // Refusals are left out, because `migrate` asks twice a second until it may.
             let permit = work.await?;
             let brokers = question.among.iter().copied().collect();
             self.append(&AuditEntry { brokers, result: Some("permitted".to_owned()), ..entry }).await;

@@ -13,7 +13,7 @@ pub struct AuditEntry {
     pub at_ms: i64,
     /// Who asked, for example `root@ops1`.
     pub operator: String,
-    /// The verb, with the flags that overrule a check; `restart` for `step brokers` and `next`.
+    /// What was asked for, with what was accepted.
     pub command: String,
     /// The brokers that may be restarted.
     pub brokers: Vec<i32>,

@@ -61,8 +61,6 @@ pub enum OperatorAction {
     CallOffHandOver,
     /// Take this data directory back from Kafka.
     TakeBack(PathBuf),
-    /// Hand over this data directory, whose controller has missed the hand-over.
-    HandOverLeftBehind(PathBuf),
     /// Go on with the migration from wherever it is.
     Migrate,
     /// Go forward again although a rollback has begun.

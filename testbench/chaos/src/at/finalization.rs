@@ -43,7 +43,8 @@ impl ClusterLife {
         let (said, since) = gone_on?;
         let mut broken = Vec::new();
         if said.already != done {
-            broken.push(format!("the controller reported {said:?}; whether the migration was already finalized: {done}"));
+            broken
+                .push(format!("the controller reported {said:?}; whether the migration was already finalized: {done}"));
         }
         broken.extend(self.check_refuses_to_migrate().await?);
         let counts = self.cluster.verify().await?;

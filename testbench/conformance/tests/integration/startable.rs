@@ -1,11 +1,14 @@
 //! Checks our rules for a broker's configuration in KRaft mode: Kafka's own classes judge the same files.
 
-use deployment::restart::validate_config_with_kafka;
+use std::path::Path;
+
+use deployment::restart::{find_libs, parse_storage_tool_output};
 use futures::{StreamExt as _, stream};
 use kafka_config::kraft_mode::find_refusals;
 use kafka_config::{BrokerConfig, Properties};
 use metadata_core::id::NodeId;
 use testbed::kafka::{KafkaInstallation, TestedRelease};
+use tokio::process::Command;
 
 /// A configuration that every release accepts.
 const GOOD: &str = "process.roles=broker\nnode.id=1\ncontroller.quorum.voters=3000@localhost:1\nlog.dirs=/nowhere\n\
@@ -28,6 +31,19 @@ const ROWS: [(&str, &str, bool); 9] = [
 /// Two Java processes at a time.
 const AT_ONCE: usize = 2;
 
+/// Why the release in this folder refuses a configuration, if it does. `info` reads one as a server does.
+async fn find_kafkas_refusal(release: &Path, config: &Properties) -> Option<String> {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("server.properties");
+    config.write(&file).unwrap();
+    let java = std::env::var_os("JAVA_HOME").map_or_else(|| "java".into(), |home| Path::new(&home).join("bin/java"));
+    let mut command = Command::new(java);
+    command.arg("-cp").arg(find_libs(release).unwrap().join("*"));
+    command.args(["kafka.tools.StorageTool", "info", "--config"]).arg(&file);
+    let output = command.output().await.unwrap();
+    parse_storage_tool_output(&String::from_utf8_lossy(&[output.stdout, output.stderr].concat())).unwrap()
+}
+
 #[tokio::test]
 async fn kafka_refuses_what_we_refuse() {
     for release in [TestedRelease::V3_9, TestedRelease::V4] {
@@ -41,8 +57,7 @@ async fn kafka_refuses_what_we_refuse() {
                 if !key.is_empty() {
                     config.set(key, value);
                 }
-                let (theirs, ours) =
-                    (validate_config_with_kafka(&folder, &config).await.unwrap(), find_refusals(&config));
+                let (theirs, ours) = (find_kafkas_refusal(&folder, &config).await, find_refusals(&config));
                 let found = (theirs.is_none(), ours.is_empty());
                 assert_eq!(found, (accepted, accepted), "{release}: {key}={value}: {theirs:?}, {ours:?}");
             }
@@ -59,7 +74,7 @@ async fn kafka_accepts_a_node_with_both_roles_that_advertises_its_address_as_a_v
         for lines in ["", "listeners=PLAINTEXT://0.0.0.0:9092\nadvertised.listeners=PLAINTEXT://kafka:9092"] {
             let broker = BrokerConfig::parse(&format!("log.dirs=/nowhere\n{lines}")).unwrap();
             let node = broker.as_combined_node(NodeId(1), &"1@localhost:9093".parse().unwrap());
-            assert_eq!(validate_config_with_kafka(kafka.folder(), &node).await.unwrap(), None, "{release}: {lines}");
+            assert_eq!(find_kafkas_refusal(kafka.folder(), &node).await, None, "{release}: {lines}");
         }
     }
 }

@@ -85,7 +85,8 @@ async fn a_hand_over_waits_until_the_scraper_has_seen_the_finalization_and_can_b
     cluster.finalize_without_brokers().await.unwrap();
 
     let data_dir = cluster.file("data");
-    let request = ControlRequest::HandOver { release: KafkaRelease::V3_9, dry_run: false, accepted: Default::default() };
+    let request =
+        ControlRequest::HandOver { release: KafkaRelease::V3_9, dry_run: false, accepted: Default::default() };
     // In a hand-over the controller reports no other progress than this wait.
     let hand_over = async |waits: &Notify| ask::<HandOverReport>(&data_dir, &request, |_| waits.notify_one()).await;
 

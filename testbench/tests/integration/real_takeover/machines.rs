@@ -24,7 +24,10 @@ impl<'a> ClusterMachines<'a> {
         let machines =
             FakeMachines::lay_out(&folder, id, &cluster.place, BROKERS.unsigned_abs(), &address).await.unwrap();
         machines.run_script(&format!("ln -sf '{PROGRAM}' zk2kraft")).await.unwrap();
-        machines.run_script("rm -rf etc; mkdir -p controllers-by-id; ln -sfn ../data controllers-by-id/3000").await.unwrap();
+        machines
+            .run_script("rm -rf etc; mkdir -p controllers-by-id; ln -sfn ../data controllers-by-id/3000")
+            .await
+            .unwrap();
         Self { cluster, machines }
     }
 

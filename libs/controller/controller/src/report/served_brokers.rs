@@ -1,5 +1,5 @@
-//! How the brokers in ZooKeeper mode are served, as measured: the basis of `status`, `/metrics`, `/health`, `takeover`,
-//! `next` and `wait`.
+//! How the brokers in ZooKeeper mode are served, as measured: the basis of `status`, `/metrics`, `/health`, the takeover
+//! and the restarts.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -57,7 +57,7 @@ mod tests {
 
     use super::*;
 
-    /// A broker that is down is not a fault of the controller: `next` waits for it by the log.
+    /// A broker that is down is not a fault of the controller: the restarts wait for it by the log.
     #[test]
     fn health_is_bad_while_the_brokers_are_unknown_or_a_live_one_was_not_yet_asked() {
         let not_asked = report_served_brokers(

@@ -5,7 +5,6 @@
 //! - `assess_hand_over` finds what stands in the way, and what an operator should know;
 //! - `HandOverRecord` is a data directory that was handed over: our own files are set aside in it, and it can be taken
 //!   back until Kafka has started;
-//! - `HandedOverDirectories` finds which directories are handed over, and what is to be done about the rest;
 //! - `check_left_behind` decides whether one that was left behind can be handed over as well;
 //! - `confirm_hand_over` waits for Kafka's controllers, and checks that the cluster is unchanged.
 //!
@@ -15,7 +14,6 @@ mod ask_controllers;
 mod confirmation;
 mod directory;
 mod left_behind;
-mod ownership;
 mod readiness;
 mod reopen;
 mod successor;
@@ -25,7 +23,6 @@ pub use kafka_config::kraft_mode::KafkaRelease;
 pub use self::confirmation::confirm_hand_over;
 pub use self::directory::HandOverRecord;
 pub use self::left_behind::check_left_behind;
-pub use self::ownership::HandedOverDirectories;
 pub use self::readiness::{HandOverFacts, HandOverVerdict, assess_hand_over};
 pub use self::reopen::reopen_log;
 pub use self::successor::{KAFKA_PROPERTIES, OwnPrincipal, SuccessorConfig, find_own_principal, find_uncertified_host};

@@ -30,7 +30,7 @@ use crate::restart::broker_facts::{
     InspectedBroker, convert_settings, find_changed_settings, ignore_partial_zk_outage,
 };
 use crate::restart::disks::BrokerLogs;
-use crate::restart::prepare::{BrokerInspector, PreparedConfig, RestartGate, RestartOptions};
+use crate::restart::prepare::{BrokerInspector, PreparedConfig, RestartGate};
 
 /// A trial pod ends by itself after an hour.
 const TRIAL_POD_KEPT_FOR: Duration = Duration::from_secs(1800);
@@ -216,10 +216,9 @@ impl<'a> BrokerPods<'a> {
             return Ok(KraftConfig { settings: self.read_state(id).await?.file.parse()?, ..KraftConfig::default() });
         }
         let found = self.read_pod(id, baseline.old_release.is_some(), None).await?;
-        let (config, options) =
-            (&found.broker.found.config, RestartOptions { kafka: None, accepted: file.accept.clone() });
+        let config = &found.broker.found.config;
         let PreparedConfig { new, remarks } =
-            RestartGate::new(id, baseline, options).pass_on_machine(file, &found, config).await?;
+            RestartGate::new(id, baseline, &file.accept).pass_on_machine(file, &found, config).await?;
         let settings = self.tried.borrow().get(&id).map_or(new, |it| it.files.settings.clone());
         Ok(KraftConfig { settings, min_in_sync: config.min_in_sync(), remarks, clients: found.clients.take() })
     }

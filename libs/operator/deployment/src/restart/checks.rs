@@ -63,12 +63,6 @@ pub(crate) fn describe_settings(
     facts
 }
 
-/// Refuses a broker with log directories that it could not use.
-pub(crate) fn check_disks_ready(id: NodeId, to_prepare: Vec<(String, String)>) -> Result<(), Failure> {
-    let or_else = "or take a disk that is broken out of log.dirs, if all its partitions have other replicas";
-    refuse_start(id, to_prepare).map_or(Ok(()), |failure| Err(failure.next(or_else)))
-}
-
 /// Those of `replicas` that a restart would set aside, because they lack their topic's id, or are about to lose it by a move to another disk.
 pub(crate) fn find_replicas_without_id(dirs: &[BrokerDir], replicas: &BTreeSet<String>) -> BTreeSet<String> {
     let without_id = dirs.iter().flat_map(|dir| &dir.replicas).filter(|it| it.topic_id.is_none()).map(ReplicaDir::name);
@@ -83,14 +77,6 @@ pub(crate) fn check_topic_ids(id: NodeId, dirs: &[BrokerDir], replicas: &BTreeSe
     Err(Failure::blocked(format!("in KRaft mode broker {id} would set aside {}, such as {first}", counted(names.len(), "replica")))
         .why("Kafka 2.8 leaves partition.metadata behind when it moves a replica to another disk. It writes the file again when it or the leading controller is restarted")
         .next("once no replica is being moved, restart the leading controller; if the broker is down, start it as it was"))
-}
-
-/// The failure for these reasons, each with its remedy, if there are any.
-pub(crate) fn refuse_start(id: NodeId, reasons: Vec<(String, String)>) -> Option<Failure> {
-    let failure =
-        (!reasons.is_empty()).then(|| Failure::failed(format!("broker {id} would not start in KRaft mode")))?;
-    let failure = failure.with_code(Acceptance::new(Code::LogDirectory, id));
-    Some(reasons.into_iter().fold(failure, |failure, (reason, step)| failure.why(reason).next(step)))
 }
 
 #[cfg(test)]

@@ -3,12 +3,10 @@
 //! In ZooKeeper mode a broker creates `meta.properties` in a new directory itself. In KRaft mode it exits if a directory
 //! of `log.dirs` lacks that file, even if the broker has used its other directories for years.
 
-use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use data_directory::on_disk::PARTITION_DIR;
 use kafka_config::BrokerConfig;
-use kafka_log::{BrokerDir, MetaProperties, is_metadata_log};
+use kafka_log::{BrokerDir, MetaProperties};
 use metadata_core::error::Error;
 use metadata_core::foreign_text::ShellArgument as _;
 use metadata_core::id::NodeId;
@@ -64,36 +62,17 @@ impl BrokerDisks {
     }
 }
 
-/// What a migration that was rolled back has left in the log directories of a broker in ZooKeeper mode: a reason and a
-/// command for each. A broker with migration settings has an empty metadata log of its own.
-pub(crate) fn leftover_metadata_logs(broker: &BrokerConfig) -> Vec<(String, String)> {
-    let is_migrating = has_migration_settings(broker);
-    let dirs = broker.log_dirs().into_iter().chain(broker.get("metadata.log.dir").map(PathBuf::from));
-    let logs: BTreeSet<_> = dirs
-        .map(|dir| dir.join(PARTITION_DIR))
-        .filter(|log| is_metadata_log(log) && (!is_migrating || has_records(log)))
-        .collect();
-    logs.iter().map(|log| describe_leftover_log(log, is_migrating)).collect()
-}
-
 pub(crate) fn has_migration_settings(broker: &BrokerConfig) -> bool {
     broker.get("zookeeper.metadata.migration.enable").is_some_and(|it| it.eq_ignore_ascii_case("true"))
 }
 
-/// The reason and the command for one such log.
+/// The reason and the command for a metadata log that a migration which was rolled back has left in a log directory.
 pub(crate) fn describe_leftover_log(log: &Path, has_migration_settings: bool) -> (String, String) {
     // With migration settings it has the directory open, and shuts down at the next election if that is gone.
     let when = if has_migration_settings { "is stopped" } else { "does not run in KRaft mode" };
     let reason =
         format!("{} is left from an earlier attempt, so the controllers would turn the broker away", log.display());
     (reason, format!("as the broker's user, while it {when}: rm -r {}", log.quoted()))
-}
-
-fn has_records(log: &Path) -> bool {
-    std::fs::read_dir(log).into_iter().flatten().flatten().any(|file| {
-        let is_of_records = file.path().extension().is_some_and(|it| it == "log" || it == "checkpoint");
-        is_of_records && file.metadata().is_ok_and(|it| it.len() > 0)
-    })
 }
 
 /// The command that makes a new directory one of the broker's. Each directory has its own id, which the broker creates.
@@ -143,24 +122,14 @@ mod tests {
     }
 
     #[test]
-    fn a_metadata_log_is_left_over_unless_it_is_empty_and_the_broker_has_migration_settings() {
+    fn the_command_for_a_leftover_log_removes_it() {
         let root = tempfile::tempdir().unwrap();
-        let found = |more: &str| {
-            leftover_metadata_logs(
-                &BrokerConfig::parse(&format!("log.dirs={}\n{more}", root.path().display())).unwrap(),
-            )
-        };
-        fs::create_dir(root.path().join(PARTITION_DIR)).unwrap();
-        let id = "version: 0\ntopic_id: AAAAAAAAAAAAAAAAAAAAAQ";
-        fs::write(root.path().join(PARTITION_DIR).join("partition.metadata"), id).unwrap();
-        for (content, count) in [("", 0), ("records", 1)] {
-            fs::write(root.path().join(PARTITION_DIR).join("00000000000000000000.log"), content).unwrap();
-            assert_eq!(found("zookeeper.metadata.migration.enable=true").len(), count);
-        }
-        assert!(found("zookeeper.metadata.migration.enable=true")[0].1.contains("while it is stopped"));
-        let (_, step) = found("").remove(0);
+        let log = root.path().join("an old log");
+        fs::create_dir(&log).unwrap();
+        assert!(describe_leftover_log(&log, true).1.contains("while it is stopped"));
+        let (_, step) = describe_leftover_log(&log, false);
         assert!(Command::new("sh").args(["-c", step.split_once(": ").unwrap().1]).status().unwrap().success());
-        assert_eq!(found(""), []);
+        assert!(!log.exists());
     }
 
     #[test]

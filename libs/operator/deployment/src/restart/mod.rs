@@ -3,7 +3,7 @@
 //! - [`disks`]: log directories with which a broker in KRaft mode does not start;
 //! - `checks`: the refusals, each with its next step;
 //! - `prepare`: the gate of every restart, which gives the new configuration if nothing would keep it from starting;
-//! - [`validate_config_with_kafka`]: the answer of Kafka's own classes to the new configuration.
+//! - [`parse_storage_tool_output`]: the answer of Kafka's own classes to the new configuration.
 
 pub mod broker_facts;
 pub(crate) mod checks;
@@ -11,5 +11,4 @@ pub mod disks;
 mod kafka;
 pub mod prepare;
 
-pub(crate) use self::kafka::parse_storage_tool_output;
-pub use self::kafka::{find_libs, validate_config_with_kafka};
+pub use self::kafka::{find_libs, parse_storage_tool_output};

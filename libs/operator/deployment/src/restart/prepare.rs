@@ -1,7 +1,6 @@
-//! The gate before a broker's restart into KRaft mode. It makes the new configuration, gathers what can be seen, on the
-//! broker's machine or on this one, and applies the rules of [`CheckStage::Restart`] to it.
+//! The gate before a broker's restart into KRaft mode. It makes the new configuration, gathers what can be seen on the
+//! broker's machine, and applies the rules of [`CheckStage::Restart`] to it.
 
-use std::path::Path;
 use std::time::Duration;
 
 use ::checks::{
@@ -11,19 +10,16 @@ use async_trait::async_trait;
 use control_protocol::roll::RestartBaseline;
 use diagnostics::{Failure, OperatorAction, refuse};
 use kafka_config::controller_config::keys;
-use kafka_config::kraft_mode::{KafkaRelease, TargetRelease, allowed_urls_option, find_refusals, in_kraft_mode};
-use kafka_config::{BrokerConfig, BrokerRelease, Properties};
+use kafka_config::kraft_mode::{TargetRelease, allowed_urls_option, find_refusals, in_kraft_mode};
+use kafka_config::{BrokerConfig, Properties};
 use kafka_log::BrokerDir;
 use metadata_core::id::NodeId;
 use metadata_core::metadata_version::MetadataVersion;
 use tokio::time::sleep;
 
 use super::checks::{
-    check_disks_ready, check_started_with_file, check_topic_ids, config_rejected_failure, describe_settings,
-    find_replicas_without_id, refuse_start,
+    check_started_with_file, check_topic_ids, config_rejected_failure, describe_settings, find_replicas_without_id,
 };
-use super::disks::{BrokerDisks, leftover_metadata_logs};
-use super::kafka::{read_version, validate_config_with_kafka};
 use crate::hosts::BrokerHost;
 use crate::setup::MigrationFile;
 
@@ -33,22 +29,6 @@ const DIFFERENCE_CODES: [Code; 4] =
 
 /// A broker writes the id of a new replica within this time.
 const SECOND_READING_DELAY: Duration = Duration::from_secs(3);
-
-/// What an operator adds to the checks, or accepts.
-#[derive(Debug, Clone, Default)]
-pub struct RestartOptions<'a> {
-    /// The folder on this machine of a Kafka release whose own classes check the new configuration.
-    pub kafka: Option<&'a Path>,
-    /// The findings that must not stop the restart.
-    pub accepted: AcceptedFindings,
-}
-
-/// A note for an operator who starts brokers in KRaft mode without `migrate`.
-pub fn describe_need_of_agent(release: BrokerRelease) -> String {
-    format!(
-        "beside {release} a broker in KRaft mode is turned away unless it has the Java agent, which `zk2kraft tool agent` builds"
-    )
-}
 
 /// A broker's new configuration.
 pub struct PreparedConfig {
@@ -102,26 +82,25 @@ pub async fn prepare_on_machine(
     host: &BrokerHost<'_>,
     before: &RestartBaseline,
 ) -> Result<PreparedConfig, Failure> {
-    let options = RestartOptions { kafka: None, accepted: file.accept.clone() };
-    RestartGate::new(host.id, before, options).pass_on_machine(file, host, host.config()).await
+    RestartGate::new(host.id, before, &file.accept).pass_on_machine(file, host, host.config()).await
 }
 
-/// What is known so far about the restart of one broker. Every way through it ends in `apply_rules`.
+/// What is known so far about the restart of one broker.
 pub struct RestartGate<'a> {
     id: NodeId,
     before: &'a RestartBaseline,
-    options: RestartOptions<'a>,
+    accepted: &'a AcceptedFindings,
     facts: ClusterFacts,
     remarks: Vec<String>,
 }
 
 impl<'a> RestartGate<'a> {
     /// The gate for broker `id`. `before` is what the controllers know of it.
-    pub fn new(id: NodeId, before: &'a RestartBaseline, options: RestartOptions<'a>) -> Self {
-        Self { id, before, options, facts: ClusterFacts::default(), remarks: before.silent.clone() }
+    pub fn new(id: NodeId, before: &'a RestartBaseline, accepted: &'a AcceptedFindings) -> Self {
+        Self { id, before, accepted, facts: ClusterFacts::default(), remarks: before.silent.clone() }
     }
 
-    /// [`prepare_on_machine`] for the configuration `old`, which may be the operator's copy of the broker's file.
+    /// [`prepare_on_machine`] for a broker on a machine or in a pod, whose configuration is `old`.
     ///
     /// # Errors
     /// As [`prepare_on_machine`].
@@ -135,7 +114,10 @@ impl<'a> RestartGate<'a> {
             None => self.convert(old)?,
             Some(_) => self.keep_converted(old),
         };
-        self.validate(&new).await?;
+        let refusals = find_refusals(&new);
+        if !refusals.is_empty() {
+            return Err(config_rejected_failure(self.id, refusals));
+        }
         let (mut machine, dirs) =
             host.inspect(Some(&new), &file.advertised_addresses(&file.controllers.listener)).await;
         // A broker that is down has no counts. One that has just answered the controller has, even if its machine hides
@@ -161,31 +143,6 @@ impl<'a> RestartGate<'a> {
         Ok(PreparedConfig { new, remarks: self.remarks })
     }
 
-    /// The same without `zk2kraft.toml`, as far as this machine shows the broker's log directories and the new release.
-    ///
-    /// # Errors
-    /// As [`prepare_on_machine`]; or the operator has not accepted that the clients are unknown.
-    pub async fn pass_with_file(mut self, old: &BrokerConfig) -> Result<PreparedConfig, Failure> {
-        let new = self.convert(old)?;
-        self.check_local_disks(old)?;
-        self.validate(&new).await?;
-        self.apply_rules()?;
-        Ok(PreparedConfig { new, remarks: self.remarks })
-    }
-
-    /// The same without even the broker's file. Returns the remarks.
-    ///
-    /// # Errors
-    /// The operator has not accepted that the clients are unknown.
-    pub fn pass_without_file(mut self) -> Result<Vec<String>, Failure> {
-        self.facts.controllers.target = self.read_controller_file().map(|it| find_target(&it)).unwrap_or_default();
-        if !self.before.replicas_to_check.is_empty() {
-            self.remarks.push("if it has several log directories, run this with --broker-config on its machine first, because Kafka 2.8 may have left a replica without its topic's id".to_owned());
-        }
-        self.apply_rules()?;
-        Ok(self.remarks)
-    }
-
     fn explain_failed_conversion(&self, why: impl ToString) -> Failure {
         Failure::failed(format!("no configuration can be made for broker {}", self.id)).why(why.to_string())
     }
@@ -202,9 +159,7 @@ impl<'a> RestartGate<'a> {
     fn convert(&mut self, old: &BrokerConfig) -> Result<Properties, Failure> {
         let (id, before) = (self.id, self.before);
         match &before.started_with {
-            Ok(running) if !self.options.accepted.covers(Code::FileChanged, id) => {
-                check_started_with_file(id, old, running)?
-            }
+            Ok(running) if !self.accepted.covers(Code::FileChanged, id) => check_started_with_file(id, old, running)?,
             Ok(_) => {}
             Err(why) => {
                 self.remarks.push(format!("it is not known whether broker {id} was started with this file: {why}"))
@@ -242,69 +197,15 @@ impl<'a> RestartGate<'a> {
         converted.written().clone()
     }
 
-    /// Refuses a configuration that Kafka would refuse, and notes the version of the release that was asked.
-    async fn validate(&mut self, new: &Properties) -> Result<(), Failure> {
-        let refusals = find_refusals(new);
-        if !refusals.is_empty() {
-            return Err(config_rejected_failure(self.id, refusals));
-        }
-        let Some(folder) = self.options.kafka else { return Ok(()) };
-        if let Some(refusal) = validate_config_with_kafka(folder, new).await? {
-            return Err(config_rejected_failure(self.id, vec![refusal]));
-        }
-        self.remarks.push(format!("the Kafka release in {} accepts the new configuration", folder.display()));
-        let Some(version) = read_version(folder) else { return Ok(()) };
-        // Controllers that are set for Kafka 4 allow nothing that 3.9 refuses, so only the reverse is a mismatch.
-        if version.parse().is_ok_and(|it: KafkaRelease| !it.is_4()) {
-            self.facts.controllers.target = TargetRelease::Kafka3_9;
-        }
-        self.facts
-            .machines
-            .push(MachineFacts { release: Some(version), ..MachineFacts::new("--kafka", Some(self.id)) });
-        self.facts.gathered.insert(FactSource::NewRelease);
-        Ok(())
-    }
-
-    fn check_local_disks(&mut self, old: &BrokerConfig) -> Result<(), Failure> {
-        let (id, replicas) = (self.id, &self.before.replicas_to_check);
-        let disks = BrokerDisks::inspect(&old.log_dirs()).map_err(|error| {
-            Failure::from(error)
-                .while_doing("a log directory of the broker can't be read")
-                .next("run this as the broker's user")
-        })?;
-        if disks.broker != Some(id) {
-            if !replicas.is_empty() && old.log_dirs().len() > 1 {
-                return Err(Failure::failed(format!(
-                    "broker {id} has several log directories, and they can't be watched from here"
-                ))
-                .why("Kafka 2.8 leaves partition.metadata behind when it moves a replica to another disk, and KRaft mode would set that replica aside")
-                .next("use `zk2kraft migrate`, or run `zk2kraft step next --broker-config` on the broker's machine, as the broker's user"));
-            }
-            self.remarks.push("not checked: the log directories, because they are not on this machine".to_owned());
-            return Ok(());
-        }
-        check_disks_ready(id, disks.list_unformatted_dirs())?;
-        refuse_start(id, leftover_metadata_logs(old)).map_or(Ok(()), Err)?;
-        if replicas.is_empty() {
-            return Ok(());
-        }
-        let dirs: Result<Vec<_>, _> = old.log_dirs().iter().map(|dir| BrokerDir::inspect(dir)).collect();
-        check_topic_ids(id, &dirs?, replicas)
-    }
-
     fn apply_rules(&mut self) -> Result<(), Failure> {
-        let (id, is_machine_known) = (self.id, self.facts.gathered.contains(&FactSource::Machines));
-        self.facts.accepted.clone_from(&self.options.accepted);
+        let id = self.id;
+        self.facts.accepted.clone_from(self.accepted);
         let (mut differences, mut blockers) = (Vec::new(), Vec::new());
         for finding in check(CheckStage::Restart, &self.facts) {
             match finding.code {
-                // An operator who does without `zk2kraft.toml` looks after the machines.
-                Code::NotGathered if !is_machine_known => {
-                    self.remarks.push(format!("not checked: {}", finding.subject))
-                }
                 code if DIFFERENCE_CODES.contains(&code) => differences.push(finding),
                 // If no counts were read at all, the finding has no broker.
-                Code::ClientsUnknown if self.options.accepted.covers(Code::ClientsUnknown, id) => {}
+                Code::ClientsUnknown if self.accepted.covers(Code::ClientsUnknown, id) => {}
                 Code::ClientsUnknown => blockers.push(finding.accepted_for([id])),
                 code if code.severity() == Severity::Blocker => blockers.push(finding),
                 _ => {}
@@ -327,32 +228,39 @@ fn find_target(controller: &Properties) -> TargetRelease {
 }
 
 #[cfg(test)]
-mod on_files {
+mod tests {
     use super::*;
 
-    fn make_baseline(controller_lines: &str, replicas: &[&str]) -> RestartBaseline {
+    fn make_baseline(controller_lines: &str) -> RestartBaseline {
         let usual = "controller.quorum.voters=9@c:1\ncontroller.listener.names=CONTROLLER\nlistener.security.protocol.map=CONTROLLER:PLAINTEXT";
         RestartBaseline {
             needed_at_start: [].into(),
             started_with: Err(MissingFact::new("")),
             controller: Ok(format!("{usual}\n{controller_lines}")),
             silent: Vec::new(),
-            old_release: Some(BrokerRelease::V2_8),
-            replicas_to_check: replicas.iter().map(|it| (*it).to_owned()).collect(),
+            old_release: Some(kafka_config::BrokerRelease::V2_8),
+            replicas_to_check: [].into(),
             metadata_level: Some(MetadataVersion::LATEST_PRODUCTION.level()),
         }
     }
 
-    #[tokio::test]
-    async fn several_log_directories_need_a_metadata_version_that_supports_them() {
-        for (dirs, version, is_refused) in
-            [("/absent/a,/absent/b", "3.6", true), ("/absent/a,/absent/b", "3.7", false), ("/absent/a", "3.6", false)]
-        {
-            let old = BrokerConfig::parse(&format!("log.dirs={dirs}")).unwrap();
+    /// The refusal for broker 1 with this file, on a machine that is sound but does not show its clients.
+    fn find_refusal(file: &str, baseline: &RestartBaseline, accepted: &str) -> Option<Failure> {
+        let accepted = accepted.parse().unwrap();
+        let mut gate = RestartGate::new(NodeId(1), baseline, &accepted);
+        gate.convert(&BrokerConfig::parse(file).unwrap()).unwrap();
+        let requests = Some(Err(MissingFact::new("no JMX")));
+        gate.facts.machines.push(MachineFacts { requests, ..MachineFacts::new("b1", Some(NodeId(1))) });
+        gate.facts.gathered.extend([FactSource::Machines, FactSource::NewRelease, FactSource::Requests]);
+        gate.apply_rules().err()
+    }
+
+    #[test]
+    fn several_log_directories_need_a_metadata_version_that_supports_them() {
+        for (dirs, version, is_refused) in [("/a,/b", "3.6", true), ("/a,/b", "3.7", false), ("/a", "3.6", false)] {
             let metadata_level = Some(version.parse::<MetadataVersion>().unwrap().level());
-            let baseline = RestartBaseline { metadata_level, ..make_baseline("", &[]) };
-            let options = RestartOptions { kafka: None, accepted: "CLIENTS_UNKNOWN:1".parse().unwrap() };
-            let failure = RestartGate::new(NodeId(1), &baseline, options).pass_with_file(&old).await.err();
+            let baseline = RestartBaseline { metadata_level, ..make_baseline("") };
+            let failure = find_refusal(&format!("log.dirs={dirs}"), &baseline, "CLIENTS_UNKNOWN:1");
             let names_them = failure.map(|it| format!("{it:#}").contains("several log.dirs"));
             assert_eq!(names_them, is_refused.then_some(true), "{dirs}, {version}");
         }
@@ -360,38 +268,15 @@ mod on_files {
 
     #[test]
     fn unknown_clients_hold_back_only_a_restart_into_kafka_4_and_can_be_accepted() {
-        for (lines, accepted, passes) in [
-            ("", "CLIENTS_UNKNOWN:2", false),
-            ("", "CLIENTS_UNKNOWN:1", true),
-            ("zk2kraft.target.release=3.9", "", true),
+        let way_on = OperatorAction::accept_for(Code::ClientsUnknown, [1]);
+        for (lines, accepted, is_refused) in [
+            ("", "CLIENTS_UNKNOWN:2", true),
+            ("", "CLIENTS_UNKNOWN:1", false),
+            ("zk2kraft.target.release=3.9", "", false),
         ] {
-            let options = RestartOptions { kafka: None, accepted: accepted.parse().unwrap() };
-            match RestartGate::new(NodeId(1), &make_baseline(lines, &[]), options).pass_without_file() {
-                Ok(remarks) => {
-                    assert!(passes && remarks.contains(&"not checked: the new release".to_owned()), "{remarks:?}")
-                }
-                Err(failure) => {
-                    let advice = terminal::wording::FailureText::steps(&failure).concat();
-                    assert!(!passes && advice.contains("--accept CLIENTS_UNKNOWN:1"), "{advice}")
-                }
-            }
-        }
-    }
-
-    #[tokio::test]
-    async fn disks_between_which_kafka_2_8_may_have_moved_a_replica_must_be_seen() {
-        for (dirs, replicas, is_refused) in [
-            ("/absent/a,/absent/b", &["t-0"][..], true),
-            ("/absent/a,/absent/b", &[], false),
-            ("/absent/a", &["t-0"], false),
-        ] {
-            let old = BrokerConfig::parse(&format!("log.dirs={dirs}")).unwrap();
-            let options = RestartOptions { kafka: None, accepted: "CLIENTS_UNKNOWN:1".parse().unwrap() };
-            let failure =
-                RestartGate::new(NodeId(1), &make_baseline("", replicas), options).pass_with_file(&old).await.err();
-            let refusal =
-                is_refused.then_some("broker 1 has several log directories, and they can't be watched from here");
-            assert_eq!(failure.as_ref().map(Failure::what), refusal, "{dirs}: {failure:?}");
+            let failure = find_refusal("log.dirs=/a", &make_baseline(lines), accepted);
+            let advises = failure.map(|it| it.remedies().iter().any(|step| step.action.as_ref() == Some(&way_on)));
+            assert_eq!(advises, is_refused.then_some(true), "{lines}, {accepted}");
         }
     }
 }

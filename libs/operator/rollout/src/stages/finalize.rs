@@ -101,7 +101,7 @@ impl Rollout<'_> {
     /// # Errors
     /// A rollback has begun, a broker is not fit to run without ZooKeeper, its machine can't be reached, or the roll call of the
     /// clients has something that is not accepted.
-    pub async fn prepare_finalization(&self) -> Result<(), Failure> {
+    async fn prepare_finalization(&self) -> Result<(), Failure> {
         let survey = self.survey().await;
         survey.direction().require(control_protocol::roll::RollDirection::Forward)?;
         survey.require_brokers_in_kraft_mode()?;

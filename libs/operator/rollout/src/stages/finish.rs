@@ -112,7 +112,7 @@ impl Rollout<'_> {
         Ok(())
     }
 
-    /// The page of `report` for a cluster of this name, made on a machine that has the log.
+    /// The report for a cluster of this name, made on a machine that has the log.
     ///
     /// # Errors
     /// No such machine can be reached, or none has the program any longer.

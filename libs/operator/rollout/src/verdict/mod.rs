@@ -81,7 +81,7 @@ impl Rollout<'_> {
     ///
     /// # Errors
     /// Blocked: clients are harmed or will be, or refusals could not be counted, and that is not accepted.
-    pub async fn show_last_roll_call(&self) -> Result<(), Failure> {
+    pub(crate) async fn show_last_roll_call(&self) -> Result<(), Failure> {
         let roll_call = self.take_last_roll_call().await?;
         self.show_roll_call(&roll_call);
         refuse_unaccepted(&roll_call, true)?;

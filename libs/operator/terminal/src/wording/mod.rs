@@ -15,4 +15,4 @@ pub use self::comparison::{describe_comparison, describe_copy};
 pub use self::failure::{FailureText, failure_of_object};
 pub use self::remedy::{ActionUsage, describe_remedy, find_usage};
 pub use self::rollback::describe_rollback;
-pub use self::status::{describe_completeness, describe_quorum, describe_status, explain_state, name_state};
+pub use self::status::{describe_completeness, describe_status, explain_state, name_state};

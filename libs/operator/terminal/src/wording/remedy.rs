@@ -33,7 +33,6 @@ pub fn find_usage(action: &OperatorAction) -> ActionUsage {
         OperatorAction::HandOver => run("migrate --until hand-over"),
         OperatorAction::CallOffHandOver => run("controller hand-over --undo --data-dir DIR"),
         OperatorAction::TakeBack(path) => run_on("controller hand-over --undo --data-dir", path),
-        OperatorAction::HandOverLeftBehind(path) => run_on("controller hand-over --left-behind --data-dir", path),
         OperatorAction::Migrate => run("migrate"),
         OperatorAction::CancelRollback => run("migrate --cancel-rollback"),
         OperatorAction::RollBack => run("rollback"),

@@ -165,7 +165,7 @@ pub fn explain_state(state: migration::DriverState, decision: Option<migration::
 }
 
 /// A line for the quorum, and one for each member; none for a quorum of one.
-pub fn describe_quorum(quorum: &QuorumReport) -> Vec<String> {
+fn describe_quorum(quorum: &QuorumReport) -> Vec<String> {
     if quorum.members.len() < 2 {
         return Vec::new();
     }

@@ -232,7 +232,7 @@ codes! {
         "only for `rollback`: a broker's replicas are not in sync, so some partitions may pause while another broker restarts";
     BrokerLeftBehind = "BROKER_LEFT_BEHIND", Blocker,
         "for `rollback`: a broker can't be returned, may have been restarted unnoticed, or may still have replicas of deleted topics. With `*`, \
-         `step finalize` leaves behind all brokers on ZooKeeper, which is meant for rehearsals";
+         the controllers finalize without the brokers that are still on ZooKeeper, which is meant for rehearsals";
     NotGathered = "NOT_GATHERED", Blocker,
         "a step has not read something that its rules need, so they can't pass";
     QuotaLapses = "QUOTA_LAPSES", Warning,

@@ -97,7 +97,8 @@ fn check_file(file: &BrokerFile, facts: &ClusterFacts) -> Vec<Finding> {
             Some(id) if id.contains("${") => "broker.id is a reference that only the broker itself can follow",
             _ => "no broker.id, so ZooKeeper generated one; brokers in KRaft mode need theirs in the file",
         };
-        let remedy = "run `step next` on the broker's machine: it takes the id from meta.properties in log.dirs";
+        let remedy =
+            "nothing, because `migrate` writes the id into the new file; meta.properties in log.dirs has it too";
         found(Code::BrokerIdGenerated, cause.to_owned(), remedy)
     });
     // Any controllers do, because only the broker's own settings are judged.

@@ -121,8 +121,7 @@ pub(super) fn report_unread_counts(subject: FindingSubject, facts: &ClusterFacts
         "it is not known whether Kafka 4 refuses any of them, because the counts of their requests were not read ({})",
         Code::ClientsUnknown.name()
     );
-    let remedy =
-        format!("run this in the folder with zk2kraft.toml and without --data-dir, so that they are read; {GO_TO_3_9}");
+    let remedy = format!("run this in the folder with zk2kraft.toml, so that they are read; {GO_TO_3_9}");
     (facts.controllers.target == TargetRelease::Kafka4)
         .then(|| Finding::new(Code::ClientsUnknown, subject, cause, remedy))
 }
