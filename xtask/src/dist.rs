@@ -162,7 +162,7 @@ impl ReleaseBuild<'_> {
         let image = folder.join("image");
         self.install(&image)?;
         self.level(&image)?;
-        // `rehearse` and `report` need a temporary folder, whichever user runs the container.
+        // The rehearsal of `check` needs a temporary folder, whichever user runs the container.
         fs::create_dir(image.join("tmp"))?;
         fs::set_permissions(image.join("tmp"), fs::Permissions::from_mode(0o1777))?;
         copy(&repository_root().join("zk2kraft/package/Dockerfile"), &folder.join("Dockerfile"))?;
@@ -284,7 +284,7 @@ mod on_files {
         assert_eq!(sums(first.path()), sums(second.path()));
         assert!(sums(first.path()).contains(&sbom));
         let temporary = fs::metadata(first.path().join("image/tmp")).unwrap().permissions().mode();
-        assert_eq!(temporary & 0o7777, 0o1777, "`rehearse` writes there, as any user");
+        assert_eq!(temporary & 0o7777, 0o1777, "`check` writes there, as any user");
         for (program, flag, file) in [("tar", "-tvf", archive), ("dpkg-deb", "--contents", package)] {
             let listed =
                 run_for_output(command(program).arg(flag).arg(first.path().join(file)).env("TZ", "UTC"), program)

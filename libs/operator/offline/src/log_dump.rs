@@ -158,7 +158,7 @@ fn batch_line(batch: &DumpedBatch) -> Value {
 }
 
 /// A record as a line of JSON.
-pub fn record_line(record: &DumpedRecord, show_secrets: bool) -> Value {
+fn record_line(record: &DumpedRecord, show_secrets: bool) -> Value {
     let mut line = Map::new();
     line.insert("item".to_owned(), "record".into());
     line.insert("offset".to_owned(), record.offset.0.into());

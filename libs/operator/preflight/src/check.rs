@@ -10,7 +10,6 @@ use diagnostics::Failure;
 use kafka_config::BrokerConfig;
 use kafka_wire::client::ChannelSecurity;
 use metadata_core::id::NodeId;
-use metadata_core::metadata_version::MetadataVersion;
 use store_zk::access_lists::PARTITIONS_READ_MAX;
 
 use crate::changes::describe_changes;
@@ -116,7 +115,6 @@ impl CheckRequest {
         if facts.ids.is_empty() {
             facts.ids = USUAL_CONTROLLER_IDS.into();
         }
-        facts.metadata_version = quorum.metadata_version.unwrap_or(MetadataVersion::LATEST_PRODUCTION);
         if self.uses_migration_mode() {
             facts.procedure = MigrationProcedure::MigrationMode;
         }

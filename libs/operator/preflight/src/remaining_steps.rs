@@ -1,26 +1,18 @@
 //! What is left to do in a migration that is under way or over. The controllers' log has all of it, so there may be no
 //! ZooKeeper any more.
 
-use checks::{AcceptedFindings, BrokerFile, BrokerMode, CheckStage, ClusterFacts, Code, FactSource, Finding, check};
+use checks::{AcceptedFindings, BrokerMode, CheckStage, ClusterFacts, Code, FactSource, Finding, check};
 use control_protocol::roll::RollQuestion;
 use metadata_core::image::MetadataImage;
 use metadata_core::record::ZkMigrationState;
 use restart_control::roll::report_roll;
 
-use crate::log_directories::compare_log_directories;
-
 /// What still matters once the migration is finalized: these concern the resulting cluster, not the migration.
 const CODES_AFTER_FINALIZATION: [Code; 4] =
     [Code::BrokerAbsent, Code::PartitionOffline, Code::PartitionUnderReplicated, Code::SecretReadable];
 
-/// The findings for what remains, in order. The files of brokers that run in KRaft
-/// mode are left out.
-pub fn check_remaining_steps(
-    image: &MetadataImage,
-    cluster_id: &str,
-    files: &[BrokerFile],
-    accepted: AcceptedFindings,
-) -> Vec<Finding> {
+/// The findings for what remains, in order.
+pub fn check_remaining_steps(image: &MetadataImage, accepted: AcceptedFindings) -> Vec<Finding> {
     let mut facts = ClusterFacts { accepted, image: Some(image.clone()), ..ClusterFacts::default() };
     facts.controllers.metadata_version = image.metadata_version_or_lowest();
     facts.brokers.running = image.cluster().brokers().filter(|(_, broker)| !broker.fenced).map(|(id, _)| id).collect();
@@ -29,9 +21,6 @@ pub fn check_remaining_steps(
         let remaining = report_roll(image, [], &RollQuestion::default()).remaining;
         let restarted = image.cluster().brokers().map(|(id, _)| id).filter(|id| !remaining.contains(&id.0));
         facts.brokers.modes = restarted.map(|id| (id, BrokerMode::KRaft)).collect();
-        facts.brokers.files =
-            files.iter().filter(|file| file.config.id().is_none_or(|id| remaining.contains(&id.0))).cloned().collect();
-        facts.log_directories = compare_log_directories(image, cluster_id, &facts.brokers.files);
     }
     facts.gathered.extend([FactSource::Metadata, FactSource::Settings]);
     let mut found = check(CheckStage::Report, &facts);
@@ -84,19 +73,12 @@ mod tests {
 
     #[test]
     fn only_what_remains_is_told() {
-        let files = ["broker.id=1", "broker.id=2"].map(|id| {
-            let file = format!("{id}\nzookeeper.connect=z\n");
-            BrokerFile { name: id.to_owned(), config: kafka_config::BrokerConfig::parse(&file).unwrap() }
-        });
         let told = |state| {
-            let found = check_remaining_steps(&image(state), "c", &files, AcceptedFindings::default());
-            let all =
-                found.iter().filter(|it| it.code != Code::SettingGone || it.cause.starts_with("zookeeper.connect"));
-            all.map(|it| (it.code, it.subject.to_string())).collect::<Vec<_>>()
+            let found = check_remaining_steps(&image(state), AcceptedFindings::default());
+            found.iter().map(|it| (it.code, it.subject.to_string())).collect::<Vec<_>>()
         };
         let under_way = told(ZkMigrationState::Migration);
-        let expected =
-            [(Code::BrokerAbsent, "broker 3"), (Code::TooFewReplicas, "topic t2"), (Code::SettingGone, "broker.id=2")];
+        let expected = [(Code::BrokerAbsent, "broker 3"), (Code::TooFewReplicas, "topic t2")];
         assert_eq!(under_way, expected.map(|(code, thing)| (code, thing.to_owned())));
         assert_eq!(told(ZkMigrationState::PostMigration), under_way[..1]);
     }

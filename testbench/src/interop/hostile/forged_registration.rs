@@ -146,16 +146,15 @@ async fn ask_for_password(cluster: &TestCluster<'_>) -> Result<(), Failure> {
     let port = reserve_port()?;
     let impostor = TcpListener::bind(("127.0.0.1", port)).await.map_err(|error| Failure::failed(error.to_string()))?;
     run_while_registered(cluster, &[("PLAINTEXT", "SASL_PLAINTEXT", port)], None, async || {
-        for verb in ["check", "tool rehearse"] {
-            let (command, mut heard) = (format!("{verb} {flags}"), Vec::new());
-            let output = tokio::select! {
-                output = cluster.attempt(&command) => output?,
-                error = collect_logins(&impostor, &mut heard) => return Err(Failure::failed(error.to_string())),
-            };
-            let has_leaked = String::from_utf8_lossy(&heard).contains(PASSWORD);
-            let seen = format!("the impostor got {} bytes; {output}", heard.len());
-            run.check(&format!("`{verb}` sends no password without TLS"), !has_leaked, seen);
-        }
+        let command = format!("check {flags}");
+        let mut heard = Vec::new();
+        let output = tokio::select! {
+        output = cluster.attempt(&command) => output?,
+        error = collect_logins(&impostor, &mut heard) => return Err(Failure::failed(error.to_string())),
+        };
+        let has_leaked = String::from_utf8_lossy(&heard).contains(PASSWORD);
+        let seen = format!("the impostor got {} bytes; {output}", heard.len());
+        run.check("`check` sends no password without TLS", !has_leaked, seen);
         Ok(())
     })
     .await
@@ -186,7 +185,12 @@ async fn inject_commands(cluster: &TestCluster<'_>) -> Result<(), Failure> {
     // Names of listeners are turned into upper case, so the attack needs no command's name.
     let (listener, rack) = ("X>INJECTED;#", "\x1b[2K\n       $ forged");
     let listeners = [("PLAINTEXT", "PLAINTEXT", reserve_port()?), (listener, "PLAINTEXT", reserve_port()?)];
-    let flags = format!("--zookeeper={} --inter-broker-listener=PLAINTEXT", zookeeper.server.address());
+    let file = run.folder.join("controllers.properties");
+    Properties::new()
+        .with("inter.broker.listener.name", "PLAINTEXT")
+        .write(&file)
+        .map_err(Failure::unwritten(&file))?;
+    let flags = format!("--zookeeper={} --zookeeper-config={}", zookeeper.server.address(), file.display());
     run_while_registered(cluster, &listeners, Some(rack), async || {
         let page = format!("--plan={}", run.folder.join("plan.html").display());
         let output = cluster.attempt(&format!("check {flags} {page} --rehearse=false --json")).await?;

@@ -11,7 +11,7 @@ use metadata_core::metadata_version::MetadataVersion;
 use offline::export::{ExportRequest, plan_export, supported_version, undo_export, write_export};
 use terminal::{InterruptSignal, Shell, VerbResult};
 
-use self::report::{print_records, report, report_undone};
+use self::report::{report, report_undone};
 use crate::cli::ZooKeeperArgs;
 
 #[derive(clap::Args)]
@@ -75,10 +75,6 @@ pub struct ExportArgs {
     /// Print what would be written, and write nothing
     #[arg(long)]
     dry_run: bool,
-
-    /// Print every record as JSON, as dump-log does, with secrets redacted
-    #[arg(long, requires = "dry_run")]
-    records: bool,
 }
 
 impl ExportArgs {
@@ -130,9 +126,6 @@ pub(crate) async fn run(args: ExportArgs, shell: &Shell) -> VerbResult {
         planned = plan_export(&request, &zookeeper) => planned?,
         () = interrupt.wait_until_requested() => return Err(Failure::failed("interrupted").why("nothing was written")),
     };
-    if args.records {
-        print_records(&planned)?;
-    }
     // Not interruptible, because it is short, and can be repeated after a kill.
     let shell = shell.clone();
     let writing = move || {

@@ -4,17 +4,13 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use checks::HOW_TO_RESTORE;
-use diagnostics::{Failure, counted};
+use diagnostics::counted;
 use kafka_config::kraft_mode::removed::{SettingAdvice, advice_of_all};
 use kafka_config::kraft_mode::{format_redacted_lines, needed_at_start};
-use kafka_log::{DumpedRecord, RecordContent};
-use metadata_core::foreign_text::PrintableText;
-use metadata_core::id::Offset;
 use offline::export::{
     CombinedQuorum, ExportPlan, ExportRequest, NamedBrokers, count_records_by_type, list_cautions, list_files,
     list_metadata_dirs, propose_configs,
 };
-use offline::log_dump::record_line;
 use preflight::DirectoryConversion;
 use serde::Serialize;
 use serde_json::json;
@@ -36,24 +32,6 @@ struct SettingObject {
     setting: String,
     replacement: Option<String>,
     why: String,
-}
-
-/// Prints every record as `dump-log` does.
-pub(super) fn print_records(plan: &ExportPlan) -> Result<(), Failure> {
-    use std::io::Write as _;
-    let mut out = std::io::BufWriter::new(std::io::stdout().lock());
-    for (number, record) in plan.prepared.image.to_records().into_iter().flatten().enumerate() {
-        let mut frame = Vec::new();
-        record.encode(&mut frame).map_err(|error| Failure::failed("a record can't be written").because(&error))?;
-        // In the snapshot its header comes first.
-        let offset = Offset(i64::try_from(number).unwrap_or(i64::MAX - 1) + 1);
-        let content = Ok(RecordContent::Metadata(record));
-        let line = record_line(&DumpedRecord { offset, value_len: frame.len(), content }, false);
-        // The reader may be gone, which is not a reason to fail.
-        drop(writeln!(out, "{}", PrintableText(line)));
-    }
-    drop(out.flush());
-    Ok(())
 }
 
 /// The verb's outcome.

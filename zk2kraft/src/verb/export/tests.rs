@@ -263,7 +263,6 @@ async fn every_reason_is_told_at_once_and_nothing_is_written() {
 fn flags_that_make_no_sense_are_refused() {
     for line in [
         &["--zookeeper", "z:1"][..],
-        &["--data-dir", "d", "--records"],
         &["--data-dir", "d", "--broker-dir", "/x"],
         &["--data-dir", "d", "--broker-dir", "x=/x"],
         &["--data-dir", "d", "--broker-dir", "-1=/x"],
@@ -280,7 +279,7 @@ fn flags_that_make_no_sense_are_refused() {
     ] {
         assert!(parse(line).is_err(), "{line:?}");
     }
-    let args = parse(&["--data-dir", "d", "--broker-dir", "1=/x=y", "--dry-run", "--records"]).unwrap();
+    let args = parse(&["--data-dir", "d", "--broker-dir", "1=/x=y", "--dry-run"]).unwrap();
     assert_eq!(args.broker_dir, [(NodeId(1), PathBuf::from("/x=y"))]);
     assert_eq!(args.metadata_version, MetadataVersion::V3_9_IV0);
 }

@@ -16,7 +16,7 @@ const PAUSE: Duration = Duration::from_millis(50);
 
 /// A broker in ZooKeeper mode that wants to be the controller, until this is dropped.
 #[derive(Debug)]
-pub struct ControllerCandidate {
+pub(super) struct ControllerCandidate {
     election_task: JoinHandle<()>,
 }
 
@@ -28,7 +28,7 @@ impl Drop for ControllerCandidate {
 
 impl ControllerCandidate {
     /// Makes this broker stand for election from now on.
-    pub async fn start_candidacy(broker: NodeId, connector: &dyn ZkConnector) -> Result<Self, Failure> {
+    pub(super) async fn start_candidacy(broker: NodeId, connector: &dyn ZkConnector) -> Result<Self, Failure> {
         let session = connector.connect().await?;
         let standing = tokio::spawn(async move {
             while *session.state().borrow() == SessionState::Connected {

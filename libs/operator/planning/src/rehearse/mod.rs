@@ -10,7 +10,5 @@ mod changes;
 mod report;
 mod run;
 
-pub use self::brokers::ControllerCandidate;
 pub use self::report::{ActReport, RehearsalReport};
-pub use self::run::wait_until_in_step;
 pub use self::run::{RehearsalContext, rehearse, rehearse_checked};

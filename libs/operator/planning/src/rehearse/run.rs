@@ -304,7 +304,7 @@ impl RehearsalRun<'_> {
 }
 
 /// Returns once the controller dual-writes and ZooKeeper lacks nothing.
-pub async fn wait_until_in_step(controller: &Controller) -> Result<(), Failure> {
+async fn wait_until_in_step(controller: &Controller) -> Result<(), Failure> {
     let mut status = controller.watch();
     loop {
         let reason = {

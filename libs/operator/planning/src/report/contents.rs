@@ -71,7 +71,7 @@ impl MigrationReport {
                     .next("`zk2kraft check` writes the plan"));
             }
             ReportedStage::UnderWay | ReportedStage::Finished => {
-                report.findings = check_remaining_steps(&image, &report.cluster_id, &[], accepted);
+                report.findings = check_remaining_steps(&image, accepted);
             }
             ReportedStage::RollingBack | ReportedStage::RolledBack => {}
         }
