@@ -56,6 +56,8 @@ pub mod metadata_version;
 pub mod placement;
 pub mod producer_ids;
 pub mod projection;
+#[doc(hidden)]
+pub mod proof_topics;
 pub mod record;
 pub mod rollback;
 pub mod secret;

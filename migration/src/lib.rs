@@ -68,6 +68,6 @@ pub use fixed_voters::FixedVoters;
 pub use metadata_type::{MetadataType, NodeKind};
 pub use ports::MigrationPorts;
 pub use registrar::RegistrarReport;
-pub use runner::{DualWritePause, Migration, MigrationHandle, MigrationOptions, PRODUCER_IDS_LEFT_OUT, RetryPolicy};
+pub use runner::{DualWritePause, Migration, MigrationHandle, MigrationOptions, RetryPolicy};
 pub use status::{MigrationStatus, WaitCause, WaitReasons};
 pub use {async_trait::async_trait, fencing, metadata_core};

@@ -6,13 +6,13 @@
 //! cluster with more than [`PARTITIONS_READ_MAX`] partitions, where that takes minutes, because ZooKeeper can't read
 //! lists in batches. There, each topic's own znode and the state of its last partition, the oldest and the newest, represent the rest.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use metadata_core::error::Result;
 use zk_session::config::ZkClientConfig;
 use zk_session::{ZkAcl, ZkAclEntry, ZkConnector, ZkPermissions, ZkSession};
+use znodes::access_lists::{AccessLists, ZnodeGroup};
 use znodes::backup::ZkBackup;
 use znodes::znode::path;
 use znodes::znode::path::{BROKER_IDS, ROOTS, ZnodeKind};
@@ -38,145 +38,111 @@ const NOT_WRITTEN: [&str; 7] = [
     "/log_dir_event_notification",
 ];
 
-/// A group of znodes.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ZnodeGroup {
-    /// The path of the first one.
-    pub first: String,
-    /// How many there are, at least one.
-    pub count: usize,
+/// Reads the access list of every Kafka znode; for partitions, see [`PARTITIONS_READ_MAX`].
+///
+/// # Errors
+/// ZooKeeper can't be reached, or refuses a read.
+pub async fn read_all_lists(connector: &dyn ZkConnector, client: &ZkClientConfig) -> Result<AccessLists> {
+    read_some(connector, client, true).await
 }
 
-impl fmt::Display for ZnodeGroup {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.count {
-            0 | 1 => f.write_str(&self.first),
-            count => write!(f, "{} and {} more znodes", self.first, count - 1),
-        }
-    }
+/// Reads only the lists of the containers (for all topics, all configs and so on): a few dozen, however large the
+/// cluster is.
+///
+/// # Errors
+/// As [`read_all_lists`].
+pub async fn read_container_lists(connector: &dyn ZkConnector, client: &ZkClientConfig) -> Result<AccessLists> {
+    read_some(connector, client, false).await
 }
 
-/// A summary of the access lists of all znodes that controllers write.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct AccessLists {
-    /// The znodes that this client may not write, by the identity that may, for example `sasl:kafka`.
-    pub locked: BTreeMap<String, ZnodeGroup>,
-    /// The znodes that only an authenticated identity may write, as brokers create them with `zookeeper.set.acl`.
-    pub owned: Option<ZnodeGroup>,
-    /// Whether every client of ZooKeeper may register a broker in `/brokers/ids`.
-    pub anyone_may_register: bool,
+async fn read_some(connector: &dyn ZkConnector, client: &ZkClientConfig, contained: bool) -> Result<AccessLists> {
+    let session = connector.connect().await.map_err(connect_error)?;
+    let mut lists = AccessLists::default();
+    let mut read = add_containers(&mut lists, &session, client).await;
+    if read.is_ok() && contained {
+        read = add_contained(&mut lists, &session, client, PARTITIONS_READ_MAX).await;
+    }
+    if let Err(error) = session.close().await {
+        tracing::debug!("the session that read the access lists was not closed: {error}");
+    }
+    read.map(|()| lists)
 }
 
-impl AccessLists {
-    /// Reads the access list of every Kafka znode; for partitions, see [`PARTITIONS_READ_MAX`].
-    ///
-    /// # Errors
-    /// ZooKeeper can't be reached, or refuses a read.
-    pub async fn read(connector: &dyn ZkConnector, client: &ZkClientConfig) -> Result<Self> {
-        Self::read_some(connector, client, true).await
-    }
+async fn add_containers(lists: &mut AccessLists, session: &Arc<dyn ZkSession>, client: &ZkClientConfig) -> Result<()> {
+    let known = client_identities(client);
+    let containers = path::containers().map(|path| (path, ())).collect();
+    for_each_acl(session.as_ref(), containers, |path, (), acl| check_znode(lists, &path, &acl, &known)).await
+}
 
-    /// Reads only the lists of the containers (for all topics, all configs and so on): a few dozen, however large the
-    /// cluster is.
-    ///
-    /// # Errors
-    /// As [`Self::read`].
-    pub async fn read_containers(connector: &dyn ZkConnector, client: &ZkClientConfig) -> Result<Self> {
-        Self::read_some(connector, client, false).await
+async fn add_contained(
+    lists: &mut AccessLists,
+    session: &Arc<dyn ZkSession>,
+    client: &ZkClientConfig,
+    partitions_max: usize,
+) -> Result<()> {
+    let reader = BulkReader::new(Arc::clone(session), Arc::<ReadCounters>::default());
+    let known = client_identities(client);
+    let containers: BTreeSet<String> = path::containers().collect();
+    let children = reader.children_of(containers.iter().cloned().collect()).await?;
+    let within = containers
+        .iter()
+        .zip(children)
+        .flat_map(|(container, names)| names.into_iter().flatten().map(move |name| format!("{container}/{name}")));
+    let roots = ROOTS.iter().map(|root| (*root).to_owned());
+    // Containers are judged one by one, everything else together with what is below it.
+    let trees: BTreeSet<String> = within.chain(roots).filter(|path| !containers.contains(path)).collect();
+    let (topics, trees): (Vec<_>, Vec<_>) =
+        trees.into_iter().partition(|path| matches!(ZnodeKind::of(path), ZnodeKind::Topic(_)));
+    let partitions = reader.children_of(topics.iter().map(|topic| format!("{topic}/partitions")).collect()).await?;
+    let reads_all = partitions.iter().flatten().map(Vec::len).sum::<usize>() <= partitions_max;
+    let of_topics = topics.into_iter().zip(partitions);
+    let of_topics = of_topics.flat_map(|(topic, names)| znodes_of_topic(topic, names.unwrap_or_default(), reads_all));
+    let of_topics = of_topics.map(|path| (path, ())).collect();
+    for_each_acl(session.as_ref(), of_topics, |path, (), acl| check_znode(lists, &path, &acl, &known)).await?;
+    for some in trees.chunks(TREES_AT_ONCE) {
+        let found = reader.walk(some.to_vec(), |_| true).await?;
+        let written = found.into_keys().filter(|path| is_written(path)).map(|path| (path, ()));
+        for_each_acl(session.as_ref(), written.collect(), |path, (), acl| check_znode(lists, &path, &acl, &known))
+            .await?;
     }
+    Ok(())
+}
 
-    async fn read_some(connector: &dyn ZkConnector, client: &ZkClientConfig, contained: bool) -> Result<Self> {
-        let session = connector.connect().await.map_err(connect_error)?;
-        let mut lists = Self::default();
-        let mut read = lists.add_containers(&session, client).await;
-        if read.is_ok() && contained {
-            read = lists.add_contained(&session, client, PARTITIONS_READ_MAX).await;
-        }
-        if let Err(error) = session.close().await {
-            tracing::debug!("the session that read the access lists was not closed: {error}");
-        }
-        read.map(|()| lists)
+/// The same for a backup that was already read, access lists included.
+pub fn summarize_access_lists(backup: &ZkBackup, client: &ZkClientConfig) -> AccessLists {
+    let (mut lists, known) = (AccessLists::default(), client_identities(client));
+    backup.znodes.iter().for_each(|(path, znode)| check_znode(&mut lists, path, &znode.acl, &known));
+    lists
+}
+
+fn check_znode(lists: &mut AccessLists, path: &str, acl: &ZkAcl, known: &[(&str, &str)]) {
+    if path == BROKER_IDS {
+        let is_open = |entry: &ZkAclEntry| entry.scheme == "world" && entry.permissions.contains(ZkPermissions::CREATE);
+        lists.anyone_may_register = acl.entries().iter().any(is_open);
     }
-
-    async fn add_containers(&mut self, session: &Arc<dyn ZkSession>, client: &ZkClientConfig) -> Result<()> {
-        let known = client_identities(client);
-        let containers = path::containers().map(|path| (path, ())).collect();
-        for_each_acl(session.as_ref(), containers, |path, (), acl| self.check_znode(&path, &acl, &known)).await
+    if !is_written(path) {
+        return;
     }
-
-    async fn add_contained(
-        &mut self,
-        session: &Arc<dyn ZkSession>,
-        client: &ZkClientConfig,
-        partitions_max: usize,
-    ) -> Result<()> {
-        let reader = BulkReader::new(Arc::clone(session), Arc::<ReadCounters>::default());
-        let known = client_identities(client);
-        let containers: BTreeSet<String> = path::containers().collect();
-        let children = reader.children_of(containers.iter().cloned().collect()).await?;
-        let within = containers
-            .iter()
-            .zip(children)
-            .flat_map(|(container, names)| names.into_iter().flatten().map(move |name| format!("{container}/{name}")));
-        let roots = ROOTS.iter().map(|root| (*root).to_owned());
-        // Containers are judged one by one, everything else together with what is below it.
-        let trees: BTreeSet<String> = within.chain(roots).filter(|path| !containers.contains(path)).collect();
-        let (topics, trees): (Vec<_>, Vec<_>) =
-            trees.into_iter().partition(|path| matches!(ZnodeKind::of(path), ZnodeKind::Topic(_)));
-        let partitions = reader.children_of(topics.iter().map(|topic| format!("{topic}/partitions")).collect()).await?;
-        let reads_all = partitions.iter().flatten().map(Vec::len).sum::<usize>() <= partitions_max;
-        let of_topics = topics.into_iter().zip(partitions);
-        let of_topics =
-            of_topics.flat_map(|(topic, names)| znodes_of_topic(topic, names.unwrap_or_default(), reads_all));
-        let of_topics = of_topics.map(|path| (path, ())).collect();
-        for_each_acl(session.as_ref(), of_topics, |path, (), acl| self.check_znode(&path, &acl, &known)).await?;
-        for some in trees.chunks(TREES_AT_ONCE) {
-            let found = reader.walk(some.to_vec(), |_| true).await?;
-            let written = found.into_keys().filter(|path| is_written(path)).map(|path| (path, ()));
-            for_each_acl(session.as_ref(), written.collect(), |path, (), acl| self.check_znode(&path, &acl, &known))
-                .await?;
-        }
-        Ok(())
+    let needed = find_needed_permissions(path);
+    if !is_permitted(acl, needed, known) {
+        let writers = list_holders(acl, needed).map(name).collect::<Vec<_>>().join(", ");
+        add_znode(lists.locked.entry(writers).or_insert_with(|| begin_group(path)), path);
     }
-
-    /// The same for a backup that was already read, access lists included.
-    pub fn of(backup: &ZkBackup, client: &ZkClientConfig) -> Self {
-        let (mut lists, known) = (Self::default(), client_identities(client));
-        backup.znodes.iter().for_each(|(path, znode)| lists.check_znode(path, &znode.acl, &known));
-        lists
-    }
-
-    fn check_znode(&mut self, path: &str, acl: &ZkAcl, known: &[(&str, &str)]) {
-        if path == BROKER_IDS {
-            let is_open =
-                |entry: &ZkAclEntry| entry.scheme == "world" && entry.permissions.contains(ZkPermissions::CREATE);
-            self.anyone_may_register = acl.entries().iter().any(is_open);
-        }
-        if !is_written(path) {
-            return;
-        }
-        let needed = find_needed_permissions(path);
-        if !is_permitted(acl, needed, known) {
-            let writers = list_holders(acl, needed).map(name).collect::<Vec<_>>().join(", ");
-            self.locked.entry(writers).or_insert_with(ZnodeGroup::none).add(path);
-        }
-        if is_secure_acl(acl) {
-            self.owned.get_or_insert_with(ZnodeGroup::none).add(path);
-        }
+    if is_secure_acl(acl) {
+        add_znode(lists.owned.get_or_insert_with(|| begin_group(path)), path);
     }
 }
 
-impl ZnodeGroup {
-    fn none() -> Self {
-        Self { first: String::new(), count: 0 }
-    }
+/// A group that `path` is about to be added to.
+fn begin_group(path: &str) -> ZnodeGroup {
+    ZnodeGroup { first: path.to_owned(), count: 0 }
+}
 
-    fn add(&mut self, path: &str) {
-        if self.count == 0 || *path < *self.first {
-            path.clone_into(&mut self.first);
-        }
-        self.count += 1;
+fn add_znode(group: &mut ZnodeGroup, path: &str) {
+    if *path < *group.first {
+        path.clone_into(&mut group.first);
     }
+    group.count += 1;
 }
 
 /// The znodes at and below the path of a topic: all, or its own and the state of its last partition.
@@ -277,6 +243,8 @@ fn is_secure_acl(acl: &ZkAcl) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
+
     use kafka_config::Properties;
     use zk_session::config::ZkSettings;
     use zk_session::fake::FakeZooKeeper;
@@ -301,7 +269,7 @@ mod tests {
             let mut lists = AccessLists::default();
             let acl =
                 ZkAcl::new(vec![entry(ZkPermissions::ALL, "sasl", "kafka"), entry(permissions, "world", "anyone")]);
-            lists.check_znode(BROKER_IDS, &acl, &[]);
+            check_znode(&mut lists, BROKER_IDS, &acl, &[]);
             assert_eq!(lists.anyone_may_register, is_open, "{permissions:?}");
         }
     }
@@ -353,7 +321,7 @@ mod tests {
         };
         let (stranger, kafka) = (settings(""), settings("zookeeper.auth.sasl.file=f"));
         let judged = |znodes: &BTreeMap<_, _>, client| {
-            AccessLists::of(&ZkBackup { origin: BackupOrigin::live("x"), znodes: znodes.clone() }, client)
+            summarize_access_lists(&ZkBackup { origin: BackupOrigin::live("x"), znodes: znodes.clone() }, client)
         };
         assert_eq!(judged(&znodes, &stranger), AccessLists::default());
         znodes.extend(["/brokers/topics/new", "/config/topics/new"].map(|path| znode(path, owned())));
@@ -385,7 +353,7 @@ mod tests {
                 .connector()
                 .as_superuser();
             let mut lists = AccessLists::default();
-            lists.add_contained(&connector.connect().await.unwrap(), &client, partitions_max).await.unwrap();
+            add_contained(&mut lists, &connector.connect().await.unwrap(), &client, partitions_max).await.unwrap();
             assert_eq!(lists.owned.map(|znodes| znodes.first), is_found.then(|| state(locked)), "{partitions_max}");
         }
     }
@@ -400,7 +368,7 @@ mod tests {
             let backup = ZkBackup::parse(captured).unwrap();
             let client = ZkClientConfig::from_connect_string("z:1").unwrap();
             let connector = FakeZooKeeper::holding(&backup).connector().as_superuser();
-            assert_eq!(AccessLists::read(&connector, &client).await.unwrap(), AccessLists::of(&backup, &client));
+            assert_eq!(read_all_lists(&connector, &client).await.unwrap(), summarize_access_lists(&backup, &client));
         }
     }
 }

@@ -120,7 +120,7 @@ fn the_command_for_each_action_exists() {
         let actions = [
             ShowStatus, ShowStatusOf(path()), DumpLog(path()), TakeOver, CheckCluster, AwaitBroker, Verify, Mend, Finalize, HandOver,
             CallOffHandOver, TakeBack(path()), Migrate, CancelRollback, RollBack, RollBackWith(path()), PlanRollback, 
-            OperatorAction::accept_for(checks::Code::MessagesLost, [1, 2]), OverruleZooKeeper, ServeNoBrokers, LogInAtBrokers,
+            OperatorAction::accept_for(diagnostics::Code::MessagesLost, [1, 2]), OverruleZooKeeper, ServeNoBrokers, LogInAtBrokers,
         ];
     let required = |verb: &str| match verb {
         "controller run" => " FILE",
@@ -150,7 +150,7 @@ fn the_reference_explains_each_code_and_none_is_also_a_finding() {
     let page = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/reference/codes.md")).unwrap();
     for code in MessageCode::ALL {
         assert!(page.contains(&format!("\n| `{code}` |")), "docs/reference/codes.md has no row for {code}");
-        assert!(checks::Code::ALL.iter().all(|it| it.name() != code.name()), "{code}");
+        assert!(diagnostics::Code::ALL.iter().all(|it| it.name() != code.name()), "{code}");
     }
 }
 

@@ -18,6 +18,7 @@ use std::sync::Arc;
 use imbl::ordmap::DiffItem;
 use metadata_core::id::{KRaftLeaderEpoch, LeaderEpoch, NodeId, Offset, TopicId};
 use metadata_core::image::MetadataImage;
+use metadata_core::proof_topics::PROOF_TOPIC_PREFIX;
 use metadata_core::record::{MetadataRecord, ZkMigrationState};
 use tokio::sync::watch;
 
@@ -27,11 +28,6 @@ use super::stray_replicas::{ListingError, StrayReplicas};
 
 /// How many names are remembered. Beyond that the older half is forgotten, and brokers that have not answered it are asked.
 const NAMES_MAX: usize = 100_000;
-
-/// The name prefix of the topics with which a controller tests a broker. The rest comes from the topic's id, so that no name is used
-/// twice, and a directory that stays on a broker is never taken for a replica.
-#[doc(hidden)]
-pub const PROOF_TOPIC_PREFIX: &str = "__zk2kraft_proof_";
 
 /// Why a topic can't be created now, although the log has none of its name. The text continues "the topic can't be created:".
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

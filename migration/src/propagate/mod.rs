@@ -51,7 +51,7 @@ mod request;
 mod stray_replicas;
 
 pub use channel::{BrokerChannel, EnqueueOutcome, HostedTopics, QueueProgress, RequestReceiver};
-pub use deleted_topics::{DeletedTopics, PROOF_TOPIC_PREFIX, TopicCreationError};
+pub use deleted_topics::{DeletedTopics, TopicCreationError};
 pub(crate) use deleted_topics::{DeletionSummary, is_migrating};
 pub(crate) use departures::ReplicaDepartures;
 pub(crate) use history::follow_history;

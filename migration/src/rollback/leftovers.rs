@@ -19,12 +19,13 @@ use futures::future::join_all;
 use metadata_core::id::NodeId;
 use metadata_core::image::MetadataImage;
 use metadata_core::log::MetadataLog;
+use metadata_core::proof_topics::PROOF_TOPIC_PREFIX;
 use tokio::time::{Instant, sleep};
 
 use super::{PAUSE, RollbackPorts};
 use crate::propagate::{
-    DeletedTopics, DeletionSummary, HostedTopics, ListingError, PROOF_TOPIC_PREFIX, ReplicaDepartures, follow_history,
-    in_zookeeper_mode, is_migrating, is_running,
+    DeletedTopics, DeletionSummary, HostedTopics, ListingError, ReplicaDepartures, follow_history, in_zookeeper_mode,
+    is_migrating, is_running,
 };
 use crate::runner::MigrationHandle;
 

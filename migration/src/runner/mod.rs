@@ -30,7 +30,6 @@ use tokio::time::Instant;
 
 pub use self::handle::{DualWritePause, MigrationHandle};
 pub use self::options::{MigrationOptions, RetryPolicy};
-pub use self::order::PRODUCER_IDS_LEFT_OUT;
 
 use self::handle::{RunnerRequest, TakeoverOrder};
 use self::order::{ClaimState, OrderContext, OrderFuture};

@@ -11,7 +11,7 @@ use metadata_core::id::{NodeId, ProducerId};
 use metadata_core::image::MetadataImage;
 use metadata_core::leadership::{ClaimFollowUp, ExpectedContent, KraftLeadership};
 use metadata_core::log::{AppendRequest, MetadataLog, RECORDS_PER_BATCH_MAX};
-use metadata_core::producer_ids::ReservedRange;
+use metadata_core::producer_ids::{PRODUCER_IDS_LEFT_OUT, ReservedRange};
 use metadata_core::projection::StoreProjection;
 use metadata_core::record::{MetadataRecord, ProducerIdsRecord, VersionedRecord, ZkMigrationState};
 use metadata_core::store::{ClaimGrant, MetadataStore, StoreWriter, TransactionPart};
@@ -32,10 +32,6 @@ use crate::first_configs::TopicDisclosure;
 use crate::propagate::{BrokerChannel, DeletedTopics, in_zookeeper_mode};
 use crate::shared_settings;
 use crate::store_answers::{CopyCheck, check_claim_follow_up};
-
-/// How many producer ids the log leaves to a controller in ZooKeeper mode that may be active without our knowledge: a
-/// thousand blocks. The ids suffice for nine million million such steps.
-pub const PRODUCER_IDS_LEFT_OUT: i64 = 1_000_000;
 
 /// How often a sync takes over changes that others made in ZooKeeper before it is retried later.
 const SYNC_ATTEMPTS_MAX: u32 = 10;

@@ -137,7 +137,7 @@ pub trait ClusterFixture<'a> {
         let via = self.pick_broker()?;
         let mut partitions = self.client().read_metadata(via).await?.partitions;
         // The controllers' own topics last only for seconds.
-        partitions.retain(|it| !it.topic.starts_with(migration::propagate::PROOF_TOPIC_PREFIX));
+        partitions.retain(|it| !it.topic.starts_with(metadata_core::proof_topics::PROOF_TOPIC_PREFIX));
         // Only brokers write to these.
         partitions.retain(|it| !["__consumer_offsets", "__transaction_state"].contains(&it.topic.as_str()));
         let writes = partitions.iter().map(|it| self.client().write(via, &it.topic, it.partition, 1));

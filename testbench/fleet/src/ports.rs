@@ -63,7 +63,7 @@ impl<'a> FleetPorts<'a> {
     pub(super) fn begin(&self, brokers: &[i32]) -> Rollout<'_> {
         let route = MigrationRoute { cluster: self.fleet.brokers.cluster_id().to_owned(), ..MigrationRoute::default() };
         // Stand-ins have neither metrics nor logs.
-        let accepted = [controller::Acceptance::new(controller::Code::ClientsUnknown, '*')].into_iter().collect();
+        let accepted = [diagnostics::Acceptance::new(diagnostics::Code::ClientsUnknown, '*')].into_iter().collect();
         let restarts = RollQuestion { among: brokers.iter().copied().collect(), accepted, ..RollQuestion::default() };
         let options = RolloutOptions { restarts, within: self.fleet.patience, ..RolloutOptions::default() };
         Rollout::new(

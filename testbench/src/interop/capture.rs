@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use cluster::{ClusterSetup, InteropLab, PASSWORD_ENCODER_SECRET, ScenarioRun, TestCluster};
+use control_protocol::explain_store_error;
 use diagnostics::Failure;
 use testbed::kafka::TestedRelease;
 use workload::populate::UNCLEAN_TOPIC;
@@ -199,10 +200,10 @@ async fn wait_until_all_have(
 async fn read_stable_tree(cluster: &TestCluster<'_>, origin: &BackupOrigin) -> Result<ZkBackup, Failure> {
     let connector = cluster.zookeeper.client_config()?.connector()?;
     let read = || store_zk::backup::read_backup(connector.as_ref(), origin.clone());
-    let mut last = read().await?;
+    let mut last = read().await.map_err(explain_store_error)?;
     for _ in 0..READS_MAX {
         tokio::time::sleep(READ_PAUSE).await;
-        let present = read().await?;
+        let present = read().await.map_err(explain_store_error)?;
         if present == last {
             return Ok(present);
         }

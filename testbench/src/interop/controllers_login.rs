@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use cluster::broker_mode::SECURITY_PROTOCOLS;
 use cluster::{ClusterSetup, HOSTS, SUPER_USERS, TestCluster, enable_every_feature};
+use control_protocol::explain_store_error;
 use diagnostics::Failure;
 use kafka_config::jaas::{self, PLAIN_MODULE};
 use kafka_wire::client::{BrokerFiles, ChannelSecurity, SaslCredentials, SaslMechanism};
@@ -264,7 +265,9 @@ impl ControllersLogin {
             channel = channel.with_sasl(SaslCredentials { mechanism: SaslMechanism::Plain, user, password });
         }
         if let Some(authorities) = self.file("ca.pem") {
-            channel = channel.with_tls(&BrokerFiles { authorities, identity: None, verify_host: true })?;
+            channel = channel
+                .with_tls(&BrokerFiles { authorities, identity: None, verify_host: true })
+                .map_err(explain_store_error)?;
         }
         // Kafka's numbers: PLAINTEXT, SSL, and the two SASL protocols.
         let protocol = i16::from(self.certificates.is_some()) + if user.is_some() { 2 } else { 0 };

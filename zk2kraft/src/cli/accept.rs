@@ -1,7 +1,7 @@
 //! The one flag with which an operator goes on in spite of a finding.
 
-use checks::{Acceptance, AcceptedFindings};
 use deployment::setup::{MigrationFile, MigrationSetup};
+use diagnostics::{Acceptance, AcceptedFindings};
 
 /// `--accept`.
 #[derive(Debug, Clone, Default, clap::Args)]

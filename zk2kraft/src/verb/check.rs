@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use checks::{ClientInventory, Code};
+use checks::ClientInventory;
 use deployment::setup::MigrationSetup;
-use diagnostics::{Failure, counted};
+use diagnostics::{Code, Failure, counted};
 use planning::rehearse::{ActReport, RehearsalReport, rehearse_checked};
 use planning::report::{MigrationReport, PlanOptions, page};
 use preflight::{

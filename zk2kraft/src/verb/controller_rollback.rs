@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use control_protocol::{ControlRequest, RollbackOrder, RollbackReport, ask, operator};
+use control_protocol::{ControlRequest, RollbackOrder, RollbackReport, ask, describe_rollback, operator};
 use controller::audit::AuditLog;
 use controller::{PortInterceptor, check_nothing_to_roll_back, inspect_cluster, roll_back_on_disk};
 use data_directory::data_dir::DataDir;
@@ -12,7 +12,6 @@ use diagnostics::Failure;
 use metadata_core::rollback::RollbackStage;
 use metadata_core::shell_command;
 use rollout::give_role_back_as_accepted;
-use terminal::wording::describe_rollback;
 use terminal::{Shell, VerbOutcome, VerbResult};
 
 use super::directory;

@@ -10,35 +10,16 @@ use decisions::named_users::NamedUsers;
 use decisions::tokens::TokenSettings;
 use kafka_common::KafkaPrincipal;
 use kafka_config::address_limits::{AddressLimits, BROKERS_PREFIX, PER_IP, PER_IP_OVERRIDES};
-use kafka_config::controller_config::keys;
+use kafka_config::controller_config::{BROKER_SESSION_DEFAULT, find_ignored_settings, keys};
 use kafka_config::definitions::{ConfigDefs, RemoteStorage, inherited_by_topics};
 use kafka_config::{ConfigError, Properties};
 use kafka_wire::client::BrokerSettings;
 use kafka_wire::server::ListenerLimits;
 use kafka_wire::settings::ListenerSettings;
 
-use crate::serve::{AdminOptions, BROKER_SESSION_DEFAULT};
+use crate::serve::AdminOptions;
 
 const AUTHORIZER_CLASS: &str = "authorizer.class.name";
-
-/// The reason for settings that only a Java program can follow.
-const JAVA: &str = "they can't load Java classes";
-
-/// Settings that Kafka's controllers use, but these don't.
-const IGNORED_KEYS: [(&str, &str); 7] = [
-    ("alter.config.policy.class.name", JAVA),
-    ("client.quota.callback.class", JAVA),
-    ("connections.max.idle.ms", "idle connections are closed after ten minutes"),
-    ("connections.max.reauth.ms", "a login with a password lasts until the connection ends"),
-    ("create.topic.policy.class.name", JAVA),
-    ("max.connection.creation.rate", "the rate of new connections is not limited"),
-    ("max.connections.per.ip.overrides", "to keep hosts out, use zk2kraft.brokers.max.connections.per.ip.overrides"),
-];
-
-/// The settings in a file that have no effect here, each with the reason.
-pub fn find_ignored_settings<'a>(get: impl Fn(&str) -> Option<&'a str>) -> Vec<(&'static str, &'static str)> {
-    IGNORED_KEYS.into_iter().filter(|(key, _)| get(key).is_some_and(|value| !value.trim().is_empty())).collect()
-}
 
 /// The options for serving brokers and clients, from a file.
 #[derive(Debug, Clone)]

@@ -55,8 +55,9 @@ pub fn read(files: &[PathBuf]) -> Result<Vec<AuditEntry>, Failure> {
 /// A request in words, without any value that could be a secret; `None` if it is not recorded.
 fn describe_request(request: &ControlRequest) -> Option<String> {
     let flag = |is_set: bool, name: &str| if is_set { format!(", {name}") } else { String::new() };
-    let accepting =
-        |accepted: &checks::AcceptedFindings| String::from_iter(accepted.iter().map(|it| format!(", accepting {it}")));
+    let accepting = |accepted: &diagnostics::AcceptedFindings| {
+        String::from_iter(accepted.iter().map(|it| format!(", accepting {it}")))
+    };
     Some(match request {
         ControlRequest::Go { order } => {
             let without: String = order.without.iter().map(|id| format!(", without broker {id}")).collect();

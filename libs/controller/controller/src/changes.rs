@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use broker_service::serve::AdminOptions;
 use broker_service::write::{GATE_WAIT_MAX, MetadataWriteError, MetadataWriter};
-use control_protocol::ChangeReport;
+use control_protocol::{ChangeReport, explain_store_error};
 use data_directory::random_ids::generate_uuid;
 use decisions::elections::ClusterFitness;
 use diagnostics::{Failure, OperatorAction};
@@ -20,7 +20,7 @@ use crate::change::{ChangeContext, MetadataChange, decide, with_all_brokers};
 
 /// The epoch in which this controller may append, provided that the log may be changed.
 pub(crate) async fn check_ready(log: &dyn MetadataLog) -> Result<KRaftLeaderEpoch, Failure> {
-    let leader = log.wait_for_leadership(None).await?;
+    let leader = log.wait_for_leadership(None).await.map_err(explain_store_error)?;
     if !leader.active {
         let who = leader.leader.map_or_else(|| "no controller".to_owned(), |id| format!("controller {id}"));
         return Err(Failure::failed("this controller can't make changes")
@@ -127,7 +127,7 @@ pub(crate) fn writes_closed_failure() -> Failure {
 /// The failure of an append, which says so if the change may have been made.
 pub(crate) fn append_failure(error: Error) -> Failure {
     let unknown = error.outcome() == WriteOutcome::Unknown;
-    let failure = Failure::from(error);
+    let failure = explain_store_error(error);
     if unknown {
         failure
             .while_doing("it is not known whether the change was made")

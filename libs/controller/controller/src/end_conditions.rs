@@ -3,8 +3,7 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use checks::AcceptedFindings;
-use diagnostics::NextStep;
+use diagnostics::{AcceptedFindings, NextStep};
 use metadata_core::image::MetadataImage;
 use migration::finalization::{FinalizationCheck, FinalizeOptions};
 use parking_lot::Mutex;

@@ -33,8 +33,6 @@ mod startup;
 mod takeover;
 mod zookeeper_store;
 
-pub use checks::Code;
-pub use checks::{Acceptance, AcceptedFindings};
 pub use control_protocol::roll::{RestartBaseline, RollDirection, RollQuestion, RollReport, RollStage};
 pub use control_protocol::verdict::{ClientFault, ClientVerdict};
 pub use control_protocol::{
@@ -48,6 +46,8 @@ pub use data_directory::data_dir::{DataDir, DirectoryHold};
 pub use data_directory::hand_over;
 pub use data_directory::on_disk::LogOnDisk;
 pub use diagnostics as failure;
+pub use diagnostics::Code;
+pub use diagnostics::{Acceptance, AcceptedFindings};
 pub use kafka_config::controller_config::ControllerConfig;
 
 pub use self::compare::ComparisonDetail;

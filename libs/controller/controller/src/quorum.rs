@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use control_protocol::{MemberReport, QuorumReport};
+use control_protocol::{MemberReport, QuorumReport, explain_store_error};
 use diagnostics::{Failure, OperatorAction};
 use metadata_core::error::{Error, ErrorKind, WriteOutcome};
 use metadata_core::id::NodeId;
@@ -80,7 +80,7 @@ pub(crate) fn explain_missing_leader(status: &QuorumStatus) -> Option<String> {
 /// Another controller leads, which is named, or there has been no leader for too long, with the reason.
 pub(crate) async fn wait_until_active(log: &dyn QuorumLog) -> Result<(), Failure> {
     let waiting = async {
-        let mut now = log.wait_for_leadership(None).await?;
+        let mut now = log.wait_for_leadership(None).await.map_err(explain_store_error)?;
         loop {
             if now.active {
                 return Ok(());
@@ -89,7 +89,7 @@ pub(crate) async fn wait_until_active(log: &dyn QuorumLog) -> Result<(), Failure
             if let Some(leader) = now.leader.filter(|leader| *leader != log.node_id()) {
                 return Err(not_leader_failure(leader, &log.quorum()));
             }
-            now = log.wait_for_leadership(Some(now)).await?;
+            now = log.wait_for_leadership(Some(now)).await.map_err(explain_store_error)?;
         }
     };
     match timeout(LEADER_WITHIN, waiting).await {
@@ -107,7 +107,7 @@ pub(crate) async fn wait_until_active(log: &dyn QuorumLog) -> Result<(), Failure
 /// # Errors
 /// As [`wait_until_active`].
 pub(crate) async fn wait_until_leading(log: &dyn QuorumLog) -> Result<bool, Failure> {
-    let now = log.wait_for_leadership(None).await?;
+    let now = log.wait_for_leadership(None).await.map_err(explain_store_error)?;
     if log.is_sealed() && now.leader == Some(log.node_id()) {
         return Ok(now.active);
     }
@@ -125,7 +125,7 @@ fn not_leader_failure(leader: NodeId, quorum: &QuorumStatus) -> Failure {
 /// The failure of a change of the members, which may have happened all the same.
 pub(crate) fn explain_membership_failure(error: Error) -> Failure {
     let (kind, outcome) = (error.kind(), error.outcome());
-    let failure = Failure::from(error);
+    let failure = explain_store_error(error);
     if outcome == WriteOutcome::Unknown {
         return failure.while_doing("it is not known whether the members were changed").next_by(
             OperatorAction::ShowStatus,

@@ -12,10 +12,10 @@ use std::time::Duration;
 use broker_registry::{controllers_with_other_settings, watched_czxid};
 use broker_service::channel::SettingsRules;
 use checks::{
-    AcceptedFindings, BrokerMode, CheckStage, ClusterFacts, Code, ControllerFacts, FactSource, Finding, Severity,
-    check, check_part, group_findings,
+    BrokerMode, CheckStage, ClusterFacts, ControllerFacts, FactSource, Finding, check, check_part, group_findings,
+    refuse,
 };
-use diagnostics::{Failure, NextStep, OperatorAction, refuse};
+use diagnostics::{AcceptedFindings, Code, Failure, NextStep, OperatorAction, Severity};
 use futures::future::join_all;
 use kafka_config::cluster_settings::ClusterSettings;
 use kafka_config::{BrokerRelease, ProtocolVersion};

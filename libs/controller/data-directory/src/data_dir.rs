@@ -7,6 +7,7 @@ use std::os::unix::fs::{DirBuilderExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use control_protocol::explain_store_error;
 use diagnostics::{Failure, OperatorAction, run_blocking};
 use fencing::{FixedQuorum, QuorumIdentity, QuorumMembership};
 use kafka_log::DirectoryLock;
@@ -63,7 +64,7 @@ impl DataDir {
                 }
                 _ => "run this as the user who runs the controller, or fix the problem",
             };
-            Failure::from(error).next(step)
+            explain_store_error(error).next(step)
         })?;
         let Some(properties) = properties else { return Ok(None) };
         let directory_id = properties.directory_id.ok_or_else(|| {
@@ -71,7 +72,7 @@ impl DataDir {
                 .why("it was formatted by an old version of Kafka")
                 .next("use a new data directory")
         })?;
-        let log_id = KraftLog::log_id_in(path).map_err(Failure::from)?.unwrap_or(directory_id);
+        let log_id = KraftLog::log_id_in(path).map_err(explain_store_error)?.unwrap_or(directory_id);
         Ok(Some(Self {
             path: path.to_owned(),
             node_id: properties.node_id,
@@ -124,7 +125,7 @@ impl DataDir {
         create_private_dir(path)?;
         KraftLog::format(path, node_id, cluster_id, metadata_version).map_err(|error| {
             describe_holder(path)
-                .unwrap_or_else(|| Failure::from(error).while_doing(format!("can't format {}", path.display())))
+                .unwrap_or_else(|| explain_store_error(error).while_doing(format!("can't format {}", path.display())))
         })?;
         let made = Self::read(path)?.ok_or_else(|| {
             Failure::failed(format!("{} was formatted, but has no meta.properties", path.display()))
@@ -172,7 +173,9 @@ impl DirectoryHold {
             return Ok(Self { _lock: None });
         }
         let taken = DirectoryLock::take(path);
-        Ok(Self { _lock: Some(taken.map_err(|error| describe_holder(path).unwrap_or_else(|| Failure::from(error)))?) })
+        Ok(Self {
+            _lock: Some(taken.map_err(|error| describe_holder(path).unwrap_or_else(|| explain_store_error(error)))?),
+        })
     }
 }
 
@@ -212,7 +215,7 @@ fn unusable(path: &Path, error: &io::Error) -> Failure {
 }
 
 fn refuse_foreign_content(path: &Path) -> Result<(), Failure> {
-    match KraftLog::foreign_content(path).map_err(Failure::from)? {
+    match KraftLog::foreign_content(path).map_err(explain_store_error)? {
         None => Ok(()),
         Some(name) => Err(Failure::failed(format!("{} is not a data directory", path.display()))
             .why(format!("it has no meta.properties, and it holds {name}"))

@@ -7,6 +7,7 @@ use std::fs;
 use std::io::{Read as _, Seek as _, SeekFrom};
 use std::path::{Path, PathBuf};
 
+use control_protocol::explain_store_error;
 use diagnostics::{Failure, OperatorAction, run_blocking};
 use kafka_log::batch::RecordBatch;
 pub use kafka_log::layout::PARTITION_DIR;
@@ -61,8 +62,8 @@ impl LogOnDisk {
         let mut wanted = at.map(|at| (at, (end.end_offset == at).then(|| loader.image().clone())));
         let (mut damage, mut epochs) = (None, Vec::new());
         if list_segments(&dir).is_ok_and(|bases| !bases.is_empty()) {
-            for item in LogDump::open(&dir).map_err(Failure::from)? {
-                let batch = match item.map_err(Failure::from)? {
+            for item in LogDump::open(&dir).map_err(explain_store_error)? {
+                let batch = match item.map_err(explain_store_error)? {
                     DumpItem::Batch(batch) => batch,
                     DumpItem::Damage(found) => {
                         damage = Some(found);
@@ -106,7 +107,11 @@ impl LogOnDisk {
 
     /// Opens the segments again, at their first batch.
     pub(crate) fn open_cursor(&self) -> Result<BatchCursor, Failure> {
-        Ok(BatchCursor { dump: LogDump::open(&self.partition_dir)?, next: Offset::ZERO, end: self.end.end_offset })
+        Ok(BatchCursor {
+            dump: LogDump::open(&self.partition_dir).map_err(explain_store_error)?,
+            next: Offset::ZERO,
+            end: self.end.end_offset,
+        })
     }
 
     /// The log's epochs and its end.
@@ -129,7 +134,9 @@ impl BatchCursor {
         let until = Offset(from.0.saturating_add(records_max.max(1).try_into().unwrap_or(i64::MAX))).min(self.end);
         let mut batches = Vec::new();
         while self.next < until {
-            let Some(DumpItem::Batch(batch)) = self.dump.next().transpose()? else { break };
+            let Some(DumpItem::Batch(batch)) = self.dump.next().transpose().map_err(explain_store_error)? else {
+                break;
+            };
             self.next = batch.header.end_offset();
             if batch.header.base_offset >= from {
                 batches.push(LogBatch {
@@ -210,8 +217,8 @@ fn load_newest_snapshot(dir: &Path, at: Option<Offset>) -> Result<MetadataImage,
     let empty = MetadataImage::empty();
     let mut delta = MetadataDelta::new(&empty);
     let mut time = TimestampMs(0);
-    for item in LogDump::open(&path).map_err(Failure::from)? {
-        let batch = match item.map_err(Failure::from)? {
+    for item in LogDump::open(&path).map_err(explain_store_error)? {
+        let batch = match item.map_err(explain_store_error)? {
             DumpItem::Batch(batch) => batch,
             DumpItem::Damage(damage) => {
                 return Err(Failure::damaged(format!("the snapshot {} can't be read", path.display()))

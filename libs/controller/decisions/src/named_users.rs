@@ -10,12 +10,9 @@
 
 use std::collections::BTreeSet;
 
-use kafka_common::KafkaPrincipal;
+use kafka_common::{KafkaPrincipal, LOGIN_PRINCIPAL_TYPE};
 
 use super::authorize::{AclAction, Operation, ResourceType};
-
-/// The type of a principal that has only the name of its login, because a principal builder might have given it another.
-pub const LOGIN: &str = "Login";
 
 /// The topics that a broker in KRaft mode creates in its own name.
 const INTERNAL_TOPICS: [&str; 2] = ["__consumer_offsets", "__transaction_state"];
@@ -34,7 +31,7 @@ pub struct NamedUsers {
 impl NamedUsers {
     /// Whether only a Java class could say what `who` may do.
     pub fn is_in_charge_of(&self, who: &KafkaPrincipal) -> bool {
-        self.has_foreign_authorizer || who.kind == LOGIN
+        self.has_foreign_authorizer || who.kind == LOGIN_PRINCIPAL_TYPE
     }
 
     /// Whether `who` may do this; `None` if the access control entries decide.
@@ -50,7 +47,7 @@ impl NamedUsers {
 
 /// The principal of a client that has logged in as `who` at a listener with a principal builder.
 pub fn as_login(who: &KafkaPrincipal) -> KafkaPrincipal {
-    KafkaPrincipal { kind: LOGIN.to_owned(), name: who.name.clone() }
+    KafkaPrincipal { kind: LOGIN_PRINCIPAL_TYPE.to_owned(), name: who.name.clone() }
 }
 
 #[cfg(test)]

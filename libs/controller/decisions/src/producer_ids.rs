@@ -3,9 +3,8 @@
 use kafka_common::KafkaError;
 use metadata_core::id::{BrokerEpoch, NodeId, ProducerId};
 use metadata_core::image::MetadataImage;
-use metadata_core::producer_ids::ReservedRange;
+use metadata_core::producer_ids::{PRODUCER_IDS_LEFT_OUT, ReservedRange};
 use metadata_core::record::{ProducerIdsRecord, ZkMigrationState};
-use migration::PRODUCER_IDS_LEFT_OUT;
 
 use super::ControllerResult;
 

@@ -19,8 +19,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use metadata_core::id::{LeaderEpoch, NodeId, PartitionEpoch, PartitionId, TopicId};
 use metadata_core::image::{ConfigResource, MetadataImage, PartitionRegistration, TopicPartition};
+use metadata_core::proof_topics::{PROOF_TOPIC_PREFIX, proof_topics};
 use metadata_core::record::{MetadataRecord, PartitionRecord, RemoveTopicRecord, TopicRecord};
-use migration::propagate::PROOF_TOPIC_PREFIX;
 
 use super::ControllerResult;
 use super::elections::ClusterFitness;
@@ -123,12 +123,6 @@ fn create_proof_topic(image: &MetadataImage, topic_id: TopicId, pairs: &[(NodeId
         })
     });
     topic.into_iter().chain(partitions).collect()
-}
-
-/// The topics that prompts have created, under this leader or an earlier one.
-pub fn proof_topics(image: &MetadataImage) -> impl Iterator<Item = TopicId> {
-    let from_prefix = image.topics().iter_by_name().skip_while(|(name, _)| name.as_ref() < PROOF_TOPIC_PREFIX);
-    from_prefix.take_while(|(name, _)| name.starts_with(PROOF_TOPIC_PREFIX)).map(|(_, id)| id)
 }
 
 /// Deletes the topics of prompts, except those in which one of the `awaited` brokers has yet to ask for its follower.

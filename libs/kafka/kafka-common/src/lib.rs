@@ -7,6 +7,6 @@ mod retriable;
 mod scram_hash;
 
 pub use error::{ApiError, KafkaError};
-pub use principal::{KafkaPrincipal, NoPrincipal};
+pub use principal::{KafkaPrincipal, LOGIN_PRINCIPAL_TYPE, NoPrincipal};
 pub use retriable::is_retriable;
 pub use scram_hash::ScramHash;

@@ -6,6 +6,9 @@ use std::str::FromStr;
 /// The only type of principal in Apache Kafka itself.
 const USER: &str = "User";
 
+/// The type of a principal that has only the name of its login, because a principal builder might have given it another.
+pub const LOGIN_PRINCIPAL_TYPE: &str = "Login";
+
 /// A principal: `User:alice`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct KafkaPrincipal {

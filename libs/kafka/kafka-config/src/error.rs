@@ -1,5 +1,6 @@
 //! Why a configuration can't be used.
 
+use diagnostics::Failure;
 use thiserror::Error;
 
 /// A configuration that can't be used: the key or file, the reason, and what to do. It never contains a secret.
@@ -11,5 +12,11 @@ impl ConfigError {
     /// An error with this text.
     pub fn new(message: impl std::fmt::Display) -> Self {
         Self(message.to_string())
+    }
+}
+
+impl From<ConfigError> for Failure {
+    fn from(error: ConfigError) -> Self {
+        Self::failed(error.to_string()).next("check ZooKeeper's address, and the file with the settings for it")
     }
 }

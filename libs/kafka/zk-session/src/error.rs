@@ -3,6 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
+use diagnostics::{CHECK_CREDENTIALS, Failure};
 use thiserror::Error;
 
 /// A code by which the server itself refused a request: nothing of it was applied, nor will be.
@@ -186,4 +187,29 @@ pub enum ConnectError {
     /// The configuration can't be used.
     #[error("{0}")]
     Config(String),
+}
+
+impl From<ConnectError> for Failure {
+    fn from(error: ConnectError) -> Self {
+        let failure = Self::failed("can't open a ZooKeeper session").because(&error);
+        match error {
+            ConnectError::Unreachable { .. } => {
+                failure.next("check that the servers run and that their address is right")
+            }
+            ConnectError::NoChroot { .. } => {
+                failure.next("take the chroot from the brokers' zookeeper.connect, after the last server")
+            }
+            _ => failure.next("check the credentials, the TLS settings and the servers in the configuration file"),
+        }
+    }
+}
+
+impl From<ZkError> for Failure {
+    fn from(error: ZkError) -> Self {
+        let failure = Self::failed("a ZooKeeper request failed").because(&error);
+        match error.code() {
+            Some(ZkCode::NoAuth | ZkCode::InvalidAcl) => failure.next(CHECK_CREDENTIALS),
+            _ => failure.next("check the log of the ZooKeeper server, then try again"),
+        }
+    }
 }

@@ -5,7 +5,9 @@
 //! - [`project`] converts an image, or a change of it, to operations on znodes.
 //! - [`compare`] decides which differences between two trees matter.
 //! - [`backup`] is a whole tree as a file.
+//! - [`access_lists`] summarizes who may write it.
 
+pub mod access_lists;
 pub mod backup;
 pub mod compare;
 pub mod import;

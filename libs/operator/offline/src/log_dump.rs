@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use control_protocol::explain_store_error;
 use data_directory::on_disk::is_torn_end;
 use diagnostics::Failure;
 use kafka_log::{
@@ -53,10 +54,10 @@ pub fn dump_log(path: &Path, show_secrets: bool, is_held: bool, out: &mut impl W
         drop(writeln!(out, "{}", PrintableText(line)));
     };
     let items = LogDump::open(path).map_err(|error| {
-        Failure::from(error).next("name a data directory, its __cluster_metadata-0, or a file of it")
+        explain_store_error(error).next("name a data directory, its __cluster_metadata-0, or a file of it")
     })?;
     for item in items {
-        match item.map_err(|error| Failure::from(error).next("check the path and its permissions"))? {
+        match item.map_err(|error| explain_store_error(error).next("check the path and its permissions"))? {
             DumpItem::Batch(batch) => {
                 counts.batches += 1;
                 line(batch_line(&batch));

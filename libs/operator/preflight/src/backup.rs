@@ -4,7 +4,8 @@ use std::fs;
 use std::path::Path;
 use std::sync::Arc;
 
-use diagnostics::{Failure, zookeeper_read_failure};
+use control_protocol::zookeeper_read_failure;
+use diagnostics::Failure;
 use kafka_config::Properties;
 use zk_session::config::{PasswordEncoderSettings, ZkSettings};
 use zk_session::fake::FakeZooKeeper;

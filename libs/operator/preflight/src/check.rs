@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use checks::{AcceptedFindings, BrokerFile, Code, ControllerFacts, Finding, MigrationProcedure, check_all};
+use checks::{BrokerFile, ControllerFacts, Finding, MigrationProcedure, check_all};
 use controller::{describe_controllers, read_client_security};
 use deployment::setup::MigrationSetup;
-use diagnostics::Failure;
+use diagnostics::{AcceptedFindings, Code, Failure};
 use kafka_config::BrokerConfig;
 use kafka_wire::client::ChannelSecurity;
 use metadata_core::id::NodeId;

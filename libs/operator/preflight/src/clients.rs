@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use checks::{ClientInventory, ClusterFacts, CoordinatedGroups, MissingFact};
-use diagnostics::counted;
+use checks::{ClientInventory, ClusterFacts, CoordinatedGroups};
+use diagnostics::{MissingFact, counted};
 use futures::future::join_all;
 use kafka_wire::client::{BrokerConnection, ChannelSecurity, describe_groups, list_groups};
 use kafka_wire::error::ChannelError;

@@ -247,7 +247,7 @@ async fn find_installations(file: &mut MigrationFile) -> Vec<String> {
         format!(
             "no systemd service was found for {} ({}): add commands to {FILE_NAME}, as in docs/guides/machines.md",
             counted(others.len(), "broker"),
-            rollout::wording::ids(others.iter().copied())
+            diagnostics::ids(others.iter().copied())
         )
     }));
     if let Some(id) = served.first()

@@ -8,6 +8,7 @@ use std::time::Duration;
 use checks::{
     BrokerFile, ClusterFacts, ControllerFacts, ControllerRoleHolder, FactSource, MarkerState, MigrationProcedure,
 };
+use control_protocol::explain_store_error;
 use controller::{ClusterSummary, check_topic_config, find_stuck_deletions, gather_start_facts, inspect_cluster};
 use diagnostics::{CHECK_CREDENTIALS, Failure};
 use fencing::QuorumIdentity;
@@ -21,12 +22,13 @@ use metadata_core::error::{Error, ErrorKind};
 use metadata_core::id::{NodeId, Position, TimestampMs};
 use metadata_core::image::{MetadataDelta, MetadataImage};
 use metadata_core::store::MetadataStore as _;
-use store_zk::access_lists::AccessLists;
+use store_zk::access_lists::read_all_lists;
 use store_zk::{ZkStore, ZkStoreOptions};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use zk_session::ZkConnector;
 use zk_session::config::{PasswordEncoderSettings, ZkSettings};
+use znodes::access_lists::AccessLists;
 use znodes::import::{ImportError, ImportProblem};
 use znodes::znode::path;
 use znodes::znode::topic::TopicZnode;
@@ -58,7 +60,7 @@ fn explain_read_error(error: Error) -> Failure {
         ErrorKind::Unauthorized => CHECK_CREDENTIALS,
         _ => "check the log of the ZooKeeper server, then run the same command again",
     };
-    Failure::from(error).while_doing("can't read ZooKeeper's metadata").next(step)
+    explain_store_error(error).while_doing("can't read ZooKeeper's metadata").next(step)
 }
 
 /// Gathers the facts for all rules. `security` is for the connections to brokers.
@@ -88,7 +90,7 @@ pub async fn gather(
 }
 
 async fn read_access_lists(zookeeper: &ZooKeeperTarget) -> Result<AccessLists, Failure> {
-    AccessLists::read(zookeeper.connector.as_ref(), &zookeeper.settings.client).await.map_err(explain_read_error)
+    read_all_lists(zookeeper.connector.as_ref(), &zookeeper.settings.client).await.map_err(explain_read_error)
 }
 
 /// Gathers only the facts whose cost does not grow with the number of partitions.

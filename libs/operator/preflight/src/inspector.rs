@@ -1,11 +1,11 @@
 //! ZooKeeper and the brokers' listeners, as the operator's machine reaches them.
 
 use async_trait::async_trait;
-use checks::{CheckStage, Code, ControllerRoleHolder, MarkerState, check, group_findings};
+use checks::{CheckStage, ControllerRoleHolder, MarkerState, check, group_findings};
 use chrono::Utc;
 use controller::inspect_cluster;
 use deployment::setup::MigrationSetup;
-use diagnostics::Failure;
+use diagnostics::{Code, Failure};
 use restart_control::roll::list_lagging_brokers;
 use rollout::port::{CheckVerdict, ClusterInspector, ZooKeeperHealth, ZooKeeperState};
 

@@ -1,8 +1,9 @@
 //! What is left to do in a migration that is under way or over. The controllers' log has all of it, so there may be no
 //! ZooKeeper any more.
 
-use checks::{AcceptedFindings, BrokerMode, CheckStage, ClusterFacts, Code, FactSource, Finding, check};
+use checks::{BrokerMode, CheckStage, ClusterFacts, FactSource, Finding, check};
 use control_protocol::roll::RollQuestion;
+use diagnostics::{AcceptedFindings, Code};
 use metadata_core::image::MetadataImage;
 use metadata_core::record::ZkMigrationState;
 use restart_control::roll::report_roll;

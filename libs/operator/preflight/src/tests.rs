@@ -2,9 +2,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use checks::{
-    BrokerFile, ClusterFacts, Code, ControllerFacts, Finding, MigrationProcedure, Severity, check_all, group_findings,
-};
+use checks::{BrokerFile, ClusterFacts, ControllerFacts, Finding, MigrationProcedure, check_all, group_findings};
+use diagnostics::{Code, Severity};
 use kafka_config::controller_config::QuorumConfig;
 use kafka_config::{BrokerConfig, Properties};
 use kafka_wire::client::{BrokerSettings, ChannelSecurity};

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use checks::{BrokerFacts, Finding, FindingGroup, Severity, group_findings};
+use checks::{BrokerFacts, Finding, FindingGroup, group_findings};
 use deployment::setup::MigrationFolder;
-use diagnostics::Failure;
 use diagnostics::counted;
+use diagnostics::{Failure, Severity};
 
 use crate::CheckResults;
 

@@ -4,7 +4,7 @@
 
 use std::path::Path;
 
-use checks::Code;
+use diagnostics::Code;
 use preflight::{CheckRequest, CheckSummary, backup, check_cluster};
 
 const CAPTURED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../kafka/znodes/testdata/captured/kafka-3.9.2.jsonl");

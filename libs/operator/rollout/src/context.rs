@@ -4,8 +4,7 @@ use std::cell::RefCell;
 use std::time::Duration;
 
 use control_protocol::roll::RollQuestion;
-use controller::{AcceptedFindings, Code};
-use diagnostics::Failure;
+use diagnostics::{AcceptedFindings, Code, Failure};
 use futures::FutureExt as _;
 use futures::stream::{self, StreamExt as _};
 use metadata_core::id::NodeId;

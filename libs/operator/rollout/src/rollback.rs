@@ -1,8 +1,7 @@
 //! Walks the stages backwards.
 
-use checks::{Acceptance, Code};
 use control_protocol::roll::{RollDirection, RollQuestion, refuse_concurrent_restart};
-use diagnostics::Failure;
+use diagnostics::{Acceptance, Code, Failure};
 use metadata_core::id::NodeId;
 use tokio::time::{Instant, sleep};
 

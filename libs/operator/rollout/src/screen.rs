@@ -2,14 +2,14 @@
 
 use control_protocol::StatusReport;
 use control_protocol::roll::RollDirection;
-use diagnostics::Failure;
+use diagnostics::{Failure, labelled_lines};
 use metadata_core::id::NodeId;
 use metadata_core::message_code::MessageCode;
 
 use crate::broker_file::find_ignored_edits;
 use crate::port::{ControllerState, DataDirState};
 use crate::stages::list_stages;
-use crate::wording::{advise_on_absent_broker, advise_on_replaced_file, find_objection, labelled_lines};
+use crate::wording::{advise_on_absent_broker, advise_on_replaced_file, find_objection};
 use crate::{ClusterSurvey, Rollout, StageName};
 
 /// Where the lines below a stage begin.

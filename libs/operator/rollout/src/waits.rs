@@ -2,10 +2,8 @@
 
 use std::time::Duration;
 
-use diagnostics::Failure;
+use diagnostics::{Failure, format_duration};
 use tokio::time::Instant;
-
-use crate::wording::format_duration;
 
 /// The pause between two looks at the machines.
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_secs(1);

@@ -1,11 +1,10 @@
 //! Texts that the stages share with the single steps. Pure.
 
 use std::fmt::Display;
-use std::time::Duration;
 
-use control_protocol::{BrokerModes, FinalizeChecks, GoReport};
-use controller::{Acceptance, Code};
-use diagnostics::Failure;
+use checks::format_acceptances;
+use control_protocol::{FinalizeChecks, GoReport, describe_modes};
+use diagnostics::{Acceptance, Code, Failure};
 
 use crate::broker_file::find_ignored_edits;
 use crate::port::BrokerState;
@@ -21,44 +20,12 @@ pub(crate) const GO_BACK_BY_HAND: &str = "go back as in docs/guides/going-back.m
 
 /// The flag that accepts a finding for each of these things.
 pub fn format_accept_flag(code: Code, things: impl IntoIterator<Item: Display>) -> String {
-    Acceptance::format_flag(&Vec::from_iter(things.into_iter().map(|it| Acceptance::new(code, it))))
+    format_acceptances(&Vec::from_iter(things.into_iter().map(|it| Acceptance::new(code, it))))
 }
 
 /// The way back past brokers that can't be returned.
 pub(crate) fn advise_on_leaving_behind(ids: impl IntoIterator<Item: Display>) -> String {
     format!("or leave it behind, with {}", format_accept_flag(Code::BrokerLeftBehind, ids))
-}
-
-/// A duration with its two largest units, rounded down: `45 s`, `2 min 30 s`, `2 h 5 min`.
-pub fn format_duration(duration: Duration) -> String {
-    let seconds = duration.as_secs();
-    match (seconds / 3600, seconds / 60 % 60, seconds % 60) {
-        (0, 0, seconds) => format!("{seconds} s"),
-        (0, minutes, 0) => format!("{minutes} min"),
-        (0, minutes, seconds) => format!("{minutes} min {seconds} s"),
-        (hours, minutes, _) => format!("{hours} h {minutes} min"),
-    }
-}
-
-/// The lines of a text, for example a server's log: the first one after `label`, and the others indented under it.
-pub fn labelled_lines(label: &str, text: &str) -> Vec<String> {
-    let starts = std::iter::once(label).chain(std::iter::repeat("       "));
-    starts.zip(text.trim_end().split('\n')).map(|(start, line)| format!("{start}{line}")).collect()
-}
-
-/// Ids with commas between them, or "none".
-pub fn ids(ids: impl Iterator<Item = i32>) -> String {
-    let ids: Vec<_> = ids.map(|id| id.to_string()).collect();
-    if ids.is_empty() { "none".to_owned() } else { ids.join(", ") }
-}
-
-/// For example "1 of 3 brokers in KRaft mode; still to be restarted: 1, 2"; `None` if no broker is registered.
-pub fn describe_modes(modes: &BrokerModes) -> Option<String> {
-    let (done, all) = (modes.in_kraft_mode.len(), modes.in_kraft_mode.len() + modes.remaining.len());
-    let lists = [("still to be restarted", &modes.remaining), ("down or starting", &modes.fenced)];
-    let lists = lists.into_iter().filter(|(_, brokers)| !brokers.is_empty());
-    let lists: String = lists.map(|(what, brokers)| format!("; {what}: {}", ids(brokers.iter().copied()))).collect();
-    (all > 0).then(|| format!("{done} of {all} brokers in KRaft mode{lists}"))
 }
 
 /// What an operator should know before a takeover, a line for each.

@@ -2,7 +2,7 @@
 
 #![cfg(test)]
 
-use diagnostics::{Failure, OperatorAction};
+use diagnostics::{Failure, OperatorAction, failure_of_object};
 use serde_json::Value;
 use terminal::wording::*;
 

@@ -8,10 +8,10 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use broker_service::settings::ServingSettings;
-use decisions::authorize::AclAuthorizer;
+use diagnostics::{AcceptedFindings, MissingFact};
 use kafka_common::KafkaPrincipal;
 use kafka_config::cluster_settings::ClusterSettings;
+use kafka_config::controller_config::BROKER_SESSION_DEFAULT;
 use kafka_config::kraft_mode::{PluginClass, TargetRelease};
 use kafka_config::{BrokerConfig, BrokerRelease, ProtocolVersion, SecurityProtocol};
 use kafka_wire::client::{BrokerSettings, GroupMembers, ListedGroup, PartitionName, SettingsDenied};
@@ -21,10 +21,10 @@ use metadata_core::brokers::BrokerPresence;
 use metadata_core::id::{NodeId, Offset};
 use metadata_core::image::MetadataImage;
 use metadata_core::metadata_version::MetadataVersion;
-use store_zk::access_lists::AccessLists;
+use znodes::access_lists::AccessLists;
 use znodes::import::{ImportProblem, ImportWarning};
 
-use crate::{AcceptedFindings, ClientSoftware, FindingSubject};
+use crate::{ClientSoftware, FindingSubject};
 
 /// Everything that is known of a cluster and its controllers.
 #[derive(Debug, Clone, Default)]
@@ -156,8 +156,8 @@ pub struct ControllerFacts {
     /// Whether `User:ANONYMOUS` is a super user at the brokers, by that file or because the operator has accepted
     /// `super.users` by name.
     pub is_anonymous_super_user_at_brokers: bool,
-    /// Their authorizer, if they have one.
-    pub authorizer: Option<AclAuthorizer>,
+    /// The super users of their authorizer; `None` if they have no authorizer.
+    pub super_users: Option<BTreeSet<KafkaPrincipal>>,
     /// Whether the file has `authorizer.class.name`, perhaps without a value.
     pub names_authorizer: bool,
     /// The user as which Kafka's controllers will log in at each other, or why there is none; `None` if that is not
@@ -179,7 +179,7 @@ impl Default for ControllerFacts {
             procedure: MigrationProcedure::default(),
             metadata_version: MetadataVersion::LATEST_PRODUCTION,
             target: TargetRelease::default(),
-            broker_session: ServingSettings::default().broker_session,
+            broker_session: BROKER_SESSION_DEFAULT,
             inter_broker_listener: None,
             relays: BTreeMap::new(),
             own_listener: "CONTROLLER".to_owned(),
@@ -195,7 +195,7 @@ impl Default for ControllerFacts {
             unprotected_peer_addresses: BTreeSet::new(),
             file: BrokerSettings::default(),
             broker_file: ClusterSettings::default(),
-            authorizer: None,
+            super_users: None,
             names_authorizer: false,
             principal: None,
             uncertified_host: None,
@@ -563,16 +563,4 @@ pub enum MachineFault {
     ClosedPort(String),
     /// This could not be tried, with the reason.
     NotChecked(String),
-}
-
-/// Why something about a cluster could not be found out, for example "the broker is not running".
-#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize, thiserror::Error)]
-#[error("{0}")]
-pub struct MissingFact(String);
-
-impl MissingFact {
-    /// An error with this reason.
-    pub fn new(reason: impl std::fmt::Display) -> Self {
-        Self(reason.to_string())
-    }
 }

@@ -7,7 +7,8 @@
 //! The rules serve the program and `controller`, so only the types that a controller's options name are documented.
 //!
 //! ```
-//! use checks::{Code, ClusterFacts, CheckStage, check, check_all};
+//! use checks::{CheckStage, ClusterFacts, check, check_all};
+//! use diagnostics::Code;
 //!
 //! let mut facts = ClusterFacts::default();
 //! facts.zookeeper.guarded_resource = Some("/kafka-acl/Topic/orders".to_owned());
@@ -27,8 +28,8 @@ mod throttles;
 
 pub use self::client_releases::{ClientLogin, Kafka4Support, predict_kafka_4_support};
 pub use self::facts::TransactionFacts;
-pub use self::facts::{ControllerFacts, MigrationProcedure, MissingFact};
-pub use self::finding::{Acceptance, AcceptedFindings, InvalidAcceptance};
+pub use self::facts::{ControllerFacts, MigrationProcedure};
+pub use self::finding::{format_acceptances, refuse};
 pub use self::rules::OPEN_TRANSACTION_AGE;
 pub use self::{
     facts::{
@@ -36,7 +37,7 @@ pub use self::{
         LogDirectoryFacts, MachineFacts, MachineFault, MarkerState, MigrationTraces, RequestCount, RequestCounts,
         ZooKeeperFacts,
     },
-    finding::{Code, Finding, FindingGroup, FindingSubject, RemedyFile, Severity, group_findings, summarize_subjects},
+    finding::{Finding, FindingGroup, FindingSubject, RemedyFile, group_findings, summarize_subjects},
     inventory::{ClientInventory, ClientSoftware, GroupEntry, SoftwareEntry},
     rules::{CheckStage, HOW_TO_RESTORE, OLDEST_VERSIONS, check, check_all, check_part},
     spare_replicas::{MinInSync, without_spare_replica},

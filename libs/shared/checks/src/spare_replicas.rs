@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use decisions::trigger_alter_partition::proof_topics;
 use metadata_core::id::PartitionId;
 use metadata_core::image::{ConfigResource, ConfigResourceType, MetadataImage, PartitionRegistration};
+use metadata_core::proof_topics::proof_topics;
 
 const MIN_IN_SYNC: &str = "min.insync.replicas";
 

@@ -1,6 +1,6 @@
 //! The hand-over to Apache Kafka's controllers.
 
-use checks::AcceptedFindings;
+use diagnostics::AcceptedFindings;
 use kafka_config::kraft_mode::KafkaRelease;
 use serde::{Deserialize, Serialize};
 

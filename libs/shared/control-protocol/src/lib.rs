@@ -17,9 +17,11 @@ mod modes;
 mod quorum;
 pub mod roll;
 mod rollback;
+mod rollback_wording;
 mod socket;
 mod state_names;
 mod status;
+mod store_error;
 mod takeover;
 pub mod verdict;
 mod verify;
@@ -34,9 +36,10 @@ pub use self::message::{
     ChangeReport, ControlRequest, ControlResponse, REQUEST_BYTES_MAX, RequestProgress, SignedRequest, from_line,
     to_line, write_failure_line,
 };
-pub use self::modes::BrokerModes;
+pub use self::modes::{BrokerModes, describe_modes};
 pub use self::quorum::{MemberReport, QuorumReport, SILENT_MS};
 pub use self::rollback::{RollbackOrder, RollbackReport, RollbackStep, describe_kept_topics};
+pub use self::rollback_wording::describe_rollback;
 pub use self::socket::{BoundSocket, SOCKET_FILE, bind_socket};
 pub use self::state_names::NOT_RUNNING;
 pub use self::status::{
@@ -44,5 +47,6 @@ pub use self::status::{
     HeldBackReport, IgnoredRequestReport, RequestTally, ServedReport, StatusReport, SyncedReport, UnreadyReport,
     WARNINGS_MAX,
 };
+pub use self::store_error::{explain_store_error, zookeeper_read_failure};
 pub use self::takeover::{GoOrder, GoReport};
 pub use self::verify::{DifferenceReport, FamilyReport, VerifyReport};

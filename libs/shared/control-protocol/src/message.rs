@@ -2,8 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use checks::AcceptedFindings;
-use diagnostics::{Failure, FailureFields, NextStep};
+use diagnostics::{AcceptedFindings, Failure, FailureFields, NextStep};
 use kafka_config::kraft_mode::KafkaRelease;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};

@@ -1,5 +1,6 @@
 //! How many brokers were restarted into KRaft mode, at a cost that does not grow with the number of partitions.
 
+use diagnostics::ids;
 use metadata_core::image::MetadataImage;
 use serde::{Deserialize, Serialize};
 
@@ -37,6 +38,15 @@ impl BrokerModes {
     pub fn are_all_back(&self) -> bool {
         !self.in_kraft_mode.is_empty() && self.remaining.is_empty() && self.fenced.is_empty()
     }
+}
+
+/// For example "1 of 3 brokers in KRaft mode; still to be restarted: 1, 2"; `None` if no broker is registered.
+pub fn describe_modes(modes: &BrokerModes) -> Option<String> {
+    let (done, all) = (modes.in_kraft_mode.len(), modes.in_kraft_mode.len() + modes.remaining.len());
+    let lists = [("still to be restarted", &modes.remaining), ("down or starting", &modes.fenced)];
+    let lists = lists.into_iter().filter(|(_, brokers)| !brokers.is_empty());
+    let lists: String = lists.map(|(what, brokers)| format!("; {what}: {}", ids(brokers.iter().copied()))).collect();
+    (all > 0).then(|| format!("{done} of {all} brokers in KRaft mode{lists}"))
 }
 
 #[cfg(test)]

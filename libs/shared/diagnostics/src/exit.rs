@@ -2,8 +2,6 @@
 
 use std::process::ExitCode;
 
-use metadata_core::error::ErrorKind;
-
 /// The exit codes, which scripts rely on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[repr(u8)]
@@ -20,6 +18,8 @@ pub enum ExitStatus {
     Divergent = 4,
     /// Data is damaged, or an invariant is broken. An operator must investigate.
     Damaged = 5,
+    /// Nothing is wrong, but the next step is the operator's. The same command goes on afterwards.
+    AwaitsOperator = 6,
 }
 
 impl ExitStatus {
@@ -32,16 +32,5 @@ impl ExitStatus {
 impl From<ExitStatus> for ExitCode {
     fn from(exit: ExitStatus) -> Self {
         Self::from(exit.code())
-    }
-}
-
-/// The exit code for an error of a port, unless the command has a better one.
-impl From<ErrorKind> for ExitStatus {
-    fn from(kind: ErrorKind) -> Self {
-        match kind {
-            ErrorKind::Corrupt => Self::Damaged,
-            ErrorKind::GovernedElsewhere => Self::Blocked,
-            _ => Self::Failed,
-        }
     }
 }

@@ -1,24 +1,28 @@
 //! Why a command failed: what was not done, why, and the next step.
+//!
+//! It also has the codes of findings ([`Code`]), which a failure names and an operator may accept. It depends on none of our
+//! other crates, so each of them can turn its own errors into a [`Failure`].
 
+mod acceptance;
 mod blocking;
+mod code;
 mod exit;
-mod findings;
-mod plural;
+mod missing_fact;
 mod remedy;
+mod wording;
 
 use std::collections::BTreeSet;
 use std::error::Error as StdError;
 use std::path::Path;
 use std::{fmt, io};
 
-use kafka_config::ConfigError;
-use zk_session::{ConnectError, ZkCode, ZkError};
-
+pub use self::acceptance::{Acceptance, AcceptedFindings, InvalidAcceptance};
 pub use self::blocking::run_blocking;
+pub use self::code::{Code, Severity};
 pub use self::exit::ExitStatus;
-pub use self::findings::refuse;
-pub use self::plural::counted;
+pub use self::missing_fact::MissingFact;
 pub use self::remedy::{NextStep, OperatorAction, list_mending_steps};
+pub use self::wording::{counted, format_duration, ids, labelled_lines};
 
 /// Keys and values of a JSON object.
 pub type FailureFields = serde_json::Map<String, serde_json::Value>;
@@ -59,7 +63,13 @@ impl Failure {
 
     /// The failure that another process has reported with this code. An unknown one counts as [`ExitStatus::Failed`].
     pub fn with_exit_code(code: u8, what: impl Into<String>) -> Self {
-        let known = [ExitStatus::Usage, ExitStatus::Blocked, ExitStatus::Divergent, ExitStatus::Damaged];
+        let known = [
+            ExitStatus::Usage,
+            ExitStatus::Blocked,
+            ExitStatus::Divergent,
+            ExitStatus::Damaged,
+            ExitStatus::AwaitsOperator,
+        ];
         Self::new(known.into_iter().find(|exit| exit.code() == code).unwrap_or(ExitStatus::Failed), what)
     }
 
@@ -101,6 +111,11 @@ impl Failure {
     /// Data is damaged or an invariant is broken ([`ExitStatus::Damaged`]).
     pub fn damaged(what: impl Into<String>) -> Self {
         Self::new(ExitStatus::Damaged, what)
+    }
+
+    /// The operator has to do something before the command can go on ([`ExitStatus::AwaitsOperator`]).
+    pub fn awaiting_operator(what: impl Into<String>) -> Self {
+        Self::new(ExitStatus::AwaitsOperator, what)
     }
 
     /// Adds a reason.
@@ -234,51 +249,21 @@ pub fn describe_error_chain(error: &(dyn StdError + 'static)) -> Vec<String> {
     words
 }
 
-/// The failure of a read from ZooKeeper.
-pub fn zookeeper_read_failure(error: metadata_core::error::Error) -> Failure {
-    let step = match error.kind() {
-        metadata_core::error::ErrorKind::Unauthorized => CHECK_CREDENTIALS,
-        _ => "check the log of the ZooKeeper server, then run the same command again",
+/// The failure of a verb that ran on another machine, from the object that it has printed with `--json`.
+pub fn failure_of_object(object: &FailureFields) -> Failure {
+    let texts = |key: &str| {
+        object
+            .get(key)
+            .and_then(serde_json::Value::as_array)
+            .into_iter()
+            .flatten()
+            .filter_map(serde_json::Value::as_str)
+            .map(str::to_owned)
     };
-    Failure::from(error).while_doing("can't read ZooKeeper").next(step)
-}
-
-impl From<metadata_core::error::Error> for Failure {
-    fn from(error: metadata_core::error::Error) -> Self {
-        let mut words = describe_error_chain(&error).into_iter();
-        Self::new(error.kind().into(), words.next().unwrap_or_default()).whys(words)
-    }
-}
-
-impl From<ConfigError> for Failure {
-    fn from(error: ConfigError) -> Self {
-        Self::failed(error.to_string()).next("check ZooKeeper's address, and the file with the settings for it")
-    }
-}
-
-impl From<ConnectError> for Failure {
-    fn from(error: ConnectError) -> Self {
-        let failure = Self::failed("can't open a ZooKeeper session").because(&error);
-        match error {
-            ConnectError::Unreachable { .. } => {
-                failure.next("check that the servers run and that their address is right")
-            }
-            ConnectError::NoChroot { .. } => {
-                failure.next("take the chroot from the brokers' zookeeper.connect, after the last server")
-            }
-            _ => failure.next("check the credentials, the TLS settings and the servers in the configuration file"),
-        }
-    }
-}
-
-impl From<ZkError> for Failure {
-    fn from(error: ZkError) -> Self {
-        let failure = Self::failed("a ZooKeeper request failed").because(&error);
-        match error.code() {
-            Some(ZkCode::NoAuth | ZkCode::InvalidAcl) => failure.next(CHECK_CREDENTIALS),
-            _ => failure.next("check the log of the ZooKeeper server, then try again"),
-        }
-    }
+    let code = object.get("exit_code").and_then(serde_json::Value::as_u64).and_then(|it| it.try_into().ok());
+    let what = object.get("what").and_then(serde_json::Value::as_str).unwrap_or("it has failed");
+    let failure = Failure::with_exit_code(code.unwrap_or(ExitStatus::Failed.code()), what);
+    texts("next").fold(failure.whys(texts("reasons")).with_codes(texts(CODES_FIELD)), Failure::next)
 }
 
 /// Returns null for a value that JSON can't hold, for example a map whose keys are not strings.
@@ -288,8 +273,6 @@ fn to_value(value: impl serde::Serialize) -> serde_json::Value {
 
 #[cfg(test)]
 mod tests {
-    use metadata_core::error::{Error, ErrorKind};
-
     use super::*;
 
     #[test]
@@ -298,16 +281,5 @@ mod tests {
         assert!(failure.details().is_empty());
         let failure = failure.with_code("B:1").while_doing("more").with_codes(["A", "B:1"]);
         assert_eq!(failure.list_codes(), ["A", "B:1"]);
-    }
-
-    #[test]
-    fn causes_are_told_once_and_in_words() {
-        let io = std::io::Error::new(std::io::ErrorKind::NotFound, "no such thing");
-        let inner = Error::not_applied(ErrorKind::Unavailable, "the log can't be read: no such thing").with_source(io);
-        let outer = Error::not_applied(ErrorKind::Corrupt, "can't open the store").with_source(inner);
-        assert_eq!(describe_error_chain(&outer), ["can't open the store", "the log can't be read: no such thing"]);
-        let failure = Failure::from(outer);
-        assert_eq!((failure.exit(), failure.what()), (ExitStatus::Damaged, "can't open the store"));
-        assert_eq!(failure.reasons(), ["the log can't be read: no such thing"]);
     }
 }

@@ -2,8 +2,9 @@
 
 use std::path::PathBuf;
 
-use checks::Acceptance;
 use serde::{Deserialize, Serialize};
+
+use crate::{Acceptance, Code};
 
 /// A next step.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -88,7 +89,7 @@ impl OperatorAction {
     }
 
     /// Accepts a finding for each of these things.
-    pub fn accept_for(code: checks::Code, things: impl IntoIterator<Item: std::fmt::Display>) -> Self {
+    pub fn accept_for(code: Code, things: impl IntoIterator<Item: std::fmt::Display>) -> Self {
         Self::accept(things.into_iter().map(|it| Acceptance::new(code, it)))
     }
 }

@@ -3,7 +3,6 @@
 #![cfg(test)]
 
 use diagnostics::*;
-use metadata_core::error::ErrorKind;
 
 #[test]
 fn codes_are_those_that_scripts_rely_on() {
@@ -14,22 +13,7 @@ fn codes_are_those_that_scripts_rely_on() {
         ExitStatus::Blocked,
         ExitStatus::Divergent,
         ExitStatus::Damaged,
+        ExitStatus::AwaitsOperator,
     ];
-    assert_eq!(codes.map(ExitStatus::code), [0, 1, 2, 3, 4, 5]);
-}
-
-#[test]
-fn kinds_of_errors_end_as_designed() {
-    for (kind, exit) in [
-        (ErrorKind::Corrupt, ExitStatus::Damaged),
-        (ErrorKind::GovernedElsewhere, ExitStatus::Blocked),
-        (ErrorKind::ControllerFenced, ExitStatus::Failed),
-        (ErrorKind::Conflict, ExitStatus::Failed),
-        (ErrorKind::Unavailable, ExitStatus::Failed),
-        (ErrorKind::Unauthorized, ExitStatus::Failed),
-        (ErrorKind::Invalid, ExitStatus::Failed),
-        (ErrorKind::Unsupported, ExitStatus::Failed),
-    ] {
-        assert_eq!(ExitStatus::from(kind), exit, "{kind:?}");
-    }
+    assert_eq!(codes.map(ExitStatus::code), [0, 1, 2, 3, 4, 5, 6]);
 }

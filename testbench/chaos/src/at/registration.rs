@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use control_protocol::explain_store_error;
 use data_directory::on_disk::LogOnDisk;
 use diagnostics::Failure;
 use kafka_log::{DumpItem, LogDump, RecordContent};
@@ -88,8 +89,8 @@ struct RegistrationCounts(BTreeMap<NodeId, (u32, u32)>);
 impl RegistrationCounts {
     fn read(data_dir: &Path) -> Result<Self, Failure> {
         let mut written = Self::default();
-        for item in LogDump::open(&data_dir.join("__cluster_metadata-0")).map_err(Failure::from)? {
-            if let DumpItem::Batch(batch) = item.map_err(Failure::from)? {
+        for item in LogDump::open(&data_dir.join("__cluster_metadata-0")).map_err(explain_store_error)? {
+            if let DumpItem::Batch(batch) = item.map_err(explain_store_error)? {
                 for record in &batch.records {
                     if let Ok(RecordContent::Metadata(record)) = &record.content {
                         written.count(&record.record);

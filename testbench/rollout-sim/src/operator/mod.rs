@@ -5,8 +5,7 @@ mod advice;
 use std::cell::RefCell;
 use std::time::Duration;
 
-use controller::{Acceptance, Code};
-use diagnostics::Failure;
+use diagnostics::{Acceptance, Code, Failure};
 use metadata_core::id::NodeId;
 use rollout::{Rollout, RolloutOptions, RolloutPorts, StageName};
 use tokio::time::{Instant, sleep, sleep_until};

@@ -7,8 +7,7 @@ use control_protocol::roll::{RestartBaseline, RollDirection, RollQuestion, RollR
 use control_protocol::{
     BrokerModes, FinalizeReport, GoOrder, GoReport, HandOverOptions, HandOverReport, RollbackOrder,
 };
-use controller::AcceptedFindings;
-use diagnostics::Failure;
+use diagnostics::{AcceptedFindings, Failure};
 use kafka_config::kraft_mode::KafkaRelease;
 use metadata_core::id::NodeId;
 use restart_control::roll::{PermitRequest, check_request, check_retirement};

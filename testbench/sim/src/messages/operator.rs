@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use control_protocol::roll::RollQuestion;
-use controller::{Acceptance, Code, Controller, GoOrder, RollbackOrder};
-use diagnostics::Failure;
+use controller::{Controller, GoOrder, RollbackOrder};
+use diagnostics::{Acceptance, Code, Failure};
 use metadata_core::id::NodeId;
 use stand_ins::seed::SeededRandom;
 use store_kraft::QuorumSeal;

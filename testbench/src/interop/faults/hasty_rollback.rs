@@ -2,7 +2,7 @@
 
 use cluster::{ClusterFixture as _, ClusterSetup, ScenarioRun, TestCluster, wait_until};
 use diagnostics::Failure;
-use migration::propagate::PROOF_TOPIC_PREFIX;
+use metadata_core::proof_topics::PROOF_TOPIC_PREFIX;
 
 pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let mut cluster = TestCluster::start(run, ClusterSetup::brokers(2)).await?;

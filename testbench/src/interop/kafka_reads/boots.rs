@@ -4,6 +4,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use cluster::{InteropLab, ScenarioRun};
+use control_protocol::explain_store_error;
 use data_directory::random_ids::generate_bytes;
 use diagnostics::Failure;
 use kafka_log::{DirectoryOccupancy, occupancy};
@@ -82,7 +83,7 @@ async fn kill_and_finish(
             wait_until_writing(&dir, takes).await
         }
         end(&mut child).await;
-        match occupancy(&dir).map_err(Failure::from)? {
+        match occupancy(&dir).map_err(explain_store_error)? {
             DirectoryOccupancy::Free => kills += 1,
             DirectoryOccupancy::Begun => {
                 kills += 1;

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use cluster::InteropLab;
+use control_protocol::explain_store_error;
 use diagnostics::Failure;
 use kafka_config::Properties;
 use metadata_core::id::NodeId;
@@ -249,8 +250,8 @@ impl SeededCluster {
     async fn grow(&self) -> Result<(), Failure> {
         let mut options = KraftLogOptions::new(&self.data_dir, NodeId(3000), &self.account.cluster_id);
         options.segment_bytes = SEGMENT_BYTES_MIN;
-        let log = KraftLog::open(options).await?;
-        let epoch = log.wait_for_leadership(None).await?.epoch;
+        let log = KraftLog::open(options).await.map_err(explain_store_error)?;
+        let epoch = log.wait_for_leadership(None).await.map_err(explain_store_error)?.epoch;
         // Long values fill a segment with few records; a string has at most 32 KiB.
         for round in 0.. {
             if log_files(&self.data_dir, ".log")?.len() > 1 {
@@ -265,10 +266,12 @@ impl SeededCluster {
             };
             let records = (0..20).map(|number| VersionedRecord::new(record(number), 0)).collect();
             let expected = Some(log.image().position().end_offset);
-            log.append(AppendRequest { epoch, expected, txn: TransactionPart::None, records }).await?;
+            log.append(AppendRequest { epoch, expected, txn: TransactionPart::None, records })
+                .await
+                .map_err(explain_store_error)?;
         }
-        log.take_snapshot().await?;
-        log.shutdown().await?;
+        log.take_snapshot().await.map_err(explain_store_error)?;
+        log.shutdown().await.map_err(explain_store_error)?;
         Ok(())
     }
 }

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use cluster::{InteropLab, failed};
+use control_protocol::explain_store_error;
 use diagnostics::Failure;
 use kafka_log::{DumpItem, LogDump, RecordContent};
 use metadata_core::record::MetadataRecord;
@@ -140,9 +141,9 @@ impl KraftCluster {
 }
 
 fn is_in_log(data_dir: &Path, is_it: impl Fn(&MetadataRecord) -> bool) -> Result<bool, Failure> {
-    for item in LogDump::open(data_dir).map_err(Failure::from)? {
+    for item in LogDump::open(data_dir).map_err(explain_store_error)? {
         // An incomplete batch at the end is still being written.
-        let DumpItem::Batch(batch) = item.map_err(Failure::from)? else { continue };
+        let DumpItem::Batch(batch) = item.map_err(explain_store_error)? else { continue };
         for record in &batch.records {
             if let Ok(RecordContent::Metadata(record)) = &record.content
                 && is_it(&record.record)

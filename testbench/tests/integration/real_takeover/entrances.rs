@@ -4,11 +4,10 @@
 use std::fs;
 use std::sync::Arc;
 
-use checks::{Code, Severity};
 use control_protocol::GoOrder;
 use controller::{Controller, ControllerOptions};
 use data_directory::data_dir::DataDir;
-use diagnostics::ExitStatus;
+use diagnostics::{Code, ExitStatus, Severity};
 use kafka_config::controller_config::ControllerConfig;
 use local_process::free_port;
 use metadata_core::id::NodeId;

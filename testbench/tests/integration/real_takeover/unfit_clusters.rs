@@ -6,12 +6,11 @@ use std::fs;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 
-use checks::Code;
 use control_protocol::roll::RollQuestion;
 use controller::control::ControlServer;
 use controller::{Controller, ControllerOptions, GoOrder};
 use data_directory::data_dir::DataDir;
-use diagnostics::{ExitStatus, Failure};
+use diagnostics::{Code, ExitStatus, Failure};
 use futures::{FutureExt as _, StreamExt as _, stream};
 use kafka_config::Properties;
 use kafka_config::controller_config::ControllerConfig;

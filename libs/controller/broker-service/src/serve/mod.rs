@@ -161,9 +161,6 @@ const SASL_PLAINTEXT: i16 = 2;
 /// A broker is unfenced a heartbeat after its registration, and should list the controller by then.
 const LISTING_LOOK_EVERY: Duration = Duration::from_millis(200);
 
-/// Kafka's default for `broker.session.timeout.ms`.
-pub(crate) const BROKER_SESSION_DEFAULT: Duration = Duration::from_secs(9);
-
 /// Answers the requests of brokers.
 pub struct BrokerService {
     log: Arc<dyn MetadataLog>,

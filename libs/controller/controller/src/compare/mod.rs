@@ -6,7 +6,7 @@ mod tests;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use control_protocol::{FamilyReport, VerifyReport};
+use control_protocol::{FamilyReport, VerifyReport, explain_store_error};
 use diagnostics::Failure;
 use metadata_core::id::ZkControllerEpoch;
 use metadata_core::image::MetadataImage;
@@ -72,7 +72,7 @@ pub async fn compare(
             }
         }
     };
-    let compared = compared.map_err(|error| Failure::from(error).while_doing("can't compare"))?;
+    let compared = compared.map_err(|error| explain_store_error(error).while_doing("can't compare"))?;
     let context = context(zookeeper.settings);
     let mut report = VerifyReport::of(compared, image, log_end_offset);
     let unrepresentable = ImageProjector::new(image, &context).unrepresentable();
@@ -104,7 +104,7 @@ pub(crate) async fn compare_during_dual_write<F: Future<Output = Result<DualWrit
     }
     drop(held);
 
-    let explain = |error| Failure::from(error).while_doing("can't compare what brokers have changed meanwhile");
+    let explain = |error| explain_store_error(error).while_doing("can't compare what brokers have changed meanwhile");
     for _ in 0..RECHECKS_MAX {
         if undecided.is_empty() {
             break;

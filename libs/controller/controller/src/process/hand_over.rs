@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use control_protocol::{HandOverOptions, HandOverReport, SILENT_MS};
+use control_protocol::{HandOverOptions, HandOverReport, SILENT_MS, explain_store_error};
 use data_directory::hand_over::{HandOverFacts, HandOverVerdict, assess_hand_over};
 use decisions::ControllerResult;
 use diagnostics::{Failure, NextStep, OperatorAction};
@@ -130,7 +130,7 @@ impl Controller {
         let several = quorum.members.len() > 1;
         if several {
             self.log.set_seal(Some(QuorumSeal::HandOverBegun)).await.map_err(|error| {
-                Failure::from(error)
+                explain_store_error(error)
                     .while_doing("the hand-over was not begun")
                     .next_by(OperatorAction::ShowStatus, "run the same command again once a controller leads")
             })?;
@@ -150,7 +150,7 @@ impl Controller {
                 self.rollback_context
                     .outcome
                     .send_replace(Some(Err(EndingError::new(format!("a hand-over was begun and failed: {error}")))));
-                return Err(Failure::from(error)
+                return Err(explain_store_error(error)
                     .while_doing(
                         "the hand-over was begun and may not be finished: the cluster has no active \
                                   controller now",
@@ -180,7 +180,7 @@ impl Controller {
                 .next_by(OperatorAction::ShowStatus, "look at the controllers"));
         }
         self.log.set_seal(None).await.map_err(|error| {
-            Failure::from(error)
+            explain_store_error(error)
                 .while_doing("it is not known whether the hand-over was called off")
                 .next("run the same command again")
         })

@@ -21,6 +21,7 @@ use std::sync::Arc;
 
 use broker_service::serve::{BrokerServer, BrokerService};
 use broker_service::write::{MetadataWriter, WriteLocks};
+use control_protocol::explain_store_error;
 use data_directory::data_dir::{DataDir, describe_holder};
 use data_directory::hand_over::{HandOverRecord, SuccessorConfig};
 use data_directory::rollback_seal::RollbackSeal;
@@ -69,10 +70,10 @@ fn explain_open_failure(error: Error, path: &Path, of_several: bool) -> Failure 
             Some(std::io::ErrorKind::AddrInUse) => "free that port, or choose another one in zk2kraft.quorum.listener",
             _ => "fix the problem, then start it again",
         };
-        return Failure::from(error).while_doing("the controller can't start").next(step);
+        return explain_store_error(error).while_doing("the controller can't start").next(step);
     }
     let is_corrupt = error.kind() == ErrorKind::Corrupt;
-    let failure = Failure::from(error).while_doing(format!("can't open the data directory {}", path.display()));
+    let failure = explain_store_error(error).while_doing(format!("can't open the data directory {}", path.display()));
     if !is_corrupt {
         return failure.next("check that this is the right directory, and the right file for it");
     }
@@ -230,7 +231,7 @@ impl Controller {
         match running {
             None => std::future::pending().await,
             Some(running) => match running.await {
-                Ok(Err(error)) => Failure::from(error).while_doing("the controller has stopped"),
+                Ok(Err(error)) => explain_store_error(error).while_doing("the controller has stopped"),
                 Ok(Ok(())) => std::future::pending().await,
                 Err(error) => Failure::damaged("the controller has stopped")
                     .because(&error)
@@ -248,7 +249,10 @@ impl Controller {
     pub async fn stop(&self) -> Result<(), Failure> {
         self.suspend().await;
         self.log.transfer_leadership().await;
-        self.log.shutdown().await.map_err(|error| Failure::from(error).while_doing("the log did not close cleanly"))
+        self.log
+            .shutdown()
+            .await
+            .map_err(|error| explain_store_error(error).while_doing("the log did not close cleanly"))
     }
 
     /// The service that answers brokers, if there is one.

@@ -17,7 +17,7 @@ use crate::inspect_cluster;
 use crate::options::ControllerOptions;
 use crate::rollback::describe_rollback_seal;
 use crate::zookeeper_store::zk_store;
-use control_protocol::{BrokerModes, StatusReport, VerifyReport};
+use control_protocol::{BrokerModes, StatusReport, VerifyReport, explain_store_error};
 
 /// The status of a controller that does not answer.
 #[derive(Debug)]
@@ -101,7 +101,7 @@ pub async fn compare_on_disk(
     let full_log = LogOnDisk::read_async(path, None).await?;
     let version = full_log.image.metadata_version_or_lowest();
     let store = zk_store(Arc::clone(&options.connector), &options.settings, data_dir.quorum(), version, None);
-    let position = store.read_position().await.map_err(Failure::from)?;
+    let position = store.read_position().await.map_err(explain_store_error)?;
     if position.last().is_none() {
         return Err(Failure::failed("there is nothing to compare with")
             .why("ZooKeeper was never written from this log, according to /migration")
@@ -126,7 +126,7 @@ pub async fn compare_on_disk(
     let compared =
         ComparisonTarget { store: &store, connector: options.connector.as_ref(), settings: &options.settings };
     let report = compare(compared, &log.image, full_log.end.end_offset.0, detail, reporter).await?;
-    check_unchanged(position, store.read_position().await.map_err(Failure::from)?)?;
+    check_unchanged(position, store.read_position().await.map_err(explain_store_error)?)?;
     Ok(report)
 }
 

@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use broker_service::serve::live_zk_mode_brokers;
-use checks::{AcceptedFindings, Code};
 use control_protocol::{
     BrokerModes, ChangeReport, FinalizeChecks, FinalizeReport, QuorumReport, SyncedReport, VerifyReport,
+    explain_store_error,
 };
-use diagnostics::{Failure, NextStep, OperatorAction, list_mending_steps};
+use diagnostics::{AcceptedFindings, Code, Failure, NextStep, OperatorAction, list_mending_steps};
 use metadata_core::error::{Error, ErrorKind, WriteOutcome};
 use metadata_core::id::NodeId;
 use metadata_core::image::MetadataImage;
@@ -138,7 +138,7 @@ impl Controller {
                     WriteOutcome::NotApplied => "the migration is not finalized",
                     WriteOutcome::Unknown => "it is not known whether the migration is finalized",
                 };
-                Failure::from(error)
+                explain_store_error(error)
                     .while_doing(what)
                     .whys(reasons_of(&status))
                     .next_by(OperatorAction::ShowStatus, "wait for DUAL_WRITE")
@@ -205,7 +205,7 @@ impl Controller {
                 .next_by(OperatorAction::ShowStatus, "try again once you know the reason")
         })?;
         held.map_err(|error| {
-            Failure::from(error)
+            explain_store_error(error)
                 .while_doing("can't compare now")
                 .next_by(OperatorAction::ShowStatus, "wait for DUAL_WRITE")
         })
@@ -224,7 +224,7 @@ impl Controller {
             Err(Error::not_applied(ErrorKind::Unavailable, message))
         });
         mended.map_err(|error| {
-            Failure::from(error).while_doing("ZooKeeper is not in line with the log yet").next_by(
+            explain_store_error(error).while_doing("ZooKeeper is not in line with the log yet").next_by(
                 OperatorAction::ShowStatus,
                 "the controller corrects ZooKeeper as soon as it can; see what keeps it",
             )

@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use checks::{Finding, group_findings};
+use checks::{Finding, group_findings, refuse};
+use control_protocol::explain_store_error;
 use control_protocol::roll::{RestartBaseline, RollDirection, RollQuestion, RollReport};
 use data_directory::hand_over::KAFKA_PROPERTIES;
-use diagnostics::{Failure, OperatorAction, refuse, run_blocking};
+use diagnostics::{Failure, OperatorAction, run_blocking};
 use metadata_core::brokers::{BrokerIds as _, BrokerPresence};
 use metadata_core::id::NodeId;
 use metadata_core::message_code::MessageCode;
@@ -117,7 +118,7 @@ impl Controller {
         let path = self.data_dir.path.join(KAFKA_PROPERTIES);
         let accepted = self.successor.as_ref().map(|it| it.accepted.text()).unwrap_or_default();
         let controller = run_blocking("the controller's configuration was not read", move || {
-            Ok(kafka_config::load(&path).map(|file| file.text() + &accepted).map_err(checks::MissingFact::new))
+            Ok(kafka_config::load(&path).map(|file| file.text() + &accepted).map_err(diagnostics::MissingFact::new))
         });
         Ok(restarts.record_baseline(&self.log.image(), id, controller.await?, self.old_release()).await)
     }
@@ -141,7 +142,7 @@ impl Controller {
         ledger.direction().require(question.direction)?;
         if ledger.has_granted(&request) {
             // The first answer may have been lost before a majority had the permit.
-            self.log.end().await?;
+            self.log.end().await.map_err(explain_store_error)?;
             return self.ledger.renew(by);
         }
         let mut present = Ok(None);

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use control_protocol::{RollbackOrder, RollbackReport};
+use control_protocol::{RollbackOrder, RollbackReport, explain_store_error};
 use data_directory::at_rest::LogAtRest;
 use data_directory::data_dir::DataDir;
 use data_directory::on_disk::LogOnDisk;
@@ -48,7 +48,7 @@ impl Controller {
         if !order.despite_brokers && !self.log.is_sealed() {
             self.ledger.read()?.check_no_permits().map_err(|failure| {
                 failure.next_by(
-                    OperatorAction::accept_for(checks::Code::BrokerLeftBehind, ['*']),
+                    OperatorAction::accept_for(diagnostics::Code::BrokerLeftBehind, ['*']),
                     "or, if you are sure that it won't be, go on",
                 )
             })?;
@@ -111,7 +111,7 @@ pub async fn roll_back_on_disk(
     let work =
         RollbackJob::new(Arc::clone(&log), store, None, &data_dir, zookeeper, order, options.interceptor.as_ref());
     let result = work.run_without_a_controller().await;
-    log.shutdown().await.map_err(|error| Failure::from(error).while_doing("the log did not close cleanly"))?;
+    log.shutdown().await.map_err(|error| explain_store_error(error).while_doing("the log did not close cleanly"))?;
     match result? {
         Some(report) => Ok(report),
         None => {

@@ -6,12 +6,12 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use checks::{CheckStage, ClusterFacts, FactSource, MigrationProcedure, check, check_part};
+use checks::{CheckStage, ClusterFacts, FactSource, MigrationProcedure, check, check_part, refuse};
 use control_protocol::{ControlRequest, StatusReport, ask};
 use data_directory::data_dir::DataDir;
 use data_directory::hand_over::HandOverRecord;
 use data_directory::on_disk::LogOnDisk;
-use diagnostics::{Failure, counted, refuse, run_blocking};
+use diagnostics::{Failure, counted, run_blocking};
 use futures::future::BoxFuture;
 use kafka_config::ConfigError;
 use kafka_config::controller_config::{ControllerConfig, keys};

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use broker_registry::{ClaimReadiness, UnreadyReason};
-use checks::{CheckStage, ClusterFacts, FactSource, check_part};
-use control_protocol::{GoOrder, GoReport, describe_kept_topics};
-use diagnostics::{Failure, OperatorAction, describe_error_chain, refuse};
+use checks::{CheckStage, ClusterFacts, FactSource, check_part, refuse};
+use control_protocol::{GoOrder, GoReport, describe_kept_topics, explain_store_error};
+use diagnostics::{Failure, OperatorAction, describe_error_chain};
 use kafka_config::BrokerRelease;
 use metadata_core::id::NodeId;
 use metadata_core::image::MetadataImage;
@@ -155,7 +155,7 @@ impl Controller {
     async fn check_deletions(&self) -> Result<(), Failure> {
         let mut facts = ClusterFacts::default();
         if self.rules.admin.delete_topics {
-            facts.zookeeper.stuck_deletions = find_stuck_deletions(&self.store).await?;
+            facts.zookeeper.stuck_deletions = find_stuck_deletions(&self.store).await.map_err(explain_store_error)?;
         }
         refuse(
             &check_part(CheckStage::Takeover, &[FactSource::Deletions], &facts),

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use broker_service::write::WriteLocks;
-use control_protocol::{RollbackOrder, RollbackReport};
+use control_protocol::{RollbackOrder, RollbackReport, explain_store_error};
 use data_directory::data_dir::DataDir;
 use data_directory::rollback_seal::{RollbackSeal, SealKeeper};
 use decisions::trigger_alter_partition::proof_topic_names;
@@ -160,7 +160,7 @@ fn explain_rollback_error(error: Error) -> Failure {
     }));
     let codes = objections.map(list_objection_codes).unwrap_or_default();
     let objections = objections.map(RollbackObjections::list_reasons);
-    let failure = Failure::from(error);
+    let failure = explain_store_error(error);
     if outcome == WriteOutcome::Unknown {
         return failure.while_doing("it is not known whether the rollback happened").next(
             "make ZooKeeper reachable: until then no broker is served. Controllers that run finish the rollback by \
@@ -171,7 +171,7 @@ fn explain_rollback_error(error: Error) -> Failure {
         ErrorKind::Unsupported | ErrorKind::Invalid | ErrorKind::GovernedElsewhere | ErrorKind::ControllerFenced => {
             let steps = match objections {
                 Some(_) => vec![NextStep::by(
-                    OperatorAction::accept_for(checks::Code::BrokerLeftBehind, brokers),
+                    OperatorAction::accept_for(diagnostics::Code::BrokerLeftBehind, brokers),
                     "only in the case that it names, go on",
                 )],
                 None if is_restored => list_mending_steps().into(),

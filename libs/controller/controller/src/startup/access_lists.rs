@@ -3,15 +3,16 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use checks::{CheckStage, ClusterFacts, FactSource, check_part};
-use diagnostics::{Failure, refuse, zookeeper_read_failure};
+use checks::{CheckStage, ClusterFacts, FactSource, check_part, refuse};
+use control_protocol::zookeeper_read_failure;
+use diagnostics::Failure;
 use kafka_wire::client::BrokerSettings;
 use kafka_wire::client::keys::SET_ACL;
 use metadata_core::error::{Error, ErrorKind, Result as StoreResult};
 use metadata_core::id::KRaftLeaderEpoch;
 use metadata_core::log::MetadataLog;
 use parking_lot::{Mutex, MutexGuard};
-use store_zk::access_lists::AccessLists;
+use store_zk::access_lists::read_all_lists;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -31,7 +32,7 @@ const LISTS_WITHIN: Duration = Duration::from_secs(3);
 /// `Invalid`, with every reason and remedy; or ZooKeeper can't be read.
 async fn check_lists(connector: &dyn ZkConnector, settings: &ZkSettings) -> StoreResult<()> {
     let with_steps = |failure: &Failure| format!("{failure:#}");
-    let access = AccessLists::read(connector, &settings.client).await.map_err(|error| {
+    let access = read_all_lists(connector, &settings.client).await.map_err(|error| {
         let kind = error.kind();
         Error::not_applied(kind, with_steps(&zookeeper_read_failure(error)))
     })?;

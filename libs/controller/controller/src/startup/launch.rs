@@ -1,7 +1,7 @@
 //! Applies the rules of [`CheckStage::Launch`], whichever program starts the controller. Reads only.
 
-use checks::{CheckStage, ClusterFacts, ControllerFacts, FactSource, MigrationProcedure, check, check_part};
-use diagnostics::{Failure, refuse};
+use checks::{CheckStage, ClusterFacts, ControllerFacts, FactSource, MigrationProcedure, check, check_part, refuse};
+use diagnostics::Failure;
 use metadata_core::id::NodeId;
 use metadata_core::image::MetadataImage;
 use migration::gate::LogPhase;

@@ -2,14 +2,15 @@
 
 use std::sync::Arc;
 
-use checks::{CheckStage, ClusterFacts, ControllerFacts, FactSource, check};
-use diagnostics::{Failure, refuse, run_blocking, zookeeper_read_failure};
+use checks::{CheckStage, ClusterFacts, ControllerFacts, FactSource, check, refuse};
+use control_protocol::zookeeper_read_failure;
+use diagnostics::{Failure, run_blocking};
 use kafka_config::SecurityProtocol;
 use metadata_core::brokers::BrokerIds as _;
 use metadata_core::image::MetadataImage;
 use migration::gate::LogPhase;
 use store_zk::ZkBrokerIds;
-use store_zk::access_lists::AccessLists;
+use store_zk::access_lists::read_container_lists;
 use zk_session::config::ZkSettings;
 use zk_session::{ReadOutcome, ZkConnector, ZkError, ZkRead, ZkSession};
 use znodes::znode::acl::{AclZnode, PatternType, ResourceType};
@@ -47,7 +48,7 @@ pub async fn gather_start_facts(
             ZkBrokerIds::new(Arc::clone(connector)).next_brokers().await.map_err(zookeeper_read_failure)?;
         facts.brokers.add_listeners(&facts.zookeeper.registrations);
         facts.zookeeper.access_lists =
-            AccessLists::read_containers(connector.as_ref(), &settings.client).await.map_err(zookeeper_read_failure)?;
+            read_container_lists(connector.as_ref(), &settings.client).await.map_err(zookeeper_read_failure)?;
         facts.gathered.insert(FactSource::ZnodeAccess);
         try_keytabs(&mut facts.controllers).await?;
     }

@@ -6,6 +6,7 @@
 use std::path::Path;
 use std::{fs, io};
 
+use control_protocol::explain_store_error;
 use diagnostics::{Failure, OperatorAction};
 use kafka_config::private_file::write_private;
 use kafka_log::FoundQuorumState;
@@ -165,7 +166,7 @@ impl HandOverRecord {
 
 /// Kafka's file about the quorum and its leader.
 pub(super) fn read_quorum_state(data_dir: &Path) -> Result<FoundQuorumState, Failure> {
-    FoundQuorumState::read(&data_dir.join("__cluster_metadata-0/quorum-state")).map_err(Failure::from)
+    FoundQuorumState::read(&data_dir.join("__cluster_metadata-0/quorum-state")).map_err(explain_store_error)
 }
 
 fn read_epoch(data_dir: &Path) -> Result<KRaftLeaderEpoch, Failure> {

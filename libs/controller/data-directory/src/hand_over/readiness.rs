@@ -2,8 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use checks::{CheckStage, ClusterFacts, FactSource, Severity, check_part};
+use checks::{CheckStage, ClusterFacts, FactSource, check_part};
 use decisions::authorize::AclAuthorizer;
+use diagnostics::Severity;
 use kafka_config::kraft_mode::KafkaRelease;
 use kafka_config::kraft_mode::in_metadata::translate_all_configs;
 use metadata_core::foreign_text::abbreviate_list;
@@ -151,7 +152,7 @@ fn check_successor(standing: &HandOverFacts<'_>, judgement: &mut HandOverVerdict
     facts.controllers.file = successor.settings();
     facts.controllers.principal = Some(successor.principal.clone());
     facts.controllers.uncertified_host = successor.find_uncertified_host();
-    facts.controllers.authorizer = standing.authorizer.cloned();
+    facts.controllers.super_users = standing.authorizer.map(|authorizer| authorizer.super_users.clone());
     let found = check_part(CheckStage::HandOver, &[FactSource::ControllerFile], &facts);
     judgement
         .blockers

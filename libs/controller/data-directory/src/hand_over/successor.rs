@@ -4,8 +4,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use checks::MissingFact;
-use diagnostics::Failure;
+use diagnostics::{Failure, MissingFact};
 use kafka_common::KafkaPrincipal;
 use kafka_config::cluster_settings::{ACCEPT_PREFIX, SettingOwner, role_of};
 pub(super) use kafka_config::controller_config::keys::VOTERS;

@@ -11,9 +11,8 @@
 
 use std::collections::BTreeSet;
 
-use checks::Code;
 use control_protocol::roll::{RETENTION_UNKNOWN, RollDirection, RollQuestion, RollReport, never_compared};
-use diagnostics::{Failure, OperatorAction};
+use diagnostics::{Code, Failure, OperatorAction};
 use metadata_core::id::NodeId;
 use metadata_core::image::MetadataImage;
 use metadata_core::message_code::MessageCode;

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use control_protocol::explain_store_error;
 use diagnostics::Failure;
 use metadata_core::id::KRaftLeaderEpoch;
 use store_kraft::{QuorumLog, StandingOrder};
@@ -81,7 +82,11 @@ impl LedgerGuard<'_> {
         for (_, holder) in ledger.holders().iter().filter(|(id, _)| !before.contains_key(id)) {
             self.keeper.with_renewals(|it| it.renew(holder, Instant::now()));
         }
-        self.keeper.log.set_ledger(text).await.map_err(|error| Failure::from(error).next("run the same command again"))
+        self.keeper
+            .log
+            .set_ledger(text)
+            .await
+            .map_err(|error| explain_store_error(error).next("run the same command again"))
     }
 }
 

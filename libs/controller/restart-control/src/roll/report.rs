@@ -3,9 +3,10 @@
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 
-use checks::{Code, MinInSync, list_throttled_topics, without_spare_replica};
+use checks::{MinInSync, list_throttled_topics, without_spare_replica};
 use control_protocol::roll::{NAMED_MAX, RollQuestion, RollReport, UnavailablePartitions, format_partition_sample};
 use decisions::trigger_alter_partition::undeleted_topics;
+use diagnostics::Code;
 use metadata_core::id::{NodeId, PartitionId};
 use metadata_core::image::{MetadataImage, TopicPartition};
 use metadata_core::message_code::MessageCode;

@@ -6,8 +6,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use checks::{AcceptedFindings, Code, MissingFact};
 use control_protocol::roll::{RestartBaseline, RollDirection};
+use diagnostics::{AcceptedFindings, Code, MissingFact};
 use futures::future::join_all;
 use kafka_config::BrokerRelease;
 use kafka_config::kraft_mode::needed_at_start;

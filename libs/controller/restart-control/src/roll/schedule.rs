@@ -2,8 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use checks::{Code, MinInSync, without_spare_replica};
+use checks::{MinInSync, without_spare_replica};
 use control_protocol::roll::RollQuestion;
+use diagnostics::Code;
 use metadata_core::image::MetadataImage;
 use serde::Serialize;
 

@@ -6,15 +6,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use checks::AcceptedFindings;
 use control_protocol::verdict::ClientVerdict;
-use decisions::trigger_alter_partition::proof_topics;
+use diagnostics::AcceptedFindings;
 use futures::future::join_all;
 use kafka_wire::client::ChannelSecurity;
 use metadata_core::foreign_text::abbreviate_list;
 use metadata_core::id::{NodeId, PartitionId, TimestampMs};
 use metadata_core::image::MetadataImage;
 use metadata_core::log::MetadataLog;
+use metadata_core::proof_topics::proof_topics;
 use metadata_core::record::ZkMigrationState;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use checks::AcceptedFindings;
 use control_protocol::verdict::{ClientCoverage, ClientVerdict};
+use diagnostics::AcceptedFindings;
 use metadata_core::id::{NodeId, PartitionId};
 use tokio::time::Instant;
 

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use checks::{Acceptance, AcceptedFindings, Code};
 use control_protocol::verdict::{ClientCoverage, ClientFault, ClientVerdict};
+use diagnostics::{Acceptance, AcceptedFindings, Code};
 use kafka_wire::client::PartitionName;
 use metadata_core::foreign_text::{abbreviate_list, excerpt};
 use metadata_core::id::{NodeId, PartitionId};

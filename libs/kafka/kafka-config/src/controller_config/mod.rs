@@ -3,6 +3,7 @@
 //! [`QuorumConfig`] is the part that is the same for all controllers, and can be checked before any of them exists.
 //! [`ControllerConfig`] adds what belongs to one of them. Neither reads the certificates and other files that it names.
 
+mod ignored;
 pub mod keys;
 mod quorum;
 #[cfg(test)]
@@ -11,11 +12,16 @@ mod tests;
 use std::collections::BTreeSet;
 use std::fmt;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use metadata_core::id::NodeId;
 
+pub use self::ignored::find_ignored_settings;
 pub use self::quorum::{PeerProtocol, QuorumConfig};
 use crate::{ConfigError, Properties, QuorumVoters, parse_host_port};
+
+/// Kafka's default for `broker.session.timeout.ms`.
+pub const BROKER_SESSION_DEFAULT: Duration = Duration::from_secs(9);
 
 /// The configuration of one controller.
 #[derive(Debug, Clone)]

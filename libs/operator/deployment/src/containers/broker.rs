@@ -4,17 +4,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::time::SystemTime;
 
-use checks::{MachineFacts, MachineFault, MissingFact};
+use checks::{MachineFacts, MachineFault};
 use data_directory::on_disk::PARTITION_DIR;
-use diagnostics::Failure;
+use diagnostics::{Failure, MissingFact};
 use kafka_config::Properties;
 use kafka_config::kraft_mode::{PluginClass, allowed_urls_option, list_login_modules, list_plugins};
 use kafka_log::BrokerDir;
 use launch::{ContainerLaunch, ContainerTarget, CopiedPaths, JavaProcess, is_within, list_named_paths};
 use metadata_core::foreign_text::ShellCommand;
 use metadata_core::id::NodeId;
+use metadata_core::proof_topics::PROOF_TOPIC_PREFIX;
 use metadata_core::shell_command;
-use migration::propagate::PROOF_TOPIC_PREFIX;
 use rollout::port::ClientReading;
 
 use super::pitfalls::{IMAGE_VOLUME, meets_image_volume};

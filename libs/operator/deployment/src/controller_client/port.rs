@@ -7,14 +7,12 @@ use async_trait::async_trait;
 use control_protocol::roll::{RestartBaseline, RollDirection, RollQuestion, RollReport};
 use control_protocol::{
     ControlRequest, FinalizeReport, GoOrder, GoReport, HandOverOptions, HandOverReport, QuorumReport, RollbackOrder,
-    RollbackReport,
+    RollbackReport, describe_rollback,
 };
-use controller::AcceptedFindings;
-use diagnostics::Failure;
+use diagnostics::{AcceptedFindings, Failure};
 use kafka_config::kraft_mode::KafkaRelease;
 use metadata_core::id::NodeId;
 use rollout::port::{ActiveController, RoleReturn};
-use terminal::wording::describe_rollback;
 
 use super::ControllerClient;
 use crate::setup::QUORUM;

@@ -409,7 +409,7 @@ mod on_files {
 
     #[tokio::test]
     async fn an_empty_replica_of_the_proof_that_was_set_aside_neither_stays_nor_blocks_the_way_back() {
-        let proof = format!("{}1-0.ID", migration::propagate::PROOF_TOPIC_PREFIX);
+        let proof = format!("{}1-0.ID", metadata_core::proof_topics::PROOF_TOPIC_PREFIX);
         for (replica, messages, is_kept, is_refused) in [
             (format!("{proof}-stray"), "", false, false),
             (format!("{proof}-stray"), "message", true, true),
@@ -430,7 +430,8 @@ mod on_files {
     async fn such_a_replica_does_not_outlast_the_migration_either() {
         let (folder, mut file) = (tempfile::tempdir().unwrap(), crate::setup::example_file());
         let at = |name: &str| folder.path().join(name).display().to_string();
-        let strays = [migration::propagate::PROOF_TOPIC_PREFIX, "orders"].map(|it| at(&format!("{it}1-0.ID-stray")));
+        let strays =
+            [metadata_core::proof_topics::PROOF_TOPIC_PREFIX, "orders"].map(|it| at(&format!("{it}1-0.ID-stray")));
         strays.iter().for_each(|stray| fs::create_dir(stray).unwrap());
         fs::write(at("file"), format!("process.roles=broker\nnode.id=1\nlog.dirs={}", at(""))).unwrap();
         (file.reach, file.commands.start_broker) = ("env".to_owned(), Some("true".to_owned()));

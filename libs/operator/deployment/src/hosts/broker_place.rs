@@ -1,13 +1,12 @@
 //! Where `zk2kraft.toml` says that a broker is, and what can be done there with a single login.
 
-use checks::Code;
-use diagnostics::Failure;
+use diagnostics::{Code, Failure};
 use kafka_config::BrokerConfig;
 use launch::{DROP_IN, ENVIRONMENT_FILE, LAUNCHER, list_losses, redact_output};
 use metadata_core::foreign_text::ShellCommand;
 use metadata_core::id::NodeId;
+use metadata_core::proof_topics::PROOF_TOPIC_PREFIX;
 use metadata_core::shell_command;
-use migration::propagate::PROOF_TOPIC_PREFIX;
 use rollout::broker_file::ConfigFile;
 use rollout::port::{BrokerState, UnusedFile};
 

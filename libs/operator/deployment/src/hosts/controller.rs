@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
-use checks::{CheckStage, ClusterFacts, FactSource, MachineFacts, MachineFault, Severity, check_part};
+use checks::{CheckStage, ClusterFacts, FactSource, MachineFacts, MachineFault, check_part, refuse};
 use control_protocol::ControlRequest;
 use data_directory::hand_over::HandOverRecord;
 use data_directory::rollback_seal::RollbackSeal;
-use diagnostics::{Failure, refuse};
+use diagnostics::{Failure, Severity, failure_of_object};
 use kafka_config::Properties;
 use kafka_config::controller_config::keys;
 use kafka_config::kraft_mode::{KafkaRelease, list_plugins};
@@ -18,7 +18,6 @@ use metadata_core::id::NodeId;
 use metadata_core::shell_command;
 use rollout::port::{ControllerState, DataDirState, OutdatedFiles};
 use serde_json::Value;
-use terminal::wording::failure_of_object;
 
 use super::inspection::{
     add_conditions, add_release, describe_failure, load_classes, try_ports, validate_config_command,

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use checks::{ClientSoftware, MissingFact, RequestCounts};
+use checks::{ClientSoftware, RequestCounts};
+use diagnostics::MissingFact;
 use metadata_core::foreign_text::{ShellCommand, excerpt};
 use metadata_core::shell_command;
 use rollout::port::{ClientCounters, ClientReading, FAILED_LOGIN};

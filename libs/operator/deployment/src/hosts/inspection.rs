@@ -9,7 +9,6 @@ use kafka_config::Properties;
 use kafka_config::kraft_mode::PluginClass;
 use metadata_core::foreign_text::ShellCommand;
 use metadata_core::shell_command;
-use terminal::wording::FailureText as _;
 
 use crate::machine::{ScriptOutput, encode, read_release};
 use crate::restart::parse_storage_tool_output;
@@ -97,7 +96,8 @@ pub(crate) fn add_unloaded_classes(
 
 /// The fault of a machine that could not be looked at.
 pub fn describe_failure(failure: &Failure) -> MachineFault {
-    MachineFault::Unusable { cause: failure.to_string(), remedy: failure.steps().join("; ") }
+    let steps: Vec<_> = failure.remedies().iter().map(|step| step.text.as_str()).collect();
+    MachineFault::Unusable { cause: failure.to_string(), remedy: steps.join("; ") }
 }
 
 #[cfg(test)]

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use checks::MissingFact;
+use diagnostics::MissingFact;
 use metadata_core::foreign_text::excerpt;
 use rollout::port::{FAILED_LOGIN, RefusalLog, RefusedClient};
 

@@ -5,9 +5,9 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use checks::{BrokerFile, ClusterFacts, MachineFacts, MachineFault, MissingFact};
+use checks::{BrokerFile, ClusterFacts, MachineFacts, MachineFault};
 use control_protocol::roll::RestartBaseline;
-use diagnostics::Failure;
+use diagnostics::{Failure, MissingFact};
 use futures::stream::{self, StreamExt as _};
 use kafka_config::Properties;
 use kafka_config::kraft_mode::needed_at_start;
@@ -15,7 +15,7 @@ use kafka_log::BrokerDir;
 use kafka_wire::client::ChannelSecurity;
 use launch::WayBack;
 use metadata_core::id::NodeId;
-use migration::propagate::PROOF_TOPIC_PREFIX;
+use metadata_core::proof_topics::PROOF_TOPIC_PREFIX;
 use rollout::PARALLEL_MACHINES_MAX;
 use rollout::port::{BrokerServers as _, ClientReading, KraftConfig};
 

@@ -2,15 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use checks::{Acceptance, BrokerFile, ClusterFacts, Code, FactSource};
-use diagnostics::{Failure, OperatorAction};
+use checks::{BrokerFile, ClusterFacts, FactSource};
+use diagnostics::{Acceptance, Code, Failure, OperatorAction, counted};
 use kafka_config::controller_config::keys;
 use kafka_config::kraft_mode::PROTOCOL_MAP;
 use kafka_config::{BrokerConfig, Properties, differences};
 use kafka_log::{BrokerDir, ReplicaDir};
 use kafka_wire::client::BrokerSettings;
 use metadata_core::id::NodeId;
-use terminal::wording::counted;
 
 pub(crate) fn config_rejected_failure(id: NodeId, refusals: Vec<String>) -> Failure {
     Failure::failed(format!("broker {id} would not start: Kafka refuses its new configuration")).whys(refusals).next_by(

@@ -2,8 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use checks::MissingFact;
-use diagnostics::Failure;
+use diagnostics::{Failure, MissingFact};
 
 /// The folder with the jars of the Kafka release in this one.
 ///

@@ -3,12 +3,10 @@
 
 use std::time::Duration;
 
-use ::checks::{
-    AcceptedFindings, CheckStage, ClusterFacts, Code, FactSource, MachineFacts, MissingFact, Severity, check,
-};
 use async_trait::async_trait;
+use checks::{CheckStage, ClusterFacts, FactSource, MachineFacts, check, refuse};
 use control_protocol::roll::RestartBaseline;
-use diagnostics::{Failure, OperatorAction, refuse};
+use diagnostics::{AcceptedFindings, Code, Failure, MissingFact, OperatorAction, Severity};
 use kafka_config::controller_config::keys;
 use kafka_config::kraft_mode::{TargetRelease, allowed_urls_option, find_refusals, in_kraft_mode};
 use kafka_config::{BrokerConfig, Properties};

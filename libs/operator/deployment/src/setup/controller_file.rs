@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use checks::Code;
+use diagnostics::Code;
 use kafka_config::Properties;
 use kafka_config::controller_config::keys;
 use kafka_config::kraft_mode::PROTOCOL_MAP;

@@ -6,7 +6,7 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 
 use checks::BrokerFacts;
-use decisions::named_users::LOGIN;
+use kafka_common::LOGIN_PRINCIPAL_TYPE;
 use kafka_config::address_limits::{AddressLimits, BROKERS_PREFIX};
 use kafka_config::cluster_settings::{
     ClusterSettings, ConfigFix, MismatchKind, SUPER_USERS, SettingOwner, compare, role_of,
@@ -373,7 +373,7 @@ impl<'a> ControllerDraft<'a> {
         // Nothing shows which of them are secret.
         self.broker.list_plugin_keys().for_each(|key| self.copy_as_secret(key));
         let user_at = |name: String| {
-            let kind = if with_builder.contains(&name) { LOGIN } else { "User" };
+            let kind = if with_builder.contains(&name) { LOGIN_PRINCIPAL_TYPE } else { "User" };
             Some(format!("{kind}:{}", self.find_brokers_login(&name)?))
         };
         let users: Option<BTreeSet<_>> = self.broker_settings.listeners_for_controller().map(user_at).collect();

@@ -2,8 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use checks::AcceptedFindings;
-use diagnostics::Failure;
+use diagnostics::{AcceptedFindings, Failure};
 use kafka_config::controller_config::keys;
 use kafka_config::kraft_mode::TargetRelease;
 use kafka_config::{ConfigError, Properties, SecurityProtocol};

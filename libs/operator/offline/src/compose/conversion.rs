@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use controller::{ClusterInventory, read_client_security};
 use deployment::machine::ContainerTunnel;
-use diagnostics::{ExitStatus, Failure};
+use diagnostics::{ExitStatus, Failure, failure_of_object};
 use kafka_config::SecurityProtocol;
 use kafka_config::private_file::write_private;
 use kafka_wire::client::ChannelSecurity;
@@ -18,7 +18,6 @@ use metadata_core::message_code::MessageCode;
 use preflight::{ZooKeeperSource, read_channel_security};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use terminal::wording::failure_of_object;
 use tokio::time::{Instant, sleep};
 
 use super::docker::{attempt_docker, reach_service, run_docker};

@@ -5,14 +5,12 @@ use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
-use checks::{
-    AcceptedFindings, CheckStage, ClusterFacts, FactSource, MachineFault, Severity, check_part, group_findings,
-};
+use checks::{CheckStage, ClusterFacts, FactSource, MachineFault, check_part, group_findings, refuse};
 use data_directory::data_dir::create_private_dir;
 use deployment::containers::{ContainerBroker, ContainerFiles, TriedImage};
 use deployment::hosts::describe_settings_changes;
 use deployment::setup::{ControllerDraft, SECRETS, generate_digits};
-use diagnostics::{Failure, refuse};
+use diagnostics::{AcceptedFindings, Failure, Severity};
 use futures::future::try_join_all;
 use kafka_config::controller_config::keys::CLIENT_PREFIX;
 use kafka_config::kraft_mode::needed_at_start;

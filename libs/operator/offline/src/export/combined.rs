@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
+use control_protocol::explain_store_error;
 use data_directory::on_disk::{LogOnDisk, PARTITION_DIR};
 use diagnostics::Failure;
 use kafka_config::QuorumVoters;
@@ -31,7 +32,7 @@ pub(super) fn refuse_used_logs(brokers: &mut NamedBrokers) -> Result<(), Failure
     let mut reasons = Vec::new();
     for dir in brokers.logs.iter_mut().flat_map(|it| &mut it.dirs) {
         dir.has_metadata_log = false;
-        if is_metadata_log_used(&dir.path)? {
+        if is_metadata_log_used(&dir.path).map_err(explain_store_error)? {
             reasons.push(format!("{}/__cluster_metadata-0 has been written to", dir.path.display()));
         }
     }
@@ -99,7 +100,7 @@ pub(super) fn plan_quorum(
 
 pub(super) fn run_steps(steps: Vec<VolumeStep<'_>>) -> Result<(), Failure> {
     steps.into_iter().try_for_each(VolumeStep::run).map_err(|error| {
-        Failure::from(error)
+        explain_store_error(error)
             .while_doing("can't change a log directory")
             .next("correct that, then run the same command again")
     })

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::PathBuf;
 
+use control_protocol::explain_store_error;
 use deployment::restart::disks::BrokerLogs;
 use diagnostics::Failure;
 use kafka_config::{BrokerConfig, ConfigError};
@@ -84,7 +85,7 @@ fn inspect_log_dirs(named: impl Iterator<Item = (NodeId, PathBuf)>) -> Result<Ve
         })?;
         let dirs = brokers.entry(id).or_default();
         if !dirs.iter().any(|it| it.path == path) {
-            dirs.push(BrokerDir::inspect(&path)?);
+            dirs.push(BrokerDir::inspect(&path).map_err(explain_store_error)?);
         }
     }
     Ok(brokers.into_iter().map(|(id, dirs)| BrokerLogs { id, dirs }).collect())

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 
+use control_protocol::explain_store_error;
 use controller::check_topic_config;
 use diagnostics::{CHECK_CREDENTIALS, Failure};
 use fencing::QuorumIdentity;
@@ -90,7 +91,7 @@ pub async fn plan_export(request: &ExportRequest, zookeeper: &ZooKeeperTarget) -
         }
         Err(error) => {
             let refused = error.kind() == ErrorKind::Unauthorized;
-            let failure = Failure::from(error).while_doing("can't read ZooKeeper's metadata");
+            let failure = explain_store_error(error).while_doing("can't read ZooKeeper's metadata");
             return Err(match refused {
                 true => failure.next(CHECK_CREDENTIALS),
                 false => failure.next(
@@ -214,7 +215,7 @@ fn contradiction(error: metadata_core::image::ReplayError) -> Failure {
 /// Why the directory can't be written into, if it can't.
 fn check_target(dir: &Path) -> Result<Option<String>, Failure> {
     let at = dir.display();
-    Ok(match occupancy(dir).map_err(Failure::from)? {
+    Ok(match occupancy(dir).map_err(explain_store_error)? {
         DirectoryOccupancy::Free | DirectoryOccupancy::Begun => None,
         DirectoryOccupancy::Formatted(properties) => Some(format!(
             "{at} is formatted already, for node {} of cluster {}: name another --data-dir",

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use control_protocol::explain_store_error;
 use data_directory::data_dir::create_private_dir;
 use diagnostics::Failure;
 use kafka_log::{BACKUP, convert, write_full_directory, write_topic_id};
@@ -26,7 +27,7 @@ pub fn write_export(request: &ExportRequest, plan: &ExportPlan, on_convert: &dyn
     let Some(dir) = &request.data_dir else { return Ok(()) };
     create_private_dir(dir)?;
     write_full_directory(dir, &plan.properties, &plan.prepared.image).map_err(|error| {
-        Failure::from(error)
+        explain_store_error(error)
             .while_doing(format!("can't write {}", dir.display()))
             .next("the directory is incomplete, and no controller starts on it; run the same command again")
     })
@@ -34,7 +35,7 @@ pub fn write_export(request: &ExportRequest, plan: &ExportPlan, on_convert: &dyn
 
 fn convert_brokers(plan: &ExportPlan, on_convert: &dyn Fn(&Path)) -> Result<(), Failure> {
     let failed = |dir: &Path, error: metadata_core::error::Error| {
-        Failure::from(error).while_doing(format!("can't convert {}", dir.display())).next(format!(
+        explain_store_error(error).while_doing(format!("can't convert {}", dir.display())).next(format!(
             "run the same command again, or undo it: rename {BACKUP} to meta.properties in each directory that has it, and delete \
              meta.properties in those that were new"
         ))

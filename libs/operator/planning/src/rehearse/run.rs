@@ -201,7 +201,7 @@ impl RehearsalRun<'_> {
         self.compare_and_end_act("second migration", format!("{records} records"), &controller).await?;
 
         controller
-            .finalize(&[checks::Acceptance::new(checks::Code::BrokerLeftBehind, '*')].into_iter().collect())
+            .finalize(&[diagnostics::Acceptance::new(diagnostics::Code::BrokerLeftBehind, '*')].into_iter().collect())
             .await?;
         let writes = self.zookeeper.multi_count();
         let made = self

@@ -2,10 +2,11 @@
 
 use std::path::{Path, PathBuf};
 
-use checks::{AcceptedFindings, ClientInventory};
+use checks::ClientInventory;
 use chrono::Utc;
+use control_protocol::explain_store_error;
 use controller::audit;
-use diagnostics::Failure;
+use diagnostics::{AcceptedFindings, Failure};
 use kafka_log::{DirectoryOccupancy, occupancy};
 use preflight::{CheckRequest, CheckResults, check_remaining_steps};
 
@@ -57,7 +58,7 @@ impl MigrationReport {
     /// # Errors
     /// A file can't be read, or the directory has no record of a migration.
     pub fn of_directory(data_dir: &Path, audit_logs: &[PathBuf], accepted: AcceptedFindings) -> Result<Self, Failure> {
-        let DirectoryOccupancy::Formatted(properties) = occupancy(data_dir)? else {
+        let DirectoryOccupancy::Formatted(properties) = occupancy(data_dir).map_err(explain_store_error)? else {
             return Err(Failure::failed(format!("{} is not a data directory", data_dir.display()))
                 .why("it has no meta.properties")
                 .next("check --data-dir; a controller creates the one in its log.dirs"));

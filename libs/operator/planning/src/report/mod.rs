@@ -11,8 +11,9 @@ mod page;
 mod runbook;
 mod timeline;
 
-use checks::{ClientInventory, Finding, Severity};
+use checks::{ClientInventory, Finding};
 use control_protocol::AuditEntry;
+use diagnostics::Severity;
 use serde::Serialize;
 
 use crate::plan::Runbook;

@@ -1,9 +1,9 @@
 //! The report as a page that needs nothing else: it runs no script, and fetches nothing. Marks have a shape and a word
 //! besides their colour. Each thing is said once, and long lists are folded away.
 
-use checks::{Finding, FindingGroup, FindingSubject, Severity, group_findings, summarize_subjects};
+use checks::{Finding, FindingGroup, FindingSubject, group_findings, summarize_subjects};
 use chrono::DateTime;
-use diagnostics::counted;
+use diagnostics::{Severity, counted};
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 use metadata_core::id::NodeId;
 

@@ -5,6 +5,7 @@ use std::fmt;
 use std::path::Path;
 
 use checks::{FindingSubject, summarize_subjects};
+use control_protocol::explain_store_error;
 use data_directory::on_disk::PARTITION_DIR;
 use diagnostics::Failure;
 use kafka_log::{DumpItem, LogDump, RecordContent};
@@ -138,8 +139,8 @@ impl TimelineBuilder {
     /// It can't be read.
     pub(super) fn read(data_dir: &Path) -> Result<Self, Failure> {
         let mut timeline = Self::default();
-        for item in LogDump::open(&data_dir.join(PARTITION_DIR)).map_err(Failure::from)? {
-            let DumpItem::Batch(batch) = item.map_err(Failure::from)? else { break };
+        for item in LogDump::open(&data_dir.join(PARTITION_DIR)).map_err(explain_store_error)? {
+            let DumpItem::Batch(batch) = item.map_err(explain_store_error)? else { break };
             let header = &batch.header;
             if !timeline.is_over {
                 timeline.note_epoch(header.epoch, header.timestamp, header.base_offset);

@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use checks::{ClientSoftware, MissingFact};
+use checks::ClientSoftware;
+use diagnostics::MissingFact;
 use serde::{Deserialize, Serialize};
 
 /// The kind of a failed login or TLS handshake. Other kinds are a request with a version, as in `Produce.v2`, or with an error,

@@ -5,8 +5,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use control_protocol::roll::{RestartBaseline, RollDirection, RollQuestion, RollReport};
 use control_protocol::{FinalizeReport, GoOrder, GoReport, HandOverOptions, HandOverReport, RollbackOrder};
-use controller::AcceptedFindings;
-use diagnostics::Failure;
+use diagnostics::{AcceptedFindings, Failure};
 use kafka_config::kraft_mode::KafkaRelease;
 use metadata_core::id::NodeId;
 
@@ -19,7 +18,7 @@ pub struct RoleReturn {
     pub troubles: Vec<String>,
 }
 
-/// Whichever controller leads. Each method fails if none does, or with the refusal of [`controller::Controller`].
+/// Whichever controller leads. Each method fails if none does, or with the refusal of that controller.
 #[async_trait(?Send)]
 pub trait ActiveController {
     /// Checks a takeover, and writes nothing.

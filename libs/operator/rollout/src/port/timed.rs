@@ -4,14 +4,13 @@ use std::fmt::Display;
 use std::pin::pin;
 use std::time::Duration;
 
-use diagnostics::Failure;
+use diagnostics::{Failure, format_duration};
 use metadata_core::message_code::MessageCode;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout_at};
 
 use super::OperatorConsole;
 use crate::waits::{FIRST_REPORT_DELAY, REPORT_INTERVAL};
-use crate::wording::format_duration;
 
 /// For a look at a machine, or a question. A login with ssh can be slow.
 pub(crate) const LOOK: Duration = Duration::from_secs(60);

@@ -101,7 +101,7 @@ impl<'a> BrokerRoll<'a> {
     pub(crate) fn new(rollout: &'a Rollout<'a>, goal: RollGoal, authority: RollAuthority) -> Self {
         let direction = if goal.is_backwards() { RollDirection::Back } else { RollDirection::Forward };
         // The stage accepts what was lost before this run. What its own restarts lose is never accepted.
-        let accepted = rollout.accepted().without(controller::Code::MessagesLost);
+        let accepted = rollout.accepted().without(diagnostics::Code::MessagesLost);
         let question = RollQuestion { direction, accepted, ..rollout.options.restarts.clone() };
         Self {
             rollout,

@@ -4,8 +4,7 @@
 use std::collections::BTreeSet;
 
 use control_protocol::roll::RollReport;
-use controller::{AcceptedFindings, Code};
-use diagnostics::Failure;
+use diagnostics::{AcceptedFindings, Code, Failure};
 
 use super::{RollGoal, RollStep};
 use crate::broker_file::derive_returned_file;

@@ -4,8 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use control_protocol::roll::{RollReport, RollStage};
-use controller::{AcceptedFindings, Code};
-use diagnostics::Failure;
+use diagnostics::{AcceptedFindings, Code, Failure, format_duration};
 use metadata_core::message_code::MessageCode;
 use tokio::time::Instant;
 
@@ -18,7 +17,7 @@ use crate::port::timed::LOOK;
 use crate::survey::BrokerStates;
 use crate::wording::{
     advise_on_absent_broker, advise_on_leaving_behind, advise_on_replaced_file, advise_on_retirement, find_objection,
-    format_accept_flag, format_duration, name_brokers_with_verb, refuse_all,
+    format_accept_flag, name_brokers_with_verb, refuse_all,
 };
 
 /// How often the machine of a broker is read while that is not back.

@@ -5,8 +5,7 @@ use std::ops::ControlFlow;
 use async_trait::async_trait;
 use control_protocol::BrokerModes;
 use control_protocol::roll::{RollDirection, RollQuestion};
-use controller::Code;
-use diagnostics::{Failure, counted};
+use diagnostics::{Code, Failure, counted};
 use metadata_core::message_code::MessageCode;
 
 use super::{MigrationStage, StageName, StageResult};

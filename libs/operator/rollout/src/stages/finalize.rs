@@ -50,7 +50,7 @@ impl MigrationStage for FinalizeStage {
         rollout.show_last_roll_call().await?;
         let unasked =
             "WARNING: with BROKER_NOT_ASKED accepted, the settings and end offsets of such a broker are not compared";
-        let warning = accepted.mentions(controller::Code::BrokerNotAsked).then(|| unasked.to_owned());
+        let warning = accepted.mentions(diagnostics::Code::BrokerNotAsked).then(|| unasked.to_owned());
         Ok(warning.into_iter().chain(report.checked.iter().flat_map(describe_finalization)).collect())
     }
 
@@ -91,8 +91,8 @@ impl Rollout<'_> {
     }
 
     /// What was accepted for a rollback must not let the migration end without a broker.
-    pub(super) fn list_accepted_for_ending(&self) -> controller::AcceptedFindings {
-        self.accepted().without(controller::Code::BrokerLeftBehind)
+    pub(super) fn list_accepted_for_ending(&self) -> diagnostics::AcceptedFindings {
+        self.accepted().without(diagnostics::Code::BrokerLeftBehind)
     }
 
     /// The last look at the brokers' machines. Then the old release is locked out of their data, because from the

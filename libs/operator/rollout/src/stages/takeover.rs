@@ -5,8 +5,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use control_protocol::{GoOrder, RollbackOrder, describe_kept_topics};
-use controller::{AcceptedFindings, Code};
-use diagnostics::{Failure, NextStep, OperatorAction, counted};
+use diagnostics::{AcceptedFindings, Code, Failure, NextStep, OperatorAction, counted};
 use metadata_core::message_code::MessageCode;
 use tokio::time::{Instant, sleep};
 

@@ -9,8 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use control_protocol::BrokerModes;
 use control_protocol::roll::{RollDirection, RollQuestion, RollReport};
-use controller::{AcceptedFindings, Code};
-use diagnostics::Failure;
+use diagnostics::{AcceptedFindings, Code, Failure};
 use futures::future::{OptionFuture, join, join_all, join4};
 use metadata_core::id::NodeId;
 use metadata_core::message_code::MessageCode;

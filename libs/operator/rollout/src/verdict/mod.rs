@@ -19,7 +19,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use control_protocol::roll::{RollDirection, RollQuestion, RollReport};
 use control_protocol::verdict::{ClientAnswer, RollCall};
-use diagnostics::Failure;
+use diagnostics::{Failure, format_duration};
 use futures::future::join;
 use metadata_core::id::NodeId;
 use metadata_core::message_code::MessageCode;
@@ -33,7 +33,6 @@ use self::wording::{format_row, refuse_unaccepted, summarize};
 use crate::context::for_each_broker;
 use crate::port::timed::WORK;
 use crate::port::{ClientCounters, ClientReading};
-use crate::wording::format_duration;
 use crate::{ClusterSurvey, ControllerSurvey, Rollout};
 
 /// How many names a row has after a restart, and in a whole roll call.
@@ -270,7 +269,7 @@ impl Rollout<'_> {
             let counters = evidence.brokers.get(&id)?.reading.as_ref().ok()?.counters.as_ref().ok()?;
             let mut suspects = find_suspects(&evidence.baseline, counters);
             suspects.retain(|kind, _| {
-                !refused.contains_key(kind) && !self.accepted().covers(checks::Code::ErrorFrequent, kind)
+                !refused.contains_key(kind) && !self.accepted().covers(diagnostics::Code::ErrorFrequent, kind)
             });
             if matches!(occasion, RollCallOccasion::Restart(restarted) if restarted != id) {
                 drop_routine(&mut suspects);

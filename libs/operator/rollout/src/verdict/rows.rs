@@ -3,11 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use checks::{Acceptance, AcceptedFindings, Code};
 use control_protocol::ClientRequestCounts;
 use control_protocol::verdict::ClientAnswer::{Harmed, NotSeen, Served};
 use control_protocol::verdict::{ClientAnswer, ClientVerdict, NameSample, RollCall, RollCallRow, RowSubject};
-use diagnostics::counted;
+use diagnostics::{Acceptance, AcceptedFindings, Code, counted, format_duration};
 use metadata_core::foreign_text::abbreviate_list;
 
 use super::baseline::ClusterBaseline;
@@ -15,7 +14,7 @@ use super::error_class::{ErrorClass, classify};
 use super::frequent::SuspectErrors;
 use super::tally::{ClientTally, KindTally};
 use crate::port::ClientReading;
-use crate::wording::{format_duration, name_brokers};
+use crate::wording::name_brokers;
 
 /// How many clients or kinds of software a sentence names.
 const NAMED_MAX: usize = 5;

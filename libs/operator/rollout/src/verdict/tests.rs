@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
-use checks::{AcceptedFindings, ClientSoftware, MissingFact};
+use checks::ClientSoftware;
 use control_protocol::verdict::{ClientAnswer, RollCall, RowSubject};
 use control_protocol::{ClientRequestCounts, RequestTally};
+use diagnostics::{AcceptedFindings, MissingFact};
 
 use super::baseline::{BrokerBaseline, ClusterBaseline};
 use super::frequent::{READ_AGAIN_AFTER, SuspectErrors, find_suspects, keep_lasting};

@@ -1,8 +1,7 @@
 //! A roll call as lines for the terminal, and as a refusal. Pure.
 
-use checks::Code;
 use control_protocol::verdict::{ClientAnswer, RollCall, RollCallRow};
-use diagnostics::{Failure, OperatorAction};
+use diagnostics::{Code, Failure, OperatorAction};
 
 /// How many rows a refusal spells out.
 const REASONS_MAX: usize = 10;

@@ -1,7 +1,6 @@
 //! A failure for a terminal, and for `--json`.
 
-use diagnostics::{CODES_FIELD, ExitStatus, Failure, FailureFields};
-use serde_json::Value;
+use diagnostics::{ExitStatus, Failure, FailureFields};
 
 use super::{describe_remedy, labelled_lines};
 
@@ -27,6 +26,7 @@ impl FailureText for Failure {
             ExitStatus::Blocked => "blocked",
             ExitStatus::Divergent => "divergent",
             ExitStatus::Damaged => "damaged",
+            ExitStatus::AwaitsOperator => "your turn",
             ExitStatus::Usage => "wrong usage",
             ExitStatus::Done | ExitStatus::Failed => "error",
         };
@@ -45,15 +45,4 @@ impl FailureText for Failure {
         fields.insert("next".to_owned(), self.steps().into());
         fields
     }
-}
-
-/// The failure of a verb that ran on another machine, from the object that it has printed with `--json`.
-pub fn failure_of_object(object: &FailureFields) -> Failure {
-    let texts = |key: &str| {
-        object.get(key).and_then(Value::as_array).into_iter().flatten().filter_map(Value::as_str).map(str::to_owned)
-    };
-    let code = object.get("exit_code").and_then(Value::as_u64).and_then(|it| it.try_into().ok());
-    let what = object.get("what").and_then(Value::as_str).unwrap_or("it has failed");
-    let failure = Failure::with_exit_code(code.unwrap_or(ExitStatus::Failed.code()), what);
-    texts("next").fold(failure.whys(texts("reasons")).with_codes(texts(CODES_FIELD)), Failure::next)
 }

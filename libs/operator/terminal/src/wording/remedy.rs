@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use checks::Acceptance;
+use checks::format_acceptances;
 use diagnostics::{NextStep, OperatorAction};
 use metadata_core::foreign_text::ShellArgument as _;
 
@@ -38,7 +38,7 @@ pub fn find_usage(action: &OperatorAction) -> ActionUsage {
         OperatorAction::RollBack => run("rollback"),
         OperatorAction::RollBackWith(path) => run_on("controller rollback --data-dir", path),
         OperatorAction::PlanRollback => ActionUsage::Add("--dry-run", &["rollback"]),
-        OperatorAction::Accept(all) => ActionUsage::Repeat(Acceptance::format_flag(all)),
+        OperatorAction::Accept(all) => ActionUsage::Repeat(format_acceptances(all)),
         OperatorAction::OverruleZooKeeper => ActionUsage::Add("--overrule-zk-governed", &["controller run"]),
         OperatorAction::ServeNoBrokers => ActionUsage::Add("--unserved-brokers", &["controller run"]),
         OperatorAction::LogInAtBrokers => ActionUsage::Add("--broker-client-config FILE", &["controller hand-over"]),

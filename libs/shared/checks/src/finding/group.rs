@@ -3,10 +3,12 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
+use diagnostics::{Acceptance, Code};
 use metadata_core::foreign_text::PrintableText;
 
+use super::Finding;
 use super::subject::{FindingSubject, summarize_subjects};
-use super::{Acceptance, Code, Finding};
+use crate::format_acceptances;
 
 /// Findings with the same code, cause and remedy.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -34,7 +36,7 @@ impl FindingGroup<'_> {
     /// The other way on, if there is one.
     pub fn describe_acceptance(&self) -> Option<String> {
         (!self.accept.is_empty())
-            .then(|| format!("or accept it, with {}", Acceptance::format_flag(self.accept.iter().copied())))
+            .then(|| format!("or accept it, with {}", format_acceptances(self.accept.iter().copied())))
     }
 
     /// The group for a terminal: what it concerns, the cause, and the remedy, each on a line.

@@ -1,18 +1,19 @@
 //! Something that stands in the way of a migration, or that an operator should know before it.
 
-mod acceptance;
-mod code;
+mod accept_flag;
 mod group;
+mod refusal;
 mod subject;
 
 use std::sync::Arc;
 
+use diagnostics::{Acceptance, AcceptedFindings, Code, Severity};
 use metadata_core::foreign_text::PrintableText;
 use serde::Serialize;
 
-pub use self::acceptance::{Acceptance, AcceptedFindings, InvalidAcceptance};
-pub use self::code::{Code, Severity};
+pub use self::accept_flag::format_acceptances;
 pub use self::group::{FindingGroup, group_findings};
+pub use self::refusal::refuse;
 pub use self::subject::{FindingSubject, summarize_subjects};
 
 /// Something that an operator should know before a migration begins.

@@ -3,12 +3,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use diagnostics::Code;
 use metadata_core::id::NodeId;
 use metadata_core::image::PartitionRegistration;
 
 use super::partitions::list_named_partitions;
 use crate::remedies::{KafkaTools, PlannedPartition, ReplicaPlanner, write_partitions};
-use crate::{ClusterFacts, Code, Finding, MinInSync};
+use crate::{ClusterFacts, Finding, MinInSync};
 
 /// The brokers of a partition that don't run.
 pub(super) fn list_absent<'a>(
@@ -125,7 +126,8 @@ impl BrokerAbsence<'_> {
 #[cfg(test)]
 mod tests {
     use super::super::partitions::tests::facts_with;
-    use crate::{Code, check_all};
+    use crate::check_all;
+    use diagnostics::Code;
     use metadata_core::id::NodeId;
 
     #[test]

@@ -2,14 +2,14 @@
 
 use std::path::PathBuf;
 
-use broker_service::settings::find_ignored_settings;
+use diagnostics::Code;
 use kafka_config::cluster_settings::is_compared;
-use kafka_config::controller_config::keys;
+use kafka_config::controller_config::{find_ignored_settings, keys};
 use kafka_config::kraft_mode::{QuorumAddresses, find_refusals};
 use kafka_config::{BrokerRelease, ProtocolVersion, QuorumVoters};
 use metadata_core::id::NodeId;
 
-use crate::{BrokerFile, ClusterFacts, Code, Finding, FindingSubject};
+use crate::{BrokerFile, ClusterFacts, Finding, FindingSubject};
 
 /// What is wrong with a topic that the metadata doesn't have, but the log directories do.
 const LOST_TOPIC: &str = "brokers have messages of it, and ZooKeeper does not know it";

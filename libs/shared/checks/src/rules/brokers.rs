@@ -1,5 +1,6 @@
 //! Rules for what brokers have registered, and for whether they answer.
 
+use diagnostics::Code;
 use kafka_config::controller_config::keys;
 use kafka_config::kraft_mode::PROTOCOL_MAP;
 use kafka_config::{BrokerConfig, SecurityProtocol};
@@ -8,7 +9,7 @@ use metadata_core::id::NodeId;
 use metadata_core::shell_command;
 
 use super::broker_settings::other_protocol_at;
-use crate::{ClusterFacts, Code, Finding, FindingSubject, MigrationProcedure};
+use crate::{ClusterFacts, Finding, FindingSubject, MigrationProcedure};
 
 /// If neither the controllers nor a broker say which listener is the one between brokers, it looks at those that the controllers' file
 /// names, and at a broker's only one.

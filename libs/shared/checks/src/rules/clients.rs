@@ -6,12 +6,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use diagnostics::{Code, MissingFact};
 use kafka_config::kraft_mode::TargetRelease;
 use metadata_core::foreign_text::PrintableText;
 use metadata_core::id::NodeId;
 
 use crate::inventory::{find_refusal, predict_logins, sum_connections};
-use crate::{ClusterFacts, Code, Finding, FindingSubject, Kafka4Support, MissingFact, RequestCount, RequestCounts};
+use crate::{ClusterFacts, Finding, FindingSubject, Kafka4Support, RequestCount, RequestCounts};
 
 /// The requests of Kafka 3.9 whose first versions Kafka 4 refuses, each with the oldest that it accepts.
 /// `testbench/conformance/tests/integration/config_defs.rs` checks the table against both releases.
@@ -212,7 +213,7 @@ mod tests {
             facts.accepted = "OLD_CLIENTS:Fetch,CLIENTS_UNKNOWN:2".parse().unwrap();
             assert_eq!(codes(&facts), [expected], "{requests:?}");
             facts.accepted = "OLD_CLIENTS:Produce,CLIENTS_UNKNOWN:1".parse().unwrap();
-            assert_eq!(codes(&facts).is_empty(), expected.severity() == crate::Severity::Blocker, "{requests:?}");
+            assert_eq!(codes(&facts).is_empty(), expected.severity() == diagnostics::Severity::Blocker, "{requests:?}");
             (facts.accepted, facts.controllers.target) = (Default::default(), TargetRelease::Kafka3_9);
             assert_eq!(codes(&facts), [], "{requests:?}");
         }

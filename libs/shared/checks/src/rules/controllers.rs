@@ -3,13 +3,14 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
+use diagnostics::Code;
 use kafka_common::KafkaPrincipal;
 use kafka_config::controller_config::keys;
 use kafka_wire::client::keys::VERIFY_HOST;
 use kafka_wire::client::{BrokerSettings, is_loopback, key_at};
 use metadata_core::id::NodeId;
 
-use crate::{ClusterFacts, Code, ControllerFacts, Finding, FindingSubject, MigrationProcedure};
+use crate::{ClusterFacts, ControllerFacts, Finding, FindingSubject, MigrationProcedure};
 
 pub(super) fn taken_ids(facts: &ClusterFacts) -> Vec<Finding> {
     let alive = facts.zookeeper.alive.iter().filter_map(|name| name.parse().ok().map(NodeId));
@@ -215,9 +216,9 @@ pub(super) fn missing_authorizer(facts: &ClusterFacts) -> Vec<Finding> {
 /// brokers get the same user, unless the listener has another super user.
 pub(super) fn missing_super_user(ClusterFacts { controllers, .. }: &ClusterFacts) -> Vec<Finding> {
     let own = &controllers.own_listener;
-    let (cause, remedy) = match (&controllers.principal, &controllers.authorizer) {
+    let (cause, remedy) = match (&controllers.principal, &controllers.super_users) {
         (Some(Err(reason)), _) => (reason.to_string(), "correct that in the controllers' file".to_owned()),
-        (Some(Ok(principal)), Some(authorizer)) if !authorizer.super_users.contains(principal) => (
+        (Some(Ok(principal)), Some(super_users)) if !super_users.contains(principal) => (
             format!(
                 "Kafka's controllers are {principal} to each other there, and so may brokers be, but that is not among the super.users"
             ),
@@ -241,7 +242,7 @@ pub(super) fn missing_super_user(ClusterFacts { controllers, .. }: &ClusterFacts
 /// The controllers' super users count at their relays, and for the requests that brokers forward.
 pub(super) fn anonymous_super_user(ClusterFacts { controllers, brokers, .. }: &ClusterFacts) -> Vec<Finding> {
     let anonymous = KafkaPrincipal::anonymous();
-    let is_ours = controllers.authorizer.as_ref().is_some_and(|it| it.super_users.contains(&anonymous));
+    let is_ours = controllers.super_users.as_ref().is_some_and(|it| it.contains(&anonymous));
     if !is_ours || controllers.is_anonymous_super_user_at_brokers {
         return Vec::new();
     }
@@ -298,7 +299,6 @@ pub(super) fn unchecked_files(facts: &ClusterFacts) -> Vec<Finding> {
 
 #[cfg(test)]
 mod tests {
-    use decisions::authorize::AclAuthorizer;
     use kafka_wire::error::ChannelError;
 
     use super::*;
@@ -395,18 +395,16 @@ mod tests {
 
     #[test]
     fn the_user_at_the_controllers_listener_must_exist_and_be_a_super_user() {
-        let with =
-            |name| Some(AclAuthorizer { super_users: [KafkaPrincipal::user(name)].into(), ..AclAuthorizer::default() });
-        let lenient = Some(AclAuthorizer { allow_everyone_if_no_acl_found: true, ..AclAuthorizer::default() });
-        for (principal, authorizer, is_refused) in [
+        let with = |name| Some(BTreeSet::from([KafkaPrincipal::user(name)]));
+        for (principal, super_users, is_refused) in [
             (Ok(KafkaPrincipal::user("controller")), None, false),
             (Ok(KafkaPrincipal::user("controller")), with("controller"), false),
             (Ok(KafkaPrincipal::user("controller")), with("admin"), true),
             (Ok(KafkaPrincipal::anonymous()), with("admin"), true),
-            (Ok(KafkaPrincipal::anonymous()), lenient, true),
-            (Err(crate::MissingFact::new("no username")), None, true),
+            (Ok(KafkaPrincipal::anonymous()), Some(BTreeSet::new()), true),
+            (Err(diagnostics::MissingFact::new("no username")), None, true),
         ] {
-            let controllers = ControllerFacts { principal: Some(principal), authorizer, ..ControllerFacts::default() };
+            let controllers = ControllerFacts { principal: Some(principal), super_users, ..ControllerFacts::default() };
             let facts = ClusterFacts { controllers, ..ClusterFacts::default() };
             assert_eq!(missing_super_user(&facts).len(), usize::from(is_refused), "{:?}", facts.controllers);
         }
@@ -423,10 +421,7 @@ mod tests {
             ("SSL", "requested", "", false, true),
         ] {
             let controllers = ControllerFacts {
-                authorizer: Some(AclAuthorizer {
-                    super_users: [KafkaPrincipal::anonymous()].into(),
-                    ..AclAuthorizer::default()
-                }),
+                super_users: Some([KafkaPrincipal::anonymous()].into()),
                 is_anonymous_super_user_at_brokers: is_theirs,
                 relays: [(relay.into(), relay.parse().unwrap())].into(),
                 file: BrokerSettings::of([("ssl.client.auth", auth)]),

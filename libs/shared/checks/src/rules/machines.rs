@@ -2,11 +2,12 @@
 
 use std::collections::BTreeSet;
 
+use diagnostics::Code;
 use kafka_config::controller_config::keys;
 use kafka_config::kraft_mode::{KafkaRelease, PluginClass, TargetRelease};
 use kafka_wire::client::keys::{AUTHORIZER, PRINCIPAL_BUILDER};
 
-use crate::{ClusterFacts, Code, Finding, FindingSubject, MachineFacts, MachineFault};
+use crate::{ClusterFacts, Finding, FindingSubject, MachineFacts, MachineFault};
 
 /// Kerberos allows five minutes, and a new certificate is refused by a clock that is behind.
 const SKEW_MAX_SECONDS: u64 = 60;

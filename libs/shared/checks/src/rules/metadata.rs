@@ -1,5 +1,6 @@
 //! Rules for the names of topics, and for dynamic configs.
 
+use diagnostics::Code;
 use kafka_config::definitions::ConfigRefusal;
 use kafka_config::kraft_mode::TargetRelease;
 use kafka_config::kraft_mode::changed_defaults::{JMX_REPORTER, METRIC_REPORTERS};
@@ -13,7 +14,7 @@ use metadata_core::log::METADATA_TOPIC;
 use metadata_core::shell_command;
 
 use crate::remedies::{KafkaTools, write_script};
-use crate::{ClusterFacts, Code, Finding, FindingSubject};
+use crate::{ClusterFacts, Finding, FindingSubject};
 
 pub(super) fn dynamic_configs(facts: &ClusterFacts) -> Vec<Finding> {
     let Some(image) = &facts.image else { return Vec::new() };

@@ -19,7 +19,9 @@ mod zookeeper;
 pub use self::broker_files::HOW_TO_RESTORE;
 pub use self::clients::OLDEST_VERSIONS;
 pub use self::transactions::OPEN_TRANSACTION_AGE;
-use crate::{ClusterFacts, Code, FactSource, Finding, FindingSubject};
+use diagnostics::Code;
+
+use crate::{ClusterFacts, FactSource, Finding, FindingSubject};
 
 /// A moment at which a step checks the cluster again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -166,8 +168,9 @@ fn order_findings(mut found: Vec<Finding>, facts: &ClusterFacts) -> Vec<Finding>
 
 #[cfg(test)]
 mod tests {
+    use diagnostics::Severity;
+
     use super::*;
-    use crate::Severity;
 
     /// If a row changes, so must the steps that apply its stage with [`check_part`].
     #[test]

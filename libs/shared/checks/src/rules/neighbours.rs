@@ -1,8 +1,9 @@
 //! Rules for third-party tools around a cluster that the migration may break.
 
+use diagnostics::Code;
 use kafka_config::kraft_mode::TargetRelease;
 
-use crate::{ClusterFacts, Code, Finding, FindingSubject};
+use crate::{ClusterFacts, Finding, FindingSubject};
 
 /// Programs that watch or write Kafka's znodes: a part of the name of their own znode in lower case, what happens, and
 /// what to do.

@@ -1,5 +1,6 @@
 //! Rules for the releases that brokers run, and for what only old ones obey (`docs/guides/old-releases.md`).
 
+use diagnostics::Code;
 use kafka_config::controller_config::keys;
 use kafka_config::{BrokerRelease, ProtocolVersion};
 use kafka_wire::client::keys::{MESSAGE_FORMAT, PROTOCOL_VERSION};
@@ -7,7 +8,7 @@ use metadata_core::id::NodeId;
 use metadata_core::image::{ConfigResourceType, QuotaEntity};
 use metadata_core::shell_command;
 
-use crate::{ClusterFacts, Code, Finding, FindingSubject, MigrationProcedure};
+use crate::{ClusterFacts, Finding, FindingSubject, MigrationProcedure};
 
 const EXPORT: &str = "or stop the cluster, and use `zk2kraft export`";
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use diagnostics::Code;
 use metadata_core::foreign_text::abbreviate_list;
 use metadata_core::id::PartitionId;
 use metadata_core::image::{MetadataImage, PartitionRegistration};
@@ -11,7 +12,7 @@ use metadata_core::shell_command;
 use super::absent_brokers::list_absent;
 use crate::remedies::{KafkaTools, ReplicaPlanner, write_partitions, write_script};
 use crate::{
-    BrokerMode, ClusterFacts, Code, Finding, FindingSubject, MinInSync, list_throttled_topics, without_spare_replica,
+    BrokerMode, ClusterFacts, Finding, FindingSubject, MinInSync, list_throttled_topics, without_spare_replica,
 };
 
 /// How many partitions the subject of a finding names.

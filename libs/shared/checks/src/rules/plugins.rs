@@ -1,9 +1,10 @@
 //! Rules for an authorizer or a principal builder that is not Kafka's own (`docs/guides/plug-ins.md`).
 
+use diagnostics::Code;
 use kafka_config::controller_config::keys;
 use kafka_wire::client::BrokerSettings;
 
-use crate::{ClusterFacts, Code, Finding, FindingSubject, MigrationProcedure};
+use crate::{ClusterFacts, Finding, FindingSubject, MigrationProcedure};
 
 /// The brokers' settings, and the controllers' own, which stand for them while no broker was asked.
 fn list_settings(ClusterFacts { brokers, controllers, .. }: &ClusterFacts) -> impl Iterator<Item = BrokerSettings> {

@@ -2,12 +2,13 @@
 
 use std::collections::BTreeSet;
 
+use diagnostics::Code;
 use kafka_config::cluster_settings::{
     ClusterSettings, ConfigFix, MismatchKind, SettingMismatch, compare, how_to_verify,
 };
 use metadata_core::foreign_text::PrintableText;
 
-use crate::{ClusterFacts, Code, Finding, FindingSubject, summarize_subjects};
+use crate::{ClusterFacts, Finding, FindingSubject, summarize_subjects};
 
 /// With another value of one of these a leader could do harm that can't be undone, such as deleting a protected topic.
 const PROTECTIVE: [&str; 4] =

@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
+use diagnostics::Code;
 use metadata_core::foreign_text::abbreviate_list;
 
 use crate::remedies::KafkaTools;
-use crate::{ClusterFacts, Code, Finding, FindingSubject};
+use crate::{ClusterFacts, Finding, FindingSubject};
 
 /// A transaction that began longer ago is unusual: this is the default of the producers' `transaction.timeout.ms`.
 pub const OPEN_TRANSACTION_AGE: Duration = Duration::from_secs(60);
@@ -48,9 +49,10 @@ pub(super) fn unread_offsets(facts: &ClusterFacts) -> Vec<Finding> {
 
 #[cfg(test)]
 mod tests {
+    use diagnostics::Code;
     use metadata_core::id::{NodeId, PartitionId};
 
-    use crate::{ClusterFacts, Code, check_all};
+    use crate::{ClusterFacts, check_all};
 
     #[test]
     fn every_stuck_partition_is_named_and_so_is_what_was_not_seen() {

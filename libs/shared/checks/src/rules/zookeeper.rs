@@ -1,11 +1,12 @@
 //! Rules for what ZooKeeper shows beside the metadata.
 
+use diagnostics::Code;
 use metadata_core::id::NodeId;
 use znodes::import::{ImportConcern, ImportProblem, ImportRemedy};
 use znodes::znode::path;
 
 use super::absent_brokers::list_absent_of_deletion;
-use crate::{ClusterFacts, Code, ControllerRoleHolder, Finding, FindingSubject, MarkerState, MigrationTraces};
+use crate::{ClusterFacts, ControllerRoleHolder, Finding, FindingSubject, MarkerState, MigrationTraces};
 
 fn registration(name: &str) -> FindingSubject {
     let znode = format!("{}/{name}", path::BROKER_IDS);

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use checks::MissingFact;
+use diagnostics::MissingFact;
 use kafka_config::BrokerRelease;
 use serde::{Deserialize, Serialize};
 

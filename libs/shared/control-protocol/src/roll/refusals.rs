@@ -3,8 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use checks::{Acceptance, AcceptedFindings, Code};
-use diagnostics::{Failure, OperatorAction};
+use diagnostics::{Acceptance, AcceptedFindings, Code, Failure, OperatorAction};
 
 use super::RollReport;
 

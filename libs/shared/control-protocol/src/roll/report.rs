@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use checks::AcceptedFindings;
+use diagnostics::AcceptedFindings;
 use metadata_core::foreign_text::abbreviate_list;
 use serde::{Deserialize, Serialize};
 

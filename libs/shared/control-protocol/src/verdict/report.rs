@@ -1,7 +1,6 @@
 //! The verdict, as operators get it.
 
-use checks::Acceptance;
-use diagnostics::{Failure, OperatorAction, counted};
+use diagnostics::{Acceptance, Failure, OperatorAction, counted};
 use serde::{Deserialize, Serialize};
 
 use super::ClientCoverage;

@@ -1,6 +1,6 @@
 //! The roll call: which clients the new release has served, which were harmed, and which were not seen.
 
-use checks::Acceptance;
+use diagnostics::Acceptance;
 use metadata_core::foreign_text::abbreviate_list;
 use serde::{Deserialize, Serialize};
 

@@ -1,8 +1,7 @@
 //! Tries the old launch before a broker in KRaft mode is stopped. Its release, its Java or its service may have been
 //! changed in the weeks since.
 
-use checks::{Acceptance, Code};
-use diagnostics::Failure;
+use diagnostics::{Acceptance, Code, Failure};
 use launch::{JavaProcess, ServiceUnit};
 use metadata_core::foreign_text::ShellCommand;
 use metadata_core::shell_command;

@@ -1,4 +1,5 @@
-use checks::{BrokerFile, ClusterFacts, Code, Severity, check_all};
+use checks::{BrokerFile, ClusterFacts, check_all};
+use diagnostics::{Code, Severity};
 use kafka_config::controller_config::ControllerConfig;
 use metadata_core::id::NodeId;
 

@@ -31,6 +31,7 @@ mod tests;
 
 use std::collections::BTreeMap;
 
+use diagnostics::Code;
 use kafka_config::address_limits::{AddressLimits, BROKERS_PREFIX, PER_IP, PER_IP_OVERRIDES, parse_address};
 use kafka_config::controller_config::keys::relay;
 use kafka_config::{BrokerRelease, ProtocolVersion, SecurityProtocol};
@@ -43,7 +44,7 @@ use kafka_wire::kerberos::GSSAPI;
 use metadata_core::shell_command;
 
 use super::old_releases::check_message_format;
-use crate::{BrokerMode, ClusterFacts, Code, ControllerFacts, Finding, MigrationProcedure};
+use crate::{BrokerMode, ClusterFacts, ControllerFacts, Finding, MigrationProcedure};
 
 /// Enough for three listeners with 1,000 connections each, which is the default, and for the controller itself.
 const RELAYED_CONNECTIONS_MAX: u32 = 4_000;

@@ -2,8 +2,7 @@
 
 #![cfg(test)]
 
-use checks::Code;
-use checks::*;
+use diagnostics::{Acceptance, AcceptedFindings, Code};
 
 #[test]
 fn an_acceptance_holds_for_its_own_code_and_thing_alone() {
@@ -28,10 +27,4 @@ fn a_text_without_a_thing_or_with_a_code_that_must_be_mended_is_refused() {
     for (text, words) in [("FILE_CHANGED", "FILE_CHANGED:BROKER"), ("BROKER_ABSENT:4", "can't be accepted")] {
         assert!(text.parse::<Acceptance>().unwrap_err().to_string().contains(words), "{text}");
     }
-}
-
-#[test]
-fn the_flag_is_one_word_of_a_shell() {
-    let all = ["a b", "c"].map(|group| Acceptance::new(Code::ClientsRefused, group));
-    assert_eq!(Acceptance::format_flag(&all), "`--accept 'CLIENTS_REFUSED:a b,CLIENTS_REFUSED:c'`");
 }

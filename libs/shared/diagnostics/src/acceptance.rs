@@ -4,13 +4,9 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::str::FromStr;
 
-use metadata_core::foreign_text::{PrintableText, ShellArgument as _};
 use serde::{Deserialize, Serialize};
 
 use super::Code;
-
-/// How many acceptances a flag spells out.
-const SPELLED_MAX: usize = 8;
 
 /// A finding that the operator accepts for one thing, such as `TOO_FEW_REPLICAS:orders`. A thing that ends in `*` stands for all
 /// that begin like it.
@@ -35,16 +31,6 @@ impl Acceptance {
     /// The finding that it accepts.
     pub fn code(&self) -> Code {
         self.code
-    }
-
-    /// The flag that accepts all these, ready for a shell. A long list is cut short, with a hint.
-    pub fn format_flag<'a>(all: impl IntoIterator<Item = &'a Self>) -> String {
-        let all = Vec::from_iter(BTreeSet::from_iter(all).into_iter().map(ToString::to_string));
-        let (spelled, hint) = match all.len() {
-            ..=SPELLED_MAX => (all.join(","), String::new()),
-            count => (all[0].clone(), format!(", and likewise for {} more; a name may end in *", count - 1)),
-        };
-        format!("`--accept {}`{hint}", PrintableText(spelled.quoted()))
     }
 }
 

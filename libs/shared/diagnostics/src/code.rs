@@ -358,7 +358,7 @@ mod tests {
 
     #[test]
     fn every_code_is_explained() {
-        let page = include_str!("../../../../../docs/reference/cli/check.md");
+        let page = include_str!("../../../../docs/reference/cli/check.md");
         for code in Code::ALL {
             let row = format!("| `{}` | {} | {} |", code.name(), code.severity().name(), code.meaning());
             assert!(page.contains(&row), "{row}");

@@ -1,10 +1,10 @@
-//! A rollback.
+//! The report of a rollback in words.
 
-use control_protocol::{RollbackReport, describe_kept_topics};
+use diagnostics::ids;
 use metadata_core::rollback::RollbackStage;
 use metadata_core::shell_command;
 
-use crate::wording::ids;
+use crate::{RollbackReport, describe_kept_topics};
 
 /// What a rollback will do or has done, and what is left to the operator.
 pub fn describe_rollback(report: &RollbackReport) -> Vec<String> {

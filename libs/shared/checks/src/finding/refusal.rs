@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use checks::{Finding, group_findings};
+use diagnostics::Failure;
 
-use super::Failure;
+use super::{Finding, group_findings};
 
 /// Fails with `what` if anything was found, and lists every cause and remedy once.
 ///
