@@ -91,8 +91,8 @@ const ARROWS: [(&str, &str); 35] = [
     ),
     (
         "offline",
-        "checks controller data-directory deployment diagnostics fencing kafka-config kafka-log kafka-wire launch \
-         metadata-core preflight store-zk terminal zk-session znodes",
+        "checks control-protocol controller data-directory deployment diagnostics fencing kafka-config kafka-log \
+         kafka-wire launch metadata-core preflight store-zk terminal zk-session znodes",
     ),
     (
         "zk2kraft",

@@ -116,7 +116,7 @@ impl Rollout<'_> {
     ///
     /// # Errors
     /// No such machine can be reached, or none has the program any longer.
-    pub async fn make_report(&self, survey: &ControllerSurvey, name: &str) -> Result<String, Failure> {
+    async fn make_report(&self, survey: &ControllerSurvey, name: &str) -> Result<String, Failure> {
         let best = survey
             .select(|it| it.has_program)
             .into_iter()
