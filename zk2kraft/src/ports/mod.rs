@@ -1,35 +1,22 @@
-//! The ports of [`rollout`] for the cluster of `zk2kraft.toml`, with a file for each. They only translate: the
-//! decisions are in that crate, and the work on a machine is in `hosts`.
+//! The ports of [`rollout`] for the cluster of `zk2kraft.toml`, wired together.
 
-mod brokers;
 mod console;
-mod controllers;
-#[cfg(test)]
-mod on_files;
 
-use std::cell::OnceCell;
-
+use deployment::change::OperatorTasks;
 use deployment::controller_client::ControllerClient;
-use deployment::hosts::{OwnProgram, TriedBrokers};
-use deployment::kubernetes::BrokerPods;
+use deployment::ports::ServerPorts;
 use deployment::setup::MigrationSetup;
+use diagnostics::{ExitStatus, Failure};
 use preflight::SetupInspector;
-use rollout::port::BrokerServers;
 use rollout::{MigrationRoute, Rollout, RolloutOptions, RolloutPorts};
 use terminal::{InterruptSignal, Shell};
 
 /// Servers on machines that a command such as `ssh` reaches, or in pods, and an operator at a terminal.
 pub(crate) struct MachinePorts<'a> {
     setup: &'a MigrationSetup,
-    tried_brokers: TriedBrokers<'a>,
-    /// The port for the brokers, if they are in a StatefulSet.
-    pods: Option<BrokerPods<'a>>,
-    /// Held while the controllers' pods are created.
-    creating: tokio::sync::Mutex<()>,
+    servers: ServerPorts<'a>,
     leader: ControllerClient,
     inspector: SetupInspector<'a>,
-    /// Read at its first use, because `status` and `rollback` don't need it.
-    program: OnceCell<Result<OwnProgram, diagnostics::Failure>>,
     interrupt: InterruptSignal,
     shell: &'a Shell,
 }
@@ -37,16 +24,35 @@ pub(crate) struct MachinePorts<'a> {
 impl<'a> MachinePorts<'a> {
     pub(crate) fn new(setup: &'a MigrationSetup, interrupt: InterruptSignal, shell: &'a Shell) -> Self {
         Self {
+            servers: ServerPorts::of(setup),
             leader: ControllerClient::new(&setup.file),
-            setup,
             inspector: SetupInspector::new(setup),
-            pods: BrokerPods::of(setup),
-            creating: Default::default(),
-            tried_brokers: TriedBrokers::default(),
-            program: OnceCell::new(),
+            setup,
             interrupt,
             shell,
         }
+    }
+
+    /// Awaits a run that may change machines. If it ends with steps for the operator, they are shown, and their files
+    /// are written.
+    pub(crate) async fn attend<T>(&self, run: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
+        if self.setup.file.restarts_by_operator {
+            OperatorTasks::remove_files(&self.setup.folder)?;
+        }
+        let failure = match run.await {
+            Err(failure) if failure.exit() == ExitStatus::AwaitsOperator => failure,
+            result => return result,
+        };
+        let tasks = self.servers.tasks.hand_out(&self.setup.folder)?;
+        for task in &tasks {
+            self.shell.print_line("");
+            self.shell.print_line(format_args!("On {}, to {}:", task.host, task.purpose));
+            for (number, step) in (1..).zip(&task.steps) {
+                self.shell.print_line(format_args!("{number:>4}. {step}"));
+            }
+        }
+        self.shell.print_line("");
+        Err(failure.field("tasks", tasks))
     }
 
     /// Begins a run, which accepts what the setup does.
@@ -58,13 +64,14 @@ impl<'a> MachinePorts<'a> {
             cluster: self.setup.file.cluster.clone(),
             release: release.rsplit('/').next().unwrap_or_default().to_owned(),
             uses_migration_mode: brokers.migration_mode,
+            has_restarts_by_operator: self.setup.file.restarts_by_operator,
         };
         Rollout::new(
             route,
             options,
             RolloutPorts {
-                brokers: self.pods.as_ref().map_or(self as &dyn BrokerServers, |it| it),
-                controllers: self,
+                brokers: &*self.servers.brokers,
+                controllers: &*self.servers.controllers,
                 leader: &self.leader,
                 cluster: &self.inspector,
                 console: self,

@@ -83,7 +83,7 @@ pub(crate) async fn run(args: MigrateArgs, shell: &Shell) -> VerbResult {
         rollout.check_next_stage().await?;
         return Ok(VerbOutcome::done().add_line("this was a dry run: nothing was changed").field("dry_run", true));
     }
-    let survey = rollout.migrate(args.until).await?;
+    let survey = ports.attend(rollout.migrate(args.until)).await?;
     Ok(VerbOutcome::done()
         .field("stage", survey.stage())
         .field("can_be_undone", survey.controllers.can_be_undone())

@@ -48,7 +48,7 @@ pub(crate) async fn run(args: RollbackArgs, shell: &Shell) -> VerbResult {
     });
     let line = match dry_run {
         true => rollout.check_rollback().await.map(|()| "this was a dry run: nothing was changed".to_owned())?,
-        false => rollout.roll_back().await?,
+        false => ports.attend(rollout.roll_back()).await?,
     };
     Ok(VerbOutcome::done()
         .field("dry_run", dry_run)

@@ -3,6 +3,8 @@
 //!
 //! - [`setup`] is `zk2kraft.toml`, and the secrets beside it.
 //! - [`machine`] runs a shell script somewhere, and [`hosts`] has the scripts for brokers and controllers.
+//! - [`change`] makes the changes that `hosts` plans, or leaves them to the operator.
+//! - [`ports`] puts all that behind the traits of `rollout`.
 //! - [`containers`] reads a broker in a container, and [`kubernetes`] changes a StatefulSet.
 //! - [`restart`] is the gate that a broker's settings for KRaft mode must pass.
 //! - [`installation`] reads what stays on the machines after a migration.
@@ -10,11 +12,14 @@
 //! - [`controller_client`] finds the active controller, and sends it requests.
 
 pub mod agent;
+pub mod change;
 pub mod containers;
 pub mod controller_client;
 pub mod hosts;
 pub mod installation;
 pub mod kubernetes;
 pub mod machine;
+mod meta_properties;
+pub mod ports;
 pub mod restart;
 pub mod setup;

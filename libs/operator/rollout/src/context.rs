@@ -3,7 +3,7 @@
 use std::cell::RefCell;
 use std::time::Duration;
 
-use control_protocol::roll::RollQuestion;
+use control_protocol::roll::{RollDirection, RollQuestion};
 use diagnostics::{AcceptedFindings, Code, Failure};
 use futures::FutureExt as _;
 use futures::stream::{self, StreamExt as _};
@@ -33,6 +33,8 @@ pub struct MigrationRoute {
     pub release: String,
     /// Whether the brokers get migration settings first, as KIP-866 describes it.
     pub uses_migration_mode: bool,
+    /// Whether each change of a machine ends the run, and is made by the operator before the next one.
+    pub has_restarts_by_operator: bool,
 }
 
 /// What the operator has chosen for one run.
@@ -121,6 +123,17 @@ impl<'a> Rollout<'a> {
     /// The brokers that this run has restarted, in that order.
     pub fn list_restarted(&self) -> Vec<i32> {
         self.restarted.borrow().clone()
+    }
+
+    /// The operator's restart outlasts this run, and the next run must know the permit as its own.
+    pub(crate) fn name_permit_holder(&self, direction: RollDirection) -> String {
+        if !self.route.has_restarts_by_operator {
+            return self.console.name_run();
+        }
+        match direction {
+            RollDirection::Forward => format!("{} (on the way to KRaft)", self.console.name_operator()),
+            RollDirection::Back => format!("{} (on the way back)", self.console.name_operator()),
+        }
     }
 
     pub(crate) fn accepted(&self) -> &AcceptedFindings {

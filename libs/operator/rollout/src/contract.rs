@@ -53,30 +53,44 @@ pub trait MachineProbe: BrokerProbe {
 /// Makes a test of each case. `$run` is a function that calls its argument with a new [`MachineProbe`], on a runtime.
 ///
 /// After `pods:` it has only a [`BrokerProbe`]. A pod has no migration mode, and no file that could be edited while it stops; and controllers
-/// in pods are behind the port for machines.
+/// in pods are behind the port for machines. After `by_operator:` its port has an operator who takes the steps at once. What happens
+/// during those steps, such as a full disk, is then the affair of the operator's tool.
 #[macro_export]
 macro_rules! contract_tests {
-    (pods: $run:path) => {
+    (everywhere: $run:path) => {
         $crate::contract_tests!(
             $run,
             a_broker_goes_to_kraft_mode_and_back_without_a_trace,
             a_repeated_switch_keeps_both_copies,
+            a_late_or_outdated_order_stops_no_broker
+        );
+    };
+    (pods: $run:path) => {
+        $crate::contract_tests!(everywhere: $run);
+        $crate::contract_tests!(
+            $run,
             a_full_disk_stops_no_broker_on_the_way_forward,
             a_full_disk_stops_no_broker_on_the_way_back,
-            a_late_or_outdated_order_stops_no_broker,
             a_switch_shows_and_keeps_others_out,
             a_switch_outlives_its_caller
         );
     };
-    ($run:path) => {
-        $crate::contract_tests!(pods: $run);
+    (on_machines: $run:path) => {
         $crate::contract_tests!(
             $run,
             migration_settings_come_and_go_without_a_trace,
-            an_edit_during_the_stop_is_kept,
             a_log_is_not_removed_under_its_controller,
             kafka_gets_a_directory_only_after_the_hand_over
         );
+    };
+    (by_operator: $run:path) => {
+        $crate::contract_tests!(everywhere: $run);
+        $crate::contract_tests!(on_machines: $run);
+    };
+    ($run:path) => {
+        $crate::contract_tests!(pods: $run);
+        $crate::contract_tests!(on_machines: $run);
+        $crate::contract_tests!($run, an_edit_during_the_stop_is_kept);
     };
     ($run:path, $($case:ident),+) => {$(
         #[test]

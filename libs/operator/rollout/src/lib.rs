@@ -11,6 +11,7 @@ mod context;
 #[cfg(feature = "contract")]
 pub mod contract;
 mod migrate;
+mod pending;
 pub mod port;
 mod retire;
 pub mod roll;

@@ -1,5 +1,7 @@
 //! Walks the stages backwards.
 
+use std::collections::BTreeMap;
+
 use control_protocol::roll::{RollDirection, RollQuestion, refuse_concurrent_restart};
 use diagnostics::{Acceptance, Code, Failure};
 use metadata_core::id::NodeId;
@@ -7,7 +9,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::context::for_each_broker;
 use crate::port::DataDirState;
-use crate::port::timed::WORK;
+use crate::port::timed::{LOOK, WORK};
 use crate::stages::list_stages;
 use crate::survey::SurveyedMachine;
 use crate::waits::{POLL_INTERVAL, WaitTracker};
@@ -137,13 +139,32 @@ impl Rollout<'_> {
         loop {
             let report = self.assess_roll(&question).await?;
             report.direction.require(RollDirection::Back)?;
-            if report.permitted.is_empty() {
+            let mut permitted = report.permitted;
+            // The operator has been given those steps by an earlier `rollback`, and gets them again.
+            permitted.retain(|_, holder| *holder != self.name_permit_holder(RollDirection::Back));
+            if permitted.is_empty() {
                 return Ok(());
             }
-            let reasons = report.permitted.iter().map(|(id, holder)| format!("{holder} restarts broker {id}"));
+            if self.route.has_restarts_by_operator {
+                self.return_used_permit(&permitted).await?;
+            }
+            let reasons = permitted.iter().map(|(id, holder)| format!("{holder} restarts broker {id}"));
             self.keep_waiting(&mut waits, refuse_concurrent_restart(reasons.collect()), self.options.within)?;
             sleep(POLL_INTERVAL).await;
         }
+    }
+
+    /// A broker that the operator has switched may never register, which would end its permit. That may be the very
+    /// reason for going back.
+    async fn return_used_permit(&self, permitted: &BTreeMap<i32, String>) -> Result<(), Failure> {
+        let own = self.name_permit_holder(RollDirection::Forward);
+        let ids = permitted.iter().filter(|(_, holder)| **holder == own).map(|(id, _)| *id);
+        let states = self.read_brokers(ids).await;
+        let is_used = states.values().all(|state| state.as_ref().is_ok_and(|state| state.is_switched()));
+        if is_used && !states.is_empty() {
+            self.leader.call("the return of the permit", LOOK, |it| it.return_permits(&own)).await?;
+        }
+        Ok(())
     }
 
     /// Our copies of a broker's file go last, once it is back. Returns whether there were any.

@@ -291,27 +291,6 @@ impl<'a> BrokerHost<'a> {
         }
     }
 
-    fn begin_lock_out(&self) -> ShellScript {
-        self.script().then(shell_command!("lock_out_zookeeper_mode{}", self.quote_log_dirs()))
-    }
-
-    /// Changes `meta.properties` in each log directory, so that the broker can no longer start in ZooKeeper mode.
-    pub async fn lock_out_zookeeper_mode(&self) -> Result<(), Failure> {
-        self.found.machine.run(&self.begin_lock_out()).await.map(drop)
-    }
-
-    /// Does not touch the process that runs. Returns what is left to the operator.
-    pub async fn tidy_up_after_migration(&self) -> Result<Vec<String>, Failure> {
-        let call = shell_command!("tidy_up_after_migration");
-        let script = self.begin_lock_out().then(shell_command!("delete_own_strays{}", self.quote_log_dirs()));
-        let output = self.found.machine.run(&script.then(call)).await?;
-        // It is not known what else names the agent, and a broker does not start without a jar that is named.
-        let left = self.file.brokers.agent.iter().filter(|_| output.has("agent-left"));
-        Ok(left
-            .map(|folder| format!("brokers no longer need the agent: take it out of whatever starts them, then delete {folder} on their machines"))
-            .collect())
-    }
-
     /// Checks who owns the log directories, because the config file may have no broker id.
     fn find_other_owner(&self, dirs: &[BrokerDir]) -> Option<MachineFault> {
         let owners: Vec<_> = dirs.iter().filter_map(|dir| Some(&dir.properties.as_ref()?.1)).collect();
@@ -347,19 +326,7 @@ mod on_files {
 
     use super::*;
     use crate::hosts::inspection::validate_config_command;
-    use crate::machine::{RemoteMachine, encode};
-
-    /// The variables of a switch that may begin, for a broker without systemd.
-    fn begin_switch(config: &std::path::Path) -> ShellScript {
-        fs::write(config, "old").unwrap();
-        let mut file = crate::setup::example_file();
-        (file.brokers.config, file.brokers.service) = (config.display().to_string(), None);
-        file.brokers.directory = format!("{}-{{id}}", config.display());
-        begin_script(&file, NodeId(1))
-            .with("expected", crate::machine::checksum(b"old"))
-            .with("new_file", encode("new"))
-            .then(shell_command!("new_starter= stop=true start=true; lock"))
-    }
+    use crate::machine::RemoteMachine;
 
     #[tokio::test]
     async fn kafkas_tool_gets_the_brokers_variables() {
@@ -394,156 +361,16 @@ mod on_files {
             fs::create_dir(folder.path().join(replica)).unwrap();
             fs::create_dir(folder.path().join("libs")).unwrap();
             fs::write(folder.path().join(format!("libs/kafka_2.13-{release}.jar")), "").unwrap();
-            let script = ShellScript::new(FUNCTIONS).with("old_release", folder.path());
+            let script = ShellScript::new(FUNCTIONS).with("proof_prefix", "proof");
             let ran = RemoteMachine::new("env", "b1")
                 .unwrap()
-                .run(&script.then(shell_command!("refuse_strays {}", folder.path())))
+                .run(&script.then(shell_command!("refuse_strays {0} {0}", folder.path())))
                 .await;
             assert_eq!(
                 ran.is_err_and(|failure| failure.reasons().concat().contains(replica)),
                 is_refused,
                 "{replica}, {release}"
             );
-        }
-    }
-
-    #[tokio::test]
-    async fn an_empty_replica_of_the_proof_that_was_set_aside_neither_stays_nor_blocks_the_way_back() {
-        let proof = format!("{}1-0.ID", metadata_core::proof_topics::PROOF_TOPIC_PREFIX);
-        for (replica, messages, is_kept, is_refused) in [
-            (format!("{proof}-stray"), "", false, false),
-            (format!("{proof}-stray"), "message", true, true),
-            (proof.clone(), "", true, false),
-            ("orders-0.ID-stray".to_owned(), "", true, true),
-        ] {
-            let folder = tempfile::tempdir().unwrap();
-            let path = folder.path().join(&replica);
-            fs::create_dir(&path).and(fs::write(path.join("0.log"), messages)).unwrap();
-            let call = shell_command!("switch_to_zookeeper_mode none {}", folder.path());
-            let script = begin_switch(&folder.path().join("file")).then(call);
-            let ran = RemoteMachine::new("env", "b1").unwrap().run(&script).await;
-            assert_eq!((path.exists(), ran.is_err()), (is_kept, is_refused), "{replica} with {messages:?}");
-        }
-    }
-
-    #[tokio::test]
-    async fn such_a_replica_does_not_outlast_the_migration_either() {
-        let (folder, mut file) = (tempfile::tempdir().unwrap(), crate::setup::example_file());
-        let at = |name: &str| folder.path().join(name).display().to_string();
-        let strays =
-            [metadata_core::proof_topics::PROOF_TOPIC_PREFIX, "orders"].map(|it| at(&format!("{it}1-0.ID-stray")));
-        strays.iter().for_each(|stray| fs::create_dir(stray).unwrap());
-        fs::write(at("file"), format!("process.roles=broker\nnode.id=1\nlog.dirs={}", at(""))).unwrap();
-        (file.reach, file.commands.start_broker) = ("env".to_owned(), Some("true".to_owned()));
-        (file.brokers.config, file.brokers.hosts) = (at("file"), [(1, "b1".to_owned())].into());
-        (file.brokers.service, file.brokers.directory, file.brokers.agent) = (None, at("own-{id}"), None);
-        BrokerHost::read(&file, NodeId(1)).await.unwrap().tidy_up_after_migration().await.unwrap();
-        assert_eq!(strays.map(|it| fs::exists(it).unwrap()), [false, true]);
-    }
-
-    #[tokio::test]
-    async fn a_broker_that_loses_a_topic_id_while_it_stops_keeps_its_old_file() {
-        for (stop, replicas, expected) in [("true", "a-0\nb-0", "new"), ("rm", "b-0\na-0", "old"), ("rm", "b-0", "new")]
-        {
-            let folder = tempfile::tempdir().unwrap();
-            let [config, id] = ["file", "a-0/partition.metadata"].map(|name| folder.path().join(name));
-            fs::create_dir(folder.path().join("a-0")).unwrap();
-            for file in [&config, &id, &folder.path().join("meta.properties")] {
-                fs::write(file, "old").unwrap();
-            }
-            let script = begin_switch(&config)
-                .with("log_dir", folder.path())
-                .with("stop", format!("{stop} {}", id.display()))
-                .then(shell_command!("switch_to_kraft_mode {} {}", encode(replicas), folder.path()));
-            let ran = RemoteMachine::new("env", "b1").unwrap().run(&script).await;
-            assert_eq!(
-                (
-                    fs::read_to_string(folder.path().join("file-1/server.properties"))
-                        .or(fs::read_to_string(config))
-                        .unwrap()
-                        .as_str(),
-                    ran.is_ok()
-                ),
-                (expected, expected == "new"),
-                "{stop} {replicas}"
-            );
-        }
-    }
-
-    #[tokio::test]
-    async fn only_a_broker_in_kraft_mode_has_the_old_release_locked_out() {
-        for (content, expected) in
-            [("old", "broker.id=1\nversion=0\n"), ("process.roles=broker", "node.id=1\nversion=1\n")]
-        {
-            let folder = tempfile::tempdir().unwrap();
-            let [config, meta] = ["file", "meta.properties"].map(|name| folder.path().join(name));
-            let script = begin_switch(&config).then(shell_command!("lock_out_zookeeper_mode {}", folder.path()));
-            fs::write(&config, content).and(fs::write(&meta, "broker.id=1\nversion=0\n")).unwrap();
-            let ran = RemoteMachine::new("env", "b1").unwrap().run(&script).await;
-            assert_eq!((fs::read_to_string(meta).unwrap().as_str(), ran.is_err()), (expected, content == "old"));
-        }
-    }
-
-    #[tokio::test]
-    async fn a_stopped_broker_that_was_switched_before_gets_a_new_metadata_log() {
-        let folder = tempfile::tempdir().unwrap();
-        let [home, log] = ["file-1", PARTITION_DIR].map(|name| folder.path().join(name));
-        fs::create_dir(&home).and(fs::create_dir(&log)).unwrap();
-        fs::write(folder.path().join("meta.properties"), "")
-            .and(fs::write(home.join("server.properties"), ""))
-            .unwrap();
-        let script = begin_switch(&folder.path().join("file"))
-            .with("log_dir", folder.path())
-            .with("metadata_log", &log)
-            .then(shell_command!("switch_to_kraft_mode ''"));
-        RemoteMachine::new("env", "b1").unwrap().run(&script).await.unwrap();
-        assert!(!log.exists());
-    }
-
-    #[tokio::test]
-    async fn a_way_back_leaves_the_same_meta_properties_on_every_disk_unless_the_broker_has_migration_settings() {
-        for (has_migration_settings, expected) in [
-            ("", ["broker.id=1\nversion=0\n"; 2]),
-            ("yes", ["broker.id=1\ndirectory.id=0\nversion=0\n", "broker.id=1\ndirectory.id=1\nversion=0\n"]),
-        ] {
-            let folder = tempfile::tempdir().unwrap();
-            let disks = ["a", "b"].map(|name| folder.path().join(name));
-            for (disk, (key, number)) in disks.iter().zip([("broker", 0), ("node", 1)]) {
-                fs::create_dir(disk).unwrap();
-                fs::write(
-                    disk.join("meta.properties"),
-                    format!("{key}.id=1\ndirectory.id={number}\nversion={number}\n"),
-                )
-                .unwrap();
-            }
-
-            let call = shell_command!("switch_to_zookeeper_mode none {} {}", disks[0], disks[1]);
-            let script =
-                begin_switch(&folder.path().join("file")).with("has_migration_settings", has_migration_settings);
-            RemoteMachine::new("env", "b1").unwrap().run(&script.then(call)).await.unwrap();
-            assert_eq!(disks.map(|it| fs::read_to_string(it.join("meta.properties")).unwrap()), expected);
-        }
-    }
-
-    #[tokio::test]
-    async fn a_way_back_deletes_the_metadata_log_and_never_a_topic_of_that_name() {
-        for (id, records, is_kept) in [
-            (None, "", false),
-            (None, "messages", true),
-            (Some("AAAAAAAAAAAAAAAAAAAAAQ"), "metadata", false),
-            (Some("px2T8tQaQtyku9b1moS7dQ"), "", true),
-        ] {
-            let folder = tempfile::tempdir().unwrap();
-            let (log, config) = (folder.path().join(PARTITION_DIR), folder.path().join("file"));
-            fs::create_dir(&log).unwrap();
-            fs::write(log.join("0.log"), records).unwrap();
-
-            id.iter().for_each(|id| {
-                fs::write(log.join("partition.metadata"), format!("version: 0\ntopic_id: {id}")).unwrap()
-            });
-            let call = shell_command!("switch_to_zookeeper_mode {}", log);
-            RemoteMachine::new("env", "b1").unwrap().run(&begin_switch(&config).then(call)).await.unwrap();
-            assert_eq!(log.exists(), is_kept, "{id:?}");
         }
     }
 }

@@ -136,30 +136,19 @@ list_metadata_log() {
     if is_metadata_log "$2"; then find "$2" -size +0c \( -name '*.log' -o -name '*.checkpoint' \) | emit "$1"; fi
 }
 
-# $1 and $2 are the encoded Agent.java and build.sh. Sets $jar to the encoded result, or reports why there is none. The release's jars are
+# $1 and $2 are the encoded Agent.java and build.sh. Reports the jar, or why there is none. The release's jars are
 # run by the broker's user. An operator may have put a jar beside $agent, for a Java without a compiler.
 build_agent() {
-    folder=$(mktemp -d) jar=
+    folder=$(mktemp -d)
     decode "$1" >"$folder/Agent.java"
     decode "$2" >"$folder/build.sh"
     [ -z "$agent" ] || [ ! -f "$(dirname "$agent")/agent.jar" ] || cp "$(dirname "$agent")/agent.jar" "$folder"
     chown -R "$user" "$folder"
     if said=$(run_as "$user" env ${java_home:+JAVA_HOME="$java_home"} sh "$folder/build.sh" "$release/libs" 2>&1); then
-        jar=$(run_as "$user" base64 "$folder/agent.jar")
-        emit agent-built </dev/null
+        run_as "$user" cat "$folder/agent.jar" | emit agent-built
     else
         printf %s "$said" | emit agent-refused
     fi
     rm -rf "$folder"
 }
 
-install_agent() {
-    [ -n "$jar" ] || fail "the agent was not built: $said"
-    put "$agent/agent.jar" "$(id -un)" 644 "$jar"
-}
-
-delete_agent() {
-    [ -n "$agent" ] || return 0
-    rm -f "$agent/agent.jar"
-    rmdir "$agent" "$(dirname "$agent")" 2>/dev/null || true
-}

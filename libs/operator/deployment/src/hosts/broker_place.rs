@@ -23,11 +23,11 @@ pub fn locate_starter(file: &MigrationFile, id: NodeId) -> String {
     }
 }
 
-fn locate_copies(file: &MigrationFile, id: NodeId) -> String {
+pub(super) fn locate_copies(file: &MigrationFile, id: NodeId) -> String {
     format!("{}/migration", file.brokers.directory_of(id))
 }
 
-pub(super) fn locate_drop_in(service: &str, name: &str) -> String {
+fn locate_drop_in(service: &str, name: &str) -> String {
     format!("/etc/systemd/system/{service}.d/{name}")
 }
 
@@ -50,8 +50,8 @@ pub(super) fn begin_script(file: &MigrationFile, id: NodeId) -> ShellScript {
 
 /// A broker's machine, and the path of its file there.
 pub struct BrokerPlace<'a> {
-    file: &'a MigrationFile,
-    id: NodeId,
+    pub(super) file: &'a MigrationFile,
+    pub(super) id: NodeId,
     pub(super) machine: RemoteMachine,
     pub(super) config: String,
 }
@@ -157,10 +157,5 @@ impl<'a> BrokerPlace<'a> {
                 .then(|| self.explain_lost_drop_in(output.has("kraft-file")))
                 .or_else(|| Some(self.find_zookeeper_dependency(&output)?.while_doing(format!("broker {}", self.id)))),
         })
-    }
-
-    /// Removes what the migration has put on the broker's machine.
-    pub async fn tidy_up_after_rollback(&self) -> Result<(), Failure> {
-        self.call(shell_command!("tidy_up_after_rollback")).await.map(drop)
     }
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
 use checks::{CheckStage, ClusterFacts, FactSource, MachineFacts, MachineFault, check_part, refuse};
 use control_protocol::ControlRequest;
@@ -23,20 +23,19 @@ use super::inspection::{
     add_conditions, add_release, describe_failure, load_classes, try_ports, validate_config_command,
 };
 use super::plugin_trial::{PluginTrial, find_broken_plugin};
-use super::units::{controller_unit, kafka_service};
+use super::units::controller_unit;
 use crate::controller_client::RemoteController;
-use crate::kubernetes::{START_COMMAND, STOP_COMMAND};
 use crate::machine::{RemoteMachine, ScriptOutput, ShellScript, checksum, encode, read_release};
 use crate::restart::parse_storage_tool_output;
-use crate::setup::{CommandPlaceholders, CommandsSection, FILE_NAME, MigrationFile};
+use crate::setup::{FILE_NAME, MigrationFile};
 
 const FUNCTIONS: &str = concat!(include_str!("launch/trial.sh"), include_str!("controller.sh"));
-const UNITS: &str = "/etc/systemd/system";
+pub(super) const UNITS: &str = "/etc/systemd/system";
 
 /// The executable of this process.
 pub struct OwnProgram {
-    path: PathBuf,
-    checksum: String,
+    pub(super) path: PathBuf,
+    pub(super) checksum: String,
 }
 
 impl OwnProgram {
@@ -99,34 +98,13 @@ impl<'a> ControllerHost<'a> {
         &self.machine.host
     }
 
-    fn uses_systemd(&self) -> bool {
+    pub(super) fn uses_systemd(&self) -> bool {
         self.file.commands.start_controller.is_none() && self.file.statefulset.is_none()
     }
 
     pub(super) fn script(&self) -> ShellScript {
         let Self { file, id, .. } = self;
-        let commands = match file.statefulset {
-            None => file.commands.clone(),
-            // The pod starts Kafka's controller by itself.
-            Some(_) => CommandsSection {
-                start_controller: Some(START_COMMAND.to_owned()),
-                stop_controller: Some(STOP_COMMAND.to_owned()),
-                start_kafka_controller: Some(":".to_owned()),
-                ..CommandsSection::default()
-            },
-        };
-        let (service, kafka_service) = (controller_unit(file, *id).0, kafka_service(*id));
-        let (own_file, kafka_file) = (file.controllers.own_file(*id), file.controllers.kafka_file(*id));
-        let command = |own: &Option<String>, config, usual: String| {
-            own.as_ref().map_or(usual, |it| CommandPlaceholders { file, id: *id, config }.substitute(it))
-        };
-        let start = format!("systemctl daemon-reload && systemctl enable --now {service}");
-        // At the hand-over the cluster has no controller while these two run, and each reload takes up to a second.
-        let stop = format!("[ ! -f {UNITS}/{service} ] || systemctl disable --no-reload --now {service}");
-        let start_kafka = format!(
-            "{{ systemctl show --property NeedDaemonReload {kafka_service} | grep -q =no || systemctl daemon-reload; }} && \
-             systemctl enable --no-reload --now {kafka_service}"
-        );
+        let service = controller_unit(file, *id).0;
         ShellScript::new(FUNCTIONS)
             .with("id", id.0)
             .with("data", file.controllers.data_dir(*id))
@@ -134,11 +112,8 @@ impl<'a> ControllerHost<'a> {
             .with("user", &file.controllers.user)
             .with("release", &file.brokers.release)
             .with("named_java", file.brokers.java.as_deref().unwrap_or_default())
-            .with("kafka_file", &kafka_file)
-            .with("own_file", &own_file)
-            .with_text("start", command(&commands.start_controller, &own_file, start))
-            .with_text("stop", command(&commands.stop_controller, &own_file, stop))
-            .with_text("start_kafka", command(&commands.start_kafka_controller, &kafka_file, start_kafka))
+            .with("kafka_file", file.controllers.kafka_file(*id))
+            .with("own_file", self.own_file())
             .with("service", if self.uses_systemd() { service.as_str() } else { "" })
     }
 
@@ -178,7 +153,7 @@ impl<'a> ControllerHost<'a> {
     }
 
     /// Adds the service to the files that the controller needs, each by its path there.
-    fn with_unit(&self, mut files: BTreeMap<String, Vec<u8>>) -> BTreeMap<String, Vec<u8>> {
+    pub(super) fn with_unit(&self, mut files: BTreeMap<String, Vec<u8>>) -> BTreeMap<String, Vec<u8>> {
         let (name, text) = controller_unit(self.file, self.id);
         files.extend(self.uses_systemd().then(|| (format!("{UNITS}/{name}"), text.into_bytes())));
         files
@@ -219,59 +194,14 @@ impl<'a> ControllerHost<'a> {
         })
     }
 
-    /// Writes files that only root can read or change.
-    pub async fn write_private(&self, files: BTreeMap<String, String>) -> Result<(), Failure> {
-        let put = |script: ShellScript, (path, text)| {
-            script.then(shell_command!("put {} \"$(id -u)\" 600 {}", path, encode(text)))
-        };
-        self.machine.run(&files.into_iter().fold(self.script(), put)).await.map(drop)
-    }
-
-    /// Uploads the program to a temporary path. Returns that path, and a command that verifies the copy.
-    async fn upload_program(&self, program: &OwnProgram) -> Result<(String, ShellCommand), Failure> {
-        let copy = format!("{}.{}.part", self.file.controllers.program, self.id);
-        self.call(shell_command!("make_folder \"$(dirname \"$program\")\"")).await?;
-        self.machine.upload(&program.path, &copy).await?;
-        let check = shell_command!("check_program {} {}", copy, program.checksum);
-        Ok((copy, check))
-    }
-
-    /// Writes what is `outdated`, and creates the user and the data directory. The controller must not run.
-    ///
-    /// # Errors
-    /// The machine can't be reached, something can't be written, or the program does not run there.
-    pub async fn install(
-        &self,
-        files: BTreeMap<String, Vec<u8>>,
-        program: &OwnProgram,
-        outdated: &[String],
-    ) -> Result<(), Failure> {
-        let mut script = self.script().then(shell_command!("prepare_machine"));
-        if outdated.contains(&self.file.controllers.program) {
-            let (copy, check) = self.upload_program(program).await?;
-            script = script.then(check).then(shell_command!("sync {0} && mv {0} \"$program\"", copy));
-        }
-        for (path, bytes) in self.with_unit(files).into_iter().filter(|(path, _)| outdated.contains(path)) {
-            let (owner, mode) =
-                if path.starts_with(UNITS) { ("root", "644") } else { (self.file.controllers.user.as_str(), "600") };
-            script = script.then(shell_command!("put {} {} {} {}", path, owner, mode, encode(bytes)));
-        }
-        self.machine.run(&script).await.map(drop)
-    }
-
-    /// Starts our controller, unless it runs.
-    pub async fn start(&self) -> Result<(), Failure> {
-        self.call(shell_command!("run_command \"$start\"")).await.map(drop)
-    }
-
-    /// Stops our controller, if it runs.
-    pub async fn stop(&self) -> Result<(), Failure> {
-        self.call(shell_command!("run_command \"$stop\"")).await.map(drop)
-    }
-
     /// The end of our controller's log, as far as systemd has it.
     pub async fn read_journal(&self) -> Result<String, Failure> {
         self.call(shell_command!("read_journal \"$service\"")).await.map(|it| it.text("journal"))
+    }
+
+    /// Where the program is uploaded to. Controllers may share a machine.
+    pub(super) fn locate_program_copy(&self) -> String {
+        format!("{}.{}.part", self.file.controllers.program, self.id)
     }
 
     /// Has a copy of the program listen at the controller's ports.
@@ -280,7 +210,10 @@ impl<'a> ControllerHost<'a> {
     /// The program does not run there, or can't have a port.
     pub async fn listen(&self, program: &OwnProgram) -> Result<(), Failure> {
         let addresses = self.file.list_listeners().map(|(name, _)| self.file.bound_address(name, self.id));
-        let (copy, check) = self.upload_program(program).await?;
+        let copy = self.locate_program_copy();
+        self.call(shell_command!("make_folder \"$(dirname \"$program\")\"")).await?;
+        self.machine.upload(&program.path, &copy).await?;
+        let check = shell_command!("check_program {} {}", copy, program.checksum);
         let script = self.script().then(check).then(shell_command!("listen {}{}", copy, as_arguments(addresses)));
         let output = self.machine.run(&script).await?;
         match output.has("listening") {
@@ -397,34 +330,6 @@ impl<'a> ControllerHost<'a> {
         }
     }
 
-    /// Writes the service of Kafka's controller, unless the operator has one, and removes the file of a hand-over that
-    /// was undone.
-    pub async fn prepare_kafka(&self, partitions: u64) -> Result<(), Failure> {
-        let mut script = self.script().then(shell_command!("[ ! -d \"$data/raft\" ] || rm -f \"$kafka_file\""));
-        if self.uses_systemd() {
-            self.write_service(partitions).await?;
-            script = script.then(shell_command!("install -d -o \"$user\" /var/log/kafka-controller-{}", self.id.0));
-            script = script.then(shell_command!(
-                "arm_hand_over {}",
-                encode(self.script().then(shell_command!("start_kafka 0")).text())
-            ));
-        }
-        self.machine.run(&script).await.map(drop)
-    }
-
-    /// Starts Kafka's controller as soon as ours has left the directory, even if this process has ended by then.
-    /// Returns whether that happened in time.
-    pub async fn start_kafka(&self, within: Duration) -> Result<bool, Failure> {
-        let script = self.script().then(shell_command!("start_kafka {}", (within.as_millis() / 100).to_string()));
-        Ok(self.machine.run_to_end(&script).await?.has("started"))
-    }
-
-    /// Starts Kafka's controller with this file, on a directory that is empty. Its leader must be elected by then.
-    pub async fn start_kafka_without_log(&self, file: &Properties) -> Result<(), Failure> {
-        let call = shell_command!("start_kafka_without_log {} {}", encode(file.text()), self.file.cluster);
-        self.machine.run_to_end(&self.script().then(call)).await.map(drop)
-    }
-
     /// Runs a verb of `zk2kraft controller` there, on the controller's directory, and returns its object. `flags` may name `"$data"` and
     /// `"$kafka_file"`.
     ///
@@ -490,16 +395,6 @@ impl<'a> ControllerHost<'a> {
         );
         let output = self.call(call).await?;
         Ok((output.text("kafka-status") == "0", output.text("kafka")))
-    }
-
-    /// Removes our service, the program, and those of these files that Kafka's controller does not read.
-    pub async fn remove_ours_beside_kafka(&self, paths: &[String]) -> Result<(), Failure> {
-        self.call(shell_command!("remove_ours_beside_kafka{}", as_arguments(paths))).await.map(drop)
-    }
-
-    /// Removes our service, the program, these files and the data directory.
-    pub async fn remove_everything(&self, paths: &[String]) -> Result<(), Failure> {
-        self.call(shell_command!("remove_everything{}", as_arguments(paths))).await.map(drop)
     }
 }
 
@@ -573,7 +468,8 @@ mod on_files {
             // `spawn` can return before Linux shows the command line.
             process.stdout.as_mut().unwrap().read_u8().await.unwrap();
             assert_eq!(host.read_state().await.unwrap().data_dir, expected, "{files:?}");
-            assert_eq!(host.remove_everything(&[]).await.is_err(), expected.is_handed_over(), "{files:?}");
+            let removal = host.machine.run(&host.plan_removal(&[]).render()).await;
+            assert_eq!(removal.is_err(), expected.is_handed_over(), "{files:?}");
             assert_eq!(root.path().join("3000").exists(), expected.is_handed_over(), "{files:?}");
         }
     }

@@ -2,10 +2,8 @@
 # shellcheck shell=sh disable=SC2034,SC2154
 
 # For a controller's machine. $id is its id, $data its data directory, $program the path of zk2kraft, and $user the one as which both controllers run.
-# $own_file is the file of ours. $kafka_file is that of Kafka's, and only exists once the directory is Kafka's. $start, $stop and $start_kafka are
-# commands. With systemd $service is the name of our controller's service.
-
-units=/etc/systemd/system
+# $own_file is the file of ours. $kafka_file is that of Kafka's, and only exists once the directory is Kafka's.
+# With systemd $service is the name of our controller's service.
 
 read_state() {
     emit_file meta "$data/meta.properties"
@@ -17,7 +15,7 @@ read_state() {
     emit_presence kafka-file "$kafka_file"
     emit_presence program "$program"
     if [ -n "$service" ] && has_failed "$service"; then emit failed </dev/null; fi
-    if [ -f "$kafka_file" ] && is_running "$kafka_file" 'kafka\.Kafka\|kafka-server-start'; then emit kafka-runs </dev/null; fi
+    if is_kafka_running; then emit kafka-runs </dev/null; fi
 }
 
 # Whether a process has the path $1 on its command line, and an argument like $2. The path is not an argument of grep, which would find itself.
@@ -69,65 +67,6 @@ inspect_services() {
     is_user "$user" || user=nobody
 }
 
-prepare_machine() {
-    stop_all_listeners
-    is_user "$user" || useradd --system --no-create-home --shell /usr/sbin/nologin "$user"
-    make_folder "$(dirname "$data")"
-    [ -d "$data" ] || install -d -o "$user" -m 700 "$data"
-}
-
-# Has systemd run the encoded script $1 as soon as the directory is handed over, and at each boot after that. So the machine
-# starts one of the two controllers whenever it loses power.
-arm_hand_over() {
-    name=zk2kraft-$id-hand-over
-    script=$(dirname "$kafka_file")/$name.sh
-    about="Description=Start of Apache Kafka controller $id after the hand-over"
-    put "$script" root 600 "$1"
-    put "$units/$name.service" root 644 "$(printf '%s\n' '[Unit]' "$about" '[Service]' "ExecStart=/bin/sh $script" \
-        RemainAfterExit=yes Restart=on-failure RestartSec=5 | base64)"
-    put "$units/$name.path" root 644 "$(printf '%s\n' '[Unit]' "$about" '[Path]' "PathExists=$data/before-hand-over/raft" \
-        '[Install]' WantedBy=multi-user.target | base64)"
-    run_command "systemctl daemon-reload && systemctl enable --now $name.path && sync $units/multi-user.target.wants"
-}
-
-disarm_hand_over() {
-    name=zk2kraft-$id-hand-over
-    [ ! -f "$units/$name.path" ] || run_command "systemctl disable --now $name.path && systemctl stop $name.service"
-    rm -f "$units/$name.path" "$units/$name.service" "$(dirname "$kafka_file")/$name.sh"
-}
-
-# Waits $1 tenths of a second at most until our controller has left the directory, and then starts Kafka's on it.
-start_kafka() {
-    left=$1
-    while [ -d "$data/raft" ]; do
-        left=$((left - 1))
-        [ $left -gt 0 ] || return 0
-        sleep 0.1
-    done
-    if [ -n "$service" ]; then
-        # The unit of arm_hand_over does the same at the same time.
-        exec 9<"$(dirname "$kafka_file")"
-        flock 9
-    fi
-    run_command "$stop"
-    if [ ! -f "$kafka_file" ]; then
-        [ -d "$data/before-hand-over/raft" ] || fail "$data was not handed over"
-        chown -R "$user" "$data"
-        put "$kafka_file" "$user" 600 "$(base64 <"$data/kafka.properties")"
-    fi
-    run_command "$start_kafka"
-    emit started </dev/null
-}
-
-# For a controller that has lost its log: Kafka's begins with an empty one, and fetches the leader's. $1 is its encoded file, and $2 the cluster's id.
-start_kafka_without_log() {
-    [ -z "$(ls -A "$data")" ] || fail "$data has no complete log, but is not empty: move it away"
-    run_kafka_tool "$user" kafka-storage.sh "$1" 'format --config' "--cluster-id=$2"
-    [ "$status" = 0 ] || fail "$said"
-    put "$kafka_file" "$user" 600 "$1"
-    run_command "$start_kafka"
-}
-
 # Runs Kafka's controller alone, on the loopback interface and on a temporary directory. $1 is its encoded file, and $2 the name of its
 # listener. It registers with a request to itself, which needs the same right as those of brokers, and leaves its address in the log.
 try_kafka_controller() {
@@ -166,33 +105,40 @@ try_kafka_controller() {
 # Reports the object of a verb, whatever its exit code.
 run_verb() { "$program" "$@" --json 2>/dev/null | tail -n 1 | emit object; }
 
-remove_service() {
-    [ -n "$service" ] || return 0
-    disarm_hand_over
-    systemctl reset-failed "$service" 2>/dev/null || true
-    rm -f "$units/$service"
-    systemctl daemon-reload
+is_ours_running() { is_running "$own_file" "$(printf '\tcontroller\trun\t')"; }
+is_kafka_running() { [ -f "$kafka_file" ] && is_running "$kafka_file" 'kafka\.Kafka\|kafka-server-start'; }
+
+# Whether a boot starts the unit $1.
+is_enabled() { systemctl is-enabled --quiet "$1" 2>/dev/null; }
+
+# Waits $1 tenths of a second at most until our controller has left the directory, and ends the script if it has not.
+wait_for_hand_over() {
+    left=$1
+    while [ -d "$data/raft" ]; do
+        left=$((left - 1))
+        [ $left -gt 0 ] || exit 0
+        sleep 0.1
+    done
+    if [ -n "$service" ]; then
+        # The unit that waits for the hand-over does the same at the same time.
+        exec 9<"$(dirname "$kafka_file")"
+        flock 9
+    fi
+    [ -f "$kafka_file" ] || [ -d "$data/before-hand-over/raft" ] || fail "$data was not handed over"
+    emit handed-over </dev/null
 }
 
-# The arguments are our files. Those stay that Kafka's controller reads. The program goes last, because it shows that something is left.
-remove_ours_beside_kafka() {
-    { [ -f "$kafka_file" ] && [ ! -d "$data/raft" ]; } || fail "$data does not belong to Kafka's controller"
-    rm -rf "$data/before-hand-over" "$data/rolled-back" "$data/kafka.properties"
-    for path; do grep -qF "$path" "$kafka_file" || rm -f "$path"; done
-    remove_service
-    rm -f "$program.$id.part" "$program"
+# For a controller that has lost its log: Kafka's begins with an empty one, and fetches the leader's. $1 is its encoded file, and $2 the cluster's id.
+format_empty_directory() {
+    [ -z "$(find "$data" -mindepth 1 ! -name meta.properties ! -name bootstrap.checkpoint)" ] ||
+        fail "$data has no complete log, but is not empty: move it away"
+    run_kafka_tool "$user" kafka-storage.sh "$1" 'format --config' "--cluster-id=$2" --ignore-formatted
+    [ "$status" = 0 ] || fail "$said"
 }
 
-remove_everything() {
+require_kafkas_directory() { { [ -f "$kafka_file" ] && [ ! -d "$data/raft" ]; } || fail "$data does not belong to Kafka's controller"; }
+
+require_unused_directory() {
     { [ ! -f "$kafka_file" ] && [ ! -d "$data/before-hand-over/raft" ]; } || fail "$data belongs to Kafka's controller"
-    ! is_running "$own_file" "$(printf '\tcontroller\trun\t')" || fail "another operator has started the controller again"
-    run_command "$stop"
-    remove_service
-    # A directory that is half deleted must not look like a log.
-    rm -rf "$data.removed"
-    if [ -d "$data" ]; then mv "$data" "$data.removed"; fi
-    rm -rf "$data.removed"
-    rm -f "$@"
-    rmdir "$(dirname "$data")" "$(dirname "$kafka_file")" 2>/dev/null || true
-    rm -f "$program.$id.part" "$program"
+    ! is_ours_running || fail "another operator has started the controller again"
 }

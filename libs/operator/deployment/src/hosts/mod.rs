@@ -1,16 +1,21 @@
 //! What is read and done on the machines of `zk2kraft.toml`.
 //!
-//! - [`BrokerPlace`] takes a quick look at a broker's machine, and [`BrokerSwitch`] restarts the broker, in either direction;
+//! - [`BrokerPlace`] takes a quick look at a broker's machine, and `switch` plans its restart, in either direction, from
+//!   `broker_files`;
 //! - [`BrokerHost`] takes a thorough look. `launch` is how it is started,
 //!   `log_listing` its log directories, `counters` and `refusal_log` what it knows of its clients, and `old_release` what it needs beside Kafka 2.8 to 3.4;
-//! - `release_trial` is the slow part of that look, and [`TriedBrokers`] keeps it until the broker's turn;
-//! - [`ControllerHost`] installs, starts and removes one of our controllers, and starts Kafka's in its place. `units` has their services;
+//! - `release_trial` is the slow part of that look, and `TriedBrokers` keeps it until the broker's turn;
+//! - [`ControllerHost`] looks at a controller's machine, and `controller_plan` has the changes there. `units` has their services;
 //! - `inspection` reads what the scripts report of any machine.
 //!
 //! The scripts are the `.sh` files here. Each of their functions can be run again after it was interrupted.
 
 mod broker;
+mod broker_files;
 mod broker_place;
+mod controller_plan;
+mod switch_plan;
+
 mod controller;
 pub(crate) mod counters;
 mod features;
@@ -31,6 +36,5 @@ pub use self::controller::{ControllerHost, OwnProgram};
 pub use self::inspection::describe_failure;
 pub(crate) use self::launch::parse_process;
 pub use self::launch::{describe_first_restart, describe_settings_changes};
-pub use self::switch::BrokerSwitch;
-pub use self::tried_brokers::TriedBrokers;
-pub use self::units::{controller_unit, locate_kafka_unit};
+pub(crate) use self::tried_brokers::TriedBrokers;
+pub use self::units::locate_kafka_unit;

@@ -1,160 +1,181 @@
-//! The restart of a broker with another file, by systemd or by the operator's commands. `switch.sh` has the order of
-//! its steps.
+//! The restart of a broker with other files, and the changes that follow the last one. `switch_plan` has their steps.
 
-use async_trait::async_trait;
 use diagnostics::Failure;
 use metadata_core::foreign_text::ShellCommand;
 use metadata_core::shell_command;
-use rollout::port::{PreparedSwitch, SwitchOrder, SwitchOutcome, SwitchTarget};
-use tokio::time::Instant;
+use rollout::port::{SwitchOrder, SwitchTarget};
 
-use super::BrokerHost;
-use super::launch::BrokerLaunch;
+use super::broker_files::BrokerFiles;
+use super::broker_place::begin_script;
 use super::old_release::build_agent;
-use crate::agent::JAR;
-use crate::machine::{ShellScript, checksum, encode};
+use super::switch_plan::{
+    SwitchPlanner, SwitchSteps, name_agent_option, plan_agent_removal, plan_copy_removal, render_agent_line,
+};
+use super::{BrokerHost, BrokerPlace};
+use crate::agent::find_reason;
+use crate::change::{BrokerRestart, MachineChange, MachineStep};
+use crate::machine::{checksum, encode};
 use crate::setup::CommandPlaceholders;
 
-/// A switch whose launch is derived or tried, and whose agent is in place if it needs one.
-pub struct BrokerSwitch<'a> {
-    host: BrokerHost<'a>,
-    order: SwitchOrder,
-    launch: Option<BrokerLaunch>,
-    /// The folder of the release to which it returns, if that is known.
-    old_release: String,
-    /// Why the broker would not start on ZooKeeper.
-    refusal: Option<Failure>,
-}
+impl BrokerHost<'_> {
+    fn begin_plan<'a>(&'a self, found: &'a BrokerFiles) -> SwitchPlanner<'a> {
+        SwitchPlanner { file: self.file, id: self.id, found }
+    }
 
-impl<'a> BrokerSwitch<'a> {
+    fn plan(&self, purpose: String, checks: Vec<ShellCommand>, steps: Vec<MachineStep>) -> MachineChange {
+        let lock = Some(shell_command!("lock"));
+        MachineChange { machine: self.found.machine.clone(), script: self.script(), purpose, lock, checks, steps }
+    }
+
+    /// Does the slow work of a switch, and changes nothing. The inner failure says why the broker would not start.
+    ///
     /// # Errors
     /// The machine can't be reached, no launch can be derived, or the agent can't be built.
-    pub async fn prepare(host: BrokerHost<'a>, order: SwitchOrder) -> Result<Self, Failure> {
-        let (mut launch, mut old_release, mut refusal) = (None, String::new(), None);
-        match order.target {
-            SwitchTarget::KraftMode { with_agent, .. } => {
-                launch = match host.trial.take().and_then(|trial| trial.launch.clone()) {
-                    Some(tried) => Some(tried),
-                    None => host.derive_launch(&order.new_file.parse()?).await?,
-                };
-                if with_agent {
-                    let script = host.script().then(shell_command!("find_brokers_java")).then(build_agent());
-                    host.found.machine.run(&script.then(shell_command!("install_agent"))).await?;
+    pub(crate) async fn plan_switch(&self, order: &SwitchOrder) -> Result<Result<BrokerRestart, Failure>, Failure> {
+        let mut checks = Vec::new();
+        let mut check_after_stop = None;
+        let steps = match &order.target {
+            SwitchTarget::MigrationMode => self.begin_plan(&self.read_files().await?).plan_migration_mode(order),
+            SwitchTarget::PlainMode => self.begin_plan(&self.read_files().await?).plan_plain_mode(order),
+            SwitchTarget::KraftMode { with_agent, replicas_to_check } => {
+                if !order.writes_file() {
+                    checks.push(shell_command!("require_way_back"));
                 }
-            }
-            SwitchTarget::ZooKeeperMode if let Some(old) = host.read_old_process().await? => {
-                old_release = old.release_folder().unwrap_or_default().to_owned();
-                if host.is_running() && (host.unit.is_some() || host.file.commands.uses_launcher()) {
-                    refusal = host.try_old_launch(&old).await?;
+                if !replicas_to_check.is_empty() && self.found.list_log_dirs().len() > 1 {
+                    let replicas = Vec::from_iter(replicas_to_check.iter().map(String::as_str)).join("\n");
+                    check_after_stop =
+                        Some(shell_command!("require_topic_ids {}{}", encode(replicas), self.quote_log_dirs()));
                 }
-            }
-            _ => {}
-        }
-        Ok(Self { host, order, launch, old_release, refusal })
-    }
-
-    fn name_agent_option(&self) -> Option<String> {
-        let is_without = matches!(self.order.target, SwitchTarget::KraftMode { with_agent: false, .. });
-        self.host
-            .file
-            .brokers
-            .agent_of(self.host.id)
-            .filter(|_| !is_without)
-            .map(|folder| format!("-javaagent:{folder}/{JAR}"))
-    }
-
-    /// Sets the commands that stop the broker, and start it.
-    fn add_commands(&self, script: ShellScript) -> ShellScript {
-        let &BrokerHost { file, id, .. } = &self.host;
-        let (commands, service) = (&file.commands, file.brokers.service_of(id));
-        let fill = |command: &Option<String>, is_in_kraft_mode: bool| {
-            let config = &if is_in_kraft_mode { file.brokers.kraft_config_of(id) } else { file.brokers.config_of(id) };
-            CommandPlaceholders { file, id, config }
-                .substitute(command.as_deref().unwrap_or_default())
-                .replace("{agent}", &self.name_agent_option().filter(|_| is_in_kraft_mode).unwrap_or_default())
-                .replace("{launcher}", &self.host.locate_starter())
-        };
-        let start = |is_in_kraft_mode| match &service {
-            Some(service) => format!("systemctl reset-failed {service}; systemctl start {service}"),
-            None => fill(
-                if is_in_kraft_mode { &commands.start_broker } else { &commands.start_old_broker },
-                is_in_kraft_mode,
-            ),
-        };
-        let was_in_kraft_mode = self.order.expected_file.is_for_kraft_mode();
-        let stop = service.as_ref().map(|it| format!("systemctl stop {it}"));
-        script
-            .with_text(
-                "stop",
-                stop.unwrap_or_else(|| {
-                    fill(&commands.stop_broker, was_in_kraft_mode && !self.host.runs_on_zookeeper())
-                }),
-            )
-            .with_text("start", start(self.order.new_file.is_for_kraft_mode()))
-            .with_text("start_as_before", start(was_in_kraft_mode))
-    }
-
-    /// Sets the files of the launch, which are empty if it has none.
-    fn add_launch(&self, script: ShellScript) -> ShellScript {
-        let Some(BrokerLaunch { plan, environment_file, .. }) = &self.launch else {
-            return script.with("new_starter", "");
-        };
-        let agent = self.name_agent_option().map(|it| format!("export KAFKA_OPTS=\"{it} $KAFKA_OPTS\"\n"));
-        let mode = match (&self.host.unit, plan.repeats_command()) {
-            (None, _) => "755",
-            (Some(_), true) => "600",
-            (Some(_), false) => "644",
-        };
-        script
-            .with("environment", environment_file)
-            .with("new_environment", encode(plan.environment.clone() + &agent.unwrap_or_default()))
-            .with("new_starter", encode(&plan.starter))
-            .with("starter_mode", mode)
-    }
-
-    fn choose_call(&self) -> ShellCommand {
-        let host = &self.host;
-        match &self.order.target {
-            SwitchTarget::MigrationMode => shell_command!("switch_to_migration_mode"),
-            SwitchTarget::PlainMode => shell_command!("switch_to_plain_mode {}", host.metadata_log()),
-            SwitchTarget::KraftMode { replicas_to_check, .. } => {
-                let replicas = Vec::from_iter(replicas_to_check.iter().map(String::as_str)).join("\n");
-                shell_command!("switch_to_kraft_mode {}{}", encode(replicas), host.quote_log_dirs())
+                self.plan_kraft_mode(order, *with_agent).await?
             }
             SwitchTarget::ZooKeeperMode => {
-                shell_command!("switch_to_zookeeper_mode {}{}", host.metadata_log(), host.quote_log_dirs())
+                let old = self.read_old_process().await?;
+                let has_our_launch = self.unit.is_some() || self.file.commands.uses_launcher();
+                if let Some(old) = &old
+                    && self.is_running()
+                    && has_our_launch
+                    && let Some(refusal) = self.try_old_launch(old).await?
+                {
+                    return Ok(Err(refusal));
+                }
+                let old_release = old.as_ref().and_then(|old| old.release_folder()).unwrap_or_default();
+                checks.push(shell_command!("refuse_strays {}{}", old_release, self.quote_log_dirs()));
+                checks.push(shell_command!("refuse_edited_launch"));
+                self.begin_plan(&self.read_files().await?).plan_zookeeper_mode(order)
             }
+        };
+
+        let files = order.expected_unused_file.iter().chain([&order.expected_file]);
+        let expected = checksum(&Vec::from_iter(files.flat_map(|file| file.to_bytes())));
+        let was_in_kraft_mode = order.expected_file.is_for_kraft_mode();
+        let purpose = format!("restart broker {} {}", self.id, order.target.describe());
+        let mut preparation = self.plan(purpose, checks, steps.before_stop);
+        preparation.script = preparation
+            .script
+            .with("expected", expected)
+            .with_text("start_as_before", self.render_start(order, was_in_kraft_mode));
+        Ok(Ok(BrokerRestart {
+            preparation,
+            stop: self.render_stop(order, was_in_kraft_mode && !self.runs_on_zookeeper()),
+            check_after_stop,
+            steps_after_stop: steps.after_stop,
+            start: self.render_start(order, order.new_file.is_for_kraft_mode()),
+            clock: self.clock,
+        }))
+    }
+
+    async fn plan_kraft_mode(&self, order: &SwitchOrder, with_agent: bool) -> Result<SwitchSteps, Failure> {
+        let launch = match self.trial.take().and_then(|trial| trial.launch.clone()) {
+            Some(tried) => Some(tried),
+            None => self.derive_launch(&order.new_file.parse()?).await?,
+        };
+        let agent = if with_agent { Some(self.fetch_agent().await?) } else { None };
+        let found = self.read_files().await?;
+        Ok(self.begin_plan(&found).plan_kraft_mode(order, launch.as_ref().map(|it| &it.plan), agent.as_deref()))
+    }
+
+    /// Builds the agent on the machine, and returns its jar.
+    async fn fetch_agent(&self) -> Result<Vec<u8>, Failure> {
+        let script = self.script().then(shell_command!("find_brokers_java")).then(build_agent());
+        let output = self.found.machine.run(&script).await?;
+        match output.bytes("agent-built") {
+            Some(jar) if !jar.is_empty() => Ok(jar.to_vec()),
+            _ => Err(Failure::failed(format!("the agent was not built on {}", self.host()))
+                .why(find_reason(&output.text("agent-refused")))),
         }
+    }
+
+    fn render_stop(&self, order: &SwitchOrder, is_in_kraft_mode: bool) -> String {
+        match self.file.brokers.service_of(self.id) {
+            Some(service) => format!("systemctl stop {service}"),
+            None => self.fill_command(&self.file.commands.stop_broker, order, is_in_kraft_mode),
+        }
+    }
+
+    fn render_start(&self, order: &SwitchOrder, is_in_kraft_mode: bool) -> String {
+        match self.file.brokers.service_of(self.id) {
+            Some(service) => format!("systemctl reset-failed {service}; systemctl start {service}"),
+            None if is_in_kraft_mode => self.fill_command(&self.file.commands.start_broker, order, true),
+            None => self.fill_command(&self.file.commands.start_old_broker, order, false),
+        }
+    }
+
+    /// One of the operator's commands, for the broker in this mode.
+    fn fill_command(&self, command: &Option<String>, order: &SwitchOrder, is_in_kraft_mode: bool) -> String {
+        let Self { file, id, .. } = *self;
+        let config = &if is_in_kraft_mode { file.brokers.kraft_config_of(id) } else { file.brokers.config_of(id) };
+        let is_without_agent = matches!(order.target, SwitchTarget::KraftMode { with_agent: false, .. });
+        let agent = if is_in_kraft_mode && !is_without_agent { name_agent_option(file, id) } else { None };
+        CommandPlaceholders { file, id, config }
+            .substitute(command.as_deref().unwrap_or_default())
+            .replace("{agent}", &agent.unwrap_or_default())
+            .replace("{launcher}", &self.locate_starter())
+    }
+
+    /// Changes `meta.properties` in each log directory, so that the broker can no longer start in ZooKeeper mode.
+    pub(crate) async fn plan_lock_out(&self) -> Result<MachineChange, Failure> {
+        let steps = self.begin_plan(&self.read_files().await?).plan_lock_out();
+        let purpose = format!("keep the old release from starting on the data of broker {}", self.id);
+        Ok(self.plan(purpose, vec![shell_command!("require_kraft_mode")], steps))
+    }
+
+    /// Removes what only the migration has needed, and does not touch the process that runs. Returns also whether the
+    /// agent stays, because it is not known what names it.
+    pub(crate) async fn plan_tidying_after_migration(&self) -> Result<(MachineChange, bool), Failure> {
+        let found = self.read_files().await?;
+        let planner = self.begin_plan(&found);
+        let mut checks = vec![shell_command!("require_kraft_mode")];
+        let mut steps = planner.plan_lock_out();
+        steps.extend(planner.remove_own_strays());
+
+        let unloading = planner.plan_agent_unloading();
+        let is_agent_left = found.has_agent && unloading.is_none();
+        if let Some(unloading) = unloading {
+            let line = render_agent_line(self.file, self.id).unwrap_or_default();
+            checks.push(shell_command!("refuse_other_use_of_agent {}", line.trim_end()));
+            steps.push(unloading);
+            steps.extend(plan_agent_removal(self.file, self.id));
+        }
+        steps.extend(planner.plan_settings_removal());
+        steps.extend(plan_copy_removal(self.file, self.id, &found.own_path));
+        let purpose = format!("remove what broker {} has needed only for the migration", self.id);
+        Ok((self.plan(purpose, checks, steps), is_agent_left))
     }
 }
 
-#[async_trait(?Send)]
-impl PreparedSwitch for BrokerSwitch<'_> {
-    async fn run(&self, stop_by: Instant) -> Result<SwitchOutcome, Failure> {
-        if let Some(refusal) = &self.refusal {
-            return Ok(SwitchOutcome::Failed(refusal.clone()));
-        }
-        let SwitchOrder { expected_file, expected_unused_file, new_file, .. } = &self.order;
-        // The deadline is in the machine's own time, so its clock need not agree with ours.
-        let (second, read_at) = self.host.clock;
-        let stop_by = stop_by.checked_duration_since(read_at).map_or(0, |left| second + left.as_secs());
-        let expected: Vec<_> =
-            expected_unused_file.iter().chain([expected_file]).flat_map(|it| it.to_bytes()).collect();
-        let script = self
-            .add_launch(self.add_commands(self.host.script()))
-            .with("expected", checksum(&expected))
-            .with("new_file", if self.order.writes_file() { encode(new_file.to_bytes()) } else { String::new() })
-            .with("old_release", &self.old_release)
-            .with("has_migration_settings", if new_file.has_migration_settings() { "yes" } else { "" })
-            .with("metadata_log", self.host.metadata_log())
-            .with("stop_by", stop_by.to_string())
-            .then(shell_command!("lock; require_turn"))
-            .then(self.choose_call());
-        let advise =
-            |failure: Failure| failure.next("fix that, then run the same command again: it goes on with this broker");
-        Ok(match self.host.found.machine.deliver(&script).await.map_err(advise)? {
-            Ok(_) => SwitchOutcome::Launched,
-            Err(failure) => SwitchOutcome::Failed(advise(failure)),
+impl BrokerPlace<'_> {
+    /// Removes what the migration has put on the machine of a broker that is back on ZooKeeper.
+    pub(crate) async fn plan_tidying_after_rollback(&self) -> Result<MachineChange, Failure> {
+        let output = self.call(shell_command!("readlink -m \"$config\" | emit own-path")).await?;
+        let mut steps = plan_agent_removal(self.file, self.id);
+        steps.extend(plan_copy_removal(self.file, self.id, &output.text("own-path")));
+        Ok(MachineChange {
+            machine: self.machine.clone(),
+            script: begin_script(self.file, self.id),
+            purpose: format!("remove our files beside broker {}", self.id),
+            lock: Some(shell_command!("lock")),
+            checks: vec![shell_command!("refuse_kraft_mode")],
+            steps,
         })
     }
 }

@@ -24,7 +24,7 @@ struct TriedBroker<'a> {
 
 /// The brokers that have passed their checks in this run, as their machines showed them then.
 #[derive(Default)]
-pub struct TriedBrokers<'a>(RefCell<BTreeMap<NodeId, TriedBroker<'a>>>);
+pub(crate) struct TriedBrokers<'a>(RefCell<BTreeMap<NodeId, TriedBroker<'a>>>);
 
 impl<'a> TriedBrokers<'a> {
     /// Applies `check` to a broker, and keeps the broker if it passes. One that was kept comes with its trial, unless
@@ -32,7 +32,7 @@ impl<'a> TriedBrokers<'a> {
     ///
     /// # Errors
     /// As [`BrokerHost::read`], or the check's.
-    pub async fn check<T>(
+    pub(crate) async fn check<T>(
         &self,
         file: &'a MigrationFile,
         id: NodeId,
@@ -59,7 +59,7 @@ impl<'a> TriedBrokers<'a> {
     }
 
     /// Hands a broker over to the switch that follows its check.
-    pub fn take(&self, id: NodeId) -> Option<BrokerHost<'a>> {
+    pub(crate) fn take(&self, id: NodeId) -> Option<BrokerHost<'a>> {
         self.0.borrow_mut().remove(&id).map(|it| it.host)
     }
 }

@@ -5,7 +5,7 @@ use metadata_core::id::NodeId;
 use crate::setup::{CommandPlaceholders, MigrationFile};
 
 /// The name and the text of the service of our controller.
-pub fn controller_unit(file: &MigrationFile, id: NodeId) -> (String, String) {
+pub(super) fn controller_unit(file: &MigrationFile, id: NodeId) -> (String, String) {
     let values = CommandPlaceholders { file, id, config: &file.controllers.own_file(id) };
     (
         format!("zk2kraft-{id}.service"),

@@ -29,7 +29,7 @@ use super::managers::refuse_unfit;
 use super::manifests::remove_server_fields;
 use super::pod_line::{LineMove, PodLaunch};
 use super::snapshot::{OLD_STRATEGY, OLD_TEMPLATE, SetSnapshot};
-use super::{ControllerPods, StatefulSetSection, text};
+use super::{ControllerSet, StatefulSetSection, text};
 use crate::agent::JAR;
 use crate::containers::{ContainerBroker, begin_script};
 use crate::hosts::refusal_log::list_summaries;
@@ -187,7 +187,7 @@ impl<'a> BrokerPods<'a> {
     /// Writes the manifests of what stays, and returns their folder.
     pub async fn save_installation(&self) -> Result<String, Failure> {
         self.save_manifest().await?;
-        if let Some(controllers) = ControllerPods::of(self.setup) {
+        if let Some(controllers) = ControllerSet::of(self.setup) {
             self.setup
                 .folder
                 .write_nested("manifests/controllers.yaml", controllers.render_final().await?.as_bytes())?;

@@ -29,12 +29,12 @@ pub(super) fn is_ours(set: &Value) -> bool {
 }
 
 /// The StatefulSet in whose pods the controllers run.
-pub struct ControllerPods<'a> {
+pub struct ControllerSet<'a> {
     setup: &'a MigrationSetup,
     section: &'a StatefulSetSection,
 }
 
-impl<'a> ControllerPods<'a> {
+impl<'a> ControllerSet<'a> {
     /// `None` if the controllers have machines.
     pub fn of(setup: &'a MigrationSetup) -> Option<Self> {
         setup.file.statefulset.as_ref().map(|section| Self { setup, section })

@@ -2,7 +2,7 @@
 //!
 //! - `kubectl` is the only way to the API server, and `snapshot` one look at the brokers' objects;
 //! - `pod_line` decides which pod can change, `manifests` derives objects, and `managers` knows who else writes them. These are pure;
-//! - [`BrokerPods`] is the port for the brokers, with `inspection` for its checks. [`ControllerPods`] makes pods on which controllers are
+//! - [`BrokerPods`] is the port for the brokers, with `inspection` for its checks. [`ControllerSet`] makes pods on which controllers are
 //!   installed as on any machine;
 //! - `trial` is a pod of the new image, and `setup` the part of `init`.
 
@@ -22,7 +22,7 @@ mod trial;
 use serde_json::Value;
 
 pub use self::brokers::BrokerPods;
-pub use self::controllers::ControllerPods;
+pub use self::controllers::ControllerSet;
 pub(crate) use self::controllers::{START_COMMAND, STOP_COMMAND};
 pub use self::setup::FoundStatefulSet;
 pub(crate) use self::setup::StatefulSetSection;

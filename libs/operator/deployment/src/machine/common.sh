@@ -37,6 +37,21 @@ put() {
     sync "$(dirname "$1")"
 }
 
+# Deletes the file or the folder $1 for good.
+remove() {
+    [ -e "$1" ] || return 0
+    rm -rf "$1"
+    sync "$(dirname "$1")"
+}
+
+has_checksum() { [ -f "$1" ] && [ "$(sha256sum <"$1" | cut -c 1-64)" = "$2" ]; }
+
+# Whether any of these paths exists.
+has_any() {
+    for path; do [ ! -e "$path" ] || return 0; done
+    return 1
+}
+
 # Runs a command that starts or stops a server. The server must keep neither our output nor our lock open.
 run_command() {
     said=$(mktemp)

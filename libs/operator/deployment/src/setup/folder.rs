@@ -290,6 +290,19 @@ impl MigrationFolder {
         fs::read(self.path.join(name)).ok()
     }
 
+    /// Removes a folder below this one with all its files, if it is there.
+    pub(crate) fn remove_tree(&self, name: &str) -> Result<(), Failure> {
+        let path = self.path.join(name);
+        match fs::remove_dir_all(&path) {
+            Err(error) if error.kind() != ErrorKind::NotFound => {
+                Err(Failure::failed(format!("{} can't be deleted", path.display()))
+                    .because(&error)
+                    .next("delete it yourself"))
+            }
+            _ => Ok(()),
+        }
+    }
+
     /// Removes such a file if it is there, and its folder if that is empty then.
     pub(crate) fn remove_nested(&self, name: &str) {
         let path = self.path.join(name);

@@ -32,6 +32,12 @@ pub(super) fn sum_up(lines: &str) -> String {
     format!("{:08x}", crc32c::crc32c(lines.as_bytes()))
 }
 
+/// Drops the empty line that came with the block.
+fn join_around_block(before: &str, after: &str) -> ConfigFile {
+    let before = before.strip_suffix("\n\n").filter(|it| after.is_empty() || it.ends_with('\n')).unwrap_or(before);
+    ConfigFile(format!("{before}{after}"))
+}
+
 impl ConfigFile {
     /// Whether a broker starts in migration mode with this file. The settings may be ours or the operator's.
     pub fn has_migration_settings(&self) -> bool {
@@ -48,6 +54,13 @@ impl ConfigFile {
         self.with_lines(&format!("{FIRST_LINE}{lines}{LAST_LINE}{}\n", sum_up(&lines)))
     }
 
+    /// The file without our migration settings, even if they were edited.
+    pub fn cut_migration_block(&self) -> Self {
+        let Some((before, rest)) = self.0.split_once(FIRST_LINE) else { return self.clone() };
+        let Some((_, last_line)) = rest.split_once(LAST_LINE) else { return self.clone() };
+        join_around_block(before, last_line.split_once('\n').map_or("", |(_, after)| after))
+    }
+
     /// # Errors
     /// The block was edited. `location` names the file.
     pub(crate) fn without_migration_block(&self, location: &str) -> Result<Self, Failure> {
@@ -61,8 +74,7 @@ impl ConfigFile {
             ))
             .next("move what is to stay below them, and delete the other lines between their two comments; then run the same command again"));
         };
-        let before = before.strip_suffix("\n\n").filter(|it| after.is_empty() || it.ends_with('\n')).unwrap_or(before);
-        Ok(Self(format!("{before}{after}")))
+        Ok(join_around_block(before, after))
     }
 }
 
@@ -79,6 +91,7 @@ mod tests {
             assert_eq!(remove(added.0.clone()).unwrap().to_bytes(), text);
             assert_eq!(remove(added.0.clone() + "b=2\n").unwrap().parse().unwrap().get("b"), Some("2"));
             assert_eq!(remove(added.0.replace("=true", "=true\nb=2")), None);
+            assert_eq!(ConfigFile(added.0.replace("=true", "=true\nb=2")).cut_migration_block().to_bytes(), text);
             assert_eq!(remove(added.0.replace(&format!("{ENABLE}=true\n"), "")).unwrap().to_bytes(), text);
         }
     }

@@ -105,6 +105,18 @@ pub enum SwitchTarget {
     ZooKeeperMode,
 }
 
+impl SwitchTarget {
+    /// Completes "restart broker 1".
+    pub fn describe(&self) -> &'static str {
+        match self {
+            Self::MigrationMode => "with migration settings",
+            Self::PlainMode => "without migration settings",
+            Self::KraftMode { .. } => "in KRaft mode",
+            Self::ZooKeeperMode => "in ZooKeeper mode",
+        }
+    }
+}
+
 /// One restart of one broker.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SwitchOrder {
@@ -141,6 +153,8 @@ impl SwitchOrder {
 pub enum SwitchOutcome {
     /// The broker was launched with its new file.
     Launched,
+    /// Nothing was changed: the operator gets the steps, and the next run finds out what came of them.
+    LeftToOperator,
     /// The switch has failed, or the connection has broken. The machine's state shows how far it is.
     Failed(Failure),
 }

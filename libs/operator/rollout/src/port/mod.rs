@@ -4,6 +4,9 @@
 //! Every call can be repeated. One that fails, or whose future is dropped, may have taken effect all the same, so the
 //! stages look again instead of remembering. An implementation need not watch the time: `timed` gives each call its
 //! deadline.
+//!
+//! With restarts by the operator, a call that would change a machine fails with
+//! [`AwaitsOperator`](diagnostics::ExitStatus::AwaitsOperator) for as long as there is something to do there.
 
 mod brokers;
 mod clients;

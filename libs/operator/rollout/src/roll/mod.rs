@@ -109,7 +109,7 @@ impl<'a> BrokerRoll<'a> {
             authority,
             question,
             stops_after_first_broker: false,
-            holder: rollout.console.name_run(),
+            holder: rollout.name_permit_holder(direction),
             has_permit: Cell::new(false),
         }
     }

@@ -21,6 +21,8 @@ use crate::wording::{advise_on_absent_broker, name_brokers, name_brokers_with_ve
 
 /// How long a permit outlives a process that was killed.
 const PERMIT_VALIDITY: Duration = Duration::from_secs(40);
+/// How long the operator has to begin a restart. The controllers grant no longer one.
+const OPERATORS_PERMIT_VALIDITY: Duration = Duration::from_secs(600);
 const PERMIT_RENEWAL_INTERVAL: Duration = Duration::from_secs(10);
 /// A switch begins at most this long after the request for its permit, or not at all. So a command that a network
 /// delivers late can't stop a broker under a permit that has expired.
@@ -30,6 +32,13 @@ const STOP_WITHIN: Duration = Duration::from_secs(30);
 pub(super) struct PermittedTurn<'a> {
     switches: BTreeMap<i32, Box<dyn PreparedSwitch + 'a>>,
     stop_by: Instant,
+}
+
+fn describe_operators_turn() -> Failure {
+    let minutes = OPERATORS_PERMIT_VALIDITY.as_secs() / 60;
+    Failure::awaiting_operator("take the steps above, in their order")
+.next(format!("if you can't begin within {minutes} minutes, run the same command again first, because the cluster may have changed"))
+.next("afterwards run the same command again: it waits for the broker, and checks the result")
 }
 
 impl<'a> BrokerRoll<'a> {
@@ -222,8 +231,10 @@ impl<'a> BrokerRoll<'a> {
         if self.authority == RollAuthority::OurControllers {
             self.has_permit.set(true);
             let question = RollQuestion { among: ids.clone(), ..self.question.clone() };
+            let validity =
+                if self.rollout.route.has_restarts_by_operator { OPERATORS_PERMIT_VALIDITY } else { PERMIT_VALIDITY };
             return leader
-                .call(what, STOP_WITHIN, |it| it.allow_restart(&question, &self.holder, PERMIT_VALIDITY))
+                .call(what, STOP_WITHIN, |it| it.allow_restart(&question, &self.holder, validity))
                 .await
                 .map(|()| asked);
         }
@@ -252,13 +263,15 @@ impl<'a> BrokerRoll<'a> {
     ) -> Result<(), Failure> {
         let rollout = self.rollout;
         let ids: BTreeSet<i32> = switches.keys().copied().collect();
-        rollout.console.print_event(&format!(
-            "{} being restarted {}",
-            name_brokers_with_verb(&ids),
-            self.goal.describe()
-        ));
-        for id in &ids {
-            rollout.console.announce(&MessageCode::RestartBegun.about(id));
+        if !rollout.route.has_restarts_by_operator {
+            rollout.console.print_event(&format!(
+                "{} being restarted {}",
+                name_brokers_with_verb(&ids),
+                self.goal.describe()
+            ));
+            for id in &ids {
+                rollout.console.announce(&MessageCode::RestartBegun.about(id));
+            }
         }
         watch.note_stop(&ids);
         let run = async |id: i32, switch: &dyn PreparedSwitch| {
@@ -266,9 +279,11 @@ impl<'a> BrokerRoll<'a> {
             (id, switch.call(format!("the restart of broker {id}"), rollout.options.within, |it| it.run(stop_by)).await)
         };
         let mut failures = Vec::new();
+        let mut is_left_to_operator = false;
         for (id, outcome) in join_all(switches.iter().map(|(id, switch)| run(*id, switch.as_ref()))).await {
             match outcome {
                 Ok(SwitchOutcome::Launched) => rollout.note_restart(id),
+                Ok(SwitchOutcome::LeftToOperator) => is_left_to_operator = true,
                 Ok(SwitchOutcome::Failed(failure))
                     if rollout
                         .read_broker(id)
@@ -282,6 +297,9 @@ impl<'a> BrokerRoll<'a> {
             }
         }
         refuse_all(Failure::failed(format!("the restart of {} has not succeeded", name_brokers(&ids))), &failures)?;
+        if is_left_to_operator {
+            return Err(describe_operators_turn());
+        }
         watch.note_launch();
         Ok(())
     }

@@ -12,6 +12,7 @@ use super::on_zookeeper::{self, ClusterMembers, list_needs};
 use super::pace::RestartPace;
 use super::starting::StartingBrokers;
 use super::{BrokerRoll, RollAuthority, RollGoal, RollStep, forward, list_unmet_conditions};
+use crate::pending::awaits_operator;
 use crate::port::BrokerState;
 use crate::port::timed::LOOK;
 use crate::survey::BrokerStates;
@@ -373,7 +374,7 @@ impl<'a> RollWatch<'a> {
     /// That failure, unless they serve no clients, and the operator has allowed this.
     pub(super) fn leave_behind(&mut self, ids: &BTreeSet<i32>, failure: Failure) -> Result<(), Failure> {
         let BrokerRoll { rollout, goal, .. } = self.roll;
-        if !goal.is_backwards() || ids.iter().any(|id| self.members.is_serving(*id)) {
+        if awaits_operator(&failure) || !goal.is_backwards() || ids.iter().any(|id| self.members.is_serving(*id)) {
             return Err(failure);
         }
         if !ids.iter().all(|id| rollout.may_leave_behind(*id)) {

@@ -10,6 +10,7 @@ use metadata_core::message_code::MessageCode;
 
 use super::{MigrationStage, StageName, StageResult, describe_unless_done};
 use crate::context::for_each_broker;
+use crate::pending::change_in_turn;
 use crate::port::DataDirState;
 use crate::port::timed::{BULK_WORK, WORK};
 use crate::survey::SurveyedMachine;
@@ -79,18 +80,22 @@ impl MigrationStage for FinishStage {
         rollout.tidy_up_brokers(survey).await?;
         let page = rollout.cluster.call("the copying of the installation", WORK, |it| it.save_installation()).await?;
         rollout.console.print_event(&format!("wrote {page}, with the files for your configuration management"));
-        for SurveyedMachine { id, host, .. } in &controllers.machines {
-            rollout
-                .controllers
-                .call(format!("the removal from {host}"), WORK, |it| it.remove_beside_kafka(*id))
-                .await?;
+        let removals = controllers.machines.iter().map(|SurveyedMachine { id, host, .. }| {
+            rollout.controllers.call(format!("the removal from {host}"), WORK, |it| it.remove_beside_kafka(*id))
+        });
+        let removed = change_in_turn(removals).await;
+        if removed.is_ok() {
+            rollout.console.print_event("removed zk2kraft from the controllers' machines");
         }
-        rollout.console.print_event("removed zk2kraft from the controllers' machines");
+        // This comes first, because a run after the operator's removal finds this stage done.
         if let Some(roll_call) = &roll_call {
-            rollout
-                .refuse_harm_after_finalization(roll_call)
-                .map_err(|it| it.why("the migration itself is complete"))?;
+            let rest = match &removed {
+                Ok(()) => "the migration itself is complete",
+                Err(_) => "the migration is complete, except that zk2kraft is still on the controllers' machines",
+            };
+            rollout.refuse_harm_after_finalization(roll_call).map_err(|it| it.why(rest))?;
         }
+        removed?;
         Ok(ControlFlow::Continue(()))
     }
 }

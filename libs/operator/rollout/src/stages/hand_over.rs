@@ -14,6 +14,7 @@ use metadata_core::message_code::MessageCode;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{MigrationStage, StageName, StageResult};
+use crate::pending::{change_together, combine_changes};
 use crate::port::DataDirState::{Absent, KafkaInCharge, KafkaStarted, Ours, RolledBack};
 use crate::port::timed::{LOOK, WORK};
 use crate::survey::SurveyedMachine;
@@ -151,7 +152,7 @@ impl Rollout<'_> {
             (self.run_unless_interrupted(self.check_hand_over(survey)).await?, survey.select(|it| it.data_dir == Ours));
         self.print_lines(&notes);
         let partitions = survey.newest_status().map_or(0, |it| it.partitions);
-        try_join_all(machines.iter().map(|it| self.prepare_kafka(it, partitions))).await?;
+        change_together(machines.iter().map(|it| self.prepare_kafka(it, partitions))).await?;
         self.console.print_event(&format!(
             "handing over to Kafka {release}; new topics and elections wait until its controllers run"
         ));
@@ -207,7 +208,7 @@ impl Rollout<'_> {
             self.start_kafka(machine, Duration::ZERO).await.map(drop)
         };
         let followed = join_all(survey.select(|it| it.data_dir == Ours).into_iter().map(follow)).await;
-        started.into_iter().map(|it| it.map(drop)).chain(followed).collect()
+        combine_changes(started.into_iter().map(|it| it.map(drop)).chain(followed))
     }
 
     /// Waits until Kafka's controllers lead, and every partition has a leader that had one before. Returns `None` if no

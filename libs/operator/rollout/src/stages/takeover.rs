@@ -116,8 +116,11 @@ impl MigrationStage for TakeoverStage {
     }
 
     /// In migration mode the controllers must end even if they have not taken over, because they would do that unasked.
+    /// With restarts by the operator they must too: otherwise the run after their stop would have them started again, to
+    /// learn what their logs have.
     fn needs_undoing(&self, survey: &ClusterSurvey) -> bool {
-        let may_take_over = survey.route.uses_migration_mode && survey.controllers.leader().is_some();
+        let must_end = survey.route.uses_migration_mode || survey.route.has_restarts_by_operator;
+        let may_take_over = must_end && survey.controllers.leader().is_some();
         survey.has_migration() != Ok(false)
             || may_take_over
             || survey.controllers.count_data_dirs(|it| it == DataDirState::RolledBack) > 0

@@ -10,8 +10,8 @@ mod own_tool;
 mod services;
 mod two_operators;
 
-use cluster::lab::ClusterLayout::{self, Compact, MigrationMode, Mixed, Usual, WithAgent};
-use cluster::lab::{MixedCluster, RolloutSite};
+use cluster::lab::ClusterLayout::{self, Compact, MigrationMode, Usual, WithAgent};
+use cluster::lab::RolloutSite;
 use diagnostics::Failure;
 use futures::future::LocalBoxFuture;
 

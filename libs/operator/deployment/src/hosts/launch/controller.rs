@@ -8,9 +8,10 @@ use metadata_core::shell_command;
 
 use super::trial::{TrialOutcome, try_launch};
 use super::{parse_java, parse_process};
+use crate::change::{FileRights, MachineStep};
 use crate::hosts::units::locate_kafka_unit;
 use crate::hosts::{BrokerHost, ControllerHost};
-use crate::machine::{ShellScript, encode, read_release};
+use crate::machine::{encode, read_release};
 use crate::setup::ControllerPort;
 
 /// A broker's exporter with its files.
@@ -24,8 +25,8 @@ struct CopiedExporter {
 
 /// The service of Kafka's controller, ready to be tried or written.
 struct DerivedService {
-    /// It writes the files that the service needs.
-    script: ShellScript,
+    /// The files that the service needs, by their names.
+    files: Vec<(&'static str, Vec<u8>)>,
     variables: Vec<String>,
     unit: String,
     /// The machine and the path of the exporter's jar, if it has one.
@@ -78,11 +79,9 @@ impl ControllerHost<'_> {
         result
     }
 
-    /// Adds to `script` the writing of the service's files into `folder`, which the shell expands. Returns `None` if the
-    /// machine has that unit already.
+    /// The service with its files in `folder`. Returns `None` if the machine has that unit already.
     async fn derive_service(
         &self,
-        mut script: ShellScript,
         folder: &str,
         port: u16,
         partitions: u64,
@@ -112,30 +111,32 @@ impl ControllerHost<'_> {
         };
         let (name, logging) = launch.render_logging();
         let exporter_origin = copied.as_ref().map(|it| it.origin.clone());
-        for (name, bytes) in copied.into_iter().flat_map(|it| it.files).chain([(name, logging.into())]) {
-            script = script.then(shell_command!("put \"$folder\"/{} \"$user\" 600 {}", name, encode(bytes)));
-        }
+        let files = copied.into_iter().flat_map(|it| it.files).chain([(name, logging.into())]).collect();
         Ok(Some(DerivedService {
-            script,
+            files,
             variables: launch.list_variables(),
             unit: launch.render_unit(),
             exporter_origin,
         }))
     }
 
-    /// Tries the launch that [`Self::write_service`] will write, and changes nothing. Returns the machine and the path
+    /// Tries the launch that [`Self::plan_service`] will write, and changes nothing. Returns the machine and the path
     /// of the exporter's jar, if it has run one.
     ///
     /// # Errors
     /// A machine can't be reached, or the launch fails.
     pub(crate) async fn try_service(&self) -> Result<Option<String>, Failure> {
         let begin = shell_command!(
-            "inspect_services; sandbox=; begin_trial {}; folder=$trial; install -d -o \"$user\" \"$trial/logs\"",
+            "inspect_services; sandbox=; begin_trial {};  install -d -o \"$user\" \"$trial/logs\"",
             self.file.controllers.directory
         );
-        let Some(service) = self.derive_service(self.script().then(begin), "$trial", 0, 0).await? else {
+        let Some(service) = self.derive_service("$trial", 0, 0).await? else {
             return Ok(None);
         };
+        let mut script = self.script().then(begin);
+        for (name, bytes) in &service.files {
+            script = script.then(shell_command!("put \"$trial\"/{} \"$user\" 600 {}", name, encode(bytes)));
+        }
         let none = JavaProcess::default();
         // The shell must expand $trial in them. Whatever else they contain has been parsed, or checked to be plain.
         let variables = format!("export \"{}\" LOG_DIR=$trial/logs", service.variables.join("\" \""));
@@ -144,7 +145,7 @@ impl ControllerHost<'_> {
             &variables,
             &shell_command!("{}/bin/kafka-server-start.sh trial", self.file.brokers.release),
         );
-        let why = match TrialOutcome::of(&self.machine.run(&service.script.then(call)).await?, &none) {
+        let why = match TrialOutcome::of(&self.machine.run(&script.then(call)).await?, &none) {
             TrialOutcome::Launched(_) => return Ok(service.exporter_origin),
             TrialOutcome::PortInUse => {
                 "it needs a port that is in use, such as a JMX_PORT in the release's scripts".to_owned()
@@ -160,18 +161,28 @@ impl ControllerHost<'_> {
             )))
     }
 
-    /// Writes the service unless the machine has one. Its exporter takes over the port of our controller's metrics.
-    pub(crate) async fn write_service(&self, partitions: u64) -> Result<(), Failure> {
-        let (folder, port) = (&self.file.controllers.directory, self.file.controllers.port(ControllerPort::Metrics));
-        let Some(DerivedService { script, unit, .. }) =
-            self.derive_service(self.script().with("folder", folder), folder, port, partitions).await?
+    /// The steps that write the service, unless the machine has one or needs none. Its exporter takes over the port of
+    /// our controller's metrics.
+    pub(crate) async fn plan_service(&self, partitions: u64) -> Result<Vec<MachineStep>, Failure> {
+        if !self.uses_systemd() {
+            return Ok(Vec::new());
+        }
+        let controllers = &self.file.controllers;
+        let folder = &controllers.directory;
+        let Some(service) = self.derive_service(folder, controllers.port(ControllerPort::Metrics), partitions).await?
         else {
-            return Ok(());
+            return Ok(Vec::new());
         };
-        self.machine
-            .run(&script.then(shell_command!("put {} root 644 {}", locate_kafka_unit(self.id), encode(unit))))
-            .await
-            .map(drop)
+        let mut steps = Vec::new();
+        for (name, bytes) in service.files {
+            steps.push(MachineStep::write(
+                format!("{folder}/{name}"),
+                FileRights::of_user(&controllers.user, "600"),
+                bytes,
+            ));
+        }
+        steps.push(MachineStep::write(locate_kafka_unit(self.id), FileRights::of_root("644"), service.unit));
+        Ok(steps)
     }
 }
 

@@ -7,6 +7,7 @@ use metadata_core::message_code::MessageCode;
 
 use super::lockout::refuse_lockout;
 use super::startup::BEGIN_ANEW;
+use crate::pending::change_together;
 use crate::port::timed::{LOOK, WORK};
 use crate::port::{DataDirState, OutdatedFiles};
 use crate::survey::SurveyedMachine;
@@ -102,7 +103,7 @@ impl Rollout<'_> {
             )
             .await?;
         }
-        try_join_all(at_once.iter().map(|(machine, files)| self.install_controller(machine, files))).await?;
+        change_together(at_once.iter().map(|(machine, files)| self.install_controller(machine, files))).await?;
         self.start_controllers().await?;
         in_turn.sort_by_key(|(machine, _)| machine.leads());
         for (machine, files) in in_turn {
@@ -116,7 +117,7 @@ impl Rollout<'_> {
         let save = machines.iter().map(|SurveyedMachine { id, host, .. }| {
             self.controllers.call(format!("the copy of zk2kraft.toml to {host}"), LOOK, |it| it.save_setup(*id))
         });
-        try_join_all(save).await.map(drop)
+        change_together(save).await
     }
 
     pub(crate) async fn find_outdated(
@@ -132,8 +133,10 @@ impl Rollout<'_> {
         machine: &SurveyedMachine,
         files: &OutdatedFiles,
     ) -> Result<(), Failure> {
-        self.console.print_event(&format!("installing controller {} on {}", machine.id, machine.host));
-        self.console.announce(&MessageCode::InstallingController.about(machine.id));
+        if !self.route.has_restarts_by_operator {
+            self.console.print_event(&format!("installing controller {} on {}", machine.id, machine.host));
+            self.console.announce(&MessageCode::InstallingController.about(machine.id));
+        }
         self.stop_controller(machine).await?;
         self.controllers
             .call(format!("the installation on {}", machine.host), WORK, |it| it.install(machine.id, files))

@@ -11,6 +11,7 @@ use diagnostics::Failure;
 use futures::future::try_join_all;
 
 use super::{MigrationStage, StageName, StageResult};
+use crate::pending::{change_in_turn, change_together};
 use crate::port::timed::{LOOK, WORK};
 use crate::port::{BrokerState, DataDirState};
 use crate::survey::SurveyedMachine;
@@ -79,7 +80,7 @@ impl MigrationStage for ControllersStage {
             return Err(Failure::blocked("ZooKeeper still shows a migration, so no controller was removed")
                 .next("run the same command again"));
         }
-        try_join_all(reachable.iter().map(|it| rollout.stop_controller(it))).await?;
+        change_together(reachable.iter().map(|it| rollout.stop_controller(it))).await?;
         if rollout.read_zookeeper().await?.has_migration {
             return Err(Failure::blocked("the controllers have just taken over again, and are stopped now")
                 .next("run the same command again at once"));
@@ -88,10 +89,10 @@ impl MigrationStage for ControllersStage {
         if !audit_log.is_empty() {
             rollout.console.save_audit_log(&audit_log)?;
         }
-        for SurveyedMachine { id, host, .. } in reachable {
-            rollout.controllers.call(format!("the removal from {host}"), WORK, |it| it.remove_everything(*id)).await?;
-        }
-        Ok(())
+        let removals = reachable.into_iter().map(|SurveyedMachine { id, host, .. }| {
+            rollout.controllers.call(format!("the removal from {host}"), WORK, |it| it.remove_everything(*id))
+        });
+        change_in_turn(removals).await
     }
 }
 

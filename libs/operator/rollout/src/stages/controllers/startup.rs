@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use diagnostics::Failure;
-use futures::future::{join_all, try_join_all};
+use futures::future::join_all;
 use tokio::time::{Instant, sleep};
 
+use crate::pending::change_together;
 use crate::port::DataDirState;
 use crate::port::timed::{BULK_WORK, LOOK};
 use crate::survey::SurveyedMachine;
@@ -88,19 +89,28 @@ impl Rollout<'_> {
                 let failure = self.explain_standstill(&survey, &stopped).await;
                 return Err(if survey.is_in_charge() { failure } else { failure.next(last_resort) });
             }
-            try_join_all(due.into_iter().map(|it| self.start_controller(it))).await?;
+            if let Err(failure) = change_together(due.into_iter().map(|it| self.start_controller(it))).await {
+                // The operator may have started them already, in vain.
+                let failed: Vec<_> =
+                    stopped.iter().copied().filter(|it| it.state.as_ref().is_ok_and(|it| it.has_failed)).collect();
+                return Err(failure.whys(self.explain_stopped(&failed).await));
+            }
             has_tried = true;
             self.keep_waiting(&mut waits, describe_unready_quorum(&survey), Duration::MAX)?;
             sleep(POLL_INTERVAL).await;
         }
     }
 
-    async fn explain_standstill(&self, survey: &ControllerSurvey, stopped: &[&SurveyedMachine]) -> Failure {
+    async fn explain_stopped(&self, stopped: &[&SurveyedMachine]) -> Vec<String> {
         let explain = async |it: &&SurveyedMachine| {
             format!("controller {} on {} does not run\n{}", it.id, it.host, self.read_journal(it).await)
         };
+        join_all(stopped.iter().map(explain)).await
+    }
+
+    async fn explain_standstill(&self, survey: &ControllerSurvey, stopped: &[&SurveyedMachine]) -> Failure {
         describe_unready_quorum(survey)
-            .whys(join_all(stopped.iter().map(explain)).await)
+            .whys(self.explain_stopped(stopped).await)
             .next("fix that, in zk2kraft.toml if it is about a controller's file, then run the same command again")
     }
 }

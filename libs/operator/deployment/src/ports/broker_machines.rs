@@ -1,22 +1,56 @@
 //! Brokers under systemd, or under the operator's commands.
 
+use std::rc::Rc;
+
+use crate::hosts::{BrokerHost, BrokerPlace, TriedBrokers};
+use crate::restart::prepare::{PreparedConfig, prepare_on_machine};
 use async_trait::async_trait;
 use control_protocol::roll::RestartBaseline;
-use deployment::hosts::{BrokerHost, BrokerPlace, BrokerSwitch};
-use deployment::restart::prepare::{PreparedConfig, prepare_on_machine};
 use diagnostics::Failure;
 use kafka_config::Properties;
 use kafka_config::kraft_mode::in_kraft_mode;
 use metadata_core::id::NodeId;
 use rollout::broker_file::select_migration_settings;
 use rollout::port::{
-    BrokerServers, BrokerState, ClientReading, KraftConfig, PreparedSwitch, SwitchOrder, SwitchTarget,
+    BrokerServers, BrokerState, ClientReading, KraftConfig, PreparedSwitch, SwitchOrder, SwitchOutcome, SwitchTarget,
 };
 
-use super::MachinePorts;
+use tokio::time::Instant;
+
+use crate::change::{BrokerRestart, MachineChanger};
+use crate::setup::MigrationSetup;
+
+/// The machines under `[brokers.hosts]`.
+pub(super) struct BrokerMachines<'a> {
+    setup: &'a MigrationSetup,
+    changer: Rc<dyn MachineChanger>,
+    tried_brokers: TriedBrokers<'a>,
+}
+
+impl<'a> BrokerMachines<'a> {
+    pub(super) fn new(setup: &'a MigrationSetup, changer: Rc<dyn MachineChanger>) -> Self {
+        Self { setup, changer, tried_brokers: TriedBrokers::default() }
+    }
+}
+
+struct BrokerSwitch<'a> {
+    changer: &'a dyn MachineChanger,
+    /// Or why the broker would not start.
+    restart: Result<BrokerRestart, Failure>,
+}
 
 #[async_trait(?Send)]
-impl BrokerServers for MachinePorts<'_> {
+impl PreparedSwitch for BrokerSwitch<'_> {
+    async fn run(&self, stop_by: Instant) -> Result<SwitchOutcome, Failure> {
+        match &self.restart {
+            Ok(restart) => self.changer.restart(restart, stop_by).await,
+            Err(refusal) => Ok(SwitchOutcome::Failed(refusal.clone())),
+        }
+    }
+}
+
+#[async_trait(?Send)]
+impl BrokerServers for BrokerMachines<'_> {
     fn list_brokers(&self) -> Vec<NodeId> {
         self.setup.file.brokers.hosts.keys().copied().map(NodeId).collect()
     }
@@ -63,18 +97,28 @@ impl BrokerServers for MachinePorts<'_> {
             Some(tried) if matches!(order.target, SwitchTarget::KraftMode { .. }) => tried,
             _ => BrokerHost::read(&self.setup.file, id).await?,
         };
-        Ok(Box::new(BrokerSwitch::prepare(host, order).await?))
+        Ok(Box::new(BrokerSwitch { changer: &*self.changer, restart: host.plan_switch(&order).await? }))
     }
 
     async fn tidy_up_after_rollback(&self, id: NodeId) -> Result<(), Failure> {
-        BrokerPlace::find(&self.setup.file, id)?.tidy_up_after_rollback().await
+        let change = BrokerPlace::find(&self.setup.file, id)?.plan_tidying_after_rollback().await?;
+        self.changer.apply(change).await.map(drop)
     }
 
     async fn tidy_up_after_migration(&self, id: NodeId) -> Result<Vec<String>, Failure> {
-        BrokerHost::read(&self.setup.file, id).await?.tidy_up_after_migration().await
+        let host = BrokerHost::read(&self.setup.file, id).await?;
+        let (change, is_agent_left) = host.plan_tidying_after_migration().await?;
+        self.changer.apply(change).await?;
+        match &self.setup.file.brokers.agent {
+            Some(folder) if is_agent_left => Ok(vec![format!(
+                "brokers no longer need the agent: take it out of whatever starts them, then delete {folder} on their machines"
+            )]),
+            _ => Ok(Vec::new()),
+        }
     }
 
     async fn lock_out_zookeeper_mode(&self, id: NodeId) -> Result<(), Failure> {
-        BrokerHost::read(&self.setup.file, id).await?.lock_out_zookeeper_mode().await
+        let change = BrokerHost::read(&self.setup.file, id).await?.plan_lock_out().await?;
+        self.changer.apply(change).await.map(drop)
     }
 }

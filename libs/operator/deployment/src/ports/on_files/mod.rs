@@ -1,11 +1,14 @@
 //! The contract of the ports, for the real scripts. Each server is a shell that `ps` shows as it would show the real
 //! one.
 
+mod operator;
+mod switches;
+
 use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use deployment::setup::{CommandsSection, MigrationFolder, example_file};
+use crate::setup::{CommandsSection, MigrationFolder, example_file};
 use diagnostics::Failure;
 use rollout::broker_file::ConfigFile;
 use rollout::contract::{BrokerProbe, MachineProbe};
@@ -41,7 +44,9 @@ sh server start broker old kafka.Kafka "$PWD/broker.properties"
 
 struct LocalMachine<'a> {
     root: &'a Path,
-    ports: MachinePorts<'a>,
+    setup: &'a MigrationSetup,
+    brokers: BrokerMachines<'a>,
+    controllers: ControllerMachines<'a>,
 }
 
 fn run_shell(root: &Path, script: &str) {
@@ -56,7 +61,7 @@ impl Drop for LocalMachine<'_> {
 
 impl BrokerProbe for LocalMachine<'_> {
     fn brokers(&self) -> &dyn BrokerServers {
-        &self.ports
+        &self.brokers
     }
 
     fn write_file(&self, file: &ConfigFile) {
@@ -83,7 +88,7 @@ impl BrokerProbe for LocalMachine<'_> {
 
 impl MachineProbe for LocalMachine<'_> {
     fn controllers(&self) -> &dyn ControllerServers {
-        &self.ports
+        &self.controllers
     }
 
     fn hand_over(&self) {
@@ -91,9 +96,20 @@ impl MachineProbe for LocalMachine<'_> {
     }
 }
 
+/// Who changes the machine in a test.
+#[derive(Debug, Clone, Copy)]
+enum ChangerChoice {
+    RootShell,
+    Operator,
+}
+
 #[tokio::main(flavor = "current_thread")]
-async fn run(case: impl AsyncFn(&dyn MachineProbe) -> Result<(), Failure>) -> Result<(), Failure> {
-    let (folder, mut file, shell) = (tempfile::tempdir().unwrap(), example_file(), Shell::new("test", false));
+async fn run_with(
+    choice: ChangerChoice,
+    case: impl AsyncFn(&LocalMachine<'_>) -> Result<(), Failure>,
+) -> Result<(), Failure> {
+    let folder = tempfile::tempdir().unwrap();
+    let mut file = example_file();
     let root = folder.path();
     let at = |name: &str| root.join(name).display().to_string();
     fs::write(at("server"), SERVER).unwrap();
@@ -116,7 +132,16 @@ async fn run(case: impl AsyncFn(&dyn MachineProbe) -> Result<(), Failure>) -> Re
         start_kafka_controller: command("start kafka new kafka.Kafka {config}"),
     };
     let setup = MigrationSetup { folder: MigrationFolder::at(root), file, missing: [].into() };
-    case(&LocalMachine { root, ports: MachinePorts::new(&setup, InterruptSignal::never(), &shell) }).await
+    let changer: Rc<dyn MachineChanger> = match choice {
+        ChangerChoice::RootShell => Rc::new(RootShell),
+        ChangerChoice::Operator => Rc::new(operator::PromptOperator::at(root)),
+    };
+    let brokers = BrokerMachines::new(&setup, Rc::clone(&changer));
+    case(&LocalMachine { root, setup: &setup, brokers, controllers: ControllerMachines::new(&setup, changer) }).await
+}
+
+fn run(case: impl AsyncFn(&dyn MachineProbe) -> Result<(), Failure>) -> Result<(), Failure> {
+    run_with(ChangerChoice::RootShell, async |machine| case(machine).await)
 }
 
 rollout::contract_tests!(run);

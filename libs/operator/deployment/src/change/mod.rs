@@ -1,0 +1,63 @@
+//! Changes of a machine, as data, and the two who can make them.
+//!
+//! `hosts` plans each change once, as a list of `step`s. [`RootShell`] carries the steps out over `reach`, and
+//! [`OperatorTasks`] hands them to the operator. So both leave the same files, in the same order.
+
+mod operator;
+mod root_shell;
+mod step;
+
+use async_trait::async_trait;
+use diagnostics::Failure;
+use metadata_core::foreign_text::ShellCommand;
+use rollout::port::SwitchOutcome;
+use tokio::time::Instant;
+
+pub use self::operator::{OperatorStep, OperatorTask, OperatorTasks};
+pub use self::root_shell::RootShell;
+pub(crate) use self::step::{FileContent, FileRights, MachineStep, StepAction, locate_parent};
+use crate::machine::{RemoteMachine, ScriptOutput, ShellScript};
+
+/// What is to be done on one machine. It can be repeated, also after it was interrupted.
+#[derive(Clone)]
+pub struct MachineChange {
+    pub(crate) machine: RemoteMachine,
+    /// The functions and the variables that the commands below use.
+    pub(crate) script: ShellScript,
+    /// Completes "to ...", as in "start controller 3000".
+    pub(crate) purpose: String,
+    /// Keeps other runs out while our own shell makes the change.
+    pub(crate) lock: Option<ShellCommand>,
+    /// Commands that change nothing, and fail if the change must not be made.
+    pub(crate) checks: Vec<ShellCommand>,
+    pub(crate) steps: Vec<MachineStep>,
+}
+
+/// The restart of a broker with other files.
+pub struct BrokerRestart {
+    /// Its steps come before the stop. Its script has the variables of `switch.sh`.
+    pub(crate) preparation: MachineChange,
+    pub(crate) stop: String,
+    /// Fails if the stopped broker must not be started with the new files.
+    pub(crate) check_after_stop: Option<ShellCommand>,
+    pub(crate) steps_after_stop: Vec<MachineStep>,
+    pub(crate) start: String,
+    /// A second since 1970 that the machine's clock had reached by that moment of ours.
+    pub(crate) clock: (u64, Instant),
+}
+
+/// The one who changes the machines.
+#[async_trait(?Send)]
+pub trait MachineChanger {
+    /// Has a change made, and returns what its checks have reported.
+    ///
+    /// # Errors
+    /// The machine can't be reached, a check or a step has failed, or the change now waits for the operator.
+    async fn apply(&self, change: MachineChange) -> Result<ScriptOutput, Failure>;
+
+    /// Has a broker restarted, as [`rollout::port::PreparedSwitch::run`] describes it.
+    ///
+    /// # Errors
+    /// As that.
+    async fn restart(&self, restart: &BrokerRestart, stop_by: Instant) -> Result<SwitchOutcome, Failure>;
+}

@@ -1,0 +1,294 @@
+//! Leaves changes to the operator. It only reads the machines, to find the steps that are still due.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::fmt;
+
+use async_trait::async_trait;
+use diagnostics::Failure;
+use launch::redact_output;
+use metadata_core::foreign_text::ShellCommand;
+use metadata_core::shell_command;
+use rollout::port::SwitchOutcome;
+use serde::Serialize;
+use tokio::time::Instant;
+
+use super::{
+    BrokerRestart, FileContent, FileRights, MachineChange, MachineChanger, MachineStep, StepAction, locate_parent,
+};
+use crate::hosts::parse_process;
+use crate::machine::{ScriptOutput, ShellScript, checksum};
+use crate::setup::MigrationFolder;
+
+/// The folder with the files that the steps name, beside `zk2kraft.toml`.
+const FOLDER: &str = "to-do";
+
+/// One thing to do on a machine, as root. `docs/guides/ansible.md` describes the fields.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[serde(tag = "action", rename_all = "kebab-case")]
+#[expect(missing_docs, reason = "each variant describes its fields")]
+pub enum OperatorStep {
+    /// Create the system user `name`, without a home or a login.
+    CreateUser { name: String },
+    /// Create the folder `path`.
+    CreateFolder { path: String, owner: String, mode: String },
+    /// Copy `source`, which is relative to the operator's folder, to `path` on the machine.
+    Copy { source: String, path: String, owner: String, group: Option<String>, mode: String },
+    /// Delete `path`, which may be a folder with files in it.
+    Remove { path: String },
+    /// Run `command` with `sh`.
+    Run { command: String },
+}
+
+impl fmt::Display for OperatorStep {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::CreateUser { name } => write!(f, "create the system user {name}"),
+            Self::CreateFolder { path, owner, mode } => write!(f, "create the folder {path} ({owner}, {mode})"),
+            Self::Copy { source, path, owner, group, mode } => {
+                let group = group.as_ref().map(|group| format!(":{group}")).unwrap_or_default();
+                write!(f, "copy {source} to {path} ({owner}{group}, {mode})")
+            }
+            Self::Remove { path } => write!(f, "delete {path}"),
+            Self::Run { command } => write!(f, "run: {command}"),
+        }
+    }
+}
+
+/// Steps that belong together, in their order.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct OperatorTask {
+    /// The machine, by its name in `zk2kraft.toml`.
+    pub host: String,
+    /// Completes "to ...", as in "start controller 3000".
+    pub purpose: String,
+    /// What to do there.
+    pub steps: Vec<OperatorStep>,
+}
+
+/// A task, and the content of each file that it names.
+struct PendingTask {
+    task: OperatorTask,
+    files: BTreeMap<String, Vec<u8>>,
+}
+
+/// Collects what one run leaves to the operator.
+#[derive(Default)]
+pub struct OperatorTasks {
+    pending: RefCell<Vec<PendingTask>>,
+}
+
+/// A test that succeeds if the action has nothing left to do.
+fn render_test(action: &StepAction) -> ShellCommand {
+    match action {
+        StepAction::CreateUser(name) => shell_command!("is_user {}", name),
+        StepAction::CreateFolder { path, .. } => shell_command!("[ -d {} ]", path),
+        StepAction::WriteFile { path, content, .. } => match content {
+            FileContent::Bytes(bytes) => shell_command!("has_checksum {} {}", path, checksum(bytes)),
+            FileContent::Program { checksum, .. } => shell_command!("has_checksum {} {}", path, checksum),
+            FileContent::CopyOf(other) => shell_command!("cmp -s {} {}", path, other),
+        },
+        StepAction::Remove(path) => shell_command!("[ ! -e {} ]", path),
+        StepAction::Run { is_done, .. } => is_done.clone(),
+        StepAction::FollowUp(_) => shell_command!("false"),
+    }
+}
+
+/// The checks of a change, and then a report of each step that is due, by its number in `steps`.
+fn render_inspection(change: &MachineChange, steps: &[&MachineStep]) -> ShellScript {
+    let mut script = change.checks.iter().cloned().fold(change.script.clone(), ShellScript::then);
+    for (number, step) in steps.iter().enumerate() {
+        let mut report = shell_command!("emit due-{} </dev/null", number);
+        if let StepAction::WriteFile { path, content, .. } = &step.action {
+            report += shell_command!("; emit_presence folder-{} {}", number, locate_parent(path));
+            if let FileContent::CopyOf(other) = content {
+                report += shell_command!("; emit content-{} <{}", number, other);
+            }
+        }
+        let condition = step.condition.clone().unwrap_or_else(|| shell_command!("true"));
+        script = script.then(shell_command!(
+            "if {{ {}; }} && ! {{ {}; }}; then {}; fi",
+            condition,
+            render_test(&step.action),
+            report
+        ));
+    }
+    script
+}
+
+fn is_due(number: usize, output: &ScriptOutput) -> bool {
+    output.has(&format!("due-{number}"))
+}
+
+impl PendingTask {
+    fn begin(change: &MachineChange) -> Self {
+        let task =
+            OperatorTask { host: change.machine.host.clone(), purpose: change.purpose.clone(), steps: Vec::new() };
+        Self { task, files: BTreeMap::new() }
+    }
+
+    fn add_command(&mut self, command: &str) {
+        self.task.steps.push(OperatorStep::Run { command: command.to_owned() });
+    }
+
+    fn add_folder(&mut self, path: &str, rights: &FileRights, output: &ScriptOutput) {
+        let is_listed =
+            |step: &OperatorStep| matches!(step, OperatorStep::CreateFolder { path: other, .. } if other == path);
+        if !self.task.steps.iter().any(is_listed) {
+            let owner = rights.owner.clone().unwrap_or_else(|| output.text("user"));
+            self.task.steps.push(OperatorStep::CreateFolder {
+                path: path.to_owned(),
+                owner,
+                mode: rights.mode.clone(),
+            });
+        }
+    }
+
+    /// Adds the step with this number in the inspection, if it is due.
+    fn add_step(&mut self, number: usize, step: &MachineStep, output: &ScriptOutput) -> Result<(), Failure> {
+        if !is_due(number, output) {
+            return Ok(());
+        }
+        match &step.action {
+            StepAction::CreateUser(name) => self.task.steps.push(OperatorStep::CreateUser { name: name.clone() }),
+            StepAction::CreateFolder { path, rights } => self.add_folder(path, rights, output),
+            StepAction::WriteFile { path, rights, content } => {
+                if !output.has(&format!("folder-{number}")) {
+                    self.add_folder(locate_parent(path), &FileRights::of_root("755"), output);
+                }
+                let bytes = match content {
+                    FileContent::Bytes(bytes) => bytes.clone(),
+                    FileContent::CopyOf(_) => output.bytes(&format!("content-{number}")).unwrap_or_default().to_vec(),
+                    FileContent::Program { local_path, .. } => std::fs::read(local_path)
+                        .map_err(|error| Failure::failed("this program's file can't be read").because(&error))?,
+                };
+                let source = self.name_source(path)?;
+                self.files.insert(source.clone(), bytes);
+                self.task.steps.push(OperatorStep::Copy {
+                    source,
+                    path: path.clone(),
+                    owner: rights.owner.clone().unwrap_or_else(|| output.text("user")),
+                    group: rights.group.clone(),
+                    mode: rights.mode.clone(),
+                });
+            }
+            StepAction::Remove(path) => self.task.steps.push(OperatorStep::Remove { path: path.clone() }),
+            StepAction::Run { command, .. } | StepAction::FollowUp(command) => self.add_command(command),
+        }
+        Ok(())
+    }
+
+    /// Some paths come from the machine, which must not choose where we write.
+    fn name_source(&self, path: &str) -> Result<String, Failure> {
+        let host = &self.task.host;
+        if !path.starts_with('/') || path.split('/').any(|part| part == "..") {
+            return Err(Failure::failed(format!("{path} on {host} is not a plain absolute path"))
+                .next("write it without .. in the broker's file"));
+        }
+        Ok(format!("{FOLDER}/{host}{path}"))
+    }
+}
+
+impl OperatorTasks {
+    /// Deletes the files of earlier tasks, because they may be outdated, and contain passwords.
+    ///
+    /// # Errors
+    /// They can't be deleted.
+    pub fn remove_files(folder: &MigrationFolder) -> Result<(), Failure> {
+        folder.remove_tree(FOLDER)
+    }
+
+    /// Writes the files of the tasks that were collected, and returns those tasks in their order.
+    ///
+    /// # Errors
+    /// A file can't be written.
+    pub fn hand_out(&self, folder: &MigrationFolder) -> Result<Vec<OperatorTask>, Failure> {
+        let mut tasks = Vec::new();
+        for PendingTask { task, files } in self.pending.take() {
+            for (name, bytes) in files {
+                folder.write_nested(&name, &bytes)?;
+            }
+            tasks.push(task);
+        }
+        Ok(tasks)
+    }
+
+    /// A stage may ask for the same change twice, and only the last look at the machine counts.
+    fn withdraw(&self, change: &MachineChange) {
+        let is_same = |task: &OperatorTask| task.host == change.machine.host && task.purpose == change.purpose;
+        self.pending.borrow_mut().retain(|pending| !is_same(&pending.task));
+    }
+}
+
+#[async_trait(?Send)]
+impl MachineChanger for OperatorTasks {
+    async fn apply(&self, change: MachineChange) -> Result<ScriptOutput, Failure> {
+        let steps = Vec::from_iter(&change.steps);
+        let output = change.machine.run_to_end(&render_inspection(&change, &steps)).await?;
+        self.withdraw(&change);
+
+        let mut pending = PendingTask::begin(&change);
+        let mut is_needed = false;
+        for (number, step) in steps.into_iter().enumerate() {
+            is_needed |= is_due(number, &output) && !matches!(step.action, StepAction::FollowUp(_));
+            pending.add_step(number, step, &output)?;
+        }
+        if !is_needed {
+            return Ok(output);
+        }
+        self.pending.borrow_mut().push(pending);
+        Err(Failure::awaiting_operator("take the steps above, in their order").next("then run the same command again"))
+    }
+
+    async fn restart(&self, restart: &BrokerRestart, stop_by: Instant) -> Result<SwitchOutcome, Failure> {
+        let change = &restart.preparation;
+        let steps = Vec::from_iter(change.steps.iter().chain(&restart.steps_after_stop));
+        let script = render_inspection(change, &steps).then(shell_command!("require_unchanged; report_process"));
+        let script = restart.check_after_stop.iter().cloned().fold(script, ShellScript::then);
+        let output = match change.machine.run(&script).await {
+            Ok(output) => output,
+            Err(failure) => {
+                return Ok(SwitchOutcome::Failed(failure.next("fix that, then run the same command again")));
+            }
+        };
+        if Instant::now() > stop_by {
+            let failure = Failure::failed(format!("{} has answered too late for the permit", change.machine.host));
+            return Ok(SwitchOutcome::Failed(failure.next("run the same command again")));
+        }
+
+        let is_running = output.has("running");
+        let lacks_files = steps.iter().enumerate().any(|(number, step)| {
+            is_due(number, &output) && step.condition.is_none() && !matches!(step.action, StepAction::FollowUp(_))
+        });
+        if !is_running && !lacks_files {
+            return Ok(SwitchOutcome::Failed(explain_failed_start(restart, &output)));
+        }
+
+        let mut pending = PendingTask::begin(change);
+        let mut numbered = steps.into_iter().enumerate();
+        for (number, step) in numbered.by_ref().take(change.steps.len()) {
+            pending.add_step(number, step, &output)?;
+        }
+        pending.add_command(&restart.stop);
+        if is_running && restart.check_after_stop.is_some() {
+            pending.task.purpose = format!("{}: first its stop, after which its disks are checked", change.purpose);
+        } else {
+            for (number, step) in numbered {
+                pending.add_step(number, step, &output)?;
+            }
+            pending.add_command(&restart.start);
+        }
+        self.pending.borrow_mut().push(pending);
+        Ok(SwitchOutcome::LeftToOperator)
+    }
+}
+
+/// The same steps again would not help a broker that has all its files.
+fn explain_failed_start(restart: &BrokerRestart, output: &ScriptOutput) -> Failure {
+    let host = &restart.preparation.machine.host;
+    let old_process = parse_process(&output.nested("old-process").unwrap_or_default());
+    let journal = redact_output(&output.text("journal"), &old_process);
+    Failure::failed(format!("the broker on {host} has its files, and does not run"))
+        .whys((!journal.is_empty()).then_some(journal))
+        .next(format!("fix what its log shows, start it with `{}`, then run the same command again", restart.start))
+}

@@ -1,0 +1,141 @@
+//! Makes changes with our own shell on the machine.
+
+use async_trait::async_trait;
+use diagnostics::Failure;
+use metadata_core::foreign_text::ShellCommand;
+use metadata_core::shell_command;
+use rollout::port::SwitchOutcome;
+use tokio::time::Instant;
+
+use super::{
+    BrokerRestart, FileContent, FileRights, MachineChange, MachineChanger, MachineStep, StepAction, locate_parent,
+};
+use crate::machine::{ScriptOutput, ShellScript, encode};
+
+/// Changes machines over `reach`. A change goes on to its end even if this process does not.
+pub struct RootShell;
+
+fn name_owner(rights: &FileRights) -> ShellCommand {
+    match &rights.owner {
+        Some(owner) => shell_command!("{}", owner),
+        None => shell_command!("\"$(id -u)\""),
+    }
+}
+
+/// Writes a file. One that `is_staged` keeps a temporary name until its step.
+fn render_writing(path: &str, rights: &FileRights, content: &FileContent, is_staged: bool) -> ShellCommand {
+    let encoded = match content {
+        FileContent::Bytes(bytes) => shell_command!("{}", encode(bytes)),
+        FileContent::CopyOf(other) => shell_command!("\"$(base64 <{})\"", other),
+        FileContent::Program { checksum, temporary_path, .. } => {
+            return shell_command!("check_program {0} {1}; sync {0}; mv {0} {2}", temporary_path, checksum, path);
+        }
+    };
+    match (&rights.model, is_staged) {
+        (Some(model), true) => shell_command!("stage_like {} {} {}", path, model, encoded),
+        (Some(model), false) => shell_command!("stage_like {0} {1} {2}; commit {0}", path, model, encoded),
+        (None, true) => shell_command!("stage {} {} {} {}", path, name_owner(rights), rights.mode, encoded),
+        (None, false) => shell_command!("put {} {} {} {}", path, name_owner(rights), rights.mode, encoded),
+    }
+}
+
+/// Carries out an action whose file is staged.
+fn render_action(action: &StepAction) -> ShellCommand {
+    match action {
+        StepAction::CreateUser(name) => {
+            shell_command!("is_user {0} || useradd --system --no-create-home --shell /usr/sbin/nologin {0}", name)
+        }
+        StepAction::CreateFolder { path, rights } => shell_command!(
+            "make_folder {}; [ -d {1} ] || install -d -o {2} -m {3} {1}",
+            locate_parent(path),
+            path,
+            name_owner(rights),
+            rights.mode
+        ),
+        StepAction::WriteFile { path, .. } => shell_command!("commit {}", path),
+        StepAction::Remove(path) => shell_command!("remove {}", path),
+        StepAction::Run { command, .. } | StepAction::FollowUp(command) => {
+            shell_command!("run_command \"$(decode {})\"", encode(command))
+        }
+    }
+}
+
+fn add_step(script: ShellScript, step: &MachineStep, command: ShellCommand) -> ShellScript {
+    match &step.condition {
+        Some(condition) => script.then(shell_command!("if {}; then {}; fi", condition, command)),
+        None => script.then(command),
+    }
+}
+
+fn begin_script(change: &MachineChange) -> ShellScript {
+    let commands = change.lock.iter().chain(&change.checks);
+    commands.cloned().fold(change.script.clone(), ShellScript::then)
+}
+
+impl MachineChange {
+    /// The script that makes the change, one step after the other.
+    pub(crate) fn render(&self) -> ShellScript {
+        let mut script = begin_script(self);
+        for step in &self.steps {
+            let command = match &step.action {
+                StepAction::WriteFile { path, rights, content } => render_writing(path, rights, content, false),
+                other => render_action(other),
+            };
+            script = add_step(script, step, command);
+        }
+        script
+    }
+}
+
+/// Every file is staged before the first step. So a full disk fails while the broker still runs, and a power cut
+/// leaves no half of a file.
+fn render_restart(restart: &BrokerRestart, last_second: u64) -> ShellScript {
+    let steps_before_stop = &restart.preparation.steps;
+    let mut script =
+        begin_script(&restart.preparation).then(shell_command!("require_turn {}", last_second.to_string()));
+    for step in steps_before_stop.iter().chain(&restart.steps_after_stop) {
+        if let StepAction::WriteFile { path, rights, content } = &step.action {
+            script = add_step(script, step, render_writing(path, rights, content, true));
+        }
+    }
+    for step in steps_before_stop {
+        script = add_step(script, step, render_action(&step.action));
+    }
+    script = script.with_text("stop", &restart.stop).then(shell_command!("stop_broker"));
+    if let Some(check) = &restart.check_after_stop {
+        script = script.then(check.clone());
+    }
+    for step in &restart.steps_after_stop {
+        script = add_step(script, step, render_action(&step.action));
+    }
+    script.with_text("start", &restart.start).then(shell_command!("run_command \"$start\""))
+}
+
+#[async_trait(?Send)]
+impl MachineChanger for RootShell {
+    async fn apply(&self, change: MachineChange) -> Result<ScriptOutput, Failure> {
+        for step in &change.steps {
+            if let StepAction::WriteFile { content: FileContent::Program { local_path, temporary_path, .. }, .. } =
+                &step.action
+            {
+                let create_folder = shell_command!("make_folder {}", locate_parent(temporary_path));
+                change.machine.run(&change.script.clone().then(create_folder)).await?;
+                change.machine.upload(local_path, temporary_path).await?;
+            }
+        }
+        change.machine.run_to_end(&change.render()).await
+    }
+
+    async fn restart(&self, restart: &BrokerRestart, stop_by: Instant) -> Result<SwitchOutcome, Failure> {
+        // The deadline is in the machine's own time, so its clock need not agree with ours.
+        let (second, read_at) = restart.clock;
+        let last_second = stop_by.checked_duration_since(read_at).map_or(0, |left| second + left.as_secs());
+        let script = render_restart(restart, last_second);
+        let advise =
+            |failure: Failure| failure.next("fix that, then run the same command again: it goes on with this broker");
+        match restart.preparation.machine.deliver(&script).await.map_err(advise)? {
+            Ok(_) => Ok(SwitchOutcome::Launched),
+            Err(failure) => Ok(SwitchOutcome::Failed(advise(failure))),
+        }
+    }
+}

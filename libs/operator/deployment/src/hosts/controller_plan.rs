@@ -1,0 +1,295 @@
+//! The changes of a controller's machine. Pure.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use kafka_config::Properties;
+use metadata_core::foreign_text::ShellCommand;
+use metadata_core::shell_command;
+
+use super::controller::UNITS;
+use super::units::{controller_unit, kafka_service};
+use super::{ControllerHost, OwnProgram};
+use crate::change::{FileContent, FileRights, MachineChange, MachineStep, StepAction, locate_parent};
+use crate::kubernetes::{START_COMMAND, STOP_COMMAND};
+use crate::machine::encode;
+use crate::setup::CommandPlaceholders;
+
+/// The commands that start and stop the two controllers.
+struct ControllerCommands {
+    start: String,
+    stop: String,
+    start_kafka: String,
+}
+
+/// The files with which systemd starts Kafka's controller as soon as the directory is handed over, and at each boot
+/// after that. So the machine starts one of the two controllers whenever it loses power.
+struct HandOverUnit {
+    name: String,
+    script: String,
+    service: String,
+    path_unit: String,
+}
+
+impl ControllerHost<'_> {
+    fn choose_commands(&self) -> ControllerCommands {
+        let Self { file, id, .. } = *self;
+        let fill = |command: &str, config: &str| CommandPlaceholders { file, id, config }.substitute(command);
+        if file.statefulset.is_some() {
+            // The pod starts Kafka's controller by itself.
+            let own_file = self.own_file();
+            return ControllerCommands {
+                start: fill(START_COMMAND, &own_file),
+                stop: fill(STOP_COMMAND, &own_file),
+                start_kafka: ":".to_owned(),
+            };
+        }
+        let commands = &file.commands;
+        if let (Some(start), Some(stop), Some(start_kafka)) =
+            (&commands.start_controller, &commands.stop_controller, &commands.start_kafka_controller)
+        {
+            return ControllerCommands {
+                start: fill(start, &self.own_file()),
+                stop: fill(stop, &self.own_file()),
+                start_kafka: fill(start_kafka, &file.controllers.kafka_file(id)),
+            };
+        }
+        let ours = controller_unit(file, id).0;
+        let kafkas = kafka_service(id);
+        // At the hand-over the cluster has no controller while the last two run, and each reload takes up to a second.
+        ControllerCommands {
+            start: format!("systemctl daemon-reload && systemctl enable --now {ours}"),
+            stop: format!("[ ! -f {UNITS}/{ours} ] || systemctl disable --no-reload --now {ours}"),
+            start_kafka: format!(
+                "{{ systemctl show --property NeedDaemonReload {kafkas} | grep -q =no || systemctl daemon-reload; }} && \
+                 systemctl enable --no-reload --now {kafkas}"
+            ),
+        }
+    }
+
+    fn locate_hand_over_unit(&self) -> HandOverUnit {
+        let name = format!("zk2kraft-{}-hand-over", self.id);
+        HandOverUnit {
+            script: format!("{}/{name}.sh", self.file.controllers.directory),
+            service: format!("{UNITS}/{name}.service"),
+            path_unit: format!("{UNITS}/{name}.path"),
+            name,
+        }
+    }
+
+    fn plan(&self, purpose: String, check: Option<ShellCommand>, steps: Vec<MachineStep>) -> MachineChange {
+        MachineChange {
+            machine: self.machine.clone(),
+            script: self.script(),
+            purpose,
+            lock: None,
+            checks: Vec::from_iter(check),
+            steps,
+        }
+    }
+
+    fn choose_private_rights(&self) -> FileRights {
+        FileRights::of_user(&self.file.controllers.user, "600")
+    }
+
+    fn stop_ours(&self) -> MachineStep {
+        MachineStep::run(self.choose_commands().stop, shell_command!("! is_ours_running && ! is_enabled \"$service\""))
+    }
+
+    fn start_kafka(&self) -> MachineStep {
+        let mut is_started = shell_command!("is_kafka_running");
+        if self.uses_systemd() {
+            is_started += shell_command!(" && is_enabled {}", kafka_service(self.id));
+        }
+        MachineStep::run(self.choose_commands().start_kafka, is_started)
+    }
+
+    /// Writes what is `outdated` of the program, its service and these files, and creates the user and the data
+    /// directory. The controller must not run.
+    pub(crate) fn plan_installation(
+        &self,
+        files: BTreeMap<String, Vec<u8>>,
+        program: &OwnProgram,
+        outdated: &[String],
+    ) -> MachineChange {
+        let controllers = &self.file.controllers;
+        let mut steps = vec![
+            StepAction::CreateUser(controllers.user.clone()).into(),
+            MachineStep::create_folder(&controllers.data_directory, FileRights::of_root("755")),
+            MachineStep::create_folder(controllers.data_dir(self.id), FileRights::of_user(&controllers.user, "700")),
+        ];
+        if outdated.contains(&controllers.program) {
+            let content = FileContent::Program {
+                local_path: program.path.clone(),
+                checksum: program.checksum.clone(),
+                temporary_path: self.locate_program_copy(),
+            };
+            steps.push(
+                StepAction::WriteFile {
+                    path: controllers.program.clone(),
+                    rights: FileRights::of_root("755"),
+                    content,
+                }
+                .into(),
+            );
+        }
+        for (path, bytes) in self.with_unit(files) {
+            if outdated.contains(&path) {
+                let rights =
+                    if path.starts_with(UNITS) { FileRights::of_root("644") } else { self.choose_private_rights() };
+                steps.push(MachineStep::write(path, rights, bytes));
+            }
+        }
+        self.plan(format!("install controller {}", self.id), Some(shell_command!("stop_all_listeners")), steps)
+    }
+
+    /// Writes the files from which the operator's folder can be rebuilt. Only root can read or change them.
+    pub(crate) fn plan_setup_copy(&self, files: BTreeMap<String, String>) -> MachineChange {
+        let steps = files.into_iter().map(|(path, text)| MachineStep::write(path, FileRights::of_root("600"), text));
+        self.plan(format!("keep a copy of this folder's settings beside controller {}", self.id), None, steps.collect())
+    }
+
+    pub(crate) fn plan_start(&self) -> MachineChange {
+        let is_started = shell_command!("is_ours_running && {{ [ -z \"$service\" ] || is_enabled \"$service\"; }}");
+        self.plan(
+            format!("start controller {}", self.id),
+            None,
+            vec![MachineStep::run(self.choose_commands().start, is_started)],
+        )
+    }
+
+    pub(crate) fn plan_stop(&self) -> MachineChange {
+        self.plan(format!("stop controller {}", self.id), None, vec![self.stop_ours()])
+    }
+
+    /// Installs `service`, the files of the service of Kafka's controller, and has systemd wait for the hand-over.
+    /// Removes the file of a hand-over that was undone.
+    pub(crate) fn plan_kafka_preparation(&self, service: Vec<MachineStep>) -> MachineChange {
+        let controllers = &self.file.controllers;
+        let is_ours = shell_command!("[ -d \"$data/raft\" ]");
+        let mut steps = vec![MachineStep::remove(controllers.kafka_file(self.id)).only_if(is_ours)];
+        steps.extend(service);
+        if self.uses_systemd() {
+            let log_folder = format!("/var/log/kafka-controller-{}", self.id);
+            steps.push(MachineStep::create_folder(log_folder, FileRights::of_user(&controllers.user, "755")));
+            steps.extend(self.arm_hand_over());
+        }
+        self.plan(format!("have Kafka's controller {} start at the hand-over", self.id), None, steps)
+    }
+
+    fn arm_hand_over(&self) -> [MachineStep; 4] {
+        let HandOverUnit { name, script, service, path_unit } = self.locate_hand_over_unit();
+        let head = format!("[Unit]\nDescription=Start of Apache Kafka controller {} after the hand-over\n", self.id);
+        let service_text = format!(
+            "{head}[Service]\nExecStart=/bin/sh {script}\nRemainAfterExit=yes\nRestart=on-failure\nRestartSec=5\n"
+        );
+        let data = self.file.controllers.data_dir(self.id);
+        let path_text =
+            format!("{head}[Path]\nPathExists={data}/before-hand-over/raft\n[Install]\nWantedBy=multi-user.target\n");
+        let enable = format!(
+            "systemctl daemon-reload && systemctl enable --now {name}.path && sync {UNITS}/multi-user.target.wants"
+        );
+        [
+            MachineStep::write(
+                script,
+                FileRights::of_root("600"),
+                self.plan_kafka_start(Duration::ZERO).render().text(),
+            ),
+            MachineStep::write(service, FileRights::of_root("644"), service_text),
+            MachineStep::write(path_unit, FileRights::of_root("644"), path_text),
+            MachineStep::run(
+                enable,
+                shell_command!("is_enabled {0}.path && systemctl is-active --quiet {0}.path", name),
+            ),
+        ]
+    }
+
+    /// Waits `within` this time until our controller has left the directory, reports `handed-over`, and starts Kafka's.
+    pub(crate) fn plan_kafka_start(&self, within: Duration) -> MachineChange {
+        let controllers = &self.file.controllers;
+        let data = controllers.data_dir(self.id);
+        let is_first_start = || shell_command!("[ ! -f \"$kafka_file\" ]");
+        let content = FileContent::CopyOf(format!("{data}/kafka.properties"));
+        let file = StepAction::WriteFile {
+            path: controllers.kafka_file(self.id),
+            rights: self.choose_private_rights(),
+            content,
+        };
+        let steps = vec![
+            self.stop_ours(),
+            MachineStep::follow_up(shell_command!("chown -R {} {}", controllers.user, data)).only_if(is_first_start()),
+            MachineStep::from(file).only_if(is_first_start()),
+            self.start_kafka(),
+        ];
+        let wait = shell_command!("wait_for_hand_over {}", (within.as_millis() / 100).to_string());
+        self.plan(format!("start Kafka's controller {} at once", self.id), Some(wait), steps)
+    }
+
+    /// Starts Kafka's controller with this file, on a directory that is empty. Its leader must be elected by then.
+    pub(crate) fn plan_kafka_start_without_log(&self, file: &Properties) -> MachineChange {
+        let format = shell_command!("format_empty_directory {} {}", encode(file.text()), self.file.cluster);
+        let path = self.file.controllers.kafka_file(self.id);
+        let steps = vec![MachineStep::write(path, self.choose_private_rights(), file.text()), self.start_kafka()];
+        self.plan(format!("start Kafka's controller {}", self.id), Some(format), steps)
+    }
+
+    fn remove_services(&self) -> Vec<MachineStep> {
+        if !self.uses_systemd() {
+            return Vec::new();
+        }
+        let HandOverUnit { name, script, service, path_unit } = self.locate_hand_over_unit();
+        let disarm = format!("systemctl disable --now {name}.path && systemctl stop {name}.service");
+        let ours = controller_unit(self.file, self.id).0;
+        vec![
+            MachineStep::follow_up(disarm).only_if(shell_command!("[ -f {} ]", path_unit)),
+            MachineStep::remove(path_unit),
+            MachineStep::remove(service),
+            MachineStep::remove(script),
+            MachineStep::follow_up(format!("systemctl reset-failed {ours} 2>/dev/null || true")),
+            MachineStep::remove(format!("{UNITS}/{ours}")),
+            MachineStep::follow_up("systemctl daemon-reload"),
+        ]
+    }
+
+    /// The program goes last, because it shows that something is left.
+    fn remove_program(&self) -> [MachineStep; 2] {
+        [MachineStep::remove(self.locate_program_copy()), MachineStep::remove(&self.file.controllers.program)]
+    }
+
+    /// Removes our service, the program, and those of these files that Kafka's controller does not read.
+    pub(crate) fn plan_removal_beside_kafka(&self, paths: &[String]) -> MachineChange {
+        let data = self.file.controllers.data_dir(self.id);
+        let mut steps = Vec::new();
+        for name in ["before-hand-over", "rolled-back", "kafka.properties"] {
+            steps.push(MachineStep::remove(format!("{data}/{name}")));
+        }
+        for path in paths {
+            steps.push(MachineStep::remove(path).only_if(shell_command!("! grep -qF {} \"$kafka_file\"", path)));
+        }
+        steps.extend(self.remove_services());
+        steps.extend(self.remove_program());
+        self.plan(
+            format!("remove zk2kraft beside Kafka's controller {}", self.id),
+            Some(shell_command!("require_kafkas_directory")),
+            steps,
+        )
+    }
+
+    /// Removes our service, the program, these files and the data directory.
+    pub(crate) fn plan_removal(&self, paths: &[String]) -> MachineChange {
+        let controllers = &self.file.controllers;
+        let data = controllers.data_dir(self.id);
+        let mut steps = vec![self.stop_ours()];
+        steps.extend(self.remove_services());
+
+        // A directory that is half deleted must not look like a log.
+        steps.push(MachineStep::remove(format!("{data}.removed")));
+        let remove_data = shell_command!("mv {0} {0}.removed && rm -rf {0}.removed", data);
+        steps.push(MachineStep::run(remove_data, shell_command!("false")).only_if(shell_command!("[ -d \"$data\" ]")));
+        steps.extend(paths.iter().map(MachineStep::remove));
+        let folders = shell_command!("{} {}", locate_parent(&data), controllers.directory);
+        steps.push(MachineStep::follow_up(shell_command!("rmdir {} 2>/dev/null || true", folders)));
+        steps.extend(self.remove_program());
+        self.plan(format!("remove controller {}", self.id), Some(shell_command!("require_unused_directory")), steps)
+    }
+}

@@ -1,0 +1,261 @@
+//! The steps that switch a broker, and those that tidy up afterwards. Pure.
+
+use launch::{ENVIRONMENT_FILE, LaunchPlan};
+use metadata_core::id::NodeId;
+use metadata_core::shell_command;
+use rollout::broker_file::ConfigFile;
+use rollout::port::SwitchOrder;
+
+use super::broker_files::{BrokerFiles, FoundFile};
+use super::broker_place::{locate_copies, locate_starter};
+use crate::agent::JAR;
+use crate::change::{FileRights, MachineStep, locate_parent};
+use crate::meta_properties;
+use crate::setup::MigrationFile;
+
+/// The steps of a switch, without the stop and the start.
+#[derive(Default)]
+pub(super) struct SwitchSteps {
+    pub(super) before_stop: Vec<MachineStep>,
+    pub(super) after_stop: Vec<MachineStep>,
+}
+
+/// Plans for one broker, from its files as they are now.
+pub(super) struct SwitchPlanner<'a> {
+    pub(super) file: &'a MigrationFile,
+    pub(super) id: NodeId,
+    pub(super) found: &'a BrokerFiles,
+}
+
+impl SwitchPlanner<'_> {
+    fn locate_environment(&self) -> String {
+        format!("{}/{ENVIRONMENT_FILE}", self.file.brokers.directory_of(self.id))
+    }
+
+    /// Our copy with the same name as this file.
+    fn locate_copy(&self, path: &str) -> String {
+        format!("{}/{}", locate_copies(self.file, self.id), path.rsplit('/').next().unwrap_or(path))
+    }
+
+    fn write_copy(&self, path: &str, bytes: impl Into<Vec<u8>>) -> MachineStep {
+        MachineStep::write(self.locate_copy(path), FileRights::of_root("600"), bytes)
+    }
+
+    /// The operator's file from before the migration settings.
+    fn locate_original(&self) -> String {
+        format!("{}.before-migration", self.found.own_path)
+    }
+
+    fn choose_own_rights(&self) -> FileRights {
+        match &self.found.own {
+            Some(own) => own.rights.clone(),
+            None => FileRights::of_user(&self.found.user, "600"),
+        }
+    }
+
+    /// The new file may have passwords which the operator's does not have, so it gets the rights of that one only if
+    /// they keep strangers out.
+    fn choose_private_rights(&self) -> FileRights {
+        let rights = self.choose_own_rights();
+        if rights.mode.ends_with('0') { rights } else { FileRights::of_user(&self.found.user, "600") }
+    }
+
+    fn read_own_file(&self) -> Vec<u8> {
+        self.found.own.as_ref().map(|own| own.bytes.clone()).unwrap_or_default()
+    }
+
+    fn reload(&self) -> Option<MachineStep> {
+        self.file.brokers.service_of(self.id).map(|_| MachineStep::follow_up("systemctl daemon-reload"))
+    }
+
+    /// A user's topic may have the name of the metadata log, so the folder is looked at first.
+    fn remove_metadata_log(&self) -> MachineStep {
+        let path = &self.found.metadata_log;
+        MachineStep::remove(path).only_if(shell_command!("is_metadata_log {}", path))
+    }
+
+    /// A broker that was down while the controllers deleted a topic of their proof sets its replica aside, and Kafka
+    /// never deletes that.
+    pub(super) fn remove_own_strays(&self) -> impl Iterator<Item = MachineStep> {
+        let remove = |path: &String| MachineStep::remove(path).only_if(shell_command!("is_own_stray {}", path));
+        self.found.own_strays.iter().map(remove)
+    }
+
+    fn edit_meta_properties(&self, edit: impl Fn(&str) -> String) -> Vec<MachineStep> {
+        let mut steps = Vec::new();
+        for FoundFile { path, rights, bytes } in &self.found.meta_properties {
+            let old = String::from_utf8_lossy(bytes);
+            let new = edit(&old);
+            if new != old {
+                steps.push(MachineStep::write(path, rights.clone(), new));
+            }
+        }
+        steps
+    }
+
+    pub(super) fn plan_migration_mode(&self, order: &SwitchOrder) -> SwitchSteps {
+        if !order.writes_file() {
+            return SwitchSteps::default();
+        }
+        let original = MachineStep::write(self.locate_original(), self.choose_own_rights(), self.read_own_file());
+        let new = MachineStep::write(&self.found.own_path, self.choose_private_rights(), order.new_file.to_bytes());
+        SwitchSteps { before_stop: vec![original], after_stop: vec![new] }
+    }
+
+    pub(super) fn plan_plain_mode(&self, order: &SwitchOrder) -> SwitchSteps {
+        let mut steps = SwitchSteps::default();
+        let rights = match &self.found.original {
+            Some(original) => original.rights.clone(),
+            None => {
+                let rights = self.choose_own_rights();
+                steps.before_stop.push(MachineStep::write(
+                    self.locate_original(),
+                    rights.clone(),
+                    self.read_own_file(),
+                ));
+                rights
+            }
+        };
+        steps.after_stop.push(self.remove_metadata_log());
+        if order.writes_file() {
+            steps.after_stop.push(MachineStep::write(&self.found.own_path, rights, order.new_file.to_bytes()));
+        }
+        steps
+    }
+
+    /// Our copy of the new file comes first after the stop, because it shows that there is something to undo. The
+    /// starter comes last, so until then a reboot starts the broker as it was.
+    pub(super) fn plan_kraft_mode(
+        &self,
+        order: &SwitchOrder,
+        launch: Option<&LaunchPlan>,
+        agent: Option<&[u8]>,
+    ) -> SwitchSteps {
+        let SwitchSteps { mut before_stop, mut after_stop } = SwitchSteps::default();
+        if let Some((folder, jar)) = self.file.brokers.agent_of(self.id).zip(agent) {
+            // Each build gives another jar, and any of them will do.
+            let path = format!("{folder}/{JAR}");
+            let is_missing = shell_command!("[ ! -s {} ]", path);
+            before_stop.push(MachineStep::write(path, FileRights::of_root("644"), jar).only_if(is_missing));
+        }
+        if let Some(report) = &self.found.old_process {
+            before_stop.push(self.write_copy("process", report.clone()));
+        }
+
+        // Since an earlier switch it may have run on ZooKeeper, without our drop-in. The controllers then turn it away
+        // until its copy of the metadata log is gone. It fetches a new one.
+        if self.found.has_kraft_file {
+            after_stop.push(self.remove_metadata_log());
+        }
+        let kraft_path = self.file.brokers.kraft_config_of(self.id);
+        if order.writes_file() {
+            before_stop.push(self.write_copy("old.properties", self.read_own_file()));
+            after_stop.push(self.write_copy(&kraft_path, order.new_file.to_bytes()));
+        }
+
+        // An earlier attempt may have written these two files, and the operator may have repaired them.
+        if let Some(launch) = launch.filter(|_| !self.found.is_environment_edited) {
+            let path = self.locate_environment();
+            let agent_line = agent.and(render_agent_line(self.file, self.id)).unwrap_or_default();
+            let text = launch.environment.clone() + &agent_line;
+            after_stop.push(self.write_copy(&path, text.clone()));
+            after_stop.push(MachineStep::write(path, FileRights::of_user(&self.found.user, "600"), text));
+        }
+        let starter_path = locate_starter(self.file, self.id);
+        let starter = launch.filter(|_| !self.found.is_starter_edited);
+        if let Some(launch) = starter {
+            after_stop.push(self.write_copy(&starter_path, launch.starter.clone()));
+        }
+        if order.writes_file() {
+            after_stop.push(MachineStep::write(kraft_path, self.choose_private_rights(), order.new_file.to_bytes()));
+        }
+        if let Some(launch) = starter {
+            let mode = match self.file.brokers.service_of(self.id) {
+                None => "755",
+                Some(_) if launch.repeats_command() => "600",
+                Some(_) => "644",
+            };
+            after_stop.push(MachineStep::write(starter_path, FileRights::of_root(mode), launch.starter.clone()));
+        }
+        after_stop.extend(self.reload());
+        SwitchSteps { before_stop, after_stop }
+    }
+
+    /// Our copy of the file for KRaft mode goes last, because it shows that something is left to undo.
+    pub(super) fn plan_zookeeper_mode(&self, order: &SwitchOrder) -> SwitchSteps {
+        let mut after_stop = vec![self.remove_metadata_log()];
+
+        // A broker with migration settings keeps the ids of its disks. It would register new ones, and the controller
+        // would take its replicas for lost.
+        let keeps_directory_id = order.new_file.has_migration_settings();
+        let has_several_disks = self.found.meta_properties.len() > 1;
+        after_stop.extend(self.edit_meta_properties(|text| {
+            if has_several_disks || meta_properties::is_for_kraft_mode(text) {
+                meta_properties::convert_to_zookeeper_mode(text, keeps_directory_id)
+            } else {
+                text.to_owned()
+            }
+        }));
+        if order.writes_file() {
+            after_stop.push(MachineStep::write(
+                &self.found.own_path,
+                self.choose_own_rights(),
+                order.new_file.to_bytes(),
+            ));
+        }
+        let kraft_path = self.file.brokers.kraft_config_of(self.id);
+        let kraft_copy = self.locate_copy(&kraft_path);
+        let ours = [locate_starter(self.file, self.id), self.locate_environment(), kraft_path, kraft_copy];
+        after_stop.extend(ours.map(MachineStep::remove));
+        after_stop.extend(self.reload());
+        SwitchSteps { before_stop: self.remove_own_strays().collect(), after_stop }
+    }
+
+    pub(super) fn plan_lock_out(&self) -> Vec<MachineStep> {
+        self.edit_meta_properties(meta_properties::convert_to_kraft_mode)
+    }
+
+    /// Takes the agent out of the file of variables. Returns nothing if the agent is gone, or was not named by us.
+    pub(super) fn plan_agent_unloading(&self) -> Option<MachineStep> {
+        let environment = self.found.environment.as_ref().filter(|_| self.found.has_agent)?;
+        let text = String::from_utf8_lossy(&environment.bytes).replace(&render_agent_line(self.file, self.id)?, "");
+        Some(MachineStep::write(&environment.path, environment.rights.clone(), text))
+    }
+
+    /// With these lines Kafka 3.9 would accept the new `meta.properties`.
+    pub(super) fn plan_settings_removal(&self) -> Option<MachineStep> {
+        let original = self.found.original.as_ref()?;
+        let own = ConfigFile::new(&self.found.own.as_ref()?.bytes);
+        Some(MachineStep::write(&self.found.own_path, original.rights.clone(), own.cut_migration_block().to_bytes()))
+    }
+}
+
+/// The option for Java that loads a broker's agent.
+pub(super) fn name_agent_option(file: &MigrationFile, id: NodeId) -> Option<String> {
+    file.brokers.agent_of(id).map(|folder| format!("-javaagent:{folder}/{JAR}"))
+}
+
+/// The same as a line in its file of variables.
+pub(super) fn render_agent_line(file: &MigrationFile, id: NodeId) -> Option<String> {
+    name_agent_option(file, id).map(|option| format!("export KAFKA_OPTS=\"{option} $KAFKA_OPTS\"\n"))
+}
+
+/// Deletes the agent of a broker, and the folder of all agents once that is empty.
+pub(super) fn plan_agent_removal(file: &MigrationFile, id: NodeId) -> Vec<MachineStep> {
+    let Some(folder) = file.brokers.agent_of(id) else { return Vec::new() };
+    let remove_parent = shell_command!("rmdir {} 2>/dev/null || true", locate_parent(&folder));
+    vec![MachineStep::remove(folder), MachineStep::follow_up(remove_parent)]
+}
+
+/// Deletes our copies, and what interrupted runs have left. `own_path` is the operator's file.
+pub(super) fn plan_copy_removal(file: &MigrationFile, id: NodeId, own_path: &str) -> Vec<MachineStep> {
+    let home = file.brokers.directory_of(id);
+    let scraps = shell_command!("{0}.zk2kraft-trial.* {1}*.zk2kraft-new* {0}.zk2kraft-lock", home, own_path);
+    let starter = locate_starter(file, id);
+    vec![
+        MachineStep::remove(format!("{own_path}.before-migration")),
+        MachineStep::remove(locate_copies(file, id)),
+        MachineStep::follow_up(shell_command!("rmdir {} {} 2>/dev/null || true", home, locate_parent(&starter))),
+        MachineStep::run(shell_command!("rm -rf {}", scraps), shell_command!("! has_any {}", scraps)),
+    ]
+}
