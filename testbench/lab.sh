@@ -63,7 +63,7 @@ bootstrap() (
     rm -rf --one-file-system "$lab/base"
     {
         unshare --mount debootstrap --variant=minbase --include=systemd-sysv,dbus,openssh-server,sudo,procps bookworm "$lab/base" &&
-            add_packages openjdk-17-jre-headless
+            add_packages openjdk-17-jre-headless ansible-core
     } &>"$lab/bootstrap.log" || give_up "Debian can't be installed: see lab/bootstrap.log in the target folder"
     touch "$lab/base/complete"
 )
@@ -393,7 +393,6 @@ start_cluster() {
 
 up() {
     bootstrap
-    [[ -e $lab/base/usr/bin/ansible ]] || add_packages ansible-core
     start_cluster "$@"
     local orders="--bootstrap-server broker1:9092,broker2:9092 --topic orders"
     eventually run "/opt/kafka/bin/kafka-topics.sh $orders --command-config client.properties --create --partitions 36" </dev/null

@@ -39,14 +39,12 @@ pub(crate) fn assert_command_line_parses(line: &str) {
     }
 }
 
-/// The commands in a text: between backticks, in a playbook, and at the start of a line in a block of code. Each ends where
+/// The commands in a text: between backticks, and at the start of a line in a block of code. Each ends where
 /// the shell takes over, or where a part is filled in later.
 fn list_quoted_commands(text: &str) -> Vec<String> {
     let mut starts = Vec::new();
-    for opening in ["`zk2kraft ", "cmd: \"zk2kraft "] {
-        for rest in text.split(opening).skip(1) {
-            starts.extend(rest.split(['`', '"']).next());
-        }
+    for rest in text.split("`zk2kraft ").skip(1) {
+        starts.extend(rest.split(['`', '"']).next());
     }
     for block in text.split("```").skip(1).step_by(2) {
         starts.extend(block.lines().filter_map(|line| line.trim_start().strip_prefix("zk2kraft ")));

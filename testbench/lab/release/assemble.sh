@@ -6,11 +6,12 @@ mkdir -p "$bin" "$config"
 install "$here"/kafka-*.sh "$bin"
 
 # The classes are those of 3.9 and 4, because the lab uses no tools of other releases.
-tools=org.apache.kafka.tools configs=kafka.admin
-((major < 4)) || configs=$tools
+tools=org.apache.kafka.tools configs=kafka.admin producer=kafka.tools
+((major < 4)) || configs=$tools producer=$tools
 for program in storage:kafka.tools.StorageTool topics:$tools.TopicCommand features:$tools.FeatureCommand configs:$configs.ConfigCommand \
     reassign-partitions:$tools.reassign.ReassignPartitionsCommand leader-election:$tools.LeaderElectionCommand \
-    verifiable-producer:$tools.VerifiableProducer console-consumer:$tools.consumer.ConsoleConsumer; do
+    verifiable-producer:$tools.VerifiableProducer console-consumer:$tools.consumer.ConsoleConsumer \
+    console-producer:$producer.ConsoleProducer; do
     install /dev/stdin "$bin/kafka-${program%:*}.sh" <<END
 #!/bin/sh
 exec "\$(dirname "\$0")/kafka-run-class.sh" ${program#*:} "\$@"

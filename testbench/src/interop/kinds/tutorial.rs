@@ -3,16 +3,16 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 
-use cluster::{ScenarioRun, lay_out_release};
+use cluster::ScenarioRun;
 use diagnostics::Failure;
 use metadata_core::shell_command;
 use testbed::kafka::TestedRelease;
-use testbed::repository_root;
 use testbed::subprocess::find_own_program;
+use testbed::{find_target_folder, repository_root};
 
 /// Stands in for the reader. The program is installed already, and ZooKeeper gets no terminal of its own.
 const PROLOGUE: &str = r#"set -e
-trap 'kill -9 $(jobs -p) 2> /dev/null' EXIT
+trap 'kill -9 $(jobs -p) $(cat ./*.pid) 2> /dev/null || true' EXIT
 PATH=$PWD/bin:$PATH
 cargo() {
   [ "$1" = xtask ] || return 0
@@ -23,14 +23,26 @@ cargo() {
 "#;
 
 pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
-    for (release, folder) in [(TestedRelease::V3_9, "kafka_2.13-3.9.2"), (TestedRelease::V4, "kafka_2.13-4.4.0")] {
-        lay_out_release(&run.lab.install_kafka(release).await?, &run.folder.join(folder))?;
+    // These have start scripts that behave as Kafka's, which the new launch is derived from.
+    let lab = repository_root().join("testbench/lab.sh");
+    for release in [TestedRelease::V3_9, TestedRelease::V4] {
+        run.lab.install_kafka(release).await?;
+        let folder = run.folder.join(format!("kafka_2.13-{release}"));
+        run.run_shell(&shell_command!(
+            "CARGO_TARGET_DIR={} {} unpack {} {}",
+            find_target_folder(),
+            lab,
+            release.version(),
+            folder
+        ))?;
     }
     let page = fs::read_to_string(repository_root().join("docs/tutorial.md"));
     let page = page.map_err(|error| Failure::failed("the tutorial can't be read").because(&error))?;
-    // The reader types yes.
-    let program =
-        shell_command!("#!/bin/sh\n[ \"$2\" != finalize ] || set -- \"$@\" --yes\nexec {} \"$@\"\n", run.lab.program());
+    // The reader has a terminal, and types yes.
+    let program = shell_command!(
+        "#!/bin/bash\nyes yes | script --quiet --return --command \"$(printf '%q ' {} \"$@\")\" /dev/null | sed '/^yes.$/d'\nexit ${{PIPESTATUS[1]}}\n",
+        run.lab.program()
+    );
     let (wrapper, script) = (run.folder.join("bin/zk2kraft"), run.folder.join("tutorial.sh"));
     fs::create_dir(run.folder.join("bin"))
         .and_then(|()| fs::write(&wrapper, &*program))
@@ -41,17 +53,17 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     run.step("the commands of the tutorial are typed");
     let printed = run.run_shell(&shell_command!("TESTBENCH={} timeout 900 bash tutorial.sh", find_own_program()?))?;
     let last = printed.lines().last().unwrap_or_default().trim();
-    run.check("its last command prints 1000", last == "1000", last);
+    run.check("its count of the messages is 1000", last == "1000", last);
     Ok(())
 }
 
-/// The page's commands, in order. A block of properties is written to the file that the paragraph before it names
+/// The page's commands, in order. A block of properties or a script is written to the file that the paragraph before it names
 /// first.
 fn to_script(page: &str) -> String {
     let parts: Vec<_> = page.split("```").collect();
     let blocks = parts.chunks_exact(2).filter_map(|pair| Some((pair[0].trim_end(), pair[1].split_once('\n')?)));
     let to_commands = |(before, (language, content)): (&str, (&str, &str))| match language {
-        "properties" => {
+        "properties" | "sh" => {
             let file = before.rsplit("\n\n").next().and_then(|it| it.split('`').nth(1)).unwrap_or_default();
             format!("cat > {file} <<'END'\n{content}END\n")
         }
