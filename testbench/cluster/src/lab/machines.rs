@@ -30,7 +30,7 @@ pub struct LabMachines {
 pub(super) struct ForwardedNetwork(PathBuf);
 
 /// Cargo's target folder, which has this program and the downloaded jars.
-pub(crate) fn find_target_folder() -> PathBuf {
+pub fn find_target_folder() -> PathBuf {
     let program = std::env::current_exe().unwrap_or_default();
     let target = program.ancestors().find(|folder| folder.join("CACHEDIR.TAG").exists());
     target.map_or_else(std::env::temp_dir, Path::to_path_buf)

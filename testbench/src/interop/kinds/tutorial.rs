@@ -4,11 +4,12 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 
 use cluster::ScenarioRun;
+use cluster::lab::find_target_folder;
 use diagnostics::Failure;
 use metadata_core::shell_command;
 use testbed::kafka::TestedRelease;
+use testbed::repository_root;
 use testbed::subprocess::find_own_program;
-use testbed::{find_target_folder, repository_root};
 
 /// Stands in for the reader. The program is installed already, and ZooKeeper gets no terminal of its own.
 const PROLOGUE: &str = r#"set -e
