@@ -124,6 +124,7 @@ pub fn unready_controllers(
 
 /// The voters that announce other settings than voter `own`. Only the leader's settings are compared with the brokers',
 /// so this makes that comparison hold for whichever controller leads later.
+#[doc(hidden)]
 pub fn controllers_with_other_settings(
     voters: &BTreeMap<NodeId, Option<ControllerAnnouncement>>,
     own: NodeId,

@@ -16,12 +16,14 @@ const VARIANT: u64 = 0b10 << 62;
 const LOWER_BITS: u64 = u64::MAX >> 2;
 
 /// The id for the run whose znode was created by transaction `czxid`.
+#[doc(hidden)]
 pub fn watched_incarnation(czxid: i64) -> IncarnationId {
     let bits = czxid.cast_unsigned();
     IncarnationId(Uuid::from_u64_pair(MARK | VERSION | bits >> 62, VARIANT | bits & LOWER_BITS))
 }
 
 /// The transaction in such an id; `None` if the broker chose the id itself.
+#[doc(hidden)]
 pub fn watched_czxid(id: IncarnationId) -> Option<i64> {
     let (most, least) = id.0.as_u64_pair();
     let ours = most & !0b11 == MARK | VERSION && least & !LOWER_BITS == VARIANT;

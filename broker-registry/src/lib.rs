@@ -4,11 +4,13 @@
 //! them into [`BrokerSessions`]. Every fact names its source ([`BrokerRecordFacts`]).
 //!
 //! - [`PresenceTracker`] follows what the port reports and names each change.
-//! - [`check_registration`] judges registration requests, by Kafka's rules and a few that Kafka lacks.
+//! - [`BrokerSessions::register`] judges registration requests, by Kafka's rules and a few that Kafka lacks.
 //! - `plan_registrations` decides what the active controller writes about brokers; `migration::registrar` writes it.
 //! - `RunState` says whether a registration still belongs to the process that runs.
 //! - [`assess`] judges whether the migration may continue: which brokers are present, registered or missing, and why
 //!   it waits. `unready_controllers` does the same for the controllers.
+//!
+//! `examples/who_is_missing.rs` says which brokers a migration waits for.
 
 mod controllers;
 mod facts;
@@ -37,9 +39,9 @@ pub use plan::{
 pub use presence::{PresenceChange, PresenceTracker};
 pub use readiness::{BrokerReadiness, BrokerServiceKind, ClaimReadiness, ProbeResult, ReadinessAssessment, assess};
 pub use reasons::{BrokerWarning, UnreadyBroker, UnreadyReason};
-pub use registration::{RegistrationRefusal, RegistrationRequest, ResponseError, check_registration};
+pub use registration::{RegistrationRefusal, RegistrationRequest, ResponseError};
 pub use run_state::{RunState, has_run_ended, is_unheard};
 pub use sessions::{BrokerHeartbeat, BrokerSession, BrokerSessions, RefusedRequest};
-pub use settings::{OperatorsSettings, RESERVED_BROKER_MAX_ID, RegistrationMethod, RegistrySettings};
+pub use settings::{OperatorsSettings, RegistrationMethod, RegistrySettings};
 pub use shutdown::ShutdownProgress;
 pub use view::{ClusterContext, ClusterView};

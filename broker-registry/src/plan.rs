@@ -21,6 +21,7 @@ mod znode_registered;
 
 /// The epoch that a registration gets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[doc(hidden)]
 pub enum RegistrationEpoch {
     /// The offset of its record, for another process or another session.
     Next,
@@ -32,6 +33,7 @@ pub enum RegistrationEpoch {
 
 /// A change of one broker's registration.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[doc(hidden)]
 pub enum RegistrationChange {
     /// It is registered; fenced, unless it keeps its epoch and is unfenced.
     Register {
@@ -52,6 +54,7 @@ pub enum RegistrationChange {
 
 /// Why a registration changes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[doc(hidden)]
 pub enum ChangeReason {
     /// Its znode exists, but it is not registered.
     Appeared,
@@ -103,6 +106,7 @@ impl fmt::Display for ChangeReason {
 
 /// A change of one broker's registration, and its reason.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[doc(hidden)]
 pub struct PlannedChange {
     /// The broker's id.
     pub id: NodeId,
@@ -114,6 +118,7 @@ pub struct PlannedChange {
 
 /// What has to be written, and which brokers are kept out.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[doc(hidden)]
 pub struct RegistrationPlan {
     /// At most one for each broker, in the order of their ids.
     pub changes: Vec<PlannedChange>,
@@ -151,6 +156,7 @@ pub struct RegistrationPlan {
 ///
 /// Applied to its own result it plans nothing more, except for a broker that is both registered and already caught up,
 /// and for one whose previous run it has just fenced.
+#[doc(hidden)]
 pub fn plan_registrations(view: &ClusterView<'_>) -> RegistrationPlan {
     let mut planned = RegistrationPlan::default();
     if view.image.features().metadata_version().is_none() {
@@ -246,6 +252,7 @@ fn build_fencing_record(id: NodeId, epoch: BrokerEpoch, fence: bool, version: Me
 
 /// The records of these changes, as one append whose first record is written at `base` (inclusive). Kafka writes the
 /// same for a broker that registers and sends its first heartbeat (`ClusterControlManager`).
+#[doc(hidden)]
 pub fn records(changes: &[PlannedChange], base: Offset, version: MetadataVersion) -> Vec<VersionedRecord> {
     let mut records = Vec::new();
     for change in changes {

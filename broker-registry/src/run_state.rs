@@ -13,6 +13,7 @@ use crate::view::ClusterView;
 
 /// What is known of the run of a broker that the log has registered.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[doc(hidden)]
 pub enum RunState {
     /// Nothing suggests that the broker has been restarted since.
     Current,
@@ -66,11 +67,13 @@ impl RunState {
 
 /// Whether the registered run of a broker is [`RunState::Ended`]. Such a broker must not stay a leader or in sync, even if its
 /// id is in `/brokers/ids`.
+#[doc(hidden)]
 pub fn has_run_ended(id: NodeId, view: &ClusterView<'_>) -> bool {
     RunState::in_view(id, view) == Some(RunState::Ended)
 }
 
 /// Whether a broker is unfenced, although its registered run is not [`RunState::Current`]. It must not count as a good replica.
+#[doc(hidden)]
 pub fn is_unheard(id: NodeId, view: &ClusterView<'_>) -> bool {
     view.registered(id).is_some_and(|it| !it.fenced) && RunState::in_view(id, view) != Some(RunState::Current)
 }

@@ -80,7 +80,7 @@ impl BrokerSessions {
     /// response then carries the epoch of that registration.
     ///
     /// # Errors
-    /// The rule that the request breaks, see [`check_registration`]. The refusal is kept for the report if the broker
+    /// The rule that the request breaks, see `check_registration`. The refusal is kept for the report if the broker
     /// is known; an existing session stays.
     pub fn register(
         &mut self,

@@ -30,7 +30,7 @@ pub struct OperatorsSettings {
 }
 
 /// Kafka's default of `reserved.broker.max.id`.
-pub const RESERVED_BROKER_MAX_ID: NodeId = NodeId(1000);
+pub(crate) const RESERVED_BROKER_MAX_ID: NodeId = NodeId(1000);
 
 impl OperatorsSettings {
     /// `reserved.broker.max.id`, or Kafka's default.

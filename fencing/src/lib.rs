@@ -15,6 +15,8 @@
 //! let kraft = ControllerEpoch::KRaft(KRaftLeaderEpoch(1));
 //! assert!(kraft > zk);
 //! ```
+//!
+//! `examples/deposed_leader.rs` keeps a deposed controller from writing.
 
 mod claim;
 mod epoch;

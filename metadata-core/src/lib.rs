@@ -36,6 +36,8 @@
 //! assert_eq!(VersionedRecord::decode(&bytes)?.record.name(), "TOPIC_RECORD");
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
+//!
+//! `examples/follow_leaders.rs` follows a metadata log, and reports new leaders.
 
 pub mod brokers;
 pub mod codec;

@@ -4,7 +4,7 @@
 //! its ids *below* the counter: the counter is raised once by a whole range, as if for one large block. It then stays above every id in
 //! use, so a rollback or a second migration needs nothing.
 //!
-//! All ids are divided into ranges of [`RANGE_SIZE`]. Those with an odd number are reserved for the log, and the counter moves in those
+//! All ids are divided into ranges of `RANGE_SIZE`. Those with an odd number are reserved for the log, and the counter moves in those
 //! with an even one. So the log's next id alone shows whether it has a range, and where that ends.
 
 use crate::id::ProducerId;
@@ -15,7 +15,7 @@ use crate::record::{ProducerIdsRecord, VersionedRecord};
 pub const PRODUCER_IDS_LEFT_OUT: i64 = 1_000_000;
 
 /// The ids in a range. They last three years at 10,000 new producers a second, and there are ranges for four million reservations.
-pub const RANGE_SIZE: i64 = 1 << 40;
+pub(crate) const RANGE_SIZE: i64 = 1 << 40;
 
 /// A range of producer ids that only the log hands out.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

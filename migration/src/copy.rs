@@ -24,8 +24,7 @@ use tokio::sync::watch;
 use crate::store_answers::{CopyCheck, LoadedContent};
 
 /// The most appends that may be unanswered while the next records are read.
-#[doc(hidden)]
-pub const APPENDS_IN_FLIGHT_MAX: usize = 4;
+pub(crate) const APPENDS_IN_FLIGHT_MAX: usize = 4;
 
 /// Kafka's name for the transaction; operators look for it in dumps.
 const TRANSACTION_NAME: &str = "ZK Migration";

@@ -9,13 +9,13 @@ use metadata_core::id::NodeId;
 
 /// Voters that are known from the start, for example in a quorum of one, whose only voter is this process.
 #[derive(Debug, Clone)]
-pub struct FixedVoters {
+pub(crate) struct FixedVoters {
     voters: Option<BTreeMap<NodeId, Option<ControllerAnnouncement>>>,
 }
 
 impl FixedVoters {
     /// These voters, with their announcements.
-    pub fn new(voters: impl IntoIterator<Item = (NodeId, ControllerAnnouncement)>) -> Self {
+    pub(crate) fn new(voters: impl IntoIterator<Item = (NodeId, ControllerAnnouncement)>) -> Self {
         Self { voters: Some(voters.into_iter().map(|(id, announcement)| (id, Some(announcement))).collect()) }
     }
 

@@ -55,7 +55,7 @@ pub use admission::{
     as_markdown,
 };
 pub use error::GateError;
-pub use meter::LagMeter;
+pub(crate) use meter::LagMeter;
 use meter::{AlarmEvent, LagAlarm, millis};
 
 use crate::status::MigrationStatus;

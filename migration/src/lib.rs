@@ -50,8 +50,7 @@ mod ports;
 pub mod propagate;
 #[doc(hidden)]
 pub mod registrar;
-#[doc(hidden)]
-pub mod resignation;
+mod resignation;
 pub mod rollback;
 mod runner;
 mod shared_settings;
@@ -64,7 +63,7 @@ pub use broker_registry::{self, BrokerServiceKind, OperatorsSettings};
 pub use builder::{MigrationBuilder, SetupError};
 pub use driver::{DriverDecision, DriverState};
 pub use failure::chain as error_chain;
-pub use fixed_voters::FixedVoters;
+pub(crate) use fixed_voters::FixedVoters;
 pub use metadata_type::{MetadataType, NodeKind};
 pub use ports::MigrationPorts;
 pub use registrar::RegistrarReport;

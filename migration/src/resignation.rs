@@ -13,7 +13,7 @@ use metadata_core::record::ZkMigrationState;
 /// Whether the leader `own`, which has not reached ZooKeeper for `unreachable_for`, should resign: if that is longer than
 /// `patience`, and another voter announces that it reaches ZooKeeper. If none does, another leader would be no better;
 /// and a log in `state` POST_MIGRATION or NONE does not need ZooKeeper.
-pub fn should_resign(
+pub(crate) fn should_resign(
     state: ZkMigrationState,
     own: NodeId,
     unreachable_for: Option<Duration>,

@@ -139,6 +139,7 @@ impl KraftLog {
     ///
     /// # Errors
     /// `Unavailable`: the directory can't be read.
+    #[doc(hidden)]
     pub fn foreign_content(data_dir: impl AsRef<Path>) -> Result<Option<String>> {
         format::foreign_content(&DirectoryLayout::new(data_dir.as_ref()))
     }
@@ -201,12 +202,14 @@ impl KraftLog {
 
     /// Whether the last [`hold`](MetadataLog::hold) was given up, because the log would have exceeded
     /// [`KraftLogOptions::hold_bytes`]. The store that lags behind then needs a full sync. A hold survives a restart.
+    #[doc(hidden)]
     pub fn hold_given_up(&self) -> bool {
         self.view.borrow().hold_given_up
     }
 
     /// The offset (inclusive) from which this member keeps the log for a store that lags behind. It was set by a call
     /// on this member or received from the leader.
+    #[doc(hidden)]
     pub fn held(&self) -> Option<Offset> {
         *self.held.borrow()
     }
@@ -315,6 +318,7 @@ impl KraftLog {
     }
 
     /// Counts the appends of this member that were committed since it was opened.
+    #[doc(hidden)]
     pub fn commits(&self) -> CommitCounter {
         self.commits.so_far()
     }
@@ -330,6 +334,7 @@ impl KraftLog {
     ///
     /// # Errors
     /// `Corrupt`: the file is damaged, with the place. `Unavailable`: it can't be read.
+    #[doc(hidden)]
     pub fn log_id_in(data_dir: impl AsRef<Path>) -> Result<Option<DirectoryId>> {
         let sidecar = Sidecar::read(&DirectoryLayout::new(data_dir.as_ref()).raft())?;
         let members =
@@ -371,21 +376,25 @@ impl KraftLog {
     /// Runs a task that this controller needs as long as it may lead. If the task panics, the log stops as if its disk
     /// had failed, and another controller takes over. `what` describes the task's purpose. Dropping the returned value
     /// aborts it.
+    #[doc(hidden)]
     pub fn attend(&self, what: &'static str, task: impl Future<Output = ()> + Send + 'static) -> SupervisedTask {
         self.supervisor.attend(what, task)
     }
 
     /// The folder of Raft's own log. A program may keep small files there that belong to this log, and must go with it.
+    #[doc(hidden)]
     pub fn raft_dir(&self) -> std::path::PathBuf {
         self.layout.raft()
     }
 
     /// Whether the log is sealed, so that no new leader acts on it.
+    #[doc(hidden)]
     pub fn is_sealed(&self) -> bool {
         self.members.borrow().sealed()
     }
 
     /// The last seal, or the fact that it was undone.
+    #[doc(hidden)]
     pub fn seal(&self) -> Option<QuorumSeal> {
         self.members.borrow().seal()
     }
@@ -394,6 +403,7 @@ impl KraftLog {
     ///
     /// # Errors
     /// `Unavailable` or `Corrupt`: the log was stopped.
+    #[doc(hidden)]
     pub async fn seal_changed(&self, known: Option<QuorumSeal>) -> Result<Option<QuorumSeal>> {
         let mut members = self.members.clone();
         tokio::select! {
@@ -409,11 +419,13 @@ impl KraftLog {
     ///
     /// # Errors
     /// As [`Self::remove_voter`].
+    #[doc(hidden)]
     pub async fn set_seal(&self, seal: Option<QuorumSeal>) -> Result<()> {
         self.membership_changer()?.seal(seal).await
     }
 
     /// The order that every leader must carry out, if there is one.
+    #[doc(hidden)]
     pub fn standing_order(&self) -> Option<StandingOrder> {
         self.members.borrow().order().cloned()
     }
@@ -423,12 +435,14 @@ impl KraftLog {
     ///
     /// # Errors
     /// As [`Self::remove_voter`].
+    #[doc(hidden)]
     pub async fn set_standing_order(&self, order: Option<StandingOrder>) -> Result<()> {
         self.membership_changer()?.order(order).await
     }
 
     /// What leaders have promised to operators, such as the permit to restart a broker. It is kept as the standing order is, and apart
     /// from it, because the two change independently.
+    #[doc(hidden)]
     pub fn ledger(&self) -> Option<StandingOrder> {
         self.members.borrow().ledger().cloned()
     }
@@ -437,6 +451,7 @@ impl KraftLog {
     ///
     /// # Errors
     /// As [`Self::remove_voter`].
+    #[doc(hidden)]
     pub async fn set_ledger(&self, ledger: StandingOrder) -> Result<()> {
         self.membership_changer()?.set_ledger(ledger).await
     }

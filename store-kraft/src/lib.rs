@@ -49,12 +49,15 @@
 //! - `cache`: the image in sled, never the only copy.
 //! - `supervision`: tasks that must not fail unnoticed. `own_threads`: the threads that only Raft uses.
 //! - `codec`: the only module that uses bincode.
+//!
+//! `examples/topic_log.rs` keeps topics in a log on disk.
 
 mod cache;
 mod codec;
 mod fetch;
 mod format;
 #[cfg(feature = "fuzzing")]
+#[doc(hidden)]
 pub mod fuzzing;
 mod health;
 mod kraft_log;

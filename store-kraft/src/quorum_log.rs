@@ -18,12 +18,14 @@ use tokio::sync::watch;
 use crate::{CommitCounter, KraftLog, QuorumSeal, QuorumStatus, StandingOrder, SupervisedTask};
 
 /// The task of [`QuorumLog::attend_boxed`].
+#[doc(hidden)]
 pub type BoxedTask = Pin<Box<dyn Future<Output = ()> + Send>>;
 
 /// A metadata log, and what its quorum agrees on besides the records: members, seal, standing order and watermark.
 ///
 /// [`KraftLog`] is the real one, and its methods of the same names state the contract. A simulator has its own.
 #[async_trait]
+#[doc(hidden)]
 pub trait QuorumLog: ObservedLog + QuorumMembership {
     /// This member's id.
     fn node_id(&self) -> NodeId;

@@ -10,6 +10,7 @@ use crate::quorum::types::Raft;
 
 /// A task that the controller can't work without. Dropping this aborts it.
 #[derive(Debug)]
+#[doc(hidden)]
 pub struct SupervisedTask(AbortHandle);
 
 impl SupervisedTask {

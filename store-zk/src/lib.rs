@@ -28,7 +28,10 @@
 //! # Ok(())
 //! # }
 //! ```
+//!
+//! `examples/under_replicated.rs` lists a cluster's under-replicated partitions.
 
+#[doc(hidden)]
 pub mod access_lists;
 pub mod backup;
 mod broker_ids;
@@ -44,7 +47,7 @@ mod verify;
 
 pub use broker_ids::ZkBrokerIds;
 pub use chain::ControllerZnodeRegistration;
-pub use read::{ReadCounters, ReadTotals};
+pub use read::ReadTotals;
 pub use recheck::{RecheckOutcome, ZnodeRecheck};
 pub use restore_detection::RestoredZooKeeper;
 pub use store::{ZkStore, ZkStoreOptions};

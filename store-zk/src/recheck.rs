@@ -30,6 +30,7 @@ use crate::verify::{compare_entities, compare_one, read_context};
 
 /// What a recheck has found out about a znode.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[doc(hidden)]
 pub enum RecheckOutcome {
     /// The log has what ZooKeeper had at some moment of the recheck.
     Equal,
@@ -64,6 +65,7 @@ impl OpenRechecks {
 }
 
 /// A recheck that has begun: see [`ZkStore::begin_recheck`](crate::ZkStore::begin_recheck).
+#[doc(hidden)]
 pub struct ZnodeRecheck {
     paths: Vec<String>,
     last_writes: Vec<Option<i64>>,

@@ -18,6 +18,7 @@ use znodes::znode::marker::MigrationMarker;
     the differences, and mend ZooKeeper, which writes the log's settings to it. Afterwards restart \
     the brokers in ZooKeeper mode, because they ignore change notifications whose numbers they have seen before"
 )]
+#[doc(hidden)]
 pub struct RestoredZooKeeper;
 
 /// What a store and its chain tell each other about a restore.

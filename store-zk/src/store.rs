@@ -167,34 +167,40 @@ impl ZkStore {
     }
 
     /// The cost of reading so far.
+    #[doc(hidden)]
     pub fn read_totals(&self) -> ReadTotals {
         self.counters.totals()
     }
 
     /// How often a writer of this store found that another client had written where it was about to write.
+    #[doc(hidden)]
     pub fn foreign_writes(&self) -> u64 {
         self.foreign_writes.load(Ordering::Relaxed)
     }
 
     /// What the last writer of this store left as it is in ZooKeeper because it is too large for a request. It is
     /// synchronized once it fits.
+    #[doc(hidden)]
     pub fn oversized_entities(&self) -> Vec<UnrepresentableEntity> {
         self.oversized_entities.lock().clone()
     }
 
     /// What brokers have written into ZooKeeper while the last writer of this store was active and the log can't hold,
     /// with the reason and the remedy. It stays as it is in ZooKeeper, and is listed here for as long as it exists.
+    #[doc(hidden)]
     pub fn held_back(&self) -> Vec<ImportProblem> {
         self.held_back.lock().clone()
     }
 
     /// Whether the last writer of this store knows that ZooKeeper went back in time ([`RestoredZooKeeper`](crate::RestoredZooKeeper)).
+    #[doc(hidden)]
     pub fn is_restored(&self) -> bool {
         self.restore.is_restored.load(Ordering::Relaxed)
     }
 
     /// If ZooKeeper went back in time, lets the next full sync replace all settings there with those of its image. What
     /// brokers have changed since the restore is lost then.
+    #[doc(hidden)]
     pub fn request_repair_after_restore(&self) {
         self.restore.is_repair_requested.store(self.is_restored(), Ordering::Relaxed);
     }
@@ -204,6 +210,7 @@ impl ZkStore {
     ///
     /// # Errors
     /// `Unavailable`, `Unauthorized`.
+    #[doc(hidden)]
     pub async fn begin_recheck(&self, paths: Vec<String>) -> Result<ZnodeRecheck> {
         ZnodeRecheck::begin(&self.open_reader().await?, &self.rechecks, paths).await
     }
@@ -212,6 +219,7 @@ impl ZkStore {
     ///
     /// # Errors
     /// `Unavailable`, `Unauthorized`.
+    #[doc(hidden)]
     pub async fn finish_recheck(
         &self,
         recheck: ZnodeRecheck,
@@ -223,6 +231,7 @@ impl ZkStore {
     }
 
     /// The findings of the last completed load: counts and warnings.
+    #[doc(hidden)]
     pub fn last_import(&self) -> Option<ImportResult> {
         self.imported.lock().clone()
     }

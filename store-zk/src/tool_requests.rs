@@ -17,6 +17,7 @@ use crate::read::BulkReader;
 
 /// What a tool has asked the controller in ZooKeeper to do.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[doc(hidden)]
 pub enum ToolRequest {
     /// Delete the topic with this name (Kafka's event `TopicDeletion`).
     DeleteTopic(String),
@@ -53,6 +54,7 @@ impl ZkStore {
     ///
     /// # Errors
     /// `Unavailable`, `Unauthorized`.
+    #[doc(hidden)]
     pub async fn read_admin_requests(&self) -> Result<Vec<ToolRequest>> {
         read_admin_requests(&self.open_reader().await?).await
     }
@@ -61,6 +63,7 @@ impl ZkStore {
     ///
     /// # Errors
     /// `Unavailable`, `Unauthorized`.
+    #[doc(hidden)]
     pub async fn list_undeleted_topics(&self, image: &MetadataImage) -> Result<BTreeSet<String>> {
         let topics =
             read_deletions(&self.open_reader().await?).await?.into_iter().filter_map(|request| match request {
@@ -75,6 +78,7 @@ impl ZkStore {
     ///
     /// # Errors
     /// `Invalid` names a topic that can't be parsed; `Unavailable`, `Unauthorized`.
+    #[doc(hidden)]
     pub async fn find_added_partitions(
         &self,
         newest_image: impl FnOnce() -> MetadataImage,

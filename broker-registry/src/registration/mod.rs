@@ -6,4 +6,4 @@ mod rules;
 
 pub use refusal::{RegistrationRefusal, ResponseError};
 pub use request::RegistrationRequest;
-pub use rules::check_registration;
+pub(crate) use rules::check_registration;

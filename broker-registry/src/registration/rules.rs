@@ -30,7 +30,7 @@ type RegistrationVerdict = Result<(), RegistrationRefusal>;
 ///
 /// # Errors
 /// The first rule that the request breaks.
-pub fn check_registration(request: &RegistrationRequest, view: &ClusterView<'_>) -> RegistrationVerdict {
+pub(crate) fn check_registration(request: &RegistrationRequest, view: &ClusterView<'_>) -> RegistrationVerdict {
     check_cluster(request, view)?;
     check_id(request, view)?;
     check_mode(request, view)?;

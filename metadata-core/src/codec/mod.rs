@@ -16,11 +16,14 @@ pub use error::{DecodeError, DecodeReason, EncodeError, EncodeReason};
 pub use reader::SliceReader;
 pub use tags::{RawTag, UnknownTags};
 pub(crate) use tags::{TagWriter, read_tags, read_unknown_tags};
-#[doc(hidden)]
-pub use writer::{
-    put_bool, put_compact_bytes, put_compact_length, put_compact_null, put_compact_string, put_f64, put_i8, put_i16,
-    put_i32, put_i64, put_u16, put_u32, put_uuid, put_uvarint, put_varint, put_varlong,
+#[cfg(test)]
+use writer::put_varlong;
+pub(crate) use writer::{
+    put_bool, put_compact_bytes, put_compact_length, put_compact_null, put_compact_string, put_f64, put_i8, put_i64,
+    put_u16, put_uuid,
 };
+#[doc(hidden)]
+pub use writer::{put_i16, put_i32, put_u32, put_uvarint, put_varint};
 
 /// Longest string in bytes of UTF-8, inclusive. Kafka's generated classes refuse longer ones in both directions, in the
 /// compact form too (`MessageDataGenerator.java`).

@@ -204,15 +204,15 @@ impl<'a> SliceReader<'a> {
     ///
     /// # Errors
     /// `Truncated`, `VarintTooLong`.
-    pub fn compact_length(&mut self) -> Result<Option<usize>, DecodeError> {
+    pub(crate) fn compact_length(&mut self) -> Result<Option<usize>, DecodeError> {
         Ok(self.uvarint()?.checked_sub(1).map(|length| length as usize))
     }
 
     /// The same where null is not allowed.
     ///
     /// # Errors
-    /// As [`Self::compact_length`], and `Null`.
-    pub fn compact_length_not_null(&mut self) -> Result<usize, DecodeError> {
+    /// As `Self::compact_length`, and `Null`.
+    pub(crate) fn compact_length_not_null(&mut self) -> Result<usize, DecodeError> {
         let null = self.error(DecodeReason::Null);
         self.compact_length()?.ok_or(null)
     }
@@ -234,8 +234,9 @@ impl<'a> SliceReader<'a> {
     /// A compact string that is not null.
     ///
     /// # Errors
-    /// As [`Self::compact_length_not_null`] and [`Self::read_text`].
-    pub fn compact_string(&mut self) -> Result<&'a str, DecodeError> {
+    /// As `Self::compact_length_not_null` and [`Self::read_text`].
+    #[cfg(test)]
+    pub(crate) fn compact_string(&mut self) -> Result<&'a str, DecodeError> {
         let length = self.compact_length_not_null()?;
         self.read_text(length)
     }
@@ -243,7 +244,7 @@ impl<'a> SliceReader<'a> {
     /// Compact bytes that are not null.
     ///
     /// # Errors
-    /// As [`Self::compact_length_not_null`] and [`Self::take`].
+    /// As `Self::compact_length_not_null` and [`Self::take`].
     pub(crate) fn compact_bytes(&mut self) -> Result<&'a [u8], DecodeError> {
         let length = self.compact_length_not_null()?;
         self.take(length)

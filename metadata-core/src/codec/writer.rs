@@ -4,12 +4,12 @@ use super::{EncodeError, EncodeReason, STRING_BYTES_MAX};
 use crate::uuid::Uuid;
 
 /// A byte, 0 or 1.
-pub fn put_bool(out: &mut Vec<u8>, value: bool) {
+pub(crate) fn put_bool(out: &mut Vec<u8>, value: bool) {
     out.push(u8::from(value));
 }
 
 /// A signed byte.
-pub fn put_i8(out: &mut Vec<u8>, value: i8) {
+pub(crate) fn put_i8(out: &mut Vec<u8>, value: i8) {
     out.extend_from_slice(&value.to_be_bytes());
 }
 
@@ -24,12 +24,12 @@ pub fn put_i32(out: &mut Vec<u8>, value: i32) {
 }
 
 /// Eight bytes, signed.
-pub fn put_i64(out: &mut Vec<u8>, value: i64) {
+pub(crate) fn put_i64(out: &mut Vec<u8>, value: i64) {
     out.extend_from_slice(&value.to_be_bytes());
 }
 
 /// Two bytes, unsigned.
-pub fn put_u16(out: &mut Vec<u8>, value: u16) {
+pub(crate) fn put_u16(out: &mut Vec<u8>, value: u16) {
     out.extend_from_slice(&value.to_be_bytes());
 }
 
@@ -39,12 +39,12 @@ pub fn put_u32(out: &mut Vec<u8>, value: u32) {
 }
 
 /// Eight bytes as IEEE 754.
-pub fn put_f64(out: &mut Vec<u8>, value: f64) {
+pub(crate) fn put_f64(out: &mut Vec<u8>, value: f64) {
     out.extend_from_slice(&value.to_be_bytes());
 }
 
 /// Sixteen bytes, most significant first.
-pub fn put_uuid(out: &mut Vec<u8>, value: Uuid) {
+pub(crate) fn put_uuid(out: &mut Vec<u8>, value: Uuid) {
     out.extend_from_slice(value.as_bytes());
 }
 
@@ -59,7 +59,8 @@ pub fn put_varint(out: &mut Vec<u8>, value: i32) {
 }
 
 /// A signed 64-bit integer in zig-zag form, 1 to 10 bytes.
-pub fn put_varlong(out: &mut Vec<u8>, value: i64) {
+#[cfg(test)]
+pub(crate) fn put_varlong(out: &mut Vec<u8>, value: i64) {
     put_leb128(out, ((value << 1) ^ (value >> 63)) as u64);
 }
 
@@ -75,7 +76,7 @@ fn put_leb128(out: &mut Vec<u8>, mut value: u64) {
 ///
 /// # Errors
 /// `TooLong` where Kafka, whose lengths are signed 32-bit integers, could not read it.
-pub fn put_compact_length(out: &mut Vec<u8>, length: usize) -> Result<(), EncodeError> {
+pub(crate) fn put_compact_length(out: &mut Vec<u8>, length: usize) -> Result<(), EncodeError> {
     put_uvarint(out, checked_length(length)? + 1);
     Ok(())
 }
@@ -89,7 +90,7 @@ pub(super) fn checked_length(length: usize) -> Result<u32, EncodeError> {
 }
 
 /// The length that marks a compact string, bytes or array as null.
-pub fn put_compact_null(out: &mut Vec<u8>) {
+pub(crate) fn put_compact_null(out: &mut Vec<u8>) {
     put_uvarint(out, 0);
 }
 
@@ -97,7 +98,7 @@ pub fn put_compact_null(out: &mut Vec<u8>) {
 ///
 /// # Errors
 /// `StringTooLong` above [`STRING_BYTES_MAX`].
-pub fn put_compact_string(out: &mut Vec<u8>, value: &str) -> Result<(), EncodeError> {
+pub(crate) fn put_compact_string(out: &mut Vec<u8>, value: &str) -> Result<(), EncodeError> {
     if value.len() > STRING_BYTES_MAX {
         return Err(EncodeError::new(EncodeReason::StringTooLong { length: value.len() }));
     }
@@ -107,8 +108,8 @@ pub fn put_compact_string(out: &mut Vec<u8>, value: &str) -> Result<(), EncodeEr
 /// Compact bytes.
 ///
 /// # Errors
-/// `TooLong`, see [`put_compact_length`].
-pub fn put_compact_bytes(out: &mut Vec<u8>, value: &[u8]) -> Result<(), EncodeError> {
+/// `TooLong`, see `put_compact_length`.
+pub(crate) fn put_compact_bytes(out: &mut Vec<u8>, value: &[u8]) -> Result<(), EncodeError> {
     put_compact_length(out, value.len())?;
     out.extend_from_slice(value);
     Ok(())

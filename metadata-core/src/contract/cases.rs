@@ -37,6 +37,7 @@ type CaseFunction = for<'a> fn(&'a mut dyn StoreHarness) -> Pin<Box<dyn Future<O
 
 /// One promise of the trait's docs, as a program that checks it.
 #[derive(Clone, Copy)]
+#[doc(hidden)]
 pub struct StoreCase {
     /// The promise.
     pub name: &'static str,
@@ -49,6 +50,7 @@ pub struct StoreCase {
 macro_rules! cases {
     ($($name:ident kills [$($mutant:expr),+ $(,)?]),* $(,)?) => {
         /// Every case of the suite.
+        #[doc(hidden)]
         pub const CASES: &[StoreCase] = &[$(StoreCase {
             name: stringify!($name),
             kills: &[$($mutant),+],

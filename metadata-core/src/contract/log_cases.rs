@@ -103,6 +103,7 @@ cases![
 ];
 
 /// The names of all cases for logs, in order.
+#[doc(hidden)]
 pub fn log_case_names() -> Vec<&'static str> {
     CASES.iter().map(|case| case.name).collect()
 }
@@ -112,6 +113,7 @@ pub fn log_case_names() -> Vec<&'static str> {
 /// # Panics
 /// When the log breaks the promise that the case is about, or there is no such case.
 #[expect(clippy::panic, reason = "a test fails by panicking")]
+#[doc(hidden)]
 pub fn run_log_case<H: LogHarness>(name: &str, harness: impl Future<Output = H>) {
     if let Err(broken) = check_log_case(name, harness) {
         panic!("contract case {name}: {broken}");

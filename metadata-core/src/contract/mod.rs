@@ -118,6 +118,7 @@ macro_rules! contract_tests {
 }
 
 /// The names of all cases, in order.
+#[doc(hidden)]
 pub fn case_names() -> Vec<&'static str> {
     CASES.iter().map(|case| case.name).collect()
 }
@@ -139,6 +140,7 @@ impl BrokenPromise {
 /// When the store breaks the promise that the case is about, or there is no such case.
 #[expect(clippy::panic, reason = "a test fails by panicking")]
 #[expect(clippy::print_stdout, reason = "a skipped case must be seen in the test's output")]
+#[doc(hidden)]
 pub fn run_case<H: StoreHarness>(name: &str, harness: impl Future<Output = H>) {
     match check_case(name, harness) {
         Ok(CaseOutcome::Passed) => {}

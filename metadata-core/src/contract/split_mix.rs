@@ -2,6 +2,7 @@
 
 /// SplitMix64 (Steele, Lea and Flood, 2014): small, fast, and the same on every machine. Not for secrets.
 #[derive(Debug, Clone)]
+#[doc(hidden)]
 pub struct SplitMix64(pub u64);
 
 impl SplitMix64 {

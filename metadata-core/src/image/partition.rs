@@ -95,7 +95,7 @@ impl PartitionRegistration {
     ///
     /// # Errors
     /// The record contradicts itself or the partition; the error says how.
-    pub fn from_record(record: &PartitionRecord) -> Result<Self, RecordConflict> {
+    pub(crate) fn from_record(record: &PartitionRecord) -> Result<Self, RecordConflict> {
         Ok(Self {
             replicas: record.replicas.as_slice().into(),
             isr: record.isr.as_slice().into(),

@@ -9,12 +9,10 @@ use crate::record::{MetadataRecord, VersionedRecord};
 
 /// How many records are gathered into one append; records that belong together may exceed it. (Kafka's own soft minimum
 /// is 200; larger appends cost nothing here.)
-#[doc(hidden)]
-pub const RECORDS_PER_APPEND: usize = 2_000;
+pub(crate) const RECORDS_PER_APPEND: usize = 2_000;
 
-/// How many encoded bytes are gathered into one append, as far below the log's limit as [`RECORDS_PER_APPEND`] is.
-#[doc(hidden)]
-pub const BYTES_PER_APPEND: usize = 2 << 20;
+/// How many encoded bytes are gathered into one append, as far below the log's limit as `RECORDS_PER_APPEND` is.
+pub(crate) const BYTES_PER_APPEND: usize = 2 << 20;
 
 /// The most encoded bytes of records that belong together: the 8 MiB of Kafka's batches
 /// (`KafkaRaftClient.MAX_BATCH_SIZE_BYTES`), less what a batch contains beside its records.
@@ -26,6 +24,7 @@ const GROUP_BYTES_MAX: usize = 7 << 20;
 /// A leader can die between two appends. So the records that create or delete a topic, and the configs of one resource,
 /// stay together, unless they alone are too many for an append.
 #[derive(Debug, Default)]
+#[doc(hidden)]
 pub struct AppendChunker {
     /// Whether appends are filled up to the log's limits.
     is_packed: bool,

@@ -20,7 +20,7 @@ mod observed;
 mod rules;
 
 pub use adapter::LogStore;
-pub use chunker::{AppendChunker, BYTES_PER_APPEND, RECORDS_PER_APPEND};
+pub use chunker::AppendChunker;
 pub use credentials::{in_transaction, isolate_credentials};
 pub use observed::{FetchOutcome, FollowerEnd, ObservedLog, SnapshotId, SnapshotPiece, VoterState};
 

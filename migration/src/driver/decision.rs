@@ -10,7 +10,7 @@ use std::fmt;
 
 /// The log's state, judged after a linearizable look at its end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub enum LogFinding {
+pub(crate) enum LogFinding {
     /// No metadata record was ever written.
     Empty,
     /// State NONE: the log was created in KRaft mode.
@@ -28,12 +28,14 @@ pub enum LogFinding {
 
 impl LogFinding {
     /// All findings.
-    pub const ALL: [Self; 6] = [Self::Empty, Self::Born, Self::Pre, Self::PreFilled, Self::Migration, Self::Post];
+    #[cfg(test)]
+    pub(crate) const ALL: [Self; 6] =
+        [Self::Empty, Self::Born, Self::Pre, Self::PreFilled, Self::Migration, Self::Post];
 }
 
 /// The flag `zookeeper.metadata.migration.enable` of the other voters, taken together.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub enum PeerFlags {
+pub(crate) enum PeerFlags {
     /// Every other voter has it. Also the value when there is no other voter and this one has it.
     Everywhere,
     /// No voter is known to lack it, but some are out of reach: they have announced nothing, or do not reach ZooKeeper.
@@ -49,12 +51,13 @@ pub enum PeerFlags {
 
 impl PeerFlags {
     /// All combinations.
-    pub const ALL: [Self; 4] = [Self::Everywhere, Self::OutOfReach, Self::Mixed, Self::Nowhere];
+    #[cfg(test)]
+    pub(crate) const ALL: [Self; 4] = [Self::Everywhere, Self::OutOfReach, Self::Mixed, Self::Nowhere];
 }
 
 /// What the look at ZooKeeper found.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub enum MarkerFinding {
+pub(crate) enum MarkerFinding {
     /// ZooKeeper has not been read yet. Most rows don't need it, so a ZooKeeper that is switched off does no harm.
     NotAsked,
     /// There is no `/migration`, or it is left from a role that our quorum no longer has.
@@ -76,7 +79,8 @@ pub enum MarkerFinding {
 
 impl MarkerFinding {
     /// All findings.
-    pub const ALL: [Self; 8] = [
+    #[cfg(test)]
+    pub(crate) const ALL: [Self; 8] = [
         Self::NotAsked,
         Self::Absent,
         Self::Unwritten,
@@ -166,26 +170,26 @@ impl fmt::Display for DriverDecision {
 
 /// One row of the table, as the docs print it.
 #[derive(Debug, Clone, Copy)]
-pub struct DecisionRow {
+pub(crate) struct DecisionRow {
     /// The findings on the log that the row applies to; `_` for any.
-    pub log: &'static str,
+    pub(crate) log: &'static str,
     /// This controller's own flag.
-    pub own: &'static str,
+    pub(crate) own: &'static str,
     /// The flags of the other voters.
-    pub peers: &'static str,
+    pub(crate) peers: &'static str,
     /// The marker.
-    pub marker: &'static str,
+    pub(crate) marker: &'static str,
     /// What the controller does.
-    pub decision: DriverDecision,
+    pub(crate) decision: DriverDecision,
     /// The reason, for the docs.
-    pub why: &'static str,
+    pub(crate) why: &'static str,
 }
 
 /// Makes the `match`, and the same rows as data: the compiler checks that no case is missing and none is unreachable.
 macro_rules! decisions {
     ($($log:pat, $own:pat, $peers:pat, $marker:pat => $decision:ident, $why:literal;)+) => {
         /// The table in order: the first row that matches decides.
-        pub const DECISIONS: &[DecisionRow] = &[$(DecisionRow {
+        pub(crate) const DECISIONS: &[DecisionRow] = &[$(DecisionRow {
             log: stringify!($log),
             own: stringify!($own),
             peers: stringify!($peers),
@@ -195,7 +199,7 @@ macro_rules! decisions {
         }),+];
 
         /// Decides what to do. `own` is this controller's own flag. Total, and the same answer for the same facts.
-        pub fn decide(log: LogFinding, own: bool, peers: PeerFlags, marker: MarkerFinding) -> DriverDecision {
+        pub(crate) fn decide(log: LogFinding, own: bool, peers: PeerFlags, marker: MarkerFinding) -> DriverDecision {
             match (log, own, peers, marker) {
                 $(($log, $own, $peers, $marker) => DriverDecision::$decision,)+
             }

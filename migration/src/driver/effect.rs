@@ -5,17 +5,17 @@ use metadata_core::id::KRaftLeaderEpoch;
 /// An effect with the leader epoch under which it was ordered. Its answer carries the same epoch, so that the driver
 /// can recognize an answer that comes too late.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub struct DriverOrder {
+pub(crate) struct DriverOrder {
     /// The epoch; `None` while this node does not lead.
-    pub epoch: Option<KRaftLeaderEpoch>,
+    pub(crate) epoch: Option<KRaftLeaderEpoch>,
     /// What to do.
-    pub effect: DriverEffect,
+    pub(crate) effect: DriverEffect,
 }
 
 /// What the driver can order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[non_exhaustive]
-pub enum DriverEffect {
+pub(crate) enum DriverEffect {
     /// Gather the facts for a decision: the image at the log's end, the flags and, if they call for it, a look at
     /// ZooKeeper. Writes nothing. Answers `Surveyed`.
     Survey,

@@ -11,23 +11,23 @@ use super::facts::DecisionFacts;
 
 /// An event with the epoch of the order that it answers.
 #[derive(Debug)]
-pub struct DriverAnswer {
+pub(crate) struct DriverAnswer {
     /// The order's epoch. News about the leader is not an answer: its events carry an epoch of their own.
-    pub epoch: Option<KRaftLeaderEpoch>,
+    pub(crate) epoch: Option<KRaftLeaderEpoch>,
     /// What happened.
-    pub event: DriverEvent,
+    pub(crate) event: DriverEvent,
 }
 
 impl DriverAnswer {
     /// An event for the present leadership.
-    pub fn leadership(now: Option<KraftLeadership>) -> Self {
+    pub(crate) fn leadership(now: Option<KraftLeadership>) -> Self {
         Self { epoch: None, event: now.map_or(DriverEvent::LeadershipLost, DriverEvent::LeadershipGained) }
     }
 }
 
 /// A fact, with its data.
 #[derive(Debug)]
-pub enum DriverEvent {
+pub(crate) enum DriverEvent {
     /// This node leads, in this epoch.
     LeadershipGained(KraftLeadership),
     /// Another node leads, or none.
@@ -72,20 +72,20 @@ pub enum DriverEvent {
 /// The kinds of events that the table tells apart.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 #[non_exhaustive]
-pub enum EventKind {
-    /// See [`DriverEvent::LeadershipGained`].
+pub(crate) enum EventKind {
+    /// See `DriverEvent::LeadershipGained`.
     LeadershipGained,
-    /// See [`DriverEvent::LeadershipLost`].
+    /// See `DriverEvent::LeadershipLost`.
     LeadershipLost,
-    /// See [`DriverEvent::Surveyed`]: this is what was decided.
+    /// See `DriverEvent::Surveyed`: this is what was decided.
     Decided(DriverDecision),
-    /// See [`DriverEvent::Bootstrapped`].
+    /// See `DriverEvent::Bootstrapped`.
     Bootstrapped,
     /// The brokers allow the claim.
     BrokersReady,
     /// The brokers don't allow the claim yet.
     BrokersWaiting,
-    /// See [`DriverEvent::Rehearsed`].
+    /// See `DriverEvent::Rehearsed`.
     Rehearsed,
     /// The brokers allow the claim, before or after the rehearsal, but this leader lacks the operator's order to take over.
     ReadyWithoutGo,
@@ -97,25 +97,25 @@ pub enum EventKind {
     ClaimedToSync,
     /// Claimed; dual-write goes on where it stopped.
     ClaimedToResume,
-    /// See [`DriverEvent::Copied`].
+    /// See `DriverEvent::Copied`.
     Copied,
-    /// See [`DriverEvent::Synced`].
+    /// See `DriverEvent::Synced`.
     Synced,
-    /// See [`DriverEvent::BrokersTold`].
+    /// See `DriverEvent::BrokersTold`.
     BrokersTold,
     /// The same, where no controller has the flag any more.
     BrokersToldToFinalize,
-    /// See [`DriverEvent::InStep`].
+    /// See `DriverEvent::InStep`.
     InStep,
-    /// See [`DriverEvent::FlagsGone`].
+    /// See `DriverEvent::FlagsGone`.
     FlagsGone,
-    /// See [`DriverEvent::FlagsDiffer`].
+    /// See `DriverEvent::FlagsDiffer`.
     FlagsDiffer,
-    /// See [`DriverEvent::FinalizationDue`].
+    /// See `DriverEvent::FinalizationDue`.
     FinalizationDue,
-    /// See [`DriverEvent::Finalized`].
+    /// See `DriverEvent::Finalized`.
     Finalized,
-    /// See [`DriverEvent::FinalizationRefused`].
+    /// See `DriverEvent::FinalizationRefused`.
     FinalizationRefused,
     /// A temporary failure: try the same again.
     FailedForNow,
@@ -127,13 +127,13 @@ pub enum EventKind {
     FailedForGood,
     /// Another controller was active in ZooKeeper.
     GovernedElsewhere,
-    /// See [`DriverEvent::RetryDue`].
+    /// See `DriverEvent::RetryDue`.
     RetryDue,
 }
 
 impl DriverEvent {
     /// The kind that the table is looked up by.
-    pub fn kind(&self) -> EventKind {
+    pub(crate) fn kind(&self) -> EventKind {
         match self {
             Self::LeadershipGained(_) => EventKind::LeadershipGained,
             Self::LeadershipLost => EventKind::LeadershipLost,

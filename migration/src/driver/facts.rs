@@ -15,22 +15,22 @@ use crate::status::WaitReasons;
 
 /// Everything that the active controller decides on.
 #[derive(Debug)]
-pub struct DecisionFacts {
+pub(crate) struct DecisionFacts {
     /// The log's state.
-    pub log: LogFinding,
+    pub(crate) log: LogFinding,
     /// This controller's own flag.
-    pub has_own_flag: bool,
+    pub(crate) has_own_flag: bool,
     /// The other voters.
-    pub peers: PeerSummary,
+    pub(crate) peers: PeerSummary,
     /// What was found in ZooKeeper.
-    pub marker: MarkerFinding,
+    pub(crate) marker: MarkerFinding,
     /// Why ZooKeeper can't be claimed, if `marker` is a finding that prevents it.
-    pub refusal: Option<Error>,
+    pub(crate) refusal: Option<Error>,
 }
 
 impl DecisionFacts {
     /// Looks the decision up in the table.
-    pub fn decision(&self) -> DriverDecision {
+    pub(crate) fn decision(&self) -> DriverDecision {
         decide(self.log, self.has_own_flag, self.peers.flags, self.marker)
     }
 
@@ -91,16 +91,17 @@ impl DecisionFacts {
 
 /// The flags of the other voters.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct PeerSummary {
+pub(crate) struct PeerSummary {
     /// The flags of all other voters together.
-    pub flags: PeerFlags,
+    pub(crate) flags: PeerFlags,
     /// Each voter whose flag differs from ours, or that has announced nothing, as a sentence.
-    pub disagreeing: Vec<String>,
+    pub(crate) disagreeing: Vec<String>,
 }
 
 impl PeerSummary {
     /// There is no other voter, so none can disagree.
-    pub fn none(own: bool) -> Self {
+    #[cfg(test)]
+    pub(crate) fn none(own: bool) -> Self {
         Self { flags: if own { PeerFlags::Everywhere } else { PeerFlags::Nowhere }, disagreeing: Vec::new() }
     }
 
@@ -133,7 +134,7 @@ impl PeerSummary {
     /// Judges what the voters announce. `voters` may contain this controller, which knows its own flag best. With the
     /// flag, all rules of [`unready_controllers`] count, not the flag alone: a controller that could not go on with the
     /// migration is not a successor.
-    pub fn of(
+    pub(crate) fn of(
         voters: &BTreeMap<NodeId, Option<ControllerAnnouncement>>,
         expected: &ControllerExpectations,
         own: bool,
@@ -177,7 +178,7 @@ fn disagreement_about_leaving(id: NodeId, announcement: Option<&ControllerAnnoun
 
 impl LogFinding {
     /// Judges an image at the log's end.
-    pub fn of(image: &MetadataImage) -> Self {
+    pub(crate) fn of(image: &MetadataImage) -> Self {
         let free = image.is_free_of_cluster_metadata();
         match image.zk_migration_state() {
             _ if free && image.features().metadata_version().is_none() => Self::Empty,
@@ -196,7 +197,7 @@ impl MarkerFinding {
     ///
     /// # Errors
     /// Errors that reveal nothing about the marker: ZooKeeper could not be read.
-    pub fn of(survey: Result<ClaimSurvey, Error>) -> Result<(Self, Option<Error>), Error> {
+    pub(crate) fn of(survey: Result<ClaimSurvey, Error>) -> Result<(Self, Option<Error>), Error> {
         let refused = match survey {
             Ok(ClaimSurvey { holds_role: false, .. }) => return Ok((Self::Absent, None)),
             // A new log begins with offset 0 alone.

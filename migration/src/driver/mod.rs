@@ -9,15 +9,14 @@ mod state;
 mod step;
 mod table;
 
-pub use decision::{
-    DECISIONS, DecisionRow, DriverDecision, LogFinding, MarkerFinding, PeerFlags, decide, decisions_as_markdown,
-};
-pub use effect::{DriverEffect, DriverOrder};
-pub use event::{DriverAnswer, DriverEvent, EventKind};
-pub use facts::{DecisionFacts, PeerSummary};
+pub use decision::{DriverDecision, decisions_as_markdown};
+pub(crate) use decision::{LogFinding, MarkerFinding, PeerFlags};
+pub(crate) use effect::{DriverEffect, DriverOrder};
+pub(crate) use event::{DriverAnswer, DriverEvent};
+pub(crate) use facts::{DecisionFacts, PeerSummary};
 pub use state::DriverState;
-pub use step::{MigrationDriver, TakeoverPermit};
-pub use table::{StateTransition, TRANSITIONS, as_markdown, transition};
+pub(crate) use step::{MigrationDriver, TakeoverPermit};
+pub use table::as_markdown;
 
 #[cfg(test)]
 mod tests;

@@ -27,7 +27,7 @@ const INTERRUPTED: &str = "the copy was interrupted, so the brokers have no cont
 
 /// Whether the operator allows the first claim of ZooKeeper. Once everything is copied, claims need no permit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum TakeoverPermit {
+pub(crate) enum TakeoverPermit {
     /// Brokers run in migration mode, which is the operator's consent.
     NotNeeded,
     /// The operator has not run `takeover`, or the order was withdrawn.
@@ -39,28 +39,28 @@ pub enum TakeoverPermit {
 
 /// Everything the driver remembers.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct MigrationDriver {
+pub(crate) struct MigrationDriver {
     /// The present state.
-    pub state: DriverState,
+    pub(crate) state: DriverState,
     /// This controller's leadership, while it leads.
-    pub leadership: Option<KraftLeadership>,
+    pub(crate) leadership: Option<KraftLeadership>,
     /// The present claim of ZooKeeper, from its success until the driver stops using it.
-    pub claimed: Option<ClaimGrant>,
+    pub(crate) claimed: Option<ClaimGrant>,
     /// Whether ZooKeeper's controller role was taken under this leadership, or by an earlier leader that did not finish
     /// the copy. Unlike the claim, this outlasts failures, because the role is not given back.
-    pub holds_role: bool,
+    pub(crate) holds_role: bool,
     /// Why the migration is stalled, according to the last failure or verdict; cleared by progress.
-    pub reason: Option<WaitReasons>,
+    pub(crate) reason: Option<WaitReasons>,
     /// The kind of the failure in `reason`; `None` when it is a verdict.
-    pub failure_kind: Option<ErrorKind>,
+    pub(crate) failure_kind: Option<ErrorKind>,
     /// Failures in a row without progress; the pause before the next attempt grows with them.
-    pub attempt: u32,
+    pub(crate) attempt: u32,
     /// The last decision under this leadership.
-    pub decision: Option<DriverDecision>,
+    pub(crate) decision: Option<DriverDecision>,
     /// What an operator should fix although the migration goes on, a sentence each.
-    pub warnings: Vec<String>,
+    pub(crate) warnings: Vec<String>,
     /// Whether the operator allows the first claim.
-    pub permit: TakeoverPermit,
+    pub(crate) permit: TakeoverPermit,
 }
 
 impl Default for MigrationDriver {
@@ -82,7 +82,7 @@ impl Default for MigrationDriver {
 
 impl MigrationDriver {
     /// The epoch in which this controller leads, which every new order gets.
-    pub fn epoch(&self) -> Option<KRaftLeaderEpoch> {
+    pub(crate) fn epoch(&self) -> Option<KRaftLeaderEpoch> {
         self.leadership.map(|leadership| leadership.epoch)
     }
 

@@ -7,15 +7,15 @@ use super::state::DriverState;
 
 /// One row: in this state, on this event, enter the next state and order these effects.
 #[derive(Debug, Clone, Copy)]
-pub struct StateTransition {
+pub(crate) struct StateTransition {
     /// The state that the row applies to; `None` for any.
-    pub state: Option<DriverState>,
+    pub(crate) state: Option<DriverState>,
     /// The event that the row applies to.
-    pub event: EventKind,
+    pub(crate) event: EventKind,
     /// The next state; `None` to stay.
-    pub next: Option<DriverState>,
+    pub(crate) next: Option<DriverState>,
     /// The effects to order, in sequence.
-    pub effects: &'static [DriverEffect],
+    pub(crate) effects: &'static [DriverEffect],
 }
 
 const fn row(
@@ -69,7 +69,7 @@ use DriverState as S;
 use EventKind as On;
 
 /// The whole plan. An event without a row is ignored, for example a late answer.
-pub const TRANSITIONS: &[StateTransition] = &[
+pub(crate) const TRANSITIONS: &[StateTransition] = &[
     // Leadership, in every state: a newer epoch always starts over, whatever was under way under the old one.
     any(On::LeadershipGained, S::WaitForControllerQuorum, &[Stop, Survey]),
     any(On::LeadershipLost, S::Inactive, &[Stop]),
@@ -161,7 +161,7 @@ pub const TRANSITIONS: &[StateTransition] = &[
 
 /// The row for an event in a state, if there is one. A row for the state itself takes precedence over a row for any
 /// state.
-pub fn transition(state: DriverState, event: EventKind) -> Option<&'static StateTransition> {
+pub(crate) fn transition(state: DriverState, event: EventKind) -> Option<&'static StateTransition> {
     let fits = |wanted: Option<DriverState>| TRANSITIONS.iter().find(move |t| t.state == wanted && t.event == event);
     fits(Some(state)).or_else(|| fits(None))
 }

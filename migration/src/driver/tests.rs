@@ -8,6 +8,8 @@ use metadata_core::id::{KRaftLeaderEpoch, NodeId, Position, ZkControllerEpoch, Z
 use metadata_core::leadership::{ClaimFollowUp, KraftLeadership, StoreFence, StoreLeadership, ZkClaim};
 use metadata_core::store::{ClaimGrant, SyncReport};
 
+use super::event::EventKind;
+use super::table::{TRANSITIONS, transition};
 use super::*;
 
 fn gained(epoch: i32) -> DriverEvent {

@@ -19,7 +19,7 @@ const MARKS_MAX: usize = 1024;
 /// are remembered.
 #[derive(Debug, Clone, Default)]
 #[doc(hidden)]
-pub struct LagMeter {
+pub(crate) struct LagMeter {
     /// Ends of the log (exclusive), each with the moment when the records before it were there; both ascending.
     marks: VecDeque<(Offset, Duration)>,
 }

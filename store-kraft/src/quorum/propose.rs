@@ -43,6 +43,7 @@ pub(crate) struct QueuedAppend {
 
 /// Counts committed appends.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[doc(hidden)]
 pub struct CommitCounter {
     /// The number of appends.
     pub count: u64,

@@ -47,6 +47,7 @@ pub(crate) struct MemberAddress {
 /// An order that every leader must carry out, in a format defined by the program that runs the log. It is part of the
 /// membership, so that a newly elected leader sees it too.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[doc(hidden)]
 pub struct StandingOrder(String);
 
 impl StandingOrder {
@@ -69,6 +70,7 @@ impl StandingOrder {
 
 /// Why leaders no longer act on a log. It is part of the membership, so that every later leader sees it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[doc(hidden)]
 pub enum QuorumSeal {
     /// A rollback has begun. The next leader may complete it, but do nothing else.
     RollbackBegun,

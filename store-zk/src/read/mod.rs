@@ -28,14 +28,15 @@ const REQUESTS_IN_FLIGHT_MAX: usize = 8;
 
 /// Counts the cost of reading since the store was created.
 #[derive(Debug, Default)]
-pub struct ReadCounters {
+pub(crate) struct ReadCounters {
     requests: AtomicU64,
     znodes: AtomicU64,
     bytes: AtomicU64,
 }
 
-/// The values of [`ReadCounters`] at one moment.
+/// The values of `ReadCounters` at one moment.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[doc(hidden)]
 pub struct ReadTotals {
     /// How many requests were sent, each of which is a round trip to ZooKeeper.
     pub requests: u64,

@@ -42,6 +42,7 @@ impl ZkStore {
     ///
     /// # Errors
     /// `Unavailable`, `Unauthorized`. The call can be repeated.
+    #[doc(hidden)]
     pub async fn wait_for_controller_start(&self) -> Result<()> {
         let (session, path) = (self.ensure_session().await?, path::PREFERRED_ELECTION);
         let failed = |error| zk_error("the request that shows when the brokers' controller has started", error);
@@ -63,6 +64,7 @@ impl ZkStore {
     /// # Errors
     /// `Unavailable`, `Unauthorized`; `Invalid` if a znode can't be parsed. If the write may have happened, the next call
     /// finds out.
+    #[doc(hidden)]
     pub async fn repair_misplaced_topics(&self, image: &MetadataImage) -> Result<Vec<String>> {
         let (session, reader) = (self.ensure_session().await?, self.open_reader().await?);
         session.sync(path::TOPICS).await.map_err(|error| zk_error("sync before the look at new topics", error))?;

@@ -130,6 +130,7 @@ impl ZkStore {
     ///
     /// # Errors
     /// `Unavailable`, `Unauthorized`; `Invalid` if a znode can't be parsed.
+    #[doc(hidden)]
     pub async fn has_trace_of_quorum(&self) -> Result<bool> {
         let ClaimZnodes { marker, controller, .. } = read_behind_barrier(&self.ensure_session().await?).await?.observed;
         Ok(match marker {

@@ -37,6 +37,7 @@ const RESPELLED: [&str; 8] = [
 
 /// A cluster as its brokers show it. Brokers hide their secrets, so it has none.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[doc(hidden)]
 pub struct ClusterInventory {
     /// The configs of each broker and each topic, by a name such as `broker 1`. The value is `None` for a default or a secret.
     configs: BTreeMap<String, BTreeMap<String, Option<String>>>,

@@ -1,26 +1,42 @@
 //! A whole controller, for programs that embed one: the metadata log of a data directory, a ZooKeeper, the migration
 //! between them, and the brokers that are served. `zk2kraft` is a command line around it.
 //!
-//! - [`Controller::run`] starts one;
-//! - `control` is how other processes talk to a running controller, and [`change`] has the changes that they can ask
-//!   for;
-//! - `audit` records which operator asked for which step;
-//! - [`hand_over`] hands a cluster over to Apache Kafka's own controllers;
-//! - [`failure`] is how all of it reports what went wrong.
+//! [`Controller::run`] starts one from its file, and returns a [`RunningController`]. The [`Controller`] in it takes a live
+//! cluster over, and later gives it back, or finalizes the migration and hands over to Apache Kafka's own controllers:
 //!
-//! It prints nothing, and knows no command line: where an operator has to ask for something, it names a [`failure::OperatorAction`].
+//! ```no_run
+//! use controller::{Controller, ControllerConfig, GoOrder};
+//!
+//! # async fn example() -> Result<(), Box<dyn std::error::Error>> {
+//! let controller = Controller::run(ControllerConfig::read("controller.properties".as_ref())?).await?;
+//! controller.take_over(GoOrder::default()).await?;
+//! let end = controller.wait_for_end().await?;
+//! controller.stop().await?;
+//! println!("ended: {end:?}");
+//! # Ok(())
+//! # }
+//! ```
+//!
+//! `examples/take_over.rs` is a whole program, and `docs/guides/library.md` shows its file. The crate re-exports what its signatures
+//! name, so a program needs only tokio beside it. The feature `tls` adds TLS to ZooKeeper, between controllers, and with brokers.
+//!
+//! It prints nothing, and knows no command line: where an operator has to ask for something, a [`Failure`] names an [`OperatorAction`].
 
+#[doc(hidden)]
 pub mod audit;
+#[doc(hidden)]
 pub mod change;
 mod changes;
 mod compare;
 mod configure;
+#[doc(hidden)]
 pub mod control;
 mod end_conditions;
 mod interceptor;
 mod inventory;
 #[cfg(feature = "test-requests")]
 mod log_entrance;
+#[doc(hidden)]
 pub mod monitoring;
 mod options;
 mod process;
@@ -33,8 +49,6 @@ mod startup;
 mod takeover;
 mod zookeeper_store;
 
-pub use control_protocol::roll::{RestartBaseline, RollDirection, RollQuestion, RollReport, RollStage};
-pub use control_protocol::verdict::{ClientFault, ClientVerdict};
 pub use control_protocol::{
     BrokerModes, BrokerReport, ChangeReport, ClaimReport, ClientRequestCounts, ControllerReport, CopyReport,
     DifferenceReport, FamilyReport, FinalizeChecks, FinalizeReport, GateReport, GoOrder, GoReport, HandOverOptions,
@@ -42,15 +56,16 @@ pub use control_protocol::{
     RequestTally, RollbackOrder, RollbackReport, RollbackStep, ServedReport, StatusReport, SyncedReport, UnreadyReport,
     VerifyReport,
 };
-pub use data_directory::data_dir::{DataDir, DirectoryHold};
-pub use data_directory::hand_over;
-pub use data_directory::on_disk::LogOnDisk;
-pub use diagnostics as failure;
-pub use diagnostics::Code;
-pub use diagnostics::{Acceptance, AcceptedFindings};
+pub use diagnostics::{Acceptance, AcceptedFindings, Code, ExitStatus, Failure, NextStep, OperatorAction};
 pub use kafka_config::controller_config::ControllerConfig;
+pub use kafka_config::kraft_mode::KafkaRelease;
+pub use kafka_config::{BrokerRelease, ConfigError, Properties};
+pub use {metadata_core, migration};
 
 pub use self::compare::ComparisonDetail;
+pub use self::compare::{ComparisonTarget, compare};
+pub use self::configure::{describe_controller, describe_controllers, read_client_security};
+#[doc(inline)]
 pub use self::control::ProgressReporter;
 pub use self::interceptor::PortInterceptor;
 pub use self::inventory::ClusterInventory;
@@ -59,16 +74,11 @@ pub use self::log_entrance::LogEntrance;
 pub use self::options::{BrokerServiceOptions, ControllerOptions};
 pub use self::process::{Controller, ControllerEnd, RunOptions, RunningController};
 pub use self::process::{StatusOnDisk, compare_on_disk, read_status_on_disk, roll_back_on_disk};
-pub use self::report::measured_store::CopyTimes;
-pub use self::rollback::ShutdownReason;
-pub use self::startup::inspection::{ClusterSummary, inspect_cluster};
-// What the program needs beyond that.
-pub use self::compare::{ComparisonTarget, compare};
-pub use self::configure::{describe_controller, describe_controllers, read_client_security};
 pub use self::report::refusal::{explain_stop, reasons_of};
 pub use self::report::{peak_resident_bytes, peak_resident_bytes_of};
+pub use self::rollback::ShutdownReason;
 pub use self::rollback::check_nothing_to_roll_back;
-pub use self::startup::secret::secret_of;
+pub use self::startup::inspection::{ClusterSummary, inspect_cluster};
 pub use self::startup::start::{gather_start_facts, refuse_start};
 pub use self::takeover::deletions::find_stuck_deletions;
 pub use self::zookeeper_store::{check_topic_config, zk_store};

@@ -15,6 +15,7 @@ use crate::changes::{append_failure, check_ready, gate_failure, writes_closed_fa
 
 /// The log, with the gate and the write lock that guard it. A writer may hold the lock for many changes, so that it can
 /// predict their offsets. It must not hold it while it waits at the gate, because other changes need not wait.
+#[doc(hidden)]
 pub struct LogEntrance {
     /// The controller's log.
     pub log: Arc<dyn MetadataLog>,

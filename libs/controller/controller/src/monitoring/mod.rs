@@ -19,5 +19,4 @@ pub use self::family::MetricFamily;
 pub(crate) use self::rates::{RateSample, RateWindow};
 pub use self::reading::MetricsReading;
 pub(crate) use self::reading::{MemberReading, RaftRole, WriteTimes};
-pub use self::scrapers::SCRAPE_EXPECTED_WITHIN;
 pub(crate) use self::scrapers::ScraperTracker;

@@ -11,7 +11,7 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
 /// How long after a scrape the next one is expected: Prometheus' default `scrape_interval` and `scrape_timeout`.
-pub const SCRAPE_EXPECTED_WITHIN: Duration = Duration::from_secs(60 + 10);
+pub(crate) const SCRAPE_EXPECTED_WITHIN: Duration = Duration::from_secs(60 + 10);
 
 /// The clients whose last scrape showed a migration that is not finalized, each with the time of that scrape.
 #[derive(Debug, Default)]

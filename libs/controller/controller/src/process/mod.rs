@@ -277,16 +277,19 @@ impl Controller {
 
     /// The most that ZooKeeper has confirmed, as far as this controller knows. A ZooKeeper with less counts as restored
     /// from a backup.
+    #[doc(hidden)]
     pub fn zookeeper_watermark(&self) -> Option<ZkWatermark> {
         *self.log.zookeeper_watermark().borrow()
     }
 
     /// Znodes read from ZooKeeper so far, for whatever reason.
+    #[doc(hidden)]
     pub fn znodes_read(&self) -> u64 {
         self.store.read_totals().znodes
     }
 
     /// About how many znodes are read by a walk over everything in the log.
+    #[doc(hidden)]
     pub fn znodes_expected(&self) -> u64 {
         estimate_znode_count(&self.log.image())
     }

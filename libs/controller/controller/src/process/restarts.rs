@@ -25,6 +25,7 @@ impl Controller {
     ///
     /// # Errors
     /// This controller does not lead, does not dual-write yet, or brokers have not shown yet that they work with it.
+    #[doc(hidden)]
     pub async fn assess_roll(&self, question: &RollQuestion) -> Result<RollReport, Failure> {
         self.assess_roll_among(question, None).await
     }
@@ -111,6 +112,7 @@ impl Controller {
     ///
     /// # Errors
     /// This controller does not lead, or serves no brokers.
+    #[doc(hidden)]
     pub async fn prepare_restart(&self, id: NodeId) -> Result<RestartBaseline, Failure> {
         wait_until_active(&*self.log).await?;
         let RollObservers { restarts, .. } =
@@ -129,6 +131,7 @@ impl Controller {
     /// # Errors
     /// This controller does not lead, a rule of the table in `roll/gate.rs` is broken, or another operator is restarting
     /// brokers.
+    #[doc(hidden)]
     pub async fn allow_restart(
         &self,
         question: RollQuestion,
@@ -211,6 +214,7 @@ impl Controller {
     ///
     /// # Errors
     /// This controller does not lead, or the migration is finalized. If the quorum has not answered, it may be recorded all the same.
+    #[doc(hidden)]
     pub async fn set_direction(&self, direction: RollDirection) -> Result<(), Failure> {
         wait_until_leading(&*self.log).await?;
         self.ledger.lock().await.update(|it| it.turn(direction, &self.log.image())).await

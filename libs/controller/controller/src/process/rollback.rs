@@ -57,6 +57,7 @@ impl Controller {
     }
 
     /// Whether a rollback has begun, so that it is no fault if a broker is the controller in ZooKeeper.
+    #[doc(hidden)]
     pub fn is_rolling_back(&self) -> bool {
         self.rollback_context.may_have_rolled_back()
     }
@@ -86,6 +87,7 @@ impl Controller {
 ///
 /// # Errors
 /// As [`Controller::roll_back`]; or the directory is in use, damaged, can't be read, or belongs to another cluster.
+#[doc(hidden)]
 pub async fn roll_back_on_disk(
     options: ControllerOptions,
     data_dir: DataDir,

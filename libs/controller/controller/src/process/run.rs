@@ -124,6 +124,7 @@ impl Deref for RunningController {
 
 impl RunningController {
     /// How many topics the cluster had when the controller started, which is about how many a copy will find.
+    #[doc(hidden)]
     pub fn topics_at_start(&self) -> u64 {
         self.topics_at_start
     }

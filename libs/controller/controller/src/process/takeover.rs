@@ -42,6 +42,7 @@ impl Controller {
     }
 
     /// Whether a takeover is under way. It ends when the brokers work with this controller, or have their own one back.
+    #[doc(hidden)]
     pub fn is_taking_over(&self) -> bool {
         self.takeover.is_some() && !self.is_proved()
     }

@@ -25,24 +25,24 @@ use crate::monitoring::WriteTimes;
 
 /// Where the time of the last load went, and what it cost.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct CopyTimes {
+pub(crate) struct CopyTimes {
     /// The time of the whole load.
-    pub total: Duration,
+    pub(crate) total: Duration,
     /// Time spent turning znodes into records.
-    pub transform: Duration,
+    pub(crate) transform: Duration,
     /// Time spent waiting for the log to take records.
-    pub append: Duration,
+    pub(crate) append: Duration,
     /// Requests sent to ZooKeeper.
-    pub requests: u64,
+    pub(crate) requests: u64,
     /// Znodes whose data was read.
-    pub znodes: u64,
+    pub(crate) znodes: u64,
     /// Bytes of data in those znodes.
-    pub bytes: u64,
+    pub(crate) bytes: u64,
 }
 
 impl CopyTimes {
     /// The rest of the time: waiting for ZooKeeper.
-    pub fn read(&self) -> Duration {
+    pub(crate) fn read(&self) -> Duration {
         self.total.saturating_sub(self.transform).saturating_sub(self.append)
     }
 }

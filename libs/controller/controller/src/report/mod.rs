@@ -57,11 +57,13 @@ pub(crate) fn add_held_back(status: &mut StatusReport, problems: &[ImportProblem
 }
 
 /// The peak resident memory of this process, in bytes; `None` where the system doesn't report it.
+#[doc(hidden)]
 pub fn peak_resident_bytes() -> Option<u64> {
     peak_resident_bytes_of(std::process::id())
 }
 
 /// The peak resident memory of another process, by its process id.
+#[doc(hidden)]
 pub fn peak_resident_bytes_of(pid: u32) -> Option<u64> {
     peak_of(&std::fs::read_to_string(format!("/proc/{pid}/status")).ok()?)
 }

@@ -19,6 +19,7 @@ const SILENT_MAX: Duration = Duration::from_secs(3);
 
 /// What the first look found.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[doc(hidden)]
 pub struct ClusterSummary {
     /// ZooKeeper's connect string.
     pub connect_string: String,
@@ -45,6 +46,7 @@ impl ClusterSummary {
 /// # Errors
 /// There is no session within the connection timeout, no such chroot or no Kafka cluster, or the credentials are
 /// refused.
+#[doc(hidden)]
 pub async fn inspect_cluster(connector: &dyn ZkConnector) -> Result<ClusterSummary, Failure> {
     inspect_cluster_if_reachable(connector).await?.map_err(Failure::from)
 }

@@ -45,7 +45,7 @@ pub(crate) enum SecretCheck {
 type PasswordKeys<'a> = BTreeMap<String, Vec<&'a str>>;
 
 /// The secret in the configuration, with the settings for the encryption of passwords.
-pub fn secret_of(settings: &ZkSettings) -> Option<PasswordSecret> {
+pub(crate) fn secret_of(settings: &ZkSettings) -> Option<PasswordSecret> {
     settings.password_encoder.as_ref().map(PasswordEncoderSettings::password_secret)
 }
 
