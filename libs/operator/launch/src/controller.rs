@@ -1,7 +1,8 @@
 //! The service of Kafka's own controller.
 
 use std::net::IpAddr;
-use std::ops::RangeInclusive;
+
+use kafka_config::controller_config::size_controller_heap;
 
 use crate::{JavaProcess, file_name};
 
@@ -74,13 +75,6 @@ impl MetricsExporter {
     pub fn adapt_rules(text: &str) -> String {
         text.split_inclusive('\n').filter(|it| !it.starts_with("hostPort") && !it.starts_with("jmxUrl")).collect()
     }
-}
-
-/// The least and the most heap in MiB that a controller gets. Each partition adds 12 KiB: with 200,000 of them a
-/// controller has used 3.1 GiB in all (`docs/evidence/proof.md`).
-pub fn size_controller_heap(partitions: u64) -> RangeInclusive<u64> {
-    let metadata = partitions * 12 / 1024;
-    256 + metadata..=1024 + metadata
 }
 
 /// How one of Kafka's controllers is started. Every path is absolute, and needs no quoting.

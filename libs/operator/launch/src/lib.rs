@@ -26,7 +26,7 @@ pub use self::container::{
     CONTAINER_FOLDER, ContainerLaunch, ContainerTarget, CopiedPaths, WayBack, is_within, list_named_paths,
     remove_temporary_lines,
 };
-pub use self::controller::{ControllerLaunch, MetricsExporter, size_controller_heap};
+pub use self::controller::{ControllerLaunch, MetricsExporter};
 pub use self::environment::{find_old_release, list_mentions};
 pub use self::plan::{BrokerService, JavaRuntime, LaunchConcern, LaunchFinding, LaunchPlan, LaunchTarget};
 pub use self::process::{ClassPathEntry, JavaProcess, OutputFile, ProcessContext};

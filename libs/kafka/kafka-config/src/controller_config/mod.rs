@@ -11,6 +11,7 @@ mod tests;
 
 use std::collections::BTreeSet;
 use std::fmt;
+use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -22,6 +23,13 @@ use crate::{ConfigError, Properties, QuorumVoters, parse_host_port};
 
 /// Kafka's default for `broker.session.timeout.ms`.
 pub const BROKER_SESSION_DEFAULT: Duration = Duration::from_secs(9);
+
+/// The least and the most heap in MiB that a controller gets. Each partition adds 12 KiB: with 200,000 of them a
+/// controller has used 3.1 GiB in all (`docs/evidence/proof.md`).
+pub fn size_controller_heap(partitions: u64) -> RangeInclusive<u64> {
+    let metadata = partitions * 12 / 1024;
+    256 + metadata..=1024 + metadata
+}
 
 /// The configuration of one controller.
 #[derive(Debug, Clone)]

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use diagnostics::Code;
-use kafka_config::controller_config::keys;
+use kafka_config::controller_config::{keys, size_controller_heap};
 use kafka_config::kraft_mode::{KafkaRelease, PluginClass, TargetRelease};
 use kafka_wire::client::keys::{AUTHORIZER, PRINCIPAL_BUILDER};
 
@@ -134,7 +134,7 @@ pub(super) fn full_disks(facts: &ClusterFacts) -> Vec<Finding> {
 
 pub(super) fn scarce_memory(facts: &ClusterFacts) -> Vec<Finding> {
     let partitions = facts.image.as_ref().map_or(0, |it| it.topics().partition_count());
-    let needed = launch::size_controller_heap(partitions as u64).start() + JAVA_OVERHEAD_MIB;
+    let needed = size_controller_heap(partitions as u64).start() + JAVA_OVERHEAD_MIB;
     let small =
         facts.machines.iter().filter(|it| it.broker.is_none() && it.available_mib.is_some_and(|it| it < needed));
     let cause = format!("less than {needed} MiB of memory are available for Kafka's controller");
