@@ -43,8 +43,11 @@ pub struct ClusterInventory {
     configs: BTreeMap<String, BTreeMap<String, Option<String>>>,
     /// Each partition's replicas, and its end offset if its leader has said it.
     partitions: BTreeMap<String, (Vec<i32>, Option<i64>)>,
-    /// Every entry, or Kafka's code for why none is shown, as without an authorizer.
+    /// Every access control entry.
     rights: BTreeSet<String>,
+    /// The errors with which brokers have shown no entries, as they do without an authorizer.
+    #[serde(default)]
+    refusals_of_rights: BTreeSet<String>,
 }
 
 impl ClusterInventory {
@@ -138,7 +141,7 @@ impl ClusterInventory {
             .with_host_filter(None);
         let described = ask_broker(at, security, NodeId::NONE, &any, DESCRIBE_ACLS).await?;
         let refusal = kafka_protocol::ResponseError::try_from_code(described.error_code);
-        self.rights.extend(refusal.map(|error| format!("the answer {error} to a question for rights")));
+        self.refusals_of_rights.extend(refusal.map(|error| format!("the answer {error} to a question for rights")));
         for resource in &described.resources {
             let kind = [resource.resource_type, resource.pattern_type];
             self.rights.extend(resource.acls.iter().map(|it| {
@@ -175,8 +178,10 @@ impl ClusterInventory {
                 format!("{owner} has {key}={}, and had {old}", new.as_deref().unwrap_or("its default"))
             }));
         }
-        found.extend(self.rights.difference(&now.rights).map(|it| format!("gone: {it}")));
-        found.extend(now.rights.difference(&self.rights).map(|it| format!("new: {it}")));
+        for (old, new) in [(&self.rights, &now.rights), (&self.refusals_of_rights, &now.refusals_of_rights)] {
+            found.extend(old.difference(new).map(|it| format!("gone: {it}")));
+            found.extend(new.difference(old).map(|it| format!("new: {it}")));
+        }
         found
     }
 
@@ -184,11 +189,10 @@ impl ClusterInventory {
     pub fn summarize(&self) -> String {
         let settings = self.configs.values().flat_map(BTreeMap::values).flatten().count();
         let ends = self.partitions.values().filter(|(_, end)| end.is_some()).count();
-        let rights = self.rights.iter().filter(|it| it.starts_with("a right")).count();
         format!(
             "{}, {}, and the ends of {ends} of {}",
             diagnostics::counted(settings, "setting"),
-            diagnostics::counted(rights, "right"),
+            diagnostics::counted(self.rights.len(), "right"),
             diagnostics::counted(self.partitions.len(), "partition")
         )
     }
@@ -207,7 +211,16 @@ mod tests {
             configs: [("broker 1".to_owned(), configs.into())].into(),
             partitions: [("t-0".to_owned(), (vec![1], end))].into(),
             rights: [right.to_owned()].into(),
+            refusals_of_rights: BTreeSet::new(),
         }
+    }
+
+    #[test]
+    fn a_refusal_to_show_the_rights_is_a_difference_but_not_a_right() {
+        let refused =
+            ClusterInventory { refusals_of_rights: ["no authorizer".to_owned()].into(), ..Default::default() };
+        assert_eq!(ClusterInventory::default().list_differences(&refused), ["new: no authorizer"]);
+        assert!(refused.summarize().contains(" 0 rights"), "{}", refused.summarize());
     }
 
     /// Kafka shows `broker.id=-1` under both names.

@@ -1,6 +1,6 @@
 //! `kubectl`, which brings the operator's own login.
 
-use std::process::{Command, Stdio};
+use std::process::{Command, Output, Stdio};
 use std::time::Duration;
 
 use diagnostics::Failure;
@@ -41,7 +41,12 @@ impl Kubectl<'_> {
     /// # Errors
     /// It fails or hangs. A change may have been made all the same.
     pub(super) async fn run(&self, arguments: &[&str], input: &[u8]) -> Result<String, Failure> {
-        let failed = || Failure::failed(format!("`kubectl {}` has failed", arguments.join(" ")));
+        read_output(arguments, &self.attempt(arguments, input).await?)
+    }
+
+    /// As [`Self::run`], but an exit code other than 0 is not an error.
+    async fn attempt(&self, arguments: &[&str], input: &[u8]) -> Result<Output, Failure> {
+        let failed = || describe_failed_call(arguments);
         let running = async {
             let mut child = tokio::process::Command::from(self.begin(arguments)).kill_on_drop(true).spawn()?;
             if let Some(mut stdin) = child.stdin.take() {
@@ -51,12 +56,7 @@ impl Kubectl<'_> {
             child.wait_with_output().await
         };
         let output = timeout(CALL_TIMEOUT, running).await.map_err(|_| failed().why("it has not ended in time"))?;
-        match output.map_err(|error| failed().because(&error))? {
-            output if output.status.success() => Ok(String::from_utf8_lossy(&output.stdout).into_owned()),
-            output => Err(failed().why(format!("{:.600}", String::from_utf8_lossy(&output.stderr).trim())).next(
-                "docs/guides/kubernetes.md has the rights that you need; fix that, then run the same command again",
-            )),
-        }
+        output.map_err(|error| failed().because(&error))
     }
 
     /// The objects that a call prints, one after the other or as a list.
@@ -91,10 +91,11 @@ impl Kubectl<'_> {
         let path = format!("--raw=/api/v1/namespaces/{}/pods/{}", self.namespace, text(&pod["metadata"]["name"]));
         let options =
             json!({"apiVersion": "v1", "kind": "DeleteOptions", "preconditions": {"uid": pod["metadata"]["uid"]}});
-        match self.run(&["delete", &path, "--filename=-"], options.to_string().as_bytes()).await {
-            Err(failure) if ["(Conflict)", "(NotFound)"].iter().any(|it| failure.to_string().contains(it)) => Ok(()),
-            outcome => outcome.map(drop),
-        }
+        let arguments = ["delete", &path, "--filename=-"];
+        let output = self.attempt(&arguments, options.to_string().as_bytes()).await?;
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        let is_gone = stderr.contains("(Conflict)") || stderr.contains("(NotFound)");
+        if is_gone { Ok(()) } else { read_output(&arguments, &output).map(drop) }
     }
 
     /// Waits until a pod exists, and its containers run.
@@ -131,6 +132,20 @@ impl Kubectl<'_> {
         self.run(&["create", "--dry-run=client", "--validate=false", "--output=yaml", "--filename=-"], all.as_bytes())
             .await
     }
+}
+
+fn describe_failed_call(arguments: &[&str]) -> Failure {
+    Failure::failed(format!("`kubectl {}` has failed", arguments.join(" ")))
+}
+
+/// What a call has printed, or its failure.
+fn read_output(arguments: &[&str], output: &Output) -> Result<String, Failure> {
+    if output.status.success() {
+        return Ok(String::from_utf8_lossy(&output.stdout).into_owned());
+    }
+    Err(describe_failed_call(arguments)
+        .why(format!("{:.600}", String::from_utf8_lossy(&output.stderr).trim()))
+        .next("docs/guides/kubernetes.md has the rights that you need; fix that, then run the same command again"))
 }
 
 /// Whether a container in this state needs a person.

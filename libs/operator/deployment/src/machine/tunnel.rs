@@ -122,13 +122,31 @@ impl ZkConnector for ForwardedConnector {
     }
 }
 
-async fn connect_from(container: &RemoteMachine, host: &str, port: u16) -> io::Result<Box<dyn ConnectionStream>> {
+/// Why there is no connection from a container.
+enum TunnelError {
+    /// The container runs, and can't reach the host. Another one would fare no better.
+    HostUnreachable(io::Error),
+    /// The relay did not run in this container.
+    ContainerUnusable(io::Error),
+}
+
+impl From<io::Error> for TunnelError {
+    fn from(error: io::Error) -> Self {
+        Self::ContainerUnusable(error)
+    }
+}
+
+async fn connect_from(
+    container: &RemoteMachine,
+    host: &str,
+    port: u16,
+) -> Result<Box<dyn ConnectionStream>, TunnelError> {
     let relay = shell_command!("bash -c {} {} {}", RELAY, host, port.to_string());
     let mut command = super::detached_shell(&format!("exec {} {relay}", container.reach));
     let mut child =
         command.kill_on_drop(true).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
     let (Some(mut input), Some(mut output)) = (child.stdin.take(), child.stdout.take()) else {
-        return Err(io::Error::other("the command has no pipes"));
+        return Err(io::Error::other("the command has no pipes").into());
     };
     if output.read_u8().await.is_err() {
         let said = String::from_utf8_lossy(&child.wait_with_output().await?.stderr)
@@ -141,7 +159,14 @@ async fn connect_from(container: &RemoteMachine, host: &str, port: u16) -> io::R
         } else {
             io::ErrorKind::Other
         };
-        return Err(io::Error::new(kind, format!("from {}: {said}", container.host)));
+        let error = io::Error::new(kind, format!("from {}: {said}", container.host));
+        // The relay's bash begins its messages with the host, which is its `$0`.
+        let is_from_relay = format!(": {said}").contains(&format!(": {host}: "));
+        return Err(if is_from_relay {
+            TunnelError::HostUnreachable(error)
+        } else {
+            TunnelError::ContainerUnusable(error)
+        });
     }
     let (near, far) = duplex(BUFFER_BYTES);
     tokio::spawn(async move {
@@ -163,9 +188,9 @@ impl NetworkTransport for ContainerTunnel {
         let mut failure = io::Error::other("there is no container to connect from");
         for container in self.containers.iter() {
             match connect_from(container, host, port).await {
-                // If bash has said it, the container runs, and the next would fare no better.
-                Err(error) if !error.to_string().contains(&format!(": {host}: ")) => failure = error,
-                outcome => return outcome,
+                Ok(stream) => return Ok(stream),
+                Err(TunnelError::HostUnreachable(error)) => return Err(error),
+                Err(TunnelError::ContainerUnusable(error)) => failure = error,
             }
         }
         Err(failure)

@@ -10,7 +10,7 @@ use diagnostics::Failure;
 use serde_json::Value;
 
 use super::OVERRIDE_FILE;
-use super::docker::{read_json, run_docker};
+use super::docker::{attempt_docker, read_json, run_docker};
 
 const PLACEHOLDER_COMMENT: &str = "# A placeholder, which `zk2kraft compose` will replace.\n";
 const PROBE_SERVICE: &str = "zk2kraft-probe";
@@ -36,8 +36,9 @@ pub(super) async fn withdraw_override() -> Result<(), Failure> {
     if Path::new(OVERRIDE_FILE).exists() {
         fs::remove_file(OVERRIDE_FILE).map_err(Failure::unwritten(Path::new(OVERRIDE_FILE)))?;
     }
-    if let Err(failure) = run_docker(&["compose", "config", "--quiet"]).await
-        && failure.reasons().concat().contains(OVERRIDE_FILE)
+    if let Ok(output) = attempt_docker(&["compose", "config", "--quiet"]).await
+        && !output.status.success()
+        && String::from_utf8_lossy(&output.stderr).contains(OVERRIDE_FILE)
     {
         write_placeholder("")?;
     }
