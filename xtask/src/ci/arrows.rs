@@ -1,6 +1,7 @@
 //! Checks the dependencies between our crates, which may only point downwards, in the output of `cargo metadata`.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
 
 use anyhow::anyhow;
 use serde_json::Value;
@@ -27,72 +28,73 @@ const TEST_BENCH: [(&str, &str); 15] = [
 ];
 
 /// All our other crates, each with those of our crates that it may use. Development dependencies count.
-const ARROWS: [(&str, &str); 35] = [
+const ARROWS: [(&str, &str); 36] = [
     ("connection-slots", ""),
-    ("launch", ""),
+    ("diagnostics", ""),
     ("local-process", ""),
     ("metadata-core", ""),
     ("xtask", ""),
     ("xtask-launcher", ""),
     ("fencing", "metadata-core"),
     ("kafka-common", "metadata-core"),
-    ("kafka-config", "metadata-core"),
+    ("kafka-config", "diagnostics metadata-core"),
     ("pem-files", "metadata-core"),
     ("broker-registry", "fencing metadata-core"),
     ("kafka-log", "kafka-config metadata-core"),
     ("kafka-wire", "connection-slots kafka-common kafka-config metadata-core pem-files"),
+    ("launch", "kafka-config"),
     ("znodes", "fencing kafka-config metadata-core"),
+    ("checks", "diagnostics kafka-common kafka-config kafka-wire metadata-core znodes"),
+    ("decisions", "broker-registry kafka-common kafka-config metadata-core"),
     ("migration", "broker-registry fencing metadata-core"),
     ("store-kraft", "connection-slots fencing kafka-log metadata-core pem-files"),
-    ("zk-session", "kafka-config metadata-core zk-servers znodes"),
-    ("decisions", "broker-registry kafka-common kafka-config metadata-core migration"),
+    ("zk-session", "diagnostics kafka-config metadata-core zk-servers znodes"),
+    (
+        "broker-service",
+        "broker-registry decisions kafka-common kafka-config kafka-log kafka-wire metadata-core migration store-kraft",
+    ),
+    ("control-protocol", "diagnostics kafka-config metadata-core migration"),
     ("store-zk", "fencing kafka-config metadata-core zk-servers zk-session znodes"),
     ("zk-servers", "local-process zk-session"),
     (
-        "broker-service",
-        "broker-registry decisions kafka-common kafka-config kafka-log kafka-wire metadata-core migration pem-files \
-         store-kraft",
+        "data-directory",
+        "checks control-protocol decisions diagnostics fencing kafka-common kafka-config kafka-log kafka-wire \
+         metadata-core store-kraft",
     ),
     ("fuzz", "kafka-config kafka-log kafka-wire metadata-core store-kraft store-zk znodes"),
-    ("checks", "broker-service decisions kafka-common kafka-config kafka-wire launch metadata-core store-zk znodes"),
-    ("diagnostics", "checks kafka-config metadata-core zk-session"),
-    (
-        "data-directory",
-        "checks decisions diagnostics fencing kafka-common kafka-config kafka-log kafka-wire metadata-core \
-         store-kraft",
-    ),
     (
         "restart-control",
-        "broker-service checks decisions diagnostics kafka-config kafka-wire metadata-core migration store-kraft",
+        "broker-service checks control-protocol decisions diagnostics kafka-config kafka-wire metadata-core migration \
+         store-kraft",
     ),
+    ("rollout", "checks control-protocol diagnostics kafka-common kafka-config metadata-core"),
+    ("terminal", "checks control-protocol diagnostics metadata-core migration"),
     (
         "controller",
-        "broker-registry broker-service checks connection-slots data-directory decisions diagnostics fencing \
-         kafka-common kafka-config kafka-wire metadata-core migration restart-control store-kraft store-zk \
+        "broker-registry broker-service checks connection-slots control-protocol data-directory decisions diagnostics \
+         fencing kafka-common kafka-config kafka-wire metadata-core migration restart-control store-kraft store-zk \
          zk-session znodes",
     ),
-    ("rollout", "checks controller data-directory diagnostics kafka-common kafka-config metadata-core"),
-    ("rollout-sim", "controller data-directory diagnostics kafka-config metadata-core restart-control rollout"),
-    ("terminal", "checks controller diagnostics metadata-core migration rollout store-zk"),
     (
         "deployment",
-        "checks controller data-directory decisions diagnostics kafka-config kafka-log kafka-wire launch \
-         metadata-core migration rollout store-kraft terminal zk-session",
+        "checks control-protocol controller data-directory diagnostics kafka-common kafka-config kafka-log kafka-wire \
+         launch metadata-core rollout store-kraft zk-session",
     ),
+    ("rollout-sim", "control-protocol diagnostics kafka-config metadata-core restart-control rollout"),
     (
         "preflight",
         "checks control-protocol controller data-directory deployment diagnostics fencing kafka-config kafka-log \
          kafka-wire metadata-core restart-control rollout store-zk zk-session znodes",
     ),
     (
-        "planning",
-        "checks control-protocol controller data-directory deployment diagnostics kafka-config kafka-log \
-         metadata-core migration preflight restart-control rollout zk-session znodes",
-    ),
-    (
         "offline",
         "checks control-protocol controller data-directory deployment diagnostics fencing kafka-config kafka-log \
          kafka-wire launch metadata-core preflight store-zk terminal zk-session znodes",
+    ),
+    (
+        "planning",
+        "checks control-protocol controller data-directory deployment diagnostics kafka-config kafka-log \
+         metadata-core migration preflight restart-control rollout zk-session znodes",
     ),
     (
         "zk2kraft",
@@ -102,14 +104,39 @@ const ARROWS: [(&str, &str); 35] = [
     ),
 ];
 
-/// Packages that `migration` must not depend on, even indirectly, because it must not know any store.
-const NOT_BELOW_MIGRATION: [&str; 5] = ["openraft", "sled", "store-kraft", "store-zk", "zookeeper-client"];
+/// Crates, each with the packages that must not be below it, even indirectly or for its tests.
+const NOT_BELOW: [(&str, &[&str]); 6] = [
+    // It must not know any store.
+    ("migration", &["openraft", "sled", "store-kraft", "store-zk", "zookeeper-client"]),
+    ("decisions", &["migration"]),
+    ("checks", &["broker-service", "controller", "decisions", "store-kraft", "store-zk"]),
+    ("control-protocol", &["broker-service", "controller", "store-kraft", "store-zk"]),
+    ("rollout", &["broker-service", "controller", "store-kraft", "store-zk"]),
+    ("terminal", &["broker-service", "controller", "rollout", "store-kraft", "store-zk"]),
+];
+
+/// The same for crates whose tests may use those packages.
+const NOT_BUILT_FOR: [(&str, &[&str]); 1] = [("deployment", &["controller", "terminal"])];
+
+/// The program, at the top of every chain of the product.
+const PROGRAM: &str = "zk2kraft";
+
+/// How many of our crates the longest chain may have, the program included. They compile one after the other.
+const CHAIN_CRATES_MAX: usize = 10;
+
+/// The folder of the operator's side.
+const OPERATOR_FOLDER: &str = "libs/operator";
+
+/// The folders whose crates must not use the operator's side.
+const FOLDERS_BELOW_OPERATOR: [&str; 3] = ["libs/controller", "libs/kafka", "libs/shared"];
 
 /// The packages and their dependencies.
 #[derive(Debug, Default)]
 struct DependencyGraph {
     /// The names, by package id.
     names: BTreeMap<String, String>,
+    /// The paths of their `Cargo.toml`, by package id.
+    manifests: BTreeMap<String, PathBuf>,
     /// Our own packages.
     ours: BTreeSet<String>,
     /// The dependencies of each package, and whether they are only for development.
@@ -124,7 +151,14 @@ pub(crate) fn wrong_arrows(metadata: &Value) -> anyhow::Result<Vec<String>> {
     let graph =
         DependencyGraph::read(metadata).ok_or_else(|| anyhow!("the output of cargo metadata is not understood"))?;
     let mut wrong = graph.between_our_crates();
-    wrong.extend(graph.below_migration());
+    for (name, forbidden) in NOT_BELOW {
+        wrong.extend(graph.find_below(name, forbidden, true));
+    }
+    for (name, forbidden) in NOT_BUILT_FOR {
+        wrong.extend(graph.find_below(name, forbidden, false));
+    }
+    wrong.extend(graph.find_uses_of_operator_side());
+    wrong.extend(graph.find_overlong_chain());
     Ok(wrong)
 }
 
@@ -134,6 +168,7 @@ impl DependencyGraph {
         for package in metadata["packages"].as_array()? {
             let name = package["name"].as_str()?;
             graph.names.insert(text(&package["id"])?, name.strip_prefix(PACKAGE_PREFIX).unwrap_or(name).to_owned());
+            graph.manifests.insert(text(&package["id"])?, package["manifest_path"].as_str()?.into());
         }
         for id in metadata["workspace_members"].as_array()? {
             graph.ours.insert(text(id)?);
@@ -176,22 +211,83 @@ impl DependencyGraph {
         wrong
     }
 
-    fn below_migration(&self) -> Vec<String> {
-        let Some(migration) = self.ours.iter().find(|id| self.name(id) == "migration") else {
-            return vec!["there is no crate migration".to_owned()];
+    fn find_crate(&self, name: &str) -> Option<&str> {
+        self.ours.iter().map(String::as_str).find(|id| self.name(id) == name)
+    }
+
+    /// The dependencies of a package, without those for development.
+    fn list_built(&self, id: &str) -> impl Iterator<Item = &str> {
+        self.edges(id).iter().filter(|(_, dev)| !dev).map(|(id, _)| id.as_str())
+    }
+
+    fn find_below(&self, name: &str, forbidden: &[&str], with_tests: bool) -> Vec<String> {
+        let Some(top) = self.find_crate(name) else {
+            return vec![format!("there is no crate {name}")];
         };
         // Development dependencies only matter for the crate itself, because cargo does not build those of its
         // dependencies.
+        let direct = self.edges(top).iter().filter(|(_, dev)| with_tests || !dev);
+        let mut next: Vec<&str> = direct.map(|(id, _)| id.as_str()).collect();
         let mut seen: BTreeSet<&str> = BTreeSet::new();
-        let mut next: Vec<&str> = self.edges(migration).iter().map(|(id, _)| id.as_str()).collect();
         while let Some(id) = next.pop() {
             if seen.insert(id) {
-                next.extend(self.edges(id).iter().filter(|(_, dev)| !dev).map(|(id, _)| id.as_str()));
+                next.extend(self.list_built(id));
             }
         }
         let names: BTreeSet<&str> = seen.into_iter().map(|id| self.name(id)).collect();
-        let found = NOT_BELOW_MIGRATION.into_iter().filter(|name| names.contains(name));
-        found.map(|name| format!("{name} must not be below migration")).collect()
+        let found = forbidden.iter().filter(|it| names.contains(**it));
+        found.map(|it| format!("{it} must not be below {name}")).collect()
+    }
+
+    /// Whether the package's own folder is directly in `folder`.
+    fn is_in(&self, id: &str, folder: &str) -> bool {
+        let group = self.manifests.get(id).and_then(|manifest| manifest.ancestors().nth(2));
+        group.is_some_and(|group| group.ends_with(folder))
+    }
+
+    fn find_uses_of_operator_side(&self) -> Vec<String> {
+        let mut wrong = Vec::new();
+        for user in &self.ours {
+            let Some(folder) = FOLDERS_BELOW_OPERATOR.into_iter().find(|folder| self.is_in(user, folder)) else {
+                continue;
+            };
+            for (used, _) in self.edges(user) {
+                if self.is_in(used, OPERATOR_FOLDER) {
+                    wrong.push(format!(
+                        "{} is in {folder}, so it must not use {} in {OPERATOR_FOLDER}",
+                        self.name(user),
+                        self.name(used)
+                    ));
+                }
+            }
+        }
+        wrong
+    }
+
+    fn find_overlong_chain(&self) -> Option<String> {
+        let Some(program) = self.find_crate(PROGRAM) else {
+            return Some(format!("there is no crate {PROGRAM}"));
+        };
+        let chain = self.find_longest_chain(program, &mut BTreeMap::new());
+        let is_too_long = chain.len() > CHAIN_CRATES_MAX;
+        is_too_long.then(|| format!("a chain has more than {CHAIN_CRATES_MAX} crates: {}", chain.join(" > ")))
+    }
+
+    /// The names in the longest chain of our crates that begins at `id`. Cargo allows no cycle outside of tests.
+    fn find_longest_chain<'a>(&'a self, id: &'a str, known: &mut BTreeMap<&'a str, Vec<&'a str>>) -> Vec<&'a str> {
+        if let Some(chain) = known.get(id) {
+            return chain.clone();
+        }
+        let mut longest = Vec::new();
+        for used in self.list_built(id).filter(|used| self.ours.contains(*used)) {
+            let chain = self.find_longest_chain(used, known);
+            if chain.len() > longest.len() {
+                longest = chain;
+            }
+        }
+        longest.insert(0, self.name(id));
+        known.insert(id, longest.clone());
+        longest
     }
 }
 
@@ -212,7 +308,15 @@ mod tests {
             ARROWS.iter().chain(&TEST_BENCH).map(|(name, _)| *name).chain(ours.iter().copied()).collect();
         let members: Vec<_> = names.iter().map(|name| format!("{name}-id")).collect();
         names.extend(edges.iter().flat_map(|(user, used, _)| [*user, *used]));
-        let packages: Vec<_> = names.iter().map(|name| json!({"id": format!("{name}-id"), "name": name})).collect();
+        let package = |name: &&str| {
+            let folder = match *name {
+                "rollout" => "libs/operator",
+                "restart-control" => "libs/controller",
+                _ => "elsewhere",
+            };
+            json!({"id": format!("{name}-id"), "name": name, "manifest_path": format!("/src/{folder}/{name}/Cargo.toml")})
+        };
+        let packages: Vec<_> = names.iter().map(package).collect();
         let node = |name: &&str| {
             let deps: Vec<_> = edges
                 .iter()
@@ -258,6 +362,45 @@ mod tests {
         assert_eq!(wrong(&[("zk2kraft", "testbed", None)]), ["zk2kraft must not use testbed"]);
         let stranger = wrong_arrows(&metadata(&[], &["tools"])).unwrap();
         assert_eq!(stranger, ["tools has no row in xtask/src/ci/arrows.rs"]);
+    }
+
+    #[test]
+    fn the_rules_and_the_operators_side_build_without_a_controller() {
+        for name in ["checks", "control-protocol", "rollout", "terminal"] {
+            for below in ["broker-service", "controller", "store-kraft", "store-zk"] {
+                let through_another = [(name, "helper", Some("dev")), ("helper", below, None)];
+                assert_eq!(wrong(&through_another), [format!("{below} must not be below {name}")]);
+            }
+        }
+        let for_tests = [("deployment", "helper", Some("dev")), ("helper", "terminal", None)];
+        assert_eq!(wrong(&for_tests), Vec::<String>::new());
+        let for_all = [("deployment", "helper", None), ("helper", "terminal", None)];
+        assert_eq!(wrong(&for_all), ["terminal must not be below deployment"]);
+    }
+
+    #[test]
+    fn a_controller_does_not_use_the_operators_side() {
+        let expected = [
+            "restart-control must not use rollout",
+            "restart-control is in libs/controller, so it must not use rollout in libs/operator",
+        ];
+        assert_eq!(wrong(&[("restart-control", "rollout", Some("dev"))]), expected);
+        assert_eq!(wrong(&[("zk2kraft", "rollout", None)]), Vec::<String>::new());
+    }
+
+    #[test]
+    fn a_chain_has_at_most_ten_crates() {
+        let names = ["zk2kraft", "a", "b", "c", "d", "e", "f", "g", "h", "i", "j"];
+        let find_chain = |count: usize, last_kind| {
+            let mut edges: Vec<_> = names[..count].windows(2).map(|pair| (pair[0], pair[1], None)).collect();
+            edges.last_mut().unwrap().2 = last_kind;
+            // Neither a shorter way nor a third-party crate counts.
+            edges.extend([("zk2kraft", "i", None), (names[count - 1], "tokio", None)]);
+            DependencyGraph::read(&metadata(&edges, &names[1..])).unwrap().find_overlong_chain()
+        };
+        assert_eq!(find_chain(10, None), None);
+        assert_eq!(find_chain(11, Some("dev")), None);
+        assert_eq!(find_chain(11, None).unwrap(), format!("a chain has more than 10 crates: {}", names.join(" > ")));
     }
 
     #[test]
