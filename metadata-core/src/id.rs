@@ -29,6 +29,7 @@ macro_rules! newtype {
 newtype! {
     /// Id of a process of the cluster, broker or controller. Kafka has one number space for both (`node.id`), and a
     /// controller must not share an id with a broker. Not negative in a valid cluster.
+    #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize), serde(transparent))]
     NodeId(i32)
 }
 

@@ -6,9 +6,10 @@ macro_rules! codes {
     ($($name:ident = $text:literal;)+) => {
         /// The name of a refusal, a warning or an event that is not a finding of `check`.
         #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+        #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
         #[expect(missing_docs, reason = "docs/reference/codes.md explains each")]
         pub enum MessageCode {
-            $($name),+
+            $(#[cfg_attr(feature = "serde", serde(rename = $text))] $name),+
         }
 
         impl MessageCode {

@@ -64,7 +64,8 @@ impl<'a> FleetPorts<'a> {
         let route = MigrationRoute { cluster: self.fleet.brokers.cluster_id().to_owned(), ..MigrationRoute::default() };
         // Stand-ins have neither metrics nor logs.
         let accepted = [diagnostics::Acceptance::new(diagnostics::Code::ClientsUnknown, '*')].into_iter().collect();
-        let restarts = RollQuestion { among: brokers.iter().copied().collect(), accepted, ..RollQuestion::default() };
+        let restarts =
+            RollQuestion { among: brokers.iter().copied().map(NodeId).collect(), accepted, ..RollQuestion::default() };
         let options = RolloutOptions { restarts, within: self.fleet.patience, ..RolloutOptions::default() };
         Rollout::new(
             route,
@@ -135,7 +136,11 @@ impl ClusterInspector for FleetPorts<'_> {
         let brokers = &self.fleet.brokers;
         let (registered, has_migration) = (brokers.in_zookeeper_mode(), !brokers.govern_themselves());
         let controller = registered.iter().copied().find(|id| !has_migration && !brokers.governed_by(*id).is_empty());
-        Ok(ZooKeeperState { has_migration, controller, registered: registered.into_iter().collect() })
+        Ok(ZooKeeperState {
+            has_migration,
+            controller: controller.map(NodeId),
+            registered: registered.into_iter().map(NodeId).collect(),
+        })
     }
 
     async fn check(&self) -> Result<CheckVerdict, Failure> {

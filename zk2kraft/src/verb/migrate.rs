@@ -56,7 +56,7 @@ struct RestartArgs {
 impl RestartArgs {
     fn into_options(self) -> RolloutOptions {
         let restarts = RollQuestion {
-            among: self.brokers.into_iter().collect(),
+            among: self.brokers.into_iter().map(NodeId).collect(),
             at_once: self.at_once,
             ..RollQuestion::default()
         };

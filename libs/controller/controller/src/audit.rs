@@ -128,7 +128,7 @@ impl AuditLog {
         if let ControlRequest::AllowRestart { question, .. } = request {
             // Refusals are left out, because `migrate` asks twice a second until it may.
             let permit = work.await?;
-            let brokers = question.among.iter().copied().collect();
+            let brokers = question.among.iter().map(|id| id.0).collect();
             self.append(&AuditEntry { brokers, result: Some("permitted".to_owned()), ..entry }).await;
             return Ok(permit);
         }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use control_protocol::roll::RollReport;
 use diagnostics::{AcceptedFindings, NextStep};
 use metadata_core::image::MetadataImage;
 use migration::finalization::{FinalizationCheck, FinalizeOptions};
@@ -86,7 +87,9 @@ impl EndConditions {
         let mut objections = settings.find_blockers(&*self.log, &accepted).await;
         let mut codes = settings.list_difference_codes();
         let mut remedies = Vec::from_iter(settings.suggest_skipping_brokers(&image, &accepted));
-        if let Err(loss) = restarts.compare_end_offsets(&image).await.check(|id| is_skipped(id, &accepted)) {
+        let mut roll = RollReport::default();
+        restarts.compare_end_offsets(&image, &mut roll).await;
+        if let Err(loss) = roll.check_messages_confirmed(|id| is_skipped(id, &accepted)) {
             objections.push(loss.to_string());
             remedies.extend_from_slice(loss.remedies());
             codes.extend(loss.list_codes());

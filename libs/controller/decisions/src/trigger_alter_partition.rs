@@ -140,11 +140,6 @@ pub fn proof_topic_names(image: &MetadataImage) -> impl Iterator<Item = &str> {
     proof_topics(image).filter_map(|id| Some(&**image.topics().name(id)?))
 }
 
-/// A sentence for each proof topic that is not deleted yet.
-pub fn undeleted_topics(image: &MetadataImage) -> impl Iterator<Item = String> {
-    proof_topic_names(image).map(|name| format!("topic {name}, which the proof has created, is not deleted yet"))
-}
-
 #[cfg(test)]
 mod tests {
     use metadata_core::image::ConfigResourceType;

@@ -3,11 +3,13 @@
 use async_trait::async_trait;
 use checks::{CheckStage, ControllerRoleHolder, MarkerState, check, group_findings};
 use chrono::Utc;
+use control_protocol::roll::{FindingSummary, ReplicaSync};
 use controller::inspect_cluster;
 use deployment::setup::MigrationSetup;
 use diagnostics::{Code, Failure};
+use metadata_core::id::NodeId;
 use restart_control::roll::list_lagging_brokers;
-use rollout::port::{CheckVerdict, ClusterInspector, ZooKeeperHealth, ZooKeeperState};
+use rollout::port::{BrokerHealth, CheckVerdict, ClusterInspector, HealthObstacle, ZooKeeperHealth, ZooKeeperState};
 
 use crate::activity::check_no_migration;
 use crate::platform::choose_platform;
@@ -43,30 +45,42 @@ impl ClusterInspector for SetupInspector<'_> {
         Ok(ZooKeeperState {
             has_migration: traces.marker != MarkerState::None
                 || matches!(traces.role, Some(ControllerRoleHolder::KRaft(_))),
-            controller: if let Some(ControllerRoleHolder::Broker(id)) = traces.role { Some(id.0) } else { None },
-            registered: summary.alive.iter().filter_map(|name| name.parse().ok()).collect(),
+            controller: if let Some(ControllerRoleHolder::Broker(id)) = traces.role { Some(id) } else { None },
+            registered: summary.alive.iter().filter_map(|name| name.parse().ok()).map(NodeId).collect(),
         })
     }
 
     async fn read_health(&self) -> Result<ZooKeeperHealth, Failure> {
         let facts = CheckRequest::of_setup(self.setup).await?.gather().await?.1.facts;
         let (brokers, found) = (&facts.brokers, check(CheckStage::Report, &facts));
-        let describe = |codes: &[Code]| -> Vec<_> {
-            let meant: Vec<_> = found.iter().filter(|it| codes.contains(&it.code)).cloned().collect();
-            group_findings(&meant).iter().map(|it| format!("{}: {}", it.describe_subjects(), it.cause)).collect()
-        };
-        let unreadable =
-            facts.image.is_none().then(|| "the metadata in ZooKeeper can't be read: run `zk2kraft check`".to_owned());
-        let absent =
-            facts.image.iter().flat_map(|it| it.topics().tally().brokers()).filter(|id| !brokers.running.contains(id));
-        Ok(ZooKeeperHealth {
-            registered: brokers.running.iter().map(|id| id.0).collect(),
-            answering: brokers.protocols.keys().map(|id| id.0).collect(),
-
-            obstacles: unreadable.into_iter().chain(describe(&UNSAFE_TO_RESTART)).collect(),
-            out_of_sync: facts.image.iter().flat_map(list_lagging_brokers).chain(absent).map(|id| id.0).collect(),
-            too_few_replicas: describe(&[Code::TooFewReplicas]),
-        })
+        let mut health = ZooKeeperHealth::default();
+        if facts.image.is_none() {
+            health.obstacles.push(HealthObstacle::MetadataUnreadable);
+        }
+        for group in group_findings(&found) {
+            let finding = FindingSummary {
+                code: group.code,
+                subjects: group.describe_subjects(),
+                cause: group.cause.to_owned(),
+                remedy: group.remedy.to_owned(),
+            };
+            if UNSAFE_TO_RESTART.contains(&finding.code) {
+                health.obstacles.push(HealthObstacle::Finding(finding));
+            } else if finding.code == Code::TooFewReplicas {
+                health.too_few_replicas.push(finding);
+            }
+        }
+        for id in facts.image.iter().flat_map(|it| it.topics().tally().brokers()) {
+            health.brokers.insert(id, BrokerHealth::Absent);
+        }
+        let lagging = facts.image.as_ref().map(list_lagging_brokers).unwrap_or_default();
+        for id in &brokers.running {
+            let sync = if lagging.contains(id) { ReplicaSync::OutOfSync } else { ReplicaSync::InSync };
+            let state =
+                if brokers.protocols.contains_key(id) { BrokerHealth::Answering(sync) } else { BrokerHealth::Silent };
+            health.brokers.insert(*id, state);
+        }
+        Ok(health)
     }
 
     async fn check(&self) -> Result<CheckVerdict, Failure> {

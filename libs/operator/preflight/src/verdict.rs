@@ -4,8 +4,7 @@ use std::collections::BTreeMap;
 
 use checks::{BrokerFacts, Finding, FindingGroup, group_findings};
 use deployment::setup::MigrationFolder;
-use diagnostics::counted;
-use diagnostics::{Failure, Severity};
+use diagnostics::{Failure, Severity, counted};
 
 use crate::CheckResults;
 

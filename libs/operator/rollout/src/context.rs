@@ -98,7 +98,7 @@ pub struct Rollout<'a> {
     /// The last check that the cluster has passed in this run, until a restart makes it outdated. A check takes
     /// minutes.
     passed_check: RefCell<Option<CheckVerdict>>,
-    restarted: RefCell<Vec<i32>>,
+    restarted: RefCell<Vec<NodeId>>,
     pub(crate) verdicts: RefCell<ShownVerdicts>,
 }
 
@@ -121,7 +121,7 @@ impl<'a> Rollout<'a> {
     }
 
     /// The brokers that this run has restarted, in that order.
-    pub fn list_restarted(&self) -> Vec<i32> {
+    pub fn list_restarted(&self) -> Vec<NodeId> {
         self.restarted.borrow().clone()
     }
 
@@ -141,11 +141,11 @@ impl<'a> Rollout<'a> {
     }
 
     /// Whether a rollback may go on without this broker.
-    pub(crate) fn may_leave_behind(&self, id: i32) -> bool {
+    pub(crate) fn may_leave_behind(&self, id: NodeId) -> bool {
         self.accepted().covers(Code::BrokerLeftBehind, id)
     }
 
-    pub(crate) fn note_restart(&self, id: i32) {
+    pub(crate) fn note_restart(&self, id: NodeId) {
         self.restarted.borrow_mut().push(id);
         self.passed_check.take();
     }
@@ -212,9 +212,9 @@ impl<'a> Rollout<'a> {
 
 /// Does the same for several brokers, side by side, and returns the results in their order.
 pub(crate) async fn for_each_broker<T>(
-    ids: impl IntoIterator<Item = i32>,
-    work: impl AsyncFn(i32) -> T,
-) -> Vec<(i32, T)> {
+    ids: impl IntoIterator<Item = NodeId>,
+    work: impl AsyncFn(NodeId) -> T,
+) -> Vec<(NodeId, T)> {
     let work = &work;
     stream::iter(ids).map(|id| async move { (id, work(id).await) }).buffered(PARALLEL_MACHINES_MAX).collect().await
 }

@@ -3,7 +3,7 @@
 //! interface.
 //!
 //! - [`Rollout`] walks the one list of `stages`, in either direction. It keeps no state: each stage begins with a [`ClusterSurvey`];
-//! - [`roll`] restarts brokers, for every stage that does so, and [`broker_file`] has what that does to a broker's file;
+//! - `roll` restarts brokers, for every stage that does so, and [`broker_file`] has what that does to a broker's file;
 //! - [`port`] has the traits through which all this reaches servers, controllers, ZooKeeper and the operator.
 
 pub mod broker_file;
@@ -14,7 +14,7 @@ mod migrate;
 mod pending;
 pub mod port;
 mod retire;
-pub mod roll;
+mod roll;
 mod rollback;
 mod screen;
 mod stages;

@@ -1,7 +1,9 @@
 //! Walks the stages forwards.
 
+use control_protocol::RegisteredMode;
 use control_protocol::roll::RollDirection;
 use diagnostics::Failure;
+use metadata_core::id::NodeId;
 use tokio::time::sleep;
 
 use crate::port::timed::BULK_WORK;
@@ -152,7 +154,8 @@ impl Rollout<'_> {
 impl ClusterSurvey {
     /// The last line of a run that has gone forwards.
     pub fn summarize(&self) -> String {
-        let is_fenced = |id| self.modes.iter().flatten().any(|it| it.fenced.contains(id));
+        let is_fenced =
+            |id: &NodeId| self.modes.iter().flatten().any(|it| it.get(*id).is_some_and(RegisteredMode::is_fenced));
         let absent: Vec<_> = self
             .brokers
             .iter()

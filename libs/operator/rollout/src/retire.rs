@@ -14,13 +14,13 @@ impl Rollout<'_> {
     /// migration only the list changes, and the check before the next takeover names any replicas.
     pub async fn retire_broker(&self, id: NodeId) -> Result<(), Failure> {
         let (survey, refusal) = (self.survey().await, Failure::blocked(format!("broker {id} can't be retired")));
-        let Some(state) = survey.brokers.get(&id.0) else {
+        let Some(state) = survey.brokers.get(&id) else {
             return Err(refusal
                 .why("neither zk2kraft.toml nor the controllers know it")
                 .next("check the id; it may be retired already"));
         };
         if state.as_ref().is_ok_and(|it| it.is_running)
-            || survey.zookeeper().is_some_and(|it| it.registered.contains(&id.0))
+            || survey.zookeeper().is_some_and(|it| it.registered.contains(&id))
         {
             return Err(refusal
                 .why("it is running, or its session has not ended yet")
@@ -28,12 +28,7 @@ impl Rollout<'_> {
         }
         if survey.controllers.is_any_handed_over() {
             survey.require_controller()?;
-            if survey
-                .modes
-                .clone()
-                .transpose()?
-                .is_some_and(|it| it.in_kraft_mode.contains(&id.0) || it.remaining.contains(&id.0))
-            {
+            if survey.modes.clone().transpose()?.is_some_and(|it| it.get(id).is_some()) {
                 return Err(refusal
                     .why("Kafka's controllers still have its registration or its replicas")
                     .next(format!("move its replicas to other brokers, run `kafka-cluster.sh unregister --id {id} --bootstrap-server BROKER`, then run the same command again")));

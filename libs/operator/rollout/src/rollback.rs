@@ -139,7 +139,7 @@ impl Rollout<'_> {
         loop {
             let report = self.assess_roll(&question).await?;
             report.direction.require(RollDirection::Back)?;
-            let mut permitted = report.permitted;
+            let mut permitted = report.list_permits();
             // The operator has been given those steps by an earlier `rollback`, and gets them again.
             permitted.retain(|_, holder| *holder != self.name_permit_holder(RollDirection::Back));
             if permitted.is_empty() {
@@ -156,7 +156,7 @@ impl Rollout<'_> {
 
     /// A broker that the operator has switched may never register, which would end its permit. That may be the very
     /// reason for going back.
-    async fn return_used_permit(&self, permitted: &BTreeMap<i32, String>) -> Result<(), Failure> {
+    async fn return_used_permit(&self, permitted: &BTreeMap<NodeId, &str>) -> Result<(), Failure> {
         let own = self.name_permit_holder(RollDirection::Forward);
         let ids = permitted.iter().filter(|(_, holder)| **holder == own).map(|(id, _)| *id);
         let states = self.read_brokers(ids).await;
@@ -169,7 +169,8 @@ impl Rollout<'_> {
 
     /// Our copies of a broker's file go last, once it is back. Returns whether there were any.
     async fn remove_copies(&self, survey: &ClusterSurvey) -> Result<bool, Failure> {
-        let is_back = |id: &i32| survey.zookeeper().is_some_and(|it| !it.has_migration && it.registered.contains(id));
+        let is_back =
+            |id: &NodeId| survey.zookeeper().is_some_and(|it| !it.has_migration && it.registered.contains(id));
         let due = survey.seen_brokers().filter(|(id, it)| {
             it.has_traces()
                 && !it.is_switched()
@@ -178,9 +179,7 @@ impl Rollout<'_> {
         });
         let tidy_up = async |id| {
             self.brokers
-                .call(format!("the removal of our files beside broker {id}"), WORK, |it| {
-                    it.tidy_up_after_rollback(NodeId(id))
-                })
+                .call(format!("the removal of our files beside broker {id}"), WORK, |it| it.tidy_up_after_rollback(id))
                 .await
         };
         for_each_broker(due.map(|(id, _)| id), tidy_up)

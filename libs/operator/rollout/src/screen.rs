@@ -1,7 +1,7 @@
 //! The screen that `status`, `migrate` and `rollback` show.
 
-use control_protocol::StatusReport;
 use control_protocol::roll::RollDirection;
+use control_protocol::{RegisteredMode, StatusReport};
 use diagnostics::{Failure, labelled_lines};
 use metadata_core::id::NodeId;
 use metadata_core::message_code::MessageCode;
@@ -48,9 +48,9 @@ impl ClusterSurvey {
         let mut codes = Vec::new();
         codes.extend(self.controllers.select(is_down).iter().map(|it| MessageCode::ControllerDown.about(&it.host)));
         codes.extend(self.controllers.leader().iter().flat_map(|it| it.warning_codes.clone()));
-        codes.extend(self.roll().iter().flat_map(|it| it.waiting_codes.clone()));
+        codes.extend(self.roll().iter().flat_map(|it| it.list_obstacle_codes()));
         for (id, state) in self.seen_brokers() {
-            if state.is_switched() && !state.is_switching && self.roll().is_none_or(|it| it.serving.contains(&id)) {
+            if state.is_switched() && !state.is_switching && self.roll().is_none_or(|it| it.place_of(id).is_serving()) {
                 codes.extend(
                     find_objection(id, state)
                         .or_else(|| find_ignored_edits(state))
@@ -94,8 +94,10 @@ fn render_screen(
                 .to_owned(),
         );
         if let Some(roll) = survey.roll().filter(|_| stage.name() == StageName::Brokers) {
-            lines.extend(roll.permitted.iter().map(|(id, holder)| format!("{INDENT}{holder} restarts broker {id}")));
-            lines.extend(roll.waiting_for.iter().map(|reason| format!("{INDENT}{reason}")));
+            lines.extend(
+                roll.list_permits().iter().map(|(id, holder)| format!("{INDENT}{holder} restarts broker {id}")),
+            );
+            lines.extend(roll.list_obstacles().iter().map(|reason| format!("{INDENT}{reason}")));
             let faults = roll.clients.faults.iter().filter(|_| direction == RollDirection::Forward);
             lines.extend(faults.take(FAULTS_MAX).map(|fault| format!("{INDENT}HARMED: {}", fault.cause)));
         }
@@ -119,7 +121,10 @@ fn list_warnings(survey: &ClusterSurvey) -> Vec<String> {
     let of_controllers = survey.controllers.machines.iter().filter_map(|it| it.state.as_ref().err());
     let unseen = of_controllers.chain(survey.zookeeper.iter().filter_map(|it| it.as_ref().err()));
     let is_left_behind = survey.has_migration() == Ok(false);
-    let is_fenced = |id| survey.roll.is_none() && survey.modes.iter().flatten().any(|it| it.fenced.contains(id));
+    let is_fenced = |id: &NodeId| {
+        survey.roll.is_none()
+            && survey.modes.iter().flatten().any(|it| it.get(*id).is_some_and(RegisteredMode::is_fenced))
+    };
     let explain = |failure: &Failure| {
         failure.remedies().iter().fold(failure.to_string(), |text, step| format!("{text}\n  next: {}", step.text))
     };
@@ -139,7 +144,7 @@ fn list_warnings(survey: &ClusterSurvey) -> Vec<String> {
             }
             Ok(state) if !state.is_running => format!("broker {id} is down: no process has {}", state.location),
             Ok(_) if is_fenced(id) => format!("broker {id} has a process, but is not in the cluster"),
-            Ok(state) if state.is_switched() && survey.roll().is_none_or(|it| it.serving.contains(id)) => {
+            Ok(state) if state.is_switched() && survey.roll().is_none_or(|it| it.place_of(*id).is_serving()) => {
                 explain(&find_objection(*id, state).or_else(|| find_ignored_edits(state))?)
             }
             Ok(_) => return None,
@@ -153,7 +158,9 @@ fn list_warnings(survey: &ClusterSurvey) -> Vec<String> {
 
 fn describe_health(status: &StatusReport) -> Vec<String> {
     let mut lines: Vec<_> = status.warnings.iter().flat_map(|warning| labelled_lines("WARNING: ", warning)).collect();
-    lines.extend(status.served.iter().flatten().flat_map(|it| it.sentences()).map(|lack| format!("WARNING: {lack}")));
+    lines.extend(
+        status.served.iter().flatten().flat_map(|it| it.list_obstacles()).map(|lack| format!("WARNING: {lack}")),
+    );
     // Before the takeover the reason is that it waits for the operator.
     let reason = status
         .reason
@@ -176,7 +183,8 @@ fn describe_health(status: &StatusReport) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use control_protocol::roll::RollReport;
+    use control_protocol::RegisteredMode::{FencedInKraftMode, InKraftMode, OnZooKeeper};
+    use control_protocol::roll::{RollObstacle, RollReport};
 
     use super::*;
     use crate::survey::tests::{copy, survey};
@@ -185,9 +193,12 @@ mod tests {
     fn a_broker_that_died_after_its_restart_is_not_counted_and_has_its_reason() {
         let survey = survey("LFo", |status| {
             copy(status, &[1, 2], &[3, 4]);
-            (status.modes.fenced, status.lag_records) = (vec![2], Some(0));
+            let modes = [InKraftMode, FencedInKraftMode, OnZooKeeper, OnZooKeeper];
+            status.modes = (1..).map(NodeId).zip(modes).collect();
+            status.lag_records = Some(0);
         });
-        let roll = RollReport { waiting_for: vec!["broker 2 is not back yet".to_owned()], ..RollReport::default() };
+        let roll =
+            RollReport { cluster_obstacles: vec![RollObstacle::BrokerFenced(NodeId(2))], ..RollReport::default() };
         assert_eq!(
             render_screen(&ClusterSurvey { roll: Some(Ok(roll)), ..survey }, RollDirection::Forward, |id| Some(
                 format!("journalctl --unit zk2kraft-{id}")

@@ -3,8 +3,10 @@
 use std::fmt::Display;
 
 use checks::format_acceptances;
+
 use control_protocol::{FinalizeChecks, GoReport, describe_modes};
 use diagnostics::{Acceptance, Code, Failure};
+use metadata_core::id::NodeId;
 
 use crate::broker_file::find_ignored_edits;
 use crate::port::BrokerState;
@@ -63,30 +65,30 @@ pub fn describe_finalization(checked: &FinalizeChecks) -> Vec<String> {
 }
 
 /// The refusal of a restart during which some partitions could not be written.
-pub fn too_few_replicas(what: &str, reasons: impl IntoIterator<Item = String>) -> Failure {
-    Failure::blocked(what).whys(reasons).next(
+pub fn too_few_replicas(what: &str, reasons: impl IntoIterator<Item: Display>) -> Failure {
+    Failure::blocked(what).whys(reasons.into_iter().map(|it| it.to_string())).next(
         "add a replica with kafka-reassign-partitions, lower min.insync.replicas, or accept the pause, with `--accept TOO_FEW_REPLICAS:TOPIC`",
     )
 }
 
 /// "broker 1", or "brokers 1, 2".
-pub(crate) fn name_brokers<'a>(brokers: impl IntoIterator<Item = &'a i32>) -> String {
+pub(crate) fn name_brokers<'a>(brokers: impl IntoIterator<Item = &'a NodeId>) -> String {
     let all: Vec<_> = brokers.into_iter().map(ToString::to_string).collect();
     format!("{} {}", if all.len() == 1 { "broker" } else { "brokers" }, all.join(", "))
 }
 
 /// The subject of a sentence: "broker 1 is", or "brokers 1, 2 are".
-pub(crate) fn name_brokers_with_verb<'a>(brokers: impl IntoIterator<Item = &'a i32>) -> String {
+pub(crate) fn name_brokers_with_verb<'a>(brokers: impl IntoIterator<Item = &'a NodeId>) -> String {
     let all: Vec<_> = brokers.into_iter().collect();
     format!("{} {}", name_brokers(all.iter().copied()), if all.len() == 1 { "is" } else { "are" })
 }
 
 /// The ways on for a broker that is out of the cluster.
-pub(crate) fn advise_on_absent_broker(id: i32) -> String {
+pub(crate) fn advise_on_absent_broker(id: NodeId) -> String {
     format!("start broker {id}, or read in its log why it stays out; {}", advise_on_retirement(id))
 }
 
-pub(crate) fn advise_on_retirement(id: i32) -> String {
+pub(crate) fn advise_on_retirement(id: NodeId) -> String {
     format!("if it is gone for good, move its replicas to other brokers, and run `zk2kraft retire --broker {id}`")
 }
 
@@ -99,7 +101,7 @@ pub(crate) fn advise_on_replaced_file(
 }
 
 /// Why the migration should not go past a broker that serves in KRaft mode.
-pub(crate) fn find_objection(id: i32, state: &BrokerState) -> Option<Failure> {
+pub(crate) fn find_objection(id: NodeId, state: &BrokerState) -> Option<Failure> {
     let lack = (!state.losses.is_empty()).then(|| {
         Failure::blocked(format!("in KRaft mode broker {id} lacks {}", state.losses.join(", ")))
             .with_code(Acceptance::new(Code::LaunchDiffers, id))

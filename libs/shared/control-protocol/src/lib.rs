@@ -36,7 +36,7 @@ pub use self::message::{
     ChangeReport, ControlRequest, ControlResponse, REQUEST_BYTES_MAX, RequestProgress, SignedRequest, from_line,
     to_line, write_failure_line,
 };
-pub use self::modes::{BrokerModes, describe_modes};
+pub use self::modes::{BrokerModes, RegisteredMode, describe_modes};
 pub use self::quorum::{MemberReport, QuorumReport, SILENT_MS};
 pub use self::rollback::{RollbackOrder, RollbackReport, RollbackStep, describe_kept_topics};
 pub use self::rollback_wording::describe_rollback;

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use diagnostics::{AcceptedFindings, Failure, FailureFields, NextStep};
 use kafka_config::kraft_mode::KafkaRelease;
+use metadata_core::id::NodeId;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -39,7 +40,7 @@ pub enum ControlRequest {
     /// take the brokers over.
     CheckGo {
         /// The brokers that `takeover` would leave out.
-        without: BTreeSet<i32>,
+        without: BTreeSet<NodeId>,
     },
     /// Which brokers may be restarted into KRaft mode now. Answered at once.
     Roll(RollQuestion),
@@ -55,7 +56,7 @@ pub enum ControlRequest {
     /// Keep other operators out while a broker is restarted before the takeover.
     ReserveRestart {
         /// The broker's id.
-        broker: i32,
+        broker: NodeId,
         /// Who restarts it.
         by: String,
         /// For how long, unless the permit is renewed.
@@ -74,7 +75,7 @@ pub enum ControlRequest {
     /// Forget a broker that is gone for good.
     RetireBroker {
         /// The broker's id.
-        broker: i32,
+        broker: NodeId,
     },
     /// This operator's restarts are over, or won't happen after all.
     ReturnPermits {
@@ -84,7 +85,7 @@ pub enum ControlRequest {
     /// What is known of a broker that is about to be restarted. The answer may contain passwords.
     BeforeRestart {
         /// The broker's id.
-        broker: i32,
+        broker: NodeId,
     },
     /// Make a change.
     #[cfg(feature = "test-requests")]
@@ -103,14 +104,14 @@ pub enum ControlRequest {
     /// Add a voter to the quorum.
     AddVoter {
         /// The id of the new voter.
-        id: i32,
+        id: NodeId,
         /// The address that it listens on, `host:port`.
         address: String,
     },
     /// Remove a member of the quorum.
     RemoveVoter {
         /// The id of the member.
-        id: i32,
+        id: NodeId,
     },
     /// Finalize the migration.
     Finalize {

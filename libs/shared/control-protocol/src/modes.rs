@@ -1,59 +1,140 @@
 //! How many brokers were restarted into KRaft mode, at a cost that does not grow with the number of partitions.
 
+use std::collections::BTreeMap;
+
 use diagnostics::ids;
+use metadata_core::id::NodeId;
 use metadata_core::image::MetadataImage;
 use serde::{Deserialize, Serialize};
 
 /// The brokers, by the mode in which they were last started. One that is known only by its replicas is down, and still
 /// to be restarted.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct BrokerModes {
-    /// Brokers that were started in KRaft mode.
-    pub in_kraft_mode: Vec<i32>,
-    /// Brokers that are still to be restarted.
-    pub remaining: Vec<i32>,
-    /// Brokers of both kinds that are down, or still starting.
-    pub fenced: Vec<i32>,
+#[serde(from = "ModeLists", into = "ModeLists")]
+pub struct BrokerModes(BTreeMap<NodeId, RegisteredMode>);
+
+/// How the log has a broker. One that is fenced is down, or still starting.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RegisteredMode {
+    /// It serves in ZooKeeper mode.
+    OnZooKeeper,
+    /// It is still to be restarted, and fenced.
+    FencedOnZooKeeper,
+    /// It serves in KRaft mode.
+    InKraftMode,
+    /// It was started in KRaft mode, and is fenced.
+    FencedInKraftMode,
+}
+
+impl RegisteredMode {
+    fn new(is_migrated: bool, is_fenced: bool) -> Self {
+        match (is_migrated, is_fenced) {
+            (false, false) => Self::OnZooKeeper,
+            (false, true) => Self::FencedOnZooKeeper,
+            (true, false) => Self::InKraftMode,
+            (true, true) => Self::FencedInKraftMode,
+        }
+    }
+
+    /// Whether it was started in KRaft mode.
+    pub fn is_migrated(self) -> bool {
+        matches!(self, Self::InKraftMode | Self::FencedInKraftMode)
+    }
+
+    /// Whether it is still to be restarted.
+    pub fn is_remaining(self) -> bool {
+        !self.is_migrated()
+    }
+
+    /// Whether it is down, or still starting.
+    pub fn is_fenced(self) -> bool {
+        matches!(self, Self::FencedOnZooKeeper | Self::FencedInKraftMode)
+    }
 }
 
 impl BrokerModes {
     /// The brokers of an image.
     pub fn of(image: &MetadataImage) -> Self {
-        let mut modes = Self::default();
+        let mut modes = BTreeMap::new();
+        for id in image.topics().tally().brokers() {
+            modes.insert(id, RegisteredMode::FencedOnZooKeeper);
+        }
         for (id, broker) in image.cluster().brokers() {
-            let alike = if broker.is_migrating_zk_broker { &mut modes.remaining } else { &mut modes.in_kraft_mode };
-            alike.push(id.0);
-            modes.fenced.extend(broker.fenced.then_some(id.0));
+            modes.insert(id, RegisteredMode::new(!broker.is_migrating_zk_broker, broker.fenced));
         }
-        for id in image.topics().tally().brokers().filter(|id| image.cluster().broker(*id).is_none()) {
-            modes.remaining.push(id.0);
-            modes.fenced.push(id.0);
-        }
-        modes.remaining.sort_unstable();
-        modes.fenced.sort_unstable();
-        modes
+        Self(modes)
+    }
+
+    /// The mode of a broker; `None` if it is neither registered nor has replicas.
+    pub fn get(&self, id: NodeId) -> Option<RegisteredMode> {
+        self.0.get(&id).copied()
+    }
+
+    /// The brokers in such a mode, in the order of their ids.
+    pub fn list(&self, is_meant: impl Fn(RegisteredMode) -> bool) -> Vec<NodeId> {
+        self.0.iter().filter(|(_, mode)| is_meant(**mode)).map(|(id, _)| *id).collect()
     }
 
     /// Whether every broker runs in KRaft mode. One that was stopped for its restart does not, and there must be one.
     pub fn are_all_back(&self) -> bool {
-        !self.in_kraft_mode.is_empty() && self.remaining.is_empty() && self.fenced.is_empty()
+        !self.0.is_empty() && self.0.values().all(|mode| *mode == RegisteredMode::InKraftMode)
+    }
+}
+
+impl FromIterator<(NodeId, RegisteredMode)> for BrokerModes {
+    fn from_iter<I: IntoIterator<Item = (NodeId, RegisteredMode)>>(brokers: I) -> Self {
+        Self(brokers.into_iter().collect())
     }
 }
 
 /// For example "1 of 3 brokers in KRaft mode; still to be restarted: 1, 2"; `None` if no broker is registered.
 pub fn describe_modes(modes: &BrokerModes) -> Option<String> {
-    let (done, all) = (modes.in_kraft_mode.len(), modes.in_kraft_mode.len() + modes.remaining.len());
-    let lists = [("still to be restarted", &modes.remaining), ("down or starting", &modes.fenced)];
-    let lists = lists.into_iter().filter(|(_, brokers)| !brokers.is_empty());
-    let lists: String = lists.map(|(what, brokers)| format!("; {what}: {}", ids(brokers.iter().copied()))).collect();
-    (all > 0).then(|| format!("{done} of {all} brokers in KRaft mode{lists}"))
+    if modes.0.is_empty() {
+        return None;
+    }
+    let ModeLists { in_kraft_mode, remaining, fenced } = modes.clone().into();
+    let mut line = format!("{} of {} brokers in KRaft mode", in_kraft_mode.len(), modes.0.len());
+    for (what, brokers) in [("still to be restarted", remaining), ("down or starting", fenced)] {
+        if !brokers.is_empty() {
+            line += &format!("; {what}: {}", ids(brokers.iter().map(|id| id.0)));
+        }
+    }
+    Some(line)
+}
+
+/// The form that `status --json` documents.
+#[derive(Serialize, Deserialize)]
+struct ModeLists {
+    in_kraft_mode: Vec<NodeId>,
+    remaining: Vec<NodeId>,
+    fenced: Vec<NodeId>,
+}
+
+impl From<BrokerModes> for ModeLists {
+    fn from(modes: BrokerModes) -> Self {
+        Self {
+            in_kraft_mode: modes.list(RegisteredMode::is_migrated),
+            remaining: modes.list(RegisteredMode::is_remaining),
+            fenced: modes.list(RegisteredMode::is_fenced),
+        }
+    }
+}
+
+impl From<ModeLists> for BrokerModes {
+    fn from(lists: ModeLists) -> Self {
+        let with_mode =
+            |id: &NodeId| (*id, RegisteredMode::new(lists.in_kraft_mode.contains(id), lists.fenced.contains(id)));
+        lists.in_kraft_mode.iter().chain(&lists.remaining).map(with_mode).collect()
+    }
 }
 
 #[cfg(test)]
 mod tests {
-    use metadata_core::id::{NodeId, Position, TimestampMs, TopicId};
+    use metadata_core::id::{Position, TimestampMs, TopicId};
     use metadata_core::image::MetadataDelta;
     use metadata_core::record::{MetadataRecord, PartitionRecord, RegisterBrokerRecord, TopicRecord};
+
+    use serde_json::json;
 
     use super::*;
 
@@ -93,9 +174,12 @@ mod tests {
     #[test]
     fn a_broker_that_died_after_its_restart_is_not_hidden_among_those_that_are_done() {
         let modes = modes_of(vec![broker(10, true, false), broker(2, true, false), broker(1, false, true)], &[]);
-        assert_eq!(modes, BrokerModes { in_kraft_mode: vec![1], remaining: vec![2, 10], fenced: vec![1] });
+        let json = json!({"in_kraft_mode": [1], "remaining": [2, 10], "fenced": [1]});
+        assert_eq!(serde_json::to_value(&modes).unwrap(), json);
+        assert_eq!(serde_json::from_value::<BrokerModes>(json).unwrap(), modes);
         let all_back = |remaining: &[i32], fenced: &[i32]| {
-            BrokerModes { in_kraft_mode: vec![1], remaining: remaining.into(), fenced: fenced.into() }.are_all_back()
+            let json = json!({"in_kraft_mode": [1], "remaining": remaining, "fenced": fenced});
+            serde_json::from_value::<BrokerModes>(json).unwrap().are_all_back()
         };
         assert_eq!([all_back(&[], &[]), all_back(&[2], &[2]), all_back(&[], &[1])], [true, false, false]);
     }

@@ -3,12 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use diagnostics::NextStep;
+use metadata_core::id::NodeId;
 use metadata_core::record::ZkMigrationState;
 use metadata_core::store::{SyncReport, UnrepresentableEntity};
 use migration::DriverState;
 use serde::{Deserialize, Serialize};
 
-use crate::roll::RollDirection;
+use crate::roll::{RollDirection, RollObstacle};
 use crate::{BrokerModes, QuorumReport, state_names};
 
 /// How many warnings of a copy or a sync a report lists; all are counted.
@@ -374,9 +375,9 @@ pub struct ServedReport {
 }
 
 impl ServedReport {
-    /// What the broker has not shown yet, as sentences.
-    pub fn sentences(&self) -> impl Iterator<Item = String> {
-        self.lacks.iter().map(|lack| format!("broker {} {lack}", self.id))
+    /// What the broker has not shown yet.
+    pub fn list_obstacles(&self) -> impl Iterator<Item = RollObstacle> {
+        self.lacks.iter().map(|lack| RollObstacle::BrokerUnserved { broker: NodeId(self.id), lack: lack.clone() })
     }
 }
 

@@ -17,7 +17,7 @@ pub struct GoOrder {
     /// For a trial: how many seconds after every broker has shown it the role goes back.
     pub trial_seconds: Option<u64>,
     /// Brokers that need not show anything, and may be down or unreachable.
-    pub without: BTreeSet<i32>,
+    pub without: BTreeSet<NodeId>,
 }
 
 impl Default for GoOrder {
@@ -28,11 +28,6 @@ impl Default for GoOrder {
 }
 
 impl GoOrder {
-    /// The brokers of [`Self::without`].
-    pub fn left_out(&self) -> BTreeSet<NodeId> {
-        self.without.iter().copied().map(NodeId).collect()
-    }
-
     /// [`Self::within_seconds`] as a duration.
     pub fn within(&self) -> Duration {
         Duration::from_secs(self.within_seconds)

@@ -1,6 +1,6 @@
 //! The codes of findings.
 
-use serde::{Serialize, Serializer};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 /// What a finding means for the migration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -339,6 +339,14 @@ impl Code {
         (Self::BrokerLeftBehind, "BROKER"),
         (Self::BrokerNotAsked, "BROKER"),
     ];
+}
+
+impl<'de> Deserialize<'de> for Code {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let name = String::deserialize(deserializer)?;
+        let code = Self::ALL.iter().find(|code| code.name() == name);
+        code.copied().ok_or_else(|| serde::de::Error::custom(format!("there is no code {name}")))
+    }
 }
 
 impl Serialize for Code {

@@ -130,7 +130,7 @@ impl SimOperator<'_> {
                     .iter()
                     .take(2)
                     .filter(|(_, it)| it.has_replicas)
-                    .map(|(id, _)| *id)
+                    .map(|(id, _)| NodeId(*id))
                     .collect()
             }
             TypedCommand::RollbackDespiteBrokers => {

@@ -1,8 +1,10 @@
 //! ZooKeeper.
 
 use async_trait::async_trait;
-use diagnostics::Failure;
-use rollout::port::{CheckVerdict, ClusterInspector, ZooKeeperHealth, ZooKeeperState};
+use control_protocol::roll::{FindingSummary, ReplicaSync};
+use diagnostics::{Code, Failure};
+use metadata_core::id::NodeId;
+use rollout::port::{BrokerHealth, CheckVerdict, ClusterInspector, HealthObstacle, ZooKeeperHealth, ZooKeeperState};
 
 use super::SimPorts;
 use crate::world::{LogPhase, SimWorld};
@@ -26,8 +28,8 @@ impl ClusterInspector for SimPorts<'_> {
             let (has_migration, registered) = (world.quorum.phase != LogPhase::Waiting, world.list_in_zookeeper());
             Ok(ZooKeeperState {
                 has_migration,
-                controller: registered.first().copied().filter(|_| !has_migration),
-                registered,
+                controller: registered.first().copied().map(NodeId).filter(|_| !has_migration),
+                registered: registered.into_iter().map(NodeId).collect(),
             })
         })
         .await
@@ -35,19 +37,30 @@ impl ClusterInspector for SimPorts<'_> {
 
     async fn read_health(&self) -> Result<ZooKeeperHealth, Failure> {
         self.call("read_health", |world| {
-            let serving = world.brokers.iter().filter(|(_, it)| it.is_serving());
-            Ok(ZooKeeperHealth {
-                registered: world.list_in_zookeeper(),
-                answering: serving.map(|(id, _)| *id).collect(),
-                obstacles: world.describe_absent(),
-                out_of_sync: world
-                    .brokers
-                    .iter()
-                    .filter(|(_, it)| it.has_replicas && it.process.is_none())
-                    .map(|(id, _)| *id)
-                    .collect(),
-                too_few_replicas: Vec::new(),
-            })
+            let registered = world.list_in_zookeeper();
+            let mut health = ZooKeeperHealth::default();
+            for (id, broker) in &world.brokers {
+                let is_down = broker.has_replicas && broker.process.is_none();
+                if registered.contains(id) {
+                    let state = if broker.is_serving() {
+                        BrokerHealth::Answering(ReplicaSync::InSync)
+                    } else {
+                        BrokerHealth::Silent
+                    };
+                    health.brokers.insert(NodeId(*id), state);
+                } else if is_down {
+                    health.brokers.insert(NodeId(*id), BrokerHealth::Absent);
+                }
+                if broker.has_replicas && !broker.is_in_sync() {
+                    health.obstacles.push(HealthObstacle::Finding(FindingSummary {
+                        code: Code::BrokerAbsent,
+                        subjects: format!("broker {id}"),
+                        cause: "it is absent".to_owned(),
+                        remedy: "start it".to_owned(),
+                    }));
+                }
+            }
+            Ok(health)
         })
         .await
     }

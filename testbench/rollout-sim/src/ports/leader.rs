@@ -95,12 +95,8 @@ impl ActiveController for SimPorts<'_> {
     async fn reserve_restart(&self, id: NodeId, holder: &str, valid_for: Duration) -> Result<(), Failure> {
         self.call("reserve_restart", |world| {
             let image = world.reach_leader()?;
-            let request = PermitRequest {
-                holder,
-                brokers: &[id.0],
-                direction: RollDirection::Forward,
-                valid_for: Some(valid_for),
-            };
+            let request =
+                PermitRequest { holder, brokers: &[id], direction: RollDirection::Forward, valid_for: Some(valid_for) };
             world
                 .quorum
                 .ledger

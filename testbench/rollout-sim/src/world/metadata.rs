@@ -1,6 +1,6 @@
 //! What our controllers would report of the world. The image is made up; the rules that read it are the real ones.
 
-use control_protocol::roll::{RollDirection, RollQuestion, RollReport};
+use control_protocol::roll::{BrokerPlace, DualWriteState, RollDirection, RollObstacle, RollQuestion, RollReport};
 use control_protocol::{BrokerModes, MemberReport, QuorumReport, StatusReport};
 use diagnostics::Failure;
 use metadata_core::id::{BrokerEpoch, NodeId, PartitionId, Position, TimestampMs, TopicId};
@@ -77,19 +77,25 @@ impl SimWorld {
     }
 
     pub(crate) fn assess_roll(&self, image: &MetadataImage, question: &RollQuestion) -> Result<RollReport, Failure> {
-        let obstacle = (self.quorum.phase == LogPhase::Waiting).then(|| "dual-write is not running".to_owned());
-        if let Some(obstacle) = obstacle.as_ref().filter(|_| question.direction == RollDirection::Forward) {
-            return Err(fail_fixably(obstacle));
+        let is_waiting = self.quorum.phase == LogPhase::Waiting;
+        if is_waiting && question.direction == RollDirection::Forward {
+            return Err(fail_fixably(&RollObstacle::DualWriteStopped.to_string()));
         }
-        let report = report_roll(image, self.list_in_zookeeper().into_iter().map(NodeId), question);
-        let is_refusing = |id: &i32| !self.brokers[id].is_off && self.brokers[id].process.is_none();
-        Ok(RollReport {
-            direction: self.quorum.ledger.direction(),
-            permitted: self.quorum.ledger.holders(),
-            down: report.away.iter().copied().filter(is_refusing).collect(),
-            controller_obstacles: obstacle.into_iter().collect(),
-            ..report
-        })
+        let mut report = report_roll(image, self.list_in_zookeeper().into_iter().map(NodeId), question);
+        report.direction = self.quorum.ledger.direction();
+        if is_waiting {
+            report.dual_write = DualWriteState::Stopped { reasons: Vec::new() };
+        }
+        for id in report.list(BrokerPlace::is_away) {
+            let broker = &self.brokers[&id.0];
+            if !broker.is_off && broker.process.is_none() {
+                report.broker_mut(id).place = BrokerPlace::Down;
+            }
+        }
+        for (id, holder) in self.quorum.ledger.holders() {
+            report.broker_mut(id).permit_holder = Some(holder);
+        }
+        Ok(report)
     }
 
     pub(crate) fn report_status(&self, id: i32) -> Result<StatusReport, Failure> {

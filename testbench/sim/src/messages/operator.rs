@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use control_protocol::roll::RollQuestion;
+use control_protocol::roll::{MessageState, RollQuestion};
 use controller::{Controller, GoOrder, RollbackOrder};
 use diagnostics::{Acceptance, Code, Failure};
 use metadata_core::id::NodeId;
@@ -143,7 +143,7 @@ impl SimOperator {
             let order = GoOrder {
                 within_seconds: 30,
                 trial_seconds: (self.goal == OperatorGoal::Trial).then_some(15),
-                without,
+                without: without.into_iter().map(NodeId).collect(),
             };
             if self.ask("takeover", async |it| it.take_over(order).await).await.is_some() {
                 self.cluster.lock().note("go has succeeded");
@@ -164,8 +164,9 @@ impl SimOperator {
             RollQuestion { accepted: codes.map(|code| Acceptance::new(code, '*')).collect(), ..RollQuestion::default() }
         };
         let question = accepting(self.cluster.lock().judge.has_excused);
-        let unmeasured = self.ask("next", async |it| it.assess_roll(&question).await).await.map(|it| it.unmeasured);
-        let is_unmeasured = unmeasured.is_some_and(|it| !it.is_empty());
+        let roll = self.ask("next", async |it| it.assess_roll(&question).await).await;
+        let is_unmeasured =
+            roll.is_some_and(|it| it.brokers.values().any(|it| it.messages == MessageState::Unmeasured));
         let question = accepting(is_unmeasured);
         if is_unmeasured {
             self.ask("next", async |it| it.assess_roll(&question).await).await;
@@ -184,7 +185,7 @@ impl SimOperator {
                 return false;
             }
             let Some(id) = draw_one(&mut self.random, &remaining) else { return true };
-            let question = RollQuestion { among: [id].into(), ..self.accept_excused_loss().await };
+            let question = RollQuestion { among: [NodeId(id)].into(), ..self.accept_excused_loss().await };
             let permit = async |it: &Controller| {
                 it.prepare_restart(NodeId(id)).await?;
                 it.allow_restart(question, "the operator", None).await

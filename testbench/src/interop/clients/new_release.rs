@@ -16,6 +16,7 @@ use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsRe
 use kafka_protocol::messages::{
     CreateTopicsRequest, DeleteTopicsRequest, DescribeConfigsRequest, IncrementalAlterConfigsRequest,
 };
+use metadata_core::id::NodeId;
 use metadata_core::image::ConfigResourceType;
 use serde_json::Value;
 use testbed::kafka::{check_code, topic_name};
@@ -182,7 +183,7 @@ async fn check_new_leader(cluster: &TestCluster<'_>) -> Result<(), Failure> {
         Err("no controller has named the setting")
     };
     let question = RollQuestion {
-        among: [1].into(),
+        among: [NodeId(1)].into(),
         accepted: "TOO_FEW_REPLICAS:*".parse().map_err(Failure::from_error)?,
         ..RollQuestion::default()
     };

@@ -137,7 +137,7 @@ async fn the_next_leader_knows_the_direction_and_the_open_permits() {
     let mut trio = Trio::dual_writing(438).await;
     let (first, by, (reporter, _reports)) =
         (trio.leader().await, "one@ops (process 7)".to_owned(), ProgressReporter::new());
-    let permit = ControlRequest::ReserveRestart { broker: 77, by: by.clone(), valid_for: Duration::MAX };
+    let permit = ControlRequest::ReserveRestart { broker: NodeId(77), by: by.clone(), valid_for: Duration::MAX };
     trio.of(first).handle(permit, &reporter).await.unwrap();
     trio.of(first).set_direction(RollDirection::Back).await.unwrap();
     trio.stop(first).await;

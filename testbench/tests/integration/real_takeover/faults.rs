@@ -17,6 +17,7 @@ use kafka_protocol::messages::ApiKey::{
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::messages::{CreateTopicsRequest, DeleteTopicsRequest, TopicName};
 use kafka_protocol::protocol::StrBytes;
+use metadata_core::id::NodeId;
 use parking_lot::Mutex;
 use serde_json::json;
 use stand_ins::stand_in::FaultBehaviour::{Feigned, Ignored, Refused};
@@ -230,7 +231,8 @@ async fn a_broker_that_is_left_out_by_name_need_not_do_its_part() {
     let old = OldCluster::start(4, 0).await;
     old.brokers.set_fault(FAULTY, Some(FaultTrigger { request: AlterPartition, how: Ignored }));
     let _controller = old.controller().await;
-    let report = old.cluster.take_over(GoOrder { without: [FAULTY].into(), ..GoOrder::default() }).await.unwrap();
+    let report =
+        old.cluster.take_over(GoOrder { without: [NodeId(FAULTY)].into(), ..GoOrder::default() }).await.unwrap();
     assert_eq!((report.brokers, report.left_out), (vec![1, 3], vec![FAULTY]));
     assert_ne!(old.brokers.asks_at(FAULTY, AllocateProducerIds).as_ref(), Some(&old.controller_at), "it is left alone");
 }
@@ -246,12 +248,12 @@ async fn a_broker_that_is_down_blocks_go_unless_it_is_named_and_is_then_not_star
         .await;
     assert_blocked(&old.cluster.check_takeover().await, "is not in /brokers/ids");
 
-    old.cluster.request::<GoReport>(ControlRequest::CheckGo { without: [FAULTY].into() }).await.unwrap();
-    old.cluster.take_over(GoOrder { without: [FAULTY].into(), ..GoOrder::default() }).await.unwrap();
+    old.cluster.request::<GoReport>(ControlRequest::CheckGo { without: [NodeId(FAULTY)].into() }).await.unwrap();
+    old.cluster.take_over(GoOrder { without: [NodeId(FAULTY)].into(), ..GoOrder::default() }).await.unwrap();
     controller.kill().await;
     let _next_leader = old.controller_that(|status| status["driver_state"] == "DUAL_WRITE").await;
     let accepted = "TOO_FEW_REPLICAS:*".parse().unwrap();
-    let question = RollQuestion { among: [FAULTY].into(), accepted, ..RollQuestion::default() };
+    let question = RollQuestion { among: [NodeId(FAULTY)].into(), accepted, ..RollQuestion::default() };
     let permit = ControlRequest::AllowRestart { question, by: "a".to_owned(), valid_for: None };
     assert_blocked(&old.cluster.request::<()>(permit).await, "were never compared");
 }

@@ -82,7 +82,7 @@ impl OldCluster {
     }
 
     pub(crate) async fn until_restart_is_due(&self) {
-        until("a broker may be restarted", async || !self.assess_roll().await.ready.is_empty()).await;
+        until("a broker may be restarted", async || !self.assess_roll().await.list_ready().is_empty()).await;
     }
 
     /// Waits until one of the brokers is ZooKeeper's controller and all others know it, and nothing of ours is left

@@ -26,7 +26,7 @@ async fn a_dry_run_restarts_no_broker_and_a_failed_restart_does_not_hold_up_the_
     assert!(failed.code == Some(1) && failed.object["reasons"].to_string().contains("has ended with 7"), "{failed:#?}");
     assert_eq!(machines.read_stopped(), "1\n");
     let roll = old.assess_roll().await;
-    assert!(roll.permitted.is_empty(), "{roll:#?}");
+    assert!(roll.list_permits().is_empty(), "{roll:#?}");
 }
 
 /// `script`, of util-linux, gives the program a terminal.

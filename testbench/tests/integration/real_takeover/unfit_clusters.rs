@@ -6,7 +6,7 @@ use std::fs;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 
-use control_protocol::roll::RollQuestion;
+use control_protocol::roll::{RollObstacle, RollQuestion};
 use controller::control::ControlServer;
 use controller::{Controller, ControllerOptions, GoOrder};
 use data_directory::data_dir::DataDir;
@@ -16,6 +16,7 @@ use kafka_config::Properties;
 use kafka_config::controller_config::ControllerConfig;
 use kafka_protocol::messages::ApiKey;
 use local_process::free_port;
+use metadata_core::id::NodeId;
 use stand_ins::stand_in::{FaultBehaviour, FaultTrigger};
 use zk_session::{ZkAcl, ZkAclEntry, ZkOp, ZkPermissions};
 
@@ -336,12 +337,15 @@ impl<'a> ClusterUnderTest<'a> {
         controller.take_over(GoOrder::default()).await.unwrap();
         self.old.brokers.keep_up();
         let question = RollQuestion {
-            among: [1].into(),
+            among: [NodeId(1)].into(),
             accepted: "TOO_FEW_REPLICAS:*".parse().unwrap(),
             ..RollQuestion::default()
         };
         until("only a blocker can hold a restart back", async || {
-            controller.assess_roll(&question).await.is_ok_and(|it| it.waiting_for == it.start_blockers)
+            controller
+                .assess_roll(&question)
+                .await
+                .is_ok_and(|it| it.list_obstacles().iter().all(|it| matches!(it, RollObstacle::StartBlocked(_))))
         })
         .await;
         let mut open = Vec::new();

@@ -5,7 +5,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use control_protocol::{ControlRequest, RollbackOrder};
 use diagnostics::Failure;
-use metadata_core::id::NodeId;
+
 use serde::Serialize;
 use serde_json::Value;
 
@@ -35,8 +35,8 @@ impl ControlHandler for Controller {
             ControlRequest::RenewPermits { by } => to_value(self.renew_permits(&by).await?),
             ControlRequest::ReturnPermits { by } => to_value(self.return_permits(&by).await?),
             ControlRequest::SetDirection { direction } => to_value(self.set_direction(direction).await?),
-            ControlRequest::RetireBroker { broker } => to_value(self.retire_broker(NodeId(broker)).await?),
-            ControlRequest::BeforeRestart { broker } => to_value(self.prepare_restart(NodeId(broker)).await?),
+            ControlRequest::RetireBroker { broker } => to_value(self.retire_broker(broker).await?),
+            ControlRequest::BeforeRestart { broker } => to_value(self.prepare_restart(broker).await?),
             #[cfg(feature = "test-requests")]
             ControlRequest::Change { change } => {
                 // The error of the decoder is left out, because it may quote a secret.
@@ -51,8 +51,8 @@ impl ControlHandler for Controller {
                     self.interceptor.as_ref().and_then(|it| it.make_random_changes(&entrance, count, seed, reporter));
                 to_value(making.ok_or_else(|| Failure::usage("this program makes no random changes"))?.await?)
             }
-            ControlRequest::AddVoter { id, address } => to_value(self.add_voter(NodeId(id), &address).await?),
-            ControlRequest::RemoveVoter { id } => to_value(self.remove_voter(NodeId(id)).await?),
+            ControlRequest::AddVoter { id, address } => to_value(self.add_voter(id, &address).await?),
+            ControlRequest::RemoveVoter { id } => to_value(self.remove_voter(id).await?),
             ControlRequest::Finalize { accepted } => to_value(self.finalize(&accepted).await?),
             ControlRequest::HandOver { release, dry_run, accepted } => {
                 let options = control_protocol::HandOverOptions { dry_run, accepted };

@@ -5,12 +5,15 @@ use std::time::Duration;
 
 use checks::{Finding, group_findings, refuse};
 use control_protocol::explain_store_error;
-use control_protocol::roll::{RestartBaseline, RollDirection, RollQuestion, RollReport};
+use control_protocol::roll::{
+    BrokerPlace, DualWriteState, FindingSummary, RestartBaseline, RollBroker, RollDirection, RollObstacle,
+    RollQuestion, RollReport,
+};
 use data_directory::hand_over::KAFKA_PROPERTIES;
 use diagnostics::{Failure, OperatorAction, run_blocking};
 use metadata_core::brokers::{BrokerIds as _, BrokerPresence};
 use metadata_core::id::NodeId;
-use metadata_core::message_code::MessageCode;
+
 use metadata_core::record::ZkMigrationState;
 use migration::DriverState;
 use restart_control::roll::{PermitRequest, add_uncompared, check_request, check_retirement, report_roll_leaving_out};
@@ -45,7 +48,7 @@ impl Controller {
             status.state == DriverState::DualWrite || image.zk_migration_state() == ZkMigrationState::PostMigration;
         if is_forward && !self.is_proved() {
             return Err(not_yet("the brokers have not shown that they work with the new controllers")
-                .whys(self.describe_unserved_brokers(&left_out))
+                .whys(self.list_unserved_brokers(&left_out).iter().map(ToString::to_string))
                 .next_by(OperatorAction::TakeOver, "wait until they have, or have their own controller back"));
         }
         if is_forward && !is_running {
@@ -53,52 +56,68 @@ impl Controller {
                 .whys(reasons_of(&status))
                 .next_by(OperatorAction::ShowStatus, "see what the migration waits for"));
         }
-        let uncompared = StoredOrder::uncompared_brokers(&*self.log);
-        let unheard = self.handle.unheard_brokers(&image, present);
         let alive = present.unwrap_or(&status.brokers).keys().copied();
-        let report = report_roll_leaving_out(&image, alive, question, &left_out);
-        let mut report = add_uncompared(report, &image, &uncompared)
-            .with_wait_reasons(self.describe_unserved_brokers(&left_out))
-            .with_wait_reasons(
-                unheard
-                    .iter()
-                    .map(|id| {
-                        format!("broker {id} may have been restarted: this controller waits for its next heartbeat")
-                    })
-                    .collect(),
-            );
-        report.waiting_codes.extend(unheard.iter().map(|id| MessageCode::RestartUnseen.about(id)));
-        let turned_away = self.service().map(|service| service.refused_registrations()).unwrap_or_default();
-        let turned_away =
-            turned_away.iter().filter(|(id, _)| report.known().contains(&id.0) && !report.serving.contains(&id.0));
-        let (reasons, codes): (Vec<_>, Vec<_>) =
-            turned_away.map(|(id, refusal)| (format!("broker {id} {refusal}"), refusal.code().about(id))).unzip();
-        report.waiting_codes.extend(codes);
-        let start_blockers = self.describe_restart_blockers();
-        report = report.with_wait_reasons(reasons).with_wait_reasons(start_blockers.clone());
-        report.start_blockers = start_blockers;
+        let mut report = report_roll_leaving_out(&image, alive, question, &left_out);
+        add_uncompared(&mut report, &image, &StoredOrder::uncompared_brokers(&*self.log));
+        report.cluster_obstacles.extend(self.list_unserved_brokers(&left_out));
+        let unheard = self.handle.unheard_brokers(&image, present);
+        report.cluster_obstacles.extend(unheard.into_iter().map(RollObstacle::RestartUnseen));
+        self.add_refused_registrations(&mut report);
+        report.cluster_obstacles.extend(self.list_restart_blockers());
         if !is_running {
-            report.controller_obstacles =
-                ["dual-write is not running".to_owned()].into_iter().chain(reasons_of(&status)).collect();
+            report.dual_write = DualWriteState::Stopped { reasons: reasons_of(&status) };
         }
         let ledger = self.ledger.read()?;
-        (report.direction, report.permitted) = (ledger.direction(), ledger.holders());
+        report.direction = ledger.direction();
+        for (id, holder) in ledger.holders() {
+            report.broker_mut(id).permit_holder = Some(holder);
+        }
+
         let Some(RollObservers { restarts, leadership, clients }) = &self.observers else { return Ok(report) };
-        report.down = report.away.iter().copied().filter(|id| restarts.is_down(NodeId(*id))).collect();
+        for (id, broker) in &mut report.brokers {
+            if broker.place == BrokerPlace::Away && restarts.is_down(*id) {
+                broker.place = BrokerPlace::Down;
+            }
+        }
         restarts.accept(&image, &question.accepted).await;
-        report = restarts.check_listeners(&image).await.add_to(report);
-        report = restarts.compare_end_offsets(&image).await.add_to(report);
-        let due = leadership.list_due_brokers().into_iter().filter(|id| !report.worse_at.contains(&id.0));
-        let returns = due.map(|id| format!("broker {id} is getting its partitions back")).collect();
-        Ok(RollReport { clients: clients.judge(&question.accepted), ..report.with_wait_reasons(returns) })
+        restarts.check_listeners(&image, &mut report).await;
+        restarts.compare_end_offsets(&image, &mut report).await;
+        for id in leadership.list_due_brokers() {
+            if !report.brokers.get(&id).is_some_and(RollBroker::has_worse_listener) {
+                report.cluster_obstacles.push(RollObstacle::LeadershipReturning(id));
+            }
+        }
+        report.clients = clients.judge(&question.accepted);
+        Ok(report)
     }
 
-    /// What keeps brokers from starting in KRaft mode, one line each.
-    pub(super) fn describe_restart_blockers(&self) -> Vec<String> {
-        group_findings(&self.find_restart_blockers())
-            .iter()
-            .map(|it| format!("{}: {}: {}", it.describe_subjects(), it.cause, it.remedy))
-            .collect()
+    /// Adds the brokers of the cluster that this controller keeps out.
+    fn add_refused_registrations(&self, report: &mut RollReport) {
+        let Some(service) = self.service() else { return };
+        for (broker, refusal) in service.refused_registrations() {
+            let place = report.place_of(broker);
+            if place.is_known() && !place.is_serving() {
+                report.cluster_obstacles.push(RollObstacle::RegistrationRefused {
+                    broker,
+                    code: refusal.code(),
+                    reason: refusal.to_string(),
+                });
+            }
+        }
+    }
+
+    /// What keeps brokers from starting in KRaft mode, an obstacle for each cause.
+    pub(super) fn list_restart_blockers(&self) -> Vec<RollObstacle> {
+        let mut obstacles = Vec::new();
+        for group in group_findings(&self.find_restart_blockers()) {
+            obstacles.push(RollObstacle::StartBlocked(FindingSummary {
+                code: group.code,
+                subjects: group.describe_subjects(),
+                cause: group.cause.to_owned(),
+                remedy: group.remedy.to_owned(),
+            }));
+        }
+        obstacles
     }
 
     fn find_restart_blockers(&self) -> Vec<Finding> {
@@ -180,7 +199,7 @@ impl Controller {
 
     /// Grants a permit for a restart before the takeover. It only keeps other operators out, because the log does not know yet
     /// whether the cluster can spare the broker.
-    pub(super) async fn reserve_restart(&self, broker: i32, by: &str, valid_for: Duration) -> Result<(), Failure> {
+    pub(super) async fn reserve_restart(&self, broker: NodeId, by: &str, valid_for: Duration) -> Result<(), Failure> {
         wait_until_active(&*self.log).await?;
         let request = PermitRequest {
             holder: by,

@@ -4,13 +4,14 @@ use std::collections::BTreeSet;
 use std::time::{Duration, SystemTime};
 
 use broker_registry::ClaimReadiness;
+use control_protocol::roll::RollObstacle;
 use control_protocol::{
     BrokerModes, BrokerReport, ClaimReport, ControllerReport, GateReport, HealthReport, ServedReport, StatusReport,
     SyncedReport, UnreadyReport,
 };
 use data_directory::hand_over::HandOverRecord;
 use diagnostics::{NextStep, OperatorAction, list_mending_steps};
-use metadata_core::id::TimestampMs;
+use metadata_core::id::{NodeId, TimestampMs};
 use metadata_core::leadership::StoreFence;
 use metadata_core::message_code::MessageCode;
 use metadata_core::record::ZkMigrationState;
@@ -184,7 +185,7 @@ impl Controller {
     pub fn health(&self) -> HealthReport {
         let quorum = self.log.quorum();
         let (log_end, sync) = (self.log.image().position(), self.chronicle.spent_in(DriverState::SyncKRaftToZk));
-        let lacks = self.describe_unserved_brokers(&BTreeSet::new());
+        let lacks = Vec::from_iter(self.list_unserved_brokers(&BTreeSet::new()).iter().map(ToString::to_string));
         // The values stay in `status`, because any client can read the health.
         let other_settings = (!self.setting_differences().is_empty())
             .then(|| "the brokers and the controllers don't have the same settings".to_owned());
@@ -229,7 +230,7 @@ impl Controller {
     /// What live brokers in ZooKeeper mode have not shown yet, as sentences, except for those in `without`. Empty if no
     /// such broker can depend on this controller: it serves none, or the migration is not between copy and
     /// finalization.
-    pub(super) fn describe_unserved_brokers(&self, without: &BTreeSet<i32>) -> Vec<String> {
+    pub(super) fn list_unserved_brokers(&self, without: &BTreeSet<NodeId>) -> Vec<RollObstacle> {
         if !self.rules.serves || self.log.image().zk_migration_state() != ZkMigrationState::Migration {
             return Vec::new();
         }
@@ -273,7 +274,7 @@ impl Controller {
         differences.retain(|difference| !warnings.iter().any(|warning| warning.contains(difference)));
         warnings.extend(differences);
         warnings.extend(self.settings_check.iter().flat_map(|it| it.objections()));
-        warnings.extend(self.describe_restart_blockers());
+        warnings.extend(self.list_restart_blockers().iter().map(ToString::to_string));
         if self.log.quorum().leader == Some(self.data_dir.node_id) {
             let blocker = self.handle.deleted_topics().find_creation_blocker();
             warnings.extend(blocker.map(|blocker| format!("no topic can be created: {blocker}")));

@@ -119,7 +119,7 @@ impl Controller {
     ///
     /// # Errors
     /// This controller does not lead, the brokers were already taken over, or something is in the way.
-    pub(crate) async fn check_go(&self, without: &BTreeSet<i32>) -> Result<GoReport, Failure> {
+    pub(crate) async fn check_go(&self, without: &BTreeSet<NodeId>) -> Result<GoReport, Failure> {
         wait_until_active(&*self.log).await?;
         if self.takeover.is_none() {
             return Err(not_taken_over_by_go(self.rules.serves));
@@ -181,13 +181,13 @@ impl Controller {
     }
 
     /// The brokers that the order in the log leaves out.
-    pub(super) fn left_out(&self) -> BTreeSet<i32> {
+    pub(super) fn left_out(&self) -> BTreeSet<NodeId> {
         StoredOrder::of(&*self.log).map(|standing| standing.order.without).unwrap_or_default()
     }
 
-    fn report(&self, without: &BTreeSet<i32>) -> GoReport {
-        let brokers = self.watch().borrow().brokers.keys().map(|id| id.0).filter(|id| !without.contains(id)).collect();
-        let left_out = without.iter().copied().collect();
+    fn report(&self, without: &BTreeSet<NodeId>) -> GoReport {
+        let brokers = self.watch().borrow().brokers.keys().filter(|id| !without.contains(id)).map(|id| id.0).collect();
+        let left_out = without.iter().map(|id| id.0).collect();
         let without_controller = listeners_without_controller(&self.log.image(), &self.relay_listeners);
         let silent_controllers = self.quorum().describe_silent_members();
         GoReport {
@@ -262,12 +262,12 @@ fn is_probing(status: &MigrationStatus) -> bool {
 }
 
 /// What would keep a `takeover` that leaves out `without` from claiming, as sentences.
-fn obstacles(status: &MigrationStatus, without: &BTreeSet<i32>) -> Vec<String> {
+fn obstacles(status: &MigrationStatus, without: &BTreeSet<NodeId>) -> Vec<String> {
     // In this state, a reason that is not a failure shows that this leader has judged the brokers.
     let is_judged =
         status.state == DriverState::WaitForBrokers && status.reason.is_some() && status.blocked_by.is_none();
-    let left_out = without.iter().copied().map(NodeId).collect();
-    match status.assessment.clone().filter(|_| is_judged).map(|brokers| brokers.leaving_out(&left_out).verdict) {
+
+    match status.assessment.clone().filter(|_| is_judged).map(|brokers| brokers.leaving_out(without).verdict) {
         Some(ClaimReadiness::Ready { .. }) => Vec::new(),
         Some(ClaimReadiness::Waiting(brokers)) => brokers.iter().map(ToString::to_string).collect(),
         None if status.reason.is_some() => reasons_of(status),

@@ -13,7 +13,7 @@ use data_directory::hand_over::{HandOverRecord, reopen_log};
 use diagnostics::Failure;
 use kafka_config::OldestRelease;
 use kafka_config::controller_config::keys;
-use metadata_core::id::NodeId;
+
 use metadata_core::metadata_version::MetadataVersionRange;
 use migration::gate::{DivergenceBudget, Gate};
 use migration::propagate::BrokerChannel;
@@ -369,7 +369,7 @@ impl ControllerBuilder {
             left_out: Arc::new(move || {
                 StoredOrder::of(&*ordered).map(|it| it.exempt_from_proof(&ordered.image())).unwrap_or_default()
             }),
-            uncompared: Arc::new(move || StoredOrder::uncompared_brokers(&*compared).into_iter().map(NodeId).collect()),
+            uncompared: Arc::new(move || StoredOrder::uncompared_brokers(&*compared)),
             unreachable: Arc::new(move || {
                 leadership.as_ref().map(|it| it.list_unreachable_brokers()).unwrap_or_default()
             }),

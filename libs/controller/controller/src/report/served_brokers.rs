@@ -7,11 +7,9 @@ use std::time::Duration;
 use broker_service::channel::DeliveryState;
 use broker_service::proof::BrokerEvidence;
 use control_protocol::ServedReport;
+use control_protocol::roll::RollObstacle;
 use metadata_core::id::{NodeId, Offset};
 use tokio::time::Instant;
-
-/// The reason while `/brokers/ids` can't be read.
-pub(crate) const BROKERS_UNKNOWN: &str = "it is unknown which brokers are alive, because ZooKeeper does not answer";
 
 fn report_served_broker(
     id: NodeId,
@@ -42,13 +40,13 @@ pub(crate) fn report_served_brokers(
 }
 
 /// As [`list_lacks`]; it is a lack too if the brokers are unknown.
-pub(crate) fn lacks_if_known(all: Option<&[ServedReport]>, without: &BTreeSet<i32>) -> Vec<String> {
-    all.map_or_else(|| vec![BROKERS_UNKNOWN.to_owned()], |all| list_lacks(all, without))
+pub(crate) fn lacks_if_known(all: Option<&[ServedReport]>, without: &BTreeSet<NodeId>) -> Vec<RollObstacle> {
+    all.map_or_else(|| vec![RollObstacle::BrokersUnknown], |all| list_lacks(all, without))
 }
 
-/// What all brokers have not shown yet, as sentences, except for the brokers in `without`.
-pub(crate) fn list_lacks(all: &[ServedReport], without: &BTreeSet<i32>) -> Vec<String> {
-    all.iter().filter(|broker| !without.contains(&broker.id)).flat_map(ServedReport::sentences).collect()
+/// What all brokers have not shown yet, except for the brokers in `without`.
+pub(crate) fn list_lacks(all: &[ServedReport], without: &BTreeSet<NodeId>) -> Vec<RollObstacle> {
+    all.iter().filter(|broker| !without.contains(&NodeId(broker.id))).flat_map(ServedReport::list_obstacles).collect()
 }
 
 #[cfg(test)]

@@ -318,7 +318,7 @@ impl RollbackKeeper for QuorumKeeper {
     }
 
     fn list_absent_brokers(&self) -> Vec<NodeId> {
-        StoredOrder::uncompared_brokers(&*self.log).into_iter().map(NodeId).collect()
+        StoredOrder::uncompared_brokers(&*self.log).into_iter().collect()
     }
 
     async fn begin(&self, plan: &RollbackPlan) -> metadata_core::error::Result<()> {

@@ -177,7 +177,7 @@ impl TakeoverContext {
             return self.roll_back(known, lacks).await;
         }
         // The order may have been given to an earlier leader.
-        if !known.go_sent && self.handle.go(known.epoch, known.order.left_out()).await.is_err() {
+        if !known.go_sent && self.handle.go(known.epoch, known.order.without.clone()).await.is_err() {
             return true;
         }
         known.go_sent = true;
@@ -238,9 +238,9 @@ impl TakeoverContext {
         }
     }
 
-    fn still_uncompared(&self, standing: &StoredOrder) -> BTreeSet<i32> {
+    fn still_uncompared(&self, standing: &StoredOrder) -> BTreeSet<NodeId> {
         let evidence = self.service.evidence().unwrap_or_default();
-        let is_compared = |id: &i32| evidence.get(&NodeId(*id)).is_some_and(proof::has_compared_ids);
+        let is_compared = |id: &NodeId| evidence.get(id).is_some_and(proof::has_compared_ids);
         standing.uncompared.iter().copied().filter(|id| !is_compared(id)).collect()
     }
 

@@ -24,7 +24,7 @@ pub(crate) struct StoredOrder {
     /// Brokers that were left out, and whose topic ids have not been compared with the log's since. In KRaft mode they
     /// would set aside every replica with another id.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
-    pub(crate) uncompared: BTreeSet<i32>,
+    pub(crate) uncompared: BTreeSet<NodeId>,
     /// The highest broker epoch in `/brokers/ids` when the order was given. A run with a higher one has begun since.
     #[serde(default)]
     pub(crate) newest_run: i64,
@@ -66,7 +66,7 @@ impl StoredOrder {
     /// A new run may have been repaired, and has no producer ids yet that the proof could use up.
     pub(crate) fn exempt_from_proof(&self, image: &MetadataImage) -> BTreeSet<NodeId> {
         let is_restarted = |id: &NodeId| image.cluster().broker(*id).is_some_and(|it| it.epoch.0 > self.newest_run);
-        self.order.left_out().into_iter().filter(|id| !is_restarted(id)).collect()
+        self.order.without.iter().copied().filter(|id| !is_restarted(id)).collect()
     }
 
     /// The order as the log keeps it; `None` if it names so many brokers that it is too long.
@@ -81,13 +81,13 @@ impl StoredOrder {
     }
 
     /// The brokers whose topic ids may never have been compared with the log's.
-    pub(crate) fn uncompared_brokers(log: &dyn QuorumLog) -> BTreeSet<i32> {
+    pub(crate) fn uncompared_brokers(log: &dyn QuorumLog) -> BTreeSet<NodeId> {
         log.standing_order().map(|order| Self::uncompared_under(&order, &log.image())).unwrap_or_default()
     }
 
     /// An order that can't be read may leave out any broker.
-    fn uncompared_under(order: &StandingOrder, image: &MetadataImage) -> BTreeSet<i32> {
-        let with_replicas = || image.topics().tally().brokers().map(|id| id.0).collect();
+    fn uncompared_under(order: &StandingOrder, image: &MetadataImage) -> BTreeSet<NodeId> {
+        let with_replicas = || image.topics().tally().brokers().collect();
         Self::read(order).map_or_else(with_replicas, |standing| standing.uncompared)
     }
 
@@ -122,7 +122,7 @@ mod tests {
     #[test]
     fn a_broker_that_is_left_out_is_left_alone_until_it_is_restarted() {
         let alive = [(NodeId(1), BrokerPresence::in_zookeeper(40)), (NodeId(2), BrokerPresence::in_zookeeper(50))];
-        let standing = StoredOrder::new(GoOrder { without: [2].into(), ..GoOrder::default() }, &alive.into());
+        let standing = StoredOrder::new(GoOrder { without: [NodeId(2)].into(), ..GoOrder::default() }, &alive.into());
         let is_left_alone = |epoch| {
             let run =
                 RegisterBrokerRecord { broker_id: NodeId(2), broker_epoch: BrokerEpoch(epoch), ..Default::default() };
@@ -134,10 +134,11 @@ mod tests {
     #[test]
     fn an_order_that_cannot_be_read_leaves_every_broker_uncompared() {
         let image = image([partition(0, &[1, 2], &[1, 2])]);
-        let readable = StoredOrder::new(GoOrder { without: [2].into(), ..GoOrder::default() }, &BTreeMap::new());
-        assert_eq!(StoredOrder::uncompared_under(&readable.to_standing_order().unwrap(), &image), [2].into());
+        let readable =
+            StoredOrder::new(GoOrder { without: [NodeId(2)].into(), ..GoOrder::default() }, &BTreeMap::new());
+        assert_eq!(StoredOrder::uncompared_under(&readable.to_standing_order().unwrap(), &image), [NodeId(2)].into());
         let of_a_newer_version = StandingOrder::new("{}".to_owned()).unwrap();
-        assert_eq!(StoredOrder::uncompared_under(&of_a_newer_version, &image), [1, 2].into());
+        assert_eq!(StoredOrder::uncompared_under(&of_a_newer_version, &image), [1, 2].map(NodeId).into());
     }
 
     #[test]
@@ -161,7 +162,7 @@ mod tests {
 
     #[test]
     fn an_order_is_kept_as_it_is_and_one_for_too_many_brokers_is_none() {
-        let order = GoOrder { trial_seconds: Some(5), without: [3, 11].into(), ..GoOrder::default() };
+        let order = GoOrder { trial_seconds: Some(5), without: [3, 11].map(NodeId).into(), ..GoOrder::default() };
         let standing = StoredOrder::new(order, &BTreeMap::new());
         let kept = standing.to_standing_order().unwrap();
         assert_eq!(
@@ -172,7 +173,7 @@ mod tests {
             )
         );
         assert_eq!(StoredOrder::read(&kept), Some(standing));
-        let order = GoOrder { without: (0..1_000).collect(), ..GoOrder::default() };
+        let order = GoOrder { without: (0..1_000).map(NodeId).collect(), ..GoOrder::default() };
         assert_eq!(StoredOrder::new(order, &BTreeMap::new()).to_standing_order(), None);
     }
 }

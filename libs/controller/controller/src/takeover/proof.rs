@@ -3,12 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use broker_service::proof::BrokerEvidence;
-use decisions::trigger_alter_partition::undeleted_topics;
+use control_protocol::roll::RollObstacle;
+use decisions::trigger_alter_partition::proof_topic_names;
 use metadata_core::id::NodeId;
 use metadata_core::image::MetadataImage;
 use tokio::time::Instant;
 
-use crate::report::served_brokers::{BROKERS_UNKNOWN, list_lacks, report_served_brokers};
+use crate::report::served_brokers::{list_lacks, report_served_brokers};
 
 /// Everything that is missing, as sentences. The proof is owed to controller `own` by every broker in ZooKeeper mode
 /// that runs, that has replicas, or that this leader has `seen` since the order, except for those in `without`.
@@ -17,20 +18,22 @@ pub(crate) fn describe_missing_proof(
     image: &MetadataImage,
     evidence: Option<&BTreeMap<NodeId, BrokerEvidence>>,
     seen: &BTreeSet<NodeId>,
-    without: &BTreeSet<i32>,
+    without: &BTreeSet<NodeId>,
     own: NodeId,
     now: Instant,
 ) -> Vec<String> {
-    let Some(evidence) = evidence else { return vec![BROKERS_UNKNOWN.to_owned()] };
+    let Some(evidence) = evidence else { return vec![RollObstacle::BrokersUnknown.to_string()] };
     let is_in_kraft_mode = |id| image.cluster().broker(id).is_some_and(|broker| !broker.is_migrating_zk_broker);
     let expected: BTreeSet<NodeId> = image.topics().tally().brokers().chain(seen.iter().copied()).collect();
-    let gone = expected
-        .into_iter()
-        .filter(|id| !evidence.contains_key(id) && !is_in_kraft_mode(*id) && !without.contains(&id.0));
-    let mut lacks = list_lacks(&report_served_brokers(evidence, own, image.position().end_offset, now), without);
+    let gone =
+        expected.into_iter().filter(|id| !evidence.contains_key(id) && !is_in_kraft_mode(*id) && !without.contains(id));
+    let unserved = list_lacks(&report_served_brokers(evidence, own, image.position().end_offset, now), without);
+    let mut lacks: Vec<_> = unserved.iter().map(ToString::to_string).collect();
     lacks.extend(gone.map(|id| format!("broker {id} has left /brokers/ids since the takeover began")));
     if lacks.is_empty() {
-        lacks.extend(undeleted_topics(image));
+        lacks.extend(
+            proof_topic_names(image).map(|name| RollObstacle::ProofTopicUndeleted(name.to_owned()).to_string()),
+        );
     }
     lacks
 }
@@ -76,7 +79,7 @@ mod tests {
         ];
         for (what, evidence, without, expected) in rows {
             let evidence = evidence.map(|all| (1..).map(NodeId).zip(all).collect());
-            let without = without.iter().copied().collect();
+            let without = without.iter().copied().map(NodeId).collect();
             let found = describe_missing_proof(
                 &image,
                 evidence.as_ref(),

@@ -5,11 +5,14 @@ use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::time::Duration;
 
-use control_protocol::roll::DOWN_AFTER;
 use kafka_wire::network::NetworkTransport;
 use metadata_core::id::NodeId;
 use metadata_core::image::ListenerEndpoint;
 use tokio::time::{Instant, timeout};
+
+/// How long a broker's listener must refuse connections before the broker counts as down. A service manager that
+/// restarts it by itself has done so by then.
+pub(super) const DOWN_AFTER: Duration = Duration::from_secs(10);
 
 const CONNECTED_WITHIN: Duration = Duration::from_secs(2);
 

@@ -8,7 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use control_protocol::roll::format_partition_sample;
+use control_protocol::roll::{LostOffsets, MessageState, PartitionSample};
 use kafka_wire::client::PartitionName;
 use metadata_core::id::{LeaderEpoch, NodeId, PartitionId, TopicId};
 use metadata_core::image::{MetadataImage, TopicPartition};
@@ -38,15 +38,6 @@ pub(super) fn sole_replicas(image: &MetadataImage) -> BTreeMap<NodeId, LeaderEpo
 /// are identified by id, because one may be deleted and created again.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct EndOffsets(BTreeMap<TopicPartition, (LeaderEpoch, i64)>);
-
-/// The result of a comparison, as sentences.
-#[derive(Debug, Default, PartialEq, Eq)]
-pub(super) struct EndOffsetComparison {
-    /// Messages are missing.
-    pub(super) loss: Option<String>,
-    /// Some leaders have not answered.
-    pub(super) pending: Option<String>,
-}
 
 impl EndOffsets {
     /// Takes the broker's answer for `epochs`. A lower offset does not replace a higher one, because it may come from a
@@ -110,28 +101,24 @@ impl EndOffsets {
         questions
     }
 
-    /// Compares the leaders' answers with what broker `id` had.
-    pub(super) fn compare(
-        &self,
-        image: &MetadataImage,
-        id: NodeId,
-        ends: &BTreeMap<PartitionName, i64>,
-    ) -> EndOffsetComparison {
-        let (mut lost, mut pending) = (Vec::new(), Vec::new());
+    /// Compares the leaders' answers with what the broker had.
+    pub(super) fn compare(&self, image: &MetadataImage, ends: &BTreeMap<PartitionName, i64>) -> MessageState {
+        let mut lost = PartitionSample::default();
+        let mut unconfirmed = PartitionSample::default();
         for (name, _, _, before) in self.non_empty_partitions(image) {
-            let shown = format!("{}-{}", name.0, name.1);
+            let partition = format!("{}-{}", name.0, name.1);
             match ends.get(&name) {
-                None => pending.push(shown),
-                Some(now) if *now < before => lost.push(format!("{shown} (offsets {now} to {})", before - 1)),
+                None => unconfirmed.add(|| partition),
+                Some(&now) if now < before => {
+                    lost.add(|| LostOffsets { partition, first_inclusive: now, last_inclusive: before - 1 })
+                }
                 Some(_) => {}
             }
         }
-        let listed = |all: Vec<String>| (!all.is_empty()).then(|| format_partition_sample(&all, all.len()));
-        EndOffsetComparison {
-            loss: listed(lost)
-                .map(|lost| format!("broker {id} has lost messages of which it had the only in-sync replica: {lost}")),
-            pending: listed(pending)
-                .map(|pending| format!("broker {id} has not shown yet that it still has the messages of {pending}")),
+        match (lost.unless_empty(), unconfirmed.unless_empty()) {
+            (Some(offsets), unconfirmed) => MessageState::Lost { offsets, unconfirmed },
+            (None, Some(partitions)) => MessageState::Unconfirmed(partitions),
+            (None, None) => MessageState::Kept,
         }
     }
 }
@@ -163,23 +150,25 @@ mod tests {
         before.record(&cluster, &epochs, &ends(&[(0, 0)]));
         assert_eq!(EndOffsets::from_json(&before.to_json().unwrap()).as_ref(), Some(&before));
         assert_eq!(before.epochs_by_leader(&cluster), [(ONE, epochs)].into());
-        type Row<'a> = (&'a str, &'a [(i32, i64)], Option<&'a str>, Option<&'a str>);
-        let rows: [Row<'_>; 5] = [
-            ("everything is there", &[(0, 200), (1, 9)], None, None),
-            ("an emptied directory", &[(0, 0), (1, 7)], Some("replica: t-0 (offsets 0 to 199)"), None),
-            ("the end is cut off", &[(0, 200), (1, 6)], Some("replica: t-1 (offsets 6 to 6)"), None),
-            ("one answer is missing", &[(0, 200)], None, Some("of t-1")),
-            ("no answer", &[], None, Some("of t-0, t-1")),
+        let lost = |partition: &str, first_inclusive, last_inclusive, unconfirmed| {
+            let offsets = LostOffsets { partition: partition.to_owned(), first_inclusive, last_inclusive };
+            MessageState::Lost { offsets: [offsets].into_iter().collect(), unconfirmed }
+        };
+        let sample = |names: &[&str]| names.iter().map(ToString::to_string).collect::<PartitionSample>();
+        type Row<'a> = (&'a str, &'a [(i32, i64)], MessageState);
+        let rows: [Row<'_>; 6] = [
+            ("everything is there", &[(0, 200), (1, 9)], MessageState::Kept),
+            ("an emptied directory", &[(0, 0), (1, 7)], lost("t-0", 0, 199, None)),
+            ("the end is cut off", &[(0, 200), (1, 6)], lost("t-1", 6, 6, None)),
+            ("a loss, and one answer is missing", &[(0, 0)], lost("t-0", 0, 199, Some(sample(&["t-1"])))),
+            ("one answer is missing", &[(0, 200)], MessageState::Unconfirmed(sample(&["t-1"]))),
+            ("no answer", &[], MessageState::Unconfirmed(sample(&["t-0", "t-1"]))),
         ];
-        for (what, now, loss, pending) in rows {
-            let found = before.compare(&cluster, ONE, &ends(now));
-            for (found, expected) in [(found.loss, loss), (found.pending, pending)] {
-                assert_eq!(found.is_some(), expected.is_some(), "{what}: {found:?}");
-                assert!(found.zip(expected).is_none_or(|(found, end)| found.ends_with(end)), "{what}");
-            }
+        for (what, now, expected) in rows {
+            assert_eq!(before.compare(&cluster, &ends(now)), expected, "{what}");
         }
         let deleted = RemoveTopicRecord { topic_id: TOPIC, ..Default::default() };
         let without_topic = image(partitions.into_iter().chain([deleted.into()]));
-        assert_eq!(before.compare(&without_topic, ONE, &ends(&[])), EndOffsetComparison::default());
+        assert_eq!(before.compare(&without_topic, &ends(&[])), MessageState::Kept);
     }
 }

@@ -11,18 +11,18 @@
 
 use std::collections::BTreeSet;
 
-use control_protocol::roll::{RETENTION_UNKNOWN, RollDirection, RollQuestion, RollReport, never_compared};
-use diagnostics::{Code, Failure, OperatorAction};
+use control_protocol::roll::{BrokerPlace, RollDirection, RollObstacle, RollQuestion, RollReport, TopicIdState};
+use diagnostics::Failure;
 use metadata_core::id::NodeId;
 use metadata_core::image::MetadataImage;
 use metadata_core::message_code::MessageCode;
 
 use super::PermitRequest;
-use super::restarts::MessageRetention;
+use super::downtime::DOWN_AFTER;
 
-fn refuse_for_now(reasons: Vec<String>) -> Failure {
+fn refuse_for_now(reasons: impl IntoIterator<Item: ToString>) -> Failure {
     Failure::blocked("these brokers can't be restarted now")
-        .whys(reasons)
+        .whys(reasons.into_iter().map(|it| it.to_string()))
         .with_code(MessageCode::RestartMustWait)
         .next("ask again in a moment")
 }
@@ -48,33 +48,24 @@ pub fn check_retirement(image: &MetadataImage, id: NodeId, is_in_zookeeper: bool
     Ok(())
 }
 
-impl MessageRetention {
-    /// Checks that the migration may end. A broker that `is_skipped` need not answer now.
-    ///
-    /// # Errors
-    /// Blocked: a restart has lost messages, or may have.
-    pub fn check(self, is_skipped: impl Fn(NodeId) -> bool) -> Result<(), Failure> {
-        let awaited = self.compared.iter().filter(|(id, _)| !is_skipped(*id));
-        let (brokers, pending): (Vec<_>, Vec<_>) =
-            awaited.filter_map(|(id, it)| Some((*id, it.pending.clone()?))).unzip();
-        self.add_to(RollReport::default()).check_nothing_lost()?;
-        if pending.is_empty() {
-            return Ok(());
+/// Adds the brokers whose topic ids were never compared. That only matters while they have replicas.
+pub fn add_uncompared(report: &mut RollReport, image: &MetadataImage, brokers: &BTreeSet<NodeId>) {
+    for id in image.topics().tally().brokers() {
+        if brokers.contains(&id) && !report.place_of(id).is_migrated() {
+            report.broker_mut(id).topic_ids = TopicIdState::Uncompared;
         }
-        Err(Failure::blocked(RETENTION_UNKNOWN)
-            .whys(pending)
-            .next_by(OperatorAction::AwaitBroker, "wait until it has")
-            .next_by(OperatorAction::accept_for(Code::BrokerNotAsked, brokers), "or go on without knowing"))
     }
 }
 
-/// Adds the brokers whose topic ids were never compared. That only matters while they have replicas.
-pub fn add_uncompared(report: RollReport, image: &MetadataImage, brokers: &BTreeSet<i32>) -> RollReport {
-    let with_replicas = image.topics().tally().brokers().map(|id| id.0);
-    let uncompared: Vec<_> =
-        with_replicas.filter(|id| brokers.contains(id) && !report.in_kraft_mode.contains(id)).collect();
-    let reasons = uncompared.iter().copied().map(never_compared).collect();
-    RollReport { uncompared, ..report.with_wait_reasons(reasons) }
+/// Checks that a broker that has left `/brokers/ids` may be started in KRaft mode.
+fn check_start(report: &RollReport, id: NodeId) -> Result<(), Failure> {
+    report.check_compared(|other| other == id)?;
+    if report.place_of(id) == BrokerPlace::Down {
+        return Ok(());
+    }
+    Err(Failure::blocked(RollObstacle::BrokerMayStillRun(id).to_string())
+        .why(format!("it counts as down once its listener has refused connections for {} s", DOWN_AFTER.as_secs()))
+        .next("ask again in a moment; if its machine does not answer at all, start it with its old file"))
 }
 
 /// Checks that the cluster can spare the brokers of a request. Returns whether they are down already.
@@ -89,14 +80,17 @@ pub fn check_request(
     let PermitRequest { brokers, holder, .. } = *request;
     if request.direction == RollDirection::Forward {
         check_permit(report, brokers, question.at_once, holder)?;
-        return Ok(brokers.iter().all(|id| report.down.contains(id)));
+        return Ok(brokers.iter().all(|id| report.place_of(*id) == BrokerPlace::Down));
     }
-    if !brokers.iter().any(|id| report.serving.contains(id)) {
+    if !brokers.iter().any(|id| report.place_of(*id).is_serving()) {
         return Ok(true);
     }
     report.check_nothing_lost()?;
-    let mut reasons = report.list_obstacles_to_return(&question.accepted);
-    reasons.extend((brokers.len() > 1).then(|| "brokers go back one at a time".to_owned()));
+    let obstacles = report.list_obstacles_to_return(&question.accepted);
+    let mut reasons: Vec<_> = obstacles.iter().map(ToString::to_string).collect();
+    if brokers.len() > 1 {
+        reasons.push("brokers go back one at a time".to_owned());
+    }
     if reasons.is_empty() {
         return Ok(false);
     }
@@ -104,41 +98,47 @@ pub fn check_request(
 }
 
 /// Applies this module's table to a report about `brokers`, which `by` wants to restart.
-fn check_permit(report: &RollReport, brokers: &[i32], at_once: usize, by: &str) -> Result<(), Failure> {
+fn check_permit(report: &RollReport, brokers: &[NodeId], at_once: usize, by: &str) -> Result<(), Failure> {
     report.check_nothing_lost()?;
     report.check_none_vanished(&BTreeSet::new(), at_once)?;
 
-    let is_own = |id: &&i32| report.permitted.get(id).is_some_and(|holder| holder == by) && !brokers.contains(id);
-    let (count, limit) = (brokers.len() + report.away.iter().filter(is_own).count(), at_once.max(1));
+    let away = report.list(BrokerPlace::is_away);
+    let stopped_earlier = away.iter().filter(|id| report.permit_holder(**id) == Some(by) && !brokers.contains(id));
+    let count = brokers.len() + stopped_earlier.count();
+    let limit = at_once.max(1);
     if brokers.is_empty() || count > limit {
-        return Err(refuse_for_now(vec![format!(
+        return Err(refuse_for_now([format!(
             "{by} would be restarting {count} brokers, and may restart 1 to {limit} at once"
         )]));
     }
-    if brokers.iter().all(|id| report.away.contains(id)) {
-        return brokers.iter().try_for_each(|id| report.check_start(*id));
+    if brokers.iter().all(|id| away.contains(id)) {
+        return brokers.iter().try_for_each(|id| check_start(report, *id));
     }
     report.clients.check()?;
-    if report.together == brokers {
-        return if report.clients.awaited.is_empty() {
-            Ok(())
-        } else {
-            Err(refuse_for_now(report.clients.awaited.clone()))
-        };
+    let mut obstacles = report.list_obstacles();
+    let is_next = obstacles.is_empty() && report.next_group.iter().eq(brokers);
+    if !is_next {
+        obstacles.extend(report.list_unavailable(|id| brokers.contains(&id)));
+        return Err(refuse_for_now(obstacles).with_codes(report.list_obstacle_codes()));
     }
-    let unavailable = report.unavailable.iter().filter(|it| brokers.contains(&it.broker)).map(|it| it.reason());
-    let reasons = report.waiting_for.iter().cloned().chain(unavailable).collect();
-    Err(refuse_for_now(reasons).with_codes(&report.waiting_codes))
+    if !report.clients.awaited.is_empty() {
+        return Err(refuse_for_now(&report.clients.awaited));
+    }
+    Ok(())
 }
 
 #[cfg(test)]
 mod tests {
-    use metadata_core::id::NodeId;
+    use control_protocol::roll::{LostOffsets, MessageState};
+    use control_protocol::verdict::{AwaitedEvidence, ClientFault, ClientVerdict};
 
     use super::*;
-    use crate::roll::end_offsets::EndOffsetComparison;
-    use crate::roll::testkit::{broker, image, partition};
+    use crate::roll::testkit::{broker, describe, image, numbers, partition};
     use crate::roll::{report_roll, report_roll_leaving_out};
+
+    fn ids<T: FromIterator<NodeId>>(numbers: &[i32]) -> T {
+        numbers.iter().copied().map(NodeId).collect()
+    }
 
     const BY: &str = "one@ops";
 
@@ -147,13 +147,13 @@ mod tests {
         let alive: Vec<i32> = (1..=3).filter(|id| !away.contains(id)).collect();
         let records = (1..=3).map(|id| broker(id, true, away.contains(&id)));
         let image = image(records.chain([partition(0, &[1, 2, 3], &alive)]));
-        let question = RollQuestion {
-            among: brokers.iter().copied().collect(),
-            at_once: brokers.len(),
-            ..RollQuestion::default()
-        };
-        let report = report_roll(&image, alive.into_iter().map(NodeId), &question);
-        RollReport { down: down.to_vec(), ..add_uncompared(report, &image, &uncompared.iter().copied().collect()) }
+        let question = RollQuestion { among: ids(brokers), at_once: brokers.len(), ..RollQuestion::default() };
+        let mut report = report_roll(&image, alive.into_iter().map(NodeId), &question);
+        for id in down {
+            report.broker_mut(NodeId(*id)).place = BrokerPlace::Down;
+        }
+        add_uncompared(&mut report, &image, &ids(uncompared));
+        report
     }
 
     #[test]
@@ -178,7 +178,8 @@ mod tests {
             ("another one was never asked", [&[], &[], &[2]], &[1], 1, Some("never compared")),
         ];
         for (what, [away, down, uncompared], brokers, at_once, expected) in rows {
-            let refusal = check_permit(&report(away, down, uncompared, brokers), brokers, at_once, BY).err();
+            let refusal =
+                check_permit(&report(away, down, uncompared, brokers), &ids::<Vec<_>>(brokers), at_once, BY).err();
             let refusal = refusal.map(|it| format!("{}: {:?}", it.what(), it.reasons()));
             assert_eq!(refusal.is_some(), expected.is_some(), "{what}: {refusal:?}");
             assert!(
@@ -190,16 +191,17 @@ mod tests {
 
     #[test]
     fn only_a_broker_that_is_down_gets_a_permit_before_clients_are_known_to_be_served() {
-        let fault = control_protocol::verdict::ClientFault {
-            accept: "TRANSACTION_HANGS:t".parse().unwrap(),
-            cause: "t hangs".to_owned(),
-        };
-        let awaited = control_protocol::verdict::ClientVerdict { awaited: vec!["t".to_owned()], ..Default::default() };
-        for clients in [awaited, control_protocol::verdict::ClientVerdict { faults: vec![fault], ..Default::default() }]
-        {
+        let fault = ClientFault { accept: "TRANSACTION_HANGS:t".parse().unwrap(), cause: "t hangs".to_owned() };
+        let awaited = ClientVerdict { awaited: vec![AwaitedEvidence::Baseline], ..Default::default() };
+        for clients in [awaited, ClientVerdict { faults: vec![fault], ..Default::default() }] {
             let permits = |down: &[i32]| {
-                check_permit(&RollReport { clients: clients.clone(), ..report(down, down, &[], &[1]) }, &[1], 1, BY)
-                    .is_ok()
+                check_permit(
+                    &RollReport { clients: clients.clone(), ..report(down, down, &[], &[1]) },
+                    &[NodeId(1)],
+                    1,
+                    BY,
+                )
+                .is_ok()
             };
             assert_eq!([permits(&[]), permits(&[1])], [false, true], "{clients:?}");
         }
@@ -207,32 +209,29 @@ mod tests {
 
     #[test]
     fn no_permit_while_it_is_unknown_whether_a_restarted_broker_has_its_messages() {
-        let roll = RollReport { unmeasured: vec![3], ..report(&[], &[], &[], &[1]) };
-        let refusal = check_permit(&roll, &[1], 1, BY).unwrap_err();
+        let mut roll = report(&[], &[], &[], &[1]);
+        roll.broker_mut(NodeId(3)).messages = MessageState::Unmeasured;
+        let refusal = check_permit(&roll, &[NodeId(1)], 1, BY).unwrap_err();
         assert!(refusal.reasons()[0].starts_with("broker 3 has partitions"), "{refusal}");
         assert_eq!(refusal.list_codes(), ["MESSAGES_LOST:3"]);
     }
 
     #[test]
     fn no_finalization_with_messages_missing_a_broker_that_was_never_measured_or_one_that_has_not_answered() {
-        let text = |is_so: bool, text: &str| is_so.then(|| text.to_owned());
-        // Lost, not answered, and never measured; the objection if the broker must answer, and if it need not.
+        let offsets = LostOffsets { partition: "t-0".to_owned(), first_inclusive: 0, last_inclusive: 9 };
+        let lost = MessageState::Lost { offsets: [offsets].into_iter().collect(), unconfirmed: None };
+        let unconfirmed = MessageState::Unconfirmed(["t-1".to_owned()].into_iter().collect());
+        // The objection if the broker must answer, and if it need not.
         for (found, expected) in [
-            ([false, false, false], [None, None]),
-            ([true, false, false], [Some("has lost t-0"); 2]),
-            ([false, true, false], [Some("has not shown t-1"), None]),
-            ([false, false, true], [Some("broker 3 has partitions"); 2]),
+            (MessageState::Kept, [None, None]),
+            (lost, [Some("only in-sync replica: t-0"); 2]),
+            (unconfirmed, [Some("still has the messages of t-1"), None]),
+            (MessageState::Unmeasured, [Some("broker 3 has partitions"); 2]),
         ] {
+            let mut roll = RollReport::default();
+            roll.broker_mut(NodeId(3)).messages = found.clone();
             for (is_skipped, expected) in [false, true].into_iter().zip(expected) {
-                let comparison = EndOffsetComparison {
-                    loss: text(found[0], "has lost t-0"),
-                    pending: text(found[1], "has not shown t-1"),
-                };
-                let retention = MessageRetention {
-                    compared: vec![(NodeId(1), comparison)],
-                    unmeasured: found[2].then_some(3).into_iter().collect(),
-                };
-                let objection = retention.check(|_| is_skipped).err().map(|it| it.to_string());
+                let objection = roll.check_messages_confirmed(|_| is_skipped).err().map(|it| it.to_string());
                 assert_eq!(objection.is_some(), expected.is_some(), "{found:?}: {objection:?}");
                 assert!(objection.zip(expected).is_none_or(|(text, part)| text.contains(part)), "{found:?}");
             }
@@ -241,8 +240,9 @@ mod tests {
 
     #[test]
     fn brokers_that_an_operator_has_stopped_count_towards_the_limit() {
-        let roll = RollReport { permitted: [(1, BY.to_owned())].into(), ..report(&[1, 2], &[1, 2], &[], &[2]) };
-        let permitted = |at_once, by| check_permit(&roll, &[2], at_once, by).is_ok();
+        let mut roll = report(&[1, 2], &[1, 2], &[], &[2]);
+        roll.broker_mut(NodeId(1)).permit_holder = Some(BY.to_owned());
+        let permitted = |at_once, by| check_permit(&roll, &[NodeId(2)], at_once, by).is_ok();
         assert_eq!([permitted(1, BY), permitted(2, BY), permitted(1, "two@ops")], [false, true, true]);
     }
 
@@ -252,15 +252,17 @@ mod tests {
             [(&[1, 2, 3][..], [3], &[][..]), (&[1, 2], [3], &[1, 2]), (&[1, 2], [7], &[])]
         {
             let brokers = (1..=3).map(|id| broker(id, true, id == 3));
-            let (image, left_out) = (image(brokers.chain([partition(0, replicas, &[1, 2])])), left_out.into());
-            let roll = report_roll_leaving_out(&image, [1, 2].map(NodeId), &RollQuestion::default(), &left_out);
-            assert_eq!(add_uncompared(roll, &image, &left_out).ready, ready, "{replicas:?} {left_out:?}");
+            let (image, left_out) = (image(brokers.chain([partition(0, replicas, &[1, 2])])), ids(&left_out));
+            let mut roll = report_roll_leaving_out(&image, [1, 2].map(NodeId), &RollQuestion::default(), &left_out);
+            add_uncompared(&mut roll, &image, &left_out);
+            assert_eq!(numbers(roll.list_ready()), ready, "{replicas:?} {left_out:?}");
         }
     }
 
     #[test]
     fn a_cluster_without_brokers_is_not_done_and_a_broker_that_is_not_fenced_yet_is_missed() {
-        let waits_for = |records: Vec<_>| report_roll(&image(records), [], &RollQuestion::default()).waiting_for;
+        let waits_for =
+            |records: Vec<_>| describe(&report_roll(&image(records), [], &RollQuestion::default()).list_obstacles());
         assert_eq!(waits_for(vec![]), ["no broker is registered"]);
         assert_eq!(waits_for(vec![broker(1, true, false)]), ["broker 1 has left /brokers/ids"]);
         assert_eq!(waits_for(vec![partition(0, &[5], &[5])]), ["broker 5 has replicas, and is not running"]);

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use broker_service::write::MetadataWriter;
+use control_protocol::roll::{RollBroker, RollReport};
 use decisions::ControllerResult;
 use decisions::elect_leaders::return_partitions;
 use decisions::elections::ClusterFitness;
@@ -46,7 +47,7 @@ impl LeadershipKeeper {
         if let Ok(ledger) = ledger {
             // A permit before the takeover is for a cluster of which the log knows nothing.
             let is_migrating = image.zk_migration_state() == ZkMigrationState::Migration;
-            let permitted = ledger.holders().into_keys().filter(|_| is_migrating).map(NodeId).collect();
+            let permitted = ledger.holders().into_keys().filter(|_| is_migrating).collect();
             former.update(&permitted, &image, Instant::now());
         }
         former
@@ -73,9 +74,11 @@ impl LeadershipKeeper {
             let due = Vec::from_iter(self.update().list_due().map(|(id, partitions)| (id, partitions.to_vec())));
             let (mut pause, mut withheld) = (UPDATED_EVERY, BTreeSet::new());
             if !due.is_empty() && self.log.wait_for_leadership(None).await.is_ok_and(|it| it.active) {
-                let unreachable = restarts.check_listeners(&self.log.image()).await.worse_at;
+                let mut report = RollReport::default();
+                restarts.check_listeners(&self.log.image(), &mut report).await;
+                let unreachable = report.select(RollBroker::has_worse_listener);
                 for (id, partitions) in due {
-                    if unreachable.contains(&id.0) {
+                    if unreachable.contains(&id) {
                         self.former.lock().postpone(id);
                         withheld.insert(id);
                         pause = RETRIED_AFTER;

@@ -30,7 +30,7 @@ pub struct PermitRequest<'a> {
     /// The operator, as others will see the name.
     pub holder: &'a str,
     /// The brokers' ids.
-    pub brokers: &'a [i32],
+    pub brokers: &'a [NodeId],
     /// The direction of the restart.
     pub direction: RollDirection,
     /// For a program that keeps renewing the permit: how long it may outlive that program. Ten minutes at most, and by
@@ -45,7 +45,7 @@ struct RestartPermit {
     /// `None` for a restart by hand.
     seconds: Option<u64>,
     /// Each broker's run when the permit was granted, if it was registered.
-    brokers: BTreeMap<i32, Option<BrokerRun>>,
+    brokers: BTreeMap<NodeId, Option<BrokerRun>>,
 }
 
 /// When a leader has last heard from each holder. A new leader starts with none, and so counts every permit from its
@@ -73,7 +73,7 @@ impl RollLedger {
     pub fn without_ended_permits(mut self, image: &MetadataImage, renewals: &mut PermitRenewals, now: Instant) -> Self {
         self.permits.retain_mut(|RestartPermit { holder, direction, seconds, brokers }| {
             brokers.retain(|id, old_run| {
-                let new_run = image.cluster().broker(NodeId(*id)).filter(|it| Some(BrokerRun::of(it)) != *old_run);
+                let new_run = image.cluster().broker(*id).filter(|it| Some(BrokerRun::of(it)) != *old_run);
                 // A program still restarts a broker that has come back in its old mode by itself, whereas a person has
                 // given up.
                 new_run.is_none_or(|it| {
@@ -92,7 +92,7 @@ impl RollLedger {
     }
 
     /// The brokers that may go down at any moment, each with its operator.
-    pub fn holders(&self) -> BTreeMap<i32, String> {
+    pub fn holders(&self) -> BTreeMap<NodeId, String> {
         self.permits.iter().flat_map(|it| it.brokers.keys().map(|id| (*id, it.holder.clone()))).collect()
     }
 
@@ -112,7 +112,7 @@ impl RollLedger {
         self.direction.require(direction)?;
         check_possible(direction, image)?;
         self.refuse_permits(|id, other| if brokers.contains(&id) { other != holder } else { !are_down })?;
-        let with_run = |id: &i32| (*id, image.cluster().broker(NodeId(*id)).map(|it| BrokerRun::of(it)));
+        let with_run = |id: &NodeId| (*id, image.cluster().broker(*id).map(|it| BrokerRun::of(it)));
         self.permits.iter_mut().for_each(|it| it.brokers.retain(|id, _| !brokers.contains(id)));
         self.permits.push(RestartPermit {
             holder: holder.to_owned(),
@@ -152,7 +152,7 @@ impl RollLedger {
         self.refuse_permits(|_, _| true)
     }
 
-    fn refuse_permits(&self, is_in_the_way: impl Fn(i32, &str) -> bool) -> Result<(), Failure> {
+    fn refuse_permits(&self, is_in_the_way: impl Fn(NodeId, &str) -> bool) -> Result<(), Failure> {
         let others = self.holders().into_iter().filter(|(id, holder)| is_in_the_way(*id, holder));
         let reasons: Vec<_> = others.map(|(id, holder)| format!("{holder} restarts broker {id}")).collect();
         if reasons.is_empty() { Ok(()) } else { Err(refuse_concurrent_restart(reasons)) }
@@ -177,12 +177,20 @@ mod tests {
 
     const MINUTE: Duration = Duration::from_secs(60);
     const REQUEST: PermitRequest<'_> =
-        PermitRequest { holder: "one@ops", brokers: &[2], direction: Forward, valid_for: Some(MINUTE) };
+        PermitRequest { holder: "one@ops", brokers: &[NodeId(2)], direction: Forward, valid_for: Some(MINUTE) };
 
     fn grant_first(request: &PermitRequest<'_>, image: &MetadataImage) -> RollLedger {
         let mut ledger = RollLedger { direction: request.direction, permits: Vec::new() };
         ledger.grant(request, false, image).unwrap();
         ledger
+    }
+
+    #[test]
+    fn the_stored_form_has_plain_numbers_for_brokers() {
+        let stored = r#"{"direction":"forward","permits":[{"holder":"one@ops","direction":"forward","seconds":60,"brokers":{"2":null}}]}"#;
+        let ledger = grant_first(&REQUEST, &image([]));
+        assert_eq!(serde_json::to_string(&ledger).unwrap(), stored);
+        assert_eq!(serde_json::from_str::<RollLedger>(stored).unwrap(), ledger);
     }
 
     #[test]
@@ -209,6 +217,7 @@ mod tests {
         for (minute, holder, brokers, are_down, back, allowed) in rows {
             let (now, image) = (began + MINUTE * minute, image(back.iter().map(|id| broker(*id, false, false))));
             ledger = ledger.without_ended_permits(&image, &mut renewals, now);
+            let brokers = &Vec::from_iter(brokers.iter().copied().map(NodeId));
             let given = ledger.grant(&PermitRequest { holder, brokers, valid_for: None, ..REQUEST }, are_down, &image);
             assert_eq!(
                 given.map(|()| renewals.renew(holder, now)).is_ok(),
@@ -265,7 +274,8 @@ mod tests {
 
     #[test]
     fn after_a_turn_the_open_restart_ends_first_and_nothing_goes_forward() {
-        let (image, back) = (image([]), PermitRequest { holder: "two@ops", brokers: &[1], direction: Back, ..REQUEST });
+        let (image, back) =
+            (image([]), PermitRequest { holder: "two@ops", brokers: &[NodeId(1)], direction: Back, ..REQUEST });
         let list_allowed = |it: &RollLedger| {
             let [forward, back] = [REQUEST, back].map(|request| it.clone().grant(&request, false, &image));
             [forward, back, it.check_may_finalize(), it.check_no_permits()].map(|it| it.is_ok())

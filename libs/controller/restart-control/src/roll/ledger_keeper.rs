@@ -103,6 +103,7 @@ fn encode(ledger: &RollLedger) -> Option<StandingOrder> {
 #[cfg(test)]
 mod tests {
     use control_protocol::roll::RollDirection;
+    use metadata_core::id::NodeId;
 
     use super::*;
     use crate::roll::PermitRequest;
@@ -110,7 +111,7 @@ mod tests {
 
     #[test]
     fn a_ledger_is_read_back_whatever_an_operator_is_called() {
-        let (mut ledger, brokers) = (RollLedger::default(), Vec::from_iter(1000..1040));
+        let (mut ledger, brokers) = (RollLedger::default(), Vec::from_iter((1000..1040).map(NodeId)));
         let request = PermitRequest {
             holder: "zoë \"𝄞\" (process 7)",
             brokers: &brokers,

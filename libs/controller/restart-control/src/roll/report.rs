@@ -4,14 +4,14 @@ use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use checks::{MinInSync, list_throttled_topics, without_spare_replica};
-use control_protocol::roll::{NAMED_MAX, RollQuestion, RollReport, UnavailablePartitions, format_partition_sample};
-use decisions::trigger_alter_partition::undeleted_topics;
+use control_protocol::roll::{
+    BrokerPlace, PartitionSample, ReplicaSync, RollBroker, RollObstacle, RollQuestion, RollReport,
+};
+use decisions::trigger_alter_partition::proof_topic_names;
 use diagnostics::Code;
-use metadata_core::id::{NodeId, PartitionId};
-use metadata_core::image::{MetadataImage, TopicPartition};
-use metadata_core::message_code::MessageCode;
+use metadata_core::id::NodeId;
+use metadata_core::image::{BrokerRegistration, MetadataImage, TopicPartition};
 
-use super::restarts::{ListenerStatus, MessageRetention};
 use super::schedule::choose_restart_group;
 
 /// Judges the present metadata. `alive` are the brokers in `/brokers/ids`.
@@ -30,89 +30,76 @@ pub fn report_roll_leaving_out(
     image: &MetadataImage,
     alive: impl IntoIterator<Item = NodeId>,
     question: &RollQuestion,
-    left_out: &BTreeSet<i32>,
+    left_out: &BTreeSet<NodeId>,
 ) -> RollReport {
-    let min_in_sync = MinInSync::of(image, question.min_in_sync);
     let alive: BTreeSet<NodeId> = alive.into_iter().collect();
-    let with_replicas: BTreeSet<NodeId> = image.topics().tally().brokers().collect();
-    let is_retired = |id: &NodeId| left_out.contains(&id.0) && !alive.contains(id) && !with_replicas.contains(id);
-    let brokers =
-        || image.cluster().brokers().filter(|(id, broker)| !(broker.is_migrating_zk_broker && is_retired(id)));
-    let registered: BTreeSet<NodeId> = brokers().map(|(id, _)| id).collect();
-    let not_registered: BTreeSet<NodeId> = alive.difference(&registered).copied().collect();
-    let (old, new): (Vec<_>, Vec<_>) = brokers().partition(|(_, broker)| broker.is_migrating_zk_broker);
+    let mut report = locate_brokers(image, &alive, left_out);
+    for id in list_lagging_brokers(image) {
+        report.broker_mut(id).sync = ReplicaSync::OutOfSync;
+    }
+
     let mut partitions = BlockingPartitions::of(image, question);
-    // A broker that was down from the beginning was never registered.
-    let mut away: BTreeSet<NodeId> = &(&with_replicas - &registered) - &alive;
-    let mut waiting_for: Vec<String> =
-        away.iter().map(|id| format!("broker {id} has replicas, and is not running")).collect();
-    let remaining: BTreeSet<NodeId> = old.iter().map(|(id, _)| *id).chain(away.iter().copied()).collect();
-    away.extend(old.iter().filter(|(id, broker)| broker.fenced && !alive.contains(id)).map(|(id, _)| *id));
-    waiting_for.extend(brokers().filter_map(|(id, broker)| match (broker.fenced, broker.in_controlled_shutdown) {
-        (true, _) => Some(format!("broker {id} is not back yet")),
-        (false, true) => Some(format!("broker {id} is shutting down")),
-        // It is about to be fenced.
-        _ if broker.is_migrating_zk_broker && !alive.contains(&id) => {
-            Some(format!("broker {id} has left /brokers/ids"))
+    for (id, broker) in &mut report.brokers {
+        if broker.place.is_remaining() {
+            broker.unavailable = partitions.by_broker.remove(id);
         }
-        (false, false) => None,
-    }));
-    if registered.is_empty() && waiting_for.is_empty() {
-        waiting_for.push("no broker is registered".to_owned());
     }
-    waiting_for.extend(partitions.unsettled());
-    // A broker that is down when one is deleted would keep its directory.
-    waiting_for.extend(undeleted_topics(image));
-    let unavailable = remaining.iter().filter_map(|id| {
-        let PartitionSample { count, named } = partitions.by_broker.remove(id)?;
-        Some(UnavailablePartitions { broker: id.0, count, partitions: named })
-    });
-    let unavailable: Vec<_> = unavailable.collect();
-    let ids = |ids: &BTreeSet<NodeId>| ids.iter().map(|id| id.0).collect::<Vec<_>>();
-    let without: BTreeSet<i32> = unavailable.iter().map(|partitions| partitions.broker).collect();
-    let mut ready = if waiting_for.is_empty() { ids(&remaining) } else { Vec::new() };
-    ready.retain(|id| !without.contains(id));
-    let meant: Vec<i32> = ready.iter().copied().filter(|id| question.is_about(*id)).collect();
-    let rack = |id: i32| image.cluster().broker(NodeId(id)).and_then(|broker| broker.rack.as_deref());
-    let together = choose_restart_group(image, rack, &min_in_sync, &meant, question.at_once);
-    let mut out_of_sync = &list_lagging_brokers(image) | &away;
-    out_of_sync.extend(brokers().filter(|(_, it)| it.fenced || it.in_controlled_shutdown).map(|(id, _)| id));
-    RollReport {
-        out_of_sync: ids(&out_of_sync),
-        in_kraft_mode: new.iter().map(|(id, _)| id.0).collect(),
-        remaining: ids(&remaining),
-        serving: brokers().filter(|(_, broker)| !broker.fenced).map(|(id, _)| id.0).collect(),
-        away: ids(&away),
-        not_registered: ids(&not_registered),
-        ready,
-        together,
-        waiting_for,
-        waiting_codes: partitions
-            .throttled
-            .named
-            .iter()
-            .map(|it| MessageCode::ReplicationThrottled.about(it))
-            .collect(),
-        unavailable,
-        ..RollReport::default()
-    }
+    report.cluster_obstacles.extend(partitions.into_obstacles());
+    let proof_topics = proof_topic_names(image).map(|name| RollObstacle::ProofTopicUndeleted(name.to_owned()));
+    report.cluster_obstacles.extend(proof_topics);
+
+    let meant: Vec<NodeId> = report.list_ready().into_iter().filter(|id| question.is_about(*id)).collect();
+    let rack = |id| image.cluster().broker(id).and_then(|broker| broker.rack.as_deref());
+    let min_in_sync = MinInSync::of(image, question.min_in_sync);
+    report.next_group.extend(choose_restart_group(image, rack, &min_in_sync, &meant, question.at_once));
+    report
 }
 
-impl ListenerStatus {
-    /// Adds how the listeners of restarted brokers answer.
-    pub fn add_to(self, report: RollReport) -> RollReport {
-        let Self { worse, worse_at, renewed, as_before } = self;
-        RollReport { as_before, renewed, worse_at, worse: worse.clone(), ..report.with_wait_reasons(worse) }
+/// A report with the place of each broker, and an obstacle for each that is missing.
+fn locate_brokers(image: &MetadataImage, alive: &BTreeSet<NodeId>, left_out: &BTreeSet<NodeId>) -> RollReport {
+    let with_replicas: BTreeSet<NodeId> = image.topics().tally().brokers().collect();
+    let mut report = RollReport::default();
+    // A broker that was down from the beginning was never registered.
+    for &id in with_replicas.difference(alive) {
+        if image.cluster().broker(id).is_none() {
+            report.brokers.insert(id, RollBroker { sync: ReplicaSync::OutOfSync, ..RollBroker::at(BrokerPlace::Away) });
+            report.cluster_obstacles.push(RollObstacle::BrokerNotRunning(id));
+        }
     }
+    for (id, registration) in image.cluster().brokers() {
+        let is_alive = alive.contains(&id);
+        let is_retired = left_out.contains(&id) && !is_alive && !with_replicas.contains(&id);
+        if registration.is_migrating_zk_broker && is_retired {
+            continue;
+        }
+        let mut broker = RollBroker::at(find_place(registration, is_alive));
+        if registration.fenced {
+            broker.sync = ReplicaSync::OutOfSync;
+            report.cluster_obstacles.push(RollObstacle::BrokerFenced(id));
+        } else if registration.in_controlled_shutdown {
+            broker.sync = ReplicaSync::OutOfSync;
+            report.cluster_obstacles.push(RollObstacle::BrokerShuttingDown(id));
+        } else if registration.is_migrating_zk_broker && !is_alive {
+            report.cluster_obstacles.push(RollObstacle::BrokerLeftZooKeeper(id));
+        }
+        report.brokers.insert(id, broker);
+    }
+    if report.brokers.is_empty() {
+        report.cluster_obstacles.push(RollObstacle::NoBrokerRegistered);
+    }
+    for id in alive {
+        report.brokers.entry(*id).or_insert_with(|| RollBroker::at(BrokerPlace::NotRegistered));
+    }
+    report
 }
 
-impl MessageRetention {
-    /// Adds whether restarted brokers still have their messages.
-    pub fn add_to(self, report: RollReport) -> RollReport {
-        let Self { compared, unmeasured } = self;
-        let (lost_at, lost) = compared.iter().filter_map(|(id, it)| Some((id.0, it.loss.clone()?))).unzip();
-        let reasons = compared.into_iter().flat_map(|(_, it)| [it.loss, it.pending]).flatten().collect();
-        RollReport { lost, lost_at, unmeasured, ..report.with_wait_reasons(reasons) }
+fn find_place(registration: &BrokerRegistration, is_alive: bool) -> BrokerPlace {
+    match (registration.is_migrating_zk_broker, registration.fenced) {
+        (false, false) => BrokerPlace::InKraftMode,
+        (false, true) => BrokerPlace::FencedInKraftMode,
+        (true, false) => BrokerPlace::OnZooKeeper,
+        (true, true) if is_alive => BrokerPlace::FencedOnZooKeeper,
+        (true, true) => BrokerPlace::Away,
     }
 }
 
@@ -122,26 +109,6 @@ pub fn list_lagging_brokers(image: &MetadataImage) -> BTreeSet<NodeId> {
         image.topics().tally().unsettled().filter_map(|it| image.topics().partition(it.topic_id, it.partition));
     let led = unsettled.filter(|it| it.leader.is_some());
     led.flat_map(|it| it.replicas.iter().copied().filter(|id| !it.isr.contains(id))).collect()
-}
-
-/// Partitions that have something in common: all are counted, and some named.
-#[derive(Debug, Default)]
-struct PartitionSample {
-    count: usize,
-    named: Vec<String>,
-}
-
-impl PartitionSample {
-    fn add(&mut self, topic: &str, partition: PartitionId) {
-        self.count += 1;
-        if self.named.len() < NAMED_MAX {
-            self.named.push(format!("{topic}-{partition}"));
-        }
-    }
-
-    fn line(&self, what: &str) -> Option<String> {
-        (self.count > 0).then(|| format!("{what}: {}", format_partition_sample(&self.named, self.count)))
-    }
 }
 
 /// The partitions that keep brokers from being restarted.
@@ -157,8 +124,9 @@ struct BlockingPartitions {
 
 impl BlockingPartitions {
     fn of(image: &MetadataImage, question: &RollQuestion) -> Self {
-        let (topics, mut found, throttled) =
-            (image.topics(), Self::default(), LazyCell::new(|| list_throttled_topics(image)));
+        let topics = image.topics();
+        let throttled = LazyCell::new(|| list_throttled_topics(image));
+        let mut found = Self::default();
         for TopicPartition { topic_id, partition: number } in topics.tally().unsettled() {
             let (Some(name), Some(partition)) = (topics.name(topic_id), topics.partition(topic_id, number)) else {
                 continue;
@@ -169,35 +137,35 @@ impl BlockingPartitions {
                 Some(_) if throttled.contains_key(&**name) => &mut found.throttled,
                 Some(_) => &mut found.behind,
             };
-            alike.add(name, number);
+            alike.add(|| format!("{name}-{number}"));
         }
         let unspared = without_spare_replica(image, question.min_in_sync);
         for (name, number, partition) in
             unspared.filter(|(name, ..)| !question.accepted.covers(Code::TooFewReplicas, name))
         {
-            partition.replicas.iter().for_each(|id| found.by_broker.entry(*id).or_default().add(name, number));
+            for id in &partition.replicas {
+                found.by_broker.entry(*id).or_default().add(|| format!("{name}-{number}"));
+            }
         }
         found
     }
 
-    /// What a restart must wait for, a line for each reason.
-    fn unsettled(&self) -> impl Iterator<Item = String> {
-        let lines = [
-            self.leaderless.line("partitions without a leader"),
-            self.moving.line("partitions being reassigned"),
-            self.behind.line("under-replicated partitions"),
-            self.throttled.line("under-replicated partitions that a replication throttle slows down").map(|line| {
-                format!("{line} (`kafka-configs.sh` removes it: delete the topic's configs that end in .replication.throttled.replicas)")
-            }),
+    /// What a restart must wait for.
+    fn into_obstacles(self) -> impl Iterator<Item = RollObstacle> {
+        let obstacles = [
+            self.leaderless.unless_empty().map(RollObstacle::Leaderless),
+            self.moving.unless_empty().map(RollObstacle::Reassigning),
+            self.behind.unless_empty().map(RollObstacle::UnderReplicated),
+            self.throttled.unless_empty().map(RollObstacle::Throttled),
         ];
-        lines.into_iter().flatten()
+        obstacles.into_iter().flatten()
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use control_protocol::roll::RollStage;
-    use metadata_core::id::{KRaftLeaderEpoch, Offset, Position, TimestampMs, TopicId};
+
+    use metadata_core::id::{KRaftLeaderEpoch, Offset, PartitionId, Position, TimestampMs, TopicId};
     use metadata_core::image::MetadataDelta;
     use metadata_core::record::{
         ConfigRecord, MetadataRecord, PartitionRecord, RegisterBrokerRecord, TopicRecord, UnregisterBrokerRecord,
@@ -205,6 +173,7 @@ mod tests {
     use metadata_core::uuid::Uuid;
 
     use super::*;
+    use crate::roll::testkit::{describe, numbers};
 
     const TOPIC: TopicId = TopicId(Uuid::from_u64_pair(1, 1));
 
@@ -267,8 +236,11 @@ mod tests {
         let (replicas, leader) = (vec![NodeId(1), NodeId(2)], NodeId(1));
         let partition = PartitionRecord { topic_id, isr: replicas.clone(), replicas, leader, ..Default::default() };
         let roll = roll_with(&[TopicRecord { name, topic_id, ..Default::default() }.into(), partition.into()], Some(2));
-        assert_eq!(roll.unavailable, []);
-        assert_eq!(roll.waiting_for, ["topic __zk2kraft_proof_1, which the proof has created, is not deleted yet"]);
+        assert_eq!(roll.list_unavailable(|_| true), []);
+        assert_eq!(
+            describe(&roll.list_obstacles()),
+            ["topic __zk2kraft_proof_1, which the proof has created, is not deleted yet"]
+        );
     }
 
     #[test]
@@ -289,25 +261,29 @@ mod tests {
         ];
         for (what, changes, ready, reasons) in rows {
             let roll = roll(&changes);
-            assert_eq!((roll.remaining.as_slice(), roll.ready.as_slice()), (&[1, 2][..], ready), "{what}");
-            assert_eq!(roll.waiting_for, reasons, "{what}");
+            assert_eq!(numbers(roll.list(BrokerPlace::is_remaining)), [1, 2], "{what}");
+            assert_eq!(numbers(roll.list_ready()), ready, "{what}");
+            assert_eq!(describe(&roll.list_obstacles()), reasons, "{what}");
         }
         let done = roll(&[broker(1, false, false), broker(2, false, false)]);
-        assert_eq!(done, RollReport { serving: vec![0, 1, 2], in_kraft_mode: vec![0, 1, 2], ..RollReport::default() });
+        let brokers = [0, 1, 2].map(|id| (NodeId(id), RollBroker::at(BrokerPlace::InKraftMode))).into();
+        assert_eq!(done, RollReport { brokers, ..RollReport::default() });
     }
 
     #[test]
     fn a_broker_is_known_by_the_log_by_brokers_ids_or_by_its_replicas() {
-        use control_protocol::roll::RollStage::{Away, InKraftMode, InZooKeeperMode, NotRegistered, Unknown};
+        use BrokerPlace::{
+            Away, FencedInKraftMode, FencedOnZooKeeper, InKraftMode, NotRegistered, OnZooKeeper, Unknown,
+        };
         let unregistered: MetadataRecord = UnregisterBrokerRecord { broker_id: NodeId(2), ..Default::default() }.into();
         let alone = partition(0, &[0, 1], &[0, 1], &[]);
-        type Row<'a> = (&'a str, &'a [i32], Vec<MetadataRecord>, i32, RollStage);
+        type Row<'a> = (&'a str, &'a [i32], Vec<MetadataRecord>, i32, BrokerPlace);
         let rows: Vec<Row<'_>> = vec![
             ("restarted", &[1, 2], vec![], 0, InKraftMode),
-            ("restarted, and away", &[1, 2], vec![broker(0, false, true)], 0, InKraftMode),
-            ("still to be restarted", &[1, 2], vec![], 1, InZooKeeperMode),
+            ("restarted, and away", &[1, 2], vec![broker(0, false, true)], 0, FencedInKraftMode),
+            ("still to be restarted", &[1, 2], vec![], 1, OnZooKeeper),
             ("stopped", &[2], vec![broker(1, true, true)], 1, Away),
-            ("fenced in the log, and alive", &[1, 2], vec![broker(1, true, true)], 1, InZooKeeperMode),
+            ("fenced in the log, and alive", &[1, 2], vec![broker(1, true, true)], 1, FencedOnZooKeeper),
             ("only in /brokers/ids", &[1, 2, 5], vec![], 5, NotRegistered),
             ("only in /brokers/ids, with replicas", &[1, 5], vec![partition(1, &[5], &[5], &[])], 5, NotRegistered),
             ("away from the beginning", &[1, 2], vec![partition(1, &[5], &[], &[])], 5, Away),
@@ -317,24 +293,29 @@ mod tests {
         ];
         for (what, alive, changes, id, expected) in rows {
             let roll = roll_beside(alive, &changes, None);
-            assert_eq!((roll.stage_of(id), roll.known().contains(&id)), (expected, expected != Unknown), "{what}");
+            assert_eq!(roll.place_of(NodeId(id)), expected, "{what}");
+            assert_eq!(roll.brokers.contains_key(&NodeId(id)), expected != Unknown, "{what}");
         }
     }
 
     #[test]
     fn what_could_not_be_written_is_told_by_the_broker() {
         let alone = roll(&[partition(1, &[1], &[1], &[])]);
-        assert_eq!((alone.ready.as_slice(), alone.waiting_for.len()), (&[2][..], 0));
+        assert_eq!((numbers(alone.list_ready()), alone.list_obstacles()), (vec![2], vec![]));
         assert_eq!(
-            alone.unavailable[0].reason(),
+            alone.list_unavailable(|_| true)[0].to_string(),
             "while broker 1 is down, clients can't write to t-1, because there are too few replicas"
         );
-        assert_eq!(roll(&[at_least_in_sync(2)]).ready, [1, 2]);
+        assert_eq!(numbers(roll(&[at_least_in_sync(2)]).list_ready()), [1, 2]);
         let accepted = RollQuestion { accepted: "TOO_FEW_REPLICAS:t".parse().unwrap(), ..RollQuestion::default() };
-        assert_eq!(roll_asked(&[1, 2], &[partition(1, &[1], &[1], &[])], &accepted).ready, [1, 2]);
+        assert_eq!(numbers(roll_asked(&[1, 2], &[partition(1, &[1], &[1], &[])], &accepted).list_ready()), [1, 2]);
         let strict = roll(&[at_least_in_sync(3)]);
-        assert_eq!((strict.ready.len(), strict.unavailable.len()), (0, 2));
+        assert_eq!((strict.list_ready().len(), strict.list_unavailable(|_| true).len()), (0, 2));
         assert_eq!(roll_with(&[], Some(3)), strict, "the brokers' files count too");
-        assert_eq!(roll_with(&[at_least_in_sync(2)], Some(3)).ready, [1, 2], "but less than the topic's own config");
+        assert_eq!(
+            numbers(roll_with(&[at_least_in_sync(2)], Some(3)).list_ready()),
+            [1, 2],
+            "but less than the topic's own config"
+        );
     }
 }

@@ -6,7 +6,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use control_protocol::roll::{RestartBaseline, RollDirection};
+use control_protocol::roll::{
+    ListenerChange, ListenerOutcome, MessageState, RestartBaseline, RollDirection, RollReport,
+};
 use diagnostics::{AcceptedFindings, Code, MissingFact};
 use futures::future::join_all;
 use kafka_config::BrokerRelease;
@@ -26,7 +28,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::LedgerKeeper;
 use super::downtime::{DowntimeTracker, is_refusing_connections};
 use super::end_offset_files::EndOffsetFiles;
-use super::end_offsets::{EndOffsetComparison, EndOffsets, LeaderEpochs, sole_replicas};
+use super::end_offsets::{EndOffsets, LeaderEpochs, sole_replicas};
 
 /// How often the listeners of fenced brokers are tried.
 const TRIED_EVERY: Duration = Duration::from_secs(1);
@@ -45,13 +47,16 @@ const NOTED_AFTER_FAILURE: Duration = Duration::from_secs(300);
 /// How long a broker may take to report end offsets.
 const ANSWERED_WITHIN: Duration = Duration::from_secs(5);
 
+/// By the name of the listener.
+type ListenerOutcomes = BTreeMap<String, ListenerOutcome>;
+
 /// How the listeners of a broker answered.
 #[derive(Clone)]
 struct ListenerBaseline {
     /// Those that can be compared.
     before: BTreeMap<String, ListenerAnswer>,
     /// The process whose listeners have answered as before, and how.
-    proved: Option<(IncarnationId, ListenerComparison)>,
+    proved: Option<(IncarnationId, ListenerOutcomes)>,
 }
 
 /// Remembers how brokers were before their restart. Only the controller that was asked knows their listeners; end
@@ -63,28 +68,6 @@ pub struct RestartTracker {
     listener_baselines: Mutex<BTreeMap<NodeId, ListenerBaseline>>,
     end_offsets: EndOffsetFiles,
     downtimes: Mutex<DowntimeTracker>,
-}
-
-/// How the listeners of restarted brokers answer now.
-#[derive(Default)]
-pub struct ListenerStatus {
-    /// What clients can't do any more: a sentence for each listener.
-    pub(super) worse: Vec<String>,
-    /// The brokers with such a listener.
-    pub(super) worse_at: Vec<i32>,
-    /// Listeners with another certificate than before: a sentence for each.
-    pub(super) renewed: Vec<String>,
-    /// The listeners that answer as before, by broker.
-    pub(super) as_before: BTreeMap<i32, Vec<String>>,
-}
-
-/// Whether restarted brokers still have the messages that only they had.
-#[derive(Default)]
-pub struct MessageRetention {
-    /// The result for each broker that can be compared.
-    pub(super) compared: Vec<(NodeId, EndOffsetComparison)>,
-    /// Brokers in KRaft mode with such partitions whose end offsets this controller does not know from before.
-    pub(super) unmeasured: Vec<i32>,
 }
 
 fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -221,8 +204,8 @@ impl RestartTracker {
     }
 
     /// Compares the end offsets of restarted brokers with those from before, of each until it has shown that it has
-    /// everything.
-    pub async fn compare_end_offsets(&self, image: &MetadataImage) -> MessageRetention {
+    /// everything, and adds the result to `report`.
+    pub async fn compare_end_offsets(&self, image: &MetadataImage, report: &mut RollReport) {
         let (restarted, unmeasured) = {
             let known = self.end_offsets.load_all().await;
             let restarted =
@@ -234,9 +217,11 @@ impl RestartTracker {
             if !unmeasured.is_empty() {
                 unmeasured = &unmeasured & &sole_replicas(image).into_keys().collect();
             }
-            (restarted.collect::<Vec<_>>(), unmeasured.iter().map(|id| id.0).collect())
+            (restarted.collect::<Vec<_>>(), unmeasured)
         };
-        let mut compared = Vec::new();
+        for id in unmeasured {
+            report.broker_mut(id).messages = MessageState::Unmeasured;
+        }
         for (id, before) in restarted {
             let mut ends = BTreeMap::new();
             for (leader, epochs) in before.epochs_by_leader(image) {
@@ -245,13 +230,12 @@ impl RestartTracker {
                     Err(reason) => tracing::debug!(broker = %leader, %reason, "end offsets can't be compared now"),
                 }
             }
-            let comparison = before.compare(image, id, &ends);
-            if comparison == EndOffsetComparison::default() {
+            let messages = before.compare(image, &ends);
+            if messages == MessageState::Kept {
                 self.end_offsets.update(id, |known| *known = EndOffsets::default()).await;
             }
-            compared.push((id, comparison));
+            report.broker_mut(id).messages = messages;
         }
-        MessageRetention { compared, unmeasured }
     }
 
     /// Takes the listeners and the partitions of restarted brokers as they are now, as far as that is accepted.
@@ -341,9 +325,9 @@ impl RestartTracker {
         }
     }
 
-    /// Tries the listeners of restarted brokers, of each process until they have answered as before.
-    pub async fn check_listeners(&self, image: &MetadataImage) -> ListenerStatus {
-        let mut answering = ListenerStatus::default();
+    /// Tries the listeners of restarted brokers, of each process until they have answered as before, and adds the
+    /// result to `report`.
+    pub async fn check_listeners(&self, image: &MetadataImage, report: &mut RollReport) {
         let restarted: Vec<_> = {
             let tried = self.lock_listener_baselines();
             let back = tried
@@ -358,24 +342,16 @@ impl RestartTracker {
                     let known = tried.before.iter();
                     let expected = known.map(|(name, answer)| (name.clone(), answer.mechanisms.first().cloned()));
                     let now = try_listeners(&*self.security.network(), &broker, &expected.collect()).await;
-                    let judged = ListenerComparison::of(id, &tried.before, &now);
-                    if judged.worse.is_empty()
-                        && let Some(tried) = self.lock_listener_baselines().get_mut(&id)
-                    {
+                    let judged = compare_listeners(&tried.before, &now);
+                    let is_worse = judged.values().any(|it| matches!(it, ListenerOutcome::Worse(_)));
+                    if !is_worse && let Some(tried) = self.lock_listener_baselines().get_mut(&id) {
                         tried.proved = Some((broker.incarnation_id, judged.clone()));
                     }
                     judged
                 }
             };
-            if judged.worse.is_empty() {
-                answering.as_before.insert(id.0, tried.before.into_keys().collect());
-            } else {
-                answering.worse_at.push(id.0);
-            }
-            answering.worse.extend(judged.worse);
-            answering.renewed.extend(judged.renewed);
+            report.broker_mut(id).listeners = Some(judged);
         }
-        answering
     }
 }
 
@@ -391,32 +367,20 @@ fn running_kraft_broker(image: &MetadataImage, id: NodeId) -> Option<&BrokerRegi
     (!broker.fenced && !broker.is_migrating_zk_broker).then_some(broker)
 }
 
-/// How the listeners of one broker answer, compared with before.
-#[derive(Clone, Default)]
-struct ListenerComparison {
-    worse: Vec<String>,
-    renewed: Vec<String>,
-}
-
-impl ListenerComparison {
-    fn of(id: NodeId, before: &BTreeMap<String, ListenerAnswer>, now: &BTreeMap<String, ListenerAnswer>) -> Self {
-        let mut judged = Self::default();
-        for (listener, before) in before {
-            let worse = match now.get(listener) {
-                Some(now) if now.worse_than(before).is_none() && now.has_other_certificate(before) => {
-                    judged.renewed.push(format!(
-                        "listener {listener} of broker {id} presents another certificate than before the restart: check \
-                         that its clients trust it"
-                    ));
-                    None
-                }
-                Some(now) => now.worse_than(before),
-                None => Some("is gone".to_owned()),
-            };
-            judged.worse.extend(worse.map(|worse| format!("listener {listener} of broker {id} {worse}")));
+/// How each listener that could be tried before a restart answers now.
+fn compare_listeners(
+    before: &BTreeMap<String, ListenerAnswer>,
+    now: &BTreeMap<String, ListenerAnswer>,
+) -> ListenerOutcomes {
+    let compare = |listener: &String, before: &ListenerAnswer| {
+        let Some(now) = now.get(listener) else { return ListenerOutcome::Worse(ListenerChange::Gone) };
+        match now.worse_than(before) {
+            Some(difference) => ListenerOutcome::Worse(ListenerChange::OtherAnswer(difference)),
+            None if now.has_other_certificate(before) => ListenerOutcome::NewCertificate,
+            None => ListenerOutcome::AsBefore,
         }
-        judged
-    }
+    };
+    before.iter().map(|(listener, before)| (listener.clone(), compare(listener, before))).collect()
 }
 
 /// Tries the listeners that are `expected`, each with a SASL mechanism that it should offer.

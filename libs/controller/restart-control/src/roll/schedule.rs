@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use checks::{MinInSync, without_spare_replica};
 use control_protocol::roll::RollQuestion;
 use diagnostics::Code;
+use metadata_core::id::NodeId;
 use metadata_core::image::MetadataImage;
 use serde::Serialize;
 
@@ -14,23 +15,22 @@ use serde::Serialize;
 /// Each of `ready` may be down alone, and every replica is in sync.
 pub(super) fn choose_restart_group<'a>(
     image: &MetadataImage,
-    rack: impl Fn(i32) -> Option<&'a str>,
+    rack: impl Fn(NodeId) -> Option<&'a str>,
     min_in_sync: &MinInSync<'_>,
-    ready: &[i32],
+    ready: &[NodeId],
     at_most: usize,
-) -> Vec<i32> {
+) -> Vec<NodeId> {
     let Some(first) = ready.first() else { return Vec::new() };
     if at_most <= 1 {
         return vec![*first];
     }
-    let mut chosen: BTreeSet<i32> = ready.iter().copied().filter(|id| rack(*id) == rack(*first)).collect();
+    let mut chosen: BTreeSet<NodeId> = ready.iter().copied().filter(|id| rack(*id) == rack(*first)).collect();
     // One walk is enough, because a partition that can do without some brokers can do without fewer of them.
     for (topic, name) in image.topics().iter() {
         let min_in_sync = min_in_sync.of_topic(name);
         for (_, partition) in image.topics().partitions(topic) {
             let may_be_down = partition.replicas.len().saturating_sub(min_in_sync).max(1);
-            let mut down: Vec<i32> =
-                partition.replicas.iter().map(|id| id.0).filter(|id| chosen.contains(id)).collect();
+            let mut down: Vec<NodeId> = partition.replicas.iter().copied().filter(|id| chosen.contains(id)).collect();
             if down.len() > may_be_down {
                 down.sort_unstable_by_key(|id| (id != first, *id));
                 down.iter().skip(may_be_down).for_each(|id| _ = chosen.remove(id));
@@ -55,26 +55,26 @@ pub fn schedule(
     racks: &BTreeMap<i32, Option<String>>,
     question: &RollQuestion,
 ) -> RestartSchedule {
-    let needed: BTreeSet<i32> = without_spare_replica(image, question.min_in_sync)
+    let needed: BTreeSet<NodeId> = without_spare_replica(image, question.min_in_sync)
         .filter(|(topic, ..)| !question.accepted.covers(Code::TooFewReplicas, topic))
-        .flat_map(|(_, _, partition)| partition.replicas.iter().map(|id| id.0))
+        .flat_map(|(_, _, partition)| partition.replicas.iter().copied())
         .collect();
-    let (held_back, mut ready): (Vec<i32>, Vec<i32>) =
-        racks.keys().filter(|id| question.is_about(**id)).partition(|id| needed.contains(id));
+    let (held_back, mut ready): (Vec<NodeId>, Vec<NodeId>) =
+        racks.keys().copied().map(NodeId).filter(|id| question.is_about(*id)).partition(|id| needed.contains(id));
     let min_in_sync = MinInSync::of(image, question.min_in_sync);
-    let rack = |id: i32| racks.get(&id)?.as_deref();
+    let rack = |id: NodeId| racks.get(&id.0)?.as_deref();
     let mut groups = Vec::new();
     while !ready.is_empty() {
         let group = choose_restart_group(image, rack, &min_in_sync, &ready, question.at_once);
         ready.retain(|id| !group.contains(id));
-        groups.push(group);
+        groups.push(group.iter().map(|id| id.0).collect());
     }
-    RestartSchedule { groups, held_back }
+    RestartSchedule { groups, held_back: held_back.iter().map(|id| id.0).collect() }
 }
 
 #[cfg(test)]
 mod tests {
-    use metadata_core::id::{KRaftLeaderEpoch, NodeId, Offset, PartitionId, Position, TimestampMs, TopicId};
+    use metadata_core::id::{KRaftLeaderEpoch, Offset, PartitionId, Position, TimestampMs, TopicId};
     use metadata_core::image::MetadataDelta;
     use metadata_core::record::{MetadataRecord, PartitionRecord, TopicRecord};
     use metadata_core::uuid::Uuid;
@@ -123,9 +123,10 @@ mod tests {
         for (what, racks, partitions, ready, at_most, min_in_sync, expected) in rows {
             let image = image(partitions);
             // Brokers 0, 2 and 4 are in rack `a`, the others in `b`.
-            let rack = |id: i32| racks.then_some(if id % 2 == 0 { "a" } else { "b" });
+            let rack = |id: NodeId| racks.then_some(if id.0 % 2 == 0 { "a" } else { "b" });
+            let ready = &Vec::from_iter(ready.iter().copied().map(NodeId));
             let chosen = choose_restart_group(&image, rack, &MinInSync::of(&image, Some(min_in_sync)), ready, at_most);
-            assert_eq!(chosen, expected, "{what}");
+            assert_eq!(Vec::from_iter(chosen.iter().map(|id| id.0)), expected, "{what}");
         }
     }
 }

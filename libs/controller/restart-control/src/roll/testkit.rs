@@ -35,3 +35,15 @@ pub fn image(records: impl IntoIterator<Item = MetadataRecord>) -> MetadataImage
     std::iter::once(topic.into()).chain(records).for_each(|record| delta.replay(&record).unwrap());
     delta.apply(Position::START, TimestampMs(0))
 }
+
+/// Ids as plain numbers, for short tables.
+#[cfg(test)]
+pub(crate) fn numbers(ids: impl IntoIterator<Item = NodeId>) -> Vec<i32> {
+    ids.into_iter().map(|id| id.0).collect()
+}
+
+/// The sentence of each obstacle.
+#[cfg(test)]
+pub(crate) fn describe(obstacles: &[control_protocol::roll::RollObstacle]) -> Vec<String> {
+    obstacles.iter().map(ToString::to_string).collect()
+}

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use control_protocol::verdict::{ClientCoverage, ClientFault, ClientVerdict};
+use control_protocol::verdict::{AwaitedEvidence, ClientCoverage, ClientFault, ClientVerdict, NameSample};
 use diagnostics::{Acceptance, AcceptedFindings, Code};
 use kafka_wire::client::PartitionName;
 use metadata_core::foreign_text::{abbreviate_list, excerpt};
@@ -133,10 +133,8 @@ impl ClientWatch {
         accepted: &AcceptedFindings,
         now: Instant,
     ) -> ClientVerdict {
-        let mut draft =
-            VerdictDraft { accepted, awaited: BTreeMap::new(), unseen: BTreeMap::new(), faults: Vec::new() };
         let mut verdict = ClientVerdict {
-            broker: roll.latest.map(|id| id.0),
+            broker: roll.latest,
             is_compared: self.began.is_some_and(|began| restarts.last_end().is_some_and(|end| began < end)),
             is_restarting: restarts.is_under_way(),
             unseen: self.unseen.clone(),
@@ -144,30 +142,31 @@ impl ClientWatch {
         };
         let (coverage, awaited_usage) = self.measure_coverage(restarts, now);
         verdict.coverage = coverage;
+        let mut unseen_transactions = Vec::new();
         if verdict.is_restarting {
-            verdict.awaited.push("a broker's restart is not over".to_owned());
+            verdict.awaited.push(AwaitedEvidence::RestartEnd);
         } else if roll.has_remaining && self.is_learning() {
-            verdict.awaited.push(
-                "the controller is noting what clients do before the next restart, which rarely takes more than a minute".to_owned(),
-            );
+            verdict.awaited.push(AwaitedEvidence::Baseline);
         } else if verdict.is_compared && self.looked_at < restarts.last_end() {
-            verdict.awaited.push("the brokers have not been asked since the restart".to_owned());
+            verdict.awaited.push(AwaitedEvidence::FirstLook);
         } else if verdict.is_compared
             && let Some(id) = roll.latest.filter(|id| self.silent.contains(id))
             && restarts.last_end().is_some_and(|end| now - end < UNSEEN_AFTER)
         {
             // A new pod's name is not known in DNS at once.
-            verdict.awaited.push(format!("broker {id} has not answered since its restart"));
+            verdict.awaited.push(AwaitedEvidence::BrokerAnswer(id));
         } else if roll.latest.is_some() {
-            self.judge_delays(&mut draft, restarts, now);
-            verdict
-                .awaited
-                .extend(list(&awaited_usage).map(|names| format!("the verdict waits for the clients of {names}")));
+            verdict.awaited.extend(awaited_usage);
+            unseen_transactions = self.judge_transactions(&mut verdict, restarts, accepted, now);
+            self.judge_coordinators(&mut verdict, accepted, now);
         }
         if roll.latest.is_some() && self.began.is_some() && !verdict.is_compared && !verdict.is_restarting {
             verdict
                 .unseen
                 .push("what clients did before that restart, because this controller was started later".to_owned());
+        }
+        if let Some(topics) = list(&unseen_transactions) {
+            verdict.unseen.push(format!("the end of transactions in {topics}, because the brokers don't say"));
         }
         let hanging = self
             .topics
@@ -176,11 +175,11 @@ impl ClientWatch {
         verdict.remarks.extend(list(&Vec::from_iter(hanging)).map(|partitions| {
             format!("a transaction has hung in {partitions} since before this controller saw a restart: `kafka-transactions.sh find-hanging` shows it, and `abort` ends it")
         }));
-        draft.add_to(verdict)
+        verdict
     }
 
     /// Also returns the topics and groups that may be used any moment.
-    fn measure_coverage(&self, restarts: &RestartPeriods, now: Instant) -> (ClientCoverage, Vec<String>) {
+    fn measure_coverage(&self, restarts: &RestartPeriods, now: Instant) -> (ClientCoverage, Option<AwaitedEvidence>) {
         let began = self.began.unwrap_or(now);
         let since = restarts.last().map_or(began, |restart| restart.end.max(began));
         let mut coverage = ClientCoverage {
@@ -188,14 +187,15 @@ impl ClientWatch {
             seconds_since_restart: (now - since).as_secs(),
             ..ClientCoverage::default()
         };
-        let mut awaited = Vec::new();
+        let mut awaited_topics = NameSample::default();
+        let mut awaited_groups = NameSample::default();
         for (name, topic) in &self.topics {
             if INTERNAL_TOPICS.contains(&&**name) {
                 continue;
             }
             let usage = topic.judge_writes(restarts, now);
             if usage.is_awaited {
-                awaited.push(format!("topic {name}"));
+                awaited_topics.add(name);
             }
             if usage.is_written_in_kraft_mode || usage.is_written_on_zookeeper {
                 for number in &usage.silent {
@@ -215,7 +215,7 @@ impl ClientWatch {
         for (name, group) in &self.groups {
             let usage = group.commits.judge(restarts, now);
             if usage == OffsetUsage::Awaited && group.has_members {
-                awaited.push(format!("group {}", excerpt(name)));
+                awaited_groups.add(name);
             }
             match usage {
                 OffsetUsage::Idle => coverage.idle_groups.add(name),
@@ -226,64 +226,71 @@ impl ClientWatch {
                 OffsetUsage::Awaited | OffsetUsage::Silent => coverage.empty_groups.add(name),
             }
         }
-        (coverage, awaited)
+        if awaited_topics.count + awaited_groups.count == 0 {
+            return (coverage, None);
+        }
+        (coverage, Some(AwaitedEvidence::Usage { topics: awaited_topics, groups: awaited_groups }))
     }
 
-    fn judge_delays(&self, draft: &mut VerdictDraft<'_>, restarts: &RestartPeriods, now: Instant) {
+    /// Adds the transactions that hang or may do so, and returns the topics of which the brokers don't say that.
+    fn judge_transactions(
+        &self,
+        verdict: &mut ClientVerdict,
+        restarts: &RestartPeriods,
+        accepted: &AcceptedFindings,
+        now: Instant,
+    ) -> Vec<String> {
+        let mut awaited = NameSample::default();
+        let mut unseen = Vec::new();
         for (name, topic) in &self.topics {
             let (state, held) = topic.judge_transactions(restarts, now);
-            draft.add(Code::TransactionHangs, name, state, "the end of transactions in", |seconds| {
-                let partitions = list(&Vec::from_iter(held.iter().map(|it| format!("{name}-{it}")))).unwrap_or_default();
-                format!("a transaction in {partitions} has not ended for {seconds} s, so read_committed consumers get nothing after it")
-            });
+            match state {
+                DelayState::Harmless => {}
+                _ if accepted.covers(Code::TransactionHangs, name) => {}
+                DelayState::Unseen => unseen.push(excerpt(name).to_owned()),
+                DelayState::Awaited => awaited.add(name),
+                DelayState::Stopped(time) => {
+                    let partitions =
+                        list(&Vec::from_iter(held.iter().map(|it| format!("{name}-{it}")))).unwrap_or_default();
+                    let seconds = time.as_secs();
+                    let cause = format!(
+                        "a transaction in {partitions} has not ended for {seconds} s, so read_committed consumers get \
+                         nothing after it"
+                    );
+                    verdict.faults.push(ClientFault { accept: Acceptance::new(Code::TransactionHangs, name), cause });
+                }
+            }
         }
+        if awaited.count > 0 {
+            verdict.awaited.push(AwaitedEvidence::TransactionEnd(awaited));
+        }
+        unseen
+    }
+
+    /// Adds the brokers that are loading their groups or transactions.
+    fn judge_coordinators(&self, verdict: &mut ClientVerdict, accepted: &AcceptedFindings, now: Instant) {
+        let mut awaited = Vec::new();
         for (id, since) in &self.loading_since {
-            let state =
-                if now - *since < LOADED_WITHIN { DelayState::Awaited } else { DelayState::Stopped(now - *since) };
-            draft.add(Code::CoordinatorLoading, &id.to_string(), state, "the loading of groups and transactions at broker", |seconds| {
-                format!("broker {id} has been loading its groups or transactions for {seconds} s, and serves none of those meanwhile")
-            });
+            if accepted.covers(Code::CoordinatorLoading, id) {
+                continue;
+            }
+            let time = now - *since;
+            if time < LOADED_WITHIN {
+                awaited.push(*id);
+                continue;
+            }
+            let seconds = time.as_secs();
+            let cause = format!(
+                "broker {id} has been loading its groups or transactions for {seconds} s, and serves none of those meanwhile"
+            );
+            verdict.faults.push(ClientFault { accept: Acceptance::new(Code::CoordinatorLoading, id), cause });
+        }
+        if !awaited.is_empty() {
+            verdict.awaited.push(AwaitedEvidence::CoordinatorLoading(awaited));
         }
     }
 }
 
 fn list(names: &[String]) -> Option<String> {
     (!names.is_empty()).then(|| abbreviate_list(names, NAMED_MAX, names.len()))
-}
-
-/// The things that may hold clients up, by what they are.
-struct VerdictDraft<'a> {
-    accepted: &'a AcceptedFindings,
-    awaited: BTreeMap<&'static str, Vec<String>>,
-    unseen: BTreeMap<&'static str, Vec<String>>,
-    faults: Vec<ClientFault>,
-}
-
-impl VerdictDraft<'_> {
-    /// `label` precedes a list of such things.
-    fn add(
-        &mut self,
-        code: Code,
-        thing: &str,
-        state: DelayState,
-        label: &'static str,
-        explain: impl FnOnce(u64) -> String,
-    ) {
-        match state {
-            DelayState::Harmless => {}
-            _ if self.accepted.covers(code, thing) => {}
-            DelayState::Unseen => self.unseen.entry(label).or_default().push(excerpt(thing).to_owned()),
-            DelayState::Awaited => self.awaited.entry(label).or_default().push(excerpt(thing).to_owned()),
-            DelayState::Stopped(time) => {
-                self.faults.push(ClientFault { accept: Acceptance::new(code, thing), cause: explain(time.as_secs()) });
-            }
-        }
-    }
-
-    fn add_to(self, mut verdict: ClientVerdict) -> ClientVerdict {
-        let describe = |(label, things): (&&str, &Vec<String>)| format!("{label} {}", list(things).unwrap_or_default());
-        verdict.awaited.extend(self.awaited.iter().map(|it| format!("the verdict waits for {}", describe(it))));
-        verdict.unseen.extend(self.unseen.iter().map(|it| format!("{}, because the brokers don't say", describe(it))));
-        ClientVerdict { faults: self.faults, ..verdict }
-    }
 }

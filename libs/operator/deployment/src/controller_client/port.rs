@@ -32,7 +32,7 @@ impl ActiveController for ControllerClient {
     }
 
     async fn record_baseline(&self, id: NodeId) -> Result<RestartBaseline, Failure> {
-        self.ask(&ControlRequest::BeforeRestart { broker: id.0 }).await
+        self.ask(&ControlRequest::BeforeRestart { broker: id }).await
     }
 
     async fn allow_restart(&self, question: &RollQuestion, holder: &str, valid_for: Duration) -> Result<(), Failure> {
@@ -45,7 +45,7 @@ impl ActiveController for ControllerClient {
     }
 
     async fn reserve_restart(&self, id: NodeId, holder: &str, valid_for: Duration) -> Result<(), Failure> {
-        self.ask(&ControlRequest::ReserveRestart { broker: id.0, by: holder.to_owned(), valid_for }).await
+        self.ask(&ControlRequest::ReserveRestart { broker: id, by: holder.to_owned(), valid_for }).await
     }
 
     async fn renew_permits(&self, holder: &str) -> Result<(), Failure> {
@@ -61,20 +61,17 @@ impl ActiveController for ControllerClient {
     }
 
     async fn retire_broker(&self, id: NodeId) -> Result<(), Failure> {
-        self.ask(&ControlRequest::RetireBroker { broker: id.0 }).await
+        self.ask(&ControlRequest::RetireBroker { broker: id }).await
     }
 
     async fn remove_voter(&self, id: NodeId) -> Result<(), Failure> {
-        self.ask::<QuorumReport>(&ControlRequest::RemoveVoter { id: id.0 }).await.map(drop)
+        self.ask::<QuorumReport>(&ControlRequest::RemoveVoter { id }).await.map(drop)
     }
 
     async fn add_voter(&self, id: NodeId) -> Result<(), Failure> {
-        self.ask::<QuorumReport>(&ControlRequest::AddVoter {
-            id: id.0,
-            address: self.file.advertised_address(QUORUM, id),
-        })
-        .await
-        .map(drop)
+        self.ask::<QuorumReport>(&ControlRequest::AddVoter { id, address: self.file.advertised_address(QUORUM, id) })
+            .await
+            .map(drop)
     }
 
     async fn check_finalization(&self, accepted: &AcceptedFindings) -> Result<FinalizeReport, Failure> {

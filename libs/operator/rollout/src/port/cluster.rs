@@ -1,9 +1,11 @@
 //! What ZooKeeper and the brokers say without our controllers.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use async_trait::async_trait;
+use control_protocol::roll::{FindingSummary, ReplicaSync};
 use diagnostics::Failure;
+use metadata_core::id::NodeId;
 
 /// Who is in charge according to ZooKeeper.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -11,24 +13,40 @@ pub struct ZooKeeperState {
     /// Whether it shows a migration, under way or finished.
     pub has_migration: bool,
     /// The broker that is the controller, if one is.
-    pub controller: Option<i32>,
+    pub controller: Option<NodeId>,
     /// The ids in `/brokers/ids`.
-    pub registered: BTreeSet<i32>,
+    pub registered: BTreeSet<NodeId>,
 }
 
 /// Whether a cluster under its own controller can spare a broker.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ZooKeeperHealth {
-    /// The ids in `/brokers/ids`.
-    pub registered: BTreeSet<i32>,
-    /// The brokers that have answered.
-    pub answering: BTreeSet<i32>,
+    /// The brokers that are in `/brokers/ids`, or have replicas.
+    pub brokers: BTreeMap<NodeId, BrokerHealth>,
     /// Why a restart could take a partition offline now.
-    pub obstacles: Vec<String>,
-    /// The brokers that have a replica which is out of sync, or that have replicas and don't run.
-    pub out_of_sync: BTreeSet<i32>,
+    pub obstacles: Vec<HealthObstacle>,
     /// The topics that can't be written during a restart however long we wait, unless that is accepted.
-    pub too_few_replicas: Vec<String>,
+    pub too_few_replicas: Vec<FindingSummary>,
+}
+
+/// The state of one broker in a cluster under its own controller.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum BrokerHealth {
+    /// It has replicas, and is not in `/brokers/ids`.
+    Absent,
+    /// It is in `/brokers/ids`, but does not answer.
+    Silent,
+    /// It is in `/brokers/ids`, and answers.
+    Answering(ReplicaSync),
+}
+
+/// Why a restart could take a partition offline.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum HealthObstacle {
+    /// The metadata in ZooKeeper can't be read.
+    MetadataUnreadable,
+    /// A rule has found a broker absent, or partitions offline, under-replicated or being reassigned.
+    Finding(FindingSummary),
 }
 
 /// The result of all rules for the cluster and its machines.

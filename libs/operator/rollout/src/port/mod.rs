@@ -20,7 +20,9 @@ pub use self::brokers::{
     BrokerServers, BrokerState, KraftConfig, PreparedSwitch, SwitchOrder, SwitchOutcome, SwitchTarget, UnusedFile,
 };
 pub use self::clients::{ClientCounters, ClientReading, ErrorCount, FAILED_LOGIN, RefusalLog, RefusedClient};
-pub use self::cluster::{CheckVerdict, ClusterInspector, ZooKeeperHealth, ZooKeeperState};
+pub use self::cluster::{
+    BrokerHealth, CheckVerdict, ClusterInspector, HealthObstacle, ZooKeeperHealth, ZooKeeperState,
+};
 pub use self::console::OperatorConsole;
 pub use self::controllers::{ControllerServers, ControllerState, DataDirState, OutdatedFiles};
 pub use self::quorum::{ActiveController, RoleReturn};

@@ -2,11 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use control_protocol::roll::{RollQuestion, RollReport};
+use control_protocol::roll::{BrokerPlace, RollObstacle, RollQuestion, RollReport};
 use diagnostics::Failure;
+use metadata_core::id::NodeId;
 
-use super::RollStep;
-use super::readiness::{NOT_REGISTERED, list_unmet_conditions};
+use super::readiness::list_unmet_conditions;
+use super::{RollStep, WaitReason};
 
 /// The next step. `restarted` are the brokers that this roll has restarted, and that are not back yet. After an
 /// interrupt it waits for them, unless another broker is down, without which they can't get in sync.
@@ -16,11 +17,12 @@ use super::readiness::{NOT_REGISTERED, list_unmet_conditions};
 pub(crate) fn decide_next_step(
     roll: &RollReport,
     question: &RollQuestion,
-    restarted: &BTreeSet<i32>,
+    restarted: &BTreeSet<NodeId>,
     is_interrupted: bool,
 ) -> Result<RollStep, Failure> {
-    let among = |ids: &[i32]| -> BTreeSet<i32> { ids.iter().copied().filter(|id| question.is_about(*id)).collect() };
-    let away = &among(&roll.away) - restarted;
+    let among =
+        |ids: BTreeSet<NodeId>| -> BTreeSet<NodeId> { ids.into_iter().filter(|id| question.is_about(*id)).collect() };
+    let away = &among(roll.list(BrokerPlace::is_away)) - restarted;
     if is_interrupted && (restarted.is_empty() || !away.is_empty()) {
         return Ok(RollStep::Stop);
     }
@@ -28,85 +30,114 @@ pub(crate) fn decide_next_step(
     roll.check_none_vanished(restarted, question.at_once)?;
     // A broker that is down can be started while partitions lack replicas, because that takes none offline. One may be
     // down because an earlier roll was interrupted.
-    let room =
-        question.at_once.max(1).saturating_sub(restarted.iter().filter(|id| !roll.in_kraft_mode.contains(id)).count());
-    let down: BTreeSet<i32> = away.iter().copied().filter(|id| roll.check_start(*id).is_ok()).take(room).collect();
+    let unregistered = restarted.iter().filter(|id| !roll.place_of(**id).is_migrated()).count();
+    let room = question.at_once.max(1).saturating_sub(unregistered);
+    let down: BTreeSet<NodeId> =
+        away.iter().copied().filter(|id| find_start_obstacle(roll, *id).is_none()).take(room).collect();
     if !down.is_empty() {
         return Ok(RollStep::Restart(down));
     }
-    let mut reasons = BTreeSet::new();
+    let mut reasons = Vec::new();
     for id in restarted {
         reasons.extend(list_unmet_conditions(roll, *id)?);
     }
-    reasons.extend(roll.waiting_for.iter().cloned());
-    reasons.extend(away.iter().filter_map(|id| Some(roll.check_start(*id).err()?.what().to_owned())));
-    let remaining = among(&roll.remaining);
+    reasons.extend(roll.list_obstacles().into_iter().map(WaitReason::Cluster));
+    reasons.extend(away.iter().filter_map(|id| find_start_obstacle(roll, *id)));
+    let remaining = among(roll.list(BrokerPlace::is_remaining));
     if remaining.is_empty() {
-        reasons.extend(among(&roll.not_registered).iter().map(|id| format!("broker {id} {NOT_REGISTERED}")));
+        let not_registered = among(roll.list(|place| place == BrokerPlace::NotRegistered));
+        reasons.extend(not_registered.into_iter().map(WaitReason::NotRegistered));
     }
     roll.clients.check()?;
     if reasons.is_empty() {
-        reasons.extend(roll.clients.awaited.iter().cloned());
+        reasons.extend(roll.clients.awaited.iter().cloned().map(WaitReason::Clients));
     }
     if !reasons.is_empty() {
-        return Ok(RollStep::Wait(reasons.into_iter().collect()));
+        return Ok(RollStep::Wait(remove_repetitions(reasons)));
     }
     if remaining.is_empty() {
         return Ok(RollStep::Done);
     }
-    let together = among(&roll.together);
+    let together = among(roll.next_group.clone());
     if !together.is_empty() {
         return Ok(RollStep::Restart(together));
     }
-    let unavailable = roll.unavailable.iter().filter(|it| remaining.contains(&it.broker));
-    Ok(RollStep::Stuck(unavailable.map(|it| it.reason()).collect()))
+    Ok(RollStep::Stuck(roll.list_unavailable(|id| remaining.contains(&id))))
+}
+
+/// Why a broker that is away must not be started in KRaft mode.
+fn find_start_obstacle(roll: &RollReport, id: NodeId) -> Option<WaitReason> {
+    if roll.is_uncompared(id) {
+        return Some(WaitReason::StartUnsafe);
+    }
+    if roll.place_of(id) != BrokerPlace::Down {
+        return Some(WaitReason::Cluster(RollObstacle::BrokerMayStillRun(id)));
+    }
+    None
+}
+
+fn remove_repetitions(reasons: Vec<WaitReason>) -> Vec<WaitReason> {
+    let mut distinct = Vec::new();
+    for reason in reasons {
+        if !distinct.contains(&reason) {
+            distinct.push(reason);
+        }
+    }
+    distinct
 }
 
 #[cfg(test)]
 mod tests {
+    use control_protocol::roll::{PartitionSample, TopicIdState};
+
     use super::*;
 
-    fn ids(ids: &[i32]) -> BTreeSet<i32> {
-        ids.iter().copied().collect()
+    fn ids(ids: &[i32]) -> BTreeSet<NodeId> {
+        ids.iter().copied().map(NodeId).collect()
     }
 
     #[test]
     fn a_roll_takes_one_step_after_the_other() {
         use RollStep::{Done, Restart, Stuck, Wait};
-        let calm = RollReport {
-            in_kraft_mode: vec![0],
-            remaining: vec![1, 2, 3, 4],
-            together: vec![1, 3],
-            ..RollReport::default()
+        use WaitReason::{Cluster, NotInKraftMode, NotRegistered, StartUnsafe, StillOnZooKeeper};
+        let with = |mut roll: RollReport, brokers: &[i32], place| {
+            for id in ids(brokers) {
+                roll.broker_mut(id).place = place;
+            }
+            roll
         };
-        let lags = |away: &[i32]| RollReport {
-            away: away.to_vec(),
-            down: away.to_vec(),
-            together: vec![],
-            waiting_for: vec!["t-0 lags".to_owned()],
-            ..calm.clone()
+        let finished = with(RollReport::default(), &[0], BrokerPlace::InKraftMode);
+        let mut calm = with(finished.clone(), &[1, 2, 3, 4], BrokerPlace::OnZooKeeper);
+        calm.next_group = ids(&[1, 3]);
+        let partitions = PartitionSample::from_iter(["t-0".to_owned()]);
+        calm.broker_mut(NodeId(4)).unavailable = Some(partitions.clone());
+        let too_few = RollObstacle::TooFewReplicas(NodeId(4), partitions.clone());
+        let lag = RollObstacle::UnderReplicated(partitions);
+        let lags = |down: &[i32]| RollReport {
+            cluster_obstacles: vec![lag.clone()],
+            ..with(calm.clone(), down, BrokerPlace::Down)
         };
-        let only = |remaining: &[i32]| RollReport { remaining: remaining.to_vec(), together: vec![], ..calm.clone() };
-        let odd = RollReport { not_registered: vec![5], ..only(&[]) };
-        let wait = |reasons: &[&str]| Wait(reasons.iter().map(|&it| it.to_owned()).collect());
-        let old_file = "broker 1 runs in ZooKeeper mode: was it started with its old file?";
-        let cut_off = RollReport { down: vec![], ..lags(&[2]) };
-        let left_out = RollReport { uncompared: vec![2], ..lags(&[2]) };
+        let odd = with(finished.clone(), &[5], BrokerPlace::NotRegistered);
+        let cut_off = with(lags(&[]), &[2], BrokerPlace::Away);
+        let mut left_out = lags(&[2]);
+        left_out.broker_mut(NodeId(2)).topic_ids = TopicIdState::Uncompared;
+        let lagging = || Cluster(lag.clone());
+        let [one, two, five] = [1, 2, 5].map(NodeId);
         type Row<'a> = (&'a str, &'a RollReport, &'a [i32], &'a [i32], RollStep);
         let rows: [Row<'_>; 16] = [
             ("those that may go together", &calm, &[], &[], Restart(ids(&[1, 3]))),
             ("only those that are meant", &calm, &[3, 4], &[], Restart(ids(&[3]))),
             ("one that is done", &calm, &[0], &[], Done),
-            ("one that can't be spared", &calm, &[4], &[], Stuck(vec![])),
-            ("one was started as it was", &calm, &[], &[1], wait(&[old_file])),
-            ("something lags", &lags(&[]), &[], &[], wait(&["t-0 lags"])),
+            ("one that can't be spared", &calm, &[4], &[], Stuck(vec![too_few])),
+            ("one was started as it was", &calm, &[], &[1], Wait(vec![StillOnZooKeeper(one)])),
+            ("something lags", &lags(&[]), &[], &[], Wait(vec![lagging()])),
             ("one is down after an interrupted restart", &lags(&[2]), &[], &[], Restart(ids(&[2]))),
             (
                 "one crashes while another restarts",
                 &lags(&[1, 2]),
                 &[],
                 &[1],
-                wait(&["broker 1 has not registered in KRaft mode", "t-0 lags"]),
+                Wait(vec![NotInKraftMode(one), lagging()]),
             ),
             ("and that one has registered", &lags(&[2]), &[], &[0], Restart(ids(&[2]))),
             (
@@ -114,31 +145,19 @@ mod tests {
                 &cut_off,
                 &[],
                 &[],
-                wait(&["broker 2 has left /brokers/ids, but may still be running", "t-0 lags"]),
+                Wait(vec![lagging(), Cluster(RollObstacle::BrokerMayStillRun(two))]),
             ),
             (
                 "one was never asked",
                 &left_out,
                 &[],
                 &[],
-                wait(&["a broker can't be started in KRaft mode yet", "t-0 lags"]),
+                Wait(vec![lagging(), Cluster(RollObstacle::TopicIdsUncompared(two)), StartUnsafe]),
             ),
-            (
-                "the restarted one is not back",
-                &lags(&[2]),
-                &[],
-                &[2],
-                wait(&["broker 2 has not registered in KRaft mode", "t-0 lags"]),
-            ),
-            ("one that is not meant is down", &lags(&[2]), &[1], &[], wait(&["t-0 lags"])),
-            ("none remains", &only(&[]), &[], &[0], Done),
-            (
-                "the last one is not registered",
-                &odd,
-                &[],
-                &[],
-                wait(&["broker 5 is alive in /brokers/ids, but not registered in the metadata log"]),
-            ),
+            ("the restarted one is not back", &lags(&[2]), &[], &[2], Wait(vec![NotInKraftMode(two), lagging()])),
+            ("one that is not meant is down", &lags(&[2]), &[1], &[], Wait(vec![lagging()])),
+            ("none remains", &finished, &[], &[0], Done),
+            ("the last one is not registered", &odd, &[], &[], Wait(vec![NotRegistered(five)])),
             ("and it is not meant", &odd, &[1], &[], Done),
         ];
         for (what, roll, among, restarted, expected) in rows {

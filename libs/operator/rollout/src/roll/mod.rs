@@ -12,6 +12,7 @@ mod pace;
 mod readiness;
 mod starting;
 mod turn;
+mod wait_reason;
 mod watch;
 
 use std::cell::Cell;
@@ -19,12 +20,13 @@ use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::time::Duration;
 
-use control_protocol::roll::{RollDirection, RollQuestion};
+use control_protocol::roll::{RollDirection, RollObstacle, RollQuestion};
 use diagnostics::{ExitStatus, Failure};
 use futures::future::join;
+use metadata_core::id::NodeId;
 use tokio::time::{Instant, sleep};
 
-pub use self::readiness::{NOT_REGISTERED, list_unmet_conditions, no_such_broker};
+use self::wait_reason::WaitReason;
 use self::watch::RollWatch;
 use crate::Rollout;
 use crate::waits::WaitTracker;
@@ -78,11 +80,11 @@ pub(crate) enum RollStep {
     /// End the roll, as the operator has asked.
     Stop,
     /// Restart these brokers, all at the same time, or start them if they are down.
-    Restart(BTreeSet<i32>),
-    /// Wait. Each reason passes by itself, or an operator fixes it.
-    Wait(Vec<String>),
+    Restart(BTreeSet<NodeId>),
+    /// Wait for the end of these.
+    Wait(Vec<WaitReason>),
     /// None of the brokers that remain can be restarted, and waiting does not help.
-    Stuck(Vec<String>),
+    Stuck(Vec<RollObstacle>),
 }
 
 /// One rolling restart.
@@ -165,7 +167,7 @@ impl<'a> BrokerRoll<'a> {
                     RollStep::Stuck(reasons) => {
                         return Err(too_few_replicas("none of the brokers that remain can be spared", reasons));
                     }
-                    RollStep::Wait(reasons) => watch.explain_wait(reasons),
+                    RollStep::Wait(reasons) => watch.explain_wait(&reasons),
                     RollStep::Restart(ids) => match self.prepare_turn(&ids, &view, watch).await {
                         Ok(turn) => {
                             if let Some(turn) = turn {

@@ -1,65 +1,116 @@
 //! The next step of a roll after which the brokers run on ZooKeeper: the way back, and the restarts before the
 //! takeover. Pure.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use control_protocol::roll::RollReport;
+use control_protocol::roll::{BrokerPlace, ReplicaSync, RollReport};
 use diagnostics::{AcceptedFindings, Code, Failure};
+use metadata_core::id::NodeId;
 
-use super::{RollGoal, RollStep};
+use super::{RollGoal, RollStep, WaitReason};
 use crate::broker_file::derive_returned_file;
-use crate::port::{BrokerState, ZooKeeperHealth};
+use crate::port::{BrokerHealth, BrokerState, ZooKeeperHealth};
 use crate::survey::BrokerStates;
 use crate::wording::{advise_on_absent_broker, advise_on_leaving_behind};
+
+/// In which mode a broker is a part of the cluster.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum MemberMode {
+    /// In none.
+    Absent,
+    OnZooKeeper,
+    InKraftMode,
+    /// It has last registered in KRaft mode, and is fenced.
+    FencedInKraftMode,
+}
+
+#[derive(Debug, Clone, Copy)]
+struct ClusterMember {
+    mode: MemberMode,
+    sync: ReplicaSync,
+    /// It has not registered since its permit, so it may only seem to serve.
+    has_open_permit: bool,
+}
+
+impl ClusterMember {
+    fn new(mode: MemberMode, sync: ReplicaSync) -> Self {
+        Self { mode, sync, has_open_permit: false }
+    }
+}
 
 /// Who serves clients in which mode, according to whichever controller is in charge. No file is evidence of that.
 #[derive(Debug, Default)]
 pub(crate) struct ClusterMembers {
-    pub(crate) on_zookeeper: BTreeSet<i32>,
-    pub(crate) in_kraft_mode: BTreeSet<i32>,
-    /// Those that have last registered in KRaft mode, and are fenced.
-    pub(crate) fenced_in_kraft_mode: BTreeSet<i32>,
-    /// Those that have not registered since their permit, so that they may only seem to serve.
-    pub(crate) with_open_permit: BTreeSet<i32>,
+    brokers: BTreeMap<NodeId, ClusterMember>,
     /// Why none of them may be stopped now.
-    pub(crate) obstacles: Vec<String>,
-    /// The brokers that don't serve, or have a replica that is out of sync.
-    pub(crate) out_of_sync: BTreeSet<i32>,
+    pub(crate) obstacles: Vec<WaitReason>,
 }
 
 impl ClusterMembers {
     pub(crate) fn of_report(report: &RollReport, accepted: &AcceptedFindings) -> Self {
-        let (in_kraft_mode, fenced_in_kraft_mode) =
-            report.in_kraft_mode.iter().partition(|id| report.serving.contains(id));
-        Self {
-            on_zookeeper: report.remaining.iter().copied().filter(|id| !report.away.contains(id)).collect(),
-            with_open_permit: report.permitted.keys().copied().collect(),
-            in_kraft_mode,
-            fenced_in_kraft_mode,
-            obstacles: report.list_obstacles_to_return(accepted),
-            out_of_sync: report.out_of_sync.iter().copied().collect(),
+        let mut brokers = BTreeMap::new();
+        for (id, broker) in &report.brokers {
+            let mode = match broker.place {
+                BrokerPlace::OnZooKeeper | BrokerPlace::FencedOnZooKeeper => MemberMode::OnZooKeeper,
+                BrokerPlace::InKraftMode => MemberMode::InKraftMode,
+                BrokerPlace::FencedInKraftMode => MemberMode::FencedInKraftMode,
+                BrokerPlace::Unknown | BrokerPlace::NotRegistered | BrokerPlace::Away | BrokerPlace::Down => {
+                    MemberMode::Absent
+                }
+            };
+            let has_open_permit = broker.permit_holder.is_some();
+            brokers.insert(*id, ClusterMember { mode, sync: broker.sync, has_open_permit });
         }
+        let obstacles = report.list_obstacles_to_return(accepted).into_iter().map(WaitReason::Cluster).collect();
+        Self { brokers, obstacles }
     }
 
     pub(crate) fn of_health(health: &ZooKeeperHealth, accepted: &AcceptedFindings) -> Self {
-        let silent = health.registered.difference(&health.answering).map(|id| format!("broker {id} does not answer"));
-        let out_of_sync = &health.out_of_sync | &(&health.registered - &health.answering);
-        let is_accepted = accepted.covers_each(Code::ReplicaOutOfSync, &out_of_sync);
-        Self {
-            on_zookeeper: health.registered.clone(),
-            obstacles: silent.chain(health.obstacles.iter().cloned()).filter(|_| !is_accepted).collect(),
-            out_of_sync,
-            ..Self::default()
+        let mut members = Self::default();
+        for (id, broker) in &health.brokers {
+            let member = match broker {
+                BrokerHealth::Absent => ClusterMember::new(MemberMode::Absent, ReplicaSync::OutOfSync),
+                BrokerHealth::Silent => {
+                    members.obstacles.push(WaitReason::Silent(*id));
+                    ClusterMember::new(MemberMode::OnZooKeeper, ReplicaSync::OutOfSync)
+                }
+                BrokerHealth::Answering(sync) => ClusterMember::new(MemberMode::OnZooKeeper, *sync),
+            };
+            members.brokers.insert(*id, member);
         }
+        members.obstacles.extend(health.obstacles.iter().cloned().map(WaitReason::Health));
+        if accepted.covers_each(Code::ReplicaOutOfSync, members.list_out_of_sync()) {
+            members.obstacles.clear();
+        }
+        members
     }
 
-    pub(super) fn is_serving(&self, id: i32) -> bool {
-        self.on_zookeeper.contains(&id) || self.in_kraft_mode.contains(&id)
+    /// For when nothing is known but the ids in `/brokers/ids`.
+    pub(crate) fn of_registered(ids: impl IntoIterator<Item = NodeId>) -> Self {
+        let member = ClusterMember::new(MemberMode::OnZooKeeper, ReplicaSync::InSync);
+        Self { brokers: ids.into_iter().map(|id| (id, member)).collect(), obstacles: Vec::new() }
+    }
+
+    pub(crate) fn mode_of(&self, id: NodeId) -> MemberMode {
+        self.brokers.get(&id).map_or(MemberMode::Absent, |it| it.mode)
+    }
+
+    pub(crate) fn list(&self, mode: MemberMode) -> Vec<NodeId> {
+        self.brokers.iter().filter(|(_, it)| it.mode == mode).map(|(id, _)| *id).collect()
+    }
+
+    /// The brokers that don't serve, or have a replica that is out of sync.
+    pub(super) fn list_out_of_sync(&self) -> Vec<NodeId> {
+        self.brokers.iter().filter(|(_, it)| it.sync == ReplicaSync::OutOfSync).map(|(id, _)| *id).collect()
+    }
+
+    pub(super) fn is_serving(&self, id: NodeId) -> bool {
+        matches!(self.mode_of(id), MemberMode::OnZooKeeper | MemberMode::InKraftMode)
     }
 
     /// Whether a broker that was restarted has registered as it should.
-    pub(super) fn has_arrived(&self, id: i32) -> bool {
-        self.on_zookeeper.contains(&id) && !self.with_open_permit.contains(&id)
+    pub(super) fn has_arrived(&self, id: NodeId) -> bool {
+        self.brokers.get(&id).is_some_and(|it| it.mode == MemberMode::OnZooKeeper && !it.has_open_permit)
     }
 }
 
@@ -81,13 +132,13 @@ pub(crate) enum BrokerNeed {
 }
 
 impl BrokerNeed {
-    pub(crate) fn of(goal: RollGoal, id: i32, state: &BrokerState, members: &ClusterMembers) -> Self {
+    pub(crate) fn of(goal: RollGoal, id: NodeId, state: &BrokerState, members: &ClusterMembers) -> Self {
         let (is_due, is_begun) = match goal {
             RollGoal::MigrationMode => (!state.file.has_migration_settings(), state.file.has_migration_block()),
             RollGoal::PlainMode => (state.file.has_migration_block(), state.has_original_file),
             RollGoal::ZooKeeperMode => (
-                state.is_switched() || members.in_kraft_mode.contains(&id),
-                state.zookeeper_file.is_some() || members.fenced_in_kraft_mode.contains(&id),
+                state.is_switched() || members.mode_of(id) == MemberMode::InKraftMode,
+                state.zookeeper_file.is_some() || members.mode_of(id) == MemberMode::FencedInKraftMode,
             ),
             RollGoal::KraftMode => (false, false),
         };
@@ -108,7 +159,7 @@ impl BrokerNeed {
 }
 
 /// Whether a broker is out of the cluster although it has its old file again, or has no such file.
-fn is_beyond_help(goal: RollGoal, id: i32, state: &BrokerState, members: &ClusterMembers) -> bool {
+fn is_beyond_help(goal: RollGoal, id: NodeId, state: &BrokerState, members: &ClusterMembers) -> bool {
     let can_be_switched = if goal == RollGoal::PlainMode {
         state.file.has_migration_block()
     } else {
@@ -126,15 +177,15 @@ pub(crate) fn list_needs(
     goal: RollGoal,
     machines: &BrokerStates,
     members: &ClusterMembers,
-    may_be_left: impl Fn(i32) -> bool,
-) -> Result<Vec<(i32, BrokerNeed)>, Failure> {
+    may_be_left: impl Fn(NodeId) -> bool,
+) -> Result<Vec<(NodeId, BrokerNeed)>, Failure> {
     let mut needs = Vec::new();
     for (id, state) in machines {
         match state {
             Ok(state) if may_be_left(*id) && goal.is_backwards() && is_beyond_help(goal, *id, state, members) => {}
             Ok(state) => needs.push((*id, BrokerNeed::of(goal, *id, state, members))),
             Err(_)
-                if goal == RollGoal::ZooKeeperMode && members.on_zookeeper.contains(id)
+                if goal == RollGoal::ZooKeeperMode && members.mode_of(*id) == MemberMode::OnZooKeeper
                     || goal.is_backwards() && may_be_left(*id) => {}
             Err(failure) => {
                 let failure = failure
@@ -151,9 +202,9 @@ pub(crate) fn list_needs(
 /// The next step. `restarted` are the brokers that this roll has restarted, and that are not back yet.
 pub(crate) fn decide_next_step(
     goal: RollGoal,
-    needs: &[(i32, BrokerNeed)],
+    needs: &[(NodeId, BrokerNeed)],
     members: &ClusterMembers,
-    restarted: &BTreeSet<i32>,
+    restarted: &BTreeSet<NodeId>,
     is_interrupted: bool,
 ) -> RollStep {
     let select = |need| needs.iter().filter(move |(id, it)| *it == need && !restarted.contains(id)).map(|(id, _)| *id);
@@ -167,8 +218,9 @@ pub(crate) fn decide_next_step(
     if let Some(id) = out_of_turn {
         return RollStep::Restart([id].into());
     }
-    let describe = |id| format!("broker {id} is not back in ZooKeeper mode yet");
-    let mut reasons: Vec<_> = late.into_iter().chain(select(BrokerNeed::Time)).map(describe).collect();
+
+    let mut reasons: Vec<_> =
+        late.into_iter().chain(select(BrokerNeed::Time)).map(WaitReason::NotBackOnZooKeeper).collect();
     // Forwards, a broker that does not answer may be one that is due.
     if !goal.is_backwards() || !restarted.is_empty() || needs.iter().any(|(_, need)| *need != BrokerNeed::Nothing) {
         reasons.extend(members.obstacles.iter().cloned());
@@ -183,9 +235,14 @@ pub(crate) fn decide_next_step(
 #[cfg(test)]
 mod tests {
 
+    use control_protocol::roll::{DualWriteState, FindingSummary, RollObstacle};
+
     use super::BrokerNeed::{Done, Nothing, Replacement, Restart, Start, Time};
     use super::*;
     use crate::broker_file::ConfigFile;
+    use crate::port::HealthObstacle;
+
+    const ONE: NodeId = NodeId(1);
 
     #[test]
     fn what_runs_decides_and_only_a_broker_that_serves_waits_for_its_turn() {
@@ -212,15 +269,19 @@ mod tests {
                 is_running,
                 ..BrokerState::default()
             };
-            let [on_zookeeper, in_kraft_mode] =
-                ["zookeeper", "kraft"].map(|it| BTreeSet::from_iter((it == serves).then_some(1)));
-            let members = ClusterMembers { on_zookeeper, in_kraft_mode, ..ClusterMembers::default() };
-            assert_eq!(BrokerNeed::of(RollGoal::ZooKeeperMode, 1, &state, &members), expected, "{state:?}, {serves}");
+            let mode = match serves {
+                "zookeeper" => MemberMode::OnZooKeeper,
+                "kraft" => MemberMode::InKraftMode,
+                _ => MemberMode::Absent,
+            };
+            let brokers = [(ONE, ClusterMember::new(mode, ReplicaSync::InSync))].into();
+            let members = ClusterMembers { brokers, ..ClusterMembers::default() };
+            assert_eq!(BrokerNeed::of(RollGoal::ZooKeeperMode, ONE, &state, &members), expected, "{state:?}, {serves}");
         }
     }
 
-    fn list_reasons(goal: RollGoal, members: &ClusterMembers) -> Vec<String> {
-        match decide_next_step(goal, &[(2, Restart)], members, &[1].into(), false) {
+    fn list_reasons(goal: RollGoal, members: &ClusterMembers) -> Vec<WaitReason> {
+        match decide_next_step(goal, &[(NodeId(2), Restart)], members, &[ONE].into(), false) {
             RollStep::Wait(reasons) => reasons,
             _ => Vec::new(),
         }
@@ -228,20 +289,34 @@ mod tests {
 
     #[test]
     fn a_returned_broker_is_waited_for_even_while_it_seems_to_be_in_sync() {
-        let (back, reasons) = (RollReport { remaining: vec![1], ..RollReport::default() }, vec!["a reason".to_owned()]);
-        let lagging = RollReport { waiting_for: reasons.clone(), out_of_sync: vec![3], ..back.clone() };
+        let at = |place| {
+            let mut report = RollReport::default();
+            report.broker_mut(ONE).place = place;
+            report
+        };
+        let back = at(BrokerPlace::OnZooKeeper);
+        let mut lagging = RollReport { cluster_obstacles: vec![RollObstacle::BrokerFenced(NodeId(3))], ..back.clone() };
+        lagging.broker_mut(NodeId(3)).sync = ReplicaSync::OutOfSync;
+        let mut both_lag = lagging.clone();
+        both_lag.broker_mut(ONE).sync = ReplicaSync::OutOfSync;
+        let blocker = RollObstacle::StartBlocked(FindingSummary {
+            code: Code::TooFewReplicas,
+            subjects: "topic t".to_owned(),
+            cause: "a cause".to_owned(),
+            remedy: "a remedy".to_owned(),
+        });
         for (report, accepted, count) in [
+            (at(BrokerPlace::InKraftMode), "REPLICA_OUT_OF_SYNC:*", 1),
+            (at(BrokerPlace::Away), "REPLICA_OUT_OF_SYNC:*", 1),
             (
-                RollReport { in_kraft_mode: vec![1], serving: vec![1], ..RollReport::default() },
+                RollReport { dual_write: DualWriteState::Stopped { reasons: Vec::new() }, ..back },
                 "REPLICA_OUT_OF_SYNC:*",
                 1,
             ),
-            (RollReport { away: vec![1], ..back.clone() }, "REPLICA_OUT_OF_SYNC:*", 1),
-            (RollReport { controller_obstacles: reasons.clone(), ..back }, "REPLICA_OUT_OF_SYNC:*", 1),
             (lagging.clone(), "", 1),
             (lagging.clone(), "REPLICA_OUT_OF_SYNC:3", 0),
-            (RollReport { out_of_sync: vec![1, 3], ..lagging.clone() }, "REPLICA_OUT_OF_SYNC:3", 1),
-            (RollReport { start_blockers: reasons, ..lagging }, "", 0),
+            (both_lag, "REPLICA_OUT_OF_SYNC:3", 1),
+            (RollReport { cluster_obstacles: vec![blocker], ..lagging }, "", 0),
         ] {
             assert_eq!(
                 list_reasons(RollGoal::ZooKeeperMode, &ClusterMembers::of_report(&report, &accepted.parse().unwrap()))
@@ -254,18 +329,18 @@ mod tests {
 
     #[test]
     fn a_restart_before_the_takeover_waits_for_whatever_is_unknown() {
-        let back = ZooKeeperHealth { registered: [1].into(), answering: [1].into(), ..ZooKeeperHealth::default() };
+        let with = |broker| ZooKeeperHealth { brokers: [(ONE, broker)].into(), ..ZooKeeperHealth::default() };
+        let back = with(BrokerHealth::Answering(ReplicaSync::InSync));
+        let unreadable = HealthObstacle::MetadataUnreadable;
         for (health, expected) in [
-            (back.clone(), ""),
-            (ZooKeeperHealth { answering: [].into(), ..back.clone() }, "broker 1 does not answer"),
-            (ZooKeeperHealth::default(), "broker 1 is not back in ZooKeeper mode yet"),
-            (ZooKeeperHealth { obstacles: vec!["unreadable".to_owned()], ..back }, "unreadable"),
+            (back.clone(), None),
+            (with(BrokerHealth::Silent), Some(WaitReason::Silent(ONE))),
+            (with(BrokerHealth::Absent), Some(WaitReason::NotBackOnZooKeeper(ONE))),
+            (ZooKeeperHealth::default(), Some(WaitReason::NotBackOnZooKeeper(ONE))),
+            (ZooKeeperHealth { obstacles: vec![unreadable.clone()], ..back }, Some(WaitReason::Health(unreadable))),
         ] {
-            assert_eq!(
-                list_reasons(RollGoal::MigrationMode, &ClusterMembers::of_health(&health, &Default::default()))
-                    .join("; "),
-                expected
-            );
+            let members = ClusterMembers::of_health(&health, &Default::default());
+            assert_eq!(list_reasons(RollGoal::MigrationMode, &members), Vec::from_iter(expected));
         }
     }
 }

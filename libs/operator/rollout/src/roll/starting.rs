@@ -5,24 +5,30 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use metadata_core::id::NodeId;
 use tokio::time::Instant;
 
-use super::RollStep;
+use super::{RollStep, WaitReason};
 
 /// After this time a process counts as stuck and is restarted, because the operator may have repaired its file.
 const REGISTERS_WITHIN: Duration = Duration::from_secs(90);
 
 /// Brokers that run with their file for KRaft mode and have not registered, each with when that was first seen.
 #[derive(Default)]
-pub(super) struct StartingBrokers(BTreeMap<i32, Instant>);
+pub(super) struct StartingBrokers(BTreeMap<NodeId, Instant>);
 
 impl StartingBrokers {
     /// Notes which brokers are `starting` now, and turns a step that would restart one of them too soon into a wait.
-    pub(super) fn spare(&mut self, starting: impl IntoIterator<Item = i32>, step: RollStep, now: Instant) -> RollStep {
+    pub(super) fn spare(
+        &mut self,
+        starting: impl IntoIterator<Item = NodeId>,
+        step: RollStep,
+        now: Instant,
+    ) -> RollStep {
         self.0 = starting.into_iter().map(|id| (id, self.0.get(&id).copied().unwrap_or(now))).collect();
         let RollStep::Restart(ids) = &step else { return step };
         match ids.iter().find(|id| self.0.get(id).is_some_and(|since| now < *since + REGISTERS_WITHIN)) {
-            Some(id) => RollStep::Wait(vec![format!("broker {id} is starting in KRaft mode")]),
+            Some(id) => RollStep::Wait(vec![WaitReason::Starting(*id)]),
             None => step,
         }
     }
@@ -34,7 +40,8 @@ mod tests {
 
     #[test]
     fn a_starting_broker_is_only_restarted_once_it_is_stuck() {
-        let (mut brokers, began, restart) = (StartingBrokers::default(), Instant::now(), RollStep::Restart([1].into()));
+        let (mut brokers, began, restart) =
+            (StartingBrokers::default(), Instant::now(), RollStep::Restart([NodeId(1)].into()));
         for (what, second, starting, is_restarted) in [
             ("another one is starting", 0, Some(2), true),
             ("it is first seen", 10, Some(1), false),
@@ -43,7 +50,7 @@ mod tests {
             ("it has ended", 101, None, true),
             ("it was launched again", 102, Some(1), false),
         ] {
-            let step = brokers.spare(starting, restart.clone(), began + Duration::from_secs(second));
+            let step = brokers.spare(starting.map(NodeId), restart.clone(), began + Duration::from_secs(second));
             assert_eq!(step == restart, is_restarted, "{what}");
         }
     }

@@ -4,15 +4,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::time::Duration;
 
-use control_protocol::roll::{RestartBaseline, RollQuestion, RollReport};
+use control_protocol::roll::{BrokerPlace, RestartBaseline, RollQuestion, RollReport};
 use diagnostics::{Failure, counted};
 use futures::future::{join, join_all, try_join_all};
 use metadata_core::id::NodeId;
 use metadata_core::message_code::MessageCode;
 use tokio::time::{Instant, sleep};
 
+use super::readiness::no_such_broker;
 use super::watch::{ClusterView, RollWatch};
-use super::{BrokerRoll, RollAuthority, RollGoal, no_such_broker};
+use super::{BrokerRoll, RollAuthority, RollGoal};
 use crate::broker_file::derive_returned_file;
 use crate::context::for_each_broker;
 use crate::port::timed::{LOOK, TimedPort, WORK};
@@ -30,7 +31,7 @@ const STOP_WITHIN: Duration = Duration::from_secs(30);
 
 /// Switches that may begin now.
 pub(super) struct PermittedTurn<'a> {
-    switches: BTreeMap<i32, Box<dyn PreparedSwitch + 'a>>,
+    switches: BTreeMap<NodeId, Box<dyn PreparedSwitch + 'a>>,
     stop_by: Instant,
 }
 
@@ -50,18 +51,18 @@ impl<'a> BrokerRoll<'a> {
     /// all are listed.
     pub(crate) async fn check_kraft_mode(&mut self) -> Result<Vec<String>, Failure> {
         let report = self.rollout.assess_roll(&self.rollout.options.restarts).await?;
-        if let Some(unknown) = self.question.among.iter().find(|id| !report.known().contains(id)) {
+        if let Some(unknown) = self.question.among.iter().find(|id| !report.place_of(**id).is_known()) {
             return Err(no_such_broker(*unknown, &report));
         }
         report.check_nothing_lost()?;
         report.check_compared(|id| self.question.is_about(id))?;
-        let is_due = |id: &i32| self.question.is_about(*id) && !report.permitted.contains_key(id);
-        let due: Vec<i32> = report.remaining.iter().copied().filter(is_due).collect();
+        let is_due = |id: &NodeId| self.question.is_about(*id) && report.permit_holder(*id).is_none();
+        let due: Vec<NodeId> = report.list(BrokerPlace::is_remaining).into_iter().filter(is_due).collect();
         if due.is_empty() {
             return Ok(Vec::new());
         }
         self.rollout.console.print_event(&format!("reading the configurations of {}", counted(due.len(), "broker")));
-        let (mut remarks, mut failures) = (BTreeMap::<String, Vec<i32>>::new(), Vec::new());
+        let (mut remarks, mut failures) = (BTreeMap::<String, Vec<NodeId>>::new(), Vec::new());
         let deriving = for_each_broker(due.clone(), async |id| self.derive_kraft_config(id, &report).await);
         let (derived, others_saved) = join(deriving, self.save_other_baselines(&report, &due)).await;
         others_saved?;
@@ -71,22 +72,23 @@ impl<'a> BrokerRoll<'a> {
                     self.question.min_in_sync = self.question.min_in_sync.max(config.min_in_sync);
                     config.remarks.into_iter().for_each(|remark| remarks.entry(remark).or_default().push(id));
                 }
-                Err(failure) if report.away.contains(&id) => failures.push(failure.next(advise_on_absent_broker(id))),
+                Err(failure) if report.place_of(id).is_away() => {
+                    failures.push(failure.next(advise_on_absent_broker(id)))
+                }
                 Err(failure) => failures.push(failure),
             }
         }
         refuse_all(Failure::failed("no broker was restarted, because some are not ready"), &failures)?;
         // Now the files have shown how many replicas must be in sync.
         let report = self.rollout.assess_roll(&self.question).await?;
-        let unavailable: Vec<_> =
-            report.unavailable.iter().filter(|it| due.contains(&it.broker)).map(|it| it.reason()).collect();
+        let unavailable = report.list_unavailable(|id| due.contains(&id));
         if !unavailable.is_empty() {
             return Err(too_few_replicas("no broker was restarted, because some can't be spared", unavailable));
         }
         let mut lines: Vec<_> =
             remarks.iter().map(|(remark, ids)| format!("{remark} ({})", name_brokers(ids))).collect();
         lines.extend(
-            report.waiting_for.iter().map(|reason| format!("no running broker can be restarted yet: {reason}")),
+            report.list_obstacles().iter().map(|reason| format!("no running broker can be restarted yet: {reason}")),
         );
         lines.push(format!("the settings of {} are fit for KRaft mode", counted(due.len(), "broker")));
         self.rollout.console.announce(MessageCode::BrokersChecked.name());
@@ -95,11 +97,14 @@ impl<'a> BrokerRoll<'a> {
 
     /// The first restart changes what the clients of every broker get, so those that this roll leaves alone are read before it too.
     /// One that can't be read has no baseline, and its usual refusals will have to be accepted.
-    async fn save_other_baselines(&self, report: &RollReport, due: &[i32]) -> Result<(), Failure> {
-        if !report.in_kraft_mode.is_empty() {
+    async fn save_other_baselines(&self, report: &RollReport, due: &[NodeId]) -> Result<(), Failure> {
+        if !report.list(BrokerPlace::is_migrated).is_empty() {
             return Ok(());
         }
-        let others = report.remaining.iter().copied().filter(|id| !due.contains(id) && !report.away.contains(id));
+        let others = report
+            .list(BrokerPlace::is_remaining)
+            .into_iter()
+            .filter(|id| !due.contains(id) && !report.place_of(*id).is_away());
         for (id, reading) in for_each_broker(others, async |id| self.rollout.read_clients(id).await).await {
             if let Ok(reading) = reading {
                 self.rollout.save_baseline(id, reading, false)?;
@@ -108,22 +113,26 @@ impl<'a> BrokerRoll<'a> {
         Ok(())
     }
 
-    async fn record_baseline(&self, id: i32) -> Result<RestartBaseline, Failure> {
+    async fn record_baseline(&self, id: NodeId) -> Result<RestartBaseline, Failure> {
         self.rollout
             .leader
-            .call(format!("the controller's look at broker {id}"), 2 * LOOK, |it| it.record_baseline(NodeId(id)))
+            .call(format!("the controller's look at broker {id}"), 2 * LOOK, |it| it.record_baseline(id))
             .await
     }
 
-    async fn derive_kraft_config(&self, id: i32, report: &RollReport) -> Result<(KraftConfig, SwitchTarget), Failure> {
+    async fn derive_kraft_config(
+        &self,
+        id: NodeId,
+        report: &RollReport,
+    ) -> Result<(KraftConfig, SwitchTarget), Failure> {
         let baseline = self.record_baseline(id).await?;
         let mut config = self
             .rollout
             .brokers
-            .call(format!("the check of broker {id}"), WORK, |it| it.derive_kraft_config(NodeId(id), &baseline))
+            .call(format!("the check of broker {id}"), WORK, |it| it.derive_kraft_config(id, &baseline))
             .await?;
         if let Some(reading) = config.clients.take() {
-            self.rollout.save_baseline(id, reading, !report.in_kraft_mode.is_empty())?;
+            self.rollout.save_baseline(id, reading, !report.list(BrokerPlace::is_migrated).is_empty())?;
         }
         Ok((
             config,
@@ -135,7 +144,7 @@ impl<'a> BrokerRoll<'a> {
     }
 
     /// A file that an interrupted turn has written is used as it is, because the operator may have repaired it since.
-    async fn derive_order(&self, id: i32, state: &BrokerState, view: &ClusterView) -> Result<SwitchOrder, Failure> {
+    async fn derive_order(&self, id: NodeId, state: &BrokerState, view: &ClusterView) -> Result<SwitchOrder, Failure> {
         let file = &state.file;
         let (target, new_file) = match (self.goal, view) {
             (RollGoal::MigrationMode, _) if file.has_migration_settings() => {
@@ -145,7 +154,7 @@ impl<'a> BrokerRoll<'a> {
                 let settings = self
                     .rollout
                     .brokers
-                    .call(format!("the check of broker {id}"), WORK, |it| it.derive_migration_settings(NodeId(id)))
+                    .call(format!("the check of broker {id}"), WORK, |it| it.derive_migration_settings(id))
                     .await?;
                 (
                     SwitchTarget::MigrationMode,
@@ -184,7 +193,7 @@ impl<'a> BrokerRoll<'a> {
     /// has to decide again, because a machine has changed, or the operator has asked for a stop.
     pub(super) async fn prepare_turn(
         &self,
-        ids: &BTreeSet<i32>,
+        ids: &BTreeSet<NodeId>,
         view: &ClusterView,
         watch: &mut RollWatch<'_>,
     ) -> Result<Option<PermittedTurn<'a>>, Failure> {
@@ -200,11 +209,11 @@ impl<'a> BrokerRoll<'a> {
                 return Ok(None);
             }
         }
-        let prepare = async |(id, state): &(i32, BrokerState)| {
+        let prepare = async |(id, state): &(NodeId, BrokerState)| {
             let (id, order) = (*id, self.derive_order(*id, state, view).await?);
             self.rollout
                 .brokers
-                .call(format!("the preparation of broker {id}"), WORK, |it| it.prepare_switch(NodeId(id), order))
+                .call(format!("the preparation of broker {id}"), WORK, |it| it.prepare_switch(id, order))
                 .await
                 .map(|it| (id, it))
         };
@@ -225,7 +234,7 @@ impl<'a> BrokerRoll<'a> {
     }
 
     /// Returns a moment from which the permit counts.
-    async fn request_permit(&self, ids: &BTreeSet<i32>) -> Result<Instant, Failure> {
+    async fn request_permit(&self, ids: &BTreeSet<NodeId>) -> Result<Instant, Failure> {
         let asked = Instant::now();
         let (leader, what) = (&self.rollout.leader, "the request for a permit");
         if self.authority == RollAuthority::OurControllers {
@@ -250,7 +259,7 @@ impl<'a> BrokerRoll<'a> {
         if let Some(id) = ids.first() {
             self.return_permits().await;
             self.has_permit.set(true);
-            leader.call(what, STOP_WITHIN, |it| it.reserve_restart(NodeId(*id), &self.holder, PERMIT_VALIDITY)).await?;
+            leader.call(what, STOP_WITHIN, |it| it.reserve_restart(*id, &self.holder, PERMIT_VALIDITY)).await?;
         }
         Ok(asked)
     }
@@ -262,7 +271,7 @@ impl<'a> BrokerRoll<'a> {
         watch: &mut RollWatch<'_>,
     ) -> Result<(), Failure> {
         let rollout = self.rollout;
-        let ids: BTreeSet<i32> = switches.keys().copied().collect();
+        let ids: BTreeSet<NodeId> = switches.keys().copied().collect();
         if !rollout.route.has_restarts_by_operator {
             rollout.console.print_event(&format!(
                 "{} being restarted {}",
@@ -274,7 +283,7 @@ impl<'a> BrokerRoll<'a> {
             }
         }
         watch.note_stop(&ids);
-        let run = async |id: i32, switch: &dyn PreparedSwitch| {
+        let run = async |id: NodeId, switch: &dyn PreparedSwitch| {
             let switch = TimedPort::new(switch, rollout.console);
             (id, switch.call(format!("the restart of broker {id}"), rollout.options.within, |it| it.run(stop_by)).await)
         };

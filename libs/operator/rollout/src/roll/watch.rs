@@ -3,15 +3,18 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use control_protocol::roll::{RollReport, RollStage};
+use control_protocol::roll::{BrokerPlace, ListenerOutcome, RollBroker, RollReport};
 use diagnostics::{AcceptedFindings, Code, Failure, format_duration};
+use metadata_core::id::NodeId;
 use metadata_core::message_code::MessageCode;
 use tokio::time::Instant;
 
-use super::on_zookeeper::{self, ClusterMembers, list_needs};
+use super::on_zookeeper::{self, ClusterMembers, MemberMode, list_needs};
 use super::pace::RestartPace;
+use super::readiness::list_unmet_conditions;
 use super::starting::StartingBrokers;
-use super::{BrokerRoll, RollAuthority, RollGoal, RollStep, forward, list_unmet_conditions};
+use super::wait_reason::{WaitReason, describe_order};
+use super::{BrokerRoll, RollAuthority, RollGoal, RollStep, forward};
 use crate::pending::awaits_operator;
 use crate::port::BrokerState;
 use crate::port::timed::LOOK;
@@ -46,24 +49,25 @@ pub(super) struct RollWatch<'a> {
     pub(super) machines: BrokerStates,
     machines_read: Instant,
     /// Brokers that another run may be restarting, each with the reason to think so.
-    busy: BTreeMap<i32, String>,
+    busy: BTreeMap<NodeId, WaitReason>,
     starting: StartingBrokers,
     /// The brokers that this roll has restarted, and that are not back yet.
-    awaited: BTreeSet<i32>,
+    awaited: BTreeSet<NodeId>,
     /// When the first of these was stopped.
     stopped: Instant,
     /// When the last of these was launched; `None` while a switch has not answered.
     launched: Option<Instant>,
-    returned: BTreeSet<i32>,
+    returned: BTreeSet<NodeId>,
     /// A turn is timed from here, so that the pace includes the checks between two brokers.
     last_return: Option<Instant>,
     /// Those of them whose processes were not compared with their old ones yet.
-    uncompared: BTreeSet<i32>,
-    left_behind: BTreeSet<i32>,
+    uncompared: BTreeSet<NodeId>,
+    left_behind: BTreeSet<NodeId>,
     pace: RestartPace,
-    warnings: BTreeSet<String>,
+    /// The listeners whose new certificates were announced.
+    new_certificates: BTreeSet<(NodeId, String)>,
     /// The brokers whose listeners don't answer as before.
-    changed_listeners: Vec<i32>,
+    changed_listeners: BTreeSet<NodeId>,
     /// The codes of what the active controller waits for.
     waiting_codes: Vec<String>,
 }
@@ -87,13 +91,13 @@ impl<'a> RollWatch<'a> {
             uncompared: BTreeSet::new(),
             left_behind: BTreeSet::new(),
             pace: RestartPace::default(),
-            warnings: BTreeSet::new(),
-            changed_listeners: Vec::new(),
+            new_certificates: BTreeSet::new(),
+            changed_listeners: BTreeSet::new(),
             waiting_codes: Vec::new(),
         }
     }
 
-    pub(super) fn note_stop(&mut self, ids: &BTreeSet<i32>) {
+    pub(super) fn note_stop(&mut self, ids: &BTreeSet<NodeId>) {
         if self.awaited.is_empty() {
             self.stopped = Instant::now();
         }
@@ -101,11 +105,11 @@ impl<'a> RollWatch<'a> {
         (self.launched, self.calm_looks) = (None, 0);
     }
 
-    pub(super) fn has_same_file(&self, id: i32, state: &BrokerState) -> bool {
+    pub(super) fn has_same_file(&self, id: NodeId, state: &BrokerState) -> bool {
         matches!(self.machines.get(&id), Some(Ok(known)) if known.file == state.file)
     }
 
-    pub(super) fn note_untouched(&mut self, id: i32) {
+    pub(super) fn note_untouched(&mut self, id: NodeId) {
         self.awaited.remove(&id);
     }
 
@@ -132,7 +136,7 @@ impl<'a> RollWatch<'a> {
         self.members = ClusterMembers::of_health(&health, accepted);
         self.calm_looks = if self.members.obstacles.is_empty() { self.calm_looks + 1 } else { 0 };
         if (1..CALM_LOOKS_REQUIRED).contains(&self.calm_looks) {
-            self.members.obstacles.push("the replicas have only just come into sync".to_owned());
+            self.members.obstacles.push(WaitReason::JustInSync);
         }
         Ok(ClusterView::ZooKeeper)
     }
@@ -140,42 +144,81 @@ impl<'a> RollWatch<'a> {
     /// The machines are read after the cluster, so that a switch whose permit has expired is seen there.
     async fn look_at_machines(&mut self, view: &ClusterView) {
         let BrokerRoll { rollout, holder, .. } = self.roll;
-        let (mut due, mut permitted) = match view {
-            ClusterView::Report(report) => (report.known(), report.permitted.clone()),
-            ClusterView::ZooKeeper => Default::default(),
-        };
-        permitted.retain(|_, other| other != holder);
-        due.extend(rollout.brokers.call_locally(|it| it.list_brokers()).iter().map(|id| id.0));
-        due.retain(|id| !self.left_behind.contains(id));
-        let is_time = self.machines_read.elapsed() >= MACHINE_INTERVAL;
-        due.retain(|id| {
-            self.machines.get(id).is_none_or(|state| {
-                let is_unsettled = self.awaited.contains(id)
-                    || match state {
-                        Ok(state) => !state.is_running || !self.members.is_serving(*id),
-                        // A machine that is off makes each look slow, so it is only tried again if the roll can't do
-                        // without it.
-                        Err(_) => {
-                            self.roll.goal != RollGoal::KraftMode
-                                && (!rollout.may_leave_behind(*id) || self.members.in_kraft_mode.contains(id))
-                                && !(self.roll.goal == RollGoal::ZooKeeperMode
-                                    && self.members.on_zookeeper.contains(id))
-                        }
-                    };
-                self.busy.contains_key(id) && !permitted.contains_key(id) || is_time && is_unsettled
-            })
-        });
+        let mut brokers = BTreeSet::from_iter(rollout.brokers.call_locally(|it| it.list_brokers()));
+        let mut permits_of_others = BTreeMap::new();
+        if let ClusterView::Report(report) = view {
+            brokers.extend(report.list(BrokerPlace::is_known));
+            permits_of_others = report.list_permits();
+            permits_of_others.retain(|_, other| *other != holder.as_str());
+        }
+
+        let is_interval_over = self.machines_read.elapsed() >= MACHINE_INTERVAL;
+        let mut due = Vec::new();
+        for id in brokers {
+            if self.left_behind.contains(&id) {
+                continue;
+            }
+            let is_unread = !self.machines.contains_key(&id);
+            // While another run has the permit, the roll waits whatever the machine shows.
+            let may_be_free_again = self.busy.contains_key(&id) && !permits_of_others.contains_key(&id);
+            let is_stale = is_interval_over && self.is_unsettled(id);
+            if is_unread || may_be_free_again || is_stale {
+                due.push(id);
+            }
+        }
         self.machines.extend(rollout.read_brokers(due).await);
-        if is_time {
+        if is_interval_over {
             self.machines_read = Instant::now();
         }
-        let switching = self.machines.iter().filter(|(_, state)| state.as_ref().is_ok_and(|it| it.is_switching));
-        self.busy = switching
-            .map(|(id, _)| (*id, format!("an earlier restart of broker {id} is still at work on its machine")))
-            .collect();
-        self.busy.extend(permitted.iter().map(|(id, other)| {
-            (*id, format!("{other} restarts broker {id}; if that run was killed, its permit will expire"))
-        }));
+
+        self.busy.clear();
+        for (id, state) in &self.machines {
+            if state.as_ref().is_ok_and(|it| it.is_switching) {
+                self.busy.insert(*id, WaitReason::Switching(*id));
+            }
+        }
+        for (broker, other) in permits_of_others {
+            self.busy.insert(broker, WaitReason::PermitHeld { broker, holder: other.to_owned() });
+        }
+    }
+
+    /// Whether the roll is waiting for a change on this broker's machine.
+    fn is_unsettled(&self, id: NodeId) -> bool {
+        if self.awaited.contains(&id) {
+            return true;
+        }
+        match self.machines.get(&id) {
+            Some(Ok(state)) => !state.is_running || !self.members.is_serving(id),
+            // A machine that is off makes each look slow, so it is only tried again if the roll can't do without it.
+            Some(Err(_)) | None => self.needs_machine(id),
+        }
+    }
+
+    /// Whether the roll can't go on while this broker's machine is unseen.
+    fn needs_machine(&self, id: NodeId) -> bool {
+        let BrokerRoll { rollout, goal, .. } = self.roll;
+        let mode = self.members.mode_of(id);
+        if *goal == RollGoal::KraftMode {
+            return false;
+        }
+        let has_arrived = *goal == RollGoal::ZooKeeperMode && mode == MemberMode::OnZooKeeper;
+        let can_be_left_behind = rollout.may_leave_behind(id) && mode != MemberMode::InKraftMode;
+        !has_arrived && !can_be_left_behind
+    }
+
+    /// Warns once of each listener that has another certificate than before its broker's restart.
+    fn warn_of_new_certificates(&mut self, report: &RollReport) {
+        for (id, broker) in &report.brokers {
+            for (listener, outcome) in broker.listeners.iter().flatten() {
+                if *outcome == ListenerOutcome::NewCertificate && self.new_certificates.insert((*id, listener.clone()))
+                {
+                    self.roll.rollout.console.print_event(&format!(
+                        "WARNING: listener {listener} of broker {id} presents another certificate than before the \
+                         restart: check that its clients trust it"
+                    ));
+                }
+            }
+        }
     }
 
     /// Looks at the machines, reports the brokers that are back, and decides.
@@ -186,11 +229,9 @@ impl<'a> RollWatch<'a> {
         let BrokerRoll { rollout, question, goal, .. } = self.roll;
         if let ClusterView::Report(report) = view {
             report.direction.require(question.direction)?;
-            self.changed_listeners.clone_from(&report.worse_at);
-            self.waiting_codes.clone_from(&report.waiting_codes);
-            for warning in report.renewed.iter().filter(|it| self.warnings.insert((*it).clone())) {
-                rollout.console.print_event(&format!("WARNING: {warning}"));
-            }
+            self.changed_listeners = report.select(RollBroker::has_worse_listener);
+            self.waiting_codes = report.list_obstacle_codes();
+            self.warn_of_new_certificates(report);
         }
         self.look_at_machines(view).await;
         if !self.awaited.is_empty() && self.are_back(view)? {
@@ -211,15 +252,17 @@ impl<'a> RollWatch<'a> {
             let mut meant = question.clone();
             meant.among.extend(self.awaited.union(&self.returned).filter(|_| self.roll.stops_after_first_broker));
             let step = forward::decide_next_step(report, &meant, &self.awaited, is_interrupted)?;
-            let step = self.keep_order(step, |id| report.ready.contains(&id)).await?;
+            let ready = report.list_ready();
+            let step = self.keep_order(step, |id| ready.contains(&id)).await?;
             let step = self.inspect_migrated(step, report).await?;
-            let starting: Vec<_> = report.away.iter().copied().filter(|id| self.runs_with_kraft_file(*id)).collect();
+            let starting: Vec<_> =
+                report.list(BrokerPlace::is_away).into_iter().filter(|id| self.runs_with_kraft_file(*id)).collect();
             return Ok(self.starting.spare(starting, step, Instant::now()));
         }
         let needs = match list_needs(*goal, &self.machines, &self.members, |id| rollout.may_leave_behind(id)) {
             Ok(needs) => needs,
             Err(_) if is_interrupted => return Ok(RollStep::Stop),
-            Err(unseen) => return Ok(RollStep::Wait(vec![unseen.to_string()])),
+            Err(unseen) => return Ok(RollStep::Wait(vec![WaitReason::Unseen(unseen)])),
         };
         let step = on_zookeeper::decide_next_step(*goal, &needs, &self.members, &self.awaited, is_interrupted);
         let is_calm = self.members.obstacles.is_empty() && self.awaited.is_empty();
@@ -237,7 +280,7 @@ impl<'a> RollWatch<'a> {
     }
 
     /// Takes the broker that is next in line in place of the chosen ones, if the servers have an order, and it `may_stop`.
-    async fn keep_order(&self, step: RollStep, may_stop: impl Fn(i32) -> bool) -> Result<RollStep, Failure> {
+    async fn keep_order(&self, step: RollStep, may_stop: impl Fn(NodeId) -> bool) -> Result<RollStep, Failure> {
         let (RollStep::Restart(ids), BrokerRoll { rollout, question, goal, .. }) = (&step, self.roll) else {
             return Ok(step);
         };
@@ -246,22 +289,22 @@ impl<'a> RollWatch<'a> {
             .call("the look at the order of the brokers", LOOK, |it| it.find_next_in_line(question.direction))
             .await
         {
-            Ok(Some(next)) => next.0,
+            Ok(Some(next)) => next,
             Ok(None) => return Ok(step),
-            Err(failure) => return Ok(RollStep::Wait(vec![failure.to_string()])),
+            Err(failure) => return Ok(RollStep::Wait(vec![WaitReason::Unseen(failure)])),
         };
         let has_arrived = |state: &BrokerState| {
             if goal.is_backwards() { !state.is_switched() } else { state.file.is_for_kraft_mode() }
         };
-        let is_repeated = |id: &i32| matches!(self.machines.get(id), Some(Ok(state)) if has_arrived(state));
-        let order = format!("a StatefulSet changes its pods in their order, and broker {next} is next");
+        let is_repeated = |id: &NodeId| matches!(self.machines.get(id), Some(Ok(state)) if has_arrived(state));
+
         match ids.iter().copied().find(|id| *id == next || is_repeated(id)) {
             Some(id) => Ok(RollStep::Restart([id].into())),
-            None if !question.is_about(next) => Err(Failure::blocked(order)
+            None if !question.is_about(next) => Err(Failure::blocked(describe_order(next))
                 .with_code(MessageCode::BrokerOutOfOrder.about(next))
                 .next(format!("add {next} to --brokers"))),
             None if may_stop(next) => Ok(RollStep::Restart([next].into())),
-            None => Ok(RollStep::Wait(vec![format!("{order}, which can't be spared now")])),
+            None => Ok(RollStep::Wait(vec![WaitReason::NextInLineNeeded(next)])),
         }
     }
 
@@ -273,14 +316,15 @@ impl<'a> RollWatch<'a> {
         {
             return Ok(step);
         }
-        let is_cleared = |id: &i32| {
+        let is_cleared = |id: &NodeId| {
             !self.uncompared.contains(id)
                 && matches!(self.machines.get(id), Some(Ok(it)) if find_objection(*id, it).is_none())
         };
-        let due: Vec<_> = self.members.in_kraft_mode.iter().copied().filter(|id| !is_cleared(id)).collect();
+        let due: Vec<_> = self.members.list(MemberMode::InKraftMode).into_iter().filter(|id| !is_cleared(id)).collect();
         let states = self.roll.rollout.read_brokers(due).await;
         let objections: Vec<_> = states.iter().filter_map(|(id, it)| find_objection(*id, it.as_ref().ok()?)).collect();
-        let unseen: Vec<_> = states.values().filter_map(|it| Some(it.as_ref().err()?.to_string())).collect();
+        let unseen: Vec<_> =
+            states.values().filter_map(|it| Some(WaitReason::Unseen(it.as_ref().err()?.clone()))).collect();
         self.uncompared.clear();
         self.machines.extend(states);
         refuse_all(
@@ -293,7 +337,7 @@ impl<'a> RollWatch<'a> {
         self.roll.rollout.judge_restart(report, self.last_return).await.map(|()| step)
     }
 
-    fn runs_with_kraft_file(&self, id: i32) -> bool {
+    fn runs_with_kraft_file(&self, id: NodeId) -> bool {
         matches!(self.machines.get(&id), Some(Ok(it)) if it.is_running && !it.has_failed && it.file.is_for_kraft_mode())
     }
 
@@ -313,7 +357,8 @@ impl<'a> RollWatch<'a> {
         self.pace.add(ids.len(), self.last_return.replace(Instant::now()).unwrap_or(self.stopped).elapsed());
         let (left, is_compared) = match (goal, view) {
             (RollGoal::KraftMode, ClusterView::Report(report)) => {
-                (report.remaining.len(), ids.iter().all(|id| report.as_before.contains_key(id)))
+                let as_before = report.select(|it| it.listeners.is_some() && !it.has_worse_listener());
+                (report.list(BrokerPlace::is_remaining).len(), ids.is_subset(&as_before))
             }
             _ => (
                 list_needs(*goal, &self.machines, &self.members, |_| true)
@@ -372,7 +417,7 @@ impl<'a> RollWatch<'a> {
     ///
     /// # Errors
     /// That failure, unless they serve no clients, and the operator has allowed this.
-    pub(super) fn leave_behind(&mut self, ids: &BTreeSet<i32>, failure: Failure) -> Result<(), Failure> {
+    pub(super) fn leave_behind(&mut self, ids: &BTreeSet<NodeId>, failure: Failure) -> Result<(), Failure> {
         let BrokerRoll { rollout, goal, .. } = self.roll;
         if awaits_operator(&failure) || !goal.is_backwards() || ids.iter().any(|id| self.members.is_serving(*id)) {
             return Err(failure);
@@ -391,7 +436,9 @@ impl<'a> RollWatch<'a> {
     /// Refuses to wait for a broker that has come back as it was, because it would stay so.
     fn refuse_zookeeper_mode(&self, report: &RollReport) -> Result<(), Failure> {
         let is_overdue = self.launched.is_some_and(|it| it.elapsed() > SESSION_ENDS_WITHIN);
-        match self.awaited.iter().find(|id| is_overdue && report.stage_of(**id) == RollStage::InZooKeeperMode) {
+        let is_on_zookeeper =
+            |id| matches!(report.place_of(id), BrokerPlace::OnZooKeeper | BrokerPlace::FencedOnZooKeeper);
+        match self.awaited.iter().find(|id| is_overdue && is_on_zookeeper(**id)) {
             None => Ok(()),
             Some(id) => Err(Failure::failed(format!("broker {id} runs in ZooKeeper mode after its restart"))
                 .why("it was not stopped, or was started with its old file")
@@ -399,12 +446,17 @@ impl<'a> RollWatch<'a> {
         }
     }
 
-    fn list_absent(&self) -> Vec<i32> {
+    fn list_absent(&self) -> Vec<NodeId> {
         self.machines.keys().copied().filter(|id| !self.members.is_serving(*id)).collect()
     }
 
     /// The reasons of a wait, with the ways on if it does not end.
-    pub(super) fn explain_wait(&self, reasons: Vec<String>) -> Failure {
+    pub(super) fn explain_wait(&self, reasons: &[WaitReason]) -> Failure {
+        let mut sentences: Vec<_> = reasons.iter().map(ToString::to_string).collect();
+        if self.roll.goal == RollGoal::KraftMode {
+            // This puts the sentences about one broker side by side.
+            sentences.sort();
+        }
         let replaced = self
             .machines
             .values()
@@ -413,7 +465,7 @@ impl<'a> RollWatch<'a> {
             .filter_map(advise_on_replaced_file);
         let advice = replaced.chain(self.list_absent().into_iter().map(advise_on_absent_broker));
         let failure = advice
-            .fold(Failure::blocked(reasons.join("; ")), Failure::next)
+            .fold(Failure::blocked(sentences.join("; ")), Failure::next)
             .with_codes(&self.waiting_codes)
             .next("run the same command again to go on");
         if !self.roll.goal.is_backwards() {
@@ -424,7 +476,7 @@ impl<'a> RollWatch<'a> {
                 ))
             });
         }
-        let flag = match &self.members.out_of_sync {
+        let flag = match self.members.list_out_of_sync() {
             ids if ids.is_empty() => format_accept_flag(Code::ReplicaOutOfSync, ['*']),
             ids => format_accept_flag(Code::ReplicaOutOfSync, ids),
         };

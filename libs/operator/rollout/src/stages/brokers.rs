@@ -3,15 +3,18 @@
 use std::ops::ControlFlow;
 
 use async_trait::async_trait;
-use control_protocol::BrokerModes;
-use control_protocol::roll::{RollDirection, RollQuestion};
+use control_protocol::roll::{
+    BrokerPlace, MessageState, RollBroker, RollDirection, RollObstacle, RollQuestion, RollReport,
+};
+use control_protocol::{BrokerModes, RegisteredMode};
 use diagnostics::{Code, Failure, counted};
+use metadata_core::id::NodeId;
 use metadata_core::message_code::MessageCode;
 
 use super::{MigrationStage, StageName, StageResult};
 use crate::broker_file::{ReturnedFile, derive_returned_file};
 use crate::port::BrokerState;
-use crate::roll::on_zookeeper::{BrokerNeed, ClusterMembers, list_needs};
+use crate::roll::on_zookeeper::{BrokerNeed, ClusterMembers, MemberMode, list_needs};
 use crate::roll::{BrokerRoll, RollAuthority, RollGoal};
 use crate::wording::{ADMIN_CLIENTS, find_objection, format_accept_flag, refuse_all};
 use crate::{ClusterSurvey, Rollout};
@@ -29,10 +32,8 @@ impl MigrationStage for BrokersStage {
     /// The last broker may be back, and not in sync yet.
     fn is_done(&self, survey: &ClusterSurvey) -> bool {
         let is_settled = survey.roll().is_some_and(|it| {
-            it.waiting_for.is_empty()
-                && it.unmeasured.is_empty()
-                && it.permitted.is_empty()
-                && it.not_registered.is_empty()
+            it.list_obstacles().is_empty()
+                && it.brokers.values().all(is_broker_settled)
                 && it.clients.awaited.is_empty()
                 && it.clients.faults.is_empty()
         });
@@ -44,13 +45,16 @@ impl MigrationStage for BrokersStage {
     }
 
     async fn check(&self, rollout: &Rollout<'_>, survey: &ClusterSurvey) -> Result<Vec<String>, Failure> {
-        if let Some(report) = survey.roll().filter(|it| !it.start_blockers.is_empty()) {
+        let mut blockers = survey.roll().map(RollReport::list_obstacles).unwrap_or_default();
+        blockers.retain(|it| matches!(it, RollObstacle::StartBlocked(_)));
+        if !blockers.is_empty() {
             return Err(Failure::blocked("no broker can be restarted into KRaft mode yet")
-                .whys(report.start_blockers.clone())
+                .whys(blockers.iter().map(ToString::to_string))
                 .next("fix that, then run the same command again"));
         }
         rollout.judge_surveyed_restart(survey).await?;
-        let migrated = survey.seen_brokers().filter(|(id, _)| list_members(survey).in_kraft_mode.contains(id));
+        let members = list_members(survey);
+        let migrated = survey.seen_brokers().filter(|(id, _)| members.mode_of(*id) == MemberMode::InKraftMode);
         refuse_all(
             Failure::blocked("a broker in KRaft mode needs your attention"),
             &Vec::from_iter(migrated.filter_map(|(id, it)| find_objection(id, it))),
@@ -65,7 +69,7 @@ impl MigrationStage for BrokersStage {
         let is_limited = !rollout.options.restarts.among.is_empty();
         let modes = survey.modes.clone().transpose()?.unwrap_or_default();
         let preparing = async {
-            match (modes.in_kraft_mode.len(), modes.remaining.len()) {
+            match (modes.list(RegisteredMode::is_migrated).len(), modes.list(RegisteredMode::is_remaining).len()) {
                 _ if is_limited || rollout.options.is_confirmed => {}
                 (0, _) => roll.stop_after_first_broker(),
                 (1, remaining @ 1..) => {
@@ -84,11 +88,13 @@ impl MigrationStage for BrokersStage {
         rollout.print_lines(&rollout.run_unless_interrupted(preparing).await?);
         roll.run().await?;
         let report = rollout.assess_roll(&RollQuestion::default()).await?;
-        if !(report.in_kraft_mode.is_empty() || report.remaining.is_empty() || rollout.route.uses_migration_mode) {
+        let has_migrated = !report.list(BrokerPlace::is_migrated).is_empty();
+        let has_remaining = !report.list(BrokerPlace::is_remaining).is_empty();
+        if has_migrated && has_remaining && !rollout.route.uses_migration_mode {
             rollout.console.print(ADMIN_CLIENTS);
             rollout.console.announce(MessageCode::AdminClientsMayFail.name());
         }
-        Ok(if is_limited || !report.remaining.is_empty() && !rollout.options.is_confirmed {
+        Ok(if is_limited || has_remaining && !rollout.options.is_confirmed {
             ControlFlow::Break(())
         } else {
             ControlFlow::Continue(())
@@ -110,7 +116,7 @@ impl MigrationStage for BrokersStage {
         let replaced = Vec::from_iter(due.iter().filter(|(_, it)| *it == BrokerNeed::Replacement).map(|(id, _)| *id));
         if !replaced.iter().all(|id| rollout.may_leave_behind(*id))
             && !survey.has_migration()?
-            && members.on_zookeeper.is_empty()
+            && members.list(MemberMode::OnZooKeeper).is_empty()
         {
             return Err(Failure::blocked(
                 "brokers run in KRaft mode, but ZooKeeper shows neither a migration nor a broker",
@@ -146,9 +152,11 @@ impl MigrationStage for BrokersStage {
         // With migration settings a broker can't start without controllers, so it is left to the stage that removes
         // those.
         let members = list_members(survey);
-        let is_unfinished = |(id, it): (i32, &BrokerState)| {
+        let is_unfinished = |(id, it): (NodeId, &BrokerState)| {
             it.is_switched()
-                || it.zookeeper_file.is_some() && !members.on_zookeeper.contains(&id) && !it.file.has_migration_block()
+                || it.zookeeper_file.is_some()
+                    && members.mode_of(id) != MemberMode::OnZooKeeper
+                    && !it.file.has_migration_block()
         };
         is_served || survey.has_migration() == Ok(false) && survey.seen_brokers().any(is_unfinished)
     }
@@ -164,21 +172,25 @@ impl MigrationStage for BrokersStage {
     }
 }
 
+/// Whether the stage has nothing to wait for at this broker, beyond the obstacles of the roll.
+fn is_broker_settled(broker: &RollBroker) -> bool {
+    broker.messages != MessageState::Unmeasured
+        && broker.permit_holder.is_none()
+        && broker.place != BrokerPlace::NotRegistered
+}
+
 /// Who serves in which mode, as far as a survey shows it.
 fn list_members(survey: &ClusterSurvey) -> ClusterMembers {
     match (survey.roll(), survey.zookeeper()) {
         (Some(report), _) => ClusterMembers::of_report(report, &Default::default()),
-        (None, zookeeper) => ClusterMembers {
-            on_zookeeper: zookeeper.map(|it| it.registered.clone()).unwrap_or_default(),
-            ..ClusterMembers::default()
-        },
+        (None, zookeeper) => ClusterMembers::of_registered(zookeeper.into_iter().flat_map(|it| it.registered.clone())),
     }
 }
 
 /// A broker counts once it is back.
 fn draw_bar(modes: &BrokerModes) -> String {
-    let done = modes.in_kraft_mode.iter().filter(|id| !modes.fenced.contains(id)).count();
-    let all = modes.in_kraft_mode.len() + modes.remaining.len();
+    let done = modes.list(|mode| mode == RegisteredMode::InKraftMode).len();
+    let all = modes.list(|_| true).len();
     let filled = (done * BAR_WIDTH).checked_div(all).unwrap_or_default();
     format!("{}{}  {done} of {all}", "#".repeat(filled), ".".repeat(BAR_WIDTH - filled))
 }

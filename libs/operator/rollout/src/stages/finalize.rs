@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 use async_trait::async_trait;
 use control_protocol::roll::refuse_way_back;
 use diagnostics::Failure;
-use metadata_core::id::NodeId;
+
 use metadata_core::message_code::MessageCode;
 use tokio::time::{Instant, sleep};
 
@@ -110,7 +110,7 @@ impl Rollout<'_> {
         let lock_out = async |id| {
             self.brokers
                 .call(format!("the marking of the log directories of broker {id}"), WORK, |it| {
-                    it.lock_out_zookeeper_mode(NodeId(id))
+                    it.lock_out_zookeeper_mode(id)
                 })
                 .await
         };

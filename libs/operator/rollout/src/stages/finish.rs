@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 
 use async_trait::async_trait;
 use diagnostics::Failure;
-use metadata_core::id::NodeId;
+
 use metadata_core::message_code::MessageCode;
 
 use super::{MigrationStage, StageName, StageResult, describe_unless_done};
@@ -104,9 +104,7 @@ impl Rollout<'_> {
     async fn tidy_up_brokers(&self, survey: &ClusterSurvey) -> Result<(), Failure> {
         let tidy_up = async |id| {
             self.brokers
-                .call(format!("the removal of our files beside broker {id}"), WORK, |it| {
-                    it.tidy_up_after_migration(NodeId(id))
-                })
+                .call(format!("the removal of our files beside broker {id}"), WORK, |it| it.tidy_up_after_migration(id))
                 .await
         };
         let mut remarks = BTreeMap::<_, Vec<_>>::new();

@@ -7,8 +7,8 @@ pub(crate) mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use control_protocol::BrokerModes;
 use control_protocol::roll::{RollDirection, RollQuestion, RollReport};
+use control_protocol::{BrokerModes, RegisteredMode};
 use diagnostics::{AcceptedFindings, Code, Failure};
 use futures::future::{OptionFuture, join, join_all, join4};
 use metadata_core::id::NodeId;
@@ -25,7 +25,7 @@ use crate::wording::{
 use crate::{MigrationRoute, Rollout};
 
 /// What each broker's machine shows, or why that is not known, by the broker's id.
-pub(crate) type BrokerStates = BTreeMap<i32, Result<BrokerState, Failure>>;
+pub(crate) type BrokerStates = BTreeMap<NodeId, Result<BrokerState, Failure>>;
 
 /// What was seen of a cluster. A part is `None` if it does not matter at this stage, and an error if it could not be
 /// seen.
@@ -70,7 +70,7 @@ impl ClusterSurvey {
     }
 
     /// The brokers whose machines have answered.
-    pub(crate) fn seen_brokers(&self) -> impl Iterator<Item = (i32, &BrokerState)> {
+    pub(crate) fn seen_brokers(&self) -> impl Iterator<Item = (NodeId, &BrokerState)> {
         self.brokers.iter().filter_map(|(id, state)| Some((*id, state.as_ref().ok()?)))
     }
 
@@ -115,10 +115,9 @@ impl ClusterSurvey {
     /// Blocked, with each broker of which that was not seen.
     pub fn require_brokers_in_kraft_mode(&self) -> Result<(), Failure> {
         let modes = self.modes.clone().transpose()?;
-        let inspect = |(id, state): (&i32, &Result<BrokerState, Failure>)| {
+        let inspect = |(id, state): (&NodeId, &Result<BrokerState, Failure>)| {
             let absent = |failure: Failure| Some(failure.next(advise_on_absent_broker(*id)));
-            let is_in_cluster =
-                modes.as_ref().is_none_or(|it| it.in_kraft_mode.contains(id) && !it.fenced.contains(id));
+            let is_in_cluster = modes.as_ref().is_none_or(|it| it.get(*id) == Some(RegisteredMode::InKraftMode));
             match state {
                 Err(failure) => absent(failure.clone().while_doing(format!("broker {id} can't be seen"))),
                 Ok(state) if !state.file.is_for_kraft_mode() => {
@@ -159,7 +158,7 @@ impl ClusterSurvey {
 impl Rollout<'_> {
     /// Looks at everything, and changes nothing.
     pub async fn survey(&self) -> ClusterSurvey {
-        let listed = self.brokers.call_locally(|it| it.list_brokers()).into_iter().map(|id| id.0);
+        let listed = self.brokers.call_locally(|it| it.list_brokers());
         let (mut controllers, mut brokers) = join(self.survey_controllers(), self.read_brokers(listed)).await;
         let (is_open, has_taken_over) = (!controllers.is_finalized(), controllers.has_taken_over());
         let direction =
@@ -178,8 +177,8 @@ impl Rollout<'_> {
         }
         let modes = modes.filter(|_| controllers.has_taken_over());
         // A broker that has joined since `init` must not be overlooked.
-        let in_log = modes.iter().flatten().flat_map(|it| it.in_kraft_mode.iter().chain(&it.remaining));
-        let unlisted: BTreeSet<_> = in_log.copied().filter(|id| !brokers.contains_key(id)).collect();
+        let in_log = modes.iter().flatten().flat_map(|it| it.list(|_| true));
+        let unlisted: BTreeSet<_> = in_log.filter(|id| !brokers.contains_key(id)).collect();
         brokers.extend(self.read_brokers(unlisted).await);
         ClusterSurvey { route: self.route.clone(), controllers, zookeeper, health, roll, modes, brokers }
     }
@@ -210,11 +209,11 @@ impl Rollout<'_> {
         Some(self.controllers.call(format!("the look at the log on {host}"), WORK, |it| it.read_brokers(*id)).await)
     }
 
-    pub(crate) async fn read_broker(&self, id: i32) -> Result<BrokerState, Failure> {
-        self.brokers.call(format!("the look at the machine of broker {id}"), LOOK, |it| it.read_state(NodeId(id))).await
+    pub(crate) async fn read_broker(&self, id: NodeId) -> Result<BrokerState, Failure> {
+        self.brokers.call(format!("the look at the machine of broker {id}"), LOOK, |it| it.read_state(id)).await
     }
 
-    pub(crate) async fn read_brokers(&self, ids: impl IntoIterator<Item = i32>) -> BrokerStates {
+    pub(crate) async fn read_brokers(&self, ids: impl IntoIterator<Item = NodeId>) -> BrokerStates {
         for_each_broker(ids, async |id| self.read_broker(id).await).await.into_iter().collect()
     }
 

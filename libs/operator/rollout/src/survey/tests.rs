@@ -60,8 +60,8 @@ pub(crate) fn survey(letters: &str, change: impl Fn(&mut StatusReport)) -> Clust
 
 pub(crate) fn copy(status: &mut StatusReport, in_kraft_mode: &[i32], remaining: &[i32]) {
     status.migration_state = ZkMigrationState::Migration;
-    status.modes =
-        BrokerModes { in_kraft_mode: in_kraft_mode.to_vec(), remaining: remaining.to_vec(), fenced: Vec::new() };
+    let migrated = in_kraft_mode.iter().map(|id| (NodeId(*id), RegisteredMode::InKraftMode));
+    status.modes = migrated.chain(remaining.iter().map(|id| (NodeId(*id), RegisteredMode::OnZooKeeper))).collect();
 }
 
 #[test]
@@ -106,13 +106,13 @@ fn a_stage_is_done_only_if_the_machines_show_it() {
 fn a_cluster_has_a_controller_only_if_one_was_seen() {
     let zookeeper = |has_migration, controller| Ok(ZooKeeperState { has_migration, controller, registered: [].into() });
     for (letters, sealed, zookeeper, has_controller) in [
-        ("---", false, zookeeper(false, Some(1)), true),
+        ("---", false, zookeeper(false, Some(NodeId(1))), true),
         ("---", false, zookeeper(false, None), false),
         ("---", false, Err(Failure::failed("no route")), false),
         ("LFo", false, zookeeper(true, None), true),
         ("LFF", true, zookeeper(true, None), false),
         ("Foo", false, zookeeper(true, None), false),
-        ("hhh", false, zookeeper(false, Some(1)), false),
+        ("hhh", false, zookeeper(false, Some(NodeId(1))), false),
         ("kd?", false, zookeeper(true, None), false),
         ("kkd", false, zookeeper(true, None), true),
     ] {

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use checks::ClientSoftware;
+use metadata_core::id::NodeId;
 use serde::{Deserialize, Serialize};
 
 use super::error_class::is_logged;
@@ -33,7 +34,7 @@ pub(super) struct ClusterBaseline {
     /// Whether the metrics of any broker were read before the first restart.
     pub(super) has_counters: bool,
     /// The software that was connected to each broker before its restart, with its connections.
-    pub(super) connected: BTreeMap<i32, BTreeMap<ClientSoftware, u64>>,
+    pub(super) connected: BTreeMap<NodeId, BTreeMap<ClientSoftware, u64>>,
     /// All software that the brokers had seen since their starts.
     pub(super) software: BTreeSet<ClientSoftware>,
     /// The brokers' versions of Kafka.
@@ -41,7 +42,7 @@ pub(super) struct ClusterBaseline {
 }
 
 impl ClusterBaseline {
-    pub(super) fn add(&mut self, id: i32, broker: &BrokerBaseline) {
+    pub(super) fn add(&mut self, id: NodeId, broker: &BrokerBaseline) {
         if let Some(first) = &broker.first {
             self.add_errors(first);
         }

@@ -17,7 +17,7 @@ mod wording;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use control_protocol::roll::{RollDirection, RollQuestion, RollReport};
+use control_protocol::roll::{BrokerPlace, RollDirection, RollQuestion, RollReport};
 use control_protocol::verdict::{ClientAnswer, RollCall};
 use diagnostics::{Failure, format_duration};
 use futures::future::join;
@@ -42,13 +42,13 @@ const NAMES_MAX: usize = 10;
 /// What a run has said of the clients already.
 #[derive(Default)]
 pub(crate) struct ShownVerdicts {
-    broker: Option<i32>,
+    broker: Option<NodeId>,
     lines: BTreeSet<String>,
     latest: Option<RollCall>,
     /// The one before the point of no return, if it has let the migration go on.
     passed: Option<RollCall>,
     /// What each broker had counted at the latest one.
-    counters: BTreeMap<i32, ClientCounters>,
+    counters: BTreeMap<NodeId, ClientCounters>,
 }
 
 impl Rollout<'_> {
@@ -200,7 +200,7 @@ impl Rollout<'_> {
             }
         }
         self.warn_if_unsaved(self.save_controller_counts(&evidence.controllers));
-        let evidence = self.add_brokers(occasion, report.in_kraft_mode.iter().copied(), evidence).await;
+        let evidence = self.add_brokers(occasion, report.list(BrokerPlace::is_migrated).into_iter(), evidence).await;
         let roll_call = evidence.take_roll_call(occasion, self.accepted());
         self.verdicts.borrow_mut().latest = Some(roll_call.clone());
         roll_call
@@ -213,17 +213,15 @@ impl Rollout<'_> {
         }
     }
 
-    pub(crate) async fn read_clients(&self, id: i32) -> Result<ClientReading, Failure> {
-        self.brokers
-            .call(format!("the look at the clients of broker {id}"), WORK, |it| it.read_clients(NodeId(id)))
-            .await
+    pub(crate) async fn read_clients(&self, id: NodeId) -> Result<ClientReading, Failure> {
+        self.brokers.call(format!("the look at the clients of broker {id}"), WORK, |it| it.read_clients(id)).await
     }
 
     /// Reads these brokers, and again for as long as one of their errors may be frequent.
     async fn add_brokers(
         &self,
         occasion: RollCallOccasion,
-        ids: impl Iterator<Item = i32>,
+        ids: impl Iterator<Item = NodeId>,
         evidence: ClientEvidence,
     ) -> ClientEvidence {
         let read_at = Instant::now();
@@ -234,7 +232,7 @@ impl Rollout<'_> {
     /// Adds what these brokers show, and what the operator's folder has kept.
     async fn read_brokers_evidence(
         &self,
-        ids: impl Iterator<Item = i32>,
+        ids: impl Iterator<Item = NodeId>,
         mut evidence: ClientEvidence,
     ) -> ClientEvidence {
         evidence.baseline = self.load_baseline();
@@ -289,7 +287,7 @@ impl Rollout<'_> {
     /// Returns those that keep coming. If the broker stops answering, they are judged at the next roll call.
     async fn watch_suspects(
         &self,
-        id: i32,
+        id: NodeId,
         mut suspects: SuspectErrors,
         baseline: &ClusterBaseline,
         mut earlier: ClientCounters,
@@ -317,5 +315,5 @@ impl Rollout<'_> {
 }
 
 fn is_judged(report: &RollReport) -> bool {
-    report.direction == RollDirection::Forward && !report.in_kraft_mode.is_empty()
+    report.direction == RollDirection::Forward && !report.list(BrokerPlace::is_migrated).is_empty()
 }

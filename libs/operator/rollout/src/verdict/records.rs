@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use control_protocol::verdict::RollCall;
 use control_protocol::{AuditEntry, ClientRequestCounts};
 use diagnostics::Failure;
+use metadata_core::id::NodeId;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -39,11 +40,11 @@ impl KeptRollCall {
 /// What each controller has counted, by its machine. It outlasts the controllers.
 const CONTROLLERS: &str = "controllers.json";
 
-fn name_baseline(id: i32) -> String {
+fn name_baseline(id: NodeId) -> String {
     format!("broker-{id}-before.json")
 }
 
-fn name_history(id: i32) -> String {
+fn name_history(id: NodeId) -> String {
     format!("broker-{id}-after.json")
 }
 
@@ -58,7 +59,12 @@ impl Rollout<'_> {
     }
 
     /// Keeps what a broker on ZooKeeper shows, and forgets what it has shown in KRaft mode before a rollback.
-    pub(crate) fn save_baseline(&self, id: i32, reading: ClientReading, is_any_migrated: bool) -> Result<(), Failure> {
+    pub(crate) fn save_baseline(
+        &self,
+        id: NodeId,
+        reading: ClientReading,
+        is_any_migrated: bool,
+    ) -> Result<(), Failure> {
         let first = match is_any_migrated {
             true => self.load::<BrokerBaseline>(&name_baseline(id)).and_then(|it| it.first),
             false => Some(reading.clone()),
@@ -73,18 +79,18 @@ impl Rollout<'_> {
     pub(super) fn load_baseline(&self) -> ClusterBaseline {
         let mut baseline = ClusterBaseline::default();
         for id in self.brokers.call_locally(|it| it.list_brokers()) {
-            if let Some(broker) = self.load(&name_baseline(id.0)) {
-                baseline.add(id.0, &broker);
+            if let Some(broker) = self.load(&name_baseline(id)) {
+                baseline.add(id, &broker);
             }
         }
         baseline
     }
 
-    pub(super) fn load_history(&self, id: i32) -> BrokerHistory {
+    pub(super) fn load_history(&self, id: NodeId) -> BrokerHistory {
         self.load(&name_history(id)).unwrap_or_default()
     }
 
-    pub(super) fn save_history(&self, id: i32, history: &BrokerHistory) -> Result<(), Failure> {
+    pub(super) fn save_history(&self, id: NodeId, history: &BrokerHistory) -> Result<(), Failure> {
         self.save(&name_history(id), history)
     }
 

@@ -8,6 +8,7 @@ use control_protocol::verdict::ClientAnswer::{Harmed, NotSeen, Served};
 use control_protocol::verdict::{ClientAnswer, ClientVerdict, NameSample, RollCall, RollCallRow, RowSubject};
 use diagnostics::{Acceptance, AcceptedFindings, Code, counted, format_duration};
 use metadata_core::foreign_text::abbreviate_list;
+use metadata_core::id::NodeId;
 
 use super::baseline::ClusterBaseline;
 use super::error_class::{ErrorClass, classify};
@@ -23,7 +24,7 @@ const NAMED_MAX: usize = 5;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum RollCallOccasion {
     /// This broker has just been restarted.
-    Restart(i32),
+    Restart(NodeId),
     /// The operator asks, or the migration ends.
     Inquiry,
     /// The point of no return is next. What could not be counted, and what Kafka will refuse, must be accepted now.
@@ -47,7 +48,7 @@ pub(super) struct BrokerEvidence {
 #[derive(Debug, Default)]
 pub(super) struct ClientEvidence {
     pub(super) baseline: ClusterBaseline,
-    pub(super) brokers: BTreeMap<i32, BrokerEvidence>,
+    pub(super) brokers: BTreeMap<NodeId, BrokerEvidence>,
     /// What each controller has said last, by its machine.
     pub(super) controllers: BTreeMap<String, ClientRequestCounts>,
     /// The machines of those that have not answered now.
@@ -60,7 +61,7 @@ pub(super) struct ClientEvidence {
 #[derive(Default)]
 struct ClusterTally {
     tally: KindTally,
-    brokers: Vec<i32>,
+    brokers: Vec<NodeId>,
     controllers: Vec<String>,
 }
 
@@ -220,7 +221,7 @@ impl ClientEvidence {
     }
 
     fn list_frequent_errors(&self) -> Vec<RollCallRow> {
-        let mut by_kind = BTreeMap::<_, (Vec<i32>, f64)>::new();
+        let mut by_kind = BTreeMap::<_, (Vec<NodeId>, f64)>::new();
         for (id, broker) in &self.brokers {
             for (kind, rate) in &broker.frequent {
                 let (brokers, sum) = by_kind.entry(kind).or_default();
@@ -301,8 +302,8 @@ impl ClientEvidence {
 
     /// The servers whose refusals could not be counted, with one row for each reason.
     fn list_gaps(&self, occasion: RollCallOccasion) -> Vec<RollCallRow> {
-        let mut uncounted = BTreeMap::<String, Vec<i32>>::new();
-        let mut unlogged = BTreeMap::<String, Vec<i32>>::new();
+        let mut uncounted = BTreeMap::<String, Vec<NodeId>>::new();
+        let mut unlogged = BTreeMap::<String, Vec<NodeId>>::new();
         for (id, broker) in &self.brokers {
             let reading = match &broker.reading {
                 Ok(reading) => reading,
@@ -323,8 +324,8 @@ impl ClientEvidence {
             };
             unlogged.entry(gap).or_default().push(*id);
         }
-        let make_row = |detail: String, ids: &[i32]| {
-            RollCallRow::new(NotSeen, RowSubject::Broker, ids.iter().map(i32::to_string).collect(), detail)
+        let make_row = |detail: String, ids: &[NodeId]| {
+            RollCallRow::new(NotSeen, RowSubject::Broker, ids.iter().map(NodeId::to_string).collect(), detail)
         };
         let mut rows = Vec::new();
         for (detail, ids) in uncounted {

@@ -6,6 +6,7 @@ use checks::ClientSoftware;
 use control_protocol::verdict::{ClientAnswer, RollCall, RowSubject};
 use control_protocol::{ClientRequestCounts, RequestTally};
 use diagnostics::{AcceptedFindings, MissingFact};
+use metadata_core::id::NodeId;
 
 use super::baseline::{BrokerBaseline, ClusterBaseline};
 use super::frequent::{READ_AGAIN_AFTER, SuspectErrors, find_suspects, keep_lasting};
@@ -101,7 +102,7 @@ impl ReadingBuilder {
 
 fn make_baseline(id: i32, before: &ReadingBuilder) -> ClusterBaseline {
     let mut baseline = ClusterBaseline::default();
-    baseline.add(id, &BrokerBaseline { first: Some(before.0.clone()), last: before.0.clone() });
+    baseline.add(NodeId(id), &BrokerBaseline { first: Some(before.0.clone()), last: before.0.clone() });
     baseline
 }
 
@@ -114,7 +115,7 @@ fn gather(baseline: ClusterBaseline, after: &[ReadingBuilder]) -> ClientEvidence
     let reading = Ok(after.last().unwrap().0.clone());
     let broker =
         BrokerEvidence { reading, total: history.sum(), has_gap: history.has_gap, frequent: SuspectErrors::new() };
-    ClientEvidence { baseline, brokers: [(1, broker)].into(), ..ClientEvidence::default() }
+    ClientEvidence { baseline, brokers: [(NodeId(1), broker)].into(), ..ClientEvidence::default() }
 }
 
 fn list_blockers(evidence: &ClientEvidence, occasion: RollCallOccasion, accepted: &str) -> Vec<String> {
@@ -216,8 +217,11 @@ fn one_refusal_that_the_cluster_did_not_have_stops_the_roll() {
         let expected = Vec::from_iter(expected.map(|it| format!("CLIENTS_REFUSED:{it}")));
         // What any broker had counts, because a client may come to another one.
         let evidence = gather(make_baseline(2, &before), &[after]);
-        assert_eq!(list_blockers(&evidence, RollCallOccasion::Restart(1), ""), expected, "{what}");
-        assert!(list_blockers(&evidence, RollCallOccasion::Restart(1), &expected.join(",")).is_empty(), "{what}");
+        assert_eq!(list_blockers(&evidence, RollCallOccasion::Restart(NodeId(1)), ""), expected, "{what}");
+        assert!(
+            list_blockers(&evidence, RollCallOccasion::Restart(NodeId(1)), &expected.join(",")).is_empty(),
+            "{what}"
+        );
     }
 }
 
@@ -243,7 +247,7 @@ fn accepting_one_client_does_not_accept_the_next() {
 fn what_old_brokers_refuse_after_the_first_restart_excuses_only_a_login() {
     let later = quiet().failed_logins("SCRAM", "10.0.0.7", 1).denied("User:a", "10.0.0.7");
     let mut baseline = ClusterBaseline::default();
-    baseline.add(2, &BrokerBaseline { first: Some(quiet().0), last: later.0.clone() });
+    baseline.add(NodeId(2), &BrokerBaseline { first: Some(quiet().0), last: later.0.clone() });
     let blockers = list_blockers(&gather(baseline, &[later]), RollCallOccasion::Inquiry, "");
     assert_eq!(blockers, [format!("CLIENTS_REFUSED:{DENIED}@User:a")]);
 }
@@ -257,7 +261,7 @@ fn without_a_baseline_every_refusal_must_be_accepted() {
 #[test]
 fn a_folder_that_was_lost_half_way_excuses_only_the_clients_that_old_brokers_refuse() {
     let mut baseline = ClusterBaseline::default();
-    baseline.add(2, &BrokerBaseline { first: None, last: quiet().failed_logins("SCRAM", "10.0.0.1", 1).0 });
+    baseline.add(NodeId(2), &BrokerBaseline { first: None, last: quiet().failed_logins("SCRAM", "10.0.0.1", 1).0 });
     let evidence =
         gather(baseline, &[quiet().failed_logins("SCRAM", "10.0.0.1", 1).failed_logins("SCRAM", "10.0.0.7", 1)]);
     assert_eq!(list_blockers(&evidence, RollCallOccasion::Inquiry, ""), ["CLIENTS_REFUSED:login@10.0.0.7"]);
@@ -311,7 +315,7 @@ fn only_the_point_of_no_return_waits_for_what_is_unknown_or_ahead() {
     evidence.controllers = [("c1".to_owned(), counts)].into();
     evidence.silent_controllers = vec!["c2".to_owned()];
     let refused = "CLIENTS_REFUSED:CreateTopics.POLICY_VIOLATION@User:ci";
-    assert_eq!(list_blockers(&evidence, RollCallOccasion::Restart(1), ""), [refused]);
+    assert_eq!(list_blockers(&evidence, RollCallOccasion::Restart(NodeId(1)), ""), [refused]);
     assert_eq!(
         list_blockers(&evidence, RollCallOccasion::Finalization, refused),
         ["CLIENTS_UNKNOWN:1", "KAFKA_WILL_REFUSE:CreateTopics.message.format.version"]
@@ -341,7 +345,7 @@ fn software_is_served_only_if_it_got_past_the_login() {
         ("it has not come", quiet(), false),
     ] {
         let evidence = gather(make_baseline(1, &before), &[after]);
-        for occasion in [RollCallOccasion::Restart(1), RollCallOccasion::Finalization] {
+        for occasion in [RollCallOccasion::Restart(NodeId(1)), RollCallOccasion::Finalization] {
             let roll_call = evidence.take_roll_call(occasion, &AcceptedFindings::default());
             let is_named =
                 |answer| list_names(&roll_call, answer, RowSubject::Software) == ["librdkafka 2.8.0 at SCRAM"];
@@ -371,7 +375,8 @@ fn a_refusal_has_its_count_its_address_and_the_software_that_is_missing() {
     let after =
         quiet().failed_logins("SCRAM", "10.0.0.1", 50).failed_logins("SCRAM", "10.0.0.7", 24).connected("2.3.0", 0);
     let baseline = make_baseline(1, &quiet().failed_logins("SCRAM", "10.0.0.1", 9).connected("2.3.0", 17));
-    let roll_call = gather(baseline, &[after]).take_roll_call(RollCallOccasion::Restart(1), &Default::default());
+    let roll_call =
+        gather(baseline, &[after]).take_roll_call(RollCallOccasion::Restart(NodeId(1)), &Default::default());
     assert_eq!(
         format_row(roll_call.rows.last().unwrap(), 3),
         "  HARMED    login: refused 24 times at broker 1, to 10.0.0.7, on listener SCRAM. Software that has lost connections \

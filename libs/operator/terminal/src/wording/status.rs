@@ -110,7 +110,7 @@ pub fn describe_status(status: &StatusReport, now_ms: i64) -> Vec<String> {
     lines.extend(status.brokers.iter().filter_map(|broker| {
         broker.malformed.as_ref().map(|reason| format!("  broker {} has a malformed registration: {reason}", broker.id))
     }));
-    lines.extend(status.served.iter().flatten().flat_map(ServedReport::sentences).map(|lack| format!("  {lack}")));
+    lines.extend(status.served.iter().flatten().flat_map(ServedReport::list_obstacles).map(|lack| format!("  {lack}")));
     for broker in &status.unready {
         lines.extend(broker.reasons.iter().map(|reason| format!("  broker {} {reason}", broker.id)));
         lines.extend(broker.warnings.iter().map(|warning| format!("  WARNING: broker {} {warning}", broker.id)));
@@ -405,7 +405,9 @@ mod tests {
 
     #[test]
     fn a_broker_that_is_down_is_named() {
-        let line = describe_modes(&BrokerModes { in_kraft_mode: vec![1], remaining: vec![2, 10], fenced: vec![1] });
+        use control_protocol::RegisteredMode::{FencedInKraftMode, OnZooKeeper};
+        let modes = [(1, FencedInKraftMode), (2, OnZooKeeper), (10, OnZooKeeper)];
+        let line = describe_modes(&modes.into_iter().map(|(id, mode)| (id.into(), mode)).collect());
         assert_eq!(line.unwrap(), "1 of 3 brokers in KRaft mode; still to be restarted: 2, 10; down or starting: 1");
         assert_eq!(describe_modes(&BrokerModes::default()), None);
     }

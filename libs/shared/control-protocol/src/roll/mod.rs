@@ -1,13 +1,19 @@
 //! A rolling restart of the brokers into KRaft mode or back, as the active controller reports it.
 
 mod baseline;
+mod broker;
 mod direction;
+mod obstacle;
 mod refusals;
 mod report;
+#[cfg(test)]
+mod tests;
+mod wording;
 
 pub use self::baseline::RestartBaseline;
-pub use self::direction::{PERMIT_VALIDITY, RollDirection, refuse_concurrent_restart, refuse_way_back};
-pub use self::refusals::{DOWN_AFTER, RETENTION_UNKNOWN, never_compared};
-pub use self::report::{
-    NAMED_MAX, RollQuestion, RollReport, RollStage, UnavailablePartitions, format_partition_sample,
+pub use self::broker::{
+    BrokerPlace, ListenerChange, ListenerOutcome, MessageState, ReplicaSync, RollBroker, TopicIdState,
 };
+pub use self::direction::{PERMIT_VALIDITY, RollDirection, refuse_concurrent_restart, refuse_way_back};
+pub use self::obstacle::{FindingSummary, LostOffsets, PartitionSample, RollObstacle};
+pub use self::report::{DualWriteState, RollQuestion, RollReport};

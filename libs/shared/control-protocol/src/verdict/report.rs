@@ -1,24 +1,25 @@
 //! The verdict, as operators get it.
 
-use diagnostics::{Acceptance, Failure, OperatorAction, counted};
+use diagnostics::{Acceptance, Failure, OperatorAction};
+use metadata_core::id::NodeId;
 use serde::{Deserialize, Serialize};
 
-use super::ClientCoverage;
+use super::{AwaitedEvidence, ClientCoverage};
 
 /// What the active controller knows of the clients after the last restart. Refusals are not in it, because only the brokers'
 /// machines show them.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClientVerdict {
     /// The broker that was last started in KRaft mode; `None` before the first.
-    pub broker: Option<i32>,
+    pub broker: Option<NodeId>,
     /// Whether the active controller has seen offsets both before and after that.
     pub is_compared: bool,
     /// Whether a broker is being restarted, so that there is no verdict yet.
     pub is_restarting: bool,
     /// Which topics and groups were seen in use.
     pub coverage: ClientCoverage,
-    /// What the verdict still waits for, in sentences. Each ends within minutes, or becomes a fault.
-    pub awaited: Vec<String>,
+    /// What the verdict still waits for. Each ends within minutes, or becomes a fault.
+    pub awaited: Vec<AwaitedEvidence>,
     /// What hangs, and is not accepted.
     pub faults: Vec<ClientFault>,
     /// What could not be seen, each with the reason.
@@ -56,17 +57,5 @@ impl ClientVerdict {
             .next("look at those clients, and at the logs of the old brokers too; this ends as soon as the clients work again")
             .next_by(OperatorAction::RollBack, "if the new release is the cause, go back")
             .next_by(OperatorAction::accept(self.faults.iter().map(|it| it.accept.clone())), "if it has another cause, go on"))
-    }
-
-    /// The verdict in a few words.
-    pub fn summarize(&self) -> String {
-        if !self.awaited.is_empty() {
-            return format!("not known yet: {}", self.awaited.join("; "));
-        }
-        format!(
-            "{} and {} were seen in use at the new release; refusals were not looked for",
-            counted(self.coverage.served_topics.count, "topic"),
-            counted(self.coverage.served_groups.count, "group")
-        )
     }
 }

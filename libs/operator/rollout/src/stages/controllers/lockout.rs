@@ -2,10 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use control_protocol::RegisteredMode;
 use diagnostics::Failure;
 use kafka_config::controller_config::keys;
 use kafka_config::kraft_mode::{CLIENT_AUTH, PROTOCOL_MAP};
 use kafka_config::{Properties, SecurityProtocol, jaas};
+use metadata_core::id::NodeId;
 
 use crate::ClusterSurvey;
 use crate::broker_file::ConfigFile;
@@ -122,12 +124,12 @@ fn read_plain_login(file: &Properties) -> Option<BTreeMap<String, String>> {
 }
 
 /// Each login that a broker may be using at the controllers, with the broker's id.
-fn list_logins(survey: &ClusterSurvey) -> Vec<(i32, Option<BrokerLogin>)> {
+fn list_logins(survey: &ClusterSurvey) -> Vec<(NodeId, Option<BrokerLogin>)> {
     let mut logins = Vec::new();
     for (id, state) in &survey.brokers {
         let Ok(state) = state else {
             let may_be_migrated = match &survey.modes {
-                Some(Ok(modes)) => modes.in_kraft_mode.contains(id),
+                Some(Ok(modes)) => modes.get(*id).is_some_and(RegisteredMode::is_migrated),
                 _ => survey.has_migration() != Ok(false),
             };
             if may_be_migrated || survey.route.uses_migration_mode {
@@ -196,7 +198,10 @@ mod tests {
 
     /// Whether the change is refused, with broker 1 in KRaft mode and broker 2 on ZooKeeper.
     fn is_refused(broker: (i32, Result<BrokerState, Failure>), installed: [&str; 3], new: &str) -> bool {
-        let survey = ClusterSurvey { brokers: [broker].into(), ..survey("LFF", |it| copy(it, &[1], &[2])) };
+        let survey = ClusterSurvey {
+            brokers: [(NodeId(broker.0), broker.1)].into(),
+            ..survey("LFF", |it| copy(it, &[1], &[2]))
+        };
         let outdated = installed.map(|text| OutdatedFiles {
             installed_settings: (!text.is_empty()).then(|| Properties::parse(text).unwrap()),
             new_settings: Properties::parse(new).unwrap(),
