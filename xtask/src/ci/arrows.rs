@@ -51,7 +51,8 @@ const ARROWS: [(&str, &str); 36] = [
     ("zk-session", "diagnostics kafka-config metadata-core zk-servers znodes"),
     (
         "broker-service",
-        "broker-registry decisions kafka-common kafka-config kafka-log kafka-wire metadata-core migration store-kraft",
+        "broker-registry decisions kafka-common kafka-config kafka-log kafka-wire metadata-core migration pem-files \
+         store-kraft",
     ),
     ("control-protocol", "diagnostics kafka-config metadata-core migration"),
     ("store-zk", "fencing kafka-config metadata-core zk-servers zk-session znodes"),
