@@ -47,6 +47,12 @@ pub fn list_commands(text: &str) -> Vec<&str> {
     text.lines().flat_map(|line| line.split('`').skip(1).step_by(2)).collect()
 }
 
+/// The key and the value of the first word such as `KEY=VALUE`, among keys with this prefix.
+pub(crate) fn find_setting(text: &str, prefix: &str) -> Option<(String, String)> {
+    let mut settings = text.split_whitespace().filter_map(|word| word.split_once('='));
+    settings.find(|(key, _)| key.starts_with(prefix)).map(|(key, value)| (key.to_owned(), value.to_owned()))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

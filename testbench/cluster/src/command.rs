@@ -12,14 +12,14 @@ use tokio::process::{Child, Command};
 use tokio::time::timeout;
 
 use crate::ScenarioRun;
-use crate::codes::{find_printed_codes, has_name, includes_code, list_commands, list_texts};
+use crate::codes::{find_printed_codes, find_setting, has_name, includes_code, list_commands, list_texts};
 
 /// A command that takes longer hangs. One `migrate` restarts up to five brokers, which has taken over ten minutes on a
 /// busy machine.
 pub(crate) const COMMAND_MAX: Duration = Duration::from_secs(30 * 60);
 
 /// The most characters of a command's output that a check shows. The transcript has all of it.
-const SHOWN_MAX: usize = 300;
+pub(crate) const SHOWN_MAX: usize = 300;
 
 /// A command that has not been waited for. Dropping it kills it.
 pub struct RunningCommand<'a> {
@@ -184,9 +184,7 @@ impl CommandOutput {
 
     /// The key and the value of the first line for a properties file that it suggests, among keys with this prefix.
     pub fn find_setting(&self, prefix: &str) -> Option<(String, String)> {
-        let screen = self.read_screen();
-        let mut settings = screen.split_whitespace().filter_map(|word| word.split_once('='));
-        settings.find(|(key, _)| key.starts_with(prefix)).map(|(key, value)| (key.to_owned(), value.to_owned()))
+        find_setting(&self.read_screen(), prefix)
     }
 
     /// Whether foreign text has got a control character through, or a line of its own that begins with `forgery`.

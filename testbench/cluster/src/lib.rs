@@ -7,6 +7,7 @@
 //!
 //! zk2kraft is tested as a process, through its command line, so a scenario also runs with another build.
 //! Its wording stays inside this crate: a [`CommandOutput`] gives the exit code, the object of `--json`, codes and names.
+//! A scenario about the controllers' own safeguards asks their leader directly, and gets a [`LeaderAnswer`].
 
 pub mod broker_mode;
 mod client;
@@ -17,6 +18,7 @@ mod environment;
 mod fixture;
 pub mod lab;
 mod local;
+mod manual_restart;
 mod plugins;
 mod run;
 mod wait;
@@ -38,8 +40,10 @@ pub use self::local::every_feature::{
 };
 pub use self::local::firewall::NameFirewall;
 pub use self::local::installation::lay_out_release;
+pub use self::local::requests::{LeaderAnswer, PendingTakeover};
 pub use self::local::setup::ClusterSetup;
 pub use self::local::zookeeper::{TestZooKeeper, ZooKeeperLink};
+pub use self::manual_restart::ManualRestart;
 pub use self::plugins::{SWAPPING_BUILDER, build_plugins};
 pub use self::run::{ScenarioCheck, ScenarioRun};
 pub use self::wait::{REACTION_MAX, STEP_MAX, holds_within, wait_until};

@@ -19,7 +19,7 @@ use testbed::kafka::{
     ControllersSecurity, KafkaInstallation, KafkaProgram, KafkaServer, Properties, ServerSpec, TestedRelease,
     find_quorum_leader,
 };
-use testbed::local_quorum::{LocalQuorum, LocalQuorumSpec, MemberProcess};
+use testbed::local_quorum::{LocalQuorum, LocalQuorumSpec, MemberProcess, find_leader_dir};
 use testbed::subprocess::{find_tested_program, run_to_success, this_program};
 use testbed::{ControllerKind, reserve_port};
 use tokio::time::timeout;
@@ -58,7 +58,7 @@ fn reserve_ports() -> Result<BTreeMap<i32, u16>, Failure> {
 }
 
 impl FleetControllers {
-    /// Starts the controllers, and gives the brokers their addresses. Ours then wait for `takeover`, Kafka's for registered
+    /// Starts the controllers, and gives the brokers their addresses. Ours then wait for the takeover, Kafka's for registered
     /// brokers.
     pub(super) async fn start(
         whose: ControllerKind,
@@ -138,12 +138,12 @@ impl FleetControllers {
         Ok(Self::Kafkas(servers))
     }
 
-    /// Runs an operators' verb; `None` for Kafka's controllers, which have none.
-    pub(super) async fn run_verb(&self, verb: &str, flags: &[&str]) -> Result<Option<Value>, Failure> {
+    /// What `controller status` prints for the leader; `None` for Kafka's controllers.
+    pub(super) async fn read_status(&self) -> Result<Option<Value>, Failure> {
         let Self::Ours { folder, .. } = self else { return Ok(None) };
-        let mut command = this_program(verb)?;
-        command.arg("--data-dir").arg(folder).args(flags);
-        run_to_success(verb, command).await.map(Some)
+        let mut command = this_program("controller status")?;
+        command.arg("--data-dir").arg(find_leader_dir(folder).await?);
+        run_to_success("`controller status`", command).await.map(Some)
     }
 
     pub(super) async fn find_leader(&self) -> Option<FleetLeader> {

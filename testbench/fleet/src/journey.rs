@@ -4,8 +4,10 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use control_protocol::roll::RollQuestion;
 use diagnostics::{Failure, run_blocking};
 use rollout::StageName;
+use rollout::port::ActiveController as _;
 use serde_json::Value;
 use stand_ins::stand_in::{MetadataLag, StandIns};
 use terminal::Shell;
@@ -86,14 +88,10 @@ impl FleetMigration<'_> {
         };
         let rolled = ports.begin(&due).migrate(StageName::Brokers).await;
         self.report.restarts = ports.restarts.take();
-        rolled?;
-        let (last, asked) = (self.report.restarts.last().map_or(away, |it| it.broker), Instant::now());
-        self.controllers.run_verb("wait", &["--broker", &last.to_string(), "--within", &self.within()]).await?;
-        self.report.wait_seconds = Some(asked.elapsed().as_secs_f64());
-        Ok(())
+        rolled.map(drop)
     }
 
-    /// Waits until our controllers see all brokers, and wait for `takeover`.
+    /// Waits until our controllers see all brokers, and wait for the takeover.
     async fn is_ready(&self) -> Result<(), Failure> {
         let count = self.brokers.alive().len();
         let ready = |status: &Value| {
@@ -101,8 +99,8 @@ impl FleetMigration<'_> {
             status["driver_state"] == "WAIT_FOR_BROKERS" && seen == count
         };
         let since = Instant::now();
-        while !self.controllers.run_verb("status", &[]).await.is_ok_and(|status| status.is_none_or(|it| ready(&it))) {
-            self.check_deadline(since, "the controllers wait for `takeover`")?;
+        while !self.controllers.read_status().await.is_ok_and(|status| status.is_none_or(|it| ready(&it))) {
+            self.check_deadline(since, "the controllers wait for the takeover")?;
             sleep(ASK_EVERY).await;
         }
         Ok(())
@@ -228,7 +226,7 @@ impl FleetMigration<'_> {
             Ok::<_, Failure>((heard, known.duration_since(began).as_secs_f64()))
         };
         let (proved_seconds, (without_controller_seconds, told_seconds)) = tokio::try_join!(proved, told)?;
-        let status = self.controllers.run_verb("status", &[]).await?.unwrap_or_default();
+        let status = self.controllers.read_status().await?.unwrap_or_default();
         self.report.takeover = Some(TakeoverFigures {
             proved_seconds,
             told_seconds,
@@ -257,14 +255,16 @@ impl FleetMigration<'_> {
 
     async fn wait_for_answers(&mut self) -> Result<(), Failure> {
         let began = Instant::now();
-        if self.controllers.run_verb("status", &[]).await?.is_none() {
+        if self.controllers.read_status().await?.is_none() {
             return Ok(());
         }
         self.report.status_seconds = Some(began.elapsed().as_secs_f64());
-        let began = Instant::now();
-        // It may still have to wait for something, but reports that just as quickly.
-        drop(self.controllers.run_verb("next", &["--accept=CLIENTS_UNKNOWN:*"]).await);
-        self.report.next_seconds = Some(began.elapsed().as_secs_f64());
+        if let Some(ports) = FleetPorts::of(self) {
+            let began = Instant::now();
+            // It may still have to wait for something, but reports that just as quickly.
+            drop(ports.leader.assess_roll(&RollQuestion::default()).await);
+            self.report.roll_report_seconds = Some(began.elapsed().as_secs_f64());
+        }
         Ok(())
     }
 
@@ -293,7 +293,7 @@ impl FleetMigration<'_> {
         self.report.deaths = Some(FailoverFigures { elected_seconds, heard_seconds, led_seconds, told_seconds });
         self.wait_for_full_state("every broker is up to date again").await?;
         self.controllers.start_again(leader).await?;
-        let status = self.controllers.run_verb("status", &[]).await?;
+        let status = self.controllers.read_status().await?;
         let unready = status.as_ref().and_then(|status| status["unready"].as_array());
         if let Some(unready) = unready.filter(|unready| !unready.is_empty()) {
             let unready = unready.iter().map(ToString::to_string);
@@ -308,10 +308,5 @@ impl FleetMigration<'_> {
             return Ok(());
         }
         Err(Failure::failed(format!("not so within {} s: {what}", self.patience.as_secs())))
-    }
-
-    /// The time limit for verbs, in seconds. It is a little shorter, so that they can report what they wait for.
-    fn within(&self) -> String {
-        (self.patience.as_secs() * 9 / 10).to_string()
     }
 }

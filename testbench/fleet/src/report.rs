@@ -15,12 +15,10 @@ pub(crate) struct FleetReport {
     pub(crate) partitions: u64,
     /// The takeover of brokers without migration settings.
     pub(crate) takeover: Option<TakeoverFigures>,
-    /// How long `status` takes, including the start of the program.
+    /// How long `controller status` takes, including the start of the program.
     pub(crate) status_seconds: Option<f64>,
-    /// How long `next` takes, including the start of the program.
-    pub(crate) next_seconds: Option<f64>,
-    /// How long `wait` took for the last broker, which was already back.
-    pub(crate) wait_seconds: Option<f64>,
+    /// How long the leader takes to report which brokers may be restarted.
+    pub(crate) roll_report_seconds: Option<f64>,
     /// The phase in which topics are created and deleted, if requested.
     pub(crate) held: Option<SoakReport>,
     /// The simultaneous death of the leading controller and a broker.
@@ -90,8 +88,7 @@ impl FleetReport {
             partitions,
             takeover: None,
             status_seconds: None,
-            next_seconds: None,
-            wait_seconds: None,
+            roll_report_seconds: None,
             held: None,
             deaths: None,
             restarts: Vec::new(),
@@ -114,8 +111,7 @@ impl FleetReport {
             ("brokers without a controller meanwhile", takeover.map(|it| it.without_controller_seconds)),
             ("  of that, the copy", takeover.and_then(|it| it.copy_seconds)),
             ("status", self.status_seconds),
-            ("next", self.next_seconds),
-            ("wait", self.wait_seconds),
+            ("the report on the roll", self.roll_report_seconds),
             ("the leading controller and a broker die: until another leads", deaths.map(|it| it.elected_seconds)),
             ("  until every broker knows the new leader", deaths.map(|it| it.heard_seconds)),
             ("  until every partition has a leader, and its brokers know it", deaths.map(|it| it.led_seconds)),
@@ -128,7 +124,7 @@ impl FleetReport {
 }
 
 /// Number of figures.
-const FIGURES: usize = 14;
+const FIGURES: usize = 13;
 
 /// The report as text, for people: the fleets of each size side by side, and the last time divided by the first.
 pub(crate) fn lines(fleets: &[FleetReport]) -> Vec<String> {

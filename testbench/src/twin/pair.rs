@@ -388,9 +388,9 @@ impl<'a> ClusterPair<'a> {
         Ok(())
     }
 
-    /// Follows the advice of `finalize` in both clusters, if the brokers don't have the same `min.insync.replicas`.
+    /// Follows the advice before the finalization in both clusters, if the brokers don't have the same `min.insync.replicas`.
     async fn make_brokers_agree(&mut self) -> Result<(), StopCause> {
-        let dry_run = self.migrated.cluster.attempt_step("finalize --dry-run").await?;
+        let dry_run = self.migrated.cluster.ask_about_finalization().await;
         if !dry_run.has_failed_with("BROKERS_DISAGREE") {
             return Ok(());
         }
@@ -570,9 +570,11 @@ impl<'a> ClusterPair<'a> {
         if !matches!(self.migrated.stage, TwinStage::DualWrite(_)) {
             return Ok(Vec::new());
         }
-        let verify = self.migrated.cluster.attempt_step("verify").await?;
+        let verify = self.migrated.cluster.attempt("tool verify").await?;
         let result = if verify.succeeded() { "complete".to_owned() } else { verify.to_string() };
-        Ok(AnswerDifference::between("`verify`", "ZooKeeper: content", ["complete", &result]).into_iter().collect())
+        Ok(AnswerDifference::between("`tool verify`", "ZooKeeper: content", ["complete", &result])
+            .into_iter()
+            .collect())
     }
 
     /// Returns the number of the reference's answers, and the differences.

@@ -62,7 +62,7 @@ pub(super) struct TwinSettings {
     /// Whether the cluster has access control, tokens, and a listener for clients with SCRAM.
     pub(super) is_secured: bool,
     pub(super) has_racks: bool,
-    /// Whether the brokers are restarted with migration settings, in place of `takeover`.
+    /// Whether the brokers are restarted with migration settings, in place of an order to take over.
     pub(super) uses_migration_settings: bool,
     /// Whether the brokers allow one address no connection.
     pub(super) bans_a_host: bool,

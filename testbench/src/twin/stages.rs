@@ -36,8 +36,7 @@ impl TwinCluster<'_> {
             TwinStage::TAKEN_OVER => Ok(!self.uses_migration_settings && passes("migrate --dry-run").await?),
             // `migrate` would wait for the broker with the fault, so the controllers are asked.
             TwinStage::DualWrite(moved) if self.fault.as_ref().is_some_and(|it| it.broker != moved - 1) => {
-                let next = self.cluster.attempt_step("next --accept=CLIENTS_UNKNOWN:* --json").await?;
-                Ok(next.succeeded() && next.object()["broker"] == moved - 1)
+                Ok(self.cluster.can_spare_broker(moved - 1).await)
             }
             TwinStage::Finalized => {
                 let is_due = self.cluster.attempt("status --json").await?.object()["stage"] == "finalize";
@@ -69,12 +68,12 @@ impl TwinCluster<'_> {
     pub(super) async fn roll_back(&mut self, without_controller: bool) -> Result<(), Failure> {
         if without_controller {
             self.cluster.controllers.kill();
-            // This step refuses beside a broker in KRaft mode, or if a restart may have gone unseen. The whole rollback
+            // This command refuses beside a broker in KRaft mode, or if a restart may have gone unseen. The whole rollback
             // then starts the controller.
-            let words = format!("rollback --zookeeper-config {}", self.cluster.controllers.file().display());
-            let step = self.cluster.attempt_step(&words).await?;
-            if !step.was_refused() {
-                step.require_success(&words)?;
+            let words = format!("controller rollback --zookeeper-config {}", self.cluster.controllers.file().display());
+            let output = self.cluster.attempt_at_leader(&words).await?;
+            if !output.was_refused() {
+                output.require_success(&words)?;
             }
         }
         self.insist_on("rollback --yes").await?;

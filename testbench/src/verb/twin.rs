@@ -30,7 +30,7 @@ pub(crate) struct TwinArgs {
     /// How often the first history with a difference is replayed with fewer steps, to find those that matter
     #[arg(long, value_name = "N", default_value = "8")]
     shrink: usize,
-    /// Short histories, which end with `finalize`
+    /// Short histories, which end with the finalization
     #[arg(long)]
     quick: bool,
     /// The release of the brokers on ZooKeeper: 2.8 to 3.4, or 3.9

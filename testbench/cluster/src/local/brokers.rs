@@ -99,7 +99,7 @@ impl TestBroker {
         self.folder.join(format!("broker-{}.properties", self.id))
     }
 
-    /// Its file for KRaft mode: the one that `migrate` has written, or else the place for one from `next`.
+    /// Its file for KRaft mode: the one that `migrate` has written, or else the place for one that is written by hand.
     pub fn kraft_mode_file(&self) -> PathBuf {
         self.find_migrated_file().unwrap_or_else(|| self.folder.join(format!("broker-{}.kraft.properties", self.id)))
     }

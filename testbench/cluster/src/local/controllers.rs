@@ -201,7 +201,7 @@ impl TestControllers {
         if self.runs(id) {
             return Ok(());
         }
-        let start = shell_command!(r#"exec {} step controller "$file" --json --verbose"#, self.program);
+        let start = shell_command!(r#"exec {} controller run "$file" --json --verbose"#, self.program);
         let script = format!("{}\n{start} {}", self.prelude, flags.join(" "));
         let log = OpenOptions::new().create(true).append(true).open(self.log_file(id));
         let process = log.and_then(|log| {

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use diagnostics::Failure;
 use metadata_core::shell_command;
 use serde_json::Value;
-use testbed::kafka::{KafkaInstallation, KafkaProgram, TestedRelease};
+use testbed::kafka::{KafkaInstallation, KafkaProgram};
 
 use crate::TestCluster;
 
@@ -130,14 +130,5 @@ impl TestCluster<'_> {
         let path = self.migration_file();
         let rewritten = fs::read_to_string(&path).and_then(|text| fs::write(&path, edit(&text)).map(|()| text));
         rewritten.map_err(Failure::unwritten(&path))
-    }
-
-    /// Chooses the way without the agent. From now on brokers start on ZooKeeper with Kafka 3.9.
-    pub async fn use_interim_release(&mut self) -> Result<(), Failure> {
-        let kafka = self.setup.equip(self.run.lab.install_kafka(TestedRelease::V3_9).await?);
-        let folder = self.run.folder.join("interim");
-        lay_out_release(&kafka, &folder)?;
-        self.brokers.iter_mut().for_each(|broker| broker.zookeeper_mode_release = kafka.clone());
-        self.edit_file("\nrelease = ", &format!("\ninterim_release = \"{}\"\nrelease = ", folder.display())).map(drop)
     }
 }

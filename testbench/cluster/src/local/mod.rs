@@ -1,14 +1,15 @@
 //! A cluster whose servers are processes on this machine.
 
 pub(crate) mod brokers;
+mod by_hand;
 pub(crate) mod controllers;
 pub(crate) mod every_feature;
 pub(crate) mod firewall;
 pub(crate) mod installation;
+pub(crate) mod requests;
 mod services;
 pub(crate) mod setup;
 mod status;
-mod steps;
 pub(crate) mod zookeeper;
 
 use std::collections::BTreeMap;

@@ -17,7 +17,7 @@ use crate::{ClusterFixture as _, CommandOutput, RunningCommand, TestCluster};
 const COMMANDS: [(&str, &str); 6] = [
     ("stop_broker", ""),
     ("start_broker", "{config} {agent}"),
-    ("start_old_broker", "{config} {interim_release}"),
+    ("start_old_broker", "{config}"),
     ("start_controller", ""),
     ("stop_controller", ""),
     ("start_kafka_controller", "{config}"),

@@ -1,30 +1,29 @@
 //! What the controllers report. It is polled, so it is left out of the transcript.
 
 use std::fmt::Display;
-use std::path::Path;
 
 use diagnostics::Failure;
+use futures::future::join_all;
 use metadata_core::id::NodeId;
 use serde_json::Value;
+use testbed::local_quorum::{FleetView, query_member};
 use testbed::subprocess::run_for_output;
 use tokio::time::timeout;
 
 use crate::{FIRST_CONTROLLER, REACTION_MAX, TestCluster, holds_within, includes_code, list_texts, wait_until};
 
 impl TestCluster<'_> {
-    /// The leading controller's object of `status --json`, or null.
+    /// The leading controller's status, as `--json` prints it, or null.
     pub async fn read_status(&self) -> Value {
-        self.read_status_in(&self.controllers.folder).await
+        let ask = async |id| (id, query_member(&self.controllers.data_dir(id)).await);
+        let members = join_all(self.controllers.ids().map(ask)).await.into_iter().collect();
+        FleetView { members }.leader().and_then(|(_, status)| serde_json::to_value(status).ok()).unwrap_or_default()
     }
 
-    /// That of one controller.
+    /// What `controller status` prints for one of them, or null.
     pub async fn read_status_of(&self, id: i32) -> Value {
-        self.read_status_in(&self.controllers.data_dir(NodeId(id))).await
-    }
-
-    async fn read_status_in(&self, data_dir: &Path) -> Value {
         let mut command = self.command();
-        command.args(["status", "--json", "--data-dir"]).arg(data_dir);
+        command.args(["controller", "status", "--json", "--data-dir"]).arg(self.controllers.data_dir(NodeId(id)));
         run_for_output(command).await.map(|(_, object)| object).unwrap_or_default()
     }
 

@@ -40,10 +40,13 @@ fn names_the_hang(output: &CommandOutput) -> bool {
 async fn check_roll_stops(cluster: &TestCluster<'_>) -> Result<(), Failure> {
     let (run, migrate) = (cluster.run, cluster.attempt("migrate --yes").await?);
     run.check("`migrate` stops, and names the topic", names_the_hang(&migrate), &migrate);
-    for words in ["status", "migrate --yes", "migrate --yes --until takeover", "step next"] {
+    for words in ["status", "migrate --yes", "migrate --yes --until takeover"] {
         let output = cluster.attempt(words).await?;
         run.check(&format!("`{words}` does so too"), names_the_hang(&output), &output);
     }
+    let permit = cluster.ask_for_permit(1).await?;
+    let is_refused = permit.was_refused_with(format_args!("TRANSACTION_HANGS:{TOPIC}"));
+    run.check("the controllers permit no other restart", is_refused, &permit);
     let starts = cluster.broker_starts();
     run.check("only the first broker was restarted", starts.iter().sum::<usize>() == 1, format_args!("{starts:?}"));
     Ok(())

@@ -1,6 +1,9 @@
 //! Two ways in which the last steps get stuck under Kafka's controllers, and the advice for each, followed to its end.
 
-use cluster::{ClusterFixture as _, ClusterSetup, FIRST_CONTROLLER, ScenarioRun, TestCluster, raise_metadata_version};
+use cluster::{
+    ClusterFixture as _, ClusterSetup, FIRST_CONTROLLER, ScenarioRun, TestCluster, has_name, list_commands,
+    raise_metadata_version,
+};
 use diagnostics::Failure;
 use metadata_core::id::NodeId;
 use testbed::kafka::{KafkaProgram, Properties, TestedRelease};
@@ -13,14 +16,14 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     cluster.take_over().await?;
     cluster.brokers[1].kraft_mode_release = run.lab.install_kafka(TestedRelease::V3_9).await?;
     for id in 0..2 {
-        cluster.migrate_broker_by_steps(id, "--accept=TOO_FEW_REPLICAS:*").await?;
+        cluster.migrate_broker_by_hand(id).await?;
     }
     run.step("broker 1 leaves for good, as Kafka 3.9");
     cluster.brokers.remove(1).stop().await?;
-    cluster.require_step("finalize --yes").await?;
-    let output = cluster.require_step("hand-over --to 4.4").await?;
-    let is_named = output.mentions("1") && output.suggests("kafka-cluster.sh unregister");
-    run.check("the hand-over names it, with the way to remove it", is_named, output);
+    cluster.order_finalization().await.require_success()?;
+    let notes = cluster.hand_over_by_hand("4.4".parse().map_err(Failure::from_error)?).await?.notes.join("\n");
+    let is_advised = list_commands(&notes).iter().any(|command| command.contains("kafka-cluster.sh unregister"));
+    run.check("the hand-over names it, with the way to remove it", has_name(&notes, "1") && is_advised, &notes);
     start_without_voters_first(&cluster).await?;
 
     let (kafka, address) = (run.lab.install_kafka(TestedRelease::V4).await?, &cluster.brokers[0].address);
@@ -46,11 +49,11 @@ async fn start_without_voters_first(cluster: &TestCluster<'_>) -> Result<(), Fai
     settings.set("controller.quorum.bootstrap.servers", controllers.voters.0.values().cloned().collect::<String>());
     settings.write(&own).map_err(Failure::unwritten(&own))?;
     controllers.launch_kafkas(id, own)?;
-    let output = cluster.attempt_step("hand-over --to 4.4 --wait 15").await?;
+    let output = cluster.attempt_at(id, "controller hand-over --wait 15").await?;
     run.check("a file without the voters is named as a cause", !output.succeeded() && output.mentions(VOTERS), output);
     controllers.kill();
     controllers.launch_kafkas(id, given)?;
-    let output = cluster.attempt_step("hand-over --to 4.4 --wait 60").await?;
+    let output = cluster.attempt_at(id, "controller hand-over --wait 60").await?;
     run.check("with them Kafka's controller leads", output.succeeded(), output);
     Ok(())
 }

@@ -152,7 +152,7 @@ async fn check_repeated_entry(cluster: &TestCluster<'_>) -> Result<(), Failure> 
     let dry_run = cluster.attempt("migrate --dry-run").await?;
     let is_awaited = dry_run.was_refused() && dry_run.blames("log.cleanup.policy");
     cluster.run.check("no broker that has it is restarted", is_awaited, dry_run);
-    let finalize = cluster.attempt("step finalize --dry-run").await?;
+    let finalize = cluster.ask_about_early_finalization().await;
     let is_refused = finalize.was_refused() && finalize.mentions("log.cleanup.policy");
     cluster.run.check("it holds the finalization back too", is_refused, finalize);
     check_new_leader(cluster).await?;

@@ -6,7 +6,6 @@ use kafka_log::layout::PARTITION_DIR;
 use kafka_log::writer::list_segments;
 use kafka_protocol::messages::DeleteTopicsRequest;
 use metadata_core::id::{NodeId, Offset};
-use metadata_core::shell_command;
 use testbed::kafka::{Properties, check_code, topic_name};
 
 const CONTROLLER: NodeId = NodeId(FIRST_CONTROLLER);
@@ -30,7 +29,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
         .responses
         .iter()
         .try_for_each(|it| check_code(it.error_code))?;
-    let output = cluster.attempt_step("hand-over --to 4.4 --wait 30").await?;
+    let output = cluster.attempt_at(CONTROLLER, "controller hand-over --wait 30").await?;
     run.check("its partition is not missed", output.succeeded(), output);
 
     run.step("Kafka deletes the log that was handed over");
@@ -42,13 +41,12 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     run.check("`migrate` finishes", output.succeeded(), output);
 
     run.step("the operator asks about the directory, whose snapshot says nothing of a migration");
-    let data_dir = shell_command!("--data-dir {}", cluster.controllers.data_dir(CONTROLLER));
-    let status = cluster.attempt(&format!("status {data_dir}")).await?;
-    let object = status.object();
-    let is_in_use = object["stage"] == "NOT_MIGRATING" && object["brokers"][0]["mode"] == "kraft";
-    run.check("`status` sees that a broker depends on it", is_in_use, status);
-    let report = cluster.attempt(&format!("report --to later.html {data_dir}")).await?;
-    run.check("`report` says why it can't", report.has_failed_with(MessageCode::MigrationUnrecorded), report);
+    let report = cluster.attempt_at(CONTROLLER, "controller report --to later.html").await?;
+    run.check(
+        "`controller report` says why it can't",
+        report.has_failed_with(MessageCode::MigrationUnrecorded),
+        report,
+    );
     cluster.check_works().await
 }
 

@@ -1,30 +1,25 @@
-//! One broker with a given configuration, from ZooKeeper mode to KRaft mode, with the commands that an operator types.
+//! One broker with a given configuration, from ZooKeeper mode to KRaft mode, by the rules and the conversion that `migrate` applies.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
-use std::process::{ExitStatus, Stdio};
-use std::time::Duration;
+use std::process::Stdio;
 
-use cluster::{InteropLab, MessageCode, STEP_MAX, failed, includes_code, list_texts};
-use diagnostics::Failure;
+use cluster::{InteropLab, ManualRestart, failed, includes_code};
+use control_protocol::{ControlRequest, GoOrder, GoReport};
+use diagnostics::{Code, Failure};
 use kafka_config::controller_config::keys;
 use kafka_config::{BrokerConfig, Properties, SecurityProtocol};
 use kafka_wire::client::{BrokerSettings, key_at};
 use serde::Serialize;
 use serde_json::Value;
 use testbed::kafka::{KafkaInstallation, KafkaProgram, KafkaServer, ServerSpec, tail, write_private};
-use testbed::reserve_port;
-use testbed::subprocess::{
-    controller_command, end, find_own_program, run_for_output, run_to_success, this_program, wait_for_status,
-};
+use testbed::subprocess::{controller_command, end, find_own_program, run_for_output, this_program, wait_for_status};
+use testbed::{ask_leader, reserve_port};
 use tokio::process::{Child, Command};
-use tokio::time::{Instant, sleep};
 
 use super::shape::{PlaceholderValues, SampleConfiguration};
 
 const CONTROLLER: &str = "3000";
-
-const PAUSE_BEFORE_ASKING_AGAIN: Duration = Duration::from_millis(200);
 
 /// The users at the controllers' listener, as in docs/tutorial.md. The passwords protect nothing.
 const USERS: &str = "org.apache.kafka.common.security.plain.PlainLoginModule required username=\"controller\" \
@@ -118,13 +113,6 @@ fn add(file: &Path, settings: &[String]) -> Result<(), Failure> {
     }
     let text = fs::read_to_string(file).map_err(Failure::unwritten(file))?;
     write_private(file, format!("{text}\n{}\n", settings.join("\n"))).map_err(Failure::unwritten(file))
-}
-
-/// What `next` is asked.
-struct NextArguments<'a> {
-    file: &'a Path,
-    new: &'a Path,
-    flags: Vec<&'static str>,
 }
 
 /// A `controller` process, and its files.
@@ -343,70 +331,6 @@ impl ControllerProcess {
         Ok(Self { child, data_dir, said })
     }
 
-    fn build_command(&self, verb: &str) -> Result<Command, Failure> {
-        let mut command = this_program(verb)?;
-        command.arg("--data-dir").arg(&self.data_dir);
-        Ok(command)
-    }
-
-    fn build_next_command(&self, asked: &NextArguments<'_>, kafka: &KafkaInstallation) -> Result<Command, Failure> {
-        let mut next = self.build_command("next")?;
-        next.arg("--broker-config").arg(asked.file).arg("--write").arg(asked.new);
-        // There is only one broker.
-        next.arg("--kafka").arg(kafka.folder()).arg("--accept=TOO_FEW_REPLICAS:*").args(&asked.flags);
-        Ok(next)
-    }
-
-    /// Asks `next` until it no longer says to wait, as it does before the controller's first look at the clients.
-    async fn run_next(
-        &self,
-        asked: &NextArguments<'_>,
-        kafka: &KafkaInstallation,
-    ) -> Result<(ExitStatus, Value), Failure> {
-        let deadline = Instant::now() + STEP_MAX;
-        loop {
-            let (status, object) = run_for_output(self.build_next_command(asked, kafka)?).await?;
-            let must_wait = includes_code(&list_texts(&object["codes"]), MessageCode::RestartMustWait);
-            if !must_wait || Instant::now() > deadline {
-                return Ok((status, object));
-            }
-            sleep(PAUSE_BEFORE_ASKING_AGAIN).await;
-        }
-    }
-
-    /// Has `next` print the configuration that it has written: with nothing else, because it may be piped into a file.
-    async fn is_the_same_on_stdout(&self, asked: &NextArguments<'_>, kafka: &KafkaInstallation) -> Result<(), Failure> {
-        let mut next = Command::new(find_own_program()?);
-        next.args(["step", "next"]).arg("--data-dir").arg(&self.data_dir).arg("--broker-config").arg(asked.file);
-        next.args(["--write", "-"])
-            .arg("--kafka")
-            .arg(kafka.folder())
-            .arg("--accept=TOO_FEW_REPLICAS:*")
-            .args(&asked.flags);
-        let ended = next.output().await.map_err(|error| Failure::failed("can't run `next`").because(&error))?;
-        if !ended.status.success() {
-            return Err(Failure::failed("`next --write -` fails").why(String::from_utf8_lossy(&ended.stderr).trim()));
-        }
-        if ended.stdout == fs::read(asked.new).map_err(Failure::unwritten(asked.new))? {
-            return Ok(());
-        }
-        Err(Failure::failed("`next --write -` prints something else than it writes into a file"))
-    }
-
-    /// Has `next` refuse the file with this code, and returns what it printed.
-    async fn expect_refusal(
-        &self,
-        asked: &NextArguments<'_>,
-        tools: &CrossingTools,
-        code: &str,
-    ) -> Result<Value, Failure> {
-        let (status, object) = self.run_next(asked, &tools.old).await?;
-        if matches!(status.code(), Some(1 | 3)) && includes_code(&list_texts(&object["codes"]), code) {
-            return Ok(object);
-        }
-        Err(Failure::failed(format!("`next` should have refused the file with {code}")).why(object.to_string()))
-    }
-
     /// Takes the broker over, and restarts it in KRaft mode: first with its release, then with Kafka 4.
     async fn roll(
         &mut self,
@@ -417,41 +341,38 @@ impl ControllerProcess {
     ) -> Result<(), Failure> {
         let answers = |status: &Value| status["process"].is_u64();
         wait_for_status(&self.data_dir, &mut self.child, "an answer", answers).await?;
-        run_to_success("takeover", self.build_command("takeover")?).await?;
+        ask_leader::<GoReport>(&self.data_dir, &ControlRequest::Go { order: GoOrder::default() }).await?;
         if let Some(address) = &changed.clients {
             configure_clients(tools, address, file).await?;
         }
-        let new = file.with_extension("kraft");
-        let mut asked = NextArguments { file, new: &new, flags: vec!["--accept=CLIENTS_UNKNOWN:*"] };
         add(file, &changed.later)?;
+        let mut restart = ManualRestart::new(&self.data_dir, file)?;
         let added: Vec<&String> = changed.later.iter().chain(&changed.on_command_line).collect();
         if !added.is_empty() {
-            // The file is not the one that the broker was started with: follow what `next` says about it.
-            let object = self.expect_refusal(&asked, tools, "FILE_CHANGED").await?;
-            let named = |setting: &&String| {
-                let key = setting.split('=').next().unwrap_or_default();
-                object["reasons"].to_string().contains(key)
-            };
-            if !added.iter().all(named) {
-                return Err(Failure::failed("`next` does not name every difference").why(object.to_string()));
+            // The file is not the one that the broker was started with: follow what the refusal says about it.
+            let refusal = expect_refusal(&restart, Code::FileChanged).await?;
+            let reasons = refusal.reasons().concat();
+            if !added.iter().all(|setting| reasons.contains(setting.split('=').next().unwrap_or_default())) {
+                return Err(Failure::failed("the refusal does not name every difference").because(&refusal));
             }
             add(file, &changed.on_command_line)?;
-            asked.flags.push("--accept=FILE_CHANGED:*");
+            restart.accept(Code::FileChanged);
             if added.iter().any(|setting| setting.starts_with("log.dirs=")) {
-                let object = self.expect_refusal(&asked, tools, "LOG_DIRECTORY").await?;
-                let step =
-                    object["next"][0].as_str().and_then(|step| step.get(step.find("mkdir ")?..)).unwrap_or("false");
-                let followed = Command::new("sh").args(["-c", step]).status().await;
+                let refusal = expect_refusal(&restart, Code::LogDirectory).await?;
+                let step = read_first_step(&refusal);
+                let command = step.find("mkdir ").map_or("false", |start| &step[start..]);
+                let followed = Command::new("sh").args(["-c", command]).status().await;
                 if !followed.is_ok_and(|status| status.success()) {
-                    return Err(Failure::failed("the command that `next` shows fails").why(object.to_string()));
+                    return Err(Failure::failed("the command that the refusal shows fails").why(step));
                 }
             }
         }
         if changed.dynamic_map {
-            let object = self.expect_refusal(&asked, tools, "DYNAMIC_PROTOCOL_MAP").await?;
-            let step = object["next"][0].as_str().unwrap_or_default();
+            let refusal = expect_refusal(&restart, Code::DynamicProtocolMap).await?;
+            let step = read_first_step(&refusal);
             let between = |start, end| Some(step.split_once(start)?.1.split_once(end)?.0.to_owned());
-            let setting = between("--add-config '", "'").ok_or_else(|| Failure::failed("`next` shows no command"))?;
+            let setting =
+                between("--add-config '", "'").ok_or_else(|| Failure::failed("the refusal shows no command"))?;
             let id = between("--entity-name ", " ").unwrap_or_default();
             let known = BrokerConfig::read(file)?.listeners();
             let address = known.first().and_then(|it| it.split_once("://")).unwrap_or_default().1.to_owned();
@@ -461,18 +382,12 @@ impl ControllerProcess {
                 .old
                 .run(KafkaProgram::Configs, &change, "")
                 .await
-                .map_err(failed("the command that `next` shows fails"))?;
+                .map_err(failed("the command that the refusal shows fails"))?;
         }
-        for kafka in [&tools.old, &tools.new] {
-            let (status, object) = self.run_next(&asked, kafka).await?;
-            if !status.success() {
-                return Err(Failure::failed("`next` writes no configuration").why(object.to_string()));
-            }
-        }
-        let written = BrokerConfig::read(&new)?;
-        self.is_the_same_on_stdout(&asked, &tools.new).await?;
-        let id = written.id().ok_or_else(|| Failure::failed("`next` wrote no node.id"))?.to_string();
-        let listeners = written.listeners().len();
+        let settings = restart.prepare().await?;
+        let new = file.with_extension("kraft");
+        write_private(&new, settings.text()).map_err(Failure::unwritten(&new))?;
+        let listeners = BrokerConfig::read(&new)?.listeners().len();
         let mut spec = broker.spec().clone();
         (spec.file, spec.overrides) = (Some(new), Vec::new());
         broker.stop().await.map_err(failed("the broker does not stop"))?;
@@ -483,13 +398,8 @@ impl ControllerProcess {
             let started = KafkaServer::start(spec.clone()).await;
             let mut broker = started.map_err(failed("the broker does not start in KRaft mode"))?;
             crossed.started.push(release);
-            let mut wait = self.build_command("wait")?;
-            wait.args(["--broker", &id, "--within", "30"]);
-            let (status, object) = run_for_output(wait).await?;
-            if !status.success() {
-                return Err(Failure::failed(format!("`wait` does not let go of {release}")).why(object.to_string()));
-            }
-            let answering = object["as_before"].as_array().map_or(0, Vec::len);
+            let back = restart.wait_until_back().await;
+            let answering = back.map_err(|failure| failure.while_doing(format!("with {release}")))?.len();
             if answering < listeners {
                 crossed.problems.push(format!("{release}: {answering} of {listeners} listeners answer as before"));
             }
@@ -498,4 +408,18 @@ impl ControllerProcess {
         }
         Ok(())
     }
+}
+
+/// Has the rules refuse the broker's file with this code, and returns their refusal.
+async fn expect_refusal(restart: &ManualRestart, code: Code) -> Result<Failure, Failure> {
+    let expected = format!("the file should have been refused with {}", code.name());
+    match restart.convert_file().await {
+        Err(refusal) if includes_code(&refusal.list_codes(), code.name()) => Ok(refusal),
+        Err(other) => Err(other.while_doing(expected)),
+        Ok(_) => Err(Failure::failed(expected)),
+    }
+}
+
+fn read_first_step(refusal: &Failure) -> &str {
+    refusal.remedies().first().map_or("", |step| &step.text)
 }

@@ -1,5 +1,5 @@
 //! Configurations as people have them, each with a real broker: in ZooKeeper mode, and with the configuration that
-//! `next` makes of it in KRaft mode, with Kafka 3.9 and Kafka 4. It must start, and every listener must answer as
+//! zk2kraft makes of it in KRaft mode, with Kafka 3.9 and Kafka 4. It must start, and every listener must answer as
 //! before.
 
 mod crossing;
@@ -23,7 +23,7 @@ use super::controllers_login::ControllersLogin;
 /// How many brokers cross at the same time. Each is a Java process with a ZooKeeper and a controller.
 const AT_ONCE: usize = 2;
 
-/// The configurations that `--quick` runs although their file is all that they have. In each of them `next` changes more than names,
+/// The configurations that `--quick` runs although their file is all that they have. In each of them the conversion changes more than names,
 /// or the controller logs in at the broker in another way.
 const QUICK: [&str; 5] = [
     "client-listener-named-controller",

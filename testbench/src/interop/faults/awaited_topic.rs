@@ -48,7 +48,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
             before.len()
         ),
     );
-    let verify = cluster.attempt_step("verify").await?;
+    let verify = cluster.attempt("tool verify").await?;
     run.check("ZooKeeper and the log agree", verify.succeeded(), &verify);
     cluster.check_health().await;
     Ok(())

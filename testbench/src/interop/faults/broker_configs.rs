@@ -20,8 +20,8 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     cluster.take_over().await?;
     let after = ask_controller(&cluster).await?;
     run.check("each change is answered as before", after == before, format_args!("codes {before:?}, then {after:?}"));
-    let agrees = async || cluster.attempt_step("verify").await.is_ok_and(|it| it.succeeded());
-    run.check("ZooKeeper and the log agree", holds_within(REACTION_MAX, agrees).await, "according to `verify`");
+    let agrees = async || cluster.attempt("tool verify").await.is_ok_and(|it| it.succeeded());
+    run.check("ZooKeeper and the log agree", holds_within(REACTION_MAX, agrees).await, "according to `tool verify`");
     cluster.check_works().await
 }
 

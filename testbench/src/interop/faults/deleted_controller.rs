@@ -44,7 +44,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     run.check("the leader epoch does not go backwards", after >= before, format_args!("from {before} to {after}"));
     cluster.check_works().await?;
     cluster.check_health().await;
-    let verify = cluster.attempt_step("verify").await?;
+    let verify = cluster.attempt("tool verify").await?;
     run.check("ZooKeeper and the log agree", verify.succeeded(), &verify);
     Ok(())
 }

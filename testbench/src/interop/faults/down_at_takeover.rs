@@ -32,10 +32,10 @@ async fn prepare(run: &ScenarioRun) -> Result<(TestCluster<'_>, Value), Failure>
     Ok((cluster, original))
 }
 
-/// The operator does without `next` and `migrate`, and starts the broker with a file of their own.
+/// The operator does without `migrate`, and starts the broker with a file of their own.
 pub(super) async fn run_started_by_hand(run: &ScenarioRun) -> Result<(), Failure> {
     let (mut cluster, original) = prepare(run).await?;
-    cluster.require_step("takeover --without-broker 1").await?;
+    cluster.order_takeover_without(1).await.require_success()?;
 
     run.step("broker 1 is started in KRaft mode by hand");
     cluster.launch_by_hand(1)?;
@@ -52,13 +52,13 @@ pub(super) async fn run_started_by_hand(run: &ScenarioRun) -> Result<(), Failure
 
 pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let (mut cluster, original) = prepare(run).await?;
-    // `takeover` waits a minute for the broker before it refuses, which is too long for CI.
-    let go = cluster.attempt_step(if run.quick { "takeover --dry-run" } else { "takeover" }).await?;
+    // An order waits a minute for the broker before it is refused, which is too long for CI.
+    let go = if run.quick { cluster.ask_about_takeover().await } else { cluster.order_takeover().await };
     let is_refused = go.was_refused() && cluster.zookeeper.lacks("/migration").await;
-    run.check("`takeover` refuses while a broker with replicas is down", is_refused, &go);
+    run.check("the takeover is refused while a broker with replicas is down", is_refused, &go);
     if !cluster.is_dual_writing().await {
-        run.step("the operator insists, with --without-broker");
-        cluster.attempt_step("takeover --without-broker 1").await?;
+        run.step("the operator insists on a takeover without broker 1");
+        cluster.order_takeover_without(1).await;
     }
 
     if cluster.is_dual_writing().await {
@@ -71,8 +71,9 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
         cluster.brokers[1].start().await?;
         let names_the_topic = async || cluster.read_status().await.to_string().contains("single");
         wait_until("the controllers notice the other id again", names_the_topic).await?;
-        let next = cluster.run_next(1, "--accept=TOO_FEW_REPLICAS:*").await?;
-        run.check("`next` refuses a broker that has a topic with another id", next.was_refused(), &next);
+        let migrate = cluster.attempt("migrate --yes --brokers 1 --within 10").await?;
+        let is_refused = migrate.was_refused() && cluster.broker_starts().is_empty();
+        run.check("`migrate` refuses a broker that has a topic with another id", is_refused, &migrate);
         cluster.roll_back().await?;
     } else {
         cluster.brokers[1].start().await?;
@@ -94,8 +95,8 @@ pub(super) async fn run_on_old_release(run: &ScenarioRun) -> Result<(), Failure>
     run.step("an old tool writes the topic without its id, and the next controller generates another");
     write_and_elect(&cluster, &json!({ "version": 1, "partitions": original["partitions"] })).await?;
     cluster.start_controllers().await?;
-    let go = cluster.attempt_step("takeover").await?;
-    run.check("`takeover` fails, and names the topic", !go.succeeded() && go.mentions("single"), &go);
+    let go = cluster.order_takeover().await;
+    run.check("the takeover fails, and names the topic", !go.succeeded() && go.mentions("single"), &go);
     let is_back = holds_within(REACTION_MAX, async || cluster.is_governed_by_broker().await).await;
     run.check("a broker is the controller again", is_back, "by /controller");
     repair_and_cross(run, &cluster, &original).await

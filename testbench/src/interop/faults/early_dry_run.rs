@@ -1,4 +1,4 @@
-//! `takeover --dry-run`, the go/no-go call, is run before the controllers have the answers of a broker that they will refuse.
+//! The dry run of the takeover, the go/no-go call, comes before the controllers have the answers of a broker that they will refuse.
 //!
 //! That is a race in the first seconds after the controllers have seen a broker. Here they first see it while it is
 //! paused, so that it can't answer.
@@ -24,20 +24,20 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     cluster.brokers[0].start().await?;
     cluster.brokers[0].signal("STOP")?;
     cluster.controllers.link.heal();
-    let dry_run = cluster.attempt_step("takeover --dry-run").await?;
+    let dry_run = cluster.ask_about_takeover().await;
     run.check("the dry run refuses a broker that has not answered", dry_run.was_refused(), &dry_run);
 
     cluster.brokers[0].signal("CONT")?;
     let names_the_setting = async || cluster.read_status().await.to_string().contains(SETTING);
     wait_until("the controllers have the broker's answer", names_the_setting).await?;
-    let dry_run = cluster.attempt_step("takeover --dry-run").await?;
+    let dry_run = cluster.ask_about_takeover().await;
     run.check("it then names the setting", dry_run.was_refused() && dry_run.mentions(SETTING), &dry_run);
 
     run.step("the controllers get the setting, as the refusal advises");
     cluster.controllers.set(SETTING, "false")?;
     cluster.start_controllers().await?;
-    let dry_run = cluster.attempt_step("takeover --dry-run").await?;
+    let dry_run = cluster.ask_about_takeover().await;
     run.check("it accepts a broker that is fit, also right after the start", dry_run.succeeded(), &dry_run);
-    cluster.require_step("takeover").await?;
+    cluster.order_takeover().await.require_success()?;
     cluster.check_works().await
 }

@@ -42,18 +42,23 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     if !run.check("`migrate` stops, and names the partition that has lost its messages", names_the_loss, &migrate) {
         return cluster.check_works().await;
     }
-    let next = cluster.run_next(1, "--accept=TOO_FEW_REPLICAS:*").await?;
-    run.check("`next` allows no other restart", next.was_refused(), &next);
+    let migrate = cluster.attempt("migrate --yes --brokers 1 --within 10").await?;
+    let is_refused = migrate.was_refused_with("MESSAGES_LOST:0") && cluster.brokers[1].count_restarts() == 0;
+    run.check("`migrate` restarts no other broker", is_refused, &migrate);
 
-    let finalize = cluster.attempt_step("finalize --dry-run").await?;
-    run.check("`finalize` names the loss too", finalize.was_refused() && finalize.mentions("single-0"), &finalize);
+    let finalize = cluster.ask_about_finalization().await;
+    run.check(
+        "the finalization is refused for that loss too",
+        finalize.was_refused() && finalize.mentions("single-0"),
+        &finalize,
+    );
 
     run.step("the volume is mounted, and broker 0 is restarted");
     cluster.brokers[0].stop().await?;
     fs::remove_dir_all(&log_dir).and_then(|()| fs::rename(&volume, &log_dir)).map_err(Failure::unwritten(&log_dir))?;
     cluster.brokers[0].start_in_kraft_mode().await?;
     cluster.check_works().await?;
-    let next = cluster.run_next_with_patience(1, "").await?;
-    run.check("the roll can go on", next.succeeded(), &next);
+    let migrate = cluster.attempt("migrate --yes --brokers 1").await?;
+    run.check("the roll can go on", migrate.succeeded(), &migrate);
     Ok(())
 }

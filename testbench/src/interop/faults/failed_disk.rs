@@ -43,24 +43,19 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     run.check("the replicas on that disk lose their leadership and leave the ISRs", have_left, &seen);
     let stay = shown.iter().filter(|it| spared.contains(&it.topic.as_str()) && it.isr.contains(&1)).count();
     run.check("the replicas on the other disk stay in the ISRs", stay > 0 && stay == spared.len(), &seen);
-    let status = cluster.attempt_step("status").await?;
+    let status = cluster.attempt("status --details").await?;
     run.check("`status` names a partition on that disk", status.mentions("led-0"), &status);
 
-    let next = cluster.run_next(0, "").await?;
-    run.check("`next` refuses to restart the broker with the only good copies", next.was_refused(), &next);
-    if next.succeeded() {
-        run.step("broker 0 is restarted in KRaft mode, as `next` allows");
-        cluster.brokers[0].stop().await?;
-        cluster.brokers[0].start_in_kraft_mode().await?;
-    } else {
+    if check_restart_is_refused(&cluster, "`migrate` does not restart the broker with the only good copies").await? {
         let written = cluster.client.write(0, "led", 0, 10).await;
         let seen = written.as_ref().map_or_else(ToString::to_string, |()| "10 acknowledged".to_owned());
         run.check("clients can write while the disk is broken", written.is_ok(), seen);
         cluster.start_controllers().await?;
         let names_it = async || cluster.read_status().await.to_string().contains("led-0");
         let is_known = holds_within(REACTION_MAX, names_it).await;
-        let next = cluster.run_next(0, "").await?;
-        run.check("the next controller knows of the disk too", is_known && next.was_refused(), &next);
+        run.check("the next controller knows of the disk too", is_known, "according to its status");
+        cluster.wait_for_dual_write().await?;
+        check_restart_is_refused(&cluster, "and allows no restart either").await?;
     }
 
     run.step("the disk is replaced with an empty one, and broker 1 is restarted");
@@ -68,8 +63,16 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     fs::remove_file(&disk).map_err(Failure::unwritten(&disk))?;
     cluster.brokers[1].start().await?;
     cluster.check_works().await?;
-    let next = cluster.run_next_with_patience(1, "").await?;
-    run.check("the roll can go on", next.succeeded(), &next);
+    let migrate = cluster.attempt("migrate --yes --brokers 1").await?;
+    run.check("the roll can go on", migrate.succeeded(), &migrate);
     cluster.check_health().await;
     Ok(())
+}
+
+/// Returns whether broker 0 was left alone.
+async fn check_restart_is_refused(cluster: &TestCluster<'_>, promise: &str) -> Result<bool, Failure> {
+    let migrate = cluster.attempt("migrate --yes --brokers 0 --within 10").await?;
+    let is_left_alone = cluster.broker_starts().is_empty();
+    cluster.run.check(promise, is_left_alone && migrate.was_refused() && migrate.blames("led-0"), &migrate);
+    Ok(is_left_alone)
 }

@@ -14,10 +14,6 @@ use tokio::time::sleep;
 const REPLICAS: [&[i32]; 3] = [&[0, 1, 2], &[1, 2, 0], &[2, 0, 1]];
 const MIN_INSYNC_REPLICAS: usize = 2;
 
-/// The brokers get this many seconds for their proof: enough for controllers that try again every 15 s to try three
-/// times.
-const WITHIN: &str = "40";
-
 /// The pause between two writes to each partition.
 const WRITE_EVERY: Duration = Duration::from_millis(200);
 
@@ -42,9 +38,8 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
 
     run.step("a trial, while broker 2 can't reach the controllers");
     let mut seen = WriterExperience::default();
-    let words = format!("takeover --trial 1 --within {WITHIN}");
     let trial = tokio::select! {
-        trial = cluster.attempt_step(&words) => trial?,
+        trial = cluster.attempt("migrate --yes --trial 1") => trial?,
         never = keep_writing(&cluster, &mut seen) => match never {},
     };
     let is_rolled_back = cluster.is_governed_by_broker().await;

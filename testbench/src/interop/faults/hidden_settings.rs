@@ -19,23 +19,23 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let mut cluster = TestCluster::start(run, setup).await?;
     cluster.fill_topic("payments", &[&[0]], 100).await?;
     cluster.start_controllers().await?;
-    let go = cluster.attempt_step("takeover").await?;
-    if !run.check("`takeover` asks for a broker's file", go.was_refused() && go.mentions(BROKER_FILE), &go) {
+    let go = cluster.order_takeover().await;
+    if !run.check("the controller asks for a broker's file", go.was_refused() && go.mentions(BROKER_FILE), &go) {
         return cluster.check_works().await;
     }
 
     run.step("the operator gives the controller a broker's file");
     cluster.controllers.set(BROKER_FILE, &cluster.brokers[0].zookeeper_mode_file().to_string_lossy())?;
     cluster.start_controllers().await?;
-    let go = cluster.attempt_step("takeover").await?;
+    let go = cluster.order_takeover().await;
     let has_line = go.mentions(&format!("{ALLOW_EVERYONE}=false"));
-    run.check("`takeover` refuses, and prints the line to add", go.was_refused() && has_line, &go);
+    run.check("the takeover is refused, with the line to add", go.was_refused() && has_line, &go);
 
     run.step("the line is added");
     cluster.controllers.set(ALLOW_EVERYONE, "false")?;
     cluster.start_controllers().await?;
-    let go = cluster.attempt_step("takeover").await?;
-    run.check("`takeover` succeeds", go.succeeded(), &go);
+    let go = cluster.order_takeover().await;
+    run.check("the takeover succeeds", go.succeeded(), &go);
 
     run.step("the controller is restarted without the broker's file");
     cluster.controllers.unset(BROKER_FILE)?;

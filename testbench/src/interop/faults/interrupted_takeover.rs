@@ -62,8 +62,8 @@ async fn interrupt(run: &ScenarioRun, interruption: ClaimInterruption) -> Result
     cluster.brokers[LEADER].start().await?;
     cluster.brokers[NEWCOMER].start().await?;
     if interruption == ClaimInterruption::Death {
-        run.step("a second go waits until the controller gives up");
-        cluster.attempt_step("takeover").await?;
+        run.step("a second order waits until the controller gives up");
+        cluster.order_takeover().await;
     }
     cluster.controllers.link.heal();
     cluster.controllers.link.proxy.set_delay(SLOW_ANSWER);
@@ -76,7 +76,7 @@ async fn interrupt(run: &ScenarioRun, interruption: ClaimInterruption) -> Result
     })
     .await?;
     cluster.controllers.link.proxy.set_delay(Duration::ZERO);
-    go.finish().await?;
+    go.finish().await;
     run.check("/health is 503 throughout the copy", during_copy == [503].into(), format_args!("{during_copy:?}"));
     let is_ours = cluster.is_dual_writing().await;
     run.check("the copy is finished", is_ours, if is_ours { "it is" } else { "the role was given back" });

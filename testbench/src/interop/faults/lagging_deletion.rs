@@ -10,8 +10,10 @@ use cluster::{
     ClusterFixture as _, ClusterSetup, MessageCode, REACTION_MAX, SHORT_SESSION_MS, ScenarioRun, TestCluster,
     holds_within, includes_code, list_texts, wait_until,
 };
+use control_protocol::GoOrder;
 use diagnostics::Failure;
 use kafka_protocol::messages::{DeleteTopicsRequest, UnregisterBrokerRequest};
+use metadata_core::id::NodeId;
 use serde_json::{Map, json};
 use testbed::kafka::{check_code, topic_name};
 use zk_session::{ZkAcl, ZkOp};
@@ -38,7 +40,7 @@ const CONFIGS_PER_BROKER: usize = 20;
 const ELECTIONS_MAX: usize = 20;
 
 /// Long enough for two deletions, and for a session to end.
-const TRIAL_SECONDS: &str = "15";
+const TRIAL_SECONDS: u64 = 15;
 
 /// Much longer than a broker's topic takes to reach clients otherwise.
 const WATCHED_FOR: Duration = Duration::from_secs(2);
@@ -204,7 +206,7 @@ pub(super) async fn run_with_postponed_topic(run: &ScenarioRun) -> Result<(), Fa
     run.step("the leader goes on");
     cluster.brokers[0].signal("CONT")?;
     cluster.client.write(1, SINGLE, 0, 100).await?;
-    cluster.require_step("verify").await?;
+    cluster.require("tool verify").await?;
     cluster.check_works().await
 }
 
@@ -231,14 +233,14 @@ pub(super) async fn run_with_trial(run: &ScenarioRun) -> Result<(), Failure> {
     let cluster = TestCluster::start(run, with_short_sessions(2)).await?;
     cluster.fill_topic(SINGLE, &[&[0]], 50).await?;
     cluster.migrate("--until controllers").await?;
-    let trial = cluster.spawn_step(&format!("takeover --trial {TRIAL_SECONDS}"))?;
+    let trial = cluster.spawn_takeover(GoOrder { trial_seconds: Some(TRIAL_SECONDS), ..GoOrder::default() });
     cluster.wait_for_dual_write().await?;
     // A deletion waits until the takeover is proved.
     cluster.client.create_topic(1, "probe", &[&[1]]).await?;
     delete(&cluster, &["probe"]).await?;
     pause_leader_and_delete(run, &cluster, &[SINGLE]).await?;
     cluster.client.forget_topic(SINGLE);
-    let output = trial.finish().await?;
+    let output = trial.finish().await;
     let is_refused = output.was_refused_with(MessageCode::DeletedReplicaKept.about(format_args!("0/{SINGLE}")));
     run.check("the trial does not end, and names the broker", is_refused, &output);
     let warnings = cluster.read_status().await["warnings"].to_string();
@@ -256,7 +258,7 @@ pub(super) async fn run_with_drained_broker(run: &ScenarioRun) -> Result<(), Fai
     cluster.fill_topic(SINGLE, &[&[1, 0]], 50).await?;
     cluster.brokers[0].stop().await?;
     cluster.start_controllers().await?;
-    cluster.require_step("takeover --without-broker 0").await?;
+    cluster.order_takeover_without(0).await.require_success()?;
     run.step("its replica is reassigned, the controller is restarted, and the topic is deleted");
     cluster.client.reassign(1, SINGLE, &[1]).await?;
     restart_controllers(&cluster).await?;
@@ -265,7 +267,7 @@ pub(super) async fn run_with_drained_broker(run: &ScenarioRun) -> Result<(), Fai
     require_rollback_refused(run, &cluster).await?;
     cluster.brokers[0].start().await?;
     check_old_replica_goes(run, &cluster).await;
-    cluster.require_step("rollback").await?;
+    cluster.require_at_leader("controller rollback").await?;
     create_again(&cluster).await
 }
 
@@ -280,13 +282,16 @@ pub(super) async fn run_with_pending_deletion(run: &ScenarioRun) -> Result<(), F
     cluster.zookeeper.write(vec![ZkOp::create(&*mark, "", ZkAcl::world_all())]).await?;
     cluster.client.forget_topic(SINGLE);
     cluster.start_controllers().await?;
-    let go = "takeover --without-broker 0";
-    let output = cluster.attempt_step(go).await?;
-    run.check("`takeover` is refused, and names the znode", output.was_refused() && output.mentions(&mark), &output);
+    let output = cluster.order_takeover_without(0).await;
+    run.check(
+        "the takeover is refused, with the path of the znode",
+        output.was_refused() && output.mentions(&mark),
+        &output,
+    );
     if output.was_refused() {
         cluster.zookeeper.write(vec![ZkOp::delete(&*mark, None), ZkOp::delete(path::CONTROLLER, None)]).await?;
         wait_until("the topic is back", async || cluster.client.read_partition(1, SINGLE, 0).await.is_ok()).await?;
-        cluster.require_step(go).await?;
+        cluster.order_takeover_without(0).await.require_success()?;
         delete(&cluster, &[SINGLE]).await?;
     }
     require_rollback_refused(run, &cluster).await?;
@@ -318,7 +323,7 @@ pub(super) async fn run_in_migration_mode(run: &ScenarioRun) -> Result<(), Failu
             delete(&cluster, &[SINGLE]).await?;
         }
     }
-    cluster.require_step("rollback").await?;
+    cluster.require_at_leader("controller rollback").await?;
     if is_claimed {
         cluster.brokers[0].start().await?;
     }
@@ -339,7 +344,7 @@ pub(super) async fn run_with_deletion_after_order(run: &ScenarioRun) -> Result<(
     cluster.brokers[0].stop().await?;
     cluster.brokers[2].stop().await?;
     cluster.start_controllers().await?;
-    let go = cluster.spawn_step("takeover --without-broker 0 --json")?;
+    let go = cluster.spawn_takeover(GoOrder { without: [NodeId(0)].into(), ..GoOrder::default() });
     // The order has broker 1 probed again, and it would fail that probe if it had already dropped the topics.
     wait_until("the order waits only for broker 2", async || list_awaited_brokers(&cluster).await == [2]).await?;
     run.step("the topics are deleted");
@@ -350,8 +355,8 @@ pub(super) async fn run_with_deletion_after_order(run: &ScenarioRun) -> Result<(
         wait_until("the running broker has deleted its replica", is_emptied).await?;
     }
     cluster.brokers[2].start().await?;
-    let output = go.finish().await?;
-    run.check("`takeover` names them", output.object()["marked_for_deletion"] == json!([used, SINGLE]), &output);
+    let marked = go.finish().await.require_success()?.marked_for_deletion;
+    run.check("the report of the takeover names them", marked.iter().eq([used, SINGLE]), format_args!("{marked:?}"));
     if cluster.client.try_create_topic(1, used, &[&[1, 0]]).await.is_ok() {
         run.step("the name was given to a new topic");
     } else {
@@ -364,7 +369,7 @@ pub(super) async fn run_with_deletion_after_order(run: &ScenarioRun) -> Result<(
     run.step("the broker with the old replica leads");
     cluster.brokers[1].restart().await?;
     cluster.check_works().await?;
-    cluster.require_step("rollback").await?;
+    cluster.require_at_leader("controller rollback").await?;
     let is_idle = async || cluster.zookeeper.list_children("/admin/delete_topics").await.is_ok_and(|it| it.is_empty());
     wait_until("no deletion is under way", is_idle).await?;
     cluster.check_works().await
@@ -376,12 +381,13 @@ pub(super) async fn run_with_forced_rollback(run: &ScenarioRun) -> Result<(), Fa
     require_rollback_refused(run, &cluster).await?;
     run.step("it is rolled back despite the broker, whose replica is removed by hand");
     cluster.brokers[0].kill(&cluster.zookeeper).await?;
-    let output = cluster.require_step("rollback --accept=BROKER_LEFT_BEHIND:* --json").await?.object();
+    let output = cluster.require_at_leader("controller rollback --accept=BROKER_LEFT_BEHIND:* --json").await?.object();
     let named = &output["leftover_replicas"];
     run.check("its report names the replica", *named == json!({ "0": [SINGLE] }), named);
     wait_until("the controller ends", async || !cluster.controllers.exit_codes().is_empty()).await?;
     let zookeeper = cluster.zookeeper.server.address();
-    let again = cluster.require_step(&format!("rollback --zookeeper {zookeeper} --json")).await?.object();
+    let again =
+        cluster.require_at_leader(&format!("controller rollback --zookeeper {zookeeper} --json")).await?.object();
     let named = &again["leftover_replicas"];
     run.check("so does a second run, in case that report was lost", named["0"] == json!([SINGLE]), named);
     let replica = cluster.brokers[0].find_replica_dir(&format!("{SINGLE}-0"))?;
@@ -445,9 +451,11 @@ async fn restore_disk(run: &ScenarioRun, cluster: &mut TestCluster<'_>, disk: &s
 }
 
 async fn require_rollback_refused(run: &ScenarioRun, cluster: &TestCluster<'_>) -> Result<(), Failure> {
-    let output = cluster.attempt_step(&format!("rollback --zookeeper {}", cluster.zookeeper.server.address())).await?;
+    let output = cluster
+        .attempt_at_leader(&format!("controller rollback --zookeeper {}", cluster.zookeeper.server.address()))
+        .await?;
     let is_refused = output.has_failed_with(MessageCode::DeletedReplicaKept.about(format_args!("0/{SINGLE}")));
-    run.check("`rollback` is refused, and names the broker and the topic", is_refused, &output);
+    run.check("`controller rollback` is refused, and names the broker and the topic", is_refused, &output);
     if output.succeeded() { Err(Failure::failed("the role has gone back")) } else { Ok(()) }
 }
 
@@ -516,7 +524,7 @@ async fn forget_deletion(run: &ScenarioRun) -> Result<TestCluster<'_>, Failure> 
     Ok(cluster)
 }
 
-/// Changes the configs of brokers that don't exist. Each `verify` takes them into the log.
+/// Changes the configs of brokers that don't exist. Each `tool verify` takes them into the log.
 async fn grow_log(cluster: &TestCluster<'_>, growth: &[(usize, usize)]) -> Result<(), Failure> {
     let lengths = growth.iter().copied().flat_map(|(rounds, length)| std::iter::repeat_n(length, rounds));
     for (round, length) in lengths.enumerate() {
@@ -527,7 +535,7 @@ async fn grow_log(cluster: &TestCluster<'_>, growth: &[(usize, usize)]) -> Resul
             (znode, _) => ZkOp::set_data(znode, data.clone(), None),
         };
         cluster.zookeeper.write(ABSENT_BROKERS.map(write).collect()).await?;
-        cluster.require_step("verify").await?;
+        cluster.require("tool verify").await?;
     }
     Ok(())
 }

@@ -18,8 +18,8 @@ const PAUSE: Duration = Duration::from_secs(4);
 /// With one replica, a partition on the controller never gets a leader.
 pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let cluster = take_over(run, 1).await?;
-    run.step("a client asks for new topics while `rollback` runs");
-    tokio::try_join!(ask_for_topics(&cluster), cluster.require_step("rollback"))?;
+    run.step("a client asks for new topics while `controller rollback` runs");
+    tokio::try_join!(ask_for_topics(&cluster), cluster.require_at_leader("controller rollback"))?;
     check_topics(&cluster, 1).await?;
     cluster.check_works().await
 }
@@ -30,11 +30,11 @@ pub(super) async fn run_unseen(run: &ScenarioRun) -> Result<(), Failure> {
     run.step("the controller is killed, and then broker 2");
     cluster.controllers.kill();
     cluster.kill_together(&[2]).await?;
-    run.step("a client asks for new topics while `rollback` runs");
+    run.step("a client asks for new topics while `controller rollback` runs");
     let file = cluster.controllers.file().display().to_string();
-    let rollback = format!("rollback --zookeeper-config {file}");
+    let rollback = format!("controller rollback --zookeeper-config {file}");
     let impatient = format!("{rollback} --election-seconds 10");
-    let (_, first) = tokio::try_join!(ask_for_topics(&cluster), cluster.attempt_step(&impatient))?;
+    let (_, first) = tokio::try_join!(ask_for_topics(&cluster), cluster.attempt_at_leader(&impatient))?;
     // A partition on the controller and on broker 2 has never had a leader, so Kafka's controller can't reassign it.
     let says_why = list_texts(&first.object()["troubles"]).iter().any(|it| it.contains("late-"));
     run.check("the rollback repairs every topic, or names those that it can't", first.succeeded() || says_why, &first);
@@ -45,7 +45,7 @@ pub(super) async fn run_unseen(run: &ScenarioRun) -> Result<(), Failure> {
     );
     cluster.brokers[2].start().await?;
     if !first.succeeded() {
-        cluster.require_step(&rollback).await?;
+        cluster.require_at_leader(&rollback).await?;
     }
     check_topics(&cluster, 2).await?;
     cluster.check_works().await

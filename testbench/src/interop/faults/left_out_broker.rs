@@ -1,11 +1,10 @@
-//! One broker can't reach the controllers, and the operator takes over with `takeover --without-broker`.
+//! One broker can't reach the controllers, and the takeover is ordered without it.
 //!
-//! That broker can't undo a change of an ISR, so it must not be asked for a proof; and it has proved nothing, so `takeover`
+//! That broker can't undo a change of an ISR, so it must not be asked for a proof; and it has proved nothing, so the takeover
 //! must not count it among those that work.
 
 use cluster::{ClusterFixture as _, ClusterSetup, NameFirewall, REACTION_MAX, ScenarioRun, TestCluster};
 use diagnostics::Failure;
-use serde_json::json;
 
 pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let mut cluster = TestCluster::prepare(run, ClusterSetup::brokers(3).setting("min.insync.replicas", "2")).await?;
@@ -14,10 +13,14 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     cluster.fill_topic("orders", &[&[0, 1, 2], &[1, 2, 0], &[2, 0, 1]], 100).await?;
     cluster.migrate("--until controllers").await?;
 
-    run.step("takeover --without-broker 2");
-    let go = cluster.require_step("takeover --without-broker 2").await?;
-    let is_honest = go.object()["brokers"] == json!([0, 1]) && go.object()["left_out"] == json!([2]);
-    run.check("`takeover` names the broker that was left out, and does not count it", is_honest, &go);
+    run.step("a takeover without broker 2");
+    let go = cluster.order_takeover_without(2).await.require_success()?;
+    let is_honest = go.brokers == [0, 1] && go.left_out == [2];
+    run.check(
+        "its report names the broker that was left out, and does not count it",
+        is_honest,
+        format_args!("{go:?}"),
+    );
     let in_sync = cluster.wait_for_sync_within(REACTION_MAX).await;
     run.check("no ISR stays shrunk", in_sync.is_ok(), in_sync.err().as_ref().map_or("all are complete", Failure::what));
 
@@ -26,7 +29,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     cluster.brokers[2].restart().await?;
     cluster.check_works().await?;
     cluster.check_health().await;
-    let next = cluster.run_next_with_patience(2, "").await?;
-    run.check("the broker may then be restarted in KRaft mode", next.succeeded(), &next);
+    let migrate = cluster.attempt("migrate --yes --brokers 2").await?;
+    run.check("the broker can then be restarted in KRaft mode", migrate.succeeded(), &migrate);
     Ok(())
 }

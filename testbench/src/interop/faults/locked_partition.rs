@@ -21,9 +21,9 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let read_only = ZkAclEntry { permissions: ZkPermissions::READ, scheme: "world".into(), id: "anyone".into() };
     replace_access_list(&cluster, ZkAcl::new(vec![read_only])).await?;
     cluster.kill_together(&[1]).await?;
-    let shows_it = async || cluster.attempt_step("status").await.is_ok_and(|it| it.mentions(STATE));
+    let shows_it = async || cluster.attempt("status --details").await.is_ok_and(|it| it.mentions(STATE));
     let is_named = wait_until("`status` names the znode", shows_it).await.is_ok();
-    run.check("`status` names the znode", is_named, cluster.attempt_step("status").await?);
+    run.check("`status` names the znode", is_named, cluster.attempt("status --details").await?);
     check_writes(&cluster, 0).await;
 
     let is_at_longest_pause = async || cluster.read_status().await["attempt"].as_u64() > Some(8);
@@ -41,7 +41,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     cluster.wait_for_dual_write().await?;
     cluster.start_together(&[0]).await?;
     cluster.wait_until_in_sync().await?;
-    let verify = cluster.attempt_step("verify").await?;
+    let verify = cluster.attempt("tool verify").await?;
     run.check("ZooKeeper has what the log has", verify.succeeded(), verify);
     cluster.check_works().await
 }

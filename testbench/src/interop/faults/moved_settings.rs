@@ -32,9 +32,9 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     SETTINGS.iter().try_for_each(|(key, _)| cluster.controllers.unset(key))?;
     cluster.start_controllers().await?;
     run.step("takeover, with a file that lacks the lines");
-    let go = cluster.attempt_step("takeover").await?;
+    let go = cluster.order_takeover().await;
     let shown = |(key, value): &(&str, &str)| go.mentions(&format!("{key}={value}"));
-    if run.check("`takeover` refuses, and shows the lines to add", go.was_refused() && SETTINGS.iter().all(shown), &go)
+    if run.check("the takeover is refused, with the lines to add", go.was_refused() && SETTINGS.iter().all(shown), &go)
     {
         cluster.take_over().await?;
     }
@@ -51,8 +51,12 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let is_named = cluster.read_status().await["warnings"].to_string().contains("num.partitions=4");
     let seen = format!("503: {is_unhealthy}, named: {is_named}");
     run.check("/health is 503, and `status` shows the lines", is_unhealthy && is_named, seen);
-    let finalize = cluster.attempt_step("finalize --dry-run").await?;
-    run.check("`finalize` refuses", finalize.was_refused() && finalize.mentions("num.partitions=4"), &finalize);
+    let finalize = cluster.ask_about_finalization().await;
+    run.check(
+        "the finalization is refused",
+        finalize.was_refused() && finalize.mentions("num.partitions=4"),
+        &finalize,
+    );
     cluster.controllers.set("num.partitions", "4")?;
     restart_controllers(&cluster).await?;
 

@@ -1,7 +1,8 @@
 //! The traps beside brokers of Kafka 2.8 (`docs/guides/old-releases.md`).
 
 use cluster::{
-    ClusterFixture as _, ClusterSetup, MessageCode, REACTION_MAX, ScenarioRun, TestCluster, holds_within, wait_until,
+    ClusterFixture as _, ClusterSetup, MessageCode, REACTION_MAX, ScenarioRun, TestCluster, holds_within,
+    includes_code, wait_until,
 };
 use diagnostics::Failure;
 use kafka_protocol::messages::AlterReplicaLogDirsRequest;
@@ -112,7 +113,11 @@ pub(super) async fn run_with_producer_ids(run: &ScenarioRun) -> Result<(), Failu
 pub(super) async fn run_without_agent(run: &ScenarioRun) -> Result<(), Failure> {
     let mut cluster = TestCluster::start(run, two_old_brokers().log_dirs(2)).await?;
     cluster.fill_topic("orders", &[&[0, 1], &[1, 0]], 100).await?;
-    cluster.take_over().await?;
+    cluster.init().await?;
+    let takeover = cluster.require("migrate --yes --until takeover").await?;
+    let is_told = takeover.mentions("agent") && takeover.mentions("docs/guides/old-releases.md");
+    run.check("`migrate` names the agent", is_told, &takeover);
+    cluster.wait_until_in_sync().await?;
     let files = cluster.brokers.iter().flat_map(|it| ["orders-0", "orders-1"].map(|name| it.find_replica_dir(name)));
     let lacking = files.filter(|dir| !dir.as_ref().is_ok_and(|it| it.join("partition.metadata").exists())).count();
     run.check(
@@ -121,8 +126,7 @@ pub(super) async fn run_without_agent(run: &ScenarioRun) -> Result<(), Failure> 
         format_args!("{lacking} lack it"),
     );
 
-    let next = cluster.run_next_with_patience(0, "").await?;
-    run.check("`next` names the agent", next.succeeded() && next.suggests("zk2kraft tool agent"), &next);
+    let restart = cluster.prepare_restart_by_hand(0).await?;
     cluster.brokers[0].stop().await?;
     let log = run.run_shell("cat broker-0.log")?;
     run.check(
@@ -136,12 +140,9 @@ pub(super) async fn run_without_agent(run: &ScenarioRun) -> Result<(), Failure> 
     cluster.brokers[0].launch_release(&plain, Some(file))?;
     let reason = MessageCode::AgentMissing.about(0);
     let is_logged = holds_within(2 * REACTION_MAX, async || cluster.controllers.has_logged_code(&reason)).await;
-    let wait = cluster.attempt_step("wait --broker 0 --within 2").await?;
-    run.check(
-        "the controller's log and `wait` say why it is turned away",
-        is_logged && wait.has_failed_with(&reason),
-        &wait,
-    );
+    let codes = restart.list_waiting_codes().await?;
+    let is_named = is_logged && includes_code(&codes, &reason);
+    run.check("the controller's log and its report say why it is turned away", is_named, format_args!("{codes:?}"));
     let seen = cluster.client.read_metadata(1).await?;
     let is_harmless = !seen.brokers.contains_key(&0) && seen.partitions.iter().all(|it| it.leader == Some(1));
     run.check(
@@ -153,16 +154,16 @@ pub(super) async fn run_without_agent(run: &ScenarioRun) -> Result<(), Failure> 
     run.step("and with it");
     cluster.brokers[0].kill(&cluster.zookeeper).await?;
     cluster.brokers[0].start_in_kraft_mode().await?;
-    cluster.wait_for_broker(0).await?;
+    restart.wait_until_back().await?;
 
     run.step("it goes back, and forward again with new ids for its disks");
     cluster.brokers[0].stop().await?;
     cluster.brokers[0].forget_metadata()?;
     cluster.brokers[0].start().await?;
     cluster.wait_until_in_sync().await?;
-    cluster.migrate_broker_by_steps(0, "").await?;
-    cluster.migrate_broker_by_steps(1, "").await?;
-    cluster.require_step("finalize --yes").await?;
+    cluster.migrate_broker_by_hand(0).await?;
+    cluster.migrate_broker_by_hand(1).await?;
+    cluster.order_finalization().await.require_success()?;
     run.step("after the finalization it starts without the agent");
     cluster.brokers[0].stop().await?;
     let file = cluster.brokers[0].kraft_mode_file();
@@ -183,8 +184,9 @@ pub(super) async fn run_with_moved_replica(run: &ScenarioRun) -> Result<(), Fail
     let target = AlterReplicaLogDir::default().with_path(disk.display().to_string().into()).with_topics(vec![topic]);
     cluster.client.ask(0, &AlterReplicaLogDirsRequest::default().with_dirs(vec![target]), 1).await?;
     wait_until("it is there", async || disk.join("single-0").exists() && !before.exists()).await?;
-    let next = cluster.run_next(0, "--accept=TOO_FEW_REPLICAS:*").await?;
-    run.check("`next` refuses, and names the replica", next.was_refused() && next.mentions("single-0"), &next);
+    let migrate = cluster.attempt("migrate --yes --brokers 0 --within 10").await?;
+    let is_refused = !migrate.succeeded() && cluster.broker_starts().is_empty();
+    run.check("`migrate` refuses, and names the replica", is_refused && migrate.blames("single-0"), &migrate);
 
     run.step("the controller is restarted, as the refusal advises");
     cluster.start_controllers().await?;

@@ -14,9 +14,6 @@ const REASSIGNMENT: &str = "/admin/reassign_partitions";
 const ELECTION: &str = "/admin/preferred_replica_election";
 const GROWN: &str = "/brokers/topics/grown";
 
-/// The brokers still run in ZooKeeper mode, which must not be the reason for a refusal.
-const FINALIZE: &str = "finalize --dry-run --accept=BROKER_LEFT_BEHIND:*";
-
 pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let cluster = TestCluster::start(run, ClusterSetup::brokers(2)).await?;
     for topic in ["doomed", "moved", "grown"] {
@@ -51,19 +48,19 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let changed: Vec<_> = after.iter().filter(|it| it.topic != "created" && !before.contains(it)).collect();
     let is_unchanged = changed.is_empty() && before.iter().all(|it| after.contains(it));
     run.check("none of them is half carried out", is_unchanged, format_args!("{} partitions differ", changed.len()));
-    let finalize = cluster.attempt_step(FINALIZE).await?;
+    let finalize = cluster.ask_about_early_finalization().await;
     let names_them = finalize.was_refused() && all.iter().all(|path| finalize.mentions(path));
-    run.check("`finalize` refuses, and names them", names_them, &finalize);
+    run.check("the finalization is refused, with their paths", names_them, &finalize);
 
     run.step("the operator withdraws the requests, as `status` advises");
     cluster
         .zookeeper
         .write([IGNORED_DELETION, ELECTION, REASSIGNMENT].map(|path| ZkOp::delete(path, None)).into())
         .await?;
-    cluster.require_step("verify --mend").await?;
+    cluster.require("tool verify --mend").await?;
     check_ignored(run, &cluster, "`status` no longer names them", &[]).await;
-    let finalize = cluster.attempt_step(FINALIZE).await?;
-    run.check("`finalize` no longer refuses", finalize.succeeded(), &finalize);
+    let finalize = cluster.ask_about_early_finalization().await;
+    run.check("it is no longer refused", finalize.succeeded(), &finalize);
     cluster.check_works().await
 }
 

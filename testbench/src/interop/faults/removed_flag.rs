@@ -1,7 +1,7 @@
 //! The migration flag is removed from the controllers' file, which is how Kafka's own migration is finalized. The same
 //! edit loses a setting of the brokers.
 //!
-//! `finalize` would refuse, so the controllers must not finalize by themselves either.
+//! An order to finalize would be refused, so the controllers must not finalize by themselves either.
 
 use std::time::Duration;
 
@@ -15,14 +15,6 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let mut cluster = TestCluster::start(run, ClusterSetup::brokers(1).setting("num.partitions", "4")).await?;
     cluster.fill_topic("orders", &[&[0]], 100).await?;
     cluster.migrate_broker(0, "").await?;
-
-    run.step("the controller is stopped, and `finalize` runs without it");
-    cluster.controllers.kill();
-    let file = cluster.controllers.file().display().to_string();
-    let finalize = cluster.attempt_step(&format!("finalize --yes --zookeeper-config {file}")).await?;
-    if !run.check("`finalize` refuses, because it can't ask the brokers", finalize.was_refused(), &finalize) {
-        return Ok(());
-    }
 
     run.step("the controller starts without the flag, and with another num.partitions");
     cluster.controllers.set("zookeeper.metadata.migration.enable", "false")?;

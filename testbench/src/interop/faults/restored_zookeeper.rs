@@ -67,15 +67,15 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let warnings = cluster.read_status().await["warnings"].to_string();
     run.check("`status` says that ZooKeeper went back in time", is_named, format_args!("warnings {warnings}"));
     cluster.controllers.restart(|id| id == leader)?;
-    let verify = cluster.attempt_step("verify").await?;
-    run.check("`verify` names the difference", !verify.succeeded() && verify.mentions("payments"), &verify);
-    let finalize = cluster.attempt_step("finalize --dry-run").await?;
-    run.check("`finalize` refuses", finalize.was_refused(), &finalize);
+    let verify = cluster.attempt("tool verify").await?;
+    run.check("`tool verify` names the difference", !verify.succeeded() && verify.mentions("payments"), &verify);
+    let finalize = cluster.ask_about_finalization().await;
+    run.check("the finalization is refused", finalize.was_refused(), &finalize);
     check_revoked(run, "the broker does not grant the right again", is_granted_by_broker(&cluster).await);
 
     if is_named {
-        run.step("verify --mend, as the warning advises");
-        cluster.require_step("verify --mend").await?;
+        run.step("`tool verify --mend`, as the warning advises");
+        cluster.require("tool verify --mend").await?;
         check_revoked(run, "the right is revoked in ZooKeeper again", is_granted_in_zookeeper(&cluster).await);
         cluster.check_health().await;
         let finalize = cluster.attempt("migrate --yes --until finalize").await?;

@@ -68,7 +68,7 @@ pub(super) async fn run_with_same_epoch(run: &ScenarioRun) -> Result<(), Failure
     let mut cluster = TestCluster::start(run, setup).await?;
     cluster.fill_topic("orders", &[&[1, 0]], 100).await?;
     cluster.migrate_broker(0, "").await?;
-    cluster.require_step("verify").await?;
+    cluster.require("tool verify").await?;
 
     run.step("the controller loses ZooKeeper, and broker 1, which leads, stops");
     cluster.controllers.link.cut();
@@ -105,7 +105,7 @@ pub(super) async fn run_with_unseen_reassignment(run: &ScenarioRun) -> Result<()
     let cluster = TestCluster::start(run, ClusterSetup::brokers(2)).await?;
     cluster.fill_topic("orders", &[&[1]], 100).await?;
     cluster.take_over().await?;
-    cluster.require_step("verify").await?;
+    cluster.require("tool verify").await?;
 
     run.step("the controller loses ZooKeeper, and moves the partition to broker 0");
     cluster.controllers.link.cut();

@@ -1,4 +1,4 @@
-//! ZooKeeper applies the multi of `rollback`, the answer is lost, and the controllers stay cut off from it.
+//! ZooKeeper applies the multi of `controller rollback`, the answer is lost, and the controllers stay cut off from it.
 //!
 //! A broker becomes the controller, but the others still have our address. If our controllers answer them, two
 //! controllers hand out the same producer ids, and Kafka drops the messages of one of the two producers as duplicates.
@@ -14,7 +14,7 @@ use testbed::kafka::{KafkaConnection, check_code};
 const PRODUCER_IDS: usize = 2_100;
 
 pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
-    // With the default, `rollback` waits for minutes.
+    // With the default, `controller rollback` waits for minutes.
     let setup = ClusterSetup::brokers(2).controllers(3).controller_setting("zookeeper.connection.timeout.ms", "3000");
     let mut cluster = TestCluster::start(run, setup).await?;
     cluster.fill_topic("orders", &[&[0, 1]], 100).await?;
@@ -22,12 +22,12 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
 
     run.step("rollback, whose answer is lost");
     cluster.controllers.link.proxy.isolate_after_deletion("/migration");
-    let rollback = cluster.spawn_step("rollback")?;
+    let rollback = cluster.spawn_at_leader("controller rollback").await?;
     let is_a_broker = async || cluster.is_governed_by_broker().await;
     wait_until("a broker is the controller", is_a_broker).await?;
     cluster.controllers.link.cut();
     let rollback = rollback.finish().await?;
-    run.check("`rollback` does not claim to know the outcome", !rollback.succeeded(), &rollback);
+    run.check("`controller rollback` does not claim to know the outcome", !rollback.succeeded(), &rollback);
     let answers = ask_as_broker(&cluster).await;
     let answers: Vec<_> = answers.iter().map(|answer| answer.as_ref().map_err(Failure::what)).collect();
     let are_passive = answers.iter().all(|answer| *answer == Err("NotController"));

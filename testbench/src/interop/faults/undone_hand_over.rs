@@ -10,10 +10,12 @@ use std::time::Duration;
 
 use cluster::{ClusterFixture as _, ClusterSetup, ScenarioRun, TestCluster, wait_until};
 use diagnostics::Failure;
+use kafka_config::kraft_mode::KafkaRelease;
 use metadata_core::id::NodeId;
 use tokio::time::sleep;
 
 const ROUNDS: u32 = 3;
+const UNDO: &str = "controller hand-over --undo";
 
 /// The slow leader is paused and runs in turns. The pause is far below an election timeout.
 const PAUSED_FOR: Duration = Duration::from_millis(100);
@@ -27,10 +29,11 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     for round in 1..=ROUNDS {
         run.step(format_args!("round {round}: hand-over with a slow leader, and --undo"));
         let leader = cluster.require_leader().await?;
-        let hand_over = cluster.require_step("hand-over --to 3.9");
+        let hand_over = cluster.hand_over_by_hand(KafkaRelease::V3_9);
         tokio::try_join!(hand_over, slow_down(&cluster, leader))?;
-        wait_until("the controllers end", async || cluster.controllers.exit_codes().len() == 3).await?;
-        cluster.require_step("hand-over --undo").await?;
+        for id in cluster.controllers.ids() {
+            cluster.attempt_at(id, UNDO).await?.require_success(UNDO)?;
+        }
 
         cluster.controllers.restart(|id| id != leader)?;
         let created = cluster.fill_topic(&format!("round-{round}"), &[&[0]], 10).await;

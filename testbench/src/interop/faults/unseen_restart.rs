@@ -56,19 +56,19 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     Ok(())
 }
 
-/// The operator answers the death of the controllers with `rollback`. The brokers' controller can't notice the restart.
+/// The operator answers the death of the controllers with `controller rollback`. The brokers' controller can't notice the restart.
 pub(super) async fn run_with_rollback(run: &ScenarioRun) -> Result<(), Failure> {
     let mut cluster =
         TestCluster::start(run, ClusterSetup::brokers(3).broker_setting("replica.lag.time.max.ms", "4000")).await?;
     cluster.fill_topic("first", &[&[1, 0, 2]], 500).await?;
     cluster.take_over().await?;
-    cluster.migrate_broker_by_steps(0, "").await?;
+    cluster.migrate_broker(0, "").await?;
 
     restart_unseen(run, &mut cluster, "first", UnseenReason::Dead).await?;
     let refused = give_role_back(&cluster).await?;
     let names_both = names_the_restart(&refused) && refused.has_failed_with(MessageCode::BrokerInKraftMode.about(0));
     run.check(
-        "`rollback` names the restart, and the broker in KRaft mode",
+        "`controller rollback` names the restart, and the broker in KRaft mode",
         refused.was_refused() && names_both,
         &refused,
     );
@@ -82,7 +82,9 @@ pub(super) async fn run_with_rollback(run: &ScenarioRun) -> Result<(), Failure> 
     cluster.start_controllers().await?;
     cluster.brokers[0].start().await?;
     cluster.wait_until_in_sync().await?;
-    run.step("the controllers lose ZooKeeper and broker 2 leaves the ISR, so `rollback` has that state to write");
+    run.step(
+        "the controllers lose ZooKeeper and broker 2 leaves the ISR, so `controller rollback` has that state to write",
+    );
     cluster.controllers.link.cut();
     cluster.pause_until_out_of_sync(2, "first").await?;
     restart_unseen(run, &mut cluster, "first", UnseenReason::Dead).await?;
@@ -126,9 +128,9 @@ pub(super) async fn run_with_misleading_session(run: &ScenarioRun) -> Result<(),
     wait_until("ZooKeeper has the log's ISR", async || has_isr_in_zookeeper(&cluster, &[LEADER, 2]).await).await?;
     wait_until("the controllers see the brokers again", async || matches!(cluster.read_health().await, Some((200, _))))
         .await?;
-    let next = cluster.run_next(2, "").await?;
-    let is_named = next.was_refused_with(MessageCode::RestartUnseen.about(LEADER));
-    run.check("`next` refuses to restart the last good replica", is_named, &next);
+    let permit = cluster.ask_for_permit(2).await?;
+    let is_named = permit.was_refused_with(MessageCode::RestartUnseen.about(LEADER));
+    run.check("there is no permit to restart the last good replica", is_named, &permit);
     check_refusal_and_advice(run, &mut cluster).await
 }
 
@@ -138,9 +140,9 @@ pub(super) async fn run_with_deaf_watch(run: &ScenarioRun) -> Result<(), Failure
     cluster.fill_topic("first", &[&[1, 0]], 500).await?;
     cluster.take_over().await?;
     restart_unseen(run, &mut cluster, "first", UnseenReason::DeafWatch).await?;
-    let next = cluster.run_next(0, "").await?;
-    let is_named = next.was_refused_with(MessageCode::RestartUnseen.about(LEADER));
-    run.check("`next` refuses to restart the last good replica", is_named, &next);
+    let permit = cluster.ask_for_permit(0).await?;
+    let is_named = permit.was_refused_with(MessageCode::RestartUnseen.about(LEADER));
+    run.check("there is no permit to restart the last good replica", is_named, &permit);
 
     run.step("the controllers connect again");
     cluster.controllers.link.proxy.set_dropping_notifications(false);
@@ -192,7 +194,7 @@ pub(super) async fn run_without_marker(run: &ScenarioRun) -> Result<(), Failure>
     cluster.migrate("--until controllers").await?;
     let go = cluster.go_until_claimed().await?;
     restart_unseen(run, &mut cluster, "first", UnseenReason::Dead).await?;
-    go.finish().await?;
+    go.finish().await;
     run.step("delete /migration, and the controller starts again");
     cluster.zookeeper.write(delete_marker()).await?;
     cluster.controllers.link.heal();
@@ -245,13 +247,13 @@ fn names_the_restart(refused: &CommandOutput) -> bool {
 }
 
 async fn give_role_back(cluster: &TestCluster<'_>) -> Result<CommandOutput, Failure> {
-    cluster.attempt_step(&format!("rollback --zookeeper {}", cluster.zookeeper.server.address())).await
+    cluster.attempt_at_leader(&format!("controller rollback --zookeeper {}", cluster.zookeeper.server.address())).await
 }
 
 async fn check_refusal_and_advice(run: &ScenarioRun, cluster: &mut TestCluster<'_>) -> Result<(), Failure> {
     let refused = give_role_back(cluster).await?;
     let is_named = refused.was_refused() && names_the_restart(&refused);
-    if run.check("the restart alone refuses `rollback`", is_named, &refused) {
+    if run.check("the restart alone refuses `controller rollback`", is_named, &refused) {
         run.step(format_args!("as it advises, broker {LEADER} is killed, and started after the rollback"));
         cluster.brokers[LEADER].kill(&cluster.zookeeper).await?;
         let done = give_role_back(cluster).await?;

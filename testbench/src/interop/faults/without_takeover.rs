@@ -1,4 +1,4 @@
-//! The controllers wait for `takeover`, which is never run, and every broker leaves ZooKeeper for a moment.
+//! The controllers wait for the takeover, which is never ordered, and every broker leaves ZooKeeper for a moment.
 //!
 //! With no broker there, no broker is a reason to wait. That must not count as an order to take over, least of all for
 //! a cluster that the controllers have refused.
@@ -41,15 +41,15 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     cluster.brokers[0].stop().await?;
     cluster.brokers[0].settings.remove(PROTOCOL);
     cluster.brokers[0].start().await?;
-    let is_ready = async || cluster.attempt_step("takeover --dry-run").await.is_ok_and(|it| it.succeeded());
-    wait_until("`takeover --dry-run` finds nothing", is_ready).await?;
+    let is_ready = async || cluster.ask_about_takeover().await.succeeded();
+    wait_until("a dry run of the takeover finds nothing", is_ready).await?;
     run.step("the whole cluster is stopped for maintenance");
     cluster.brokers[0].stop().await?;
     check_untouched(run, &cluster, "a cluster that is ready is not taken over when it is stopped").await;
     cluster.brokers[0].start().await?;
 
-    let go = cluster.attempt_step("takeover").await?;
-    run.check("`takeover` takes the cluster over", go.succeeded() && cluster.is_dual_writing().await, &go);
+    let go = cluster.order_takeover().await;
+    run.check("the cluster is taken over when that is ordered", go.succeeded() && cluster.is_dual_writing().await, &go);
     cluster.check_works().await?;
     cluster.check_health().await;
     Ok(())

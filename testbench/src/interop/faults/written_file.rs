@@ -157,9 +157,10 @@ pub(super) async fn run_with_tls(run: &ScenarioRun) -> Result<(), Failure> {
     cluster.start_brokers().await?;
     init(&cluster).await?;
 
-    let render = cluster.attempt("init --render machines").await?;
-    let names_all = HOSTS.iter().all(|host| render.mentions(&format!("secrets/{host}.csr")));
-    run.check("nothing is rendered until the requests are signed", render.was_refused() && names_all, render);
+    let early = cluster.attempt("migrate --yes --until controllers").await?;
+    let names_all = HOSTS.iter().all(|host| early.mentions(&format!("secrets/{host}.csr")));
+    let is_refused = early.was_refused_with("FILE_MISSING") && !cluster.controllers.has_ours();
+    run.check("no controller is started until the requests are signed", is_refused && names_all, early);
     run.run_shell(&format!("cat broker.key broker.crt > secrets/{}.pem", HOSTS[0]))?;
     let preflight = cluster.attempt("check").await?;
     run.check(
@@ -270,7 +271,7 @@ async fn cross(mut cluster: TestCluster<'_>, moments: &[&str]) -> Result<(), Fai
 
 async fn check_other_cluster_is_refused(cluster: &TestCluster<'_>) -> Result<(), Failure> {
     cluster.edit_file("cluster = \"", "cluster = \"other-")?;
-    for verb in ["check", "step takeover", "migrate --yes", "rollback --yes"] {
+    for verb in ["check", "migrate --yes", "rollback --yes"] {
         let output = cluster.attempt(verb).await?;
         let is_refused = output.has_failed_with(MessageCode::OtherCluster) && cluster.is_governed_by_broker().await;
         cluster.run.check(&format!("`{verb}` refuses another cluster than the file's"), is_refused, output);

@@ -4,10 +4,10 @@
 
 use std::time::Duration;
 
-use cluster::{ClusterFixture as _, ClusterSetup, MessageCode, ScenarioRun, TestCluster, wait_until};
+use cluster::{ClusterFixture as _, ClusterSetup, MessageCode, ScenarioRun, TestCluster, includes_code, wait_until};
 use diagnostics::Failure;
 
-/// The controllers wait for `takeover`, so their log has no topics.
+/// The controllers wait for the takeover, so their log has no topics.
 pub(super) async fn run_before_takeover(run: &ScenarioRun) -> Result<(), Failure> {
     let mut cluster = TestCluster::start(run, ClusterSetup::brokers(1)).await?;
     cluster.fill_topic("orders", &[&[0]], 100).await?;
@@ -53,17 +53,19 @@ pub(super) async fn run_second_attempt(run: &ScenarioRun) -> Result<(), Failure>
     let mut cluster = TestCluster::start(run, ClusterSetup::brokers(2)).await?;
     cluster.fill_topic("old", &[&[0, 1], &[1, 0], &[0, 1], &[1, 0]], 100).await?;
     cluster.take_over().await?;
-    cluster.migrate_broker_by_steps(0, "").await?;
+    // `migrate` would remember this restart, and delete the old log by itself.
+    cluster.migrate_broker_by_hand(0).await?;
 
     run.step("the migration is rolled back, and __cluster_metadata-0 is forgotten");
     cluster.brokers[0].restart().await?;
     cluster.wait_until_in_sync().await?;
-    cluster.require_step("rollback").await?;
+    cluster.require_at_leader("controller rollback").await?;
     wait_until("a broker is the controller", async || cluster.is_governed_by_broker().await).await?;
     cluster.fill_topic("new", &[&[0]], 100).await?;
-    cluster.take_over_by_steps().await?;
-    let next = cluster.run_next_with_patience(0, "--accept=TOO_FEW_REPLICAS:*").await?;
-    run.check("`next` names the old log", !next.succeeded() && next.mentions("__cluster_metadata-0"), &next);
+    cluster.take_over_by_hand().await?;
+    let migrate = cluster.attempt("migrate --yes --brokers 0 --within 10").await?;
+    let is_named = migrate.has_failed_with("LOG_DIRECTORY") && migrate.mentions("__cluster_metadata-0");
+    run.check("`migrate` names the old log", is_named && cluster.broker_starts().is_empty(), &migrate);
 
     run.step("broker 0 is restarted in KRaft mode all the same");
     cluster.brokers[0].stop().await?;
@@ -71,8 +73,9 @@ pub(super) async fn run_second_attempt(run: &ScenarioRun) -> Result<(), Failure>
     if !cluster.check_turned_away(0, MessageCode::MetadataLogOutdated).await? {
         return cluster.check_works().await;
     }
-    let wait = cluster.attempt_step("wait --broker 0 --within 1").await?;
-    run.check("`wait` says why", wait.was_refused_with(MessageCode::MetadataLogOutdated.about(0)), &wait);
+    let codes = cluster.plan_restart_by_hand(0)?.list_waiting_codes().await?;
+    let is_named = includes_code(&codes, MessageCode::MetadataLogOutdated.about(0));
+    run.check("the controller's report says why", is_named, format_args!("{codes:?}"));
 
     run.step("the old log is deleted, as the refusal advises");
     cluster.brokers[0].forget_metadata()?;

@@ -29,13 +29,13 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     cluster.fill_topic("orders", &[&[0, 1]], 10).await?;
     cluster.brokers[1].stop().await?;
     cluster.start_controllers().await?;
-    let go = cluster.attempt_step("takeover --without-broker=1").await?;
+    let go = cluster.order_takeover_without(1).await;
     let advice = go.find_setting(OUR_PREFIX);
-    run.check("`takeover` refuses, and names a line for the controllers", go.was_refused() && advice.is_some(), &go);
+    run.check("the takeover is refused, with a line for the controllers", go.was_refused() && advice.is_some(), &go);
     if let Some((key, value)) = advice {
         cluster.controllers.set(&key, &value)?;
         cluster.start_controllers().await?;
-        cluster.require_step("takeover --without-broker=1").await?;
+        cluster.order_takeover_without(1).await.require_success()?;
     }
     cluster.brokers[1].settings.set(PER_IP_OVERRIDES, format!("{THIRD_ATTACKER}:0"));
     cluster.brokers[1].start().await?;
@@ -75,7 +75,7 @@ async fn follow_status(cluster: &mut TestCluster<'_>, host: Ipv4Addr, when: &str
     let mut advice = None;
     // A broker's settings are read again after a minute.
     let warns = holds_within(2 * REACTION_MAX, async || {
-        advice = cluster.attempt_step("status").await.ok().and_then(|it| it.find_setting(OUR_PREFIX));
+        advice = cluster.attempt_at_leader("controller status").await.ok().and_then(|it| it.find_setting(OUR_PREFIX));
         advice.is_some()
     });
     let warns = warns.await;

@@ -39,7 +39,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
             format_args!("let through: {done:?}"),
         );
     };
-    let brokers_are_known = async || cluster.attempt_step("takeover --dry-run").await.is_ok_and(|it| it.succeeded());
+    let brokers_are_known = async || cluster.ask_about_takeover().await.succeeded();
     wait_until("the controller knows the brokers", brokers_are_known).await?;
     check_stranger("before the takeover").await;
     cluster.take_over().await?;

@@ -103,7 +103,7 @@ async fn take_over<'a>(run: &'a ScenarioRun, kdc: &TestKdc) -> Result<(TestClust
     cluster.fill_topic("orders", &[&[0, 1]], 10).await?;
     let endpoint = ListenerEndpoint { host: "localhost".to_owned(), port: reserve_port()?, security_protocol: 2 };
     cluster.controllers.set("zk2kraft.relay.clients", &format!("{CONTROLLER}@localhost:{}", endpoint.port))?;
-    cluster.take_over_by_steps().await?;
+    cluster.take_over_by_hand().await?;
     Ok((cluster, endpoint))
 }
 

@@ -14,8 +14,9 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     cluster.migrate("--until controllers").await?;
     cluster.controllers.unset(SETTING)?;
     cluster.start_controllers().await?;
-    let go = cluster.attempt_step("takeover").await?;
-    if run.check("`takeover` refuses, and names the setting", go.was_refused() && go.mentions(SETTING), &go) {
+    let go = cluster.order_takeover().await;
+    if run.check("the takeover is refused, with the name of the setting", go.was_refused() && go.mentions(SETTING), &go)
+    {
         cluster.take_over().await?;
     }
     let deletion = DeleteTopicsRequest::default().with_topic_names(vec![topic_name("orders")]).with_timeout_ms(10_000);

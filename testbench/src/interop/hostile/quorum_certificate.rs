@@ -45,6 +45,6 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
 
     let mended = run.folder.join("mended");
     std::fs::write(&mended, "").map_err(Failure::unwritten(&mended))?;
-    cluster.take_over_by_steps().await?;
+    cluster.take_over_by_hand().await?;
     cluster.check_works().await
 }

@@ -38,7 +38,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
 
     check_networks_stay_apart(&mut cluster, login).await?;
     check_anonymous_is_refused(&mut cluster, "before the takeover").await?;
-    cluster.take_over_by_steps().await?;
+    cluster.take_over_by_hand().await?;
     check_anonymous_is_refused(&mut cluster, "after it").await?;
     cluster.start_controllers().await?;
     cluster.check_works().await

@@ -17,8 +17,8 @@ use super::scenario::{ScenarioCatalog, scenario};
 pub(super) const KINDS: ScenarioCatalog = ScenarioCatalog {
     name: "kinds",
     scenarios: &[
-        scenario!("from-2.8", old_release::run_with_agent),
-        scenario!("from-2.8-without-agent", old_release::run_without_agent),
+        scenario!("from-2.8", old_release::run_with_mtls),
+        scenario!("from-2.8-with-kerberos", old_release::run_with_kerberos),
         scenario!("own-authorizer", plugins::run, PluginClasses::OwnAuthorizer),
         scenario!("own-builder", plugins::run, PluginClasses::OwnBuilder),
         scenario!("opa-authorizer", plugins::run, PluginClasses::OpaAndBuilder),

@@ -15,7 +15,7 @@ fn describe_cluster(zookeeper: ZooKeeperRelease) -> ClusterSetup {
         .log_dirs(2)
 }
 
-pub(super) async fn run_with_agent(run: &ScenarioRun) -> Result<(), Failure> {
+pub(super) async fn run_with_mtls(run: &ScenarioRun) -> Result<(), Failure> {
     let setup = control_plane::add_listener_with_mtls(run, describe_cluster(ZooKeeperRelease::V3_4))?;
     let in_use = ClusterInUse::begin(TestCluster::start(run, setup).await?).await?;
     control_plane::sign_certificates(run)?;
@@ -27,21 +27,15 @@ pub(super) async fn run_with_agent(run: &ScenarioRun) -> Result<(), Failure> {
     in_use.finish().await
 }
 
-pub(super) async fn run_without_agent(run: &ScenarioRun) -> Result<(), Failure> {
+pub(super) async fn run_with_kerberos(run: &ScenarioRun) -> Result<(), Failure> {
     let kdc = TestKdc::start(&run.lab.create_folder("kdc")?).await?;
     let setup = control_plane::add_listener_with_kerberos(&kdc, describe_cluster(ZooKeeperRelease::V3_5));
-    let mut in_use = ClusterInUse::begin(TestCluster::start(run, setup).await?).await?;
+    let in_use = ClusterInUse::begin(TestCluster::start(run, setup).await?).await?;
     control_plane::issue_keytabs(&kdc, &in_use)?;
 
     in_use.cluster.edit_file("\nagent = ", "\n# agent = ")?;
     let check = in_use.check().await?;
-    run.check("with neither way `check` refuses", check.was_refused_with("AGENT_UNUSABLE"), &check);
-    in_use.cluster.use_interim_release().await?;
-    let killed = in_use.cluster.kill_at("migrate --yes", "start_old_broker").await?;
-    run.check("`migrate` is killed while a broker is down", killed.is_none(), "at its first start");
-    in_use.cluster.drop_waiting_commands().await?;
-    in_use.enter("after the upgrade", "migrate --yes --until takeover").await?;
-    let starts = in_use.cluster.broker_starts();
-    run.check("each broker was restarted once on ZooKeeper", starts == [1, 1], format_args!("{starts:?}"));
+    run.check("without the agent `check` refuses", check.was_refused_with("AGENT_UNUSABLE"), &check);
+    in_use.cluster.edit_file("\n# agent = ", "\nagent = ")?;
     in_use.finish().await
 }

@@ -125,7 +125,7 @@ impl<'a> OnlineMigration<'a> {
 
     /// Returns how many znodes were compared, and the differences.
     pub(super) async fn verify_our_log(&self) -> Result<(u64, Option<String>), Failure> {
-        let output = self.cluster.attempt_step("verify --json").await?;
+        let output = self.cluster.attempt("tool verify").await?;
         let object = output.object();
         let counts = counted(&object).ok_or_else(|| Failure::failed("nothing was compared").why(output.to_string()))?;
         Ok((counts.compared, (!output.succeeded() || counts.divergent > 0).then(|| object.to_string())))

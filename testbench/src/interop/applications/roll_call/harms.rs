@@ -241,7 +241,7 @@ async fn check_dropped_config(cluster: &TestCluster<'_>) -> Result<(), Failure> 
     let migrate = cluster.attempt("migrate --yes --json").await?;
     let is_named = migrate.was_refused() && migrate.list_roll_call_blockers().contains(&DROPPED_CONFIG.to_owned());
     cluster.run.check("`--yes` does not accept a request that Kafka 4 will refuse", is_named, &migrate);
-    cluster.check_refusal("step finalize --yes", DROPPED_CONFIG).await
+    cluster.check_refusal("migrate --yes --until finalize", DROPPED_CONFIG).await
 }
 
 async fn check_end(cluster: &TestCluster<'_>) -> Result<(), Failure> {

@@ -44,7 +44,7 @@ pub(super) async fn leave_broker_behind(site: &RolloutSite<'_>) -> Result<(), Fa
 
 /// A fourth broker dies for good after the takeover.
 pub(super) async fn retire_dead_broker(site: &RolloutSite<'_>) -> Result<(), Failure> {
-    const RETIRE: &str = "step retire --broker 4";
+    const RETIRE: &str = "retire --broker 4";
     let (machines, client) = (&site.cluster.machines, &site.cluster.client);
     // `init` has to see the fourth broker.
     if site.cluster.is_migrating.get() {
@@ -65,7 +65,7 @@ pub(super) async fn retire_dead_broker(site: &RolloutSite<'_>) -> Result<(), Fai
     client.reassign(1, "moved", &[2, 3, 1]).await?;
     site.cluster.wait_until_in_sync().await?;
     let output = site.attempt(&format!("migrate --yes --brokers 1 {IN_VAIN}")).await?;
-    site.run.check("`migrate` names the way on", !output.succeeded() && output.suggests("step retire"), output);
+    site.run.check("`migrate` names the way on", !output.succeeded() && output.suggests("zk2kraft retire"), output);
 
     site.require(RETIRE).await?;
     let lines = site.run_on(DESK, &format!("sed -n '/^[^#]*broker4/p' {FOLDER}/zk2kraft.toml")).await?;
