@@ -11,6 +11,8 @@
 //! - `contract` (feature `contract`): the suite that any store can run, with the in-memory store and its deliberately
 //!   broken variants.
 //!
+//! With the feature `serde`, [`id::NodeId`] is serialized as its number.
+//!
 //! Records go in, an image comes out:
 //!
 //! ```

@@ -2,7 +2,7 @@
 //! ZooKeeper any more.
 
 use checks::{BrokerMode, CheckStage, ClusterFacts, FactSource, Finding, check};
-use control_protocol::roll::{BrokerPlace, RollQuestion};
+use control_protocol::roll::{RollPlace, RollQuestion};
 use diagnostics::{AcceptedFindings, Code};
 use metadata_core::image::MetadataImage;
 use metadata_core::record::ZkMigrationState;
@@ -19,7 +19,7 @@ pub fn check_remaining_steps(image: &MetadataImage, accepted: AcceptedFindings) 
     facts.brokers.running = image.cluster().brokers().filter(|(_, broker)| !broker.fenced).map(|(id, _)| id).collect();
     let is_finalized = image.zk_migration_state() == ZkMigrationState::PostMigration;
     if !is_finalized {
-        let remaining = report_roll(image, [], &RollQuestion::default()).list(BrokerPlace::is_remaining);
+        let remaining = report_roll(image, [], &RollQuestion::default()).list(RollPlace::is_remaining);
         let restarted = image.cluster().brokers().map(|(id, _)| id).filter(|id| !remaining.contains(id));
         facts.brokers.modes = restarted.map(|id| (id, BrokerMode::KRaft)).collect();
     }

@@ -1,6 +1,6 @@
 //! What our controllers would report of the world. The image is made up; the rules that read it are the real ones.
 
-use control_protocol::roll::{BrokerPlace, DualWriteState, RollDirection, RollObstacle, RollQuestion, RollReport};
+use control_protocol::roll::{DualWriteState, RollDirection, RollObstacle, RollPlace, RollQuestion, RollReport};
 use control_protocol::{BrokerModes, MemberReport, QuorumReport, StatusReport};
 use diagnostics::Failure;
 use metadata_core::id::{BrokerEpoch, NodeId, PartitionId, Position, TimestampMs, TopicId};
@@ -86,10 +86,10 @@ impl SimWorld {
         if is_waiting {
             report.dual_write = DualWriteState::Stopped { reasons: Vec::new() };
         }
-        for id in report.list(BrokerPlace::is_away) {
+        for id in report.list(RollPlace::is_away) {
             let broker = &self.brokers[&id.0];
             if !broker.is_off && broker.process.is_none() {
-                report.broker_mut(id).place = BrokerPlace::Down;
+                report.broker_mut(id).place = RollPlace::Down;
             }
         }
         for (id, holder) in self.quorum.ledger.holders() {

@@ -6,8 +6,8 @@ use std::time::Duration;
 use checks::{Finding, group_findings, refuse};
 use control_protocol::explain_store_error;
 use control_protocol::roll::{
-    BrokerPlace, DualWriteState, FindingSummary, RestartBaseline, RollBroker, RollDirection, RollObstacle,
-    RollQuestion, RollReport,
+    DualWriteState, FindingSummary, RestartBaseline, RollBroker, RollDirection, RollObstacle, RollPlace, RollQuestion,
+    RollReport,
 };
 use data_directory::hand_over::KAFKA_PROPERTIES;
 use diagnostics::{Failure, OperatorAction, run_blocking};
@@ -75,8 +75,8 @@ impl Controller {
 
         let Some(RollObservers { restarts, leadership, clients }) = &self.observers else { return Ok(report) };
         for (id, broker) in &mut report.brokers {
-            if broker.place == BrokerPlace::Away && restarts.is_down(*id) {
-                broker.place = BrokerPlace::Down;
+            if broker.place == RollPlace::Away && restarts.is_down(*id) {
+                broker.place = RollPlace::Down;
             }
         }
         restarts.accept(&image, &question.accepted).await;

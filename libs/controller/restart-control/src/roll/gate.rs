@@ -11,7 +11,7 @@
 
 use std::collections::BTreeSet;
 
-use control_protocol::roll::{BrokerPlace, RollDirection, RollObstacle, RollQuestion, RollReport, TopicIdState};
+use control_protocol::roll::{RollDirection, RollObstacle, RollPlace, RollQuestion, RollReport, TopicIdState};
 use diagnostics::Failure;
 use metadata_core::id::NodeId;
 use metadata_core::image::MetadataImage;
@@ -60,7 +60,7 @@ pub fn add_uncompared(report: &mut RollReport, image: &MetadataImage, brokers: &
 /// Checks that a broker that has left `/brokers/ids` may be started in KRaft mode.
 fn check_start(report: &RollReport, id: NodeId) -> Result<(), Failure> {
     report.check_compared(|other| other == id)?;
-    if report.place_of(id) == BrokerPlace::Down {
+    if report.place_of(id) == RollPlace::Down {
         return Ok(());
     }
     Err(Failure::blocked(RollObstacle::BrokerMayStillRun(id).to_string())
@@ -80,7 +80,7 @@ pub fn check_request(
     let PermitRequest { brokers, holder, .. } = *request;
     if request.direction == RollDirection::Forward {
         check_permit(report, brokers, question.at_once, holder)?;
-        return Ok(brokers.iter().all(|id| report.place_of(*id) == BrokerPlace::Down));
+        return Ok(brokers.iter().all(|id| report.place_of(*id) == RollPlace::Down));
     }
     if !brokers.iter().any(|id| report.place_of(*id).is_serving()) {
         return Ok(true);
@@ -102,7 +102,7 @@ fn check_permit(report: &RollReport, brokers: &[NodeId], at_once: usize, by: &st
     report.check_nothing_lost()?;
     report.check_none_vanished(&BTreeSet::new(), at_once)?;
 
-    let away = report.list(BrokerPlace::is_away);
+    let away = report.list(RollPlace::is_away);
     let stopped_earlier = away.iter().filter(|id| report.permit_holder(**id) == Some(by) && !brokers.contains(id));
     let count = brokers.len() + stopped_earlier.count();
     let limit = at_once.max(1);
@@ -150,7 +150,7 @@ mod tests {
         let question = RollQuestion { among: ids(brokers), at_once: brokers.len(), ..RollQuestion::default() };
         let mut report = report_roll(&image, alive.into_iter().map(NodeId), &question);
         for id in down {
-            report.broker_mut(NodeId(*id)).place = BrokerPlace::Down;
+            report.broker_mut(NodeId(*id)).place = RollPlace::Down;
         }
         add_uncompared(&mut report, &image, &ids(uncompared));
         report

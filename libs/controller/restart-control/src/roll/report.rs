@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use checks::{MinInSync, list_throttled_topics, without_spare_replica};
 use control_protocol::roll::{
-    BrokerPlace, PartitionSample, ReplicaSync, RollBroker, RollObstacle, RollQuestion, RollReport,
+    PartitionSample, ReplicaSync, RollBroker, RollObstacle, RollPlace, RollQuestion, RollReport,
 };
 use decisions::trigger_alter_partition::proof_topic_names;
 use diagnostics::Code;
@@ -62,7 +62,7 @@ fn locate_brokers(image: &MetadataImage, alive: &BTreeSet<NodeId>, left_out: &BT
     // A broker that was down from the beginning was never registered.
     for &id in with_replicas.difference(alive) {
         if image.cluster().broker(id).is_none() {
-            report.brokers.insert(id, RollBroker { sync: ReplicaSync::OutOfSync, ..RollBroker::at(BrokerPlace::Away) });
+            report.brokers.insert(id, RollBroker { sync: ReplicaSync::OutOfSync, ..RollBroker::at(RollPlace::Away) });
             report.cluster_obstacles.push(RollObstacle::BrokerNotRunning(id));
         }
     }
@@ -88,18 +88,18 @@ fn locate_brokers(image: &MetadataImage, alive: &BTreeSet<NodeId>, left_out: &BT
         report.cluster_obstacles.push(RollObstacle::NoBrokerRegistered);
     }
     for id in alive {
-        report.brokers.entry(*id).or_insert_with(|| RollBroker::at(BrokerPlace::NotRegistered));
+        report.brokers.entry(*id).or_insert_with(|| RollBroker::at(RollPlace::NotRegistered));
     }
     report
 }
 
-fn find_place(registration: &BrokerRegistration, is_alive: bool) -> BrokerPlace {
+fn find_place(registration: &BrokerRegistration, is_alive: bool) -> RollPlace {
     match (registration.is_migrating_zk_broker, registration.fenced) {
-        (false, false) => BrokerPlace::InKraftMode,
-        (false, true) => BrokerPlace::FencedInKraftMode,
-        (true, false) => BrokerPlace::OnZooKeeper,
-        (true, true) if is_alive => BrokerPlace::FencedOnZooKeeper,
-        (true, true) => BrokerPlace::Away,
+        (false, false) => RollPlace::InKraftMode,
+        (false, true) => RollPlace::FencedInKraftMode,
+        (true, false) => RollPlace::OnZooKeeper,
+        (true, true) if is_alive => RollPlace::FencedOnZooKeeper,
+        (true, true) => RollPlace::Away,
     }
 }
 
@@ -261,23 +261,21 @@ mod tests {
         ];
         for (what, changes, ready, reasons) in rows {
             let roll = roll(&changes);
-            assert_eq!(numbers(roll.list(BrokerPlace::is_remaining)), [1, 2], "{what}");
+            assert_eq!(numbers(roll.list(RollPlace::is_remaining)), [1, 2], "{what}");
             assert_eq!(numbers(roll.list_ready()), ready, "{what}");
             assert_eq!(describe(&roll.list_obstacles()), reasons, "{what}");
         }
         let done = roll(&[broker(1, false, false), broker(2, false, false)]);
-        let brokers = [0, 1, 2].map(|id| (NodeId(id), RollBroker::at(BrokerPlace::InKraftMode))).into();
+        let brokers = [0, 1, 2].map(|id| (NodeId(id), RollBroker::at(RollPlace::InKraftMode))).into();
         assert_eq!(done, RollReport { brokers, ..RollReport::default() });
     }
 
     #[test]
     fn a_broker_is_known_by_the_log_by_brokers_ids_or_by_its_replicas() {
-        use BrokerPlace::{
-            Away, FencedInKraftMode, FencedOnZooKeeper, InKraftMode, NotRegistered, OnZooKeeper, Unknown,
-        };
+        use RollPlace::{Away, FencedInKraftMode, FencedOnZooKeeper, InKraftMode, NotRegistered, OnZooKeeper, Unknown};
         let unregistered: MetadataRecord = UnregisterBrokerRecord { broker_id: NodeId(2), ..Default::default() }.into();
         let alone = partition(0, &[0, 1], &[0, 1], &[]);
-        type Row<'a> = (&'a str, &'a [i32], Vec<MetadataRecord>, i32, BrokerPlace);
+        type Row<'a> = (&'a str, &'a [i32], Vec<MetadataRecord>, i32, RollPlace);
         let rows: Vec<Row<'_>> = vec![
             ("restarted", &[1, 2], vec![], 0, InKraftMode),
             ("restarted, and away", &[1, 2], vec![broker(0, false, true)], 0, FencedInKraftMode),

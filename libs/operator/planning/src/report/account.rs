@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use control_protocol::roll::{BrokerPlace, RollQuestion};
+use control_protocol::roll::{RollPlace, RollQuestion};
 use data_directory::hand_over::is_handed_over;
 use data_directory::on_disk::LogOnDisk;
 use data_directory::rollback_seal::RollbackSeal;
@@ -118,10 +118,10 @@ impl MigrationAccount {
             events.extend(rollback.map(|(at_ms, what)| TimelineEvent { at_ms, offset, what }));
         }
         let roll = report_roll(&now.image, [], &RollQuestion::default());
-        let list = |is_meant: fn(BrokerPlace) -> bool| roll.list(is_meant).iter().map(|id| id.0).collect();
-        let in_kraft_mode = list(|place| place == BrokerPlace::InKraftMode);
-        let fenced = list(|place| place == BrokerPlace::FencedInKraftMode);
-        let remaining = list(BrokerPlace::is_remaining);
+        let list = |is_meant: fn(RollPlace) -> bool| roll.list(is_meant).iter().map(|id| id.0).collect();
+        let in_kraft_mode = list(|place| place == RollPlace::InKraftMode);
+        let fenced = list(|place| place == RollPlace::FencedInKraftMode);
+        let remaining = list(RollPlace::is_remaining);
         let account = Self {
             stage: ReportedStage::of(state, seal.as_ref()),
             // A log that `export` has made has the same state, and no copy.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use control_protocol::roll::{BrokerPlace, RollObstacle, RollQuestion, RollReport};
+use control_protocol::roll::{RollObstacle, RollPlace, RollQuestion, RollReport};
 use diagnostics::Failure;
 use metadata_core::id::NodeId;
 
@@ -22,7 +22,7 @@ pub(crate) fn decide_next_step(
 ) -> Result<RollStep, Failure> {
     let among =
         |ids: BTreeSet<NodeId>| -> BTreeSet<NodeId> { ids.into_iter().filter(|id| question.is_about(*id)).collect() };
-    let away = &among(roll.list(BrokerPlace::is_away)) - restarted;
+    let away = &among(roll.list(RollPlace::is_away)) - restarted;
     if is_interrupted && (restarted.is_empty() || !away.is_empty()) {
         return Ok(RollStep::Stop);
     }
@@ -43,9 +43,9 @@ pub(crate) fn decide_next_step(
     }
     reasons.extend(roll.list_obstacles().into_iter().map(WaitReason::Cluster));
     reasons.extend(away.iter().filter_map(|id| find_start_obstacle(roll, *id)));
-    let remaining = among(roll.list(BrokerPlace::is_remaining));
+    let remaining = among(roll.list(RollPlace::is_remaining));
     if remaining.is_empty() {
-        let not_registered = among(roll.list(|place| place == BrokerPlace::NotRegistered));
+        let not_registered = among(roll.list(|place| place == RollPlace::NotRegistered));
         reasons.extend(not_registered.into_iter().map(WaitReason::NotRegistered));
     }
     roll.clients.check()?;
@@ -70,7 +70,7 @@ fn find_start_obstacle(roll: &RollReport, id: NodeId) -> Option<WaitReason> {
     if roll.is_uncompared(id) {
         return Some(WaitReason::StartUnsafe);
     }
-    if roll.place_of(id) != BrokerPlace::Down {
+    if roll.place_of(id) != RollPlace::Down {
         return Some(WaitReason::Cluster(RollObstacle::BrokerMayStillRun(id)));
     }
     None
@@ -106,8 +106,8 @@ mod tests {
             }
             roll
         };
-        let finished = with(RollReport::default(), &[0], BrokerPlace::InKraftMode);
-        let mut calm = with(finished.clone(), &[1, 2, 3, 4], BrokerPlace::OnZooKeeper);
+        let finished = with(RollReport::default(), &[0], RollPlace::InKraftMode);
+        let mut calm = with(finished.clone(), &[1, 2, 3, 4], RollPlace::OnZooKeeper);
         calm.next_group = ids(&[1, 3]);
         let partitions = PartitionSample::from_iter(["t-0".to_owned()]);
         calm.broker_mut(NodeId(4)).unavailable = Some(partitions.clone());
@@ -115,10 +115,10 @@ mod tests {
         let lag = RollObstacle::UnderReplicated(partitions);
         let lags = |down: &[i32]| RollReport {
             cluster_obstacles: vec![lag.clone()],
-            ..with(calm.clone(), down, BrokerPlace::Down)
+            ..with(calm.clone(), down, RollPlace::Down)
         };
-        let odd = with(finished.clone(), &[5], BrokerPlace::NotRegistered);
-        let cut_off = with(lags(&[]), &[2], BrokerPlace::Away);
+        let odd = with(finished.clone(), &[5], RollPlace::NotRegistered);
+        let cut_off = with(lags(&[]), &[2], RollPlace::Away);
         let mut left_out = lags(&[2]);
         left_out.broker_mut(NodeId(2)).topic_ids = TopicIdState::Uncompared;
         let lagging = || Cluster(lag.clone());

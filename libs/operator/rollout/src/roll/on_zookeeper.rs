@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use control_protocol::roll::{BrokerPlace, ReplicaSync, RollReport};
+use control_protocol::roll::{ReplicaSync, RollPlace, RollReport};
 use diagnostics::{AcceptedFindings, Code, Failure};
 use metadata_core::id::NodeId;
 
@@ -51,12 +51,10 @@ impl ClusterMembers {
         let mut brokers = BTreeMap::new();
         for (id, broker) in &report.brokers {
             let mode = match broker.place {
-                BrokerPlace::OnZooKeeper | BrokerPlace::FencedOnZooKeeper => MemberMode::OnZooKeeper,
-                BrokerPlace::InKraftMode => MemberMode::InKraftMode,
-                BrokerPlace::FencedInKraftMode => MemberMode::FencedInKraftMode,
-                BrokerPlace::Unknown | BrokerPlace::NotRegistered | BrokerPlace::Away | BrokerPlace::Down => {
-                    MemberMode::Absent
-                }
+                RollPlace::OnZooKeeper | RollPlace::FencedOnZooKeeper => MemberMode::OnZooKeeper,
+                RollPlace::InKraftMode => MemberMode::InKraftMode,
+                RollPlace::FencedInKraftMode => MemberMode::FencedInKraftMode,
+                RollPlace::Unknown | RollPlace::NotRegistered | RollPlace::Away | RollPlace::Down => MemberMode::Absent,
             };
             let has_open_permit = broker.permit_holder.is_some();
             brokers.insert(*id, ClusterMember { mode, sync: broker.sync, has_open_permit });
@@ -294,7 +292,7 @@ mod tests {
             report.broker_mut(ONE).place = place;
             report
         };
-        let back = at(BrokerPlace::OnZooKeeper);
+        let back = at(RollPlace::OnZooKeeper);
         let mut lagging = RollReport { cluster_obstacles: vec![RollObstacle::BrokerFenced(NodeId(3))], ..back.clone() };
         lagging.broker_mut(NodeId(3)).sync = ReplicaSync::OutOfSync;
         let mut both_lag = lagging.clone();
@@ -306,8 +304,8 @@ mod tests {
             remedy: "a remedy".to_owned(),
         });
         for (report, accepted, count) in [
-            (at(BrokerPlace::InKraftMode), "REPLICA_OUT_OF_SYNC:*", 1),
-            (at(BrokerPlace::Away), "REPLICA_OUT_OF_SYNC:*", 1),
+            (at(RollPlace::InKraftMode), "REPLICA_OUT_OF_SYNC:*", 1),
+            (at(RollPlace::Away), "REPLICA_OUT_OF_SYNC:*", 1),
             (
                 RollReport { dual_write: DualWriteState::Stopped { reasons: Vec::new() }, ..back },
                 "REPLICA_OUT_OF_SYNC:*",

@@ -1,6 +1,6 @@
 //! Whether a restarted broker is back.
 
-use control_protocol::roll::{BrokerPlace, RollReport};
+use control_protocol::roll::{RollPlace, RollReport};
 use diagnostics::Failure;
 use metadata_core::id::NodeId;
 
@@ -8,7 +8,7 @@ use super::WaitReason;
 
 /// The failure for an id that no broker has.
 pub(super) fn no_such_broker(id: NodeId, roll: &RollReport) -> Failure {
-    let known: Vec<_> = roll.list(BrokerPlace::is_known).iter().map(ToString::to_string).collect();
+    let known: Vec<_> = roll.list(RollPlace::is_known).iter().map(ToString::to_string).collect();
     Failure::failed(format!("there is no broker {id}"))
         .why(format!("the brokers are {}", known.join(", ")))
         .next("check the id; a new broker is listed once it has registered, which its log reports")
@@ -21,11 +21,11 @@ pub(super) fn no_such_broker(id: NodeId, roll: &RollReport) -> Failure {
 pub(super) fn list_unmet_conditions(roll: &RollReport, broker: NodeId) -> Result<Vec<WaitReason>, Failure> {
     roll.check_nothing_lost()?;
     let of_itself = match roll.place_of(broker) {
-        BrokerPlace::Unknown => return Err(no_such_broker(broker, roll)),
-        BrokerPlace::InKraftMode | BrokerPlace::FencedInKraftMode => None,
-        BrokerPlace::Away | BrokerPlace::Down => Some(WaitReason::NotInKraftMode(broker)),
-        BrokerPlace::OnZooKeeper | BrokerPlace::FencedOnZooKeeper => Some(WaitReason::StillOnZooKeeper(broker)),
-        BrokerPlace::NotRegistered => Some(WaitReason::NotRegistered(broker)),
+        RollPlace::Unknown => return Err(no_such_broker(broker, roll)),
+        RollPlace::InKraftMode | RollPlace::FencedInKraftMode => None,
+        RollPlace::Away | RollPlace::Down => Some(WaitReason::NotInKraftMode(broker)),
+        RollPlace::OnZooKeeper | RollPlace::FencedOnZooKeeper => Some(WaitReason::StillOnZooKeeper(broker)),
+        RollPlace::NotRegistered => Some(WaitReason::NotRegistered(broker)),
     };
     Ok(of_itself.into_iter().chain(roll.list_obstacles().into_iter().map(WaitReason::Cluster)).collect())
 }
@@ -39,7 +39,7 @@ mod tests {
 
     #[test]
     fn a_broker_is_back_if_it_was_there_and_is_in_kraft_mode() {
-        use BrokerPlace::{Away, InKraftMode, NotRegistered, OnZooKeeper};
+        use RollPlace::{Away, InKraftMode, NotRegistered, OnZooKeeper};
         let mut roll = RollReport::default();
         for (id, place) in [(0, InKraftMode), (1, OnZooKeeper), (2, Away), (3, InKraftMode), (5, NotRegistered)] {
             roll.broker_mut(NodeId(id)).place = place;

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::time::Duration;
 
-use control_protocol::roll::{BrokerPlace, RestartBaseline, RollQuestion, RollReport};
+use control_protocol::roll::{RestartBaseline, RollPlace, RollQuestion, RollReport};
 use diagnostics::{Failure, counted};
 use futures::future::{join, join_all, try_join_all};
 use metadata_core::id::NodeId;
@@ -57,7 +57,7 @@ impl<'a> BrokerRoll<'a> {
         report.check_nothing_lost()?;
         report.check_compared(|id| self.question.is_about(id))?;
         let is_due = |id: &NodeId| self.question.is_about(*id) && report.permit_holder(*id).is_none();
-        let due: Vec<NodeId> = report.list(BrokerPlace::is_remaining).into_iter().filter(is_due).collect();
+        let due: Vec<NodeId> = report.list(RollPlace::is_remaining).into_iter().filter(is_due).collect();
         if due.is_empty() {
             return Ok(Vec::new());
         }
@@ -98,11 +98,11 @@ impl<'a> BrokerRoll<'a> {
     /// The first restart changes what the clients of every broker get, so those that this roll leaves alone are read before it too.
     /// One that can't be read has no baseline, and its usual refusals will have to be accepted.
     async fn save_other_baselines(&self, report: &RollReport, due: &[NodeId]) -> Result<(), Failure> {
-        if !report.list(BrokerPlace::is_migrated).is_empty() {
+        if !report.list(RollPlace::is_migrated).is_empty() {
             return Ok(());
         }
         let others = report
-            .list(BrokerPlace::is_remaining)
+            .list(RollPlace::is_remaining)
             .into_iter()
             .filter(|id| !due.contains(id) && !report.place_of(*id).is_away());
         for (id, reading) in for_each_broker(others, async |id| self.rollout.read_clients(id).await).await {
@@ -132,7 +132,7 @@ impl<'a> BrokerRoll<'a> {
             .call(format!("the check of broker {id}"), WORK, |it| it.derive_kraft_config(id, &baseline))
             .await?;
         if let Some(reading) = config.clients.take() {
-            self.rollout.save_baseline(id, reading, !report.list(BrokerPlace::is_migrated).is_empty())?;
+            self.rollout.save_baseline(id, reading, !report.list(RollPlace::is_migrated).is_empty())?;
         }
         Ok((
             config,

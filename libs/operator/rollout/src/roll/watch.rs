@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use control_protocol::roll::{BrokerPlace, ListenerOutcome, RollBroker, RollReport};
+use control_protocol::roll::{ListenerOutcome, RollBroker, RollPlace, RollReport};
 use diagnostics::{AcceptedFindings, Code, Failure, format_duration};
 use metadata_core::id::NodeId;
 use metadata_core::message_code::MessageCode;
@@ -147,7 +147,7 @@ impl<'a> RollWatch<'a> {
         let mut brokers = BTreeSet::from_iter(rollout.brokers.call_locally(|it| it.list_brokers()));
         let mut permits_of_others = BTreeMap::new();
         if let ClusterView::Report(report) = view {
-            brokers.extend(report.list(BrokerPlace::is_known));
+            brokers.extend(report.list(RollPlace::is_known));
             permits_of_others = report.list_permits();
             permits_of_others.retain(|_, other| *other != holder.as_str());
         }
@@ -256,7 +256,7 @@ impl<'a> RollWatch<'a> {
             let step = self.keep_order(step, |id| ready.contains(&id)).await?;
             let step = self.inspect_migrated(step, report).await?;
             let starting: Vec<_> =
-                report.list(BrokerPlace::is_away).into_iter().filter(|id| self.runs_with_kraft_file(*id)).collect();
+                report.list(RollPlace::is_away).into_iter().filter(|id| self.runs_with_kraft_file(*id)).collect();
             return Ok(self.starting.spare(starting, step, Instant::now()));
         }
         let needs = match list_needs(*goal, &self.machines, &self.members, |id| rollout.may_leave_behind(id)) {
@@ -358,7 +358,7 @@ impl<'a> RollWatch<'a> {
         let (left, is_compared) = match (goal, view) {
             (RollGoal::KraftMode, ClusterView::Report(report)) => {
                 let as_before = report.select(|it| it.listeners.is_some() && !it.has_worse_listener());
-                (report.list(BrokerPlace::is_remaining).len(), ids.is_subset(&as_before))
+                (report.list(RollPlace::is_remaining).len(), ids.is_subset(&as_before))
             }
             _ => (
                 list_needs(*goal, &self.machines, &self.members, |_| true)
@@ -436,8 +436,7 @@ impl<'a> RollWatch<'a> {
     /// Refuses to wait for a broker that has come back as it was, because it would stay so.
     fn refuse_zookeeper_mode(&self, report: &RollReport) -> Result<(), Failure> {
         let is_overdue = self.launched.is_some_and(|it| it.elapsed() > SESSION_ENDS_WITHIN);
-        let is_on_zookeeper =
-            |id| matches!(report.place_of(id), BrokerPlace::OnZooKeeper | BrokerPlace::FencedOnZooKeeper);
+        let is_on_zookeeper = |id| matches!(report.place_of(id), RollPlace::OnZooKeeper | RollPlace::FencedOnZooKeeper);
         match self.awaited.iter().find(|id| is_overdue && is_on_zookeeper(**id)) {
             None => Ok(()),
             Some(id) => Err(Failure::failed(format!("broker {id} runs in ZooKeeper mode after its restart"))

@@ -4,7 +4,7 @@ use std::ops::ControlFlow;
 
 use async_trait::async_trait;
 use control_protocol::roll::{
-    BrokerPlace, MessageState, RollBroker, RollDirection, RollObstacle, RollQuestion, RollReport,
+    MessageState, RollBroker, RollDirection, RollObstacle, RollPlace, RollQuestion, RollReport,
 };
 use control_protocol::{BrokerModes, RegisteredMode};
 use diagnostics::{Code, Failure, counted};
@@ -88,8 +88,8 @@ impl MigrationStage for BrokersStage {
         rollout.print_lines(&rollout.run_unless_interrupted(preparing).await?);
         roll.run().await?;
         let report = rollout.assess_roll(&RollQuestion::default()).await?;
-        let has_migrated = !report.list(BrokerPlace::is_migrated).is_empty();
-        let has_remaining = !report.list(BrokerPlace::is_remaining).is_empty();
+        let has_migrated = !report.list(RollPlace::is_migrated).is_empty();
+        let has_remaining = !report.list(RollPlace::is_remaining).is_empty();
         if has_migrated && has_remaining && !rollout.route.uses_migration_mode {
             rollout.console.print(ADMIN_CLIENTS);
             rollout.console.announce(MessageCode::AdminClientsMayFail.name());
@@ -176,7 +176,7 @@ impl MigrationStage for BrokersStage {
 fn is_broker_settled(broker: &RollBroker) -> bool {
     broker.messages != MessageState::Unmeasured
         && broker.permit_holder.is_none()
-        && broker.place != BrokerPlace::NotRegistered
+        && broker.place != RollPlace::NotRegistered
 }
 
 /// Who serves in which mode, as far as a survey shows it.

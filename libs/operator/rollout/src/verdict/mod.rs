@@ -17,7 +17,7 @@ mod wording;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use control_protocol::roll::{BrokerPlace, RollDirection, RollQuestion, RollReport};
+use control_protocol::roll::{RollDirection, RollPlace, RollQuestion, RollReport};
 use control_protocol::verdict::{ClientAnswer, RollCall};
 use diagnostics::{Failure, format_duration};
 use futures::future::join;
@@ -200,7 +200,7 @@ impl Rollout<'_> {
             }
         }
         self.warn_if_unsaved(self.save_controller_counts(&evidence.controllers));
-        let evidence = self.add_brokers(occasion, report.list(BrokerPlace::is_migrated).into_iter(), evidence).await;
+        let evidence = self.add_brokers(occasion, report.list(RollPlace::is_migrated).into_iter(), evidence).await;
         let roll_call = evidence.take_roll_call(occasion, self.accepted());
         self.verdicts.borrow_mut().latest = Some(roll_call.clone());
         roll_call
@@ -315,5 +315,5 @@ impl Rollout<'_> {
 }
 
 fn is_judged(report: &RollReport) -> bool {
-    report.direction == RollDirection::Forward && !report.list(BrokerPlace::is_migrated).is_empty()
+    report.direction == RollDirection::Forward && !report.list(RollPlace::is_migrated).is_empty()
 }

@@ -10,7 +10,7 @@ use super::{LostOffsets, PartitionSample};
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RollBroker {
     /// Where it is on its way into KRaft mode.
-    pub place: BrokerPlace,
+    pub place: RollPlace,
     /// The operator who was allowed to restart it, until it is back.
     pub permit_holder: Option<String>,
     /// Whether it is in sync.
@@ -28,7 +28,7 @@ pub struct RollBroker {
 
 impl RollBroker {
     /// A broker with nothing wrong but, perhaps, its place.
-    pub fn at(place: BrokerPlace) -> Self {
+    pub fn at(place: RollPlace) -> Self {
         Self { place, ..Self::default() }
     }
 
@@ -42,7 +42,7 @@ impl RollBroker {
 /// Where a broker is on its way into KRaft mode.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum BrokerPlace {
+pub enum RollPlace {
     /// Neither the log nor `/brokers/ids` has it, and it has no replicas. An operator may have a permit for it all the same.
     #[default]
     Unknown,
@@ -63,7 +63,7 @@ pub enum BrokerPlace {
     FencedInKraftMode,
 }
 
-impl BrokerPlace {
+impl RollPlace {
     /// Whether the cluster has such a broker.
     pub fn is_known(self) -> bool {
         self != Self::Unknown

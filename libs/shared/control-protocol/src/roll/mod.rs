@@ -12,7 +12,7 @@ mod wording;
 
 pub use self::baseline::RestartBaseline;
 pub use self::broker::{
-    BrokerPlace, ListenerChange, ListenerOutcome, MessageState, ReplicaSync, RollBroker, TopicIdState,
+    ListenerChange, ListenerOutcome, MessageState, ReplicaSync, RollBroker, RollPlace, TopicIdState,
 };
 pub use self::direction::{PERMIT_VALIDITY, RollDirection, refuse_concurrent_restart, refuse_way_back};
 pub use self::obstacle::{FindingSummary, LostOffsets, PartitionSample, RollObstacle};

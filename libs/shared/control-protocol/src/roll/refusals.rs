@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use diagnostics::{Acceptance, Code, Failure, OperatorAction};
 use metadata_core::id::NodeId;
 
-use super::{BrokerPlace, MessageState, RollObstacle, RollReport};
+use super::{MessageState, RollObstacle, RollPlace, RollReport};
 
 /// The refusal while a comparison of end offsets is missing.
 const RETENTION_UNKNOWN: &str = "it is not known whether a restarted broker still has its messages";
@@ -95,9 +95,9 @@ impl RollReport {
     pub fn check_none_vanished(&self, restarted: &BTreeSet<NodeId>, at_once: usize) -> Result<(), Failure> {
         let is_explained =
             |id: NodeId| self.permit_holder(id).is_some() || restarted.contains(&id) || self.is_uncompared(id);
-        let mut vanished = self.list(BrokerPlace::is_away);
+        let mut vanished = self.list(RollPlace::is_away);
         vanished.retain(|id| !is_explained(*id));
-        let are_down = vanished.iter().all(|id| self.place_of(*id) == BrokerPlace::Down);
+        let are_down = vanished.iter().all(|id| self.place_of(*id) == RollPlace::Down);
         if vanished.len() < 2 || vanished.len() <= at_once && are_down {
             return Ok(());
         }

@@ -7,7 +7,7 @@ use metadata_core::id::NodeId;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    BrokerPlace, ListenerOutcome, MessageState, ReplicaSync, RollBroker, RollDirection, RollObstacle, TopicIdState,
+    ListenerOutcome, MessageState, ReplicaSync, RollBroker, RollDirection, RollObstacle, RollPlace, TopicIdState,
 };
 use crate::verdict::ClientVerdict;
 
@@ -72,14 +72,14 @@ pub enum DualWriteState {
 }
 
 impl RollReport {
-    /// The state of a broker, to add to it. One that the report lacks is added as [`BrokerPlace::Unknown`].
+    /// The state of a broker, to add to it. One that the report lacks is added as [`RollPlace::Unknown`].
     pub fn broker_mut(&mut self, id: NodeId) -> &mut RollBroker {
         self.brokers.entry(id).or_default()
     }
 
     /// Where a broker is.
-    pub fn place_of(&self, id: NodeId) -> BrokerPlace {
-        self.brokers.get(&id).map_or(BrokerPlace::Unknown, |it| it.place)
+    pub fn place_of(&self, id: NodeId) -> RollPlace {
+        self.brokers.get(&id).map_or(RollPlace::Unknown, |it| it.place)
     }
 
     /// The operator who has a permit for a broker.
@@ -97,8 +97,8 @@ impl RollReport {
         self.brokers.iter().filter(|(_, broker)| is_meant(broker)).map(|(id, _)| *id).collect()
     }
 
-    /// The brokers in such a place, for example [`BrokerPlace::is_remaining`].
-    pub fn list(&self, is_meant: impl Fn(BrokerPlace) -> bool) -> BTreeSet<NodeId> {
+    /// The brokers in such a place, for example [`RollPlace::is_remaining`].
+    pub fn list(&self, is_meant: impl Fn(RollPlace) -> bool) -> BTreeSet<NodeId> {
         self.select(|broker| is_meant(broker.place))
     }
 

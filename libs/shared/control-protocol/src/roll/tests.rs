@@ -102,14 +102,14 @@ fn build_troubled_report() -> RollReport {
     let restarted = RollBroker {
         listeners: Some(listeners),
         messages: MessageState::Lost { offsets: lost_offsets(), unconfirmed: Some(partitions(1)) },
-        ..RollBroker::at(BrokerPlace::InKraftMode)
+        ..RollBroker::at(RollPlace::InKraftMode)
     };
     let left_out = RollBroker {
         permit_holder: Some("one@ops".to_owned()),
         sync: ReplicaSync::OutOfSync,
         topic_ids: TopicIdState::Uncompared,
         unavailable: Some(partitions(7)),
-        ..RollBroker::at(BrokerPlace::Down)
+        ..RollBroker::at(RollPlace::Down)
     };
     RollReport {
         direction: RollDirection::Back,
