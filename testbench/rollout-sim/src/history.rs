@@ -21,7 +21,7 @@ use crate::world::{SimWorld, TICK};
 /// The digits of such a seed are 9, the route, the number of the call in nine places, and the fault.
 const SWEEP: u64 = 900_000_000_000;
 const ROUTE_PLACE: u64 = 10_000_000_000;
-const ROUTES: u64 = 2;
+const ROUTES: u64 = 4;
 const TIME_MAX: Duration = Duration::from_secs(48 * 3600);
 
 /// What came of a seed.
@@ -69,7 +69,11 @@ pub fn list_sweep_seeds() -> io::Result<Vec<u64>> {
 }
 
 fn choose_route(number: u64) -> MigrationRoute {
-    MigrationRoute { uses_migration_mode: number == 1, ..MigrationRoute::default() }
+    MigrationRoute {
+        uses_migration_mode: number >= 2,
+        has_restarts_by_operator: number % 2 == 1,
+        ..MigrationRoute::default()
+    }
 }
 
 /// Runs the history of a seed.
@@ -77,7 +81,8 @@ fn choose_route(number: u64) -> MigrationRoute {
 /// # Errors
 /// No runtime can be made.
 pub fn run_history(seed: u64) -> io::Result<RolloutHistory> {
-    let route = choose_route(seed.checked_sub(SWEEP).map_or(u64::from(seed % 5 == 2), |rest| rest / ROUTE_PLACE));
+    let route =
+        choose_route(seed.checked_sub(SWEEP).map_or([0, 1, 2, 0, 0][(seed % 5) as usize], |rest| rest / ROUTE_PLACE));
     let (mut world, ended) = run_in_world(route, seed, async |world| {
         let story =
             async { if seed < SWEEP { play_at_random(world).await } else { play_one_fault(world, seed).await } };

@@ -25,3 +25,15 @@ fn a_seed_replays() {
         assert_eq!(run_history(seed).unwrap(), run_history(seed).unwrap());
     }
 }
+
+#[test]
+fn restarts_by_the_operator_lead_half_way_back_and_to_the_end() {
+    // These seeds have no fault: one for the usual route, and one for migration mode.
+    for seed in [910_000_000_000, 930_000_000_000] {
+        let history = run_history(seed).unwrap();
+        assert_eq!(history.violation, None, "cargo xtask sim --rollout --seed {seed}");
+        assert!(history.events.iter().any(|event| event.contains("take the steps")), "{seed}");
+        let timeouts = history.events.iter().filter(|event| event.contains("gave up waiting"));
+        assert_eq!(Vec::from_iter(timeouts), [""; 0], "{seed}");
+    }
+}

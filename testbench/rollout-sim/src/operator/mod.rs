@@ -5,7 +5,7 @@ mod advice;
 use std::cell::RefCell;
 use std::time::Duration;
 
-use diagnostics::{Acceptance, Code, Failure};
+use diagnostics::{Acceptance, Code, ExitStatus, Failure};
 use metadata_core::id::NodeId;
 use rollout::{Rollout, RolloutOptions, RolloutPorts, StageName};
 use tokio::time::{Instant, sleep, sleep_until};
@@ -17,6 +17,8 @@ use crate::world::SimWorld;
 
 /// Advice that has not led to an end after this many commands is a circle.
 const COMMANDS_MAX: usize = 25;
+/// How often a command is repeated after its steps for the operator.
+const ROUNDS_MAX: usize = 30;
 const WITHIN: Duration = Duration::from_secs(150);
 const SILENCE_MAX: Duration = Duration::from_secs(150);
 /// A survey takes this long if one of its calls hangs, so what it reports may be this old.
@@ -92,6 +94,18 @@ impl SimOperator<'_> {
     /// Returns whether the command has done all that it was typed for. It has not if it was killed, or has stopped
     /// after the first broker.
     pub(crate) async fn type_command(&self, command: TypedCommand) -> Result<bool, Failure> {
+        for _ in 0..ROUNDS_MAX {
+            match self.type_once(command).await {
+                Err(failure) if failure.exit() == ExitStatus::AwaitsOperator => {}
+                result => return result,
+            }
+        }
+        // The playbook gives up too. The next attempt may follow other advice.
+        Ok(false)
+    }
+
+    /// Takes the steps that the command leaves to the operator, too.
+    async fn type_once(&self, command: TypedCommand) -> Result<bool, Failure> {
         let name = format!("{} {}", self.name, self.world.borrow().calls);
         let ports = SimPorts::new(self.world, name.clone(), self.hesitation.unwrap_or_default());
         let note = |what: String| {
@@ -115,6 +129,9 @@ impl SimOperator<'_> {
             result = Box::pin(self.run(command, &ports)) => result,
         };
         note(result.as_ref().map_or_else(|failure| format!("fails: {failure:#}"), |_| "ends".to_owned()));
+        if result.as_ref().is_err_and(|failure| failure.exit() == ExitStatus::AwaitsOperator) {
+            ports.take_operator_steps().await;
+        }
         result
     }
 

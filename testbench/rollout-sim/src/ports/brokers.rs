@@ -11,8 +11,9 @@ use rollout::port::{
 };
 use tokio::time::{Instant, sleep};
 
+use super::operator_steps::OperatorStep;
 use super::{CallFault, SimPorts};
-use crate::world::{OutcomeSlot, SwitchDelivery, TICK};
+use crate::world::{OutcomeSlot, SimWorld, SwitchDelivery, TICK};
 
 struct SimSwitch<'a> {
     ports: &'a SimPorts<'a>,
@@ -26,6 +27,12 @@ impl PreparedSwitch for SimSwitch<'_> {
         let (outcome, fault) = (OutcomeSlot::default(), self.ports.draw_fault("switch"));
         let delivery =
             SwitchDelivery { broker: self.broker, order: self.order.clone(), stop_by, outcome: outcome.clone() };
+        if self.ports.is_left_to_operator() {
+            self.ports.call_with(fault, |world| world.reach_broker(self.broker).map(drop)).await?;
+            let deliver = OperatorStep::Change(Box::new(|world| world.deliver(delivery)));
+            self.ports.operator_steps.borrow_mut().extend([deliver, OperatorStep::AwaitSwitch(outcome)]);
+            return Ok(SwitchOutcome::LeftToOperator);
+        }
         if fault == Some(CallFault::Delay) {
             self.ports.world.borrow_mut().late_switches.push((Instant::now() + CallFault::DELAY, delivery));
             return self.ports.die().await;
@@ -89,15 +96,19 @@ impl BrokerServers for SimPorts<'_> {
     }
 
     async fn tidy_up_after_rollback(&self, id: NodeId) -> Result<(), Failure> {
-        self.call("tidy_up_after_rollback", |world| world.reach_broker(id.0)?.tidy_up(true)).await
+        let is_due = |world: &mut SimWorld| Ok(world.reach_broker(id.0)?.state.has_traces());
+        self.change("tidy_up_after_rollback", is_due, move |world| world.reach_broker(id.0)?.tidy_up(true)).await
     }
 
     async fn lock_out_zookeeper_mode(&self, id: NodeId) -> Result<(), Failure> {
-        self.call("lock_out_zookeeper_mode", |world| world.reach_broker(id.0)?.lock_out_zookeeper_mode()).await
+        let is_due = |world: &mut SimWorld| Ok(!world.reach_broker(id.0)?.is_locked_out);
+        self.change("lock_out_zookeeper_mode", is_due, move |world| world.reach_broker(id.0)?.lock_out_zookeeper_mode())
+            .await
     }
 
     async fn tidy_up_after_migration(&self, id: NodeId) -> Result<Vec<String>, Failure> {
-        self.call("tidy_up_after_migration", |world| world.reach_broker(id.0)?.tidy_up(false).map(|()| Vec::new()))
-            .await
+        let is_due = |world: &mut SimWorld| Ok(world.reach_broker(id.0)?.state.zookeeper_file.is_some());
+        self.change("tidy_up_after_migration", is_due, move |world| world.reach_broker(id.0)?.tidy_up(false)).await?;
+        Ok(Vec::new())
     }
 }

@@ -26,6 +26,11 @@ fn reach_kafka(world: &mut SimWorld, id: NodeId) -> Result<&mut SimController, F
     world.reach_controller(id.0)
 }
 
+/// Asks a question about a controller's machine.
+fn inspect(id: NodeId, question: fn(&SimController) -> bool) -> impl FnOnce(&mut SimWorld) -> Result<bool, Failure> {
+    move |world| Ok(question(world.reach_controller(id.0)?))
+}
+
 #[async_trait(?Send)]
 impl ControllerServers for SimPorts<'_> {
     fn list_controllers(&self) -> Vec<(NodeId, String)> {
@@ -57,7 +62,10 @@ impl ControllerServers for SimPorts<'_> {
     }
 
     async fn install(&self, id: NodeId, _: &OutdatedFiles) -> Result<(), Failure> {
-        self.call("install", |world| world.reach_controller(id.0).map(|it| it.has_program = true)).await
+        self.change("install", inspect(id, |it| !it.has_program), move |world| {
+            world.reach_controller(id.0).map(|it| it.has_program = true)
+        })
+        .await
     }
 
     async fn save_setup(&self, id: NodeId) -> Result<(), Failure> {
@@ -65,7 +73,7 @@ impl ControllerServers for SimPorts<'_> {
     }
 
     async fn start(&self, id: NodeId) -> Result<(), Failure> {
-        self.call("start", |world| {
+        self.change("start", inspect(id, |it| !it.is_started), move |world| {
             let (begins_anew, machine) = (!world.route.uses_migration_mode, world.reach_controller(id.0)?);
             require(machine.has_program, "there is no such service")?;
             if machine.data_dir == Absent || machine.data_dir == RolledBack && begins_anew {
@@ -78,7 +86,10 @@ impl ControllerServers for SimPorts<'_> {
     }
 
     async fn stop(&self, id: NodeId) -> Result<(), Failure> {
-        self.call("stop", |world| world.reach_controller(id.0).map(|it| it.is_started = false)).await
+        self.change("stop", inspect(id, |it| it.is_started), move |world| {
+            world.reach_controller(id.0).map(|it| it.is_started = false)
+        })
+        .await
     }
 
     async fn read_journal(&self, id: NodeId) -> Result<String, Failure> {
@@ -98,7 +109,10 @@ impl ControllerServers for SimPorts<'_> {
     }
 
     async fn prepare_kafka(&self, id: NodeId, _: u64) -> Result<(), Failure> {
-        self.call("prepare_kafka", |world| world.reach_controller(id.0).map(|it| it.is_armed = true)).await
+        self.change("prepare_kafka", inspect(id, |it| !it.is_armed), move |world| {
+            world.reach_controller(id.0).map(|it| it.is_armed = true)
+        })
+        .await
     }
 
     async fn start_kafka(&self, id: NodeId, within: Duration) -> Result<bool, Failure> {
@@ -119,7 +133,7 @@ impl ControllerServers for SimPorts<'_> {
     }
 
     async fn start_kafka_without_log(&self, id: NodeId) -> Result<(), Failure> {
-        self.call("start_kafka_without_log", |world| {
+        self.change("start_kafka_without_log", inspect(id, |it| it.data_dir == Absent), move |world| {
             let machine = world.reach_controller(id.0)?;
             require(machine.data_dir == Absent, "the directory is not empty").map(|()| machine.data_dir = KafkaStarted)
         })
@@ -172,7 +186,7 @@ impl ControllerServers for SimPorts<'_> {
     }
 
     async fn remove_beside_kafka(&self, id: NodeId) -> Result<(), Failure> {
-        self.call("remove_beside_kafka", |world| {
+        self.change("remove_beside_kafka", inspect(id, |it| it.has_program || it.has_files_set_aside), move |world| {
             let machine = world.reach_controller(id.0)?;
             require(matches!(machine.data_dir, KafkaStarted | KafkaInCharge), "the directory is not Kafka's")?;
             (machine.has_program, machine.has_files_set_aside) = (false, false);
@@ -182,7 +196,7 @@ impl ControllerServers for SimPorts<'_> {
     }
 
     async fn remove_everything(&self, id: NodeId) -> Result<(), Failure> {
-        self.call("remove_everything", |world| {
+        self.change("remove_everything", inspect(id, |it| it.has_program || it.data_dir != Absent), move |world| {
             let is_needed = world.quorum.phase != LogPhase::Waiting && world.quorum.has_log(id.0);
             let machine = world.reach_controller(id.0)?;
             require(!machine.runs() && !machine.data_dir.is_handed_over(), "the directory is in use")?;

@@ -4,6 +4,7 @@ mod brokers;
 mod cluster;
 mod controllers;
 mod leader;
+mod operator_steps;
 
 use std::cell::{Cell, RefCell};
 use std::future::pending;
@@ -51,6 +52,7 @@ pub(crate) struct SimPorts<'a> {
     pub(crate) screen: RefCell<Vec<String>>,
     /// Each run has a folder of its own.
     client_records: RefCell<std::collections::BTreeMap<String, Vec<u8>>>,
+    operator_steps: RefCell<Vec<operator_steps::OperatorStep>>,
     is_killed: watch::Sender<bool>,
     is_interrupted: watch::Sender<bool>,
 }
@@ -64,6 +66,7 @@ impl<'a> SimPorts<'a> {
             name,
             hesitation,
             last_line: Cell::new(Instant::now()),
+            operator_steps: RefCell::default(),
             is_killed: watch::Sender::default(),
             is_interrupted: watch::Sender::default(),
         }
@@ -130,7 +133,8 @@ impl OperatorConsole for SimPorts<'_> {
     }
 
     fn name_operator(&self) -> String {
-        self.name.clone()
+        // The name of a run is that of its operator, and a number.
+        self.name.split(' ').next().unwrap_or_default().to_owned()
     }
 
     fn read_clock(&self) -> metadata_core::id::TimestampMs {

@@ -1,0 +1,55 @@
+//! Changes of machines, which with restarts by the operator wait until the run has ended.
+
+use diagnostics::Failure;
+use tokio::time::sleep;
+
+use super::SimPorts;
+use crate::world::{OutcomeSlot, SimWorld, TICK};
+
+/// What a run has left to the operator.
+pub(super) enum OperatorStep {
+    Change(Box<dyn FnOnce(&mut SimWorld) -> Result<(), Failure>>),
+    /// The operator's tool waits until this switch has ended.
+    AwaitSwitch(OutcomeSlot),
+}
+
+impl SimPorts<'_> {
+    pub(super) fn is_left_to_operator(&self) -> bool {
+        self.world.borrow().route.has_restarts_by_operator
+    }
+
+    /// Makes a change, or leaves it to the operator if it `is_due`.
+    pub(super) async fn change(
+        &self,
+        name: &str,
+        is_due: impl FnOnce(&mut SimWorld) -> Result<bool, Failure>,
+        effect: impl FnOnce(&mut SimWorld) -> Result<(), Failure> + 'static,
+    ) -> Result<(), Failure> {
+        if !self.is_left_to_operator() {
+            return self.call(name, effect).await;
+        }
+        if !self.call(name, is_due).await? {
+            return Ok(());
+        }
+        self.operator_steps.borrow_mut().push(OperatorStep::Change(Box::new(effect)));
+        Err(Failure::awaiting_operator(name).next("take the steps, then run the same command again"))
+    }
+
+    /// Takes the steps of this run, until one fails.
+    pub(crate) async fn take_operator_steps(&self) {
+        for step in self.operator_steps.take() {
+            match step {
+                OperatorStep::Change(effect) => {
+                    if self.call_with(None, effect).await.is_err() {
+                        return;
+                    }
+                }
+                OperatorStep::AwaitSwitch(outcome) => {
+                    while outcome.borrow().is_none() {
+                        sleep(TICK).await;
+                    }
+                }
+            }
+        }
+    }
+}
