@@ -59,7 +59,7 @@ impl StoredOrder {
         let is_done =
             self.proved && self.order.without.is_empty() && self.uncompared.is_empty() && self.old_release.is_none();
         let order = if is_done { None } else { Some(self.to_standing_order().ok_or_else(too_long)?) };
-        Ok(log.set_standing_order(order).await.map_err(explain_store_error)?)
+        log.set_standing_order(order).await.map_err(explain_store_error)
     }
 
     /// The brokers that must not be made to prove anything: those that the order leaves out, until they are restarted.

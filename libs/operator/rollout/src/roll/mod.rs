@@ -43,24 +43,24 @@ const RETRY_TIMEOUT: Duration = Duration::from_secs(120);
 /// What the brokers run after a roll. [`crate::port::SwitchTarget`] describes each.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum RollGoal {
-    MigrationMode,
-    KraftMode,
-    ZooKeeperMode,
-    PlainMode,
+    Migration,
+    Kraft,
+    ZooKeeper,
+    Plain,
 }
 
 impl RollGoal {
     fn is_backwards(self) -> bool {
-        matches!(self, Self::ZooKeeperMode | Self::PlainMode)
+        matches!(self, Self::ZooKeeper | Self::Plain)
     }
 
     /// Completes "is being restarted".
     fn describe(self) -> &'static str {
         match self {
-            Self::MigrationMode => "with migration settings",
-            Self::KraftMode => "into KRaft mode",
-            Self::ZooKeeperMode => "in ZooKeeper mode",
-            Self::PlainMode => "without migration settings",
+            Self::Migration => "with migration settings",
+            Self::Kraft => "into KRaft mode",
+            Self::ZooKeeper => "in ZooKeeper mode",
+            Self::Plain => "without migration settings",
         }
     }
 }

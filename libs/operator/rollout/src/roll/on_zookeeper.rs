@@ -132,13 +132,13 @@ pub(crate) enum BrokerNeed {
 impl BrokerNeed {
     pub(crate) fn of(goal: RollGoal, id: NodeId, state: &BrokerState, members: &ClusterMembers) -> Self {
         let (is_due, is_begun) = match goal {
-            RollGoal::MigrationMode => (!state.file.has_migration_settings(), state.file.has_migration_block()),
-            RollGoal::PlainMode => (state.file.has_migration_block(), state.has_original_file),
-            RollGoal::ZooKeeperMode => (
+            RollGoal::Migration => (!state.file.has_migration_settings(), state.file.has_migration_block()),
+            RollGoal::Plain => (state.file.has_migration_block(), state.has_original_file),
+            RollGoal::ZooKeeper => (
                 state.is_switched() || members.mode_of(id) == MemberMode::InKraftMode,
                 state.zookeeper_file.is_some() || members.mode_of(id) == MemberMode::FencedInKraftMode,
             ),
-            RollGoal::KraftMode => (false, false),
+            RollGoal::Kraft => (false, false),
         };
         match (is_due, members.is_serving(id), state.is_running) {
             (false, ..) if !is_begun => Self::Nothing,
@@ -158,7 +158,7 @@ impl BrokerNeed {
 
 /// Whether a broker is out of the cluster although it has its old file again, or has no such file.
 fn is_beyond_help(goal: RollGoal, id: NodeId, state: &BrokerState, members: &ClusterMembers) -> bool {
-    let can_be_switched = if goal == RollGoal::PlainMode {
+    let can_be_switched = if goal == RollGoal::Plain {
         state.file.has_migration_block()
     } else {
         state.is_switched() && derive_returned_file(state).is_ok()
@@ -183,7 +183,7 @@ pub(crate) fn list_needs(
             Ok(state) if may_be_left(*id) && goal.is_backwards() && is_beyond_help(goal, *id, state, members) => {}
             Ok(state) => needs.push((*id, BrokerNeed::of(goal, *id, state, members))),
             Err(_)
-                if goal == RollGoal::ZooKeeperMode && members.mode_of(*id) == MemberMode::OnZooKeeper
+                if goal == RollGoal::ZooKeeper && members.mode_of(*id) == MemberMode::OnZooKeeper
                     || goal.is_backwards() && may_be_left(*id) => {}
             Err(failure) => {
                 let failure = failure
@@ -274,7 +274,7 @@ mod tests {
             };
             let brokers = [(ONE, ClusterMember::new(mode, ReplicaSync::InSync))].into();
             let members = ClusterMembers { brokers, ..ClusterMembers::default() };
-            assert_eq!(BrokerNeed::of(RollGoal::ZooKeeperMode, ONE, &state, &members), expected, "{state:?}, {serves}");
+            assert_eq!(BrokerNeed::of(RollGoal::ZooKeeper, ONE, &state, &members), expected, "{state:?}, {serves}");
         }
     }
 
@@ -317,7 +317,7 @@ mod tests {
             (RollReport { cluster_obstacles: vec![blocker], ..lagging }, "", 0),
         ] {
             assert_eq!(
-                list_reasons(RollGoal::ZooKeeperMode, &ClusterMembers::of_report(&report, &accepted.parse().unwrap()))
+                list_reasons(RollGoal::ZooKeeper, &ClusterMembers::of_report(&report, &accepted.parse().unwrap()))
                     .len(),
                 count,
                 "{report:?}"
@@ -338,7 +338,7 @@ mod tests {
             (ZooKeeperHealth { obstacles: vec![unreadable.clone()], ..back }, Some(WaitReason::Health(unreadable))),
         ] {
             let members = ClusterMembers::of_health(&health, &Default::default());
-            assert_eq!(list_reasons(RollGoal::MigrationMode, &members), Vec::from_iter(expected));
+            assert_eq!(list_reasons(RollGoal::Migration, &members), Vec::from_iter(expected));
         }
     }
 }

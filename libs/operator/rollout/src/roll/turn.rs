@@ -147,10 +147,8 @@ impl<'a> BrokerRoll<'a> {
     async fn derive_order(&self, id: NodeId, state: &BrokerState, view: &ClusterView) -> Result<SwitchOrder, Failure> {
         let file = &state.file;
         let (target, new_file) = match (self.goal, view) {
-            (RollGoal::MigrationMode, _) if file.has_migration_settings() => {
-                (SwitchTarget::MigrationMode, file.clone())
-            }
-            (RollGoal::MigrationMode, _) => {
+            (RollGoal::Migration, _) if file.has_migration_settings() => (SwitchTarget::MigrationMode, file.clone()),
+            (RollGoal::Migration, _) => {
                 let settings = self
                     .rollout
                     .brokers
@@ -161,10 +159,10 @@ impl<'a> BrokerRoll<'a> {
                     file.without_migration_block(&state.location)?.with_migration_block(&settings),
                 )
             }
-            (RollGoal::KraftMode, ClusterView::ZooKeeper) => {
+            (RollGoal::Kraft, ClusterView::ZooKeeper) => {
                 return Err(Failure::failed("no broker is restarted into KRaft mode before the takeover"));
             }
-            (RollGoal::KraftMode, ClusterView::Report(report)) => {
+            (RollGoal::Kraft, ClusterView::Report(report)) => {
                 let (config, target) = self.derive_kraft_config(id, report).await?;
                 (
                     target,
@@ -175,16 +173,16 @@ impl<'a> BrokerRoll<'a> {
                     },
                 )
             }
-            (RollGoal::ZooKeeperMode, ClusterView::Report(_)) => {
+            (RollGoal::ZooKeeper, ClusterView::Report(_)) => {
                 self.record_baseline(id).await?;
                 (SwitchTarget::ZooKeeperMode, derive_returned_file(state)?.file)
             }
             // It was left behind, and with migration settings it would wait for controllers that are gone.
-            (RollGoal::ZooKeeperMode, ClusterView::ZooKeeper) => (
+            (RollGoal::ZooKeeper, ClusterView::ZooKeeper) => (
                 SwitchTarget::ZooKeeperMode,
                 derive_returned_file(state)?.file.without_migration_block(&state.location)?,
             ),
-            (RollGoal::PlainMode, _) => (SwitchTarget::PlainMode, file.without_migration_block(&state.location)?),
+            (RollGoal::Plain, _) => (SwitchTarget::PlainMode, file.without_migration_block(&state.location)?),
         };
         Ok(SwitchOrder::new(target, state, new_file))
     }

@@ -198,10 +198,10 @@ impl<'a> RollWatch<'a> {
     fn needs_machine(&self, id: NodeId) -> bool {
         let BrokerRoll { rollout, goal, .. } = self.roll;
         let mode = self.members.mode_of(id);
-        if *goal == RollGoal::KraftMode {
+        if *goal == RollGoal::Kraft {
             return false;
         }
-        let has_arrived = *goal == RollGoal::ZooKeeperMode && mode == MemberMode::OnZooKeeper;
+        let has_arrived = *goal == RollGoal::ZooKeeper && mode == MemberMode::OnZooKeeper;
         let can_be_left_behind = rollout.may_leave_behind(id) && mode != MemberMode::InKraftMode;
         !has_arrived && !can_be_left_behind
     }
@@ -247,7 +247,7 @@ impl<'a> RollWatch<'a> {
                 RollStep::Wait(self.busy.values().cloned().collect())
             });
         }
-        if let (RollGoal::KraftMode, ClusterView::Report(report)) = (goal, view) {
+        if let (RollGoal::Kraft, ClusterView::Report(report)) = (goal, view) {
             self.refuse_zookeeper_mode(report)?;
             let mut meant = question.clone();
             meant.among.extend(self.awaited.union(&self.returned).filter(|_| self.roll.stops_after_first_broker));
@@ -343,7 +343,7 @@ impl<'a> RollWatch<'a> {
 
     fn are_back(&self, view: &ClusterView) -> Result<bool, Failure> {
         Ok(match (self.roll.goal, view) {
-            (RollGoal::KraftMode, ClusterView::Report(report)) => {
+            (RollGoal::Kraft, ClusterView::Report(report)) => {
                 let unmet: Result<Vec<_>, _> =
                     self.awaited.iter().map(|id| list_unmet_conditions(report, *id)).collect();
                 unmet?.iter().all(Vec::is_empty)
@@ -356,7 +356,7 @@ impl<'a> RollWatch<'a> {
         let (BrokerRoll { rollout, goal, .. }, ids) = (self.roll, std::mem::take(&mut self.awaited));
         self.pace.add(ids.len(), self.last_return.replace(Instant::now()).unwrap_or(self.stopped).elapsed());
         let (left, is_compared) = match (goal, view) {
-            (RollGoal::KraftMode, ClusterView::Report(report)) => {
+            (RollGoal::Kraft, ClusterView::Report(report)) => {
                 let as_before = report.select(|it| it.listeners.is_some() && !it.has_worse_listener());
                 (report.list(RollPlace::is_remaining).len(), ids.is_subset(&as_before))
             }
@@ -452,7 +452,7 @@ impl<'a> RollWatch<'a> {
     /// The reasons of a wait, with the ways on if it does not end.
     pub(super) fn explain_wait(&self, reasons: &[WaitReason]) -> Failure {
         let mut sentences: Vec<_> = reasons.iter().map(ToString::to_string).collect();
-        if self.roll.goal == RollGoal::KraftMode {
+        if self.roll.goal == RollGoal::Kraft {
             // This puts the sentences about one broker side by side.
             sentences.sort();
         }

@@ -59,13 +59,13 @@ impl MigrationStage for BrokersStage {
             Failure::blocked("a broker in KRaft mode needs your attention"),
             &Vec::from_iter(migrated.filter_map(|(id, it)| find_objection(id, it))),
         )?;
-        BrokerRoll::new(rollout, RollGoal::KraftMode, RollAuthority::OurControllers).check_kraft_mode().await
+        BrokerRoll::new(rollout, RollGoal::Kraft, RollAuthority::OurControllers).check_kraft_mode().await
     }
 
     /// Unless the operator has named brokers, or said yes to everything, the first one is a canary: this run ends after
     /// it, and the next one asks before it goes on.
     async fn run(&self, rollout: &Rollout<'_>, survey: &ClusterSurvey) -> StageResult {
-        let mut roll = BrokerRoll::new(rollout, RollGoal::KraftMode, RollAuthority::OurControllers);
+        let mut roll = BrokerRoll::new(rollout, RollGoal::Kraft, RollAuthority::OurControllers);
         let is_limited = !rollout.options.restarts.among.is_empty();
         let modes = survey.modes.clone().transpose()?.unwrap_or_default();
         let preparing = async {
@@ -110,8 +110,7 @@ impl MigrationStage for BrokersStage {
             return Ok(Vec::new());
         }
         let members = list_members(survey);
-        let mut due =
-            list_needs(RollGoal::ZooKeeperMode, &survey.brokers, &members, |id| rollout.may_leave_behind(id))?;
+        let mut due = list_needs(RollGoal::ZooKeeper, &survey.brokers, &members, |id| rollout.may_leave_behind(id))?;
         due.retain(|(_, need)| need.takes_a_switch());
         let replaced = Vec::from_iter(due.iter().filter(|(_, it)| *it == BrokerNeed::Replacement).map(|(id, _)| *id));
         if !replaced.iter().all(|id| rollout.may_leave_behind(*id))
@@ -168,7 +167,7 @@ impl MigrationStage for BrokersStage {
                 .assess_roll(&RollQuestion { direction: RollDirection::Back, ..rollout.options.restarts.clone() })
                 .await?;
         }
-        BrokerRoll::new(rollout, RollGoal::ZooKeeperMode, authority).run().await
+        BrokerRoll::new(rollout, RollGoal::ZooKeeper, authority).run().await
     }
 }
 

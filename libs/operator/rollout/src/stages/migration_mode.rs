@@ -48,7 +48,7 @@ impl MigrationStage for MigrationModeStage {
             if is_begun { Ok(()) } else { rollout.save_backup().await }
         };
         rollout.run_unless_interrupted(preparing).await?;
-        BrokerRoll::new(rollout, RollGoal::MigrationMode, RollAuthority::ZooKeeper).run().await?;
+        BrokerRoll::new(rollout, RollGoal::Migration, RollAuthority::ZooKeeper).run().await?;
         Ok(ControlFlow::Continue(()))
     }
 
@@ -79,7 +79,7 @@ impl MigrationStage for MigrationModeStage {
             )
             .next("run the same command again"));
         }
-        BrokerRoll::new(rollout, RollGoal::PlainMode, RollAuthority::ZooKeeper).run().await
+        BrokerRoll::new(rollout, RollGoal::Plain, RollAuthority::ZooKeeper).run().await
     }
 }
 
@@ -87,16 +87,15 @@ impl MigrationStage for MigrationModeStage {
 fn is_rolled(survey: &ClusterSurvey) -> bool {
     let Some(Ok(health)) = &survey.health else { return survey.controllers.has_taken_over() };
     let members = ClusterMembers::of_health(health, &Default::default());
-    list_needs(RollGoal::MigrationMode, &survey.brokers, &members, |_| false).is_ok_and(|needs| {
-        decide_next_step(RollGoal::MigrationMode, &needs, &members, &[].into(), false) == RollStep::Done
-    })
+    list_needs(RollGoal::Migration, &survey.brokers, &members, |_| false)
+        .is_ok_and(|needs| decide_next_step(RollGoal::Migration, &needs, &members, &[].into(), false) == RollStep::Done)
 }
 
 /// Checks the roll, and returns how many brokers it will restart.
 async fn check_roll(rollout: &Rollout<'_>, survey: &ClusterSurvey) -> Result<usize, Failure> {
     let health = survey.health.clone().transpose()?.unwrap_or_default();
     let members = ClusterMembers::of_health(&health, &Default::default());
-    let needs = list_needs(RollGoal::MigrationMode, &survey.brokers, &members, |_| false)?;
+    let needs = list_needs(RollGoal::Migration, &survey.brokers, &members, |_| false)?;
     // The rules would refuse a cluster whose last restart is not over, and only the roll can end that.
     let is_begun = survey.seen_brokers().any(|(_, it)| it.is_switching || it.has_original_file);
     if !is_begun
