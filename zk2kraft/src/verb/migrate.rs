@@ -15,7 +15,7 @@ use crate::ports::MachinePorts;
 #[derive(clap::Args)]
 pub struct MigrateArgs {
     /// Stop once this stage is done: controllers, takeover, brokers, finalize, hand-over or finish; on some clusters
-    /// also upgrade or migration-mode
+    /// also migration-mode
     #[arg(long, hide_possible_values = true, value_name = "STAGE", default_value = "finish", value_parser = parse_stage())]
     until: StageName,
     /// Only try the takeover: stay in charge for a minute, or this long, then give the brokers their own controller back
