@@ -159,7 +159,7 @@ impl ClusterSurvey {
         let absent: Vec<_> = self
             .brokers
             .iter()
-            .filter(|(id, state)| is_fenced(*id) || !state.as_ref().is_ok_and(|it| it.is_running))
+            .filter(|(id, state)| is_fenced(id) || !state.as_ref().is_ok_and(|it| it.is_running))
             .map(|(id, _)| *id)
             .collect();
         if let Some(first) = absent.first() {
