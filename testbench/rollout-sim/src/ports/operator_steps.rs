@@ -6,9 +6,11 @@ use tokio::time::sleep;
 use super::SimPorts;
 use crate::world::{OutcomeSlot, SimWorld, TICK};
 
+type WorldChange = Box<dyn FnOnce(&mut SimWorld) -> Result<(), Failure>>;
+
 /// What a run has left to the operator.
 pub(super) enum OperatorStep {
-    Change(Box<dyn FnOnce(&mut SimWorld) -> Result<(), Failure>>),
+    Change(WorldChange),
     /// The operator's tool waits until this switch has ended.
     AwaitSwitch(OutcomeSlot),
 }

@@ -79,7 +79,7 @@ impl SimWorld {
     pub(crate) fn assess_roll(&self, image: &MetadataImage, question: &RollQuestion) -> Result<RollReport, Failure> {
         let is_waiting = self.quorum.phase == LogPhase::Waiting;
         if is_waiting && question.direction == RollDirection::Forward {
-            return Err(fail_fixably(&RollObstacle::DualWriteStopped.to_string()));
+            return Err(fail_fixably(RollObstacle::DualWriteStopped.to_string()));
         }
         let mut report = report_roll(image, self.list_in_zookeeper().into_iter().map(NodeId), question);
         report.direction = self.quorum.ledger.direction();
