@@ -1,4 +1,4 @@
-//! Texts that the stages share with the single steps. Pure.
+//! Texts that several stages share. Pure.
 
 use std::fmt::Display;
 

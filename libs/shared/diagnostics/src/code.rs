@@ -126,7 +126,7 @@ codes! {
     BrokerLogin = "BROKER_LOGIN", Blocker,
         "a listener has Kerberos, and the controllers' file lacks a keytab or the same rules (docs/guides/kerberos.md) for \
          it. Or brokers authenticate to each other with a mechanism that is not \
-         Kafka's own: migration mode (docs/guides/migration-mode.md) works. Or the controllers' file lacks the brokers' \
+         Kafka's own. Or the controllers' file lacks the brokers' \
          `ssl.client.auth` or `principal.builder.class`";
     AuthorizerUnknown = "AUTHORIZER_UNKNOWN", Blocker,
         "a broker has an authorizer with rules of its own, for example Ranger's, and the controllers' file does not name \
@@ -296,7 +296,7 @@ codes! {
     ListenerUnreachable = "LISTENER_UNREACHABLE", Warning,
         "this machine can't connect to a broker's listener";
     OldRelease = "OLD_RELEASE", Note,
-        "a broker runs Kafka 2.8 to 3.4, so it takes a Java agent, or one more restart: see docs/guides/old-releases.md";
+        "a broker runs Kafka 2.8 to 3.4, so it takes a Java agent: see docs/guides/old-releases.md";
     ClientsCounted = "CLIENTS_COUNTED", Note,
         "for how long the brokers have counted requests, without any that Kafka 4 refuses";
     MonitoringChanges = "MONITORING_CHANGES", Note,

@@ -2,7 +2,7 @@
 //!
 //! Source: KIP-866, the driver's states. Checked here: ZooKeeper gets no metadata from us before the log's state is
 //! MIGRATION. The other half, that batches and syncs are only handed over in the right states, is checked at the port
-//! (`sim/store.rs`). The copy may raise the counter of producer ids, which only makes brokers skip some; MIG-14 judges
+//! (`store.rs`). The copy may raise the counter of producer ids, which only makes brokers skip some; MIG-14 judges
 //! that.
 
 use diagnostics::Failure;

@@ -214,11 +214,7 @@ fn sasl(keys: &SettingsReader<'_>) -> Result<Option<SaslSettings>, ConfigError> 
         }
         Some(OAUTHBEARER) => SaslSettings::OAuth(oauth::login(&module, keys.0)?),
         Some(other) => {
-            let unknown = |_| {
-                ConfigError::new(format!(
-                    "sasl.mechanism is {other:?}: use one of {known}, or see docs/guides/migration-mode.md"
-                ))
-            };
+            let unknown = |_| ConfigError::new(format!("sasl.mechanism is {other:?}: use one of {known}"));
             SaslSettings::Password(password(other.parse().map_err(unknown)?, &module)?)
         }
     }))
@@ -353,7 +349,7 @@ mod tests {
             (SCRAM, &["sasl.mechanism is missing", "SCRAM-SHA-256"][..]),
             ("sasl.mechanism=PLAIN", &["sasl.jaas.config is missing"]),
             (&format!("sasl.mechanism=GSSAPI\n{PLAIN}"), &["sasl.jaas.config", "Krb5LoginModule"]),
-            (&format!("sasl.mechanism=AWS_MSK_IAM\n{PLAIN}"), &["AWS_MSK_IAM", "GSSAPI", "migration-mode.md"]),
+            (&format!("sasl.mechanism=AWS_MSK_IAM\n{PLAIN}"), &["AWS_MSK_IAM", "GSSAPI"]),
             (KERBEROS, &["sasl.kerberos.service.name is missing"]),
             (&KERBEROS.replace("keyTab", "ticketCache"), &["keyTab is missing", "no ticket cache"]),
             (&format!("sasl.mechanism=PLAIN\n{SCRAM}"), &["sasl.jaas.config", "PlainLoginModule"]),

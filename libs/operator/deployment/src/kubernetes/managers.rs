@@ -37,7 +37,7 @@ pub(super) fn refuse_unfit(set: &Value) -> Result<(), Failure> {
     match set["spec"]["ordinals"]["start"].as_u64() {
         Some(start @ 1..) => Err(Failure::blocked(format!("the pods of {name} are numbered from {start}"))
             .why("only a StatefulSet whose pods are numbered from 0 can be migrated")
-            .next("use the single steps, as in docs/guides/ansible.md")),
+            .next("migrate this cluster with Kafka's own procedure")),
         _ => Ok(()),
     }
 }

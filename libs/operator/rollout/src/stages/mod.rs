@@ -1,5 +1,5 @@
-//! The one list of stages. `migrate` walks it forwards and `rollback` backwards; a dry run, a single step, the screen
-//! and the plan read it too.
+//! The one list of stages. `migrate` walks it forwards and `rollback` backwards; a dry run, the screen and the plan
+//! read it too.
 
 mod brokers;
 mod controllers;

@@ -49,8 +49,6 @@ use crate::{BrokerMode, ClusterFacts, ControllerFacts, Finding, MigrationProcedu
 /// Enough for three listeners with 1,000 connections each, which is the default, and for the controller itself.
 const RELAYED_CONNECTIONS_MAX: u32 = 4_000;
 
-const MIGRATION_MODE: &str = "remove the keys zk2kraft.relay.*, and restart each broker into migration mode first: see docs/guides/migration-mode.md";
-
 /// A cause, in words that fit one broker as well as many with the same settings, and its remedy.
 type SettingFault = (String, String);
 
@@ -242,7 +240,7 @@ fn mechanism_unknown(broker: &BrokerSettings) -> Option<SettingFault> {
     let other = broker.get(MECHANISM).filter(|name| !is_known(name))?;
     let cause =
         format!("brokers authenticate to each other with {other} ({MECHANISM}), which a controller can't follow");
-    Some((cause, MIGRATION_MODE.to_owned()))
+    Some((cause, "switch them to PLAIN, SCRAM, Kerberos, OAUTHBEARER or mTLS first".to_owned()))
 }
 
 /// A controller would take a client for the user with the name of its login, who may be another one, with other rights.
