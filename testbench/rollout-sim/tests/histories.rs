@@ -5,7 +5,8 @@
 use rollout_sim::{list_sweep_seeds, run_history};
 
 /// Seeds that have broken a rule before.
-const KEPT_SEEDS: [u64; 4] = [
+const KEPT_SEEDS: [u64; 5] = [
+    31,            // A broker dies for good during a restart by the operator.
     2_293_736_082, // The old file of a broker is edited after its death, and then the broker is retired.
     5_001_760,     // A rollback is called off while a controller has lost its log.
     5_002_407,     // A rollback removes the only controller of a new log.

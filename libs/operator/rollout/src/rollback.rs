@@ -1,7 +1,5 @@
 //! Walks the stages backwards.
 
-use std::collections::BTreeMap;
-
 use control_protocol::roll::{RollDirection, RollQuestion, refuse_concurrent_restart};
 use diagnostics::{Acceptance, Code, Failure};
 use metadata_core::id::NodeId;
@@ -145,26 +143,16 @@ impl Rollout<'_> {
             if permitted.is_empty() {
                 return Ok(());
             }
-            if self.route.has_restarts_by_operator {
-                self.return_used_permit(&permitted).await?;
+            // The steps of an earlier `migrate` no longer count. If they were taken, their broker may never register, which
+            // would end the permit, and that may be the very reason for going back.
+            let own = self.name_permit_holder(RollDirection::Forward);
+            if self.route.has_restarts_by_operator && permitted.values().any(|holder| *holder == own) {
+                self.leader.call("the return of the permit", LOOK, |it| it.return_permits(&own)).await?;
             }
             let reasons = permitted.iter().map(|(id, holder)| format!("{holder} restarts broker {id}"));
             self.keep_waiting(&mut waits, refuse_concurrent_restart(reasons.collect()), self.options.within)?;
             sleep(POLL_INTERVAL).await;
         }
-    }
-
-    /// A broker that the operator has switched may never register, which would end its permit. That may be the very
-    /// reason for going back.
-    async fn return_used_permit(&self, permitted: &BTreeMap<NodeId, &str>) -> Result<(), Failure> {
-        let own = self.name_permit_holder(RollDirection::Forward);
-        let ids = permitted.iter().filter(|(_, holder)| **holder == own).map(|(id, _)| *id);
-        let states = self.read_brokers(ids).await;
-        let is_used = states.values().all(|state| state.as_ref().is_ok_and(|state| state.is_switched()));
-        if is_used && !states.is_empty() {
-            self.leader.call("the return of the permit", LOOK, |it| it.return_permits(&own)).await?;
-        }
-        Ok(())
     }
 
     /// Our copies of a broker's file go last, once it is back. Returns whether there were any.

@@ -18,7 +18,7 @@ use crate::world::SimWorld;
 /// Advice that has not led to an end after this many commands is a circle.
 const COMMANDS_MAX: usize = 25;
 /// How often a command is repeated after its steps for the operator.
-const ROUNDS_MAX: usize = 30;
+const ROUNDS_MAX: usize = 60;
 const WITHIN: Duration = Duration::from_secs(150);
 const SILENCE_MAX: Duration = Duration::from_secs(150);
 /// A survey takes this long if one of its calls hangs, so what it reports may be this old.
@@ -96,7 +96,8 @@ impl SimOperator<'_> {
     pub(crate) async fn type_command(&self, command: TypedCommand) -> Result<bool, Failure> {
         for _ in 0..ROUNDS_MAX {
             match self.type_once(command).await {
-                Err(failure) if failure.exit() == ExitStatus::AwaitsOperator => {}
+                // A reason means that the steps alone may not help, so the advice is read too.
+                Err(failure) if failure.exit() == ExitStatus::AwaitsOperator && failure.reasons().is_empty() => {}
                 result => return result,
             }
         }
@@ -129,8 +130,10 @@ impl SimOperator<'_> {
             result = Box::pin(self.run(command, &ports)) => result,
         };
         note(result.as_ref().map_or_else(|failure| format!("fails: {failure:#}"), |_| "ends".to_owned()));
-        if result.as_ref().is_err_and(|failure| failure.exit() == ExitStatus::AwaitsOperator) {
-            ports.take_operator_steps().await;
+        let has_steps = result.as_ref().is_err_and(|failure| failure.exit() == ExitStatus::AwaitsOperator);
+        // Now and then the steps have waited for a review, and the command is run again first.
+        if has_steps && self.world.borrow_mut().random.u8(..4) > 0 {
+            ports.take_operator_steps().await.inspect_err(|failure| note(format!("a step fails: {failure:#}")))?;
         }
         result
     }

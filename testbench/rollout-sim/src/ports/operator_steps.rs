@@ -1,6 +1,7 @@
 //! Changes of machines, which with restarts by the operator wait until the run has ended.
 
 use diagnostics::Failure;
+use rollout::port::SwitchOutcome;
 use tokio::time::sleep;
 
 use super::SimPorts;
@@ -37,21 +38,21 @@ impl SimPorts<'_> {
         Err(Failure::awaiting_operator(name).next("take the steps, then run the same command again"))
     }
 
-    /// Takes the steps of this run, until one fails.
-    pub(crate) async fn take_operator_steps(&self) {
+    /// Takes the steps of this run, until one fails. The operator sees that failure, as their own tool would show it.
+    pub(crate) async fn take_operator_steps(&self) -> Result<(), Failure> {
         for step in self.operator_steps.take() {
             match step {
-                OperatorStep::Change(effect) => {
-                    if self.call_with(None, effect).await.is_err() {
-                        return;
-                    }
-                }
+                OperatorStep::Change(effect) => self.call_with(None, effect).await?,
                 OperatorStep::AwaitSwitch(outcome) => {
                     while outcome.borrow().is_none() {
                         sleep(TICK).await;
                     }
+                    if let Some(SwitchOutcome::Failed(failure)) = outcome.take() {
+                        return Err(failure);
+                    }
                 }
             }
         }
+        Ok(())
     }
 }

@@ -1,6 +1,7 @@
 //! What our controllers would report of the world. The image is made up; the rules that read it are the real ones.
 
 use control_protocol::roll::{DualWriteState, RollDirection, RollObstacle, RollPlace, RollQuestion, RollReport};
+use control_protocol::verdict::AwaitedEvidence;
 use control_protocol::{BrokerModes, MemberReport, QuorumReport, StatusReport};
 use diagnostics::Failure;
 use metadata_core::id::{BrokerEpoch, NodeId, PartitionId, Position, TimestampMs, TopicId};
@@ -94,6 +95,8 @@ impl SimWorld {
         }
         for (id, holder) in self.quorum.ledger.holders() {
             report.broker_mut(id).permit_holder = Some(holder);
+            report.clients.is_restarting = true;
+            report.clients.awaited = vec![AwaitedEvidence::RestartEnd];
         }
         Ok(report)
     }

@@ -18,7 +18,10 @@ use crate::broker_file::derive_returned_file;
 use crate::context::for_each_broker;
 use crate::port::timed::{LOOK, TimedPort, WORK};
 use crate::port::{BrokerState, KraftConfig, PreparedSwitch, SwitchOrder, SwitchOutcome, SwitchTarget};
-use crate::wording::{advise_on_absent_broker, name_brokers, name_brokers_with_verb, refuse_all, too_few_replicas};
+use crate::wording::{
+    advise_on_absent_broker, advise_on_leaving_behind, advise_on_retirement, name_brokers, name_brokers_with_verb,
+    refuse_all, too_few_replicas,
+};
 
 /// How long a permit outlives a process that was killed.
 const PERMIT_VALIDITY: Duration = Duration::from_secs(40);
@@ -37,9 +40,12 @@ pub(super) struct PermittedTurn<'a> {
 
 fn describe_operators_turn() -> Failure {
     let minutes = OPERATORS_PERMIT_VALIDITY.as_secs() / 60;
+    let in_case_of_delay = format!(
+        "if you can't begin within {minutes} minutes, run the same command again first, because the cluster may have changed"
+    );
     Failure::awaiting_operator("take the steps above, in their order")
-.next(format!("if you can't begin within {minutes} minutes, run the same command again first, because the cluster may have changed"))
-.next("afterwards run the same command again: it waits for the broker, and checks the result")
+        .next(in_case_of_delay)
+        .next("afterwards run the same command again: it waits for the broker, and checks the result")
 }
 
 impl<'a> BrokerRoll<'a> {
@@ -305,10 +311,32 @@ impl<'a> BrokerRoll<'a> {
         }
         refuse_all(Failure::failed(format!("the restart of {} has not succeeded", name_brokers(&ids))), &failures)?;
         if is_left_to_operator {
-            return Err(describe_operators_turn());
+            return Err(self.add_stopped_brokers(describe_operators_turn(), &ids, watch));
         }
         watch.note_launch();
         Ok(())
+    }
+
+    /// No run watches the operator's start of a broker. So the run that gives the steps again must say why it is down.
+    fn add_stopped_brokers(&self, mut failure: Failure, ids: &BTreeSet<NodeId>, watch: &RollWatch<'_>) -> Failure {
+        for id in ids {
+            let Some(Ok(state)) = watch.machines.get(id) else { continue };
+            if state.is_running && !state.has_failed {
+                continue;
+            }
+            let journal = state.journal.as_deref().unwrap_or("its own log has the reason");
+            let location = &state.location;
+            failure = failure
+                .why(format!("broker {id} does not run: {journal}"))
+                .next(format!(
+                    "if broker {id} has failed to start, fix that first, in {location} if it is about a setting"
+                ))
+                .next(advise_on_retirement(*id));
+            if self.goal.is_backwards() {
+                failure = failure.next(advise_on_leaving_behind([id]));
+            }
+        }
+        failure
     }
 
     /// The roll goes on if a renewal fails, because a restart that has begun shows on its machine and in the ISRs.

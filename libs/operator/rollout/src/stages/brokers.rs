@@ -14,6 +14,7 @@ use metadata_core::message_code::MessageCode;
 use super::{MigrationStage, StageName, StageResult};
 use crate::broker_file::{ReturnedFile, derive_returned_file};
 use crate::port::BrokerState;
+use crate::port::timed::LOOK;
 use crate::roll::on_zookeeper::{BrokerNeed, ClusterMembers, MemberMode, list_needs};
 use crate::roll::{BrokerRoll, RollAuthority, RollGoal};
 use crate::wording::{ADMIN_CLIENTS, find_objection, format_accept_flag, refuse_all};
@@ -65,6 +66,7 @@ impl MigrationStage for BrokersStage {
     /// Unless the operator has named brokers, or said yes to everything, the first one is a canary: this run ends after
     /// it, and the next one asks before it goes on.
     async fn run(&self, rollout: &Rollout<'_>, survey: &ClusterSurvey) -> StageResult {
+        return_unused_permit(rollout, survey).await?;
         let mut roll = BrokerRoll::new(rollout, RollGoal::Kraft, RollAuthority::OurControllers);
         let is_limited = !rollout.options.restarts.among.is_empty();
         let modes = survey.modes.clone().transpose()?.unwrap_or_default();
@@ -169,6 +171,22 @@ impl MigrationStage for BrokersStage {
         }
         BrokerRoll::new(rollout, RollGoal::ZooKeeper, authority).run().await
     }
+}
+
+/// Ends the permit of an earlier run, if the operator has not taken its steps. The controllers don't judge the clients while it is
+/// open, so this run could not check the cluster again.
+async fn return_unused_permit(rollout: &Rollout<'_>, survey: &ClusterSurvey) -> Result<(), Failure> {
+    let Some(report) = survey.roll() else { return Ok(()) };
+    let own = rollout.name_permit_holder(RollDirection::Forward);
+    let permitted = report.select(|broker| broker.permit_holder.as_ref() == Some(&own));
+    let is_untouched = |id: &NodeId| {
+        let runs_as_before = matches!(survey.brokers.get(id), Some(Ok(it)) if it.is_running && !it.is_switched());
+        runs_as_before && report.place_of(*id) == RollPlace::OnZooKeeper
+    };
+    if !permitted.iter().any(is_untouched) {
+        return Ok(());
+    }
+    rollout.leader.call("the return of the permit", LOOK, |it| it.return_permits(&own)).await
 }
 
 /// Whether the stage has nothing to wait for at this broker, beyond the obstacles of the roll.

@@ -59,6 +59,9 @@ pub(super) async fn go_back_and_on(site: &RolloutSite<'_>) -> Result<(), Failure
     run_playbook(site, r#"{"flags": "--brokers 1,2"}"#).await?;
     site.check_releases(&[1, 2]).await?;
 
+    // The rollback must not wait for the permit of these steps, which are never taken.
+    site.attempt("migrate --yes --brokers 3").await?;
+
     check_nothing_is_changed(site, "rollback --yes").await?;
     run_playbook(site, "goal=rollback").await?;
     site.check_is_on_zookeeper().await?;
