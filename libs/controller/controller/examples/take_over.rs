@@ -7,7 +7,14 @@ use controller::{Controller, ControllerConfig, GoOrder, RollbackOrder};
 use tokio::signal::unix::{SignalKind, signal};
 
 #[tokio::main]
-async fn main() -> Result<(), Box<dyn Error>> {
+async fn main() {
+    if let Err(error) = govern().await {
+        eprintln!("{error:#}");
+        std::process::exit(1);
+    }
+}
+
+async fn govern() -> Result<(), Box<dyn Error>> {
     let file = std::env::args().nth(1).ok_or("usage: take_over FILE")?;
     let controller = Controller::run(ControllerConfig::read(file.as_ref())?).await?;
 

@@ -26,7 +26,8 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
         .replace("localhost:2181", &cluster.zookeeper.connect_string())
         .replace(":9093", &format!(":{}", reserve_port()?))
         .replace(":9192", &format!(":{}", reserve_port()?));
-    write(&run.folder.join("controller.properties"), &settings)?;
+    // Our brokers have changed this setting, so the guide has the reader add it.
+    write(&run.folder.join("controller.properties"), &format!("{settings}log.index.size.max.bytes=65536\n"))?;
     let output = run.folder.join("my-controller.log");
     let process = File::create(&output).and_then(|stdout| {
         let stderr = stdout.try_clone()?;
