@@ -41,14 +41,16 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let page = page.map_err(|error| Failure::failed("the tutorial can't be read").because(&error))?;
     // The reader has a terminal, and types yes.
     let program = shell_command!(
-        "#!/bin/bash\nyes yes | script --quiet --return --command \"$(printf '%q ' {} \"$@\")\" /dev/null | sed '/^yes.$/d'\nexit ${{PIPESTATUS[1]}}\n",
+        "#!/bin/bash\nprintf 'yes\\nyes\\nyes\\n' | script --quiet --return --command \"$(printf '%q ' {} \"$@\")\" /dev/null\n",
         run.lab.program()
     );
-    let (wrapper, script) = (run.folder.join("bin/zk2kraft"), run.folder.join("tutorial.sh"));
+    let wrapper = run.folder.join("bin/zk2kraft");
+    let script = run.folder.join("tutorial.sh");
+    let commands = to_script(&page).replace("=/opt/", &format!("={}/", run.folder.display()));
     fs::create_dir(run.folder.join("bin"))
         .and_then(|()| fs::write(&wrapper, &*program))
         .and_then(|()| fs::set_permissions(&wrapper, fs::Permissions::from_mode(0o755)))
-        .and_then(|()| fs::write(&script, PROLOGUE.to_owned() + &to_script(&page).replace("=/opt/", "=$PWD/")))
+        .and_then(|()| fs::write(&script, PROLOGUE.to_owned() + &commands))
         .map_err(Failure::unwritten(&script))?;
 
     run.step("the commands of the tutorial are typed");
