@@ -205,7 +205,7 @@ codes! {
     LaunchDiffers = "LAUNCH_DIFFERS", Blocker,
         "with the new release a broker lacks heap, an agent, a port or a log file that it had";
     OldLaunchFails = "OLD_LAUNCH_FAILS", Blocker,
-        "only for `rollback`: a broker's old release, Java or service no longer starts";
+        "only for a rollback: a broker's old release, Java or service no longer starts";
     TooFewReplicas = "TOO_FEW_REPLICAS", Blocker,
         "a topic has a single replica, or `min.insync.replicas` requires all of them. While one of its brokers restarts, writes with `acks=all` fail, \
          and readers stop";
@@ -229,9 +229,9 @@ codes! {
     ErrorFrequent = "ERROR_FREQUENT", Blocker,
         "after a restart: a broker keeps answering a request with an error, ten times as often as before";
     ReplicaOutOfSync = "REPLICA_OUT_OF_SYNC", Blocker,
-        "only for `rollback`: a broker's replicas are not in sync, so some partitions may pause while another broker restarts";
+        "only for a rollback: a broker's replicas are not in sync, so some partitions may pause while another broker restarts";
     BrokerLeftBehind = "BROKER_LEFT_BEHIND", Blocker,
-        "for `rollback`: a broker can't be returned, may have been restarted unnoticed, or may still have replicas of deleted topics. With `*`, \
+        "for a rollback: a broker can't be returned, may have been restarted unnoticed, or may still have replicas of deleted topics. With `*`, \
          the controllers finalize without the brokers that are still on ZooKeeper, which is meant for rehearsals";
     NotGathered = "NOT_GATHERED", Blocker,
         "a step has not read something that its rules need, so they can't pass";

@@ -1,7 +1,5 @@
 //! How an operator accepts a finding.
 
-#![cfg(test)]
-
 use diagnostics::{Acceptance, AcceptedFindings, Code};
 
 #[test]

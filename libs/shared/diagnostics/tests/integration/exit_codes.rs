@@ -1,7 +1,5 @@
 //! The exit code of each kind of failure.
 
-#![cfg(test)]
-
 use diagnostics::*;
 
 #[test]

@@ -1,0 +1,6 @@
+//! The errors, through the public API.
+
+#![cfg(test)]
+
+mod acceptance;
+mod exit_codes;
