@@ -9,18 +9,12 @@ use diagnostics::Failure;
 use metadata_core::shell_command;
 use testbed::kafka::TestedRelease;
 use testbed::repository_root;
-use testbed::subprocess::find_own_program;
 
-/// Stands in for the reader. The program is installed already, and ZooKeeper gets no terminal of its own.
+/// The program is installed already, and no server outlives a failure.
 const PROLOGUE: &str = r#"set -e
-trap 'kill -9 $(jobs -p) $(cat ./*.pid) 2> /dev/null || true' EXIT
+trap 'kill -9 $(cat ./*.pid) 2> /dev/null || true' EXIT
 PATH=$PWD/bin:$PATH
-cargo() {
-  [ "$1" = xtask ] || return 0
-  shift
-  "$TESTBENCH" "$@" > zookeeper.log 2>&1 &
-  until (: < /dev/tcp/127.0.0.1/2181) 2> /dev/null; do sleep 1; done
-}
+cargo() { :; }
 "#;
 
 pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
@@ -54,7 +48,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
         .map_err(Failure::unwritten(&script))?;
 
     run.step("the commands of the tutorial are typed");
-    let printed = run.run_shell(&shell_command!("TESTBENCH={} timeout 900 bash tutorial.sh", find_own_program()?))?;
+    let printed = run.run_shell(&shell_command!("timeout 900 bash tutorial.sh"))?;
     let last = printed.lines().last().unwrap_or_default().trim();
     run.check("its count of the messages is 1000", last == "1000", last);
     Ok(())
