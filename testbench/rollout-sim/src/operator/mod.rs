@@ -96,8 +96,7 @@ impl SimOperator<'_> {
     pub(crate) async fn type_command(&self, command: TypedCommand) -> Result<bool, Failure> {
         for _ in 0..ROUNDS_MAX {
             match self.type_once(command).await {
-                // A reason means that the steps alone may not help, so the advice is read too.
-                Err(failure) if failure.exit() == ExitStatus::AwaitsOperator && failure.reasons().is_empty() => {}
+                Err(failure) if failure.exit() == ExitStatus::AwaitsOperator => {}
                 result => return result,
             }
         }

@@ -28,7 +28,14 @@ impl PreparedSwitch for SimSwitch<'_> {
         let delivery =
             SwitchDelivery { broker: self.broker, order: self.order.clone(), stop_by, outcome: outcome.clone() };
         if self.ports.is_left_to_operator() {
-            self.ports.call_with(fault, |world| world.reach_broker(self.broker).map(drop)).await?;
+            let state = self.ports.call_with(fault, |world| Ok(world.reach_broker(self.broker)?.read_state())).await?;
+            if state.has_failed
+                && state.file == self.order.new_file
+                && state.is_switched() == state.file.is_for_kraft_mode()
+            {
+                let failure = Failure::failed(format!("broker {} has its files, and does not run", self.broker));
+                return Ok(SwitchOutcome::Failed(failure.next(format!("start broker {}", self.broker))));
+            }
             let deliver = OperatorStep::Change(Box::new(|world| world.deliver(delivery)));
             self.ports.operator_steps.borrow_mut().extend([deliver, OperatorStep::AwaitSwitch(outcome)]);
             return Ok(SwitchOutcome::LeftToOperator);

@@ -288,7 +288,16 @@ fn explain_failed_start(restart: &BrokerRestart, output: &ScriptOutput) -> Failu
     let host = &restart.preparation.machine.host;
     let old_process = parse_process(&output.nested("old-process").unwrap_or_default());
     let journal = redact_output(&output.text("journal"), &old_process);
+    // The operator may have stopped short of the reload, without which the old release would start.
+    let mut commands = Vec::new();
+    for step in &restart.steps_after_stop {
+        if let StepAction::FollowUp(command) = &step.action {
+            commands.push(command.as_str());
+        }
+    }
+    commands.push(&restart.start);
     Failure::failed(format!("the broker on {host} has its files, and does not run"))
         .whys((!journal.is_empty()).then_some(journal))
-        .next(format!("fix what its log shows, start it with `{}`, then run the same command again", restart.start))
+        .next("if it was started, fix what its log shows")
+        .next(format!("start it with `{}`, then run the same command again", commands.join("; ")))
 }

@@ -19,8 +19,7 @@ use crate::context::for_each_broker;
 use crate::port::timed::{LOOK, TimedPort, WORK};
 use crate::port::{BrokerState, KraftConfig, PreparedSwitch, SwitchOrder, SwitchOutcome, SwitchTarget};
 use crate::wording::{
-    advise_on_absent_broker, advise_on_leaving_behind, advise_on_retirement, name_brokers, name_brokers_with_verb,
-    refuse_all, too_few_replicas,
+    advise_on_absent_broker, advise_on_retirement, name_brokers, name_brokers_with_verb, refuse_all, too_few_replicas,
 };
 
 /// How long a permit outlives a process that was killed.
@@ -306,37 +305,19 @@ impl<'a> BrokerRoll<'a> {
                     watch.note_untouched(id);
                     failures.push(failure.why(format!("broker {id} runs as before")));
                 }
+                // No run watches the operator's start of a broker, so this is where it shows that one has ended.
+                Ok(SwitchOutcome::Failed(failure)) if rollout.route.has_restarts_by_operator => {
+                    failures.push(failure.next(advise_on_retirement(id)));
+                }
                 Ok(SwitchOutcome::Failed(failure)) | Err(failure) => failures.push(failure),
             }
         }
         refuse_all(Failure::failed(format!("the restart of {} has not succeeded", name_brokers(&ids))), &failures)?;
         if is_left_to_operator {
-            return Err(self.add_stopped_brokers(describe_operators_turn(), &ids, watch));
+            return Err(describe_operators_turn());
         }
         watch.note_launch();
         Ok(())
-    }
-
-    /// No run watches the operator's start of a broker. So the run that gives the steps again must say why it is down.
-    fn add_stopped_brokers(&self, mut failure: Failure, ids: &BTreeSet<NodeId>, watch: &RollWatch<'_>) -> Failure {
-        for id in ids {
-            let Some(Ok(state)) = watch.machines.get(id) else { continue };
-            if state.is_running && !state.has_failed {
-                continue;
-            }
-            let journal = state.journal.as_deref().unwrap_or("its own log has the reason");
-            let location = &state.location;
-            failure = failure
-                .why(format!("broker {id} does not run: {journal}"))
-                .next(format!(
-                    "if broker {id} has failed to start, fix that first, in {location} if it is about a setting"
-                ))
-                .next(advise_on_retirement(*id));
-            if self.goal.is_backwards() {
-                failure = failure.next(advise_on_leaving_behind([id]));
-            }
-        }
-        failure
     }
 
     /// The roll goes on if a renewal fails, because a restart that has begun shows on its machine and in the ISRs.
