@@ -2,8 +2,7 @@
 # Stands in for ssh. It holds back the first script that would restart a broker, until /run/hold/verdict says what becomes of it.
 [[ ${*: -1} == sh ]] || exec /usr/bin/ssh "$@"
 script=$(cat)
-# The last two names are those of earlier builds, for --program.
-if grep -qE '^(switch_to_|restart_in_kraft_mode|return_to_zookeeper_mode)\w*( |$)' <<<"$script" && mkdir /run/hold/held 2>/dev/null; then
+if grep -qE '^require_turn .?[0-9]' <<<"$script" && mkdir /run/hold/held 2>/dev/null; then
     # In the background, because a script that is on its way outlives its sender.
     {
         until [[ -s /run/hold/verdict ]]; do sleep 0.2; done
