@@ -14,7 +14,7 @@ pub(super) fn open(data_dir: &Path) -> Result<DataDir, Failure> {
     DataDir::read(data_dir)?.ok_or_else(|| {
         Failure::failed(format!("{} is not a data directory", data_dir.display()))
             .why("it has no meta.properties")
-            .next("give --data-dir what the controller's file has as log.dirs, such as /var/lib/zk2kraft/3000")
+            .next("give --data-dir what the controller's file has as log.dirs, such as /var/lib/kafka-controller/3000")
     })
 }
 

@@ -21,11 +21,11 @@ const EXAMPLES: &[&str] = &[
     "tool completions bash",
     "tool manual",
     "controller run zk2kraft-3000.properties",
-    "controller status --data-dir /var/lib/zk2kraft/3000",
-    "controller rollback --data-dir /var/lib/zk2kraft/3000 --dry-run",
-    "controller hand-over --data-dir /var/lib/zk2kraft/3000 --wait 300",
-    "controller report --data-dir /var/lib/zk2kraft/3000 --to report.html",
-    "controller connect --data-dir /var/lib/zk2kraft/3000",
+    "controller status --data-dir /var/lib/kafka-controller/3000",
+    "controller rollback --data-dir /var/lib/kafka-controller/3000 --dry-run",
+    "controller hand-over --data-dir /var/lib/kafka-controller/3000 --wait 300",
+    "controller report --data-dir /var/lib/kafka-controller/3000 --to report.html",
+    "controller connect --data-dir /var/lib/kafka-controller/3000",
     "controller listen c1:9093",
 ];
 

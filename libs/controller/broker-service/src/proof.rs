@@ -138,7 +138,7 @@ impl fmt::Display for MissingEvidence {
                  can't reach or authenticate to the controller",
             ),
             Self::ProducerIds => f.write_str(
-                "has not asked this controller for producer ids (AllocateProducerIds), so new producers would hang: \
+                "has not asked this controller for producer ids (AllocateProducerIds) yet. If that lasts, new producers hang: \
                  check its log for errors that it can't reach or authenticate to the controller",
             ),
             Self::LeftOut => f.write_str(

@@ -51,5 +51,5 @@ impl RollDirection {
 pub fn refuse_way_back() -> Failure {
     Failure::blocked("there is no way back")
         .why("the migration is finalized")
-        .next_by(OperatorAction::Migrate, "go on to its end")
+        .next_by(OperatorAction::Migrate, "if it is not finished, go on to its end")
 }
