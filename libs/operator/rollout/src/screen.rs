@@ -1,6 +1,6 @@
 //! The screen that `status`, `migrate` and `rollback` show.
 
-use control_protocol::roll::RollDirection;
+use control_protocol::roll::{RollDirection, RollPlace};
 use control_protocol::{RegisteredMode, StatusReport};
 use diagnostics::{Failure, labelled_lines};
 use metadata_core::id::NodeId;
@@ -40,6 +40,12 @@ impl Rollout<'_> {
 }
 
 impl ClusterSurvey {
+    /// A broker that is starting has not opened its ports and log files yet. If it was killed, its old run is still in
+    /// ZooKeeper meanwhile.
+    fn has_started_in_kraft_mode(&self, id: NodeId) -> bool {
+        self.roll().is_none_or(|it| it.place_of(id) == RollPlace::InKraftMode)
+    }
+
     /// The codes of the screen's warnings, and of what the restarts wait for.
     pub fn list_warning_codes(&self) -> Vec<String> {
         let is_down = |it: &ControllerState| {
@@ -50,7 +56,9 @@ impl ClusterSurvey {
         codes.extend(self.controllers.leader().iter().flat_map(|it| it.warning_codes.clone()));
         codes.extend(self.roll().iter().flat_map(|it| it.list_obstacle_codes()));
         for (id, state) in self.seen_brokers() {
-            if state.is_switched() && !state.is_switching && self.roll().is_none_or(|it| it.place_of(id).is_serving()) {
+            let is_serving = self.roll().is_none_or(|it| it.place_of(id).is_serving());
+            let can_be_judged = self.has_started_in_kraft_mode(id) || is_serving && state.service_fault.is_some();
+            if state.is_switched() && !state.is_switching && can_be_judged {
                 codes.extend(
                     find_objection(id, state)
                         .or_else(|| find_ignored_edits(state))
@@ -144,7 +152,7 @@ fn list_warnings(survey: &ClusterSurvey) -> Vec<String> {
             }
             Ok(state) if !state.is_running => format!("broker {id} is down: no process has {}", state.location),
             Ok(_) if is_fenced(id) => format!("broker {id} has a process, but is not in the cluster"),
-            Ok(state) if state.is_switched() && survey.roll().is_none_or(|it| it.place_of(*id).is_serving()) => {
+            Ok(state) if state.is_switched() && survey.has_started_in_kraft_mode(*id) => {
                 explain(&find_objection(*id, state).or_else(|| find_ignored_edits(state))?)
             }
             Ok(_) => return None,
