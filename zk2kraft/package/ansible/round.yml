@@ -11,7 +11,10 @@
 - name: Stop if the last steps have had no effect
   ansible.builtin.fail:
     msg: "{{ run.stderr_lines }}"
-  when: (run.stdout | from_json).tasks == tasks | default([])
+  # The id of a broker's process differs after each restart.
+  when: >-
+    (run.stdout | from_json).tasks | to_json | regex_replace('/proc/[0-9]+', '')
+    == tasks | default([]) | to_json | regex_replace('/proc/[0-9]+', '')
 
 - name: Read the tasks
   ansible.builtin.set_fact:

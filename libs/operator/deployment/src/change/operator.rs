@@ -270,6 +270,9 @@ impl MachineChanger for OperatorTasks {
             pending.add_step(number, step, &output)?;
         }
         pending.add_command(&restart.stop);
+        if is_running {
+            pending.add_command(&render_wait_for_end(&output.text("running"), &change.machine.host)?);
+        }
         if is_running && restart.check_after_stop.is_some() {
             pending.task.purpose = format!("{}: first its stop, after which its disks are checked", change.purpose);
         } else {
@@ -281,6 +284,17 @@ impl MachineChanger for OperatorTasks {
         self.pending.borrow_mut().push(pending);
         Ok(SwitchOutcome::LeftToOperator)
     }
+}
+
+/// Many stop commands only send the signal, and Java has given up its files and ports only when its last thread has ended.
+fn render_wait_for_end(process_id: &str, host: &str) -> Result<String, Failure> {
+    let Ok(process_id) = process_id.parse::<u32>() else {
+        return Err(Failure::failed(format!("{host} has not reported the id of the broker's process"))
+            .next("run the same command again"));
+    };
+    Ok(format!(
+        "timeout 900 sh -c 'while grep -qs \"^State:.[^Z]\" /proc/{process_id}/task/*/status; do sleep 1; done'"
+    ))
 }
 
 /// The same steps again would not help a broker that has all its files.

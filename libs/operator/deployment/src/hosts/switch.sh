@@ -41,7 +41,7 @@ read_state() {
 report_process() {
     find_broker
     if [ -n "$service" ] && has_failed "$service"; then pid=; fi
-    if [ -n "$pid" ]; then emit running </dev/null; else read_old_process && report_last_output; fi
+    if [ -n "$pid" ]; then echo "$pid" | emit running; else read_old_process && report_last_output; fi
 }
 
 report_last_output() { read_last_output | grep -av '^[[:space:]]*at ' | tail -n 20 | emit journal; }

@@ -31,6 +31,7 @@ if [ "$verb" = start ]; then
 else
     mkdir -p "$name.stops/$$"
     while [ -e held ]; do sleep 0.01; done
+    if [ -e slow ]; then rm slow; { sleep 2; kill "$(cat "$name.pid")"; } >/dev/null 2>&1 & exit; fi
     ! runs || kill "$(cat "$name.pid")"
     while runs; do sleep 0.01; done
 fi

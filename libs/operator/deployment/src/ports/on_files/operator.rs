@@ -136,3 +136,17 @@ fn a_broker_that_has_ended_after_the_steps_is_a_failure_and_not_the_same_task_ag
     };
     run_with(ChangerChoice::Operator, case).unwrap();
 }
+
+/// Kafka's own `kafka-server-stop.sh` is such a command.
+#[test]
+fn a_stop_that_only_sends_the_signal_is_waited_for() {
+    for choice in [ChangerChoice::RootShell, ChangerChoice::Operator] {
+        let case = async |machine: &LocalMachine<'_>| {
+            run_shell(machine.root, "touch slow");
+            assert_eq!(try_kraft_mode(&machine.brokers).await?, SwitchOutcome::Launched);
+            assert!(machine.runs_new_release(), "{choice:?}");
+            Ok(())
+        };
+        run_with(choice, case).unwrap();
+    }
+}
