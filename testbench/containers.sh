@@ -71,6 +71,7 @@ boot() {
     # A new group gets as much CPU time as a single process, and this one has dozens.
     echo 10240 >"$(grep -E '/cpu(,cpuacct)?/' "$lab/groups")/cpu.shares"
     install "$project/testbench/containers/node.sh" "$root/usr/local/bin/node"
+    cp "$project/zk2kraft/package/kubernetes/role.yaml" "$root/root"
     (join_groups && exec setsid unshare --net --mount --pid --uts --ipc --cgroup --fork \
         "$project/testbench/containers/node.sh" boot "$root" "${TMPDIR:-/tmp}") </dev/null &>"$lab/boot.log" &
     eventually pgrep --parent $!
@@ -103,7 +104,8 @@ write_programs() {
     mkdir -p "$lab/bin"
     printf '#!/bin/sh\nexec %q run docker "$@"\n' "$self" | install /dev/stdin "$lab/bin/docker"
     for program in kubectl helm; do
-        printf '#!/bin/sh\nKUBECONFIG=%q exec nsenter --net=%q %q "$@"\n' "$root/root/operator.yaml" "/proc/$(<"$lab/pid")/ns/net" \
+        # shellcheck disable=SC2016 # That script expands it.
+        printf '#!/bin/sh\nKUBECONFIG=%q/${LAB_USER:-operator}.yaml exec nsenter --net=%q %q "$@"\n' "$root/root" "/proc/$(<"$lab/pid")/ns/net" \
             "$root/usr/local/bin/$program" | install /dev/stdin "$lab/bin/$program"
     done
 }

@@ -2,7 +2,7 @@
 # A ZooKeeper-mode cluster on machines that are containers with systemd and sshd: broker1 to brokerN in three racks, and zk1 for a producer
 # and the operator. Run it as root. testbench/README.md has what it needs, and explains the words of `up`.
 #
-#   lab.sh up [plain | scram | tls-scram | kerberos] [apart | one-zookeeper] [BROKERS] [VERSION] [SHAPE[+SHAPE]..]
+#   lab.sh up [plain | scram | open-scram | tls-scram | kerberos] [apart | one-zookeeper] [BROKERS] [VERSION] [SHAPE[+SHAPE]..]
 #   lab.sh install PROGRAM | run COMMAND | count | down
 #
 # The verbs at the end of this file are for `cargo xtask interop`. Exit code 69 means that such machines can't be had here.
@@ -180,6 +180,8 @@ boot() {
     mkdir -p "$own"/{upper,work,root}
     mount -t overlay overlay -o "lowerdir=$lab/base,upperdir=$own/upper,workdir=$own/work" "$own/root"
     echo "$1" >"$own/root/etc/hostname"
+    # Debian's installer writes a machine's own name like this.
+    sed -i "s/^[0-9.]* $1\$/127.0.1.1 $1/" "$own/root/etc/hosts"
     ip netns add "$net-$1"
     ip -n $net link add name "$1" type veth peer name eth0 address "02:00:00:00:00:$number" netns "$net-$1"
     ip -n $net link set dev "$1" master switch up
@@ -249,20 +251,22 @@ eventually() {
 protection() {
     local protocol mechanism login open=
     case $1 in
-    plain) echo "listeners=PLAINTEXT://$2:9092"; return ;;
+    plain) printf '%s\n' listeners=PLAINTEXT://:9092 "advertised.listeners=PLAINTEXT://$2:9092"; return ;;
     scram) protocol=SASL_PLAINTEXT mechanism=SCRAM-SHA-512 ;;
-    # The test bench's client can't log in, so this kind has an open listener for it, and no authorizer.
+    # The test bench's client can't log in, so these kinds have an open listener for it, and no authorizer.
+    open-scram) protocol=SASL_PLAINTEXT mechanism=SCRAM-SHA-512 open=OPEN ;;
     tls-scram) protocol=SASL_SSL mechanism=SCRAM-SHA-512 open=OPEN ;;
     kerberos) protocol=SASL_SSL mechanism=GSSAPI ;;
     esac
     login=$(login "$1" "$2")
-    printf '%s\n' "listeners=CLIENTS://$2:9092,INTERNAL://$2:9091${open:+,$open://$2:9094}" \
+    printf '%s\n' "listeners=CLIENTS://:9092,INTERNAL://:9091${open:+,$open://:9094}" \
+        "advertised.listeners=CLIENTS://$2:9092,INTERNAL://$2:9091${open:+,$open://$2:9094}" \
         "listener.security.protocol.map=CLIENTS:$protocol,INTERNAL:$protocol${open:+,$open:PLAINTEXT}" \
         inter.broker.listener.name=INTERNAL sasl.{enabled.mechanisms,mechanism.inter.broker.protocol}=$mechanism \
         "listener.name."{clients,internal}".${mechanism,,}.sasl.jaas.config=$login"
     [[ $open ]] || printf '%s\n' authorizer.class.name=kafka.security.authorizer.AclAuthorizer super.users=User:kafka
     [[ $1 != kerberos ]] || echo sasl.kerberos.service.name=kafka
-    [[ $1 == scram ]] || printf '%s\n' ssl.{key,trust}store.type=PEM "ssl.keystore.location=/etc/kafka/$2.pem" \
+    [[ $protocol != SASL_SSL ]] || printf '%s\n' ssl.{key,trust}store.type=PEM "ssl.keystore.location=/etc/kafka/$2.pem" \
         ssl.truststore.location=/etc/kafka/ca.pem
 }
 
@@ -303,10 +307,13 @@ apply_shapes() {
 
 # Starts a broker on its machine: its id, the kind of the cluster, its version, and its shapes.
 start_broker() {
-    local racks=(c a b)
+    local racks=(c a b) zookeeper
+    zookeeper=$(<"$lab/machines/zookeeper")
+    # As in Kafka's sample file.
+    [[ $zookeeper != *broker$1:* ]] || zookeeper=localhost:2181
     {
         # Few threads and little memory, and old messages are deleted soon.
-        printf '%s\n' "broker.id=$1" "broker.rack=${racks[$1 % 3]}" "zookeeper.connect=$(<"$lab/machines/zookeeper")" log.dirs=/var/lib/kafka \
+        printf '%s\n' "broker.id=$1" "broker.rack=${racks[$1 % 3]}" "zookeeper.connect=$zookeeper" log.dirs=/var/lib/kafka \
             num.partitions=4 default.replication.factor=3 min.insync.replicas=2 auto.create.topics.enable=false \
             log.cleaner.dedupe.buffer.size=2097152 num.{network,io}.threads=2 log.retention.check.interval.ms=2000
         protection "$2" "broker$1"
@@ -344,7 +351,7 @@ protect() {
         echo sasl.kerberos.service.name=kafka
         ;;
     esac
-    if [[ $kind != scram ]]; then
+    if [[ $kind != scram && $kind != open-scram ]]; then
         protocol=SASL_SSL
         enter zk1 'openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=authority -keyout ca.key -out ca.pem' &>/dev/null
         for machine; do certify "$machine"; done
@@ -358,7 +365,7 @@ start_cluster() {
     local kind=plain layout=together count=3 version=3.9.2 usual=tutorial shapes=() controllers=() word found files id
     for word; do
         case $word in
-        plain | scram | tls-scram | kerberos) kind=$word ;;
+        plain | scram | open-scram | tls-scram | kerberos) kind=$word ;;
         apart) layout=$word usual=tidy controllers=(c1 c2 c3) ;;
         one-zookeeper) layout=$word usual=tidy ;;
         [3-9]) count=$word ;;

@@ -60,12 +60,13 @@ write_kubeconfig() {
 
 # $1 is the node's address, $2 the operator's namespace, and the rest are images.
 start_kubernetes() {
-    local address=$1 namespace=$2 config=--kubeconfig=/root/.kube/config admin operator number
+    local address=$1 namespace=$2 config=--kubeconfig=/root/.kube/config admin operator migration number
     mkdir -p /run/kubernetes && cd /run/kubernetes
-    admin=$(openssl rand -hex 16) operator=$(openssl rand -hex 16)
+    admin=$(openssl rand -hex 16) operator=$(openssl rand -hex 16) migration=$(openssl rand -hex 16)
     openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=api -addext "subjectAltName=IP:$address" -keyout key -out certificate 2>/dev/null
-    printf '%s\n' "$admin,admin,1,system:masters" "$operator,operator,2" >tokens
+    printf '%s\n' "$admin,admin,1,system:masters" "$operator,operator,2" "$migration,migration,3" >tokens
     write_kubeconfig /root/.kube/config "$admin" && write_kubeconfig /root/operator.yaml "$operator"
+    write_kubeconfig /root/migration.yaml "$migration"
     start etcd --data-dir etcd
     start kube-apiserver --etcd-servers http://127.0.0.1:2379 --advertise-address "$address" --service-cluster-ip-range 203.0.113.0/24 \
         --tls-cert-file certificate --tls-private-key-file key --token-auth-file tokens --authorization-mode RBAC \
@@ -92,6 +93,9 @@ start_kubernetes() {
     kubectl create namespace "$namespace"
     kubectl label namespace "$namespace" pod-security.kubernetes.io/enforce=restricted
     kubectl create rolebinding operator --namespace "$namespace" --clusterrole edit --user operator
+    # zk2kraft itself has only the rights that its guide asks for.
+    kubectl create --namespace "$namespace" --filename /root/role.yaml
+    kubectl create rolebinding zk2kraft --namespace "$namespace" --role zk2kraft --user migration
     eventually kubectl get serviceaccount default --namespace "$namespace"
     eventually kubectl wait --for condition=Ready node/node
 }

@@ -118,7 +118,7 @@ impl CommandOutput {
     }
 
     /// What it has printed for people.
-    pub(crate) fn read_screen(&self) -> String {
+    pub fn read_screen(&self) -> String {
         Vec::from_iter(self.text.lines().filter(|line| parse_object(line).is_none())).join("\n")
     }
 

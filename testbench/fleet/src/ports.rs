@@ -16,7 +16,7 @@ use kafka_config::kraft_mode::KafkaRelease;
 use metadata_core::id::{NodeId, TimestampMs};
 use rollout::port::{
     CheckVerdict, ClusterInspector, ControllerServers, ControllerState, DataDirState, OperatorConsole, OutdatedFiles,
-    ZooKeeperHealth, ZooKeeperState,
+    ReplacedFiles, ZooKeeperHealth, ZooKeeperState,
 };
 use rollout::{MigrationRoute, Rollout, RolloutOptions, RolloutPorts};
 use testbed::local_quorum::data_dir;
@@ -195,6 +195,10 @@ impl ControllerServers for FleetPorts<'_> {
 
     async fn install(&self, _: NodeId, _: &OutdatedFiles) -> Result<(), Failure> {
         refuse("install")
+    }
+
+    async fn restore(&self, _: NodeId, _: &ReplacedFiles) -> Result<(), Failure> {
+        refuse("restore")
     }
 
     async fn save_setup(&self, _: NodeId) -> Result<(), Failure> {

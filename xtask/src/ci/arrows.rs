@@ -42,7 +42,7 @@ const ARROWS: [(&str, &str); 36] = [
     ("broker-registry", "fencing metadata-core"),
     ("kafka-log", "kafka-config metadata-core"),
     ("kafka-wire", "connection-slots kafka-common kafka-config metadata-core pem-files"),
-    ("launch", "kafka-config"),
+    ("launch", "kafka-config metadata-core"),
     ("znodes", "fencing kafka-config metadata-core"),
     ("checks", "diagnostics kafka-common kafka-config kafka-wire metadata-core znodes"),
     ("decisions", "broker-registry kafka-common kafka-config metadata-core"),

@@ -1,7 +1,8 @@
 //! `zk2kraft compose`: turns brokers in a compose file into nodes of Kafka 4, during a short stop.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
+use deployment::machine::begin_record;
 use offline::compose::{ConversionRequest, FOLDER, OVERRIDE_FILE, SavedConversion, WORK_FOLDER, prepare_conversion};
 use terminal::{InterruptSignal, Shell, VerbOutcome, VerbResult, confirm};
 
@@ -35,6 +36,7 @@ pub struct ComposeArgs {
 }
 
 pub(crate) async fn run(args: ComposeArgs, shell: &Shell) -> VerbResult {
+    begin_record(Path::new(FOLDER));
     if args.verify {
         let verified = SavedConversion::require()?.verify(&|line| shell.print_line(line)).await?;
         return Ok(VerbOutcome::done()

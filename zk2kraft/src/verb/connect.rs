@@ -11,7 +11,7 @@ use tokio::net::UnixStream;
 pub struct ConnectArgs {
     /// The data directory of a controller on this machine
     #[arg(long, value_name = "DIR")]
-    data_dir: PathBuf,
+    pub(super) data_dir: PathBuf,
 }
 
 async fn open(data_dir: &Path) -> Result<UnixStream, Failure> {

@@ -25,7 +25,7 @@ const RETRY_HINT: &str = "for a new migration use new data directories, unless t
 pub struct ControllerRollbackArgs {
     /// The data directory of a controller on this machine
     #[arg(long, value_name = "DIR")]
-    data_dir: PathBuf,
+    pub(super) data_dir: PathBuf,
 
     /// Used only if no process holds the directory, because a running controller knows its ZooKeeper
     #[command(flatten)]

@@ -13,7 +13,7 @@ use super::status::describe_report;
 pub struct ControllerStatusArgs {
     /// The data directory of a controller on this machine
     #[arg(long, value_name = "DIR")]
-    data_dir: PathBuf,
+    pub(super) data_dir: PathBuf,
 }
 
 pub(crate) async fn run(args: ControllerStatusArgs, shell: &Shell) -> VerbResult {

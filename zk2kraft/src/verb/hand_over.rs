@@ -21,7 +21,7 @@ use super::directory;
 pub struct HandOverArgs {
     /// The data directory of a controller on this machine
     #[arg(long, value_name = "DIR")]
-    data_dir: PathBuf,
+    pub(super) data_dir: PathBuf,
 
     /// Wait at most this many seconds for Kafka's controllers to take over, then check that every partition has its
     /// leader

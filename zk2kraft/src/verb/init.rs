@@ -59,8 +59,7 @@ pub struct InitArgs {
 }
 
 pub(crate) async fn run(args: InitArgs, shell: &Shell) -> VerbResult {
-    // The operator has named the pods of a StatefulSet, so there is nothing to confirm.
-    let is_confirmed = args.yes || args.statefulset.is_some();
+    let has_pods = args.statefulset.is_some();
     let request = SetupRequest {
         broker: args.broker.unwrap_or_default(),
         controllers: args.controllers,
@@ -74,11 +73,18 @@ pub(crate) async fn run(args: InitArgs, shell: &Shell) -> VerbResult {
         restarts_by_operator: args.restarts_by_operator,
     };
     let ask = async |file: &MigrationFile, origin: &SetupOrigin| {
-        if *origin == SetupOrigin::Controllers {
+        // The operator has named the pods of a StatefulSet, so those need no confirmation.
+        let mut is_confirmed = args.yes || has_pods;
+        if let SetupOrigin::Controllers { orders } = origin {
             shell.print_line(format_args!(
                 "a migration of cluster {} to {} has begun, so its settings are taken from the controllers' machines",
                 file.cluster, file.brokers.release
             ));
+            if !orders.is_empty() {
+                shell.print_line("these lines there run a command, or may open a file of this machine:");
+                orders.iter().for_each(|line| shell.print_line(format_args!("  {line}")));
+                is_confirmed = args.yes;
+            }
         }
         confirm_machines(&file.brokers.hosts, is_confirmed, shell).await
     };
@@ -104,7 +110,7 @@ fn conclude(written: &WrittenSetup) -> VerbOutcome {
             .add_line(format!("read {config_location}, and asked {asked} of {}", counted(running, "broker")))
             .add_line(format!("wrote {FILE_NAME} and secrets/ for cluster {}; keep a copy of both", file.cluster))
             .field("brokers_asked", asked),
-        SetupOrigin::Controllers => {
+        SetupOrigin::Controllers { .. } => {
             VerbOutcome::done().add_line(format!("rebuilt {FILE_NAME} and secrets/; keep a copy of both"))
         }
     };
@@ -115,7 +121,7 @@ fn conclude(written: &WrittenSetup) -> VerbOutcome {
         outcome = outcome.add_line(format!("missing: {line}"));
     }
     let next = match origin {
-        SetupOrigin::Controllers => "next: zk2kraft status",
+        SetupOrigin::Controllers { .. } => "next: zk2kraft status",
         SetupOrigin::Brokers { .. } if missing.is_empty() => "next: zk2kraft check",
         SetupOrigin::Brokers { .. } => "next: add what is missing, then run zk2kraft check",
     };

@@ -99,7 +99,21 @@ pub enum ControllerVerb {
 }
 
 impl ControllerVerb {
+    /// The data directory that the verb may write to, or whose socket it uses.
+    fn data_dir(&self) -> Option<&std::path::Path> {
+        match self {
+            Self::Status(args) => Some(&args.data_dir),
+            Self::Rollback(args) => Some(&args.data_dir),
+            Self::HandOver(args) => Some(&args.data_dir),
+            Self::Connect(args) => Some(&args.data_dir),
+            Self::Run(_) | Self::Report(_) | Self::Listen(_) => None,
+        }
+    }
+
     fn run(self, interceptor: Option<Arc<dyn PortInterceptor>>, shell: &Shell) -> VerbResult {
+        if let Some(data_dir) = self.data_dir() {
+            crate::cli::become_directory_owner(data_dir)?;
+        }
         match self {
             Self::Run(args) => on_tokio(self::controller::run(args, interceptor, shell)),
             Self::Status(args) => on_tokio(controller_status::run(args, shell)),

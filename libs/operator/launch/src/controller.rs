@@ -1,10 +1,50 @@
-//! The service of Kafka's own controller.
+//! The service of Kafka's own controller, and the sandbox that ours has too.
 
 use std::net::IpAddr;
 
+use kafka_config::Properties;
 use kafka_config::controller_config::size_controller_heap;
+use metadata_core::foreign_text::ShellCommand;
+use metadata_core::shell_command;
 
-use crate::{JavaProcess, file_name};
+use crate::{JavaProcess, UnitLine, file_name, render_unit};
+
+/// No controller needs these system calls. They are listed by name, because systemd has groups only from version 231 on,
+/// and `@system-service` from 239 on.
+const DENIED_CALLS: &str = "~acct add_key bpf chroot clock_settime delete_module finit_module init_module kexec_load keyctl \
+    mount open_by_handle_at perf_event_open pivot_root process_vm_readv process_vm_writev ptrace reboot request_key setns \
+    settimeofday swapoff swapon umount2 unshare userfaultfd";
+
+/// The sandbox of a controller that writes only to these folders. It has nothing that systemd 219 lacks, which is that of
+/// RHEL 7 and Amazon Linux 2.
+pub fn list_sandbox_lines(writable_folders: &[&str]) -> Vec<UnitLine> {
+    let mut lines = vec![
+        UnitLine::new("UMask", "0027"),
+        UnitLine::new("NoNewPrivileges", "yes"),
+        UnitLine::new("CapabilityBoundingSet", ""),
+        UnitLine::new("ProtectSystem", "full"),
+        UnitLine::new("ProtectHome", "read-only"),
+        UnitLine::new("PrivateDevices", "yes"),
+        UnitLine::new("PrivateTmp", "yes"),
+        // The C library asks the kernel for the machine's addresses before it resolves a name.
+        UnitLine::new("RestrictAddressFamilies", "AF_INET AF_INET6 AF_UNIX AF_NETLINK"),
+        UnitLine::new("SystemCallArchitectures", "native"),
+        UnitLine::new("SystemCallFilter", DENIED_CALLS),
+        UnitLine::new("SystemCallErrorNumber", "EPERM"),
+    ];
+    lines.extend(writable_folders.iter().map(|folder| UnitLine::new("ReadWriteDirectories", folder)));
+    lines
+}
+
+/// Whether a broker with this file for Log4j 1 records the operations that its authorizer allows.
+pub fn logs_allowed_operations(logging: &Properties) -> bool {
+    let loggers = ["logger.kafka.authorizer.logger", "logger.kafka.authorizer", "logger.kafka", "rootLogger"];
+    let find_level = |logger: &str| {
+        let level = logging.get(&format!("log4j.{logger}"))?.split(',').next()?.trim().to_uppercase();
+        Some(level).filter(|it| !it.is_empty())
+    };
+    loggers.into_iter().find_map(find_level).is_some_and(|level| ["DEBUG", "TRACE", "ALL"].contains(&level.as_str()))
+}
 
 /// The addresses at which an exporter listens. It keeps no text, because that comes from another machine, and goes into
 /// a unit.
@@ -98,6 +138,10 @@ pub struct ControllerLaunch<'a> {
     pub data_dir: &'a str,
     /// The result of [`MetricsExporter::render_option`], if the brokers have an exporter.
     pub exporter: Option<String>,
+    /// Its `krb5.conf`, if that is not the machine's.
+    pub kerberos_config: Option<&'a str>,
+    /// Whether it records the operations that it allows, as the brokers do.
+    pub logs_allowed_operations: bool,
     /// The number of partitions in the cluster.
     pub partitions: u64,
     /// The memory that is available on its machine.
@@ -105,40 +149,99 @@ pub struct ControllerLaunch<'a> {
 }
 
 impl ControllerLaunch<'_> {
-    /// The name and the text of its file for Log4j. Unlike Kafka's sample, this keeps at most 550 MB.
-    pub fn render_logging(&self) -> (&'static str, &'static str) {
-        match self.has_log4j_2 {
-            true => ("log4j2.properties", include_str!("controller/log4j2.properties")),
-            false => ("log4j.properties", include_str!("controller/log4j.properties")),
-        }
+    /// The name and the text of its file for Log4j. Unlike Kafka's sample, this keeps at most 550 MB, beside any
+    /// log of allowed operations.
+    pub fn render_logging(&self) -> (&'static str, String) {
+        let (name, general, authorizer) = match self.has_log4j_2 {
+            true => (
+                "log4j2.properties",
+                include_str!("controller/log4j2.properties"),
+                include_str!("controller/authorizer.log4j2.properties"),
+            ),
+            false => (
+                "log4j.properties",
+                include_str!("controller/log4j.properties"),
+                include_str!("controller/authorizer.log4j.properties"),
+            ),
+        };
+        (name, [general, if self.logs_allowed_operations { authorizer } else { "" }].concat())
     }
 
-    /// Its variables as `NAME=VALUE`, without spaces.
-    pub fn list_variables(&self) -> Vec<String> {
+    /// The folder of its logs.
+    pub fn locate_logs(id: i32) -> String {
+        format!("/var/log/kafka-controller-{id}")
+    }
+
+    /// Its variables as `NAME=VALUE`.
+    fn list_variables(&self) -> Vec<String> {
         // A broker beside it lives on the page cache, so the controller takes at most half of what is left.
         let (least, most) = size_controller_heap(self.partitions).into_inner();
         let logging = if self.has_log4j_2 { "log4j2.configurationFile=" } else { "log4j.configuration=file:" };
-        let variables = [
+        let mut variables = vec![
             format!("JAVA_HOME={}", self.java_home),
             format!("KAFKA_HEAP_OPTS=-Xmx{}m", (self.available_mib / 2).clamp(least, most)),
-            format!("LOG_DIR=/var/log/kafka-controller-{}", self.id),
+            format!("LOG_DIR={}", Self::locate_logs(self.id)),
             format!("KAFKA_LOG4J_OPTS=-D{logging}{}/{}", self.folder, self.render_logging().0),
         ];
-        variables.into_iter().chain(self.exporter.iter().map(|it| format!("KAFKA_OPTS={it}"))).collect()
+        let mut options = Vec::from_iter(self.exporter.clone());
+        options.extend(self.kerberos_config.map(|path| format!("-Djava.security.krb5.conf={path}")));
+        if !options.is_empty() {
+            variables.push(format!("KAFKA_OPTS={}", options.join(" ")));
+        }
+        variables
+    }
+
+    /// The command that gives a shell the variables of its service.
+    pub fn export_variables(&self) -> ShellCommand {
+        let variables: ShellCommand = self.list_variables().iter().map(|it| shell_command!(" {}", it)).collect();
+        shell_command!("export{}", variables)
     }
 
     /// The text of its service.
     pub fn render_unit(&self) -> String {
-        let Self { id, user, release, config, data_dir, .. } = self;
-        let variables: String = self.list_variables().iter().map(|it| format!("Environment={it}\n")).collect();
-        format!(
-            include_str!("controller/kafka-controller.service"),
-            id = id,
-            user = user,
-            release = release,
-            config = config,
-            data_dir = data_dir,
-            variables = variables.trim_end()
-        )
+        let Self { id, user, release, config, data_dir, .. } = *self;
+        let unit = [
+            UnitLine::new("Description", format!("Apache Kafka controller {id}")),
+            UnitLine::new("Wants", "network-online.target"),
+            UnitLine::new("After", "network-online.target"),
+            UnitLine::new("RequiresMountsFor", format!("{data_dir} {release}")),
+        ];
+        let mut service = vec![UnitLine::new("User", user)];
+        for variable in self.list_variables() {
+            let word = if variable.contains(' ') { format!("\"{variable}\"") } else { variable };
+            service.push(UnitLine::new("Environment", word));
+        }
+        service.extend([
+            UnitLine::comment("For an upgrade, change this folder."),
+            UnitLine::new("ExecStart", format!("{release}/bin/kafka-server-start.sh {config}")),
+            UnitLine::comment(
+                "If root runs kafka-server-stop.sh for a broker on this machine, that ends this process too.",
+            ),
+            UnitLine::new("Restart", "always"),
+            UnitLine::new("RestartSec", 2),
+            UnitLine::new("TimeoutStopSec", 180),
+            UnitLine::new("SuccessExitStatus", 143),
+            UnitLine::new("LimitNOFILE", 100_000),
+        ]);
+        service.extend(list_sandbox_lines(&[data_dir]));
+        let install = [UnitLine::new("WantedBy", "multi-user.target")];
+        render_unit(&[("Unit", &unit), ("Service", &service), ("Install", &install)])
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_nearest_logger_decides_whether_allowed_operations_are_logged() {
+        for (text, expected) in [
+            ("log4j.rootLogger=INFO, a\nlog4j.logger.kafka.authorizer.logger=debug, b", true),
+            ("log4j.rootLogger=DEBUG, a\nlog4j.logger.kafka.authorizer.logger=INFO, b", false),
+            ("log4j.logger.kafka=TRACE\nlog4j.logger.kafka.authorizer.logger=, b", true),
+            ("", false),
+        ] {
+            assert_eq!(logs_allowed_operations(&Properties::parse(text).unwrap()), expected, "{text}");
+        }
     }
 }

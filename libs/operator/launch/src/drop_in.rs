@@ -2,7 +2,9 @@
 
 use crate::LaunchConcern::{Change, Doubt, Obstacle};
 use crate::unit::name_program;
-use crate::{BrokerService, DROP_IN, JavaProcess, LaunchFinding, LaunchTarget, ProcessContext, file_name, is_plain};
+use crate::{
+    BrokerService, DROP_IN, JavaProcess, LaunchFinding, LaunchTarget, ProcessContext, UnitLine, file_name, is_plain,
+};
 
 const HOOKS: [&str; 6] = ["ExecCondition", "ExecStartPre", "ExecStartPost", "ExecReload", "ExecStop", "ExecStopPost"];
 
@@ -67,7 +69,11 @@ fn judge_hook(key: &str, command: &str, service: &BrokerService, old_config: &st
 }
 
 /// The lines that take commands out of a service. systemd can only cancel all of one key, so the others are repeated.
-fn derive_hooks(service: &BrokerService, target: &LaunchTarget<'_>, findings: &mut Vec<LaunchFinding>) -> Vec<String> {
+fn derive_hooks(
+    service: &BrokerService,
+    target: &LaunchTarget<'_>,
+    findings: &mut Vec<LaunchFinding>,
+) -> Vec<UnitLine> {
     let mut lines = Vec::new();
     for key in HOOKS {
         let (commands, mut kept) = (service.unit.list(key), Vec::new());
@@ -93,11 +99,11 @@ fn derive_hooks(service: &BrokerService, target: &LaunchTarget<'_>, findings: &m
                 )),
             });
             if !matches!(verdict, HookVerdict::Needless | HookVerdict::StopScript) {
-                kept.push(format!("{key}={command}"));
+                kept.push(UnitLine::repeat(key, command));
             }
         }
         if kept.len() < commands.len() {
-            lines.push(format!("{key}="));
+            lines.push(UnitLine::new(key, ""));
             lines.append(&mut kept);
         }
     }
@@ -115,23 +121,23 @@ fn doubt_edit(subject: &str, target: &LaunchTarget<'_>) -> LaunchFinding {
 }
 
 /// The lines for what a wrapper has done as root, such as `su` and `ulimit`.
-pub(crate) fn derive_privileges(process: &ProcessContext, supplied: &ProcessContext) -> Vec<String> {
+pub(crate) fn derive_privileges(process: &ProcessContext, supplied: &ProcessContext) -> Vec<UnitLine> {
     let mut lines = Vec::new();
     if (&process.user, &process.group) != (&supplied.user, &supplied.group) {
         lines.extend([
-            format!("User={}", process.user),
-            format!("Group={}", process.group),
-            "PermissionsStartOnly=yes".to_owned(),
+            UnitLine::new("User", &process.user),
+            UnitLine::new("Group", &process.group),
+            UnitLine::new("PermissionsStartOnly", "yes"),
         ]);
     }
     for (name, limit) in process.limits.iter().filter(|(name, limit)| Some(*limit) > supplied.limits.get(*name)) {
-        lines.push(if *limit == u64::MAX { format!("{name}=infinity") } else { format!("{name}={limit}") });
+        lines.push(if *limit == u64::MAX { UnitLine::new(name, "infinity") } else { UnitLine::new(name, limit) });
     }
     lines
 }
 
 /// The lines that make Java the main process, which systemd stops with the signal for an orderly shutdown.
-fn derive_supervision(BrokerService { unit, .. }: &BrokerService) -> Vec<String> {
+fn derive_supervision(BrokerService { unit, .. }: &BrokerService) -> Vec<UnitLine> {
     let resets: [(_, _, &[&str]); 6] = [
         ("Type", "simple", &["exec", "idle"]),
         ("PIDFile", "", &[]),
@@ -143,14 +149,14 @@ fn derive_supervision(BrokerService { unit, .. }: &BrokerService) -> Vec<String>
     let due = resets
         .iter()
         .filter(|(key, value, others)| unit.get(key).is_some_and(|it| it != *value && !others.contains(&it)));
-    let mut lines: Vec<_> = due.map(|(key, value, _)| format!("{key}={value}")).collect();
+    let mut lines: Vec<_> = due.map(|(key, value, _)| UnitLine::new(key, value)).collect();
     if !unit.list("SuccessExitStatus").concat().contains("143") {
-        lines.push("SuccessExitStatus=143".to_owned());
+        lines.push(UnitLine::new("SuccessExitStatus", 143));
     }
     // The journal names its lines after the program in ExecStart.
     let program = unit.get("ExecStart").and_then(|it| it.split_whitespace().next()).map(file_name);
     let name = program.filter(|it| unit.get("SyslogIdentifier").is_none() && *it != "sh" && is_plain(it));
-    lines.extend(name.map(|it| format!("SyslogIdentifier={it}")));
+    lines.extend(name.map(|it| UnitLine::new("SyslogIdentifier", it)));
     lines
 }
 
@@ -206,7 +212,7 @@ pub(crate) fn derive_drop_in(
     service: &BrokerService,
     target: &LaunchTarget<'_>,
     findings: &mut Vec<LaunchFinding>,
-) -> Vec<String> {
+) -> Vec<UnitLine> {
     findings.extend(inspect_service(service, target));
     let is_by_systemd = service.unit.get("StandardOutput").is_some_and(|it| {
         it.contains(':') || it == "null" && process.output.as_ref().is_some_and(|it| it.path == "/dev/null")
@@ -215,13 +221,13 @@ pub(crate) fn derive_drop_in(
     let redirection =
         output.map(|it| format!(" {}{} 2>&1", if it.appends { ">>" } else { ">" }, it.path)).unwrap_or_default();
     let start = format!(
-        "ExecStart=/bin/sh -c '. {} && exec {} {}{redirection}'",
+        "/bin/sh -c '. {} && exec {} {}{redirection}'",
         target.environment_file,
         target.start_script(),
         target.config
     );
     [
-        vec!["ExecStart=".to_owned(), start],
+        vec![UnitLine::new("ExecStart", ""), UnitLine::new("ExecStart", start)],
         derive_hooks(service, target, findings),
         derive_supervision(service),
         derive_privileges(&process.context, &service.supplied),

@@ -5,24 +5,49 @@
 
 use std::collections::BTreeMap;
 
+use metadata_core::foreign_text::ShellCommand;
+use metadata_core::shell_command;
+
 use crate::java_options::translate_option;
 use crate::script_variables::{OPTION_VARIABLES, OTHER};
-use crate::{JavaProcess, LaunchTarget, ProcessContext, file_name, quote};
+use crate::shell_word::{ExactText, VariableName};
+use crate::{JavaProcess, LaunchTarget, ProcessContext, file_name};
 
 const OLD_RELEASE: &str = "# The old release was in ";
 
-/// It leaves a space for each option that it takes out, because an empty variable would get the script's default.
-const WITHOUT_FUNCTION: &str = r#"# Prints the options in $1 that are not in $2.
-without() (set -f; for option in $1; do case " $2 " in *" $option "*) option= ;; esac; printf '%s ' "$option"; done)"#;
+/// The lines for one variable.
+pub(crate) struct VariableLines<'a> {
+    pub(crate) name: &'a str,
+    lines: Vec<ShellCommand>,
+}
 
-fn render_removal<'a>(name: &str, options: impl Iterator<Item = &'a str>) -> Option<String> {
+/// It leaves a space for each option that it takes out, because an empty variable would get the script's default.
+fn define_without() -> [ShellCommand; 2] {
+    [
+        shell_command!("# Prints the options in $1 that are not in $2."),
+        shell_command!(
+            r#"without() (set -f; for option in $1; do case " $2 " in *" $option "*) option= ;; esac; printf '%s ' "$option"; done)"#
+        ),
+    ]
+}
+
+fn render_removal<'a>(name: VariableName<'_>, options: impl Iterator<Item = &'a str>) -> Option<ShellCommand> {
     let options = Some(Vec::from_iter(options).join(" ")).filter(|it| !it.is_empty())?;
-    Some(format!("export {name}=\"$(without \"${name}\" {})\"", quote(&options)))
+    Some(shell_command!("export {0}=\"$(without \"${0}\" {1})\"", name, ExactText(&options)))
+}
+
+fn prepend_options(options: &str) -> ShellCommand {
+    shell_command!("export KAFKA_OPTS={}\" $KAFKA_OPTS\"", ExactText(options))
+}
+
+/// A line for a file of variables, with its line break, that gives Java one more option.
+pub fn render_added_option(option: &str) -> String {
+    format!("{}\n", prepend_options(option))
 }
 
 /// `KAFKA_OPTS` is changed option by option, so that a later one in the service does not cost the broker its JAAS file
 /// or its exporter.
-fn render_other_options(given: &str, wanted: &str) -> Vec<String> {
+fn render_other_options(name: VariableName<'_>, given: &str, wanted: &str) -> Vec<ShellCommand> {
     let wanted: Vec<_> = wanted.split_whitespace().collect();
     let is_kept =
         |option: &&str| match option.split_inclusive('=').next().filter(|it| it.starts_with("-D") && it.ends_with('='))
@@ -37,74 +62,94 @@ fn render_other_options(given: &str, wanted: &str) -> Vec<String> {
         }
     }
     let (agents, others): (Vec<_>, Vec<_>) = added.into_iter().partition(|it| it.starts_with("-javaagent:"));
-    let prepend = |options: &str| format!("export {OTHER}={}\" ${OTHER}\"", quote(options));
-    let mut lines = Vec::from_iter(render_removal(OTHER, given.split_whitespace().filter(|it| !is_kept(it))));
+    let mut lines = Vec::from_iter(render_removal(name, given.split_whitespace().filter(|it| !is_kept(it))));
     // Java ends if an agent is loaded twice, and the operator may move it into the service.
     for agent in agents.into_iter().rev() {
-        let jar = quote(file_name(agent.split('=').next().unwrap_or(agent)));
-        lines.push(format!("case ${OTHER} in */{jar}*) ;; *) {} ;; esac", prepend(agent)));
+        let jar = ExactText(file_name(agent.split('=').next().unwrap_or(agent)));
+        lines.push(shell_command!("case $KAFKA_OPTS in */{}*) ;; *) {} ;; esac", jar, prepend_options(agent)));
     }
-    lines.extend((!others.is_empty()).then(|| prepend(&others.join(" "))));
+    if !others.is_empty() {
+        lines.push(prepend_options(&others.join(" ")));
+    }
     lines
 }
 
 /// The lines that give a variable its `wanted` value for as long as the service supplies the `given` one. A later
 /// value counts, except for what the new release is known not to start with.
-fn render_default(name: &str, given: &str, wanted: &str, target: &LaunchTarget<'_>) -> Vec<String> {
-    let export = format!("export {name}={}", quote(wanted));
+fn render_default(name: VariableName<'_>, given: &str, wanted: &str, target: &LaunchTarget<'_>) -> Vec<ShellCommand> {
+    let export = shell_command!("export {}={}", name, ExactText(wanted));
     let mut lines = match given {
-        _ if name == OTHER => return render_other_options(given, wanted),
-        "" => vec![format!("[ -n \"${name}\" ] || {export}")],
-        _ => vec![format!("[ \"${name}\" != {} ] || {export}", quote(given))],
+        _ if name.as_str() == OTHER => return render_other_options(name, given, wanted),
+        "" => vec![shell_command!("[ -n \"${}\" ] || {}", name, export)],
+        _ => vec![shell_command!("[ \"${}\" != {} ] || {}", name, ExactText(given), export)],
     };
-    if name == "JAVA_HOME" && target.java.version >= 17 && !given.is_empty() {
-        lines.push("# A Java before 17 is too old for the new release.".to_owned());
-        lines.push(format!(
-            "case $(\"$JAVA_HOME/bin/java\" -fullversion 2>&1) in *'version \"'1[.0-6]*) {export} ;; esac"
+    if name.as_str() == "JAVA_HOME" && target.java.version >= 17 && !given.is_empty() {
+        lines.push(shell_command!("# A Java before 17 is too old for the new release."));
+        lines.push(shell_command!(
+            "case $(\"$JAVA_HOME/bin/java\" -fullversion 2>&1) in *'version \"'1[.0-6]*) {} ;; esac",
+            export
         ));
-    } else if OPTION_VARIABLES.contains(&name) {
+    } else if OPTION_VARIABLES.contains(&name.as_str()) {
         let is_gone = |it: &&str| target.drops(it) || translate_option(it, target.java.version, false).is_none();
         lines.extend(render_removal(name, given.split_whitespace().filter(is_gone)));
     }
     lines
 }
 
-/// The lines for the variables that need one, by name. Without a service it is not known what is `supplied`.
+/// The lines for the variables that need any. Without a service it is not known what is `supplied`.
 pub(crate) fn render_variables<'a>(
     variables: &'a BTreeMap<String, String>,
     process: &JavaProcess,
     supplied: Option<&ProcessContext>,
     target: &LaunchTarget<'_>,
-) -> Vec<(&'a str, String)> {
-    let render = |name: &str, wanted: &str| match supplied.map(|it| it.variable(name)) {
-        Some(given) => (given != wanted).then(|| render_default(name, given, wanted, target).join("\n")),
-        None if wanted.is_empty() => process.context.environment.contains_key(name).then(|| format!("unset {name}")),
-        None => Some(format!("export {name}={}", quote(wanted))),
-    };
-    variables.iter().filter_map(|(name, wanted)| Some((name.as_str(), render(name, wanted)?))).collect()
+) -> Vec<VariableLines<'a>> {
+    let mut rendered = Vec::new();
+    for (name, wanted) in variables {
+        let Some(variable) = VariableName::parse(name) else { continue };
+        let lines = match supplied.map(|it| it.variable(name)) {
+            Some(given) if given == wanted => continue,
+            Some(given) => render_default(variable, given, wanted, target),
+            None if !wanted.is_empty() => vec![shell_command!("export {}={}", variable, ExactText(wanted))],
+            None if process.context.environment.contains_key(name) => vec![shell_command!("unset {}", variable)],
+            None => continue,
+        };
+        rendered.push(VariableLines { name, lines });
+    }
+    rendered
 }
 
 /// The whole file.
 pub(crate) fn render_environment(
-    variables: &[(&str, String)],
+    variables: &[VariableLines<'_>],
     process: &JavaProcess,
     supplied: Option<&ProcessContext>,
 ) -> String {
-    let mut lines =
-        vec!["# Variables for Kafka's start script, as the broker had them before its migration to KRaft.".to_owned()];
-    lines.extend(supplied.map(|_| "# A variable that you set or change in its service takes precedence.".to_owned()));
-    let releases = process.release_folder().into_iter().chain(process.release_link());
-    lines.extend(releases.map(|it| format!("{OLD_RELEASE}{it}")));
-    lines.extend(variables.iter().any(|(_, it)| it.contains("$(without ")).then(|| WITHOUT_FUNCTION.to_owned()));
-    lines.extend(variables.iter().map(|(_, line)| line.clone()));
+    let mut lines = vec![shell_command!(
+        "# Variables for Kafka's start script, as the broker had them before its migration to KRaft."
+    )];
+    if supplied.is_some() {
+        lines.push(shell_command!("# A variable that you set or change in its service takes precedence."));
+    }
+    for folder in process.release_folder().into_iter().chain(process.release_link()) {
+        lines.push(shell_command!("# The old release was in {}", folder));
+    }
+    let settings = Vec::from_iter(variables.iter().flat_map(|it| it.lines.clone()));
+    if settings.iter().any(|it| it.contains("$(without ")) {
+        lines.extend(define_without());
+    }
+    lines.extend(settings);
     let ProcessContext { directory, umask, .. } = &process.context;
     if supplied.is_none_or(|it| it.directory != *directory) {
-        lines.push(format!("cd {} 2>/dev/null || cd /", quote(directory)));
+        lines.push(shell_command!("cd {} 2>/dev/null || cd /", ExactText(directory)));
     }
-    lines.extend(
-        umask.iter().filter(|_| supplied.is_none_or(|it| it.umask != *umask)).map(|it| format!("umask {}", quote(it))),
-    );
-    lines.join("\n") + "\n"
+    if let Some(mask) = umask.as_ref().filter(|_| supplied.is_none_or(|it| it.umask != *umask)) {
+        lines.push(shell_command!("umask {}", mask));
+    }
+    render_script(&lines)
+}
+
+pub(crate) fn render_script(lines: &[ShellCommand]) -> String {
+    lines.iter().map(|line| format!("{line}\n")).collect()
 }
 
 /// The folder of the old release, and the link to it if there was one, from the text of a file of variables.

@@ -19,19 +19,22 @@ mod plan;
 mod process;
 mod redaction;
 mod script_variables;
+mod shell_word;
 mod unit;
+mod unit_line;
 
 pub use self::comparison::{list_losses, list_lost_options};
 pub use self::container::{
     CONTAINER_FOLDER, ContainerLaunch, ContainerTarget, CopiedPaths, WayBack, is_within, list_named_paths,
     remove_temporary_lines,
 };
-pub use self::controller::{ControllerLaunch, MetricsExporter};
-pub use self::environment::{find_old_release, list_mentions};
+pub use self::controller::{ControllerLaunch, MetricsExporter, list_sandbox_lines, logs_allowed_operations};
+pub use self::environment::{find_old_release, list_mentions, render_added_option};
 pub use self::plan::{BrokerService, JavaRuntime, LaunchConcern, LaunchFinding, LaunchPlan, LaunchTarget};
 pub use self::process::{ClassPathEntry, JavaProcess, OutputFile, ProcessContext};
 pub use self::redaction::{redact_option, redact_output};
 pub use self::unit::{DROP_IN, ServiceUnit};
+pub use self::unit_line::{UnitLine, render_lines, render_unit};
 
 /// The name of a broker's file for KRaft mode, in its own folder.
 pub const CONFIG_FILE: &str = "server.properties";

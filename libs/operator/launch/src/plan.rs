@@ -2,12 +2,14 @@
 
 use std::collections::BTreeMap;
 
+use metadata_core::shell_command;
+
 use crate::drop_in::{derive_drop_in, derive_privileges};
-use crate::environment::{render_environment, render_variables};
+use crate::environment::{render_environment, render_script, render_variables};
 use crate::java_options::is_removed;
 use crate::script_variables::{derive_variables, find_own_logging_file, is_for_script, list_overruled};
 use crate::unit::name_program;
-use crate::{JavaProcess, ProcessContext, ServiceUnit, quote, redact_option};
+use crate::{JavaProcess, ProcessContext, ServiceUnit, UnitLine, redact_option, render_unit};
 
 /// What systemd says of a broker's service.
 #[derive(Clone, Default)]
@@ -108,7 +110,7 @@ pub struct LaunchPlan {
     /// The text of the drop-in for its service. Without a service, that of a script which starts it.
     pub starter: String,
     /// The lines of a service with the same user, variables, limits and sandbox; empty without a service.
-    pub sandbox: String,
+    pub sandbox: Vec<UnitLine>,
     /// What the operator has to know or do.
     pub findings: Vec<LaunchFinding>,
 }
@@ -129,18 +131,19 @@ impl LaunchPlan {
         let (lines, mut findings) =
             (render_variables(&variables, process, supplied, target), inspect_process(process, &overruled, target));
         let (starter, sandbox) = match service {
-            Some(service) => (
-                format!(
-                    "# Starts Kafka from the folder in ExecStart. For an upgrade, change that folder.\n[Service]\n{}\n",
-                    derive_drop_in(process, service, target, &mut findings).join("\n")
-                ),
-                service.unit.render_sandbox() + &derive_privileges(&process.context, &service.supplied).join("\n"),
-            ),
-            None => (render_launcher(&process.context, target), String::new()),
+            Some(service) => {
+                let comment =
+                    UnitLine::comment("Starts Kafka from the folder in ExecStart. For an upgrade, change that folder.");
+                let drop_in = render_unit(&[("Service", &derive_drop_in(process, service, target, &mut findings))]);
+                let mut sandbox = service.unit.list_sandbox_lines();
+                sandbox.extend(derive_privileges(&process.context, &service.supplied));
+                (format!("{comment}\n{drop_in}"), sandbox)
+            }
+            None => (render_launcher(&process.context, target), Vec::new()),
         };
         Self {
             environment: render_environment(&lines, process, supplied),
-            variable_names: lines.iter().map(|(name, _)| (*name).to_owned()).collect(),
+            variable_names: lines.iter().map(|it| it.name.to_owned()).collect(),
             class_path: variables.get("CLASSPATH").cloned().unwrap_or_default(),
             logging_file: find_own_logging_file(process),
             starter,
@@ -170,14 +173,17 @@ fn split_repeated_command(line: &str) -> Option<(&str, &str)> {
 
 /// The file of variables belongs to the broker's user, so root does not read it.
 fn render_launcher(ProcessContext { user, limits, .. }: &ProcessContext, target: &LaunchTarget<'_>) -> String {
-    let (user, LaunchTarget { environment_file, config, .. }) = (quote(user), target);
-    let limit = limits.get("LimitNOFILE").map(|it| format!("ulimit -n {it}\n")).unwrap_or_default();
-    format!(
-        "#!/bin/sh\n# Starts Kafka from the folder in the last line. For an upgrade, change that folder.\n{limit}\
-         [ \"$(id -un)\" = {user} ] || exec /sbin/runuser -u {user} -- \"$0\" \"$@\"\n\
-         . {environment_file}\nexec {} \"$@\" {config}\n",
-        target.start_script()
-    )
+    let mut lines = vec![
+        shell_command!("#!/bin/sh"),
+        shell_command!("# Starts Kafka from the folder in the last line. For an upgrade, change that folder."),
+    ];
+    if let Some(limit) = limits.get("LimitNOFILE") {
+        lines.push(shell_command!("ulimit -n {}", limit.to_string()));
+    }
+    lines.push(shell_command!("[ \"$(id -un)\" = {0} ] || exec /sbin/runuser -u {0} -- \"$0\" \"$@\"", user));
+    lines.push(shell_command!(". {}", target.environment_file));
+    lines.push(shell_command!("exec {} \"$@\" {}", target.start_script(), target.config));
+    render_script(&lines)
 }
 
 fn inspect_process(process: &JavaProcess, overruled: &[&str], target: &LaunchTarget<'_>) -> Vec<LaunchFinding> {

@@ -124,6 +124,14 @@ impl JavaProcess {
         Some(jars.strip_suffix("/libs").unwrap_or(jars))
     }
 
+    /// Whether its release is known to be Kafka 3.6 or later, or Confluent's 7.6. Earlier ones don't start beside a
+    /// replica that KRaft mode has set aside.
+    pub fn starts_beside_stray_replicas(&self) -> bool {
+        let version = self.find_server_jar().and_then(|jar| file_name(&jar.path).split('-').nth(1));
+        let mut numbers = version.unwrap_or_default().split('.').map(|number| number.parse::<u8>().ok());
+        matches!((numbers.next().flatten(), numbers.next().flatten()), (Some(3 | 7), Some(6..)))
+    }
+
     /// The other path by which it has reached its release, such as `/opt/kafka`.
     pub(crate) fn release_link(&self) -> Option<&str> {
         let link = parent(&self.find_server_jar()?.written).strip_suffix("/libs")?.trim_end_matches("/bin/..");
@@ -146,6 +154,27 @@ impl JavaProcess {
         match path.starts_with('/') {
             true => self.pin_to_release(path),
             false => self.pin_to_release(&format!("{}/{}", self.context.directory, path.trim_start_matches("./"))),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_release_is_recognized_by_its_jar_and_an_unknown_one_counts_as_old() {
+        for (jar, expected) in [
+            ("kafka_2.13-2.8.2.jar", false),
+            ("kafka_2.13-3.5.2.jar", false),
+            ("kafka_2.13-3.6.0.jar", true),
+            ("kafka_2.13-7.5.0-ccs.jar", false),
+            ("kafka_2.12-7.9.1-ccs.jar", true),
+            ("kafka.jar", false),
+        ] {
+            let entry = ClassPathEntry { written: String::new(), path: format!("/opt/kafka/libs/{jar}") };
+            let process = JavaProcess { class_path: vec![entry], ..JavaProcess::default() };
+            assert_eq!(process.starts_beside_stray_replicas(), expected, "{jar}");
         }
     }
 }

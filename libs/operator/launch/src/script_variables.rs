@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::class_path::list_added_entries;
 use crate::java_options::{is_for_gc_log, translate_option};
+use crate::shell_word::VariableName;
 use crate::{JavaProcess, LaunchTarget, ProcessContext};
 
 const HEAP: &str = "KAFKA_HEAP_OPTS";
@@ -31,9 +32,7 @@ const TRANSIENT_NAMES: &str = "_ PWD OLDPWD SHLVL SHELL HOME USER USERNAME LOGNA
     INVOCATION_ID JOURNAL_STREAM NOTIFY_SOCKET PIDFILE MAINPID CREDENTIALS_DIRECTORY RUNTIME_DIRECTORY";
 
 fn is_carried(name: &str) -> bool {
-    let is_shell_name = name.starts_with(|it: char| !it.is_ascii_digit())
-        && name.chars().all(|it| it.is_ascii_alphanumeric() || it == '_');
-    is_shell_name
+    VariableName::parse(name).is_some()
         && !TRANSIENT_NAMES.split(' ').any(|it| it == name)
         && !TRANSIENT_PREFIXES.split(' ').any(|it| name.starts_with(it))
 }

@@ -1,6 +1,7 @@
 //! The section `[Service]` of a unit of systemd.
 
-use crate::file_name;
+use crate::shell_word::VariableName;
+use crate::{UnitLine, file_name};
 
 /// The drop-in that has a service start the new release. Its name sorts last, because the last `ExecStart` counts.
 pub const DROP_IN: &str = "zz-kafka-release.conf";
@@ -9,6 +10,9 @@ pub const DROP_IN: &str = "zz-kafka-release.conf";
 /// when any service that names it ends.
 const LIFE_CYCLE_KEYS: &str = "ExecStart ExecStop ExecReload ExecCondition Type ExitType Restart PIDFile RemainAfterExit \
     RuntimeDirectory RuntimeMaxSec RemoveIPC Standard Timeout Watchdog StartLimit FailureAction BusName Sockets Kill";
+
+/// Words that come before the program in a command.
+const NOT_PROGRAMS: [&str; 10] = ["sh", "bash", "exec", "nohup", "env", "export", "until", "while", "if", "!"];
 
 /// A service as its owner has written it: the unit and its drop-ins, without ours.
 #[derive(Clone, Default)]
@@ -92,13 +96,13 @@ impl ServiceUnit {
     }
 
     /// The lines that give another service the same user, variables, limits and sandbox.
-    pub fn render_sandbox(&self) -> String {
+    pub fn list_sandbox_lines(&self) -> Vec<UnitLine> {
         let stem = self.name.trim_end_matches(".service");
         // The other service has the same instance, but not the same name.
         let specifiers = [("%n", self.name.as_str()), ("%N", stem), ("%p", stem.split('@').next().unwrap_or(stem))];
         let expand = |part: &str| specifiers.iter().fold(part.to_owned(), |text, (from, to)| text.replace(from, to));
         let kept = self.settings.iter().filter(|(_, key, _)| !LIFE_CYCLE_KEYS.split(' ').any(|it| key.starts_with(it)));
-        kept.map(|(_, key, value)| format!("{key}={}\n", Vec::from_iter(value.split("%%").map(expand)).join("%%")))
+        kept.map(|(_, key, value)| UnitLine::repeat(key, &Vec::from_iter(value.split("%%").map(expand)).join("%%")))
             .collect()
     }
 }
@@ -107,7 +111,33 @@ impl ServiceUnit {
 pub(crate) fn name_program(command: &str) -> String {
     let command = command.trim_start_matches(['-', '+', '!', ':', '@']);
     let words = shlex::split(command).unwrap_or_else(|| command.split_whitespace().map(str::to_owned).collect());
-    let is_passed_over = |it: &str| ["sh", "bash", "exec", "nohup"].contains(&file_name(it)) || it.starts_with('-');
-    let program = words.iter().flat_map(|it| it.split_whitespace()).find(|it| !is_passed_over(it)).unwrap_or_default();
-    program.split(['=', ';']).next().unwrap_or(program).to_owned()
+    let is_passed_over = |it: &str| {
+        let is_assignment = it.split_once('=').is_some_and(|(name, _)| VariableName::parse(name).is_some());
+        is_assignment || it.starts_with('-') || NOT_PROGRAMS.contains(&file_name(it))
+    };
+    // A quoted value may have spaces, and whatever follows them may be a secret.
+    let split = |word: &String| shlex::split(word).unwrap_or_else(|| vec![word.clone()]);
+    let words = Vec::from_iter(words.iter().flat_map(|word| match is_passed_over(word) && !command.contains(" -c ") {
+        true => vec![word.clone()],
+        false => split(word),
+    }));
+    let program = words.iter().find(|it| !is_passed_over(it)).map_or("", String::as_str);
+    program.split(['=', ';', ' ']).next().unwrap_or(program).to_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn neither_a_variable_nor_a_keyword_is_taken_for_the_program() {
+        for (command, expected) in [
+            ("-/opt/kafka/bin/start.sh --password hush", "/opt/kafka/bin/start.sh"),
+            ("/bin/sh -c 'KAFKA_HEAP_OPTS=-Xmx1g exec /opt/start.sh'", "/opt/start.sh"),
+            ("/usr/bin/env \"KAFKA_OPTS=-Da=b hush\" /opt/start.sh", "/opt/start.sh"),
+            ("/bin/bash -c 'until nc -z zk 2181; do sleep 1; done'", "nc"),
+        ] {
+            assert_eq!(name_program(command), expected, "{command}");
+        }
+    }
 }

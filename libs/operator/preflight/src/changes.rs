@@ -1,22 +1,60 @@
 //! What will change on each kind of machine. Pure.
 
+use std::collections::BTreeSet;
+
 use checks::{FindingSubject, MachineFacts, summarize_subjects};
 use deployment::setup::MigrationFile;
+use metadata_core::id::NodeId;
 
-/// The lines of a diff, in which brokers that are alike are shown once.
+/// Each distinct line with the brokers that have it. A line that only some have follows the one that it follows there.
+fn merge_changes(machines: &[&MachineFacts]) -> Vec<(String, BTreeSet<NodeId>)> {
+    let mut merged = Vec::<(String, BTreeSet<NodeId>)>::new();
+    for machine in machines {
+        let mut position = 0;
+        for line in &machine.changes {
+            match merged[position..].iter().position(|(known, _)| known == line) {
+                Some(offset) => position += offset,
+                None => merged.insert(position, (line.clone(), BTreeSet::new())),
+            }
+            merged[position].1.extend(machine.broker);
+            position += 1;
+        }
+    }
+    merged
+}
+
+/// Whether at least half of the lines of each are the other's too.
+fn are_alike(one: &MachineFacts, other: &MachineFacts) -> bool {
+    let shared = one.changes.iter().filter(|line| other.changes.contains(line)).count();
+    2 * shared >= one.changes.len().max(other.changes.len())
+}
+
+fn name_brokers(ids: &BTreeSet<NodeId>) -> String {
+    let subjects = Vec::from_iter(ids.iter().copied().map(FindingSubject::from));
+    summarize_subjects(&subjects.iter().collect())
+}
+
+/// The lines of a diff. Brokers that are alike share one, in which a line that is not for all names its brokers.
 pub(crate) fn describe_changes(file: &MigrationFile, machines: &[MachineFacts]) -> Vec<String> {
-    let mut kinds = Vec::<(&[String], Vec<FindingSubject>)>::new();
+    let mut kinds = Vec::<Vec<&MachineFacts>>::new();
     for machine in machines.iter().filter(|it| it.broker.is_some() && !it.changes.is_empty()) {
-        let subjects = machine.broker.map(FindingSubject::from);
-        match kinds.iter_mut().find(|(changes, _)| *changes == machine.changes) {
-            Some((_, alike)) => alike.extend(subjects),
-            None => kinds.push((&machine.changes, Vec::from_iter(subjects))),
+        match kinds.iter_mut().find(|kind| are_alike(kind[0], machine)) {
+            Some(kind) => kind.push(machine),
+            None => kinds.push(vec![machine]),
         }
     }
     let mut lines = Vec::new();
-    for (changes, subjects) in kinds {
-        lines.push(format!("what will change for {}:", summarize_subjects(&subjects.iter().collect())));
-        lines.extend(changes.iter().map(|it| format!("  {it}")).chain([String::new()]));
+    for kind in kinds {
+        let all = BTreeSet::from_iter(kind.iter().filter_map(|it| it.broker));
+        lines.push(format!("what will change for {}:", name_brokers(&all)));
+        for (line, ids) in merge_changes(&kind) {
+            lines.push(if ids == all {
+                format!("  {line}")
+            } else {
+                format!("  {line}   (only {})", name_brokers(&ids))
+            });
+        }
+        lines.push(String::new());
     }
     let controllers = &file.controllers;
     if let Some(section) = &file.statefulset {
@@ -46,8 +84,6 @@ pub(crate) fn describe_changes(file: &MigrationFile, machines: &[MachineFacts]) 
 
 #[cfg(test)]
 mod tests {
-    use metadata_core::id::NodeId;
-
     use super::*;
 
     #[test]
@@ -55,6 +91,18 @@ mod tests {
         let machine = MachineFacts { changes: vec!["a jar".to_owned()], ..MachineFacts::new("c1", None) };
         let lines = describe_changes(&deployment::setup::example_file(), &[machine]);
         assert_eq!(Vec::from_iter(lines.iter().filter(|it| it.contains("a jar"))), ["  on c1: a jar"]);
+    }
+
+    #[test]
+    fn brokers_that_differ_in_one_line_share_a_diff() {
+        let machines = [(1, "a b c"), (2, "a x c"), (3, "a b c")].map(|(id, lines)| MachineFacts {
+            changes: lines.split(' ').map(str::to_owned).collect(),
+            ..MachineFacts::new("host", Some(NodeId(id)))
+        });
+        assert_eq!(
+            describe_changes(&deployment::setup::example_file(), &machines)[1..6],
+            ["  a", "  x   (only broker 2)", "  b   (only broker 1, broker 3)", "  c", ""]
+        );
     }
 
     #[test]

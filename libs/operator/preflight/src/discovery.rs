@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use checks::ClusterFacts;
 use controller::{describe_controllers, read_client_security};
-use deployment::hosts::BrokerHost;
+use deployment::hosts::{BrokerHost, ControllerHost};
 use deployment::kubernetes::FoundStatefulSet;
 use deployment::machine::RemoteMachine;
 use deployment::setup::{
-    BROKER_DIRECTORY, BrokerMachine, BrokersSection, CommandsSection, ControllerDraft, ControllersSection, FILE_NAME,
-    FIRST_PORT, MigrationFile, MigrationFolder, SavedSetup, generate_digits,
+    BROKER_DIRECTORY, BrokerIdentity, BrokerMachine, BrokersSection, CommandsSection, ControllerDraft,
+    ControllersSection, FILE_NAME, FIRST_PORT, MigrationFile, MigrationFolder, SavedSetup, generate_digits,
 };
 use diagnostics::{Failure, counted};
 use futures::stream::{self, StreamExt as _};
@@ -18,6 +18,7 @@ use kafka_config::kraft_mode::TargetRelease;
 use metadata_core::id::NodeId;
 use rollout::PARALLEL_MACHINES_MAX;
 
+use crate::ensemble::{list_members, replace_loopback};
 use crate::gather::{gather_from_brokers, read_dynamic_configs};
 use crate::{ZooKeeperCluster, ZooKeeperSource, ZooKeeperTarget, unusable_file};
 
@@ -66,7 +67,10 @@ pub enum SetupOrigin {
         running: usize,
     },
     /// From the copy on the controllers' machines, because a migration has begun and its folder was lost.
-    Controllers,
+    Controllers {
+        /// Its lines that run a command, or open a file of this machine.
+        orders: Vec<String>,
+    },
 }
 
 /// What [`write_setup`] has written.
@@ -106,6 +110,7 @@ pub async fn write_setup(
             .next("use one folder for each cluster")
             .next("to write that file again, delete it, but keep the folder secrets: controllers may run with its keys and passwords"));
     }
+    folder.begin_record();
     let pods = match request.statefulset.take() {
         Some((name, image)) => Some(FoundStatefulSet::read(&name, image).await?),
         None => None,
@@ -119,25 +124,30 @@ pub async fn write_setup(
     }
     let host = request.broker;
     let release = request.kafka;
+    let identity = if pods.is_some() { BrokerIdentity::OnlyTenant } else { BrokerIdentity::LockHolder };
     let machine =
-        BrokerMachine::read(RemoteMachine::new(&request.reach, &host)?, request.broker_config.as_deref()).await?;
+        BrokerMachine::read(RemoteMachine::new(&request.reach, &host)?, identity, request.broker_config.as_deref())
+            .await?;
     // With its own keys the folder is not lost: the operator wants a new file.
     if (!folder.has_quorum() || machine.config.get("process.roles").is_some())
         && let Some(cluster) = machine.read_cluster_id().await
         && let Some(saved) = SavedSetup::find(&request.reach, &request.controllers, &cluster).await?
     {
-        confirm_machines(&saved.file, &SetupOrigin::Controllers).await?;
-        return rebuild_folder(&saved, folder).await;
+        return rebuild_folder(&saved, folder, confirm_machines).await;
     }
     let zookeeper = machine.config.get("zookeeper.connect").ok_or_else(|| {
         Failure::failed(format!("{} on {host} has no zookeeper.connect", machine.config_path))
             .next("name a broker that runs on ZooKeeper")
     })?;
+    let beside_broker = match (&request.zookeeper, &pods) {
+        (None, None) => replace_loopback(zookeeper, host.rsplit('@').next().unwrap_or(&host)),
+        _ => None,
+    };
     let jaas = machine.read_jaas().await?;
     let mut draft = ControllerDraft::of(&machine.config, &jaas);
     let mut file = MigrationFile {
         cluster: String::new(),
-        zookeeper: request.zookeeper.unwrap_or_else(|| zookeeper.to_owned()),
+        zookeeper: request.zookeeper.or(beside_broker.clone()).unwrap_or_else(|| zookeeper.to_owned()),
         reach: request.reach,
         restarts_by_operator: request.restarts_by_operator,
         accept: Default::default(),
@@ -151,6 +161,7 @@ pub async fn write_setup(
         brokers: BrokersSection {
             config: machine.config_path.clone(),
             service: if pods.is_some() { None } else { machine.find_service().await? },
+            user: machine.user().map(str::to_owned),
             directory: BROKER_DIRECTORY.to_owned(),
             java: request.java.map(|it| it.trim_end_matches('/').to_owned()),
             release: release.trim_end_matches('/').to_owned(),
@@ -166,7 +177,17 @@ pub async fn write_setup(
     };
     let target = match &pods {
         Some(pods) => Some(pods.complete(&mut file).await?),
-        None => machine.find_release(&file.brokers.release).await,
+        None => {
+            let (target, is_roots) = machine.find_release(&file.brokers.release).await;
+            if let Some(user) = machine.user().filter(|user| !is_roots && *user != "root") {
+                user.clone_into(&mut file.controllers.user);
+                draft.notes.push(format!(
+                    "root does not own the new release, so the controllers will run as {user}, like the brokers. To give them a \
+                     user of their own, have root own it on all machines, and change controllers.user"
+                ));
+            }
+            target
+        }
     };
     file.validate().map_err(|why| {
         Failure::usage(format!("no {FILE_NAME} can be written from these flags")).because(&why).next("correct them")
@@ -183,7 +204,19 @@ pub async fn write_setup(
     let mut first = draft.clone();
     first.add_own_users(&earlier, generate_digits)?;
     let missing = save(&first, &mut file, folder)?;
-    let zookeeper = open_zookeeper(&file, &missing, folder)?;
+    let mut zookeeper = open_zookeeper(&file, &missing, folder)?;
+    if beside_broker.is_some() {
+        file.zookeeper = list_members(&zookeeper).await.map_err(|failure| {
+            failure
+                .why(format!("the broker has ZooKeeper on its own machine, so it was looked for at {}", file.zookeeper))
+                .next("name it in --zookeeper as this machine and the controllers reach it. If it listens only on the loopback interface, take clientPortAddress out of its file")
+        })?;
+        draft.notes.push(format!(
+            "the broker has ZooKeeper on its own machine, so the controllers will use {}",
+            file.zookeeper
+        ));
+        zookeeper = open_zookeeper(&file, &missing, folder)?;
+    }
     draft.notes.extend(zookeeper.settings.notes.iter().map(ToString::to_string));
     match read_dynamic_configs(&zookeeper)
         .await?
@@ -213,6 +246,7 @@ pub async fn write_setup(
         file.brokers.hosts = find_machines(&facts, &file.brokers.inter_broker_listener);
         confirm_machines(&file, &origin).await?;
         draft.notes.extend(find_installations(&mut file).await);
+        draft.notes.extend(choose_listen_host(&mut file).await);
     }
     avoid_brokers(&mut file.controllers, &facts, &host);
     let missing = save(&draft, &mut file, folder)?;
@@ -223,21 +257,50 @@ pub async fn write_setup(
             "not every broker could be asked for its settings: `zk2kraft check` says why, and compares them".to_owned(),
         );
     }
-    Ok(WrittenSetup { file, origin, notes: draft.notes, missing })
+    Ok(WrittenSetup { file, origin, notes: [draft.settings.refusals(), &draft.notes].concat(), missing })
 }
 
-/// Notes each broker whose file or service is not like the first one's, and returns what the operator should know.
+/// Has the controllers listen on all interfaces if one could not bind its own name. `check` names a machine that can't be
+/// read.
+async fn choose_listen_host(file: &mut MigrationFile) -> Option<String> {
+    let hosts = ControllerHost::list_all(file).ok()?;
+    let results = futures::future::join_all(hosts.iter().map(ControllerHost::has_name_on_loopback)).await;
+    let host = hosts.iter().zip(results).find(|(_, result)| *result == Ok(true))?.0.host().to_owned();
+    file.controllers.listen_host = Some("0.0.0.0".to_owned());
+    Some(format!(
+        "{host} resolves its own name to the loopback interface, so the controllers will listen on all interfaces"
+    ))
+}
+
+/// Reads the broker `id` on its machine: the one with the first broker's file, or else the only one there.
+async fn find_broker(file: &MigrationFile, id: i32, host: &str) -> Option<BrokerMachine> {
+    for config in [Some(file.brokers.config.as_str()), None] {
+        let reading =
+            BrokerMachine::read(RemoteMachine::new(&file.reach, host).ok()?, BrokerIdentity::LockHolder, config);
+        if let Ok(machine) = reading.await
+            && machine.user().is_some()
+            && machine.config.id().is_none_or(|it| it.0 == id)
+            && machine.read_cluster_id().await.is_some_and(|it| it == file.cluster)
+        {
+            return Some(machine);
+        }
+    }
+    None
+}
+
+/// Notes each broker whose file, user or service is not like the first one's, and returns what the operator should know.
 /// `check` names a machine that can't be read.
 async fn find_installations(file: &mut MigrationFile) -> Vec<String> {
     let read = async |(id, host): (&i32, &String)| {
-        let machine = BrokerMachine::read(RemoteMachine::new(&file.reach, host).ok()?, None).await.ok()?;
-        let is_meant =
-            machine.config.id().is_none_or(|it| it.0 == *id) && machine.read_cluster_id().await? == file.cluster;
-        Some((*id, machine.find_service().await.ok().filter(|_| is_meant)?, machine.config_path))
+        let machine = find_broker(file, *id, host).await?;
+        Some((*id, machine.find_service().await.ok()?, machine.user()?.to_owned(), machine.config_path))
     };
     let found: Vec<_> = stream::iter(&file.brokers.hosts).map(read).buffered(PARALLEL_MACHINES_MAX).collect().await;
     let brokers = &mut file.brokers;
-    for (id, service, config) in found.into_iter().flatten() {
+    for (id, service, user, config) in found.into_iter().flatten() {
+        if *brokers.user.get_or_insert_with(|| user.clone()) != user {
+            brokers.users.insert(id, user);
+        }
         brokers.configs.extend((config != brokers.config).then_some((id, config)));
         brokers.services.extend((service != brokers.service).then(|| (id, service.unwrap_or_default())));
     }
@@ -253,7 +316,7 @@ async fn find_installations(file: &mut MigrationFile) -> Vec<String> {
     if let Some(id) = served.first()
         && let Ok(host) = BrokerHost::read(file, NodeId(*id)).await
     {
-        notes.push(match host.find_java().await {
+        notes.push(match host.java() {
             Ok(java) if java.is_the_brokers => {
                 format!("on {} the new release will use the broker's Java {}", host.host(), java.version)
             }
@@ -269,10 +332,23 @@ async fn find_installations(file: &mut MigrationFile) -> Vec<String> {
     notes
 }
 
-async fn rebuild_folder(saved: &SavedSetup, folder: &MigrationFolder) -> Result<WrittenSetup, Failure> {
-    let notes = saved.restore(folder).await?.iter().map(ToString::to_string).collect();
-    let missing = folder.complete_secrets(&saved.file)?;
-    Ok(WrittenSetup { file: saved.file.clone(), origin: SetupOrigin::Controllers, notes, missing })
+async fn rebuild_folder(
+    saved: &SavedSetup,
+    folder: &MigrationFolder,
+    confirm: impl AsyncFn(&MigrationFile, &SetupOrigin) -> Result<(), Failure>,
+) -> Result<WrittenSetup, Failure> {
+    let secrets = saved.fetch_secrets().await?;
+    let origin = SetupOrigin::Controllers { orders: saved.list_orders(&secrets) };
+    confirm(&saved.file, &origin).await?;
+    saved.restore(&secrets, folder)?;
+    let mut notes = Vec::from_iter(secrets.failures.iter().map(ToString::to_string));
+    if saved.has_lost_source {
+        notes.push(
+            "statefulset.source would run on this machine, so it is a comment now: restore it if it is yours"
+                .to_owned(),
+        );
+    }
+    Ok(WrittenSetup { file: saved.file.clone(), origin, notes, missing: folder.complete_secrets(&saved.file)? })
 }
 
 fn is_for_zookeeper(name: &str) -> bool {
@@ -303,8 +379,8 @@ fn save(
     file: &mut MigrationFile,
     folder: &MigrationFolder,
 ) -> Result<BTreeMap<String, String>, Failure> {
-    file.set_settings(&draft.settings);
-    folder.add_secret_lines(&draft.secrets)?;
+    file.set_settings(draft.settings.public());
+    folder.add_secret_lines(draft.settings.secret())?;
     draft.files.iter().try_for_each(|(name, content)| folder.write_secret(name, &content.text()))?;
     folder.complete_secrets(file)
 }

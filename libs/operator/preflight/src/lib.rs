@@ -15,6 +15,7 @@ mod changes;
 mod check;
 mod clients;
 mod discovery;
+mod ensemble;
 mod gather;
 mod inspector;
 mod log_directories;

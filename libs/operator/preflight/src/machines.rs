@@ -89,7 +89,7 @@ pub(crate) async fn inspect_machines(
         }
         Err(failure) => MachineFacts::new(host.host(), None).with(describe_failure(failure)),
     };
-    let controller = hosts.first().and_then(|host| kafkas_file(host.id));
+    let controller = hosts.first().and_then(|host| setup.derive_file_for_brokers(host.id).ok());
     let context = BrokerInspection { setup, facts, security, controller: controller.as_ref(), addresses: &for_brokers };
     let brokers = stream::iter(facts.zookeeper.registrations.keys().map(|id| context.inspect(*id)))
         .buffered(PARALLEL_MACHINES_MAX);
@@ -133,10 +133,10 @@ impl BrokerInspection<'_> {
             machine.faults.push(host.inspect_configuration_management().await);
         }
         if !host.is_running() {
-            let cause = format!("no broker there was started with {}", host.config_location());
+            let cause = format!("no broker of its user was started with {}", host.config_location());
             machine.faults.push(MachineFault::Unusable {
                 cause,
-                remedy: format!("write the path in brokers.config of {FILE_NAME} as `ps` shows it there"),
+                remedy: format!("write brokers.config and brokers.user in {FILE_NAME} as `ps` shows them there"),
             });
         }
         let listener = &self.setup.file.brokers.inter_broker_listener;

@@ -24,6 +24,11 @@ impl WaitTracker {
         Self { since: now, next_report: now + FIRST_REPORT_DELAY }
     }
 
+    /// The pause before the next look, for a wait that usually ends within a second.
+    pub(crate) fn choose_pause(&self, now: Instant) -> Duration {
+        ((now - self.since) / 4).clamp(POLL_INTERVAL / 4, 2 * POLL_INTERVAL)
+    }
+
     /// Goes on waiting for the end of `obstacle`. Returns a line if one should be printed now.
     ///
     /// # Errors

@@ -39,7 +39,7 @@ pub use self::{
     },
     finding::{Finding, FindingGroup, FindingSubject, RemedyFile, group_findings, summarize_subjects},
     inventory::{ClientInventory, ClientSoftware, GroupEntry, SoftwareEntry},
-    rules::{CheckStage, HOW_TO_RESTORE, OLDEST_VERSIONS, check, check_all, check_part},
+    rules::{CheckStage, HOW_TO_RESTORE, OLDEST_VERSIONS, check, check_all, check_controller_login, check_part},
     spare_replicas::{MinInSync, without_spare_replica},
     throttles::list_throttled_topics,
 };

@@ -131,6 +131,9 @@ codes! {
     AuthorizerUnknown = "AUTHORIZER_UNKNOWN", Blocker,
         "a broker has an authorizer with rules of its own, for example Ranger's, and the controllers' file does not name \
          that class";
+    PasswordInClear = "PASSWORD_IN_CLEAR", Blocker,
+        "brokers would log in at the controllers with a password in clear text, although they send none to each other; \
+         give that listener TLS, or accept it by name";
     NamedUsersOnly = "NAMED_USERS_ONLY", Blocker,
         "an authorizer or a principal builder is not Kafka's own, so until the hand-over the controllers change metadata \
          only for the users that you name (docs/guides/plug-ins.md); accept that by name";
@@ -318,7 +321,8 @@ codes! {
 impl Code {
     /// The findings that an operator may accept, because only the operator can know that they do no harm; each with what it is
     /// accepted for.
-    pub const ACCEPTABLE: [(Self, &'static str); 19] = [
+    pub const ACCEPTABLE: [(Self, &'static str); 20] = [
+        (Self::PasswordInClear, "LISTENER"),
         (Self::NamedUsersOnly, "CLASS"),
         (Self::OldClients, "REQUEST"),
         (Self::ClientUnsupported, "NAME-VERSION"),

@@ -31,6 +31,7 @@ fn name_script() -> String {
 
 impl<'a> ContainerLab<'a> {
     /// `words` follow `containers.sh up`. The operator gets zk2kraft without its symbols, because it is copied into pods.
+    /// Its calls of kubectl have only the Role that we ship.
     pub async fn start(run: &'a ScenarioRun, words: &str) -> Result<Self, Failure> {
         for release in [TestedRelease::V2_8, TestedRelease::V3_9, TestedRelease::V4] {
             run.lab.install_kafka(release).await?;
@@ -38,7 +39,8 @@ impl<'a> ContainerLab<'a> {
         run.step("the lab starts");
         let mut lab = Self { run, path: std::env::var("PATH").unwrap_or_default() };
         let up = format!(
-            "{} up {words} && mkdir bin && install --strip {} bin/zk2kraft",
+            "{} up {words} && mkdir bin && install --strip {} bin/program && \
+             echo 'LAB_USER=migration exec \"${{0%/*}}/program\" \"$@\"' | install /dev/stdin bin/zk2kraft",
             name_script(),
             run.lab.program().display()
         );

@@ -28,6 +28,8 @@ pub enum ClusterLayout {
     WithAgent,
     /// The brokers run 3.9, and get migration settings first.
     MigrationMode,
+    /// The brokers use SCRAM without TLS, and the controllers run beside them.
+    WithScram,
     /// Each broker is installed in another way, and the controllers run beside the first three.
     Mixed(MixedCluster),
 }
@@ -63,14 +65,14 @@ pub struct SharedCluster {
 impl ClusterLayout {
     fn shapes(self) -> &'static [&'static str] {
         match self {
-            Self::Usual | Self::WithAgent | Self::MigrationMode => &["tidy"; 3],
+            Self::Usual | Self::WithAgent | Self::MigrationMode | Self::WithScram => &["tidy"; 3],
             Self::Compact => &["tutorial"; 3],
             Self::Mixed(cluster) => cluster.shapes,
         }
     }
 
     fn is_apart(self) -> bool {
-        !matches!(self, Self::Compact | Self::Mixed(_))
+        !matches!(self, Self::Compact | Self::WithScram | Self::Mixed(_))
     }
 
     fn has_ensemble(self) -> bool {
@@ -108,9 +110,17 @@ impl ClusterLayout {
         BROKER_HOSTS.into_iter().take(self.shapes().len()).chain(controllers).collect()
     }
 
+    fn name_protection(self) -> &'static str {
+        match self {
+            Self::WithScram => "open-scram",
+            _ if self.is_secured() => "tls-scram",
+            _ => "plain",
+        }
+    }
+
     /// The words with which `lab.sh` starts such a cluster.
     fn words(self, release: TestedRelease) -> Vec<&'static str> {
-        let mut words = vec![release.version(), if self.is_secured() { "tls-scram" } else { "plain" }];
+        let mut words = vec![release.version(), self.name_protection()];
         if !self.has_ensemble() {
             words.push(if self.is_apart() { "apart" } else { "one-zookeeper" });
         }
@@ -143,7 +153,7 @@ impl SharedCluster {
         run.step(format_args!("a new cluster starts, with Kafka {old_release}"));
         let machines = LabMachines::start(&layout.words(old_release), run.lab.program()).await?;
         // A secured cluster has an open listener for this client.
-        let (brokers, port) = (layout.brokers(), if layout.is_secured() { 9094 } else { 9092 });
+        let (brokers, port) = (layout.brokers(), if layout.name_protection() == "plain" { 9092 } else { 9094 });
         let addresses = brokers.iter().map(|&id| (id, format!("broker{id}:{port}")));
         let client = TrackingClient::in_network(Box::new(machines.network()), addresses.collect());
         let are_up = async || client.read_metadata(1).await.is_ok_and(|it| it.brokers.len() == brokers.len());

@@ -93,6 +93,10 @@ impl TestCluster<'_> {
         if !self.setup.demands_spare_replicas {
             self.accept("TOO_FEW_REPLICAS:*")?;
         }
+        // An extra restart is a blocker on a machine with configuration management, which a developer's may have.
+        if self.setup.uses_migration_mode {
+            self.accept("LAUNCH_UNCERTAIN:*")?;
+        }
         // Only scenarios with JMX are about the clients. Many others have requests refused on purpose.
         if !self.setup.has_jmx {
             for finding in ["CLIENTS_UNKNOWN:*", "CLIENTS_REFUSED:*", "KAFKA_WILL_REFUSE:*"] {

@@ -8,7 +8,7 @@ use diagnostics::Failure;
 use kafka_config::kraft_mode::KafkaRelease;
 use metadata_core::id::NodeId;
 use rollout::port::DataDirState::{Absent, HandedOver, KafkaInCharge, KafkaStarted, Ours, RolledBack};
-use rollout::port::{ControllerServers, ControllerState, OutdatedFiles};
+use rollout::port::{ControllerServers, ControllerState, OutdatedFiles, ReplacedFiles};
 use tokio::time::{Instant, sleep};
 
 use super::SimPorts;
@@ -66,6 +66,10 @@ impl ControllerServers for SimPorts<'_> {
             world.reach_controller(id.0).map(|it| it.has_program = true)
         })
         .await
+    }
+
+    async fn restore(&self, id: NodeId, _: &ReplacedFiles) -> Result<(), Failure> {
+        self.call("restore", |world| world.reach_controller(id.0).map(drop)).await
     }
 
     async fn save_setup(&self, id: NodeId) -> Result<(), Failure> {

@@ -105,6 +105,8 @@ const NOT_CAUSED: &[Code] = &[
     Code::NotGathered,
     // Its only entrance is `rollback`, where `interop rollout broken-old-launch` causes it.
     Code::OldLaunchFails,
+    // It is about the file that `init` writes, so `interop rollout clear-password` causes it.
+    Code::PasswordInClear,
     // It needs systemd, so `interop rollout required-zookeeper` causes it.
     Code::LaunchUncertain,
     // Only a restart can cause these. `interop applications` and `faults emptied-directory` have most, and the controller's tables the rest.

@@ -137,7 +137,7 @@ impl Controller {
         let RollObservers { restarts, .. } =
             self.observers.as_ref().ok_or_else(|| Failure::blocked("this controller serves no brokers"))?;
         let path = self.data_dir.path.join(KAFKA_PROPERTIES);
-        let accepted = self.successor.as_ref().map(|it| it.accepted.text()).unwrap_or_default();
+        let accepted = self.successor.as_ref().map(|it| it.for_brokers.text()).unwrap_or_default();
         let controller = run_blocking("the controller's configuration was not read", move || {
             Ok(kafka_config::load(&path).map(|file| file.text() + &accepted).map_err(diagnostics::MissingFact::new))
         });

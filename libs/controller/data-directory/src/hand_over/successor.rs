@@ -24,9 +24,9 @@ pub const KAFKA_PROPERTIES: &str = "kafka.properties";
 #[derive(Debug, Clone)]
 pub struct SuccessorConfig {
     properties: Properties,
-    /// The lines of our file with which the operator has accepted differences from the brokers' settings, or has chosen
-    /// their new release. The restart of a broker is judged by them.
-    pub accepted: Properties,
+    /// Further lines for the restart of a broker: those of our file with which the operator has accepted differences from
+    /// the brokers' settings, or has chosen their new release; and an authority that brokers don't have yet.
+    pub for_brokers: Properties,
     /// The principal of Kafka's controllers at each other's listener, or why there is none.
     pub principal: Result<KafkaPrincipal, MissingFact>,
     /// The file from which it is derived.
@@ -46,7 +46,7 @@ impl SuccessorConfig {
         let settings = ListenerSettings::read(ours, name).map_err(ConfigError::new)?;
         let mut successor = Self {
             properties: convert_file(config, settings.protocol.unwrap_or(SecurityProtocol::PLAINTEXT)),
-            accepted: select(ours, |key| key.starts_with(ACCEPT_PREFIX) || key == keys::TARGET_RELEASE),
+            for_brokers: select(ours, |key| key.starts_with(ACCEPT_PREFIX) || key == keys::TARGET_RELEASE),
             principal: match find_own_principal(&config.quorum)? {
                 OwnPrincipal::Known(principal) => Ok(principal),
                 OwnPrincipal::Missing(why) | OwnPrincipal::Unreadable(why) => Err(MissingFact::new(why)),
@@ -61,6 +61,16 @@ impl SuccessorConfig {
                     "{prefix}.ssl.truststore.type=PEM and {prefix}.ssl.truststore.location with the authorities that signed the controllers' \
                      certificates: Kafka's controllers connect to each other"
                 ));
+        }
+        // No broker has the quorum's authority in a truststore of its own.
+        if let Some(path) = ours.get_for_listener(name, "ssl.truststore.location")
+            && ours.get(keys::PEER_TRUSTSTORE) == Some(path)
+        {
+            let authority = std::fs::read_to_string(path).map_err(|error| {
+                ConfigError::new(format!("{}: {path} can't be read: {error}", keys::PEER_TRUSTSTORE))
+            })?;
+            let on_one_line = Vec::from_iter(authority.split_whitespace()).join(" ");
+            successor.for_brokers.set(&format!("{prefix}.ssl.truststore.certificates"), on_one_line);
         }
         if let Some(mechanism) = settings.mechanism() {
             successor.properties.set("sasl.mechanism.controller.protocol", mechanism);
@@ -218,7 +228,7 @@ mod tests {
         let successor = successor(&[kept, dropped].concat());
         let expected = Properties::parse(&[FILE, kept].concat()).unwrap().with(PROTOCOL_MAP, "CTRL:PLAINTEXT");
         assert_eq!(successor.properties.iter().collect::<BTreeSet<_>>(), expected.iter().collect());
-        assert_eq!(successor.accepted.keys().collect::<Vec<_>>(), ["zk2kraft.accept.super.users"]);
+        assert_eq!(successor.for_brokers.keys().collect::<Vec<_>>(), ["zk2kraft.accept.super.users"]);
         assert_eq!(successor.principal, Ok(KafkaPrincipal::anonymous()));
         let folder = tempfile::tempdir().unwrap();
         successor.write(folder.path()).unwrap();

@@ -126,23 +126,9 @@ impl BrokerConfig {
         kept
     }
 
-    /// `new`, with [`PASSWORD_PLACEHOLDER`] in place of each secret that this file does not have. Kafka accepts that if it accepts `new`, because
-    /// it does not validate passwords when it reads a file.
-    pub fn without_new_secrets(&self, new: &Properties) -> Properties {
-        let is_known = |value: &str| self.written.iter().any(|(_, it)| it == value);
-        new.iter().fold(Properties::new(), |all, (key, value)| {
-            all.with(key, if may_be_secret(key) && !is_known(value) { PASSWORD_PLACEHOLDER } else { value })
-        })
-    }
-
     /// The keys that Kafka does not know, and that may therefore configure a plug-in.
     pub fn list_plugin_keys(&self) -> impl Iterator<Item = &str> {
-        let is_kafkas = |key: &str| {
-            is_kafka_setting(key)
-                || advice(key, "").is_some()
-                || ["listener.name.", "config.providers"].iter().any(|prefix| key.starts_with(prefix))
-        };
-        self.properties.keys().filter(move |key| !is_kafkas(key))
+        self.properties.keys().filter(|key| is_plugin_key(key))
     }
 
     /// The settings among these that a controller with a listener of this name needs.
@@ -287,8 +273,27 @@ fn is_controller_setting(key: &str, has_plugin: bool) -> bool {
     }
 }
 
-fn is_kafka_setting(key: &str) -> bool {
+/// Whether Kafka itself reads `key`, and not a plug-in.
+pub fn is_kafka_setting(key: &str) -> bool {
     role_of(key).is_some() || ConfigDefs::broker().resolve_name(key).is_some() || key == "config.providers"
+}
+
+fn is_plugin_key(key: &str) -> bool {
+    let has_kafkas_prefix = ["listener.name.", "config.providers"].iter().any(|prefix| key.starts_with(prefix));
+    !is_kafka_setting(key) && advice(key, "").is_none() && !has_kafkas_prefix
+}
+
+/// A configuration for a trial: with [`PASSWORD_PLACEHOLDER`] in place of each secret, and without the settings of
+/// plug-ins. Kafka accepts that if it accepts `config`, because it validates neither when it reads a file. A config
+/// provider keeps its settings, because Kafka runs it even then.
+pub fn replace_secrets(config: &Properties) -> Properties {
+    let mut replaced = Properties::new();
+    for (key, value) in config.iter().filter(|(key, _)| !is_plugin_key(key)) {
+        let is_reference = value.starts_with("${") && value.find('}') == Some(value.len() - 1);
+        let is_replaced = is_secret(key) && !is_reference && !key.starts_with("config.providers");
+        replaced.set(key, if is_replaced { PASSWORD_PLACEHOLDER } else { value });
+    }
+    replaced
 }
 
 /// A setting that Kafka does not know may be a plug-in's secret.
@@ -348,19 +353,18 @@ mod tests {
     }
 
     #[test]
-    fn a_machine_that_is_only_inspected_learns_no_secret() {
-        let old = BrokerConfig::parse("ssl.key.password=known\nplugin.a=known\n").unwrap();
+    fn a_trial_learns_no_secret() {
         for (key, value, expected) in [
-            ("ssl.key.password", "known", "known"),
-            ("plugin.a", "known", "known"),
-            ("ssl.key.password", "dynamic", PASSWORD_PLACEHOLDER),
-            ("listener.name.controller.plain.sasl.jaas.config", "login", PASSWORD_PLACEHOLDER),
-            ("plugin.token", "dynamic", PASSWORD_PLACEHOLDER),
-            ("controller.quorum.voters", "1@c:1", "1@c:1"),
-            ("listener.name.controller.ssl.truststore.location", "/t", "/t"),
-            ("listener.name.controller.sasl.kerberos.service.name", "mq", "mq"),
+            ("ssl.key.password", "hush", Some(PASSWORD_PLACEHOLDER)),
+            ("listener.name.controller.plain.sasl.jaas.config", "login", Some(PASSWORD_PLACEHOLDER)),
+            ("ssl.key.password", "${file:/a:b}", Some("${file:/a:b}")),
+            ("ssl.key.password", "${file:/a:b}hush}", Some(PASSWORD_PLACEHOLDER)),
+            ("plugin.anything", "hush", None),
+            ("controller.quorum.voters", "1@c:1", Some("1@c:1")),
+            ("listener.name.controller.ssl.truststore.location", "/t", Some("/t")),
+            ("listener.name.controller.sasl.kerberos.service.name", "mq", Some("mq")),
         ] {
-            assert_eq!(old.without_new_secrets(&Properties::new().with(key, value)).get(key), Some(expected), "{key}");
+            assert_eq!(replace_secrets(&Properties::new().with(key, value)).get(key), expected, "{key}");
         }
     }
 

@@ -30,6 +30,10 @@ pub fn in_kraft_mode(id: NodeId, old: &BrokerConfig, controller: &Properties) ->
             new.set(&format!("{listener}{setting}"), value);
         }
     }
+    let authority = format!("listener.name.{}.ssl.truststore.certificates", controller_listener.to_lowercase());
+    if let Some(certificates) = controller.get(&authority).filter(|_| protocol.ends_with("SSL")) {
+        add_authority(&mut new, name, certificates)?;
+    }
     if old.has_controller_listener() {
         // The operator has configured how brokers talk to the controllers; the credentials may still be missing.
         let has_login = new.iter().any(|(key, _)| key.starts_with(&listener) && key.ends_with("sasl.jaas.config"));
@@ -62,6 +66,26 @@ pub fn in_kraft_mode(id: NodeId, old: &BrokerConfig, controller: &Properties) ->
         new.remove(&login);
     }
     Ok(new)
+}
+
+/// Lets a broker trust the controllers' own authority, unless the operator has given it a truststore for their listener.
+///
+/// # Errors
+/// It has a truststore for all listeners, beside which Kafka takes no certificates (`DefaultSslEngineFactory`).
+fn add_authority(new: &mut Properties, listener: &str, certificates: &str) -> Result<(), ConfigError> {
+    let prefix = format!("listener.name.{}.ssl.truststore", listener.to_lowercase());
+    if new.get(&format!("{prefix}.location")).is_some() {
+        return Ok(());
+    }
+    if new.get("ssl.truststore.location").or(new.get("ssl.truststore.password")).is_some() {
+        return Err(ConfigError::new(format!(
+            "it has ssl.truststore.location, so it can't be given the controllers' own authority: put secrets/quorum-ca.pem \
+             into a store of the same type and with the same password, and name that in {prefix}.location"
+        )));
+    }
+    new.set(&format!("{prefix}.type"), "PEM");
+    new.set(&format!("{prefix}.certificates"), certificates);
+    Ok(())
 }
 
 /// Lets a broker authenticate to the controllers with the keytab that it has. `listener` is the prefix of the settings for

@@ -31,7 +31,7 @@ pub use login::{PLAIN, PlainUsers};
 pub use refusal::ListenerRefusal;
 pub use relay::{RelayTargets, UpstreamConnection};
 pub use security::{
-    ClientCertificates, ListenerFiles, ListenerSecurity, certificate_names_host, certificate_principal,
+    ClientCertificates, ListenerFiles, ListenerSecurity, TlsPolicy, certificate_names_host, certificate_principal,
 };
 #[cfg(feature = "tls")]
 pub use tls::ListenerTls;

@@ -24,6 +24,17 @@ pub struct ListenerFiles {
     /// Kafka's `ssl.principal.mapping.rules`, by which a user's name follows from the subject of its certificate; `None`
     /// for the subject itself.
     pub principal_rules: Option<String>,
+    /// What clients may negotiate.
+    pub policy: TlsPolicy,
+}
+
+/// The versions and the cipher suites that a listener allows, by Java's names. An empty list allows all that we have.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct TlsPolicy {
+    /// `ssl.enabled.protocols`.
+    pub protocols: Vec<String>,
+    /// `ssl.cipher.suites`.
+    pub cipher_suites: Vec<String>,
 }
 
 /// Kafka's `ssl.client.auth`, with the authorities that signed the clients' certificates (PEM).
@@ -110,7 +121,13 @@ mod tests {
     #[test]
     fn without_the_feature_tls_is_refused() {
         let clients = ClientCertificates::NotAsked;
-        let files = ListenerFiles { certificate: "c.pem".into(), key: "k.pem".into(), clients, principal_rules: None };
+        let files = ListenerFiles {
+            certificate: "c.pem".into(),
+            key: "k.pem".into(),
+            clients,
+            principal_rules: None,
+            policy: Default::default(),
+        };
         let error = ListenerSecurity::default().with_tls(&files).unwrap_err();
         assert!(error.to_string().contains("feature \"tls\""), "{error}");
     }

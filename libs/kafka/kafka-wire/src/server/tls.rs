@@ -14,13 +14,13 @@ use tokio_rustls::TlsAcceptor;
 use tokio_rustls::rustls::client::verify_server_name;
 use tokio_rustls::rustls::pki_types::ServerName;
 use tokio_rustls::rustls::server::{ParsedCertificate, WebPkiClientVerifier};
-use tokio_rustls::rustls::{CertificateError, Error as TlsError, ServerConfig};
+use tokio_rustls::rustls::{CertificateError, Error as TlsError, ServerConfig, SupportedCipherSuite};
 use tokio_rustls::server::TlsStream;
 
 use super::connection::RequestHandler;
 use super::login::record_failed_login;
 use super::principal_rules::PrincipalRules;
-use super::security::{ClientCertificates, ListenerFiles};
+use super::security::{ClientCertificates, ListenerFiles, TlsPolicy};
 use super::subject::subject;
 use crate::error::ConnectionError;
 
@@ -77,6 +77,14 @@ fn map_to_principal(
         .ok_or_else(|| ConnectionError::new(format!("ssl.principal.mapping.rules has no rule for {subject}")))
 }
 
+/// rustls writes `TLS13_` where Java and the standard write `TLS_`.
+fn is_allowed(suite: &SupportedCipherSuite, policy: &TlsPolicy) -> bool {
+    let protocol = if suite.tls13().is_some() { "TLSv1.3" } else { "TLSv1.2" };
+    let name = suite.suite().as_str().unwrap_or_default().replace("TLS13_", "TLS_");
+    let allows = |names: &[String], name: &str| names.is_empty() || names.iter().any(|it| it == name);
+    allows(&policy.protocols, protocol) && allows(&policy.cipher_suites, &name)
+}
+
 /// A listener's certificate, and whether it asks clients for one.
 #[derive(Clone)]
 pub struct ListenerTls {
@@ -106,8 +114,17 @@ impl ListenerTls {
     }
 
     fn acceptor(files: &ListenerFiles) -> Result<TlsAcceptor> {
-        let ListenerFiles { certificate, key, clients, .. } = files;
-        let provider = pem_files::provider();
+        let ListenerFiles { certificate, key, clients, policy, .. } = files;
+        let mut provider = Arc::unwrap_or_clone(pem_files::provider());
+        provider.cipher_suites.retain(|suite| is_allowed(suite, policy));
+        if provider.cipher_suites.is_empty() {
+            let reason = "ssl.enabled.protocols and ssl.cipher.suites allow no suite that these controllers have: they have \
+                          TLSv1.3, and TLSv1.2 with ECDHE and AES-GCM or ChaCha20";
+            return Err(Error::not_applied(ErrorKind::Invalid, reason));
+        }
+        let mut versions = Vec::from_iter(provider.cipher_suites.iter().map(|suite| suite.version()));
+        versions.dedup();
+        let provider = Arc::new(provider);
         let verifier = match clients {
             ClientCertificates::NotAsked => WebPkiClientVerifier::no_client_auth(),
             ClientCertificates::Requested(authorities) | ClientCertificates::Required(authorities) => {
@@ -119,7 +136,7 @@ impl ListenerTls {
             }
         };
         let config = ServerConfig::builder_with_provider(provider)
-            .with_safe_default_protocol_versions()
+            .with_protocol_versions(&versions)
             .map_err(|error| unusable(certificate, error))?
             .with_client_cert_verifier(verifier)
             .with_single_cert(pem_files::read_certificates(certificate)?, pem_files::read_private_key(key)?)
@@ -194,7 +211,30 @@ mod tests {
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
         let (certificate, key) = (folder.join("own.pem"), folder.join("key.pem"));
         let clients = ClientCertificates::NotAsked;
-        ListenerTls::read(&ListenerFiles { certificate, key, clients, principal_rules: None }).unwrap()
+        ListenerTls::read(&ListenerFiles {
+            certificate,
+            key,
+            clients,
+            principal_rules: None,
+            policy: Default::default(),
+        })
+        .unwrap()
+    }
+
+    #[test]
+    fn only_the_versions_and_suites_of_the_policy_are_offered() {
+        let names = |text: &str| text.split_whitespace().map(str::to_owned).collect();
+        for (protocols, cipher_suites, expected) in [
+            ("", "", 9),
+            ("TLSv1.3", "", 3),
+            ("TLSv1.3", "TLS_AES_256_GCM_SHA384 TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384", 1),
+            ("TLSv1.2 TLSv1.3", "TLS_AES_256_GCM_SHA384 TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384", 2),
+            ("TLSv1.1", "", 0),
+        ] {
+            let policy = TlsPolicy { protocols: names(protocols), cipher_suites: names(cipher_suites) };
+            let count = pem_files::provider().cipher_suites.iter().filter(|it| is_allowed(it, &policy)).count();
+            assert_eq!(count, expected, "{policy:?}");
+        }
     }
 
     #[tokio::test(start_paused = true)]

@@ -7,7 +7,7 @@ use metadata_core::secret::Secret;
 use super::client::{SettingsReader, unsupported_key_reason};
 use super::kerberos;
 use crate::kerberos::{GSSAPI, KerberosService};
-use crate::server::{ClientCertificates, ListenerFiles, PLAIN, PlainUsers};
+use crate::server::{ClientCertificates, ListenerFiles, PLAIN, PlainUsers, TlsPolicy};
 
 const KEY_PASSWORD: &str = "ssl.key.password";
 
@@ -70,11 +70,16 @@ pub fn listener_files(properties: &Properties, listener: &str) -> Result<Option<
     };
     // Names come from certificates only where clients have no SASL user.
     let rules = properties.get_for_listener(listener, "ssl.principal.mapping.rules").filter(|_| settings.uses_mtls);
+    let list = |key| {
+        let names = properties.get_for_listener(listener, key).unwrap_or_default().split(',').map(str::trim);
+        names.filter(|name| !name.is_empty()).map(str::to_owned).collect()
+    };
     Ok(Some(ListenerFiles {
         certificate: keystore.clone(),
         key: keystore,
         clients,
         principal_rules: rules.map(str::to_owned),
+        policy: TlsPolicy { protocols: list("ssl.enabled.protocols"), cipher_suites: list("ssl.cipher.suites") },
     }))
 }
 

@@ -50,7 +50,7 @@ impl TestListener {
         let (told, asked) = mpsc::unbounded_channel();
         let (certificate, key) = (file("ours-here"), file("ours-here"));
         let security = ListenerSecurity::default()
-            .with_tls(&ListenerFiles { certificate, key, clients, principal_rules: None })
+            .with_tls(&ListenerFiles { certificate, key, clients, principal_rules: None, policy: Default::default() })
             .unwrap();
         let port = listen(&TcpTransport, "127.0.0.1:0", Arc::new(Witness(told)), limits, security).await.unwrap();
         Self { port, asked }
@@ -167,6 +167,7 @@ fn files_that_can_not_be_used_are_named() {
         key: key.into(),
         clients,
         principal_rules: None,
+        policy: Default::default(),
     };
     let (own, none) = (file("ours-here"), ClientCertificates::NotAsked);
     for (files, parts) in [

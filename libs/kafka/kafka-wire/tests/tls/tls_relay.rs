@@ -129,7 +129,13 @@ async fn what_others_ask_is_passed_on_over_tls_and_never_in_our_name() {
         let at = ListenerEndpoint { host: "localhost".into(), port: echo(demanding).await, security_protocol };
         let neighbours = OneBroker { security: ChannelSecurity::default().with_tls(&files).unwrap(), at };
         let (certificate, key) = (file("ours-here"), file("ours-here"));
-        let files = ListenerFiles { certificate, key, clients: ClientCertificates::NotAsked, principal_rules: None };
+        let files = ListenerFiles {
+            certificate,
+            key,
+            clients: ClientCertificates::NotAsked,
+            principal_rules: None,
+            policy: Default::default(),
+        };
         let port = listen_among_brokers(
             &TcpTransport,
             "127.0.0.1:0",
@@ -157,8 +163,13 @@ async fn where_certificates_count_only_a_controllers_business_is_answered() {
     const TOO_NEW: [u8; 14] = [0, 0, 0, 10, 0, 18, 0, 99, 0, 0, 0, 7, 0xff, 0xff];
     const FETCH_SNAPSHOT: [u8; 14] = [0, 0, 0, 10, 0, 59, 0, 0, 0, 0, 0, 7, 0xff, 0xff];
     let clients = ClientCertificates::Required(file("ours-ca"));
-    let files =
-        ListenerFiles { certificate: file("ours-here"), key: file("ours-here"), clients, principal_rules: None };
+    let files = ListenerFiles {
+        certificate: file("ours-here"),
+        key: file("ours-here"),
+        clients,
+        principal_rules: None,
+        policy: Default::default(),
+    };
     let security = ListenerSecurity::default().with_tls(&files).unwrap();
     let nowhere = ListenerEndpoint { host: "localhost".into(), port: 1, security_protocol: 1 };
     let port = listen_among_brokers(

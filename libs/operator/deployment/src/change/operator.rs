@@ -86,7 +86,7 @@ fn render_test(action: &StepAction) -> ShellCommand {
         StepAction::WriteFile { path, content, .. } => match content {
             FileContent::Bytes(bytes) => shell_command!("has_checksum {} {}", path, checksum(bytes)),
             FileContent::Program { checksum, .. } => shell_command!("has_checksum {} {}", path, checksum),
-            FileContent::CopyOf(other) => shell_command!("cmp -s {} {}", path, other),
+            FileContent::CopyOf(other) => shell_command!("has_same_content {} {}", path, other),
         },
         StepAction::Remove(path) => shell_command!("[ ! -e {} ]", path),
         StepAction::Run { is_done, .. } => is_done.clone(),
@@ -102,7 +102,7 @@ fn render_inspection(change: &MachineChange, steps: &[&MachineStep]) -> ShellScr
         if let StepAction::WriteFile { path, content, .. } = &step.action {
             report += shell_command!("; emit_presence folder-{} {}", number, locate_parent(path));
             if let FileContent::CopyOf(other) = content {
-                report += shell_command!("; emit content-{} <{}", number, other);
+                report += shell_command!("; emit_file content-{} {}", number, other);
             }
         }
         let condition = step.condition.clone().unwrap_or_else(|| shell_command!("true"));
@@ -224,7 +224,8 @@ impl OperatorTasks {
 impl MachineChanger for OperatorTasks {
     async fn apply(&self, change: MachineChange) -> Result<ScriptOutput, Failure> {
         let steps = Vec::from_iter(&change.steps);
-        let output = change.machine.run_to_end(&render_inspection(&change, &steps)).await?;
+        let purpose = format!("see what is left to do to {}", change.purpose);
+        let output = change.machine.run_to_end(&purpose, &render_inspection(&change, &steps)).await?;
         self.withdraw(&change);
 
         let mut pending = PendingTask::begin(&change);
@@ -245,7 +246,7 @@ impl MachineChanger for OperatorTasks {
         let steps = Vec::from_iter(change.steps.iter().chain(&restart.steps_after_stop));
         let script = render_inspection(change, &steps).then(shell_command!("require_unchanged; report_process"));
         let script = restart.check_after_stop.iter().cloned().fold(script, ShellScript::then);
-        let output = match change.machine.run(&script).await {
+        let output = match change.machine.run(&format!("see what is left to do to {}", change.purpose), &script).await {
             Ok(output) => output,
             Err(failure) => {
                 return Ok(SwitchOutcome::Failed(failure.next("fix that, then run the same command again")));

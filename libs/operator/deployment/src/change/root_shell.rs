@@ -10,52 +10,58 @@ use tokio::time::Instant;
 use super::{
     BrokerRestart, FileContent, FileRights, MachineChange, MachineChanger, MachineStep, StepAction, locate_parent,
 };
-use crate::machine::{ScriptOutput, ShellScript, encode};
+use crate::machine::{ScriptOutput, ShellScript, encode, encode_command};
 
 /// Changes machines over `reach`. A change goes on to its end even if this process does not.
 pub struct RootShell;
 
 fn name_owner(rights: &FileRights) -> ShellCommand {
-    match &rights.owner {
-        Some(owner) => shell_command!("{}", owner),
-        None => shell_command!("\"$(id -u)\""),
+    match (&rights.owner, &rights.group) {
+        (Some(owner), Some(group)) => shell_command!("{}:{}", owner, group),
+        (Some(owner), None) => shell_command!("{}", owner),
+        (None, _) => shell_command!("\"$own_id\""),
     }
 }
 
 /// Writes a file. One that `is_staged` keeps a temporary name until its step.
 fn render_writing(path: &str, rights: &FileRights, content: &FileContent, is_staged: bool) -> ShellCommand {
-    let encoded = match content {
-        FileContent::Bytes(bytes) => shell_command!("{}", encode(bytes)),
-        FileContent::CopyOf(other) => shell_command!("\"$(base64 <{})\"", other),
+    let (reading, encoded) = match content {
+        FileContent::Bytes(bytes) => (ShellCommand::default(), shell_command!("{}", encode(bytes))),
+        FileContent::CopyOf(other) => (
+            shell_command!("copied=$(encode_file {0}) || fail \"$(describe_unreadable {0})\"; ", other),
+            shell_command!("\"$copied\""),
+        ),
         FileContent::Program { checksum, temporary_path, .. } => {
             return shell_command!("check_program {0} {1}; sync {0}; mv {0} {2}", temporary_path, checksum, path);
         }
     };
-    match (&rights.model, is_staged) {
+    // In another folder, another user may be the one who writes.
+    let model = rights.model.as_ref().filter(|model| locate_parent(model) == locate_parent(path));
+    let writing = match (model, is_staged) {
         (Some(model), true) => shell_command!("stage_like {} {} {}", path, model, encoded),
-        (Some(model), false) => shell_command!("stage_like {0} {1} {2}; commit {0}", path, model, encoded),
+        (Some(model), false) => shell_command!("put_like {} {} {}", path, model, encoded),
         (None, true) => shell_command!("stage {} {} {} {}", path, name_owner(rights), rights.mode, encoded),
         (None, false) => shell_command!("put {} {} {} {}", path, name_owner(rights), rights.mode, encoded),
-    }
+    };
+    shell_command!("{}{}", reading, writing)
 }
 
 /// Carries out an action whose file is staged.
 fn render_action(action: &StepAction) -> ShellCommand {
     match action {
         StepAction::CreateUser(name) => {
-            shell_command!("is_user {0} || useradd --system --no-create-home --shell /usr/sbin/nologin {0}", name)
+            shell_command!(
+                "is_user {0} || useradd --system --no-create-home --shell /usr/sbin/nologin {0}; set_user {0}",
+                name
+            )
         }
-        StepAction::CreateFolder { path, rights } => shell_command!(
-            "make_folder {}; [ -d {1} ] || install -d -o {2} -m {3} {1}",
-            locate_parent(path),
-            path,
-            name_owner(rights),
-            rights.mode
-        ),
+        StepAction::CreateFolder { path, rights } => {
+            shell_command!("create_folder {} {} {}", path, name_owner(rights), rights.mode)
+        }
         StepAction::WriteFile { path, .. } => shell_command!("commit {}", path),
         StepAction::Remove(path) => shell_command!("remove {}", path),
         StepAction::Run { command, .. } | StepAction::FollowUp(command) => {
-            shell_command!("run_command \"$(decode {})\"", encode(command))
+            shell_command!("run_command \"$(decode {})\"", encode_command(command))
         }
     }
 }
@@ -101,14 +107,14 @@ fn render_restart(restart: &BrokerRestart, last_second: u64) -> ShellScript {
     for step in steps_before_stop {
         script = add_step(script, step, render_action(&step.action));
     }
-    script = script.with_text("stop", &restart.stop).then(shell_command!("stop_broker"));
+    script = script.with_command("stop", &restart.stop).then(shell_command!("stop_broker"));
     if let Some(check) = &restart.check_after_stop {
         script = script.then(check.clone());
     }
     for step in &restart.steps_after_stop {
         script = add_step(script, step, render_action(&step.action));
     }
-    script.with_text("start", &restart.start).then(shell_command!("run_command \"$start\""))
+    script.with_command("start", &restart.start).then(shell_command!("run_command \"$start\""))
 }
 
 #[async_trait(?Send)]
@@ -118,12 +124,12 @@ impl MachineChanger for RootShell {
             if let StepAction::WriteFile { content: FileContent::Program { local_path, temporary_path, .. }, .. } =
                 &step.action
             {
-                let create_folder = shell_command!("make_folder {}", locate_parent(temporary_path));
-                change.machine.run(&change.script.clone().then(create_folder)).await?;
+                let script = change.script.clone().then(shell_command!("prepare_upload"));
+                change.machine.run("make a folder for this program", &script).await?;
                 change.machine.upload(local_path, temporary_path).await?;
             }
         }
-        change.machine.run_to_end(&change.render()).await
+        change.machine.run_to_end(&change.purpose, &change.render()).await
     }
 
     async fn restart(&self, restart: &BrokerRestart, stop_by: Instant) -> Result<SwitchOutcome, Failure> {
@@ -133,7 +139,7 @@ impl MachineChanger for RootShell {
         let script = render_restart(restart, last_second);
         let advise =
             |failure: Failure| failure.next("fix that, then run the same command again: it goes on with this broker");
-        match restart.preparation.machine.deliver(&script).await.map_err(advise)? {
+        match restart.preparation.machine.deliver(&restart.preparation.purpose, &script).await.map_err(advise)? {
             Ok(_) => Ok(SwitchOutcome::Launched),
             Err(failure) => Ok(SwitchOutcome::Failed(advise(failure))),
         }

@@ -12,7 +12,7 @@ pub(crate) struct FileRights {
     pub(crate) group: Option<String>,
     /// In octal digits, such as `600`.
     pub(crate) mode: String,
-    /// The file on the machine that has these rights. Our own shell copies its access list too.
+    /// The file on the machine that has these rights. Within one folder our own shell copies its access list too.
     pub(crate) model: Option<String>,
 }
 

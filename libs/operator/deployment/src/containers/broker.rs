@@ -19,6 +19,8 @@ use rollout::port::ClientReading;
 
 use super::pitfalls::{IMAGE_VOLUME, meets_image_volume};
 use super::{FUNCTIONS, TriedImage};
+use crate::change::{MachineChange, MachineChanger as _, MachineStep, RootShell};
+use crate::hosts::broker_files::LogFiles;
 use crate::hosts::counters::{BrokerCounters, assemble_reading, read_metrics};
 use crate::hosts::inspection::{add_conditions, try_ports};
 use crate::hosts::log_listing::read_log_directory;
@@ -26,11 +28,11 @@ use crate::hosts::refusal_log::list_summaries;
 use crate::hosts::{describe_failure, parse_process};
 use crate::machine::{RemoteMachine, ScriptOutput, ShellScript};
 use crate::restart::disks::{BrokerDisks, describe_leftover_log};
-use crate::setup::BrokerMachine;
+use crate::setup::{BrokerIdentity, BrokerMachine};
 
 /// The functions of `container.sh`.
 pub(crate) fn begin_script() -> ShellScript {
-    ShellScript::new(FUNCTIONS).with("proof_prefix", PROOF_TOPIC_PREFIX)
+    ShellScript::new(FUNCTIONS).with("has_one_tenant", "true").with("proof_prefix", PROOF_TOPIC_PREFIX)
 }
 
 fn parse_counters(output: &ScriptOutput) -> Result<BrokerCounters, MissingFact> {
@@ -90,17 +92,18 @@ impl ContainerBroker {
     /// The container can't be reached, no broker runs there, or its files can't be read.
     pub async fn read(container: RemoteMachine) -> Result<Self, Failure> {
         let name = container.host.clone();
-        let found = BrokerMachine::read(container, None).await.map_err(|failure| {
+        let found = BrokerMachine::read(container, BrokerIdentity::OnlyTenant, None).await.map_err(|failure| {
             Failure::failed(format!("the broker in {name} can't be read"))
                 .because(&failure)
                 .next("see that it runs, then run the same command again")
         })?;
-        let (pid, dirs) = (found.process.as_ref().map_or(0, |it| it.pid), found.list_log_dirs());
+        let dirs = found.list_log_dirs();
         let reading = shell_command!(
             "describe_container; emit_file meta-0 {}",
             dirs.first().cloned().unwrap_or_default().join("meta.properties")
         );
-        let output = found.machine.run(&begin_script().with("pid", pid.to_string()).then(reading)).await?;
+        let script = found.introduce_to(begin_script()).then(reading);
+        let output = found.machine.run("read the broker's container", &script).await?;
         let meta = read_log_directory(&output, 0, &PathBuf::new()).ok().and_then(|it| it.properties);
         let Some((_, meta)) = meta else {
             return Err(Failure::failed(format!(
@@ -137,16 +140,32 @@ impl ContainerBroker {
         self.addresses.iter().any(|it| it == host) || !definition.keeps_name && host == self.host_name
     }
 
-    pub(crate) async fn call(&self, command: ShellCommand) -> Result<ScriptOutput, Failure> {
-        let pid = self.found.process.as_ref().map_or(0, |it| it.pid);
-        let script =
-            begin_script().with("pid", pid.to_string()).with("class_path", self.process.abbreviate_class_path());
-        self.found.machine.run(&script.then(command)).await
+    fn script(&self) -> ShellScript {
+        self.found.introduce_to(begin_script()).with("class_path", self.process.abbreviate_class_path())
     }
 
-    /// Its log directories as arguments, each after a space.
-    pub(crate) fn quote_log_dirs(&self) -> ShellCommand {
-        self.found.list_log_dirs().iter().map(|dir| shell_command!(" {}", dir)).collect()
+    async fn call(&self, purpose: &str, command: ShellCommand) -> Result<ScriptOutput, Failure> {
+        self.found.machine.run(purpose, &self.script().then(command)).await
+    }
+
+    /// What a switch changes in its log directories.
+    pub(crate) async fn read_log_files(&self) -> Result<LogFiles, Failure> {
+        let dirs = self.found.list_log_dirs();
+        let output = self.call("read the files that a switch changes", LogFiles::read(&dirs)).await?;
+        Ok(LogFiles::parse(&output, &dirs))
+    }
+
+    /// Takes these steps in its container. Kafka reads `meta.properties` only at its start, so the broker may run.
+    pub(crate) async fn change(&self, purpose: &str, steps: Vec<MachineStep>) -> Result<(), Failure> {
+        let change = MachineChange {
+            machine: self.found.machine.clone(),
+            script: self.script(),
+            purpose: purpose.to_owned(),
+            lock: None,
+            checks: Vec::new(),
+            steps,
+        };
+        RootShell.apply(change).await.map(drop)
     }
 
     /// Where it keeps its copy of the metadata log in KRaft mode.
@@ -158,7 +177,7 @@ impl ContainerBroker {
     /// # Errors
     /// Why its counters can't be read.
     pub async fn read_counters(&self) -> Result<BrokerCounters, MissingFact> {
-        parse_counters(&self.call(read_metrics()).await.map_err(MissingFact::new)?)
+        parse_counters(&self.call("read the broker's counters", read_metrics()).await.map_err(MissingFact::new)?)
     }
 
     /// Its counters, and all that it has recorded of its clients. `summarize_output` is for the log on its standard output.
@@ -169,7 +188,12 @@ impl ContainerBroker {
         &self,
         summarize_output: impl Future<Output = Option<String>>,
     ) -> Result<(Result<BrokerCounters, MissingFact>, ClientReading), Failure> {
-        let output = self.call(shell_command!("{}; read_refusals", read_metrics())).await?;
+        let output = self
+            .call(
+                "read what the broker has recorded of its clients",
+                shell_command!("{}; read_refusals", read_metrics()),
+            )
+            .await?;
         let mut summaries = list_summaries(&output);
         summaries.extend(summarize_output.await);
         let counters = parse_counters(&output);
@@ -191,13 +215,13 @@ impl ContainerBroker {
             .map(|(number, dir)| shell_command!("list_log_directory {} {}; ", number, dir))
             .collect();
         let look = shell_command!(
-            "{}list_metadata_log records {1}; release=/nowhere; inspect_machine {1}; {2}",
+            "{}list_metadata_log records {1}; inspect_machine {1}; {2}",
             listings,
             log,
             try_ports(addresses)
         );
         let began = SystemTime::now();
-        let output = match self.call(look).await {
+        let output = match self.call("inspect the broker's container", look).await {
             Ok(output) => output,
             Err(failure) => return (facts.with(describe_failure(&failure)), Vec::new()),
         };
@@ -266,7 +290,8 @@ impl ContainerBroker {
                 .iter()
                 .enumerate()
                 .map(|(number, path)| shell_command!("; read_named_file file-{} {}", number, path));
-            let output = self.call(shell_command!(":{}", reading.collect::<ShellCommand>())).await?;
+            let reading = shell_command!(":{}", reading.collect::<ShellCommand>());
+            let output = self.call("read the files that the broker names", reading).await?;
             texts.clear();
             for (number, path) in paths.into_iter().enumerate() {
                 if let Some(bytes) = output.bytes(&format!("file-{number}")) {

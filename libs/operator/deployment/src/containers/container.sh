@@ -1,9 +1,12 @@
 # The variables come from the Rust code, and from the other parts of the same script.
 # shellcheck shell=sh disable=SC2034,SC2154
 
-# For a container. It follows broker.sh. It runs as the container's user, perhaps with BusyBox, and on a root that can't be written.
+# For a container. It follows broker.sh, and replaces some of the functions before it. It runs as the container's user, perhaps with BusyBox, and on a root that can't be written.
 
-user=$(id -u)
+# A container has one tenant, so it does not matter who owns its processes.
+adopt_process() { pid=$1; }
+
+print_counters() { cat /tmp/hsperfdata_*/"$pid"; }
 
 describe_container() {
     emit words <"/proc/$pid/cmdline"
@@ -17,7 +20,7 @@ describe_container() {
 # Reports the file of the broker that runs, if one does.
 read_running_file() {
     server=$(list_servers | head -n 1)
-    [ -z "$server" ] || (cd "/proc/${server%% *}/cwd" 2>/dev/null || true; emit file <"${server#* }")
+    [ -z "$server" ] || (cd "/proc/${server%% *}/cwd" 2>/dev/null || true; emit file <"${server##* }")
 }
 
 # Reports the file $2 under the name $1, or only `large-$1` if that is a jar or has more than 100 KiB.
@@ -38,7 +41,7 @@ has_spare_memory() {
 # As in broker.sh, but with the broker's own Java and its jars, $class_path, because the new release is in another image.
 read_metrics() {
     has_spare_memory || { emit no-memory </dev/null && return; }
-    for counters in /tmp/hsperfdata_*/"$pid"; do find_jmx_address "$counters"; done
+    find_jmx_address print_counters
     [ -n "$address" ] || return 0
     for tool in org.apache.kafka.tools.JmxTool kafka.tools.JmxTool; do
         said=$(run_jmx_tool "$@")
@@ -54,29 +57,6 @@ run_jmx_tool() {
         -cp "$class_path" "$tool" --jmx-url "$address" --one-time true --report-format tsv "$@" 2>&1 || true
 }
 
-# Edits the meta.properties of the log directories $2 and so on with the script $1 of sed. Kafka reads that file only at its start.
-edit_meta_properties() {
-    script=$1
-    shift
-    for directory; do
-        file=$directory/meta.properties
-        ! sed "$script" "$file" | cmp -s - "$file" || continue
-        cp -p "$file" "$file.new" && sed "$script" "$file" >"$file.new" && sync "$file.new" && mv "$file.new" "$file"
-    done
-}
-
-# Deletes the empty replicas of the controllers' own topics, $proof_prefix, that were set aside in these log directories. Reports the others.
-tidy_up_strays() {
-    for directory; do
-        for replica in "$directory"/*-stray; do
-            case $replica in
-            "$directory/$proof_prefix"*) [ -n "$(find "$replica" -name '*.log' -size +0c)" ] || rm -r "$replica" ;;
-            esac
-            [ ! -d "$replica" ] || echo "$replica"
-        done
-    done | emit strays
-}
-
 # Sets $release to the folder of Kafka in the image, and reports what is there.
 inspect_image() {
     script=$(command -v kafka-server-start.sh) || script=
@@ -84,8 +64,7 @@ inspect_image() {
         [ ! -x "$release/bin/kafka-server-start.sh" ] || [ ! -d "$release/libs" ] || break
     done
     echo "$release" | emit release
-    inspect_machine /tmp
-    find_java
+    list_installed
 }
 
 # Reports those of its arguments that are neither a path nor a program here.

@@ -9,7 +9,7 @@ use metadata_core::shell_command;
 use super::{ContainerFiles, begin_script};
 use crate::agent::{JAR, SOURCES, find_reason};
 use crate::hosts::inspection::{add_release, load_classes, validate_config_command};
-use crate::machine::{RemoteMachine, ScriptOutput, encode, read_release};
+use crate::machine::{InstalledRelease, RemoteMachine, ScriptOutput, encode};
 
 /// What an image has.
 pub struct TriedImage {
@@ -19,25 +19,33 @@ pub struct TriedImage {
     /// The release of Kafka in the image.
     pub version: KafkaRelease,
     pub(crate) java_version: u32,
+    installed: InstalledRelease,
 }
 
 impl TriedImage {
     /// # Errors
     /// The container can't be reached, or the image has no Kafka that a cluster can be migrated to.
     pub async fn inspect(container: RemoteMachine, image: &str) -> Result<Self, Failure> {
-        let output = container.run(&begin_script().then(shell_command!("inspect_image"))).await?;
-        let version = read_release(&output).and_then(|it| it.parse().ok());
-        match (version, output.text("java-version").parse()) {
-            (Some(version), Ok(java_version)) => Ok(Self { container, release: output.text("release"), version, java_version }),
+        let script = begin_script().then(shell_command!("inspect_image"));
+        let output = container.run("look at the new image", &script).await?;
+        let installed = InstalledRelease::parse(&output, None);
+        let version = installed.version.as_ref().and_then(|it| it.parse().ok());
+        match (version, installed.java.as_ref().map(|java| java.version)) {
+            (Some(version), Ok(java_version)) => {
+                Ok(Self { container, release: output.text("release"), version, java_version, installed })
+            }
             _ => Err(Failure::blocked(format!("the image {image} can't be used"))
                 .why("it must have Kafka 4 or 3.9 in one folder with bin/kafka-server-start.sh and libs, and a Java for that")
                 .next("take apache/kafka, or an image that is built on it")),
         }
     }
 
-    async fn call(&self, class_path: &str, command: ShellCommand) -> Result<ScriptOutput, Failure> {
-        let script = begin_script().with("class_path", class_path).then(shell_command!("inspect_image"));
-        self.container.run(&script.then(command)).await
+    async fn call(&self, purpose: &str, class_path: &str, command: ShellCommand) -> Result<ScriptOutput, Failure> {
+        let script = begin_script()
+            .with("class_path", class_path)
+            .with("release", &self.release)
+            .with("java_home", self.installed.java_home());
+        self.container.run(purpose, &script.then(command)).await
     }
 
     /// Has the release read a broker's new file, and load its classes, and Java start with its options.
@@ -59,8 +67,8 @@ impl TriedImage {
             load_classes(&files.classes),
             validate_config_command(&files.settings),
         );
-        let output = self.call(variable("CLASSPATH"), trial).await?;
-        add_release(facts, &output, files.classes.clone());
+        let output = self.call("have the new image read the broker's new file", variable("CLASSPATH"), trial).await?;
+        add_release(facts, &self.installed, &output, files.classes.clone());
         if has_references {
             facts.faults.retain(|it| !matches!(it, MachineFault::ConfigRefused(_)));
             facts.faults.push(MachineFault::NotChecked("its new file, because that has config.providers".to_owned()));
@@ -93,11 +101,9 @@ impl TriedImage {
     /// The container can't be reached.
     pub(crate) async fn build_agent(&self, supplied: Option<&[u8]>) -> Result<Result<Vec<u8>, String>, Failure> {
         let [source, script] = SOURCES.map(|(_, text)| encode(text));
-        let place = supplied.map(|jar| shell_command!("decode {} >/tmp/{}; ", encode(jar), JAR)).unwrap_or_default();
-        let build =
-            shell_command!("{}agent=/tmp/agent; build_agent {} {}; decode \"$jar\" | emit jar", place, source, script);
-        let output = self.call("", build).await?;
-        Ok(match output.bytes("jar").filter(|_| output.has("agent-built")) {
+        let build = shell_command!("build_agent {} {} {}", source, script, supplied.map(encode).unwrap_or_default());
+        let output = self.call("build the Java agent", "", build).await?;
+        Ok(match output.bytes("agent-built").filter(|jar| !jar.is_empty()) {
             Some(jar) => Ok(jar.to_vec()),
             None => Err(format!(
                 "{}; if the image has no compiler, put the jar that `zk2kraft tool agent` builds into secrets/{JAR}",

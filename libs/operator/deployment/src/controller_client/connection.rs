@@ -12,7 +12,7 @@ use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, join};
 use tokio::process::{Child, Command};
 use tokio::time::timeout;
 
-use crate::machine::{LOGINS, expand_reach};
+use crate::machine::{LOGINS, RecordedCommand, expand_reach};
 use crate::setup::MigrationFile;
 
 /// How long a machine may take to answer: a login with ssh can be slow.
@@ -51,8 +51,17 @@ impl RemoteController {
         request: &ControlRequest,
         progress: impl FnMut(RequestProgress),
     ) -> Result<T, Failure> {
-        ask_remote(&self.host, &self.command, request, progress).await
+        let purpose = format!("send the controller the request `{}`", name_request(request));
+        let record = RecordedCommand::begin(&self.host, &purpose, &self.command);
+        let answer = ask_remote(&self.host, &self.command, request, progress).await;
+        record.end_with(if answer.is_ok() { "succeeded" } else { "failed" });
+        answer
     }
+}
+
+/// The name of a request without its fields, which may be long.
+fn name_request(request: &ControlRequest) -> String {
+    format!("{request:?}").chars().take_while(char::is_ascii_alphanumeric).collect()
 }
 
 async fn ask_remote<T: DeserializeOwned>(

@@ -2,7 +2,7 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::time::SystemTime;
 
@@ -26,9 +26,9 @@ use super::inspection::{add_conditions, describe_failure, try_ports};
 use super::log_listing::read_log_directory;
 use super::refusal_log::list_summaries;
 use super::release_trial::ReleaseTrial;
-use crate::machine::{ScriptOutput, ShellScript};
+use crate::machine::{InstalledRelease, ScriptOutput, ShellScript};
 use crate::restart::disks::{BrokerDisks, describe_leftover_log, has_migration_settings};
-use crate::setup::{BrokerMachine, FILE_NAME, MigrationFile};
+use crate::setup::{BrokerIdentity, BrokerMachine, FILE_NAME, MigrationFile};
 
 pub(super) const FUNCTIONS: &str = concat!(
     include_str!("../machine/process.sh"),
@@ -43,6 +43,8 @@ pub struct BrokerHost<'a> {
     pub(super) file: &'a MigrationFile,
     pub(crate) id: NodeId,
     pub(super) found: BrokerMachine,
+    /// The new release on its machine.
+    pub(super) release: InstalledRelease,
     /// Its service, unless the operator's commands start it.
     pub(super) unit: Option<ServiceUnit>,
     /// Whether it needs the Java agent in KRaft mode.
@@ -66,15 +68,19 @@ impl<'a> BrokerHost<'a> {
     /// restart the broker.
     pub async fn read(file: &'a MigrationFile, id: NodeId) -> Result<Self, Failure> {
         let place = BrokerPlace::find(file, id)?;
-        let found =
-            BrokerMachine::read_either(place.machine.clone(), Some(&place.config), &file.brokers.kraft_config_of(id))
-                .await
-                .map_err(|failure| place.doubt(failure))?;
+        let identity = BrokerIdentity::User(file.brokers.user_of(id));
+        let kraft_config = file.brokers.kraft_config_of(id);
+        let found = BrokerMachine::read_either(place.machine.clone(), identity, Some(&place.config), &kraft_config)
+            .await
+            .map_err(|failure| place.doubt(failure))?;
         place.check_id(&found.config)?;
+        let script = found.introduce_to(begin_script(file, id)).then(shell_command!("read_service"));
+        let output = found.machine.run("read the broker's service, and list the Javas", &script).await?;
         let mut broker = Self {
             file,
             id,
             found,
+            release: InstalledRelease::parse(&output, file.brokers.java.as_deref()),
             unit: None,
             needs_agent: false,
             trial: RefCell::default(),
@@ -82,7 +88,6 @@ impl<'a> BrokerHost<'a> {
             zookeeper_dependency: None,
             clock: (0, Instant::now()),
         };
-        let output = broker.found.machine.run(&broker.script().then(shell_command!("read_service"))).await?;
         broker.read_clock(&output);
         broker.zookeeper_dependency = place.find_zookeeper_dependency(&output);
         broker.unit = broker.read_unit(&output)?;
@@ -155,20 +160,30 @@ impl<'a> BrokerHost<'a> {
     }
 
     pub(super) fn script(&self) -> ShellScript {
-        begin_script(self.file, self.id)
+        self.found
+            .introduce_to(begin_script(self.file, self.id))
             .with("log_dir", self.found.list_log_dirs().into_iter().next().unwrap_or_default())
-            .with("pid", self.found.process.as_ref().map(|it| it.pid.to_string()).unwrap_or_default())
+            .with("java_home", self.release.java_home())
+    }
+
+    pub(super) async fn call(&self, purpose: &str, command: ShellCommand) -> Result<ScriptOutput, Failure> {
+        self.found.machine.run(purpose, &self.script().then(command)).await
     }
 
     /// Looks for whatever would keep the broker from starting with its `new` file, and from reaching these addresses.
-    /// Changes nothing, and sends no password. A later call with the same file repeats everything but the
+    /// Changes nothing. A later call with the same file repeats everything but the
     /// `ReleaseTrial`.
     pub async fn inspect(&self, new: Option<&Properties>, addresses: &[String]) -> (MachineFacts, Vec<BrokerDir>) {
         let mut facts = MachineFacts::new(self.host(), Some(self.id));
         facts.faults.extend(self.zookeeper_dependency.as_ref().map(describe_failure));
         let dirs = self.found.list_log_dirs();
         let logs: BTreeSet<_> = dirs.iter().map(|dir| dir.join(PARTITION_DIR)).chain([self.metadata_log()]).collect();
-        let mut script = self.script().then(shell_command!("inspect_machine \"$log_dir\"")).then(try_ports(addresses));
+        let mut script = self
+            .script()
+            .then(shell_command!(
+                "require_roots_folders \"$home\" ${{agent:+\"$agent\"}}; inspect_machine \"$log_dir\""
+            ))
+            .then(try_ports(addresses));
         for (number, dir) in dirs.iter().enumerate() {
             script = script.then(shell_command!("list_log_directory {} {}", number, dir));
         }
@@ -181,7 +196,7 @@ impl<'a> BrokerHost<'a> {
         }
         let look = async {
             let began = SystemTime::now();
-            let output = self.found.machine.run(&script).await?;
+            let output = self.found.machine.run("inspect the broker's machine", &script).await?;
             add_conditions(&mut facts, &output, began);
             Ok(output)
         };
@@ -205,7 +220,8 @@ impl<'a> BrokerHost<'a> {
         let dirs = self.found.list_log_dirs();
         let calls =
             dirs.iter().enumerate().map(|(number, dir)| shell_command!("list_log_directory {} {}", number, dir));
-        let output = self.found.machine.run(&calls.fold(self.script(), ShellScript::then)).await?;
+        let script = calls.fold(self.script(), ShellScript::then);
+        let output = self.found.machine.run("list the log directories", &script).await?;
         Ok(dirs.iter().enumerate().filter_map(|(number, dir)| read_log_directory(&output, number, dir).ok()).collect())
     }
 
@@ -218,6 +234,10 @@ impl<'a> BrokerHost<'a> {
     ) -> Vec<BrokerDir> {
         let mut listed = Vec::new();
         for (number, dir) in self.found.list_log_dirs().iter().enumerate() {
+            if output.has(&format!("private-{number}")) {
+                facts.faults.push(describe_private_directory(dir));
+                return Vec::new();
+            }
             match read_log_directory(output, number, dir) {
                 Ok(dir) => listed.push(dir),
                 Err(cause) => facts
@@ -264,18 +284,18 @@ impl<'a> BrokerHost<'a> {
         if !self.is_running() {
             return Err(Failure::failed("it does not run"));
         }
-        let output = self.found.machine.run(&self.script().then(read_clients())).await?;
+        let output = self.call("read what the broker has recorded of its clients", read_clients()).await?;
         Ok(assemble_reading(&output, &BrokerCounters::of(&output), &list_summaries(&output), &[]))
     }
 
     /// For migration mode, which adds lines to the operator's file. A broker that is restarted without them would not
     /// register.
     pub async fn inspect_configuration_management(&self) -> MachineFault {
-        let output =
-            match self.found.machine.run(&self.script().then(shell_command!("find_configuration_management"))).await {
-                Ok(output) => output,
-                Err(failure) => return describe_failure(&failure),
-            };
+        let finding = self.call("look for configuration management", shell_command!("find_configuration_management"));
+        let output = match finding.await {
+            Ok(output) => output,
+            Err(failure) => return describe_failure(&failure),
+        };
         let cause = "for its extra restart on ZooKeeper, lines are added to its present file".to_owned();
         let remedy = "pause your configuration management until the broker runs in KRaft mode".to_owned();
         match output
@@ -305,7 +325,17 @@ impl<'a> BrokerHost<'a> {
 
 /// The log is read last, so that it has the client of every refusal that the metrics have counted.
 fn read_clients() -> ShellCommand {
-    shell_command!("find_brokers_java; {}; read_refusals", read_metrics())
+    shell_command!("{}; read_refusals", read_metrics())
+}
+
+fn describe_private_directory(dir: &Path) -> MachineFault {
+    MachineFault::LogDirectory {
+        cause: format!(
+            "only its service sees {}, as with PrivateTmp, so its messages may be deleted when it stops",
+            dir.display()
+        ),
+        remedy: "reassign its partitions to other brokers, and give it a lasting folder in log.dirs".to_owned(),
+    }
 }
 
 /// Each release moves classes from the package `kafka` to `org.apache.kafka`.
@@ -341,36 +371,22 @@ mod on_files {
         let script = ShellScript::new(FUNCTIONS)
             .with("release", folder.path())
             .with("pid", broker.id().unwrap().to_string())
-            .then(shell_command!("service= user=$(id -un); find_java; pass_variable RACK; pass_variable OTHER"))
+            .then(shell_command!("service= java_home=/jdk; pass_variable RACK; pass_variable OTHER"))
             .then(validate_config_command(&Properties::new()));
-        let output = RemoteMachine::new("env", "b1").unwrap().run(&script).await.unwrap();
+        let output = RemoteMachine::new("env", "b1").unwrap().run("test", &script).await.unwrap();
         assert_eq!(output.text("kafka"), variables[0].1);
         assert!(output.has("unset-OTHER") && !output.has("unset-RACK"));
     }
 
     #[tokio::test]
-    async fn only_an_old_release_is_not_returned_to_beside_a_replica_that_was_set_aside() {
-        for (replica, release, is_refused) in [
-            ("a-0.ID-stray", "2.8.2", true),
-            ("a-0.ID-stray", "3.5.2", true),
-            ("a-0.ID-stray", "unknown", true),
-            ("a-0.ID-stray", "3.6.0", false),
-            ("stray-0", "2.8.2", false),
-        ] {
+    async fn only_a_replica_that_was_set_aside_keeps_an_old_release_from_returning() {
+        for (replica, is_refused) in [("a-0.ID-stray", true), ("proof-0.ID-stray", false), ("stray-0", false)] {
             let folder = tempfile::tempdir().unwrap();
             fs::create_dir(folder.path().join(replica)).unwrap();
-            fs::create_dir(folder.path().join("libs")).unwrap();
-            fs::write(folder.path().join(format!("libs/kafka_2.13-{release}.jar")), "").unwrap();
             let script = ShellScript::new(FUNCTIONS).with("proof_prefix", "proof");
-            let ran = RemoteMachine::new("env", "b1")
-                .unwrap()
-                .run(&script.then(shell_command!("refuse_strays {0} {0}", folder.path())))
-                .await;
-            assert_eq!(
-                ran.is_err_and(|failure| failure.reasons().concat().contains(replica)),
-                is_refused,
-                "{replica}, {release}"
-            );
+            let script = script.then(shell_command!("refuse_strays {}", folder.path()));
+            let ran = RemoteMachine::new("env", "b1").unwrap().run("test", &script).await;
+            assert_eq!(ran.is_err_and(|failure| failure.reasons().concat().contains(replica)), is_refused, "{replica}");
         }
     }
 }

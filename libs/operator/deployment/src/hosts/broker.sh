@@ -1,5 +1,5 @@
 # The variables come from the Rust code, and from the other parts of the same script.
-# shellcheck shell=sh disable=SC2034,SC2154
+# shellcheck shell=sh disable=SC2016,SC2034,SC2154
 
 # For a broker's machine. It follows process.sh. $config is the operator's file. $home is the broker's own folder, with $kraft_config and
 # $environment, and $copies the folder in that for what only the migration needs. With systemd $service is the name of its service, and
@@ -8,6 +8,7 @@
 
 read_service() {
     date +%s | emit clock
+    list_installed "$(if [ -n "$pid" ] && [ ! -f "$kraft_config" ]; then name_java_home; else recall java-home; fi)"
     if [ -z "$service" ] || ! systemctl cat "$service" >/dev/null 2>&1; then return; fi
     systemctl cat "$service" | emit unit
     # A process that is ending has lost its command line, and perhaps its group.
@@ -34,10 +35,9 @@ is_edited() { [ -f "$1" ] && [ -f "$copies/${1##*/}" ] && ! cmp -s "$1" "$copies
 
 read_launch() {
     read_old_process
-    find_brokers_java
     { ls "$release/libs" 2>/dev/null || true; } | emit jars
-    list_servers | emit servers
-    if is_edited "$environment"; then emit_file_as "$user" edited-environment "$environment"; fi
+    list_servers | awk -v own="$pid" -v user="$user_id" '$1 != own { print $3 == user ? "same-user" : "other-user" }' | emit neighbours
+    if is_edited "$environment"; then emit_file edited-environment "$environment"; fi
     [ -n "$service" ] || return 0
     systemctl show "$service" --property TimeoutStopUSec | cut -d = -f 2 | emit stop-timeout
     probe_service
@@ -46,7 +46,7 @@ read_launch() {
 # Prints the broker's process, its service and its files.
 list_launch_settings() {
     echo "$pid $config $kraft_config $environment $starter $release ${agent:+${agent%/*}/agent.jar}"
-    cat "$config" "$kraft_config" "$environment" || true
+    for path in "$config" "$kraft_config" "$environment"; do [ ! -f "$path" ] || with_file "$path" cat || true; done
     [ -z "$pid" ] || cat "/proc/$pid/cmdline" "/proc/$pid/environ" | tr '\0' '\n'
     [ -z "$service" ] || { systemctl cat "$service"; systemctl show "$service" --property Requires,Requisite,BindsTo,PartOf; } || true
 }
@@ -75,11 +75,11 @@ find_configuration_management() {
     for program in puppet chef-client cinc-client salt-minion cf-agent ansible-pull; do
         (PATH=$PATH:/opt/puppetlabs/bin:/var/cfengine/bin && command -v $program) || true
     done | emit managers
-    if grep -qiE '^[[:space:]]*[#!].*(puppet|ansible|chef|salt|do not edit)' "$config"; then emit generated </dev/null; fi
+    if with_file "$config" grep -qiE '^[[:space:]]*[#!].*(puppet|ansible|chef|salt|do not edit)'; then emit generated </dev/null; fi
 }
 
 # Reports the file $2 under the name $1, if it is a text.
-emit_script() { if [ -f "$2" ] && grep -qI . "$2"; then head -c 65536 "$2" | emit "$1"; fi; }
+emit_script() { if [ -f "$2" ] && with_file "$2" grep -qsI .; then with_file "$2" head -c 65536 | emit "$1"; fi; }
 
 # Reports the services of ZooKeeper whose stop would stop the broker too.
 list_zookeeper_services() {
@@ -92,12 +92,6 @@ list_zookeeper_services() {
 
 list_variables() { if [ -n "$pid" ]; then cat "/proc/$pid/environ"; else recall environ; fi | tr '\0' '\n'; }
 
-# Sets $user and $java_home, for the tools of the release.
-find_brokers_java() {
-    find_user
-    find_java "$(if [ -n "$pid" ] && [ ! -f "$kraft_config" ]; then name_java_home; else recall java-home; fi)"
-}
-
 # Has run_kafka_tool set the variable $1 as the broker has it, or reports that it has none.
 pass_variable() {
     line=$(list_variables | grep "^$1=" | head -n 1 | sed "s/'/'\\\\''/g")
@@ -107,48 +101,79 @@ pass_variable() {
 # Reports the metrics that its arguments choose. Kafka's start script turns JMX on for the broker's own machine, and Java keeps that
 # address, which needs no password, in a file.
 read_metrics() {
-    find_jmx_address "/proc/$pid/root/tmp/hsperfdata_$user/$pid"
+    require_process
+    find_jmx_address print_counters
     [ -n "$address" ] || return 0
-    { run_java "$user" "" org.apache.kafka.tools.JmxTool --jmx-url "$address" --one-time true --report-format tsv "$@" 2>&1 || true; } | emit metrics
+    { (run_java "" org.apache.kafka.tools.JmxTool --jmx-url "$address" --one-time true --report-format tsv "$@") 2>&1 || true; } | emit metrics
 }
 
-# This user gets passwords, and any user can start a process that looks like a broker. The real one has written meta.properties.
-find_user() {
-    user=$(stat -c %U "/proc/${pid:-none}" 2>/dev/null || recall status | sed -n 's/^User: //p')
-    { [ -n "$user" ] && run_as "$user" test -w "$log_dir"; } || user=$(stat -c %U "$log_dir/meta.properties")
-}
-
+# $1 is the number of the log directory $2.
 list_log_directory() {
-    emit_file "meta-$1" "$2/meta.properties"
+    if [ -n "${pid:-}" ] && [ -d "/proc/$pid/root$2" ] && [ ! -d "$2" ]; then emit "private-$1" </dev/null; fi
     [ -d "$2" ] || return 0
-    (cd "$2" && find -L . -mindepth 1 -maxdepth 1 -type d) | emit "directories-$1"
-    (cd "$2" && find -L . -mindepth 2 -maxdepth 2 -name partition.metadata -exec grep -H '^topic_id:' {} +) | emit "topic-ids-$1"
+    [ ! -e "$2/meta.properties" ] || emit_servers_file "meta-$1" "$2/meta.properties" || fail "$(describe_unreadable "$2/meta.properties")"
+    as_user sh -c 'cd "$1" && find -L . -mindepth 1 -maxdepth 1 -type d' - "$2" | emit "directories-$1"
+    as_user sh -c 'cd "$1" && find -L . -mindepth 2 -maxdepth 2 -name partition.metadata -exec grep -H ^topic_id: {} +' - "$2" | emit "topic-ids-$1"
 }
 
 # On ZooKeeper a user's topic may have the name of the metadata log, but never its id. A metadata log gets that before its first record.
 is_metadata_log() {
-    grep -qs '^topic_id: AAAAAAAAAAAAAAAAAAAAAQ' "$1/partition.metadata" && return
-    [ -d "$1" ] && [ ! -s "$1/partition.metadata" ] && [ -z "$(find "$1" -size +0c -name '*.log')" ]
+    as_user grep -qs '^topic_id: AAAAAAAAAAAAAAAAAAAAAQ' "$1/partition.metadata" && return
+    [ -d "$1" ] && [ ! -s "$1/partition.metadata" ] && has_no_records "$1"
 }
+
+# A folder that can't be read may have any.
+has_no_records() { found=$(as_user find "$1" -size +0c -name '*.log') && [ -z "$found" ]; }
+
+# The broker names its log directories, so root must not delete anything there that the broker itself could not.
+is_in_users_folder() { as_user test -w "${1%/*}"; }
 
 # Reports under the name $1 the files with records of a metadata log in the folder $2, if that exists.
 list_metadata_log() {
-    if is_metadata_log "$2"; then find "$2" -size +0c \( -name '*.log' -o -name '*.checkpoint' \) | emit "$1"; fi
+    if is_metadata_log "$2"; then as_user find "$2" -size +0c \( -name '*.log' -o -name '*.checkpoint' \) | emit "$1"; fi
 }
 
-# $1 and $2 are the encoded Agent.java and build.sh. Reports the jar, or why there is none. The release's jars are
-# run by the broker's user. An operator may have put a jar beside $agent, for a Java without a compiler.
+# Reports the meta.properties of the log directory $2, whose number is $1, and the replicas that were set aside there. Those with
+# records are marked, because they are never deleted.
+read_log_files() {
+    as_user test -w "$2" || return 0
+    if [ -f "$2/meta.properties" ]; then
+        emit_servers_file "meta-$1" "$2/meta.properties" || fail "$(describe_unreadable "$2/meta.properties")"
+        describe_rights "meta-$1" "$2/meta.properties"
+    fi
+    for replica in "$2"/*-stray; do
+        [ -e "$replica" ] || continue
+        if is_own_stray "$replica"; then echo "own ${replica##*/}"; else echo "other ${replica##*/}"; fi
+    done | emit "strays-$1"
+}
+
+# Whether $1 is an empty replica that was set aside, of a topic of the controllers' proof. Their names begin with $proof_prefix.
+is_own_stray() {
+    case ${1##*/} in "${proof_prefix:?}"*-stray) ;; *) return 1 ;; esac
+    [ -d "$1" ] && has_no_records "$1"
+}
+
+# Reports the rights of the file $2 under the name $1.
+describe_rights() {
+    stat -L -c %a:%U:%u:%G:%g "$2" | emit "$1-rights"
+    if has_access_list "$2"; then emit "$1-access-list" </dev/null; fi
+}
+
+# $1 and $2 are the encoded Agent.java and build.sh. Reports the jar, or why there is none. For a Java without a compiler, $3 may be a
+# jar that the operator has supplied.
 build_agent() {
-    folder=$(mktemp -d)
-    decode "$1" >"$folder/Agent.java"
-    decode "$2" >"$folder/build.sh"
-    [ -z "$agent" ] || [ ! -f "$(dirname "$agent")/agent.jar" ] || cp "$(dirname "$agent")/agent.jar" "$folder"
-    chown -R "$user" "$folder"
-    if said=$(run_as "$user" env ${java_home:+JAVA_HOME="$java_home"} sh "$folder/build.sh" "$release/libs" 2>&1); then
-        run_as "$user" cat "$folder/agent.jar" | emit agent-built
+    require_java
+    begin_scratch
+    decode "$1" | write_scratch Agent.java
+    decode "$2" | write_scratch build.sh
+    [ -z "$3" ] || decode "$3" | write_scratch agent.jar
+    if said=$(as_user env JAVA_HOME="$java_home" sh "$scratch/build.sh" "$release/libs" 2>&1); then
+        emit_servers_file agent-built "$scratch/agent.jar"
     else
         printf %s "$said" | emit agent-refused
     fi
-    rm -rf "$folder"
+    end_scratch
 }
 
+# Prints the encoded jar that the operator has put beside $agent, if any.
+encode_supplied_agent() { [ -z "$agent" ] || encode_file "${agent%/*}/agent.jar" || true; }

@@ -1,16 +1,22 @@
 //! Reads the files from which a broker's switch is planned.
 
+use std::path::PathBuf;
+
 use diagnostics::Failure;
+use metadata_core::foreign_text::ShellCommand;
 use metadata_core::shell_command;
 
 use super::BrokerHost;
-use crate::change::FileRights;
+use crate::change::{FileRights, MachineStep};
 use crate::machine::ScriptOutput;
+use crate::meta_properties;
 
 /// A file on the machine. It has no `Debug`, because it may contain passwords.
 pub(super) struct FoundFile {
     pub(super) path: String,
     pub(super) rights: FileRights,
+    /// Whether further users may have rights that `rights` does not show.
+    pub(super) has_access_list: bool,
     pub(super) bytes: Vec<u8>,
 }
 
@@ -30,44 +36,106 @@ pub(super) struct BrokerFiles {
     pub(super) has_agent: bool,
     /// The report of its process on ZooKeeper.
     pub(super) old_process: Option<Vec<u8>>,
-    pub(super) meta_properties: Vec<FoundFile>,
+    pub(super) logs: LogFiles,
     /// Where it keeps its copy of the metadata log in KRaft mode.
     pub(super) metadata_log: String,
+}
+
+/// What is changed in a broker's log directories, on a machine or in a pod.
+#[derive(Default)]
+pub(crate) struct LogFiles {
+    meta_properties: Vec<FoundFile>,
     /// Empty replicas of the controllers' own topics that it has set aside.
-    pub(super) own_strays: Vec<String>,
+    own_strays: Vec<String>,
+    /// Any other replicas that it has set aside.
+    pub(crate) other_strays: Vec<String>,
+}
+
+impl LogFiles {
+    /// The call whose output [`Self::parse`] reads.
+    pub(crate) fn read(dirs: &[PathBuf]) -> ShellCommand {
+        let mut reading = shell_command!(":");
+        for (number, dir) in dirs.iter().enumerate() {
+            reading += shell_command!("; read_log_files {} {}", number, dir);
+        }
+        reading
+    }
+
+    pub(crate) fn parse(output: &ScriptOutput, dirs: &[PathBuf]) -> Self {
+        let mut files = Self::default();
+        for (number, dir) in dirs.iter().enumerate() {
+            let locate = |name: &str| dir.join(name).display().to_string();
+            files.meta_properties.extend(parse_file(output, &format!("meta-{number}"), locate("meta.properties")));
+            for line in output.text(&format!("strays-{number}")).lines() {
+                match line.split_once(' ') {
+                    Some(("own", name)) if !name.contains('/') => files.own_strays.push(locate(name)),
+                    Some((_, name)) => files.other_strays.push(locate(name)),
+                    None => {}
+                }
+            }
+        }
+        files
+    }
+
+    /// A broker that was down while the controllers deleted a topic of their proof sets its replica aside, and Kafka
+    /// never deletes that.
+    pub(crate) fn remove_own_strays(&self) -> impl Iterator<Item = MachineStep> {
+        let remove = |path: &String| MachineStep::remove(path).only_if(shell_command!("is_own_stray {}", path));
+        self.own_strays.iter().map(remove)
+    }
+
+    /// Changes each `meta.properties`, so that the broker can no longer start in ZooKeeper mode.
+    pub(crate) fn plan_lock_out(&self) -> Vec<MachineStep> {
+        self.edit_meta_properties(meta_properties::convert_to_kraft_mode)
+    }
+
+    /// Changes each `meta.properties` that an old release would not start with.
+    pub(crate) fn plan_return(&self, keeps_directory_id: bool) -> Vec<MachineStep> {
+        let has_several_disks = self.meta_properties.len() > 1;
+        self.edit_meta_properties(|text| {
+            if has_several_disks || meta_properties::is_for_kraft_mode(text) {
+                meta_properties::convert_to_zookeeper_mode(text, keeps_directory_id)
+            } else {
+                text.to_owned()
+            }
+        })
+    }
+
+    fn edit_meta_properties(&self, edit: impl Fn(&str) -> String) -> Vec<MachineStep> {
+        let mut steps = Vec::new();
+        for FoundFile { path, rights, bytes, .. } in &self.meta_properties {
+            let old = String::from_utf8_lossy(bytes);
+            let new = edit(&old);
+            if new != old {
+                steps.push(MachineStep::write(path, rights.clone(), new));
+            }
+        }
+        steps
+    }
 }
 
 /// Reads what `describe_file` has reported.
 fn parse_file(output: &ScriptOutput, name: &str, path: String) -> Option<FoundFile> {
     let bytes = output.bytes(name)?.to_vec();
     let report = output.text(&format!("{name}-rights"));
-    let [mode, user, user_id, group, group_id] = *Vec::from_iter(report.lines()) else { return None };
+    let [mode, user, user_id, group, group_id] = *Vec::from_iter(report.split(':')) else { return None };
+    // A file of settings is never a program, whatever the mode of its model.
+    let mode = u32::from_str_radix(mode, 8).ok()? & 0o666;
     let choose = |name: &str, id: &str| Some(if name == "UNKNOWN" { id } else { name }.to_owned());
     let rights = FileRights {
         owner: choose(user, user_id),
         group: choose(group, group_id),
-        mode: mode.to_owned(),
+        mode: format!("{mode:03o}"),
         model: Some(path.clone()),
     };
-    Some(FoundFile { path, rights, bytes })
+    Some(FoundFile { path, rights, has_access_list: output.has(&format!("{name}-access-list")), bytes })
 }
 
 impl BrokerHost<'_> {
     pub(super) async fn read_files(&self) -> Result<BrokerFiles, Failure> {
         let dirs = self.found.list_log_dirs();
-        let mut script = self.script().then(shell_command!("read_files"));
-        for (number, dir) in dirs.iter().enumerate() {
-            script = script.then(shell_command!("read_log_files {} {}", number, dir));
-        }
-        let output = self.found.machine.run(&script).await?;
-
-        let mut meta_properties = Vec::new();
-        let mut own_strays = Vec::new();
-        for (number, dir) in dirs.iter().enumerate() {
-            let locate = |name: &str| dir.join(name).display().to_string();
-            meta_properties.extend(parse_file(&output, &format!("meta-{number}"), locate("meta.properties")));
-            own_strays.extend(output.text(&format!("strays-{number}")).lines().map(locate));
-        }
+        let reading = shell_command!("read_files; {}", LogFiles::read(&dirs));
+        let output = self.call("read the files that a switch changes", reading).await?;
         let own_path = output.text("own-path");
         Ok(BrokerFiles {
             user: output.text("broker-user"),
@@ -80,9 +148,8 @@ impl BrokerHost<'_> {
             has_kraft_file: output.has("kraft-config"),
             has_agent: output.has("agent"),
             old_process: output.bytes("old-process").map(<[u8]>::to_vec),
-            meta_properties,
+            logs: LogFiles::parse(&output, &dirs),
             metadata_log: self.metadata_log().display().to_string(),
-            own_strays,
         })
     }
 }

@@ -35,6 +35,7 @@ fn locate_drop_in(service: &str, name: &str) -> String {
 pub(super) fn begin_script(file: &MigrationFile, id: NodeId) -> ShellScript {
     let (brokers, home) = (&file.brokers, file.brokers.directory_of(id));
     ShellScript::new(FUNCTIONS)
+        .for_user(brokers.user_of(id))
         .with("config", brokers.config_of(id))
         .with("kraft_config", brokers.kraft_config_of(id))
         .with("environment", format!("{home}/{ENVIRONMENT_FILE}"))
@@ -109,13 +110,16 @@ impl<'a> BrokerPlace<'a> {
         .next(format!("{step}, run `systemctl daemon-reload`, and have your configuration management leave it alone"))
     }
 
-    pub(super) async fn call(&self, command: ShellCommand) -> Result<ScriptOutput, Failure> {
-        self.machine.run(&begin_script(self.file, self.id).then(command)).await
+    pub(super) async fn call(&self, purpose: &str, command: ShellCommand) -> Result<ScriptOutput, Failure> {
+        self.machine.run(purpose, &begin_script(self.file, self.id).then(command)).await
     }
 
     /// Reads whether the broker runs, and in which mode.
     pub async fn read_state(&self) -> Result<BrokerState, Failure> {
-        let output = self.call(shell_command!("read_state")).await.map_err(|failure| self.doubt(failure))?;
+        let output = self
+            .call("read the broker's state", shell_command!("read_state"))
+            .await
+            .map_err(|failure| self.doubt(failure))?;
         let read = |name| output.bytes(name).map(ConfigFile::new);
         let locate = |path: &str| format!("{}:{path}", self.machine.host);
         let (location, file, unused_file) = match (read("kraft-config"), read("own-file")) {

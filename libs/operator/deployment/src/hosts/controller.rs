@@ -13,10 +13,11 @@ use kafka_config::Properties;
 use kafka_config::controller_config::keys;
 use kafka_config::kraft_mode::{KafkaRelease, list_plugins};
 use kafka_log::FoundQuorumState;
+use launch::{list_sandbox_lines, render_lines};
 use metadata_core::foreign_text::ShellCommand;
 use metadata_core::id::NodeId;
 use metadata_core::shell_command;
-use rollout::port::{ControllerState, DataDirState, OutdatedFiles};
+use rollout::port::{ControllerState, DataDirState, OutdatedFiles, ReplacedFiles};
 use serde_json::Value;
 
 use super::inspection::{
@@ -25,7 +26,9 @@ use super::inspection::{
 use super::plugin_trial::{PluginTrial, find_broken_plugin};
 use super::units::controller_unit;
 use crate::controller_client::RemoteController;
-use crate::machine::{RemoteMachine, ScriptOutput, ShellScript, checksum, encode, read_release};
+use crate::machine::{
+    InstalledRelease, RemoteMachine, ScriptOutput, ShellScript, checksum, encode, encode_command, is_loopback_address,
+};
 use crate::restart::parse_storage_tool_output;
 use crate::setup::{FILE_NAME, MigrationFile};
 
@@ -106,10 +109,11 @@ impl<'a> ControllerHost<'a> {
         let Self { file, id, .. } = self;
         let service = controller_unit(file, *id).0;
         ShellScript::new(FUNCTIONS)
+            .for_user(&file.controllers.user)
+            .with("has_one_tenant", file.statefulset.is_some().to_string())
             .with("id", id.0)
             .with("data", file.controllers.data_dir(*id))
             .with("program", &file.controllers.program)
-            .with("user", &file.controllers.user)
             .with("release", &file.brokers.release)
             .with("named_java", file.brokers.java.as_deref().unwrap_or_default())
             .with("kafka_file", file.controllers.kafka_file(*id))
@@ -117,16 +121,27 @@ impl<'a> ControllerHost<'a> {
             .with("service", if self.uses_systemd() { service.as_str() } else { "" })
     }
 
-    pub(super) async fn call(&self, command: ShellCommand) -> Result<ScriptOutput, Failure> {
-        self.machine.run(&self.script().then(command)).await
+    pub(super) async fn call(&self, purpose: &str, command: ShellCommand) -> Result<ScriptOutput, Failure> {
+        self.machine.run(purpose, &self.script().then(command)).await
+    }
+
+    /// The release that will take over there, with its Java.
+    pub(crate) async fn find_release(&self) -> Result<InstalledRelease, Failure> {
+        let output = self.call("look at the new release, and list the Javas", shell_command!("list_installed")).await?;
+        Ok(InstalledRelease::parse(&output, self.file.brokers.java.as_deref()))
+    }
+
+    /// The same as [`Self::call`] for a command that runs a tool of that release.
+    async fn call_tool(&self, purpose: &str, java_home: &str, command: ShellCommand) -> Result<ScriptOutput, Failure> {
+        self.machine.run(purpose, &self.script().with("java_home", java_home).then(command)).await
     }
 
     /// # Errors
     /// The machine can't be reached, or its data directory belongs to another cluster or controller.
     pub async fn read_state(&self) -> Result<ControllerState, Failure> {
         let place = RemoteController::new(self.file, self.id, self.host());
-        let (output, status) =
-            tokio::join!(self.call(shell_command!("read_state")), place.ask(&ControlRequest::Status));
+        let reading = self.call("read the controller's state", shell_command!("read_state"));
+        let (output, status) = tokio::join!(reading, place.ask(&ControlRequest::Status));
         let (output, data_dir) = (output?, format!("{}:{}", self.host(), self.file.controllers.data_dir(self.id)));
         if let Some(meta) = output.bytes("meta").map(Properties::from_latin1).transpose()? {
             let cluster = meta.get("cluster.id").unwrap_or_default();
@@ -171,12 +186,15 @@ impl<'a> ControllerHost<'a> {
         let new = Properties::from_latin1(files.get(&self.own_file()).map_or(&[], Vec::as_slice))?;
         let mut wanted: BTreeMap<_, _> =
             self.with_unit(files).into_iter().map(|(path, bytes)| (path, checksum(&bytes))).collect();
+        let mut reading = shell_command!("read_checksums \"$program\"{}", as_arguments(wanted.keys()));
+        for path in wanted.keys() {
+            reading += shell_command!("; emit_file {0} {0}", path);
+        }
         wanted.insert(self.file.controllers.program.clone(), program.checksum.clone());
-        let output = self
-            .call(shell_command!("emit_file own \"$own_file\"; read_checksums{}", as_arguments(wanted.keys())))
-            .await?;
-        let (found, old) =
-            (output.text("checksums"), Properties::from_latin1(output.bytes("own").unwrap_or_default())?);
+        let output = self.call("compare the controller's files with this folder", reading).await?;
+        let found = output.text("checksums");
+        let installed = output.bytes(&self.own_file());
+        let old = Properties::from_latin1(installed.unwrap_or_default())?;
         wanted.retain(|path, sum| !found.lines().any(|it| it == format!("{sum}  {path}")));
         let changed = [keys::PEER_VOTERS, keys::VOTERS, keys::LISTENER_NAMES]
             .into_iter()
@@ -186,17 +204,22 @@ impl<'a> ControllerHost<'a> {
             .get(keys::PEER_TRUSTSTORE)
             .filter(|path| wanted.contains_key(*path) && found.contains(path))
             .map(|_| "their certificates are from another authority than those in secrets/".to_owned());
+        let replaced = wanted.keys().filter_map(|path| Some((path.clone(), output.bytes(path)?.to_vec())));
         Ok(OutdatedFiles {
+            replaced: ReplacedFiles(replaced.collect()),
             quorum_changes: changed.into_iter().chain(authority).collect(),
             paths: wanted.into_keys().collect(),
-            installed_settings: output.has("own").then_some(old),
+            installed_settings: installed.map(|_| old),
             new_settings: new,
+            settings_for_brokers: None,
         })
     }
 
     /// The end of our controller's log, as far as systemd has it.
     pub async fn read_journal(&self) -> Result<String, Failure> {
-        self.call(shell_command!("read_journal \"$service\"")).await.map(|it| it.text("journal"))
+        self.call("read the controller's log", shell_command!("read_journal \"$service\""))
+            .await
+            .map(|it| it.text("journal"))
     }
 
     /// Where the program is uploaded to. Controllers may share a machine.
@@ -204,18 +227,46 @@ impl<'a> ControllerHost<'a> {
         format!("{}.{}.part", self.file.controllers.program, self.id)
     }
 
-    /// Has a copy of the program listen at the controller's ports.
+    /// Whether its machine resolves its own name to the loopback interface, as Debian's installer arranges. A
+    /// controller that binds that name can't be reached from any other machine.
+    ///
+    /// # Errors
+    /// The machine can't be reached.
+    pub async fn has_name_on_loopback(&self) -> Result<bool, Failure> {
+        if is_loopback_address(self.host()) {
+            return Ok(false);
+        }
+        let output =
+            self.call("resolve the machine's own name", shell_command!("resolve_name {}", self.host())).await?;
+        Ok(is_loopback_address(&output.text("address")))
+    }
+
+    /// Has a copy of the program listen at the controller's ports, in the sandbox of its service.
     ///
     /// # Errors
     /// The program does not run there, or can't have a port.
     pub async fn listen(&self, program: &OwnProgram) -> Result<(), Failure> {
-        let addresses = self.file.list_listeners().map(|(name, _)| self.file.bound_address(name, self.id));
+        let addresses =
+            Vec::from_iter(self.file.list_listeners().map(|(name, _)| self.file.bound_address(name, self.id)));
+        let binds_name = addresses.iter().any(|it| it.starts_with(&format!("{}:", self.host())));
+        if binds_name && self.has_name_on_loopback().await? {
+            return Err(Failure::blocked(
+                "its own name resolves to the loopback interface there, so no other machine would reach its controller",
+            )
+            .next(format!("write listen_host = \"0.0.0.0\" under [controllers] in {FILE_NAME}")));
+        }
         let copy = self.locate_program_copy();
-        self.call(shell_command!("make_folder \"$(dirname \"$program\")\"")).await?;
+        self.call("make a folder for this program", shell_command!("prepare_upload")).await?;
         self.machine.upload(&program.path, &copy).await?;
-        let check = shell_command!("check_program {} {}", copy, program.checksum);
-        let script = self.script().then(check).then(shell_command!("listen {}{}", copy, as_arguments(addresses)));
-        let output = self.machine.run(&script).await?;
+        let sandbox =
+            if self.uses_systemd() { encode_command(&render_lines(&list_sandbox_lines(&[]))) } else { String::new() };
+        let command = shell_command!("{} controller listen{}", copy, as_arguments(addresses));
+        let script = self
+            .script()
+            .with("sandbox", sandbox)
+            .then(shell_command!("check_program {} {}", copy, program.checksum))
+            .then(shell_command!("listen {} {}", copy, command.to_string()));
+        let output = self.machine.run("try the controller's ports and its sandbox", &script).await?;
         match output.has("listening") {
             false => Err(Failure::failed("a controller could not listen there")
                 .why(output.text("not-listening"))
@@ -226,59 +277,61 @@ impl<'a> ControllerHost<'a> {
 
     /// Stops the process with which `check` has tried the ports.
     pub async fn stop_listening(&self) -> Result<(), Failure> {
-        self.call(shell_command!("stop_all_listeners")).await.map(drop)
+        self.call("end the trial of the controller's ports", shell_command!("stop_all_listeners")).await.map(drop)
     }
 
     /// Looks for whatever would keep the two controllers from running, or from reaching these addresses.
     /// `kafka_properties` is the file of Kafka's controller.
     pub async fn inspect(&self, kafka_properties: Option<&Properties>, addresses: &[String]) -> MachineFacts {
         let mut facts = MachineFacts::new(self.host(), None);
-        let script = self
-            .script()
-            .then(shell_command!("inspect_services; inspect_machine \"$data\"; find_java"))
-            .then(try_ports(addresses));
-        let classes = kafka_properties.map(list_plugins).unwrap_or_default();
-        let script = kafka_properties
-            .iter()
-            .fold(script, |script, it| script.then(validate_config_command(it)).then(load_classes(&classes)));
-        let began = SystemTime::now();
-        match self.machine.run(&script).await {
-            Ok(output) => {
-                add_conditions(&mut facts, &output, began);
-                add_release(&mut facts, &output, classes);
-                facts.faults.extend(output.has("no-systemd").then_some(MachineFault::NoSystemd));
-                let is_missing =
-                    |it: &MachineFault| matches!(it, MachineFault::MissingClass(..) | MachineFault::NoRelease);
-                if let Some(kafkas) = kafka_properties.filter(|_| !facts.faults.iter().any(is_missing)) {
-                    facts.faults.extend(self.try_plugins(kafkas).await);
-                }
-                if self.uses_systemd() && facts.faults.is_empty() {
-                    match self.try_service().await {
-                        Ok(None) => {}
-                        Ok(Some(jar)) => facts.changes.push(format!(
-                            "new copy of {jar}, which Kafka's controller will run as its exporter; this check has run it there"
-                        )),
-                        Err(failure) => facts.faults.push(describe_failure(&failure)),
-                    }
-                }
-                facts
-            }
-            Err(failure) => facts.with(describe_failure(&failure)),
+        if let Err(failure) = self.add_facts(&mut facts, kafka_properties, addresses).await {
+            facts.faults.push(describe_failure(&failure));
         }
+        facts
+    }
+
+    async fn add_facts(
+        &self,
+        facts: &mut MachineFacts,
+        kafka_properties: Option<&Properties>,
+        addresses: &[String],
+    ) -> Result<(), Failure> {
+        let release = self.find_release().await?;
+        let classes = kafka_properties.map(list_plugins).unwrap_or_default();
+        let mut inspection = shell_command!("inspect_services; inspect_machine \"$data\"; {}", try_ports(addresses));
+        if let Some(kafkas) = kafka_properties.filter(|_| release.is_runnable()) {
+            inspection += shell_command!("; {}; {}", validate_config_command(kafkas), load_classes(&classes));
+        }
+        let began = SystemTime::now();
+        let output = self.call_tool("inspect the controller's machine", release.java_home(), inspection).await?;
+        add_conditions(facts, &output, began);
+        add_release(facts, &release, &output, classes);
+        facts.faults.extend(output.has("no-systemd").then_some(MachineFault::NoSystemd));
+
+        let lacks_class = facts.faults.iter().any(|it| matches!(it, MachineFault::MissingClass(..)));
+        if let Some(kafkas) = kafka_properties.filter(|_| release.is_runnable() && !lacks_class) {
+            facts.faults.extend(self.try_plugins(kafkas, release.java_home()).await);
+        }
+        if self.uses_systemd() && facts.faults.is_empty() {
+            self.try_service(&release, facts).await?;
+        }
+        Ok(())
     }
 
     /// Runs Kafka's controller alone for a moment, if its file has an authorizer or a principal builder that is not
     /// Kafka's own.
-    async fn try_plugins(&self, kafka_properties: &Properties) -> Option<MachineFault> {
+    async fn try_plugins(&self, kafka_properties: &Properties, java_home: &str) -> Option<MachineFault> {
         let trial = PluginTrial::of(kafka_properties)?;
-        let fault = self.run_trial(&trial).await.map_or_else(Some, |output| trial.assess_trial(&output));
+        let fault = self.run_trial(&trial, java_home).await.map_or_else(Some, |output| trial.assess_trial(&output));
         let Some(strangers) = trial.without_super_users().filter(|_| fault.is_none()) else { return fault };
         // This time the authorizer may refuse.
-        self.run_trial(&PluginTrial::of(&strangers)?).await.map_or_else(Some, |output| find_broken_plugin(&output))
+        let output = self.run_trial(&PluginTrial::of(&strangers)?, java_home).await;
+        output.map_or_else(Some, |output| find_broken_plugin(&output))
     }
 
-    async fn run_trial(&self, trial: &PluginTrial<'_>) -> Result<ScriptOutput, MachineFault> {
-        self.call(trial.command()?).await.map_err(|failure| describe_failure(&failure))
+    async fn run_trial(&self, trial: &PluginTrial<'_>, java_home: &str) -> Result<ScriptOutput, MachineFault> {
+        let running = self.call_tool("try Kafka's controller with the plug-ins", java_home, trial.command()?);
+        running.await.map_err(|failure| describe_failure(&failure))
     }
 
     /// The release that will take over there.
@@ -291,30 +344,41 @@ impl<'a> ControllerHost<'a> {
                 .why(why)
                 .next("unpack it there")
         };
-        let version = read_release(&self.call(shell_command!("inspect_machine \"$data\"")).await?);
-        version
+        self.find_release()
+            .await?
+            .version
             .ok_or_else(|| "there is no Kafka".to_owned())
             .and_then(|it| it.parse::<KafkaRelease>().map_err(|error| error.to_string()))
             .map_err(missing)
     }
 
-    /// Checks that Kafka accepts the file that our controller has written for it.
+    /// The file that our controller has written for Kafka's.
+    ///
+    /// # Errors
+    /// The machine can't be reached.
+    pub async fn read_kafka_draft(&self) -> Result<Properties, Failure> {
+        let reading = shell_command!("emit_file file \"$data/kafka.properties\"");
+        let output = self.call("read the file for Kafka's controller", reading).await?;
+        Ok(Properties::from_latin1(output.bytes("file").unwrap_or_default())?)
+    }
+
+    /// Checks that Kafka accepts that file.
     ///
     /// # Errors
     /// The machine can't be reached, or Kafka would not start.
-    pub async fn check_kafka(&self) -> Result<(), Failure> {
-        if self.uses_systemd() {
-            self.try_service().await?;
-        }
-        let ask = shell_command!(
-            "run_kafka_tool \"$user\" kafka-storage.sh \"$(base64 <\"$data/kafka.properties\")\" 'info --config'"
-        );
-        let refusal = parse_storage_tool_output(&self.call(ask).await?.text("kafka"));
-        match refusal.unwrap_or_else(|error| Some(error.to_string())) {
+    pub async fn check_kafka(&self, file: &Properties) -> Result<(), Failure> {
+        let release = self.find_release().await?;
+        let java_home = release.java.clone().map_err(|it| it.while_doing(format!("on {}", self.host())))?.home;
+        let validating = self.call_tool("have Kafka read its file", &java_home, validate_config_command(file));
+        let launching = async {
+            let mut facts = MachineFacts::default();
+            if self.uses_systemd() { self.try_service(&release, &mut facts).await } else { Ok(()) }
+        };
+        let (output, ()) = tokio::try_join!(validating, launching)?;
+        match parse_storage_tool_output(&output.text("kafka")).unwrap_or_else(|error| Some(error.to_string())) {
             None => {
                 // The rules of an authorizer may have changed since `check`.
-                let file = self.call(shell_command!("emit file <\"$data/kafka.properties\"")).await?;
-                let fault = self.try_plugins(&Properties::from_latin1(file.bytes("file").unwrap_or_default())?).await;
+                let fault = self.try_plugins(file, &java_home).await;
                 let machines = fault.into_iter().map(|it| MachineFacts::new(self.host(), None).with(it)).collect();
                 let mut found = check_part(
                     CheckStage::Restart,
@@ -336,10 +400,9 @@ impl<'a> ControllerHost<'a> {
     /// # Errors
     /// The verb's own, or the machine can't be reached.
     pub async fn run_verb(&self, flags: ShellCommand) -> Result<Value, Failure> {
-        let output = self
-            .machine
-            .run_to_end(&self.script().then(shell_command!("run_verb controller {} --data-dir \"$data\"", flags)))
-            .await?;
+        let purpose = format!("run `controller {}`", flags.split(' ').next().unwrap_or_default());
+        let script = self.script().then(shell_command!("run_verb controller {} --data-dir \"$data\"", flags));
+        let output = self.machine.run_to_end(&purpose, &script).await?;
         match serde_json::from_str::<Value>(&output.text("object")) {
             Ok(Value::Object(fields)) if fields.get("ok") != Some(&Value::Bool(true)) => {
                 Err(failure_of_object(&fields).while_doing(format!("on {}", self.host())))
@@ -358,25 +421,26 @@ impl<'a> ControllerHost<'a> {
 
     /// Who has asked this controller for what, as lines of JSON.
     pub async fn read_audit_log(&self) -> Result<Vec<u8>, Failure> {
-        let output = self
-            .call(shell_command!("find \"$data\" -name audit.jsonl -exec cat {{}} + 2>/dev/null | emit audit"))
-            .await?;
+        let reading =
+            shell_command!("as_user find \"$data\" -name audit.jsonl -exec cat {{}} + 2>/dev/null | emit audit");
+        let output = self.call("read the controller's audit log", reading).await?;
         Ok(output.bytes("audit").unwrap_or_default().to_vec())
     }
 
     /// The page of `controller report` for this directory, with this audit log.
     pub async fn make_report(&self, audit_log: &[u8], name: &str) -> Result<String, Failure> {
         let report = shell_command!(
-            "page=$(decode {} | \"$program\" controller report --name={}{} --data-dir \"$data\" --audit-log /dev/stdin --to -); printf %s \"$page\" | emit page",
+            "make_report {} --name={}{}",
             encode(audit_log),
             name,
             self.file.accept.iter().map(|it| shell_command!(" --accept {}", it.to_string())).collect::<ShellCommand>()
         );
-        Ok(self.machine.run_to_end(&self.script().then(report)).await?.text("page"))
+        Ok(self.machine.run_to_end("make the report", &self.script().then(report)).await?.text("page"))
     }
 
     pub(crate) async fn read_kafka_file(&self) -> Result<Properties, Failure> {
-        let output = self.call(shell_command!("emit file <\"$kafka_file\"")).await?;
+        let output =
+            self.call("read the file of Kafka's controller", shell_command!("emit_file file \"$kafka_file\"")).await?;
         Ok(Properties::from_latin1(output.bytes("file").unwrap_or_default())?)
     }
 
@@ -384,16 +448,17 @@ impl<'a> ControllerHost<'a> {
     /// has printed.
     pub(crate) async fn run_features_tool(
         &self,
+        java_home: &str,
         client: &Properties,
         arguments: ShellCommand,
     ) -> Result<(bool, String), Failure> {
         let call = shell_command!(
-            "run_kafka_tool \"$user\" kafka-features.sh {} --command-config --bootstrap-controller {} {}",
+            "run_kafka_tool kafka-features.sh {} --command-config --bootstrap-controller {} {}",
             encode(client.text()),
             self.file.advertised_address(&self.file.controllers.listener, self.id),
             arguments
         );
-        let output = self.call(call).await?;
+        let output = self.call_tool("run kafka-features.sh", java_home, call).await?;
         Ok((output.text("kafka-status") == "0", output.text("kafka")))
     }
 }
@@ -419,6 +484,7 @@ mod on_files {
     fn plant(root: &std::path::Path, files: &[(&str, &str)]) -> MigrationFile {
         let mut file = example_file();
         let at = |name: &str| root.join(name).display().to_string();
+        file.controllers.user = nix::unistd::geteuid().to_string();
         (file.reach, file.commands.start_controller, file.commands.stop_controller) =
             ("env".into(), Some("true".into()), Some("true".into()));
         (file.controllers.directory, file.controllers.data_directory, file.controllers.program) =
@@ -468,20 +534,23 @@ mod on_files {
             // `spawn` can return before Linux shows the command line.
             process.stdout.as_mut().unwrap().read_u8().await.unwrap();
             assert_eq!(host.read_state().await.unwrap().data_dir, expected, "{files:?}");
-            let removal = host.machine.run(&host.plan_removal(&[]).render()).await;
+            let removal = host.machine.run("test", &host.plan_removal(&[]).render()).await;
             assert_eq!(removal.is_err(), expected.is_handed_over(), "{files:?}");
             assert_eq!(root.path().join("3000").exists(), expected.is_handed_over(), "{files:?}");
         }
     }
 
     #[test]
-    fn a_process_that_ends_while_it_is_read_hides_no_other() {
+    fn a_process_that_ends_while_it_is_read_hides_no_other_and_that_of_another_user_does_not_count() {
         let root = tempfile::tempdir().unwrap();
         // Like the file of such a process, a folder can be opened, but not read.
-        plant(root.path(), &[("1/cmdline/x", ""), ("2/cmdline", "java\0kafka.Kafka\0/etc/its-file\0")]);
+        let [own, other] = ["Uid:\t7\t7\t7\t7\n", "Uid:\t70\t7\t7\t7\n"];
+        plant(root.path(), &[("1/status", own), ("1/cmdline/x", "")]);
+        plant(root.path(), &[("2/status", own), ("2/cmdline", "java\0kafka.Kafka\0/etc/its-file\0")]);
+        plant(root.path(), &[("3/status", other), ("3/cmdline", "java\0kafka.Kafka\0/etc/imitated\0")]);
         let functions = include_str!("controller.sh").replace("/proc/", "./");
-        for (file, expected) in [("/etc/its-file", true), ("/etc/another", false)] {
-            let script = format!("{functions}\nis_running {file} kafka.Kafka");
+        for (file, expected) in [("/etc/its-file", true), ("/etc/another", false), ("/etc/imitated", false)] {
+            let script = format!("{functions}\nuser_id=7; is_running {file} kafka.Kafka");
             let status = std::process::Command::new("sh").args(["-c", &script]).current_dir(root.path()).status();
             assert_eq!(status.unwrap().success(), expected, "{file}");
         }

@@ -1,5 +1,5 @@
 # The variables come from the Rust code, and from the other parts of the same script.
-# shellcheck shell=sh disable=SC2034,SC2154
+# shellcheck shell=sh disable=SC2016,SC2034,SC2154
 
 # For a controller's machine. $id is its id, $data its data directory, $program the path of zk2kraft, and $user the one as which both controllers run.
 # $own_file is the file of ours. $kafka_file is that of Kafka's, and only exists once the directory is Kafka's.
@@ -18,11 +18,18 @@ read_state() {
     if is_kafka_running; then emit kafka-runs </dev/null; fi
 }
 
-# Whether a process has the path $1 on its command line, and an argument like $2. The path is not an argument of grep, which would find itself.
-# No zero byte reaches grep, because that of BusyBox reads no further.
+# Prints the file with the command line of each process of $user and of root. Other users can imitate a controller's command line.
+list_command_lines() {
+    grep -ls "^Uid:.\($user_id.$user_id\|0.0\)[^0-9]" /proc/[0-9]*/status | while read -r process; do
+        [ -u "${process%status}exe" ] || echo "${process%status}cmdline"
+    done
+}
+
+# Whether such a process has the path $1 on its command line, and an argument like $2. The path is not an argument of grep, which would
+# find itself. No zero byte reaches grep, because that of BusyBox reads no further.
 # `head` goes on with the next file if a process ends while it is read. GNU `tail` would give up, and hide all later processes.
 is_running() {
-    head -c 2097152 /proc/[0-9]*/cmdline 2>/dev/null | tr '\0' '\t' | while IFS= read -r line || [ -n "$line" ]; do
+    list_command_lines | xargs head -c 2097152 /dev/null 2>/dev/null | tr '\0' '\t' | while IFS= read -r line || [ -n "$line" ]; do
         case $line in *"$1"*) printf '%s\n' "$line" ;; esac
     done | grep -qa "$2"
 }
@@ -38,16 +45,34 @@ check_program() {
     "$1" --version >/dev/null || { rm -f "$1"; fail "zk2kraft does not run there: use the static program of docs/guides/install.md"; }
 }
 
-# Has the copy $1 listen at the other arguments. The copy is deleted at once, and the process ends by itself.
+# Makes the folder into which the program is copied.
+prepare_upload() {
+    require_roots_folders "${program%/*}" "${own_file%/*}" "${data%/*}"
+    make_folder "${program%/*}"
+}
+
+# Runs the command $2, with which the copy $1 listens, as our controller's service will run it. The copy is deleted at once, and the
+# process ends by itself. It gets no secret, so `nobody` can stand in for a user that systemd does not know yet.
 listen() {
-    copy=$1
-    shift
     stop_all_listeners
-    said=$(mktemp)
-    "$copy" controller listen "$@" >"$said" 2>&1 &
-    while [ ! -s "$said" ] && kill -0 $! 2>/dev/null; do sleep 0.1; done
-    if grep -q '^listening' "$said"; then emit listening </dev/null; else wait $! || sed 's/^error: //; s/^ *why://' "$said" | paste -sd : | emit not-listening; fi
-    rm -f "$copy" "$said"
+    [ -d /run/systemd/system ] || sandbox=
+    runner=$user_id
+    if [ -n "$sandbox" ]; then
+        is_user "$user" || runner=nobody
+        sandbox=$({ decode "$sandbox" && printf '%s\n' "User=$runner" KillMode=process; } | base64)
+    fi
+    begin_trial "$program"
+    # The copy goes even if systemd refuses the unit.
+    (run_in_sandbox "$runner" "$2"' >"$trial/result" 2>&1 &
+        while [ ! -s "$trial/result" ] && kill -0 $! 2>/dev/null; do sleep 0.05; done
+        grep -q ^listening "$trial/result" || wait $! || echo "it ended with exit code $?" >>"$trial/result"') ||
+        { rm -f "$1"; exit 1; }
+    rm -f "$1"
+    if grep -q '^listening' "$trial/result"; then
+        emit listening </dev/null
+    else
+        sed 's/^error: //; s/^ *why://' "$trial/result" | paste -sd : | emit not-listening
+    fi
 }
 
 is_listener() { tr '\0' ' ' <"/proc/$1/cmdline" 2>/dev/null | grep -q "^$program\.$id\.part controller listen "; }
@@ -63,47 +88,50 @@ stop_all_listeners() {
 
 inspect_services() {
     if [ -n "$service" ] && [ ! -d /run/systemd/system ]; then emit no-systemd </dev/null; fi
-    # Until it is created, another user without rights stands for it.
-    is_user "$user" || user=nobody
+    if is_user "$user"; then emit has-user </dev/null; fi
 }
 
 # Runs Kafka's controller alone, on the loopback interface and on a temporary directory. $1 is its encoded file, and $2 the name of its
 # listener. It registers with a request to itself, which needs the same right as those of brokers, and leaves its address in the log.
 try_kafka_controller() {
-    is_user "$user" || user=nobody
-    find_java
-    folder=$(mktemp -d)
-    trap '[ ! -s "$folder/pid" ] || run_as "$user" sh -c "kill -9 \$(cat $folder/pid)" 2>/dev/null || true; wait; rm -rf "$folder"' EXIT
-    trap 'exit 1' HUP INT PIPE TERM
+    require_java
+    begin_scratch
+    trap 'as_user sh -c "[ ! -s $scratch/pid ] || kill -9 \$(cat $scratch/pid)" 2>/dev/null || true; wait; end_scratch' EXIT
     port=$((20000 + $$ % 10000))
     while grep -qs ":$(printf %04X $port) " /proc/net/tcp /proc/net/tcp6; do port=$((port + 1)); done
     at=127.0.0.1:$port
     {
         decode "$1"
-        printf '\n%s' "listeners=$2://$at" "advertised.listeners=$2://$at" "controller.quorum.voters=$id@$at" "log.dirs=$folder/data"
-    } >"$folder/properties"
-    chown -R "$user" "$folder"
-    # Only that user's shell writes into that user's folder.
-    # shellcheck disable=SC2016 # The inner shell expands them.
-    run_as "$user" env LOG_DIR="$folder" JAVA_HOME="$java_home" KAFKA_HEAP_OPTS=-Xmx256m sh -c '
+        printf '\n%s' "listeners=$2://$at" "advertised.listeners=$2://$at" "controller.quorum.voters=$id@$at" "log.dirs=$scratch/data"
+    } | write_scratch properties
+    as_user env LOG_DIR="$scratch" JAVA_HOME="$java_home" KAFKA_HEAP_OPTS=-Xmx256m sh -c '
         exec >"$0/output" 2>&1
         "$1/kafka-storage.sh" format --cluster-id=dHJpYWwtb2YtcGx1Z2lucw --config "$0/properties" || exit
         echo $$ >"$0/pid"
-        exec "$1/kafka-server-start.sh" "$0/properties"' "$folder" "$release/bin" &
+        exec "$1/kafka-server-start.sh" "$0/properties"' "$scratch" "$release/bin" &
     left=120
-    while [ $left -gt 0 ] && kill -0 $! 2>/dev/null && ! grep -qs 'ClusterAuthorizationException\|java\.lang\.[A-Za-z]*Error' "$folder/output"; do
-        if cat "$folder"/data/__cluster_metadata-0/*.log 2>/dev/null | tr -d '\0' | grep -qaF 127.0.0.1; then
+    while [ $left -gt 0 ] && kill -0 $! 2>/dev/null && ! as_user grep -qs 'ClusterAuthorizationException\|java\.lang\.[A-Za-z]*Error' "$scratch/output"; do
+        if as_user sh -c 'cat "$0"/data/__cluster_metadata-0/*.log' "$scratch" 2>/dev/null | tr -d '\0' | grep -qaF 127.0.0.1; then
             emit registered </dev/null
             return
         fi
         left=$((left - 1))
         sleep 0.5
     done
-    run_as "$user" grep -s '^Caused by: \|^[a-zA-Z.]*\(Exception\|Error\)' "$folder/output" | head -n 20 | cut -c 1-300 | emit errors
+    as_user grep -s '^Caused by: \|^[a-zA-Z.]*\(Exception\|Error\)' "$scratch/output" | head -n 20 | cut -c 1-300 | emit errors
 }
 
 # Reports the object of a verb, whatever its exit code.
-run_verb() { "$program" "$@" --json 2>/dev/null | tail -n 1 | emit object; }
+run_verb() { as_user "$program" "$@" --json 2>/dev/null | tail -n 1 | emit object; }
+
+# Reports the page of `controller report`. $1 is the encoded audit log, and further flags follow.
+make_report() {
+    begin_scratch
+    decode "$1" | write_scratch audit.jsonl
+    shift
+    page=$(as_user "$program" controller report "$@" --data-dir "$data" --audit-log "$scratch/audit.jsonl" --to -)
+    printf %s "$page" | emit page
+}
 
 is_ours_running() { is_running "$own_file" "$(printf '\tcontroller\trun\t')"; }
 is_kafka_running() { [ -f "$kafka_file" ] && is_running "$kafka_file" 'kafka\.Kafka\|kafka-server-start'; }
@@ -130,9 +158,9 @@ wait_for_hand_over() {
 
 # For a controller that has lost its log: Kafka's begins with an empty one, and fetches the leader's. $1 is its encoded file, and $2 the cluster's id.
 format_empty_directory() {
-    [ -z "$(find "$data" -mindepth 1 ! -name meta.properties ! -name bootstrap.checkpoint)" ] ||
+    [ -z "$(as_user find "$data" -mindepth 1 ! -name meta.properties ! -name bootstrap.checkpoint)" ] ||
         fail "$data has no complete log, but is not empty: move it away"
-    run_kafka_tool "$user" kafka-storage.sh "$1" 'format --config' "--cluster-id=$2" --ignore-formatted
+    run_kafka_tool kafka-storage.sh "$1" 'format --config' "--cluster-id=$2" --ignore-formatted
     [ "$status" = 0 ] || fail "$said"
 }
 

@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use kafka_config::Properties;
+use launch::ControllerLaunch;
 use metadata_core::foreign_text::ShellCommand;
 use metadata_core::shell_command;
 
 use super::controller::UNITS;
-use super::units::{controller_unit, kafka_service};
+use super::units::{controller_unit, kafka_service, render_hand_over_units};
 use super::{ControllerHost, OwnProgram};
 use crate::change::{FileContent, FileRights, MachineChange, MachineStep, StepAction, locate_parent};
 use crate::kubernetes::{START_COMMAND, STOP_COMMAND};
@@ -57,12 +58,15 @@ impl ControllerHost<'_> {
         let ours = controller_unit(file, id).0;
         let kafkas = kafka_service(id);
         // At the hand-over the cluster has no controller while the last two run, and each reload takes up to a second.
+        // systemd 219 has no `--now`.
         ControllerCommands {
-            start: format!("systemctl daemon-reload && systemctl enable --now {ours}"),
-            stop: format!("[ ! -f {UNITS}/{ours} ] || systemctl disable --no-reload --now {ours}"),
+            start: format!("systemctl daemon-reload && systemctl enable {ours} && systemctl start {ours}"),
+            stop: format!(
+                "[ ! -f {UNITS}/{ours} ] || {{ systemctl disable --no-reload {ours} && systemctl stop {ours}; }}"
+            ),
             start_kafka: format!(
                 "{{ systemctl show --property NeedDaemonReload {kafkas} | grep -q =no || systemctl daemon-reload; }} && \
-                 systemctl enable --no-reload --now {kafkas}"
+                 systemctl start {kafkas} && systemctl enable --no-reload {kafkas}"
             ),
         }
     }
@@ -135,12 +139,21 @@ impl ControllerHost<'_> {
         }
         for (path, bytes) in self.with_unit(files) {
             if outdated.contains(&path) {
-                let rights =
-                    if path.starts_with(UNITS) { FileRights::of_root("644") } else { self.choose_private_rights() };
+                let rights = self.choose_rights(&path);
                 steps.push(MachineStep::write(path, rights, bytes));
             }
         }
         self.plan(format!("install controller {}", self.id), Some(shell_command!("stop_all_listeners")), steps)
+    }
+
+    /// Puts back these files of the controller, which must not run.
+    pub(crate) fn plan_restoration(&self, files: &BTreeMap<String, Vec<u8>>) -> MachineChange {
+        let steps = files.iter().map(|(path, bytes)| MachineStep::write(path, self.choose_rights(path), bytes.clone()));
+        self.plan(format!("put the old files of controller {} back", self.id), None, steps.collect())
+    }
+
+    fn choose_rights(&self, path: &str) -> FileRights {
+        if path.starts_with(UNITS) { FileRights::of_root("644") } else { self.choose_private_rights() }
     }
 
     /// Writes the files from which the operator's folder can be rebuilt. Only root can read or change them.
@@ -170,7 +183,7 @@ impl ControllerHost<'_> {
         let mut steps = vec![MachineStep::remove(controllers.kafka_file(self.id)).only_if(is_ours)];
         steps.extend(service);
         if self.uses_systemd() {
-            let log_folder = format!("/var/log/kafka-controller-{}", self.id);
+            let log_folder = ControllerLaunch::locate_logs(self.id.0);
             steps.push(MachineStep::create_folder(log_folder, FileRights::of_user(&controllers.user, "755")));
             steps.extend(self.arm_hand_over());
         }
@@ -179,15 +192,11 @@ impl ControllerHost<'_> {
 
     fn arm_hand_over(&self) -> [MachineStep; 4] {
         let HandOverUnit { name, script, service, path_unit } = self.locate_hand_over_unit();
-        let head = format!("[Unit]\nDescription=Start of Apache Kafka controller {} after the hand-over\n", self.id);
-        let service_text = format!(
-            "{head}[Service]\nExecStart=/bin/sh {script}\nRemainAfterExit=yes\nRestart=on-failure\nRestartSec=5\n"
-        );
-        let data = self.file.controllers.data_dir(self.id);
-        let path_text =
-            format!("{head}[Path]\nPathExists={data}/before-hand-over/raft\n[Install]\nWantedBy=multi-user.target\n");
+        let trigger = format!("{}/before-hand-over/raft", self.file.controllers.data_dir(self.id));
+        let [service_text, path_text] = render_hand_over_units(self.id, &script, &trigger);
         let enable = format!(
-            "systemctl daemon-reload && systemctl enable --now {name}.path && sync {UNITS}/multi-user.target.wants"
+            "systemctl daemon-reload && systemctl enable --no-reload {name}.path && systemctl start {name}.path && \
+             sync {UNITS}/multi-user.target.wants"
         );
         [
             MachineStep::write(
@@ -208,26 +217,26 @@ impl ControllerHost<'_> {
     pub(crate) fn plan_kafka_start(&self, within: Duration) -> MachineChange {
         let controllers = &self.file.controllers;
         let data = controllers.data_dir(self.id);
-        let is_first_start = || shell_command!("[ ! -f \"$kafka_file\" ]");
+        let is_first_start = shell_command!("[ ! -f \"$kafka_file\" ]");
         let content = FileContent::CopyOf(format!("{data}/kafka.properties"));
         let file = StepAction::WriteFile {
             path: controllers.kafka_file(self.id),
             rights: self.choose_private_rights(),
             content,
         };
-        let steps = vec![
-            self.stop_ours(),
-            MachineStep::follow_up(shell_command!("chown -R {} {}", controllers.user, data)).only_if(is_first_start()),
-            MachineStep::from(file).only_if(is_first_start()),
-            self.start_kafka(),
-        ];
+        let steps = vec![self.stop_ours(), MachineStep::from(file).only_if(is_first_start), self.start_kafka()];
         let wait = shell_command!("wait_for_hand_over {}", (within.as_millis() / 100).to_string());
         self.plan(format!("start Kafka's controller {} at once", self.id), Some(wait), steps)
     }
 
     /// Starts Kafka's controller with this file, on a directory that is empty. Its leader must be elected by then.
-    pub(crate) fn plan_kafka_start_without_log(&self, file: &Properties) -> MachineChange {
-        let format = shell_command!("format_empty_directory {} {}", encode(file.text()), self.file.cluster);
+    pub(crate) fn plan_kafka_start_without_log(&self, file: &Properties, java_home: &str) -> MachineChange {
+        let format = shell_command!(
+            "java_home={}; format_empty_directory {} {}",
+            java_home,
+            encode(file.text()),
+            self.file.cluster
+        );
         let path = self.file.controllers.kafka_file(self.id);
         let steps = vec![MachineStep::write(path, self.choose_private_rights(), file.text()), self.start_kafka()];
         self.plan(format!("start Kafka's controller {}", self.id), Some(format), steps)
@@ -238,7 +247,7 @@ impl ControllerHost<'_> {
             return Vec::new();
         }
         let HandOverUnit { name, script, service, path_unit } = self.locate_hand_over_unit();
-        let disarm = format!("systemctl disable --now {name}.path && systemctl stop {name}.service");
+        let disarm = format!("systemctl disable --no-reload {name}.path && systemctl stop {name}.path {name}.service");
         let ours = controller_unit(self.file, self.id).0;
         vec![
             MachineStep::follow_up(disarm).only_if(shell_command!("[ -f {} ]", path_unit)),

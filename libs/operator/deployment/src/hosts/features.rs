@@ -41,10 +41,11 @@ impl ControllerHost<'_> {
         let (protocol, client) = client_settings_among_controllers(&self.read_kafka_file().await?)
             .map_err(|error| describe_refusal(self.host(), release, error.to_string()))?;
         let client = client.with("security.protocol", protocol);
+        let java_home = self.find_release().await?.java?.home;
         let flag = if release.is_4() { "--release-version" } else { "--metadata" };
         let (deadline, mut last_try) = (Instant::now() + FEATURE_UPGRADE_TIMEOUT, None);
         loop {
-            let (_, described) = self.run_features_tool(&client, shell_command!("describe")).await?;
+            let (_, described) = self.run_features_tool(&java_home, &client, shell_command!("describe")).await?;
             if find_metadata_version(&described).is_some_and(|it| it.starts_with(&format!("{release}-"))) {
                 return Ok(());
             }
@@ -53,8 +54,9 @@ impl ControllerHost<'_> {
                 Some((false, said)) => return Err(describe_refusal(self.host(), release, said)),
                 None => {}
             }
-            let (is_raised, said) =
-                self.run_features_tool(&client, shell_command!("upgrade {} {}", flag, release.to_string())).await?;
+            let (is_raised, said) = self
+                .run_features_tool(&java_home, &client, shell_command!("upgrade {} {}", flag, release.to_string()))
+                .await?;
             last_try = Some((is_raised, said));
             if !is_raised {
                 sleep(POLL_INTERVAL).await;

@@ -6,22 +6,22 @@ use std::time::SystemTime;
 use checks::{MachineFacts, MachineFault};
 use diagnostics::Failure;
 use kafka_config::Properties;
-use kafka_config::kraft_mode::PluginClass;
+use kafka_config::kraft_mode::{PluginClass, replace_secrets};
 use metadata_core::foreign_text::ShellCommand;
 use metadata_core::shell_command;
 
-use crate::machine::{ScriptOutput, encode, read_release};
+use crate::machine::{InstalledRelease, ScriptOutput, encode};
 use crate::restart::parse_storage_tool_output;
 
-/// The command that makes the Kafka release validate a configuration, as `$user`.
+/// The command that makes the Kafka release validate a configuration, as `$user`. The trial gets none of its secrets.
 pub(crate) fn validate_config_command(config: &Properties) -> ShellCommand {
-    shell_command!("run_kafka_tool \"$user\" kafka-storage.sh {} 'info --config'", encode(config.text()))
+    shell_command!("run_kafka_tool kafka-storage.sh {} 'info --config'", encode(replace_secrets(config).text()))
 }
 
 /// The command that makes Java load each of these classes, as `$user`.
 pub(crate) fn load_classes(classes: &BTreeSet<PluginClass>) -> ShellCommand {
     let load = |(number, it): (usize, &PluginClass)| {
-        shell_command!("; load_class class-{} \"$user\" {} {}", number, it.class_path, it.name)
+        shell_command!("; load_class class-{} {} {}", number, it.class_path, it.name)
     };
     shell_command!(":{}", classes.iter().enumerate().map(load).collect::<ShellCommand>())
 }
@@ -63,14 +63,19 @@ pub(crate) fn add_conditions(facts: &mut MachineFacts, output: &ScriptOutput, be
     }
 }
 
-/// Adds what a script has reported of the release, of its Java, and of these `classes`.
-pub(crate) fn add_release(facts: &mut MachineFacts, output: &ScriptOutput, classes: BTreeSet<PluginClass>) {
-    facts.release = read_release(output);
-    if facts.release.is_none() {
+/// Adds the release, and what a script has reported of its tools and of these `classes`.
+pub(crate) fn add_release(
+    facts: &mut MachineFacts,
+    release: &InstalledRelease,
+    output: &ScriptOutput,
+    classes: BTreeSet<PluginClass>,
+) {
+    facts.release.clone_from(&release.version);
+    if release.version.is_none() {
         return facts.faults.push(MachineFault::NoRelease);
     }
-    if let Err(failure) = super::launch::parse_java(output) {
-        return facts.faults.push(describe_failure(&failure));
+    if let Err(failure) = &release.java {
+        return facts.faults.push(describe_failure(failure));
     }
     if !output.has("kafka") {
         return;

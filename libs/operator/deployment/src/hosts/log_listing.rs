@@ -50,7 +50,7 @@ mod on_files {
         fs::write(path.join("meta.properties"), "version=0\nbroker.id=1\ncluster.id=c\n").unwrap();
         let script =
             ShellScript::new(super::super::broker::FUNCTIONS).then(shell_command!("list_log_directory 0 {}", path));
-        let output = RemoteMachine::new("env", "b1").unwrap().run(&script).await.unwrap();
+        let output = RemoteMachine::new("env", "b1").unwrap().run("test", &script).await.unwrap();
         assert_eq!(read_log_directory(&output, 0, path), Ok(BrokerDir::inspect(path).unwrap()));
     }
 }

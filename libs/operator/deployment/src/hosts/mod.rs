@@ -11,7 +11,7 @@
 //! The scripts are the `.sh` files here. Each of their functions can be run again after it was interrupted.
 
 mod broker;
-mod broker_files;
+pub(crate) mod broker_files;
 mod broker_place;
 mod controller_plan;
 mod switch_plan;

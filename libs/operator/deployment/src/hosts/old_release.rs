@@ -13,7 +13,7 @@ use crate::setup::FILE_NAME;
 /// The call that builds the agent in a temporary folder, and reports why if that fails.
 pub(super) fn build_agent() -> ShellCommand {
     let [java, build] = SOURCES.map(|(_, text)| encode(text));
-    shell_command!("build_agent {} {}", java, build)
+    shell_command!("build_agent {} {} \"$(encode_supplied_agent)\"", java, build)
 }
 
 impl BrokerHost<'_> {

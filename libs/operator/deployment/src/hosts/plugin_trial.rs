@@ -4,8 +4,8 @@
 use checks::MachineFault;
 use kafka_config::cluster_settings::SUPER_USERS;
 use kafka_config::controller_config::keys;
-use kafka_config::kraft_mode::PROTOCOL_MAP;
-use kafka_config::{Properties, SecurityProtocol};
+use kafka_config::kraft_mode::{PASSWORD_PLACEHOLDER, PROTOCOL_MAP, is_kafka_setting};
+use kafka_config::{Properties, SecurityProtocol, is_secret, jaas};
 use kafka_wire::client::BrokerSettings;
 use kafka_wire::settings::ListenerSettings;
 use metadata_core::foreign_text::ShellCommand;
@@ -47,8 +47,28 @@ impl<'a> PluginTrial<'a> {
             return Err(MachineFault::NotChecked(what.to_owned()));
         }
         let protocols = format!("{}:{}", self.listener, SecurityProtocol { tls: false, sasl });
-        let file = self.file.clone().with(PROTOCOL_MAP, protocols);
+        let file = self.replace_own_secrets().with(PROTOCOL_MAP, protocols);
         Ok(shell_command!("try_kafka_controller {} {}", encode(file.text()), self.listener))
+    }
+
+    /// The file with other passwords and keys than the controllers will have. Only the plug-ins keep their settings,
+    /// because they can't be tried without them.
+    fn replace_own_secrets(&self) -> Properties {
+        let mut file = self.file.clone();
+        for (key, value) in self.file.iter() {
+            if key.ends_with("sasl.jaas.config")
+                && let Ok(mut module) = jaas::parse(value)
+            {
+                let is_password = |option: &str| option == "password" || option.starts_with(jaas::USER_OPTION_PREFIX);
+                for (_, password) in module.options.iter_mut().filter(|(option, _)| is_password(option)) {
+                    PASSWORD_PLACEHOLDER.clone_into(password);
+                }
+                file.set(key, module.text());
+            } else if is_secret(key) && is_kafka_setting(key) {
+                file.set(key, PASSWORD_PLACEHOLDER);
+            }
+        }
+        file
     }
 
     pub(super) fn assess_trial(&self, output: &ScriptOutput) -> Option<MachineFault> {

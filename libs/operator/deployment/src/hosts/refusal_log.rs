@@ -129,8 +129,8 @@ mod on_files {
         let broker =
             sleep.arg("60").stdout(output).stderr(std::process::Stdio::null()).kill_on_drop(true).spawn().unwrap();
         let script = ShellScript::new(FUNCTIONS).with("pid", broker.id().unwrap().to_string());
-        let script = script.then(shell_command!("user=$(id -un); read_refusals"));
-        let output = RemoteMachine::new("env", "b1").unwrap().run(&script).await.unwrap();
+        let script = script.then(shell_command!("read_refusals"));
+        let output = RemoteMachine::new("env", "b1").unwrap().run("test", &script).await.unwrap();
         let log = parse_summaries(&list_summaries(&output), &["10.9.9.9".to_owned()])?;
         let mut refusals = Vec::new();
         for (kind, clients) in &log.refusals {

@@ -53,8 +53,8 @@ print_log() {
     ! command -v timeout >/dev/null || limit="timeout 20"
     # shellcheck disable=SC2016,SC2086 # The inner shell expands them, and $limit is two words, or none.
     {
-        stat -c '%s %n' "$1"
-        find "${1%/*}/" -maxdepth 1 -type f -mmin "-$2" ! -name "$name" \( -name "${name}[-.]*" -o -name "${name%.*}[-._][0-9]*" \) \
+        as_user stat -c '%s %n' "$1"
+        as_user find "${1%/*}/" -maxdepth 1 -type f -mmin "-$2" ! -name "$name" \( -name "${name}[-.]*" -o -name "${name%.*}[-._][0-9]*" \) \
             -exec stat -c '%Y %s %n' {} + | sort -rn | cut -d ' ' -f 2-
     } 2>/dev/null | awk -v left=268435456 '
         left <= 0 { exit }
@@ -62,19 +62,20 @@ print_log() {
         size <= left || path !~ /[.]gz$/ { files[++count] = (size <= left ? "all" : left) " " path }
         { left -= size }
         END { while (count) print files[count--] }' |
-        run_as "$user" $limit sh -ec 'while read -r bytes path; do
+        as_user $limit sh -ec 'while read -r bytes path; do
             case $bytes:$path in all:*.gz) gzip -dc "$path" ;; all:*) cat "$path" ;; *) tail -c "$bytes" "$path" ;; esac
         done' 2>/dev/null || printf '\nzk2kraft: a gap\n'
 }
 
 # Reports what tells this process from any other, and a summary of each of its logs as `log-NUMBER`.
 read_refusals() {
-    ticks=$(sed 's/.*) //' "/proc/$pid/stat" | cut -d ' ' -f 20)
+    require_process
+    ticks=$(read_start_time "$pid")
     echo "$pid $ticks" | emit process
     minutes=$(awk -v ticks="$ticks" '{ age = int(($1 - ticks / 100) / 60) + 2; print (age < 2 || age > 10080 ? 10080 : age) }' /proc/uptime)
     number=0 has_start=
     while read -r path; do
-        { [ -n "$path" ] && run_as "$user" test -f "$path" -a -r "$path" </dev/null; } || continue
+        { [ -n "$path" ] && as_user test -f "$path" -a -r "$path" </dev/null; } || continue
         summary=$(print_log "$path" "$minutes" </dev/null | summarize_log)
         case $summary in start*) has_start=yes ;; esac
         echo "$summary" | emit "log-$number"

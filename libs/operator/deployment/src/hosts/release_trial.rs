@@ -13,7 +13,7 @@ use super::BrokerHost;
 use super::inspection::{add_release, describe_failure, load_classes, validate_config_command};
 use super::launch::{BrokerLaunch, describe_changes};
 use super::old_release::build_agent;
-use crate::machine::is_shell_safe;
+use crate::machine::{ScriptOutput, is_shell_safe};
 
 /// What has come of trying the new release beside a broker.
 pub(super) struct ReleaseTrial {
@@ -86,10 +86,7 @@ impl BrokerHost<'_> {
         launch: Option<&BrokerLaunch>,
         facts: &mut MachineFacts,
     ) -> Result<bool, Failure> {
-        let mut script = self
-            .script()
-            .with("class_path", launch.map_or("", |it| &it.plan.class_path))
-            .then(shell_command!("inspect_machine \"$log_dir\"; find_brokers_java"));
+        let mut script = self.script().with("class_path", launch.map_or("", |it| &it.plan.class_path));
         facts.logging_file = launch.and_then(|it| it.plan.logging_file.clone());
         let classes = match new {
             Some(new) => self.list_classes(new, facts).await,
@@ -101,23 +98,24 @@ impl BrokerHost<'_> {
         if let Some(new) = new {
             script =
                 variables.iter().fold(script, |script, name| script.then(shell_command!("pass_variable {}", name)));
-            script = script
-                .then(validate_config_command(&self.config().without_new_secrets(new)))
-                .then(load_classes(&classes));
+            script = script.then(validate_config_command(new)).then(load_classes(&classes));
         }
         if self.needs_agent {
             script = script.then(build_agent());
         }
-        let output = self.found.machine.run(&script).await?;
-        add_release(facts, &output, classes);
+        let output = match self.release.is_runnable() {
+            true => self.found.machine.run("have the new release read the broker's new file", &script).await?,
+            false => ScriptOutput::default(),
+        };
+        add_release(facts, &self.release, &output, classes);
         let mut unset = variables.iter().filter(|name| output.has(&format!("unset-{name}"))).chain(&odd);
         if let Some(name) = unset.next() {
             facts.faults.retain(|it| !matches!(it, MachineFault::ConfigRefused(_)));
             let what = format!("its new file, because the variable {name} was not found in its process");
             facts.faults.push(MachineFault::NotChecked(what));
         }
-        let is_broken = |it: &MachineFault| matches!(it, MachineFault::NoRelease | MachineFault::ReleaseDoesNotRun(_));
-        let has_tools = output.has("java-version") && !facts.faults.iter().any(is_broken);
+        let is_broken = |it: &MachineFault| matches!(it, MachineFault::ReleaseDoesNotRun(_));
+        let has_tools = self.release.is_runnable() && !facts.faults.iter().any(is_broken);
         facts.faults.extend(self.check_agent(&output).filter(|_| self.needs_agent && has_tools));
         Ok(has_tools)
     }

@@ -1,6 +1,7 @@
 //! The restart of a broker with other files, and the changes that follow the last one. `switch_plan` has their steps.
 
 use diagnostics::Failure;
+use launch::JavaProcess;
 use metadata_core::foreign_text::ShellCommand;
 use metadata_core::shell_command;
 use rollout::port::{SwitchOrder, SwitchTarget};
@@ -32,11 +33,13 @@ impl BrokerHost<'_> {
     /// # Errors
     /// The machine can't be reached, no launch can be derived, or the agent can't be built.
     pub(crate) async fn plan_switch(&self, order: &SwitchOrder) -> Result<Result<BrokerRestart, Failure>, Failure> {
-        let mut checks = Vec::new();
+        let found = self.read_files().await?;
+        let planner = self.begin_plan(&found);
+        let mut checks = vec![shell_command!("require_own_file {}", found.own_path)];
         let mut check_after_stop = None;
         let steps = match &order.target {
-            SwitchTarget::MigrationMode => self.begin_plan(&self.read_files().await?).plan_migration_mode(order),
-            SwitchTarget::PlainMode => self.begin_plan(&self.read_files().await?).plan_plain_mode(order),
+            SwitchTarget::MigrationMode => planner.plan_migration_mode(order),
+            SwitchTarget::PlainMode => planner.plan_plain_mode(order),
             SwitchTarget::KraftMode { with_agent, replicas_to_check } => {
                 if !order.writes_file() {
                     checks.push(shell_command!("require_way_back"));
@@ -46,7 +49,7 @@ impl BrokerHost<'_> {
                     check_after_stop =
                         Some(shell_command!("require_topic_ids {}{}", encode(replicas), self.quote_log_dirs()));
                 }
-                self.plan_kraft_mode(order, *with_agent).await?
+                self.plan_kraft_mode(&planner, order, *with_agent).await?
             }
             SwitchTarget::ZooKeeperMode => {
                 let old = self.read_old_process().await?;
@@ -58,10 +61,11 @@ impl BrokerHost<'_> {
                 {
                     return Ok(Err(refusal));
                 }
-                let old_release = old.as_ref().and_then(|old| old.release_folder()).unwrap_or_default();
-                checks.push(shell_command!("refuse_strays {}{}", old_release, self.quote_log_dirs()));
+                if !old.as_ref().is_some_and(JavaProcess::starts_beside_stray_replicas) {
+                    checks.push(shell_command!("refuse_strays{}", self.quote_log_dirs()));
+                }
                 checks.push(shell_command!("refuse_edited_launch"));
-                self.begin_plan(&self.read_files().await?).plan_zookeeper_mode(order)
+                planner.plan_zookeeper_mode(order)
             }
         };
 
@@ -73,7 +77,7 @@ impl BrokerHost<'_> {
         preparation.script = preparation
             .script
             .with("expected", expected)
-            .with_text("start_as_before", self.render_start(order, was_in_kraft_mode));
+            .with_command("start_as_before", &self.render_start(order, was_in_kraft_mode));
         Ok(Ok(BrokerRestart {
             preparation,
             stop: self.render_stop(order, was_in_kraft_mode && !self.runs_on_zookeeper()),
@@ -84,20 +88,23 @@ impl BrokerHost<'_> {
         }))
     }
 
-    async fn plan_kraft_mode(&self, order: &SwitchOrder, with_agent: bool) -> Result<SwitchSteps, Failure> {
+    async fn plan_kraft_mode(
+        &self,
+        planner: &SwitchPlanner<'_>,
+        order: &SwitchOrder,
+        with_agent: bool,
+    ) -> Result<SwitchSteps, Failure> {
         let launch = match self.trial.take().and_then(|trial| trial.launch.clone()) {
             Some(tried) => Some(tried),
             None => self.derive_launch(&order.new_file.parse()?).await?,
         };
         let agent = if with_agent { Some(self.fetch_agent().await?) } else { None };
-        let found = self.read_files().await?;
-        Ok(self.begin_plan(&found).plan_kraft_mode(order, launch.as_ref().map(|it| &it.plan), agent.as_deref()))
+        Ok(planner.plan_kraft_mode(order, launch.as_ref().map(|it| &it.plan), agent.as_deref()))
     }
 
     /// Builds the agent on the machine, and returns its jar.
     async fn fetch_agent(&self) -> Result<Vec<u8>, Failure> {
-        let script = self.script().then(shell_command!("find_brokers_java")).then(build_agent());
-        let output = self.found.machine.run(&script).await?;
+        let output = self.call("build the Java agent", build_agent()).await?;
         match output.bytes("agent-built") {
             Some(jar) if !jar.is_empty() => Ok(jar.to_vec()),
             _ => Err(Failure::failed(format!("the agent was not built on {}", self.host()))
@@ -134,7 +141,7 @@ impl BrokerHost<'_> {
 
     /// Changes `meta.properties` in each log directory, so that the broker can no longer start in ZooKeeper mode.
     pub(crate) async fn plan_lock_out(&self) -> Result<MachineChange, Failure> {
-        let steps = self.begin_plan(&self.read_files().await?).plan_lock_out();
+        let steps = self.read_files().await?.logs.plan_lock_out();
         let purpose = format!("keep the old release from starting on the data of broker {}", self.id);
         Ok(self.plan(purpose, vec![shell_command!("require_kraft_mode")], steps))
     }
@@ -145,8 +152,8 @@ impl BrokerHost<'_> {
         let found = self.read_files().await?;
         let planner = self.begin_plan(&found);
         let mut checks = vec![shell_command!("require_kraft_mode")];
-        let mut steps = planner.plan_lock_out();
-        steps.extend(planner.remove_own_strays());
+        let mut steps = found.logs.plan_lock_out();
+        steps.extend(found.logs.remove_own_strays());
 
         let unloading = planner.plan_agent_unloading();
         let is_agent_left = found.has_agent && unloading.is_none();
@@ -166,7 +173,8 @@ impl BrokerHost<'_> {
 impl BrokerPlace<'_> {
     /// Removes what the migration has put on the machine of a broker that is back on ZooKeeper.
     pub(crate) async fn plan_tidying_after_rollback(&self) -> Result<MachineChange, Failure> {
-        let output = self.call(shell_command!("readlink -m \"$config\" | emit own-path")).await?;
+        let output =
+            self.call("find the broker's file", shell_command!("readlink -m \"$config\" | emit own-path")).await?;
         let mut steps = plan_agent_removal(self.file, self.id);
         steps.extend(plan_copy_removal(self.file, self.id, &output.text("own-path")));
         Ok(MachineChange {

@@ -1,5 +1,5 @@
 # The variables come from the Rust code, and from the other parts of the same script.
-# shellcheck shell=sh disable=SC2034,SC2154
+# shellcheck shell=sh disable=SC2016,SC2034,SC2154
 
 # The restart of a broker with another file, in either direction. It follows broker.sh, and has its variables.
 #
@@ -16,12 +16,13 @@ read_state() {
     own_file=$(readlink -m "$config")
     # A switch that begins or ends while the rest is read counts too.
     report_switch
-    for pair in "own-file $config" "kraft-config $kraft_config" "zookeeper-file $copies/old.properties" \
-        "kraft-file $copies/server.properties" "old-process $copies/process"; do
-        # A switch may create or remove the file meanwhile, so it must exist before and after a failure to be unreadable.
-        [ -e "${pair#* }" ] || continue
-        if content=$(base64 "${pair#* }" 2>/dev/null); then decode "$content" | emit "${pair%% *}"; elif [ -e "${pair#* }" ]; then fail "${pair#* } can't be read"; fi
-    done
+    # The broker may read its file with the groups of its service.
+    find_broker
+    emit_file own-file "$config"
+    emit_file kraft-config "$kraft_config"
+    emit_file zookeeper-file "$copies/old.properties"
+    emit_file kraft-file "$copies/server.properties"
+    emit_file old-process "$copies/process"
     emit_presence original-file "$own_file.before-migration"
     for path in "$agent" "$copies" "$home.zk2kraft-lock" "$own_file"*."$staged"*; do emit_presence leftovers "$path"; done
     find_process "$kraft_config" exactly
@@ -31,7 +32,6 @@ read_state() {
     list_zookeeper_services
     if [ -n "$service" ]; then
         # The files count, and not what systemd has loaded, because any reload or reboot reads them.
-        # shellcheck disable=SC2016 # It is the last line, for sed.
         systemctl cat "$service" 2>/dev/null | sed -n '/^ *ExecStart *=/h; //!H; ${x;p;}' | grep -qF "$kraft_config" || emit other-launch </dev/null
         if has_failed "$service"; then emit failed </dev/null && pid=; fi
     fi
@@ -50,7 +50,7 @@ report_last_output() { read_last_output | grep -av '^[[:space:]]*at ' | tail -n 
 read_last_output() {
     [ -z "$service" ] || journalctl --unit "$service" --lines 200 --output cat --no-pager || true
     { recall output && recall written-files | grep '/server\.log$'; } | while read -r path; do
-        [ ! -f "$path" ] || tail -n 200 "$path" | grep -av '\] INFO \|^[[:space:]]' | tail -n 6
+        [ ! -f "$path" ] || as_user tail -n 200 "$path" 2>/dev/null | grep -av '\] INFO \|^[[:space:]]' | tail -n 6
     done
 }
 
@@ -72,11 +72,17 @@ lock() {
 
 discard_staged() {
     remove_staged
-    rm -f "$own_file"*."$staged"* "$home"/*."$staged"* "$copies"/*."$staged"* "${starter%/*}"/*."$staged"*
+    for path in "$own_file"*."$staged"* "$home"/*."$staged"* "$copies"/*."$staged"* "${starter%/*}"/*."$staged"*; do remove "$path" || true; done
     rmdir "$copies" "$home" "${starter%/*}" 2>/dev/null || true
 }
 
-is_unchanged() { [ "$(cat "$config" "$kraft_config" 2>/dev/null | sha256sum | cut -c 1-64)" = "$expected" ]; }
+is_unchanged() {
+    found=$(for path in "$config" "$kraft_config"; do [ ! -f "$path" ] || with_file "$path" cat; done | sha256sum | cut -c 1-64)
+    [ "$found" = "$expected" ]
+}
+
+# The path $1 was found through links that the broker's user may have made. So it is only written if it has the broker's own settings.
+require_own_file() { [ ! -e "$1" ] || has_same_content "$config" "$1" || fail "$config has just been replaced"; }
 
 require_unchanged() { is_unchanged || fail "the broker's file has just been edited"; }
 
@@ -93,7 +99,7 @@ staged_files=
 note_staged() { staged_files="$staged_files $(printf %s "$1" | base64 | tr -d '\n')"; }
 
 # Deletes what this script has staged and not committed.
-remove_staged() { for path in $staged_files; do rm -f "$(decode "$path").$staged"; done; }
+remove_staged() { for path in $staged_files; do remove "$(decode "$path").$staged" || true; done; }
 
 # Prepares the file $1. The other arguments are those of put.
 stage() {
@@ -104,15 +110,13 @@ stage() {
 # Puts the file that was prepared for $1 in its place, if there is one.
 commit() {
     [ -f "$1.$staged" ] || return 0
-    mv "$1.$staged" "$1"
-    sync "$(dirname "$1")"
+    work_in "${1%/*}" sh -c 'mv "./$1.$2" "./$1" && sync .' - "${1##*/}" "$staged" >&2
 }
 
-# Prepares the file $1 with the owner and the rights of the file $2, and the encoded content $3.
+# Prepares the file $1 with the owner and the rights of the file $2 in the same folder, and the encoded content $3.
 stage_like() {
     note_staged "$1"
-    part=$(mktemp "$1.$staged.XXXXXX")
-    { cp -p "$2" "$part" && decode "$3" >"$part" && sync "$part" && mv "$part" "$1.$staged"; } || { rm -f "$part"; fail "$1 was not written"; }
+    put_like "$1.$staged" "$2" "$3"
 }
 
 # A stop can take minutes, and many scripts only send the signal.
@@ -143,36 +147,25 @@ require_topic_ids() {
     done
 }
 
-# A release before 3.6 does not start beside a replica that KRaft mode has set aside. $1 is the folder of the release to
-# return to, or empty if that is not known. The log directories follow.
+# A release before 3.6 does not start beside a replica that KRaft mode has set aside. The arguments are the log directories.
 refuse_strays() {
-    old_release=$1
-    shift
-    if [ -n "$old_release" ] && find "$old_release/" -maxdepth 2 -name 'kafka_2.*-[37].[6-9].*.jar' | grep -q .; then return 0; fi
-    strays=$(find "$@" -mindepth 1 -maxdepth 1 -name '*-stray' 2>/dev/null | while read -r path; do is_own_stray "$path" || echo "$path"; done)
+    strays=$(as_user find "$@" -mindepth 1 -maxdepth 1 -name '*-stray' 2>/dev/null | while read -r path; do is_own_stray "$path" || echo "$path"; done)
     [ -z "$strays" ] || fail "its old release may be before 3.6, which does not start beside replicas that were set aside, so move these out of log.dirs first: $strays"
-}
-
-# Whether $1 is an empty replica that was set aside, of a topic of the controllers' proof. Their names begin with $proof_prefix.
-is_own_stray() {
-    case ${1##*/} in "${proof_prefix:?}"*-stray) ;; *) return 1 ;; esac
-    [ -d "$1" ] && [ -z "$(find "$1" -name '*.log' -size +0c)" ]
 }
 
 # Reports the file $2 under the name $1 with its rights, if it exists.
 describe_file() {
     [ -f "$2" ] || return 0
-    emit "$1" <"$2"
-    stat -L --printf '%a\n%U\n%u\n%G\n%g\n' "$2" | emit "$1-rights"
+    emit_file "$1" "$2"
+    describe_rights "$1" "$2"
 }
 
 read_files() {
     own_file=$(readlink -m "$config")
-    find_user
     echo "$user" | emit broker-user
     echo "$own_file" | emit own-path
     echo "$environment" | emit environment-path
-    describe_file own "$own_file"
+    describe_file own "$config"
     describe_file original "$own_file.before-migration"
     describe_file environment "$environment"
     if is_edited "$environment"; then emit environment-edited </dev/null; fi
@@ -180,12 +173,6 @@ read_files() {
     emit_presence kraft-config "$kraft_config"
     emit_presence agent "$agent"
     read_old_process
-}
-
-# $1 is the number of the log directory $2.
-read_log_files() {
-    describe_file "meta-$1" "$2/meta.properties"
-    for replica in "$2"/*-stray; do if is_own_stray "$replica"; then echo "${replica##*/}"; fi; done | emit "strays-$1"
 }
 
 refuse_edited_launch() {
@@ -198,11 +185,12 @@ refuse_edited_launch() {
 require_way_back() { [ -f "$kraft_config" ] || fail "$config is for KRaft mode, which leaves no way back: put the old file there"; }
 
 require_kraft_mode() {
-    grep -qs '^[[:space:]]*process\.roles' "$kraft_config" "$config" || fail "the broker is not set up for KRaft mode"
+    grep -qs '^[[:space:]]*process\.roles' "$kraft_config" || with_file "$config" grep -qs '^[[:space:]]*process\.roles' ||
+        fail "the broker is not set up for KRaft mode"
 }
 
 refuse_kraft_mode() {
-    if [ -e "$copies/server.properties" ] || [ -e "$kraft_config" ] || grep -q '^[[:space:]]*process\.roles[[:space:]=:]*[[:alpha:]]' "$config"; then
+    if [ -e "$copies/server.properties" ] || [ -e "$kraft_config" ] || with_file "$config" grep -q '^[[:space:]]*process\.roles[[:space:]=:]*[[:alpha:]]'; then
         fail "the broker is set up for KRaft mode"
     fi
 }

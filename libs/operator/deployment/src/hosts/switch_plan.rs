@@ -6,11 +6,10 @@ use metadata_core::shell_command;
 use rollout::broker_file::ConfigFile;
 use rollout::port::SwitchOrder;
 
-use super::broker_files::{BrokerFiles, FoundFile};
+use super::broker_files::BrokerFiles;
 use super::broker_place::{locate_copies, locate_starter};
 use crate::agent::JAR;
 use crate::change::{FileRights, MachineStep, locate_parent};
-use crate::meta_properties;
 use crate::setup::MigrationFile;
 
 /// The steps of a switch, without the stop and the start.
@@ -56,8 +55,10 @@ impl SwitchPlanner<'_> {
     /// The new file may have passwords which the operator's does not have, so it gets the rights of that one only if
     /// they keep strangers out.
     fn choose_private_rights(&self) -> FileRights {
-        let rights = self.choose_own_rights();
-        if rights.mode.ends_with('0') { rights } else { FileRights::of_user(&self.found.user, "600") }
+        match &self.found.own {
+            Some(own) if own.rights.mode.ends_with('0') && !own.has_access_list => own.rights.clone(),
+            _ => FileRights::of_user(&self.found.user, "600"),
+        }
     }
 
     fn read_own_file(&self) -> Vec<u8> {
@@ -71,26 +72,7 @@ impl SwitchPlanner<'_> {
     /// A user's topic may have the name of the metadata log, so the folder is looked at first.
     fn remove_metadata_log(&self) -> MachineStep {
         let path = &self.found.metadata_log;
-        MachineStep::remove(path).only_if(shell_command!("is_metadata_log {}", path))
-    }
-
-    /// A broker that was down while the controllers deleted a topic of their proof sets its replica aside, and Kafka
-    /// never deletes that.
-    pub(super) fn remove_own_strays(&self) -> impl Iterator<Item = MachineStep> {
-        let remove = |path: &String| MachineStep::remove(path).only_if(shell_command!("is_own_stray {}", path));
-        self.found.own_strays.iter().map(remove)
-    }
-
-    fn edit_meta_properties(&self, edit: impl Fn(&str) -> String) -> Vec<MachineStep> {
-        let mut steps = Vec::new();
-        for FoundFile { path, rights, bytes } in &self.found.meta_properties {
-            let old = String::from_utf8_lossy(bytes);
-            let new = edit(&old);
-            if new != old {
-                steps.push(MachineStep::write(path, rights.clone(), new));
-            }
-        }
-        steps
+        MachineStep::remove(path).only_if(shell_command!("is_metadata_log {0} && is_in_users_folder {0}", path))
     }
 
     pub(super) fn plan_migration_mode(&self, order: &SwitchOrder) -> SwitchSteps {
@@ -187,15 +169,7 @@ impl SwitchPlanner<'_> {
 
         // A broker with migration settings keeps the ids of its disks. It would register new ones, and the controller
         // would take its replicas for lost.
-        let keeps_directory_id = order.new_file.has_migration_settings();
-        let has_several_disks = self.found.meta_properties.len() > 1;
-        after_stop.extend(self.edit_meta_properties(|text| {
-            if has_several_disks || meta_properties::is_for_kraft_mode(text) {
-                meta_properties::convert_to_zookeeper_mode(text, keeps_directory_id)
-            } else {
-                text.to_owned()
-            }
-        }));
+        after_stop.extend(self.found.logs.plan_return(order.new_file.has_migration_settings()));
         if order.writes_file() {
             after_stop.push(MachineStep::write(
                 &self.found.own_path,
@@ -208,11 +182,7 @@ impl SwitchPlanner<'_> {
         let ours = [locate_starter(self.file, self.id), self.locate_environment(), kraft_path, kraft_copy];
         after_stop.extend(ours.map(MachineStep::remove));
         after_stop.extend(self.reload());
-        SwitchSteps { before_stop: self.remove_own_strays().collect(), after_stop }
-    }
-
-    pub(super) fn plan_lock_out(&self) -> Vec<MachineStep> {
-        self.edit_meta_properties(meta_properties::convert_to_kraft_mode)
+        SwitchSteps { before_stop: self.found.logs.remove_own_strays().collect(), after_stop }
     }
 
     /// Takes the agent out of the file of variables. Returns nothing if the agent is gone, or was not named by us.
@@ -237,7 +207,7 @@ pub(super) fn name_agent_option(file: &MigrationFile, id: NodeId) -> Option<Stri
 
 /// The same as a line in its file of variables.
 pub(super) fn render_agent_line(file: &MigrationFile, id: NodeId) -> Option<String> {
-    name_agent_option(file, id).map(|option| format!("export KAFKA_OPTS=\"{option} $KAFKA_OPTS\"\n"))
+    name_agent_option(file, id).map(|option| launch::render_added_option(&option))
 }
 
 /// Deletes the agent of a broker, and the folder of all agents once that is empty.
@@ -250,7 +220,7 @@ pub(super) fn plan_agent_removal(file: &MigrationFile, id: NodeId) -> Vec<Machin
 /// Deletes our copies, and what interrupted runs have left. `own_path` is the operator's file.
 pub(super) fn plan_copy_removal(file: &MigrationFile, id: NodeId, own_path: &str) -> Vec<MachineStep> {
     let home = file.brokers.directory_of(id);
-    let scraps = shell_command!("{0}.zk2kraft-trial.* {1}*.zk2kraft-new* {0}.zk2kraft-lock", home, own_path);
+    let scraps = shell_command!("{0}.zk2kraft-trial.* {0}.zk2kraft-lock", home);
     let starter = locate_starter(file, id);
     vec![
         MachineStep::remove(format!("{own_path}.before-migration")),

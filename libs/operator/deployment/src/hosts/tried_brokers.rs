@@ -40,7 +40,10 @@ impl<'a> TriedBrokers<'a> {
         check: impl AsyncFnOnce(&BrokerHost<'a>) -> Result<T, Failure>,
     ) -> Result<T, Failure> {
         let (earlier, place) = (self.0.borrow_mut().remove(&id), BrokerPlace::find(file, id)?);
-        let output = place.call(shell_command!("fingerprint_launch")).await.map_err(|it| place.doubt(it))?;
+        let output = place
+            .call("see whether the broker's launch has changed", shell_command!("fingerprint_launch"))
+            .await
+            .map_err(|it| place.doubt(it))?;
         let fingerprint = output.text("fingerprint");
         let is_valid = |it: &TriedBroker<'_>| {
             !fingerprint.is_empty() && it.fingerprint == fingerprint && it.read_at.elapsed() < TRIAL_VALIDITY

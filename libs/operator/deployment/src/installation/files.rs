@@ -21,17 +21,17 @@ const FOLDER: &str = "installation";
 pub async fn save_installation(MigrationSetup { file, folder, .. }: &MigrationSetup) -> Result<String, Failure> {
     let of_brokers = file.brokers.hosts.iter().map(|(id, host)| {
         let (home, starter) = (file.brokers.directory_of(NodeId(*id)), locate_starter(file, NodeId(*id)));
-        (host.as_str(), shell_command!("read_files {0}/{1} {0}/{2} {3}", home, CONFIG_FILE, ENVIRONMENT_FILE, starter))
+        let reading = shell_command!("read_files {0}/{1} {0}/{2} {3}", home, CONFIG_FILE, ENVIRONMENT_FILE, starter);
+        (host.as_str(), ShellScript::new(FUNCTIONS).for_user(file.brokers.user_of(NodeId(*id))).then(reading))
     });
     let of_controllers = file.controllers.members().map(|(id, host)| {
         let own = shell_command!("{} {}", locate_kafka_unit(id), file.controllers.kafka_file(id));
-        (host, shell_command!("read_files {0} $(list_named_files {1} {0})", own, file.controllers.directory))
+        let reading = shell_command!("read_files {0} $(list_named_files {1} {0})", own, file.controllers.directory);
+        (host, ShellScript::new(FUNCTIONS).for_user(&file.controllers.user).then(reading))
     });
-    let read = async |(host, call)| {
-        Ok::<_, Failure>((
-            host,
-            RemoteMachine::new(&file.reach, host)?.run(&ShellScript::new(FUNCTIONS).then(call)).await?,
-        ))
+    let read = async |(host, script): (_, ShellScript)| {
+        let output = RemoteMachine::new(&file.reach, host)?.run("read the files that stay", &script).await?;
+        Ok::<_, Failure>((host, output))
     };
     let outputs: Vec<_> =
         stream::iter(of_brokers.chain(of_controllers)).map(read).buffered(PARALLEL_MACHINES_MAX).try_collect().await?;

@@ -24,7 +24,10 @@ pub struct MachineHolds {
 }
 
 async fn inspect_machine(file: &MigrationFile, id: NodeId, host: &str) -> Result<MachineHolds, Failure> {
-    let run = async |call| RemoteMachine::new(&file.reach, host)?.run(&ShellScript::new(FUNCTIONS).then(call)).await;
+    let run = async |call| {
+        let script = ShellScript::new(FUNCTIONS).for_user(file.brokers.user_of(id)).then(call);
+        RemoteMachine::new(&file.reach, host)?.run("find what still needs ZooKeeper or the old release", &script).await
+    };
     let (service, home) = (file.brokers.service_of(id).unwrap_or_default(), file.brokers.directory_of(id));
     let ports: BTreeSet<u16> =
         file.zookeeper_servers().iter().filter_map(|it| it.rsplit(':').next()?.parse().ok()).collect();

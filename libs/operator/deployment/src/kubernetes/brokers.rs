@@ -33,17 +33,12 @@ use super::{ControllerSet, StatefulSetSection, text};
 use crate::agent::JAR;
 use crate::containers::{ContainerBroker, begin_script};
 use crate::hosts::refusal_log::list_summaries;
-use crate::machine::{RemoteMachine, name_pod};
+use crate::machine::{RecordedCommand, RemoteMachine, collect_answer, detached_shell, name_pod};
 use crate::restart::checks::check_topic_ids;
 use crate::setup::{FILE_NAME, MigrationSetup};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const BROKERS_MANIFEST: &str = "manifests/brokers.yaml";
-
-/// Scripts of sed for `meta.properties`. ZooKeeper mode refuses version 1, which a chart for KRaft expects. Releases before 3.7 don't start
-/// unless all log directories have the same file.
-const LOCK_OUT: &str = r"s/^version=0/version=1/; s/^broker\.id=/node.id=/";
-const LET_IN: &str = r"/^directory\.id=/d; s/^version=1/version=0/; s/^node\.id=/broker.id=/";
 
 /// The brokers of `zk2kraft.toml`, each in its pod.
 pub struct BrokerPods<'a> {
@@ -126,7 +121,8 @@ impl<'a> BrokerPods<'a> {
             name_pod(pod),
             container
         );
-        let output = RemoteMachine::new("env", "localhost").ok()?.run(&begin_script().then(reading)).await.ok()?;
+        let script = begin_script().then(reading);
+        let output = RemoteMachine::new("env", "localhost").ok()?.run("read the broker's log", &script).await.ok()?;
         list_summaries(&output).pop()
     }
 
@@ -234,8 +230,8 @@ impl BrokerServers for BrokerPods<'_> {
                 (format!("{pod}.properties in the Secret {secret}"), new.clone().unwrap_or_default());
             state.unused_file = old.map(|file| UnusedFile { location: format!("the old file of {pod}"), file });
         } else if state.is_running {
-            let output =
-                self.section.reach_pod(pod)?.run(&begin_script().then(shell_command!("read_running_file"))).await?;
+            let script = begin_script().then(shell_command!("read_running_file"));
+            let output = self.section.reach_pod(pod)?.run("read the broker's file", &script).await?;
             (state.is_running, state.file) =
                 (output.has("file"), output.bytes("file").map(ConfigFile::new).or(old).unwrap_or_default());
         } else {
@@ -339,8 +335,10 @@ impl BrokerServers for BrokerPods<'_> {
                 refusal.why("it is not known where they come from").with_code(MessageCode::SourceUnknown),
             ));
         };
-        let printed =
-            crate::machine::detached_shell(source).kill_on_drop(true).output().await.map_err(Failure::from_error)?;
+        let record = RecordedCommand::begin("localhost", "render your manifests", source);
+        let printed = collect_answer(detached_shell(source).kill_on_drop(true), &[]).await;
+        record.end(&printed);
+        let printed = printed.map_err(Failure::from_error)?;
         if !printed.status.success() {
             return Err(advise(
                 refusal.why(format!("`{source}` has failed: {:.300}", String::from_utf8_lossy(&printed.stderr).trim())),
@@ -363,10 +361,9 @@ impl BrokerServers for BrokerPods<'_> {
                 Failure::blocked(format!("{} runs on ZooKeeper", broker.name())).next("run `zk2kraft migrate` again")
             );
         }
-        broker
-            .call(shell_command!("edit_meta_properties {0}{1}; tidy_up_strays{1}", LOCK_OUT, broker.quote_log_dirs()))
-            .await
-            .map(drop)
+        let files = broker.read_log_files().await?;
+        let steps = files.plan_lock_out().into_iter().chain(files.remove_own_strays()).collect();
+        broker.change(&format!("keep the old release from starting on the data of broker {id}"), steps).await
     }
 
     async fn tidy_up_after_migration(&self, id: NodeId) -> Result<Vec<String>, Failure> {
@@ -413,16 +410,14 @@ impl PodSwitch<'_, '_> {
             (SwitchTarget::ZooKeeperMode, Some(PodLaunch::Kraft)) => {
                 // One that keeps failing can't be entered, and must go back all the same.
                 let Ok(broker) = self.pods.read_broker(self.id).await else { return Ok(()) };
-                let output = broker.call(shell_command!("tidy_up_strays{}", broker.quote_log_dirs())).await?;
-                if self.pods.setup.file.brokers.agent.is_some() && !output.text("strays").is_empty() {
+                let files = broker.read_log_files().await?;
+                if self.pods.setup.file.brokers.agent.is_some() && !files.other_strays.is_empty() {
                     return Err(Failure::failed("the old release does not start beside replicas that were set aside")
-                        .whys(output.text("strays").lines().map(str::to_owned))
+                        .whys(files.other_strays)
                         .next(format!("move these out of the log directories of {}", broker.name())));
                 }
-                broker
-                    .call(shell_command!("edit_meta_properties {}{}", LET_IN, broker.quote_log_dirs()))
-                    .await
-                    .map(drop)
+                let steps = files.remove_own_strays().chain(files.plan_return(false)).collect();
+                broker.change(&format!("let the old release start on the data of broker {}", self.id), steps).await
             }
             _ => Ok(()),
         }

@@ -5,6 +5,8 @@ use std::fs;
 use std::path::Path;
 use std::rc::Rc;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use diagnostics::Failure;
 use launch::{ContainerLaunch, ContainerTarget, CopiedPaths, JavaProcess, WayBack};
 use rollout::broker_file::ConfigFile;
@@ -16,7 +18,6 @@ use super::inspection::TriedBroker;
 use super::manifests::tests::example;
 use super::{BrokerPods, StatefulSetSection};
 use crate::containers::ContainerFiles;
-use crate::machine::encode;
 use crate::setup::{MigrationFolder, MigrationSetup, example_file};
 
 struct ModelledPod<'a> {
@@ -38,7 +39,7 @@ impl BrokerProbe for ModelledPod<'_> {
     fn write_file(&self, file: &ConfigFile) {
         if self.runs_new_release() {
             let mut model = self.read_model();
-            model["Secret"]["data"]["k-0.properties"] = json!(encode(file.to_bytes()));
+            model["Secret"]["data"]["k-0.properties"] = json!(STANDARD.encode(file.to_bytes()));
             fs::write(self.root.join("state.json"), model.to_string()).unwrap();
         } else {
             fs::write(self.root.join("broker.properties"), file.to_bytes()).unwrap();

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use diagnostics::Failure;
 use metadata_core::shell_command;
 use serde_json::{Value, json};
@@ -11,7 +13,7 @@ use super::kubectl::Kubectl;
 use super::manifests::TEMPORARY;
 use super::snapshot::SetSnapshot;
 use crate::containers::begin_script;
-use crate::machine::{encode, name_pod};
+use crate::machine::name_pod;
 use crate::setup::MigrationSetup;
 
 const SUPERVISOR: &str = include_str!("supervisor.sh");
@@ -149,12 +151,10 @@ impl<'a> ControllerSet<'a> {
                 let script = paths
                     .iter()
                     .fold(begin_script(), |script, path| script.then(shell_command!("emit_file {0} {0}", path)));
-                let output = self.section.reach_pod(host)?.run(&script).await?;
-                files.extend(
-                    paths
-                        .iter()
-                        .filter_map(|path| Some((path.rsplit('/').next()?.to_owned(), encode(output.bytes(path)?)))),
-                );
+                let output = self.section.reach_pod(host)?.run("read the files of Kafka's controller", &script).await?;
+                files.extend(paths.iter().filter_map(|path| {
+                    Some((path.rsplit('/').next()?.to_owned(), STANDARD.encode(output.bytes(path)?)))
+                }));
             }
             self.kubectl()
                 .apply(&[json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": name}, "data": files})])
@@ -168,7 +168,10 @@ impl<'a> ControllerSet<'a> {
         for host in &controllers.hosts {
             self.section
                 .reach_pod(host)?
-                .run(&begin_script().then(shell_command!("rm -rf {}/files", controllers.data_directory)))
+                .run(
+                    "remove the files that are in the Secret now",
+                    &begin_script().then(shell_command!("rm -rf {}/files", controllers.data_directory)),
+                )
                 .await?;
         }
         self.delete_trial_pods().await?;

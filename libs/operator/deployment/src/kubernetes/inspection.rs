@@ -262,6 +262,7 @@ impl<'a> BrokerPods<'a> {
             Err(failure) => (MachineFacts::default().with(describe_failure(&failure)), Vec::new()),
         };
         let old_release = facts.brokers.old_release().filter(|it| it.is_migratable_with_agent());
+        let for_brokers = self.setup.derive_file_for_brokers(first).ok();
         let inspect = async |id: NodeId| {
             let found = match self.read_pod(id, old_release.is_some(), Some(&ports)).await {
                 Ok(found) => found,
@@ -277,7 +278,7 @@ impl<'a> BrokerPods<'a> {
                 &found.broker.found.config,
                 facts.image.as_ref().map(|it| needed_at_start(it, id)).unwrap_or_default(),
             );
-            let new = controller.as_ref().map(|it| convert_settings(id, config, &dynamic, it, old_release));
+            let new = for_brokers.as_ref().map(|it| convert_settings(id, config, &dynamic, it, old_release));
             let (mut machine, dirs) = found.inspect(new.as_ref().and_then(|it| it.as_ref().ok()), &[]).await;
             machine
                 .faults

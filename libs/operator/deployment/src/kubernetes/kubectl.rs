@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use diagnostics::Failure;
 use serde_json::{Value, json};
-use tokio::io::AsyncWriteExt as _;
 use tokio::time::timeout;
 
 use super::{list, text};
+use crate::machine::{RecordedCommand, collect_answer};
 
 /// The longest call waits five minutes for pods.
 const CALL_TIMEOUT: Duration = Duration::from_secs(330);
@@ -28,8 +28,19 @@ impl Kubectl<'_> {
         context.into_iter().chain([format!("--namespace={}", self.namespace)]).collect()
     }
 
+    fn record(&self, arguments: &[&str]) -> RecordedCommand {
+        let command = format!("{} {} {}", self.program, self.list_flags().join(" "), arguments.join(" "));
+        let purpose = format!("{} objects in {}", arguments.first().unwrap_or(&"get"), self.namespace);
+        RecordedCommand::begin("Kubernetes", &purpose, &command)
+    }
+
+    /// Runs a call where nothing can be awaited, and ignores its result.
+    pub(super) fn run_blocking(&self, arguments: &[&str]) {
+        self.record(arguments).end(&self.begin(arguments).output());
+    }
+
     /// Ctrl-C does not reach it.
-    pub(super) fn begin(&self, arguments: &[&str]) -> Command {
+    fn begin(&self, arguments: &[&str]) -> Command {
         let mut command = Command::new("setsid");
         command.arg(self.program).args(self.list_flags()).args(arguments);
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
@@ -47,15 +58,11 @@ impl Kubectl<'_> {
     /// As [`Self::run`], but an exit code other than 0 is not an error.
     async fn attempt(&self, arguments: &[&str], input: &[u8]) -> Result<Output, Failure> {
         let failed = || describe_failed_call(arguments);
-        let running = async {
-            let mut child = tokio::process::Command::from(self.begin(arguments)).kill_on_drop(true).spawn()?;
-            if let Some(mut stdin) = child.stdin.take() {
-                // It may have ended without reading it.
-                drop(stdin.write_all(input).await);
-            }
-            child.wait_with_output().await
-        };
+        let record = self.record(arguments);
+        let mut command = tokio::process::Command::from(self.begin(arguments));
+        let running = collect_answer(command.kill_on_drop(true), input);
         let output = timeout(CALL_TIMEOUT, running).await.map_err(|_| failed().why("it has not ended in time"))?;
+        record.end(&output);
         output.map_err(|error| failed().because(&error))
     }
 

@@ -229,8 +229,11 @@ impl StatefulSetSection {
         // Without a file Log4j 2 writes to the standard output.
         let logging =
             if file.target_release() == TargetRelease::Kafka4 { " KAFKA_LOG4J_OPTS=-Dlog4j2.level=INFO" } else { "" };
+        let kerberos =
+            file.locate_kerberos_config().map(|path| format!(" KAFKA_OPTS=-Djava.security.krb5.conf={path}"));
+        let kerberos = kerberos.unwrap_or_default();
         let start = format!(
-            "id=$(({first_id} + ${{HOSTNAME##*-}}))\nstart_kafka() {{ LOG_DIR=/tmp KAFKA_HEAP_OPTS=-XX:MaxRAMPercentage=66 EXTRA_ARGS='-name kafkaServer'{logging} \
+            "id=$(({first_id} + ${{HOSTNAME##*-}}))\nstart_kafka() {{ LOG_DIR=/tmp KAFKA_HEAP_OPTS=-XX:MaxRAMPercentage=66 EXTRA_ARGS='-name kafkaServer'{logging}{kerberos} \
              exec {}/bin/kafka-server-start.sh {directory}/controller-$id.properties; }}\n",
             file.brokers.release
         );

@@ -43,7 +43,7 @@ pub struct StatefulSetSection {
     pub(crate) source: Option<String>,
     /// What a test runs in place of `kubectl`.
     #[serde(skip)]
-    pub(super) stand_in: Option<String>,
+    pub(crate) stand_in: Option<String>,
 }
 
 impl StatefulSetSection {
@@ -123,7 +123,12 @@ impl FoundStatefulSet {
         for container in list(&template["spec"]["containers"]) {
             section.container = text(&container["name"]).to_owned();
             let looking = begin_script().then(metadata_core::shell_command!("read_running_file"));
-            if section.reach_pod(first)?.run(&looking).await.is_ok_and(|it| it.has("file")) {
+            if section
+                .reach_pod(first)?
+                .run("find the broker's container", &looking)
+                .await
+                .is_ok_and(|it| it.has("file"))
+            {
                 break;
             }
         }

@@ -8,7 +8,6 @@ use serde_json::{Value, json};
 
 use super::pod_line::{PodLaunch, PodLine};
 use super::{StatefulSetSection, list, text};
-use crate::machine::encode;
 
 /// The keys in the Secret for what the StatefulSet had before.
 pub(super) const OLD_TEMPLATE: &str = "old-template.json";
@@ -28,7 +27,7 @@ impl FilesSecret {
     }
 
     pub(super) fn set(&mut self, key: &str, bytes: impl AsRef<[u8]>) {
-        self.0["data"][key] = json!(encode(bytes));
+        self.0["data"][key] = json!(STANDARD.encode(bytes));
     }
 
     pub(super) fn retain(&mut self, is_kept: impl Fn(&str) -> bool) {

@@ -13,7 +13,7 @@ struct PodGuard<'a>(&'a StatefulSetSection, String);
 
 impl Drop for PodGuard<'_> {
     fn drop(&mut self) {
-        _ = self.0.kubectl().begin(&["delete", "pod", &self.1, "--wait=false", "--request-timeout=10s"]).output();
+        self.0.kubectl().run_blocking(&["delete", "pod", &self.1, "--wait=false", "--request-timeout=10s"]);
     }
 }
 

@@ -2,23 +2,35 @@
 //!
 //! A script arrives as the standard input of `sh`. So nothing is quoted for a second shell, and no password is on a
 //! command line.
+//!
+//! - `script` is such a script, and `rights.sh` the rule by which it chooses between root and the server's user;
+//! - `answer` bounds what comes back, and `record` notes each command for an auditor;
+//! - `installed` chooses the Java for the new release.
 
+mod answer;
+mod installed;
 mod login;
+mod record;
+#[cfg(test)]
+mod rights_tests;
 mod script;
 mod tunnel;
 
 use std::io;
 use std::path::Path;
-use std::process::{Output, Stdio};
+use std::process::Output;
 use std::time::Duration;
 
 use diagnostics::Failure;
-use tokio::io::AsyncWriteExt as _;
 use tokio::process::Command;
 use tokio::time::timeout;
 
+pub use self::answer::collect_answer;
+use self::answer::collect_answer_from;
+pub(crate) use self::installed::InstalledRelease;
 pub(crate) use self::login::LOGINS;
-pub(crate) use self::script::{ScriptOutput, checksum, read_release};
+pub use self::record::{RecordedCommand, begin_record};
+pub(crate) use self::script::{ScriptOutput, checksum, encode_command};
 pub use self::script::{ShellScript, encode};
 pub use self::tunnel::ContainerTunnel;
 
@@ -26,6 +38,9 @@ pub use self::tunnel::ContainerTunnel;
 const SCRIPT_TIMEOUT: Duration = Duration::from_secs(120);
 
 const UPLOAD_TIMEOUT: Duration = Duration::from_secs(480);
+
+/// How much of a failed command's errors is shown.
+const ERROR_LINES_MAX: usize = 40;
 
 /// Whether a name passes unchanged through `ssh`, which has a second shell split the command, and can't be taken for an
 /// option.
@@ -41,6 +56,12 @@ pub(crate) fn detached_shell(command: &str) -> Command {
     let mut shell = Command::new("setsid");
     shell.args(["sh", "-c", command]);
     shell
+}
+
+/// Whether a host means the machine on which it is used, as `localhost` and `127.0.1.1` do.
+pub fn is_loopback_address(host: &str) -> bool {
+    let address = host.trim_matches(['[', ']']).parse::<std::net::IpAddr>();
+    address.is_ok_and(|it| it.is_loopback()) || host.split('.').next() == Some("localhost")
 }
 
 /// The pod that has this name in DNS.
@@ -75,24 +96,24 @@ impl RemoteMachine {
         ["kubectl ", "docker "].iter().any(|it| self.reach.starts_with(it))
     }
 
-    /// Runs a script that may be stopped at any point.
+    /// Runs a script that may be stopped at any point. `purpose` completes "to ...", for the record of scripts.
     ///
     /// # Errors
     /// The machine can't be reached, or the script fails or takes longer than two minutes.
-    pub async fn run(&self, script: &ShellScript) -> Result<ScriptOutput, Failure> {
+    pub async fn run(&self, purpose: &str, script: &ShellScript) -> Result<ScriptOutput, Failure> {
         let late = |_| {
             Failure::failed(format!("a command on {} has not ended within {} s", self.host, SCRIPT_TIMEOUT.as_secs()))
                 .next("see whether that machine is overloaded, or the connection to it hangs; then run the same command again")
         };
-        timeout(SCRIPT_TIMEOUT, self.pipe_to_shell(script, true)).await.map_err(late)??
+        timeout(SCRIPT_TIMEOUT, self.pipe_to_shell(purpose, script, true)).await.map_err(late)??
     }
 
     /// Runs a script that goes on even if this process ends, because half of it would leave a server down.
     ///
     /// # Errors
     /// The machine can't be reached, or the script fails.
-    pub(crate) async fn run_to_end(&self, script: &ShellScript) -> Result<ScriptOutput, Failure> {
-        self.deliver(script).await?
+    pub(crate) async fn run_to_end(&self, purpose: &str, script: &ShellScript) -> Result<ScriptOutput, Failure> {
+        self.deliver(purpose, script).await?
     }
 
     /// [`Self::run_to_end`] for a caller that must know whether the script has begun: if so, its own result is the
@@ -100,26 +121,29 @@ impl RemoteMachine {
     ///
     /// # Errors
     /// The machine has not answered, so the script may still begin.
-    pub(crate) async fn deliver(&self, script: &ShellScript) -> Result<Result<ScriptOutput, Failure>, Failure> {
-        self.pipe_to_shell(script, false).await
+    pub(crate) async fn deliver(
+        &self,
+        purpose: &str,
+        script: &ShellScript,
+    ) -> Result<Result<ScriptOutput, Failure>, Failure> {
+        self.pipe_to_shell(purpose, script, false).await
     }
 
     async fn pipe_to_shell(
         &self,
+        purpose: &str,
         script: &ShellScript,
         may_be_stopped: bool,
     ) -> Result<Result<ScriptOutput, Failure>, Failure> {
-        let running = log_in(|| async {
-            let mut shell = detached_shell(&format!("{} sh", self.reach));
-            shell.kill_on_drop(may_be_stopped).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-            let mut child = shell.spawn()?;
-            if let Some(mut stdin) = child.stdin.take() {
-                // The command may have ended without reading it.
-                drop(stdin.write_all(script.text().as_bytes()).await);
-            }
-            child.wait_with_output().await
-        });
-        let output = running.await.map_err(|error| self.unreachable(error.to_string()))?;
+        let command = format!("{} sh", self.reach);
+        let record = RecordedCommand::begin_script(&self.host, purpose, &command, script);
+        let text = script.text();
+        let output = log_in(|| async {
+            collect_answer(detached_shell(&command).kill_on_drop(may_be_stopped), text.as_bytes()).await
+        })
+        .await;
+        record.end(&output);
+        let output = output.map_err(|error| self.unreachable(error.to_string()))?;
         match ScriptOutput::parse(&output.stdout) {
             Some(parsed) if output.status.success() => Ok(Ok(parsed)),
             Some(parsed) => {
@@ -148,14 +172,18 @@ impl RemoteMachine {
         // ssh would split a quoted command again. And containerd ends the input of a command that closes its output, as dd does.
         let copy =
             if self.is_container() { format!("sh -c 'cat >{to} && true'") } else { format!("dd of={to} bs=1048576") };
+        let command = format!("{} {copy}", self.reach);
+        let record = RecordedCommand::begin(&self.host, "copy this program there", &command);
         let copying = log_in(|| async {
-            let mut shell = detached_shell(&format!("{} {copy}", self.reach));
-            shell.stdin(std::fs::File::open(from)?).kill_on_drop(true).output().await
+            let mut shell = detached_shell(&command);
+            collect_answer_from(shell.stdin(std::fs::File::open(from)?).kill_on_drop(true), &[]).await
         });
         let late = |_| {
             failed().why(format!("that took more than {} s", UPLOAD_TIMEOUT.as_secs())).next("check the connection")
         };
-        let output = timeout(UPLOAD_TIMEOUT, copying).await.map_err(late)?.map_err(|error| failed().because(&error))?;
+        let output = timeout(UPLOAD_TIMEOUT, copying).await.map_err(late)?;
+        record.end(&output);
+        let output = output.map_err(|error| failed().because(&error))?;
         if output.status.success() {
             Ok(())
         } else {
@@ -166,7 +194,12 @@ impl RemoteMachine {
     }
 
     fn unreachable(&self, why: String) -> Failure {
-        Failure::failed(format!("{} can't be reached", self.host)).why(why).next(format!(
+        let failure = Failure::failed(format!("{} can't be reached", self.host));
+        if why.contains("must have a tty") {
+            let advice = "sudo has `requiretty` there: add `Defaults:USER !requiretty` for your user to its sudoers";
+            return failure.why(why).next(advice);
+        }
+        failure.why(why).next(format!(
             "check that name; then make this work without a password, or change `reach`: {} id",
             self.reach
         ))
@@ -191,7 +224,7 @@ fn error_lines(output: &Output) -> Vec<String> {
     let said = String::from_utf8_lossy(&output.stderr);
     match said.trim() {
         "" => vec![format!("it ended with {}", output.status)],
-        said => said.lines().map(str::to_owned).collect(),
+        said => said.lines().take(ERROR_LINES_MAX).map(|line| format!("{line:.2000}")).collect(),
     }
 }
 
@@ -208,7 +241,7 @@ mod on_files {
         let script = ShellScript::new("").then(shell_command!("touch {}", file)).then(shell_command!("true"));
         for (missing, has_run) in [(13, false), (20, false), (0, true)] {
             let machine = RemoteMachine::new(&format!("head -c {} |", script.text().len() - missing), "b1").unwrap();
-            assert_eq!((machine.run(&script).await.is_ok(), file.exists()), (has_run, has_run), "{missing}");
+            assert_eq!((machine.run("test", &script).await.is_ok(), file.exists()), (has_run, has_run), "{missing}");
         }
     }
 }

@@ -1,32 +1,84 @@
 # The variables come from the Rust code, and from the other parts of the same script.
-# shellcheck shell=sh disable=SC2034,SC2154
+# shellcheck shell=sh disable=SC2016,SC2034,SC2154
 
-# Reads a broker's process, $pid, and changes nothing.
+# Finds a broker's process, $pid, and reads it. It changes nothing.
+#
+# Any user can give a process the command line of a broker, but not the broker's user. So a process only counts if it is $user's.
 
-# Prints the id and the file of each of Kafka's servers on this machine.
+# Prints the id of the user, and then those of the groups, of the process $1. Fails for a program such as su or sudo, which seems to be
+# root's whoever has started it.
+read_owner() {
+    [ ! -u "/proc/$1/exe" ] && awk '
+        $1 == "Uid:" && $2 == $3 && $2 == $4 { user = $2 }
+        $1 == "Gid:" { groups = $2 }
+        $1 == "Groups:" { for (i = 2; i <= NF; i++) groups = groups "," $i }
+        END { if (user == "") exit 1; print user, groups }' "/proc/$1/status" 2>/dev/null
+}
+
+# Prints when the process $1 has started, in ticks since the boot. An id is used again, but not within one tick.
+read_start_time() { sed 's/.*) //' "/proc/$1/stat" 2>/dev/null | tail -n 1 | cut -d ' ' -f 20; }
+
+# Prints the id, the start time, the user's id and the file of each process that looks like one of Kafka's servers.
 list_servers() {
     # Many images have no `ps`.
     processes=$(ps -eww -o pid= -o args= 2>/dev/null ||
         for process in /proc/[0-9]*; do echo "${process#/proc/} $(tr '\0\n' '  ' <"$process/cmdline")"; done 2>/dev/null)
-    echo "$processes" | awk '$2 ~ /java$/ { for (i = 3; i < NF; i++) if ($i == "kafka.Kafka") { print $1, $(i + 1); next } }'
+    echo "$processes" | awk '$2 ~ /java$/ { for (i = 3; i < NF; i++) if ($i == "kafka.Kafka") { print $1, $(i + 1); next } }' |
+        while read -r process file; do
+            if owner=$(read_owner "$process"); then echo "$process $(read_start_time "$process") ${owner% *} $file"; fi
+        done
 }
 
-# Sets $pid to the process with the file $1, or to nothing. The command line may have a relative path.
+# Sets $pid to $1 if that is still $user's process with the start time $2, and otherwise to nothing. Its service may have given it
+# further groups, with which it reads its files.
+adopt_process() {
+    pid=
+    owner=$(read_owner "${1:-none}") || return 0
+    [ "${owner% *}" = "$user_id" ] && [ "$(read_start_time "$1")" = "$2" ] || return 0
+    pid=$1 user_groups=${owner#* }
+    user_group=${user_groups%%,*}
+}
+
+# Sets $pid to $user's process with the file $1, or to nothing. The one that was adopted comes first. Its command line may have a
+# relative path.
 find_process() {
-    servers=$(list_servers)
-    pid=$(echo "$servers" | awk -v path="$1" -v exact="${2:-}" '
-        exact { if ($2 == path) { print $1; exit } next }
-        { sub(/^[.\/]*/, "", $2) }
-        $2 && substr(path, length(path) - length($2) + 1) == $2 { print $1; exit }')
+    found=$(list_servers | awk -v user="$user_id" -v known="${pid:-}" -v path="$1" -v exact="${2:-}" '
+        $3 != user { next }
+        !exact { sub(/^[.\/]*/, "", $4) }
+        exact ? $4 == path : $4 != "" && substr(path, length(path) - length($4) + 1) == $4 { if (!found || $1 == known) found = $1 " " $2 }
+        END { print found }')
+    adopt_process "${found% *}" "${found#* }"
+}
+
+require_process() { [ -n "$pid" ] || fail "the broker's process has just ended"; }
+
+# Reports `holds-lock` if the process has the lock of one of these log directories open for writing, as a broker has from its start on.
+check_lock() {
+    require_process
+    find "/proc/$pid/fd" -lname '*/.lock' -perm -u=w 2>/dev/null | while read -r descriptor; do
+        for directory; do
+            if [ "$(stat -L -c %d:%i "$descriptor")" = "$(stat -L -c %d:%i "/proc/$pid/root$directory/.lock" 2>/dev/null)" ]; then
+                emit holds-lock </dev/null
+            fi
+        done
+    done
 }
 
 list_words() { tr '\0' '\n' <"/proc/$pid/cmdline"; }
 
-# Sets $address to that of its JMX, or to nothing. $1 is Java's file of counters for it. BusyBox's grep stops at a zero byte.
+# Sets $address to that of its JMX, or to nothing. $1 is a command that prints Java's counters for it. BusyBox's grep stops at a zero byte.
 find_jmx_address() {
-    address=$(LC_ALL=C tr -c '!-~' '\n' 2>/dev/null <"$1" | grep -o 'service:jmx:rmi://[0-9.]*/stub/.*' | head -n 1)
+    address=$("$1" 2>/dev/null | LC_ALL=C tr -c '!-~' '\n' | grep -o 'service:jmx:rmi://[0-9.]*/stub/.*' | head -n 1)
     port=$(list_words | sed -n 's/^-Dcom.sun.management.jmxremote.port=//p' | tail -n 1)
     address=${address:-${port:+service:jmx:rmi:///jndi/rmi://localhost:$port/jmxrmi}}
+}
+
+# Any user can create Java's folder for these counters before the broker does. The descriptor leads into the /tmp that the broker sees.
+print_counters() {
+    for folder in "/proc/$pid/root/tmp"/hsperfdata_*; do
+        { [ -d "$folder" ] && [ ! -L "$folder" ]; } || continue
+        as_user sh -c 'cd -P /proc/self/fd/7/ && [ "$(stat -c %u:%a .)" = "$1:755" ] && [ -f "$2" ] && cat "$2"' - "$user_id" "$pid" 7<"$folder" || true
+    done
 }
 
 read_variable() { tr '\0' '\n' <"/proc/$pid/environ" | sed -n "s/^$1=//p" | head -n 1; }
@@ -42,16 +94,17 @@ name_java_home() {
 }
 
 # Prints each entry of its class path, a tab, and the absolute path of what that stands for.
-list_class_path() (
-    cd "/proc/$pid/cwd" || return
+list_class_path() {
     entries=$(list_words | sed -n '/^-cp$\|^-classpath$\|^--class-path$/{n;p;}' | tail -n 1)
-    echo "${entries:-$(read_variable CLASSPATH)}" | tr : '\n' | while read -r entry; do
-        case $entry in */*) named=${entry%/*} ;; '') continue ;; *) named=. ;; esac
-        [ "$named" = "${last:-}" ] || real=$(readlink -m "$named/") last=$named
-        case $entry in *\*) set -- "$real"/*.jar ;; *) set -- "$real/${entry##*/}" ;; esac
-        for path; do [ ! -e "$path" ] || printf '%s\t%s\n' "$entry" "$path"; done
-    done
-)
+    echo "${entries:-$(read_variable CLASSPATH)}" | tr : '\n' | as_user sh -c '
+        cd "$1" 2>/dev/null
+        while read -r entry; do
+            case $entry in */*) named=${entry%/*} ;; "") continue ;; *) named=. ;; esac
+            [ "$named" = "${last:-}" ] || real=$(readlink -m "$named/") last=$named
+            case $entry in *\*) set -- "$real"/*.jar ;; *) set -- "$real/${entry##*/}" ;; esac
+            for path; do [ ! -e "$path" ] || printf "%s\t%s\n" "$entry" "$path"; done
+        done' - "$(readlink "/proc/$pid/cwd")"
+}
 
 # Reports what is compared after a restart. A process may close a file or end at any moment.
 describe_activity() {
@@ -63,19 +116,18 @@ describe_activity() {
 
 describe_process() {
     describe_activity
-    owner=$(stat -c %U "/proc/$pid")
-    # A program with the setuid bit seems to be root's, but its real user is the one that has started it.
-    awk '$1 == "Uid:" { print $2 }' "/proc/$pid/status" | emit real-uid
+    directory=$(readlink "/proc/$pid/cwd")
+    group=$(getent group "$user_group" | cut -d : -f 1)
     emit environ <"/proc/$pid/environ"
-    { stat --printf 'User: %U\nGroup: %G\n' "/proc/$pid" && echo "Directory: $(readlink "/proc/$pid/cwd")" &&
-        cat "/proc/$pid/status" "/proc/$pid/limits"; } | emit status
+    { printf '%s\n' "User: $user" "Group: ${group:-$user_group}" "Directory: $directory" && cat "/proc/$pid/status" "/proc/$pid/limits"; } |
+        emit status
     cut -f 1 /proc/sys/net/ipv4/ip_local_port_range | emit first-ephemeral-port
     list_class_path | emit class-path
     name_java_home | emit java-home
     path=$(list_words | sed -n 's/^-Dlog4j\.configuration=\(file:\)\?//p' | tail -n 1)
-    (cd "/proc/$pid/cwd" && [ -f "$path" ] && sha256sum <"$path") | emit logging-checksum
+    as_user sh -c 'cd "$1"; [ -f "$2" ] && sha256sum <"$2"' - "$directory" "$path" 2>/dev/null | emit logging-checksum
     path=$(readlink "/proc/$pid/fd/1") || path=
-    if [ "$path" = /dev/null ] || run_as "$owner" test -f "$path" -a -w "$path"; then
+    if [ "$path" = /dev/null ] || as_user test -f "$path" -a -w "$path"; then
         echo "$path" | emit output
         sed -n 's/^flags://p' "/proc/$pid/fdinfo/1" | emit output-flags
     fi
@@ -102,4 +154,17 @@ find_service() {
     for name in $(sed -n 's|.*/\([^/]*\.service\)$|\1|p' "/proc/$pid/cgroup" | head -n 1) kafka.service kafka-server.service; do
         if is_own_service "$name"; then echo "${name%.service}" | emit service && return; fi
     done
+}
+
+# Reports the certificates in the Java keystore $1, whose password is encoded in $2. The broker's own Java is not always on the PATH.
+list_certificates() {
+    keytool=$(command -v keytool) || keytool=
+    if [ -n "$pid" ]; then
+        own=$(dirname "$(readlink "/proc/$pid/exe")")/keytool
+        if [ -x "$own" ] && [ -z "$(find_open_part "$own" "$user_id")" ]; then keytool=$own; fi
+    fi
+    { [ -n "$keytool" ] && [ -z "$(find_open_part "$keytool" "$user_id")" ]; } || fail "there is no keytool that only root and $user can change"
+    # The password goes through the standard input, because other users can see a command line.
+    listing=$(decode "$2" | as_user "$keytool" -list -rfc -keystore "$1")
+    echo "$listing" | emit list
 }

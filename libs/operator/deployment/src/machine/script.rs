@@ -7,14 +7,24 @@ use base64::engine::general_purpose::STANDARD;
 use metadata_core::foreign_text::{ShellArgument, ShellCommand};
 use sha2::{Digest as _, Sha256};
 
-const COMMON: &str = include_str!("common.sh");
+const COMMON: &str = concat!(include_str!("common.sh"), include_str!("rights.sh"), include_str!("java.sh"));
 
 /// The first line of a script's output. A login may print a greeting before it.
 const BEGIN: &str = "zk2kraft begins";
 
-/// Any bytes as one word, for the function `decode` in a script.
+/// The labels before encoded bytes, which tell the record of scripts whether it may show them.
+pub(super) const HIDDEN_LABEL: &str = "hidden:";
+pub(super) const SHOWN_LABEL: &str = "shown:";
+
+/// Any bytes as one word, for the function `decode` in a script. Secrets enter a script only in this form, because the
+/// record of scripts leaves it out.
 pub fn encode(bytes: impl AsRef<[u8]>) -> String {
-    STANDARD.encode(bytes)
+    format!("{HIDDEN_LABEL}{}", STANDARD.encode(bytes))
+}
+
+/// The same for a command that has no secret, and may have several lines. The record of scripts shows it.
+pub(crate) fn encode_command(command: &str) -> String {
+    format!("{SHOWN_LABEL}{}", STANDARD.encode(command))
 }
 
 /// As `sha256sum` prints it.
@@ -22,17 +32,26 @@ pub(crate) fn checksum(bytes: &[u8]) -> String {
     Sha256::digest(bytes).iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// Calls of functions from `common.sh` and from one more file. It has no `Debug`, because it may contain passwords.
+/// Calls of the common shell functions, and of further ones. It has no `Debug`, because it may contain passwords.
 #[derive(Clone)]
 pub struct ShellScript {
     functions: &'static str,
+    /// The server's user; empty for the one who runs the script.
+    user: String,
     lines: Vec<String>,
 }
 
 impl ShellScript {
     /// A script that defines these shell functions, and calls none yet.
     pub fn new(functions: &'static str) -> Self {
-        Self { functions, lines: Vec::new() }
+        Self { functions, user: String::new(), lines: Vec::new() }
+    }
+
+    /// Names the user of the server that the script is about, by name or by id. The script takes on that user wherever
+    /// root must not work.
+    #[must_use]
+    pub(crate) fn for_user(self, user: &str) -> Self {
+        Self { user: user.to_owned(), ..self }
     }
 
     /// Sets a variable.
@@ -42,10 +61,10 @@ impl ShellScript {
         self
     }
 
-    /// The same for a text that may have several lines, which quoting would not keep.
+    /// The same for a command that may have several lines, which quoting would not keep.
     #[must_use]
-    pub(crate) fn with_text(mut self, name: &'static str, text: impl AsRef<[u8]>) -> Self {
-        self.lines.push(format!("{name}=$(decode '{}')", encode(text)));
+    pub(crate) fn with_command(mut self, name: &'static str, command: &str) -> Self {
+        self.lines.push(format!("{name}=$(decode {})", encode_command(command)));
         self
     }
 
@@ -60,10 +79,19 @@ impl ShellScript {
     /// nothing.
     pub(crate) fn text(&self) -> String {
         format!(
-            "{COMMON}\n{}\n{{\necho; echo {BEGIN}; id -un 2>/dev/null | emit user\n{}\n}} </dev/null\n",
-            self.functions,
-            self.lines.join("\n")
+            "{}\n{{\necho; echo {BEGIN}; id -un 2>/dev/null | emit user\n{}\n}} </dev/null\n",
+            self.render_functions(),
+            self.render_calls()
         )
+    }
+
+    /// The part that is the same in each run.
+    pub(super) fn render_functions(&self) -> String {
+        format!("{COMMON}\n{}", self.functions)
+    }
+
+    pub(super) fn render_calls(&self) -> String {
+        format!("set_user {}\n{}", self.user.quoted(), self.lines.join("\n"))
     }
 }
 
@@ -111,11 +139,4 @@ impl ScriptOutput {
     pub fn text(&self, name: &str) -> String {
         String::from_utf8_lossy(self.bytes(name).unwrap_or_default()).trim().to_owned()
     }
-}
-
-/// The version of the release that `inspect_machine` has reported, from a name such as `kafka-clients-4.4.0.jar`.
-pub(crate) fn read_release(output: &ScriptOutput) -> Option<String> {
-    let version =
-        |name: &str| Some(name.strip_prefix("kafka-clients-")?.strip_suffix(".jar")?.split('-').next()?.to_owned());
-    output.text("clients-jar").lines().find_map(version)
 }

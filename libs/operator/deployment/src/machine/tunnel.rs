@@ -18,7 +18,7 @@ use tokio::net::TcpListener;
 use zk_session::config::ZkClientConfig;
 use zk_session::{ConnectError, ZkConnector, ZkSession};
 
-use super::RemoteMachine;
+use super::{RecordedCommand, RemoteMachine};
 
 /// Prints a line as soon as the connection is open, and ends when either side closes it. It copies with `dd`, because the `cat` of BusyBox
 /// locks its output while it waits for more input, so that the last answer can't be read.
@@ -142,18 +142,21 @@ async fn connect_from(
     port: u16,
 ) -> Result<Box<dyn ConnectionStream>, TunnelError> {
     let relay = shell_command!("bash -c {} {} {}", RELAY, host, port.to_string());
-    let mut command = super::detached_shell(&format!("exec {} {relay}", container.reach));
+    let line = format!("exec {} {relay}", container.reach);
+    let record = RecordedCommand::begin(&container.host, &format!("connect to {host}:{port} from there"), &line);
+    let mut command = super::detached_shell(&line);
     let mut child =
         command.kill_on_drop(true).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
     let (Some(mut input), Some(mut output)) = (child.stdin.take(), child.stdout.take()) else {
         return Err(io::Error::other("the command has no pipes").into());
     };
     if output.read_u8().await.is_err() {
-        let said = String::from_utf8_lossy(&child.wait_with_output().await?.stderr)
-            .lines()
-            .next()
-            .unwrap_or_default()
-            .to_owned();
+        record.end_with("failed: no connection");
+        let mut said = Vec::new();
+        if let Some(stderr) = child.stderr.take() {
+            stderr.take(4096).read_to_end(&mut said).await?;
+        }
+        let said = String::from_utf8_lossy(&said).lines().next().unwrap_or_default().to_owned();
         let kind = if said.contains("connect: Connection refused") {
             io::ErrorKind::ConnectionRefused
         } else {
@@ -178,6 +181,7 @@ async fn connect_from(
         // The relay ends with its input. A client that is killed may leave it behind.
         drop((input, requests, answers));
         _ = tokio::time::timeout(super::SCRIPT_TIMEOUT, child.wait()).await;
+        record.end_with("succeeded");
     });
     Ok(Box::new(near))
 }

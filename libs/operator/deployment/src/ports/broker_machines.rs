@@ -83,7 +83,7 @@ impl BrokerServers for BrokerMachines<'_> {
 
     async fn derive_migration_settings(&self, id: NodeId) -> Result<Properties, Failure> {
         let host = BrokerHost::read(&self.setup.file, id).await?;
-        let controller = self.setup.derive_kafka_file(NodeId(self.setup.file.controllers.first_id.into()))?;
+        let controller = self.setup.derive_file_for_brokers(NodeId(self.setup.file.controllers.first_id.into()))?;
         let converted = in_kraft_mode(id, host.config(), &controller).map_err(Failure::from_error)?;
         Ok(select_migration_settings(id, host.config().written(), &converted))
     }

@@ -1,6 +1,7 @@
 //! Controllers under systemd, or under the operator's commands.
 
-use std::cell::OnceCell;
+use std::cell::{OnceCell, RefCell};
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -8,12 +9,14 @@ use crate::hosts::{ControllerHost, OwnProgram};
 use async_trait::async_trait;
 use control_protocol::{BrokerModes, HandOverOutcome, RollbackReport, StatusReport};
 use diagnostics::Failure;
+use kafka_config::Properties;
 use kafka_config::kraft_mode::KafkaRelease;
 use metadata_core::foreign_text::ShellCommand;
 use metadata_core::id::NodeId;
 use metadata_core::shell_command;
-use rollout::port::{ControllerServers, ControllerState, OutdatedFiles};
+use rollout::port::{ControllerServers, ControllerState, OutdatedFiles, ReplacedFiles};
 use serde::de::DeserializeOwned;
+use tokio::time::Instant;
 
 use crate::change::{MachineChange, MachineChanger};
 use crate::setup::MigrationSetup;
@@ -21,17 +24,22 @@ use crate::setup::MigrationSetup;
 /// How long Kafka's controllers may take to read the log, and to elect a leader.
 const KAFKA_LEADER_TIMEOUT_SECONDS: &str = "300";
 
+/// The hand-over usually follows the finalization within seconds, and then need not repeat its trial.
+const KAFKA_CHECK_VALIDITY: Duration = Duration::from_secs(60);
+
 /// The machines in `controllers.hosts`.
 pub(super) struct ControllerMachines<'a> {
     setup: &'a MigrationSetup,
     changer: Rc<dyn MachineChanger>,
     /// Read at its first use, because `status` and `rollback` don't need it.
     program: OnceCell<Result<OwnProgram, Failure>>,
+    /// The file with which each of Kafka's controllers has passed its trial, and when.
+    passed_checks: RefCell<BTreeMap<NodeId, (Properties, Instant)>>,
 }
 
 impl<'a> ControllerMachines<'a> {
     pub(super) fn new(setup: &'a MigrationSetup, changer: Rc<dyn MachineChanger>) -> Self {
-        Self { setup, changer, program: OnceCell::new() }
+        Self { setup, changer, program: OnceCell::new(), passed_checks: RefCell::default() }
     }
 
     async fn apply(&self, change: MachineChange) -> Result<(), Failure> {
@@ -80,12 +88,18 @@ impl ControllerServers for ControllerMachines<'_> {
     }
 
     async fn find_outdated(&self, id: NodeId) -> Result<OutdatedFiles, Failure> {
-        self.find_host(id)?.find_outdated(self.setup.collect_files_for(id)?, self.read_program()?).await
+        let outdated =
+            self.find_host(id)?.find_outdated(self.setup.collect_files_for(id)?, self.read_program()?).await?;
+        Ok(OutdatedFiles { settings_for_brokers: self.setup.derive_file_for_brokers(id).ok(), ..outdated })
     }
 
     async fn install(&self, id: NodeId, outdated: &OutdatedFiles) -> Result<(), Failure> {
         let files = self.setup.collect_files_for(id)?;
         self.apply(self.find_host(id)?.plan_installation(files, self.read_program()?, &outdated.paths)).await
+    }
+
+    async fn restore(&self, id: NodeId, files: &ReplacedFiles) -> Result<(), Failure> {
+        self.apply(self.find_host(id)?.plan_restoration(&files.0)).await
     }
 
     async fn save_setup(&self, id: NodeId) -> Result<(), Failure> {
@@ -109,7 +123,15 @@ impl ControllerServers for ControllerMachines<'_> {
     }
 
     async fn check_kafka(&self, id: NodeId) -> Result<(), Failure> {
-        self.find_host(id)?.check_kafka().await
+        let host = self.find_host(id)?;
+        let file = host.read_kafka_draft().await?;
+        let passed = self.passed_checks.borrow_mut().remove(&id);
+        if passed.is_some_and(|(checked, at)| checked == file && at.elapsed() < KAFKA_CHECK_VALIDITY) {
+            return Ok(());
+        }
+        host.check_kafka(&file).await?;
+        self.passed_checks.borrow_mut().insert(id, (file, Instant::now()));
+        Ok(())
     }
 
     async fn prepare_kafka(&self, id: NodeId, partitions: u64) -> Result<(), Failure> {
@@ -124,7 +146,8 @@ impl ControllerServers for ControllerMachines<'_> {
 
     async fn start_kafka_without_log(&self, id: NodeId) -> Result<(), Failure> {
         let file = self.setup.derive_remote_kafka_file(id)?;
-        self.apply(self.find_host(id)?.plan_kafka_start_without_log(&file)).await
+        let host = self.find_host(id)?;
+        self.apply(host.plan_kafka_start_without_log(&file, host.find_release().await?.java_home())).await
     }
 
     async fn hand_over_left_behind(&self, id: NodeId) -> Result<(), Failure> {

@@ -8,7 +8,7 @@ use control_protocol::{BrokerModes, HandOverOutcome};
 use diagnostics::Failure;
 use kafka_config::kraft_mode::KafkaRelease;
 use metadata_core::id::NodeId;
-use rollout::port::{ControllerServers, ControllerState, DataDirState, OutdatedFiles};
+use rollout::port::{ControllerServers, ControllerState, DataDirState, OutdatedFiles, ReplacedFiles};
 use tokio::sync::Mutex;
 
 use super::controller_machines::ControllerMachines;
@@ -76,6 +76,10 @@ impl ControllerServers for ControllerPods<'_> {
         self.pods.create().await?;
         drop(turn);
         self.machines.install(id, &self.machines.find_outdated(id).await?).await
+    }
+
+    async fn restore(&self, id: NodeId, files: &ReplacedFiles) -> Result<(), Failure> {
+        self.machines.restore(id, files).await
     }
 
     async fn save_setup(&self, id: NodeId) -> Result<(), Failure> {

@@ -10,7 +10,7 @@ use metadata_core::foreign_text::ShellCommand;
 use metadata_core::shell_command;
 
 use super::draft::CertificateStore;
-use crate::machine::{RemoteMachine, ScriptOutput, ShellScript, encode, is_shell_safe, read_release};
+use crate::machine::{InstalledRelease, RemoteMachine, ScriptOutput, ShellScript, encode, is_shell_safe};
 
 /// Kafka's default for `log.dir`.
 const DEFAULT_LOG_DIR: &str = "/tmp/kafka-logs";
@@ -18,9 +18,22 @@ const PROCESS_FUNCTIONS: &str = include_str!("../machine/process.sh");
 const MAIN_CLASS: &str = "kafka.Kafka";
 const JAAS_OPTION: &str = "-Djava.security.auth.login.config=";
 
+/// How a broker is told from a process that only looks like one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum BrokerIdentity<'a> {
+    /// It runs as this user, whom `zk2kraft.toml` names. Without a name that is the user who runs our scripts.
+    User(&'a str),
+    /// It has the lock of a log directory in its file. That is how `init` finds the user.
+    LockHolder,
+    /// It has a container to itself.
+    OnlyTenant,
+}
+
 /// A broker, as its machine shows it.
 pub struct BrokerMachine {
     pub(crate) machine: RemoteMachine,
+    /// The name or the id of the user as which its files are read. It is empty for the one who runs our scripts.
+    user: String,
     /// Its process, if it runs.
     pub(crate) process: Option<RunningBroker>,
     /// The base directory of its relative paths.
@@ -36,6 +49,8 @@ pub struct BrokerMachine {
 /// The process of a broker.
 pub(crate) struct RunningBroker {
     pub(crate) pid: u32,
+    /// In ticks since the boot. Together with the id it names one process for good.
+    start_time: u64,
     /// Its words, each followed by a zero byte. They may contain passwords.
     pub(crate) command_line: String,
     /// Whether it was started with the old file, although there is one for KRaft mode.
@@ -44,23 +59,52 @@ pub(crate) struct RunningBroker {
     pub(crate) overrides: Vec<(String, String)>,
 }
 
-/// A broker in the output of `ps`.
+/// A line in the output of `list_servers`.
 #[derive(Debug, PartialEq, Eq)]
 struct BrokerProcess<'a> {
     pid: u32,
+    start_time: u64,
+    user_id: u32,
     config: &'a str,
 }
 
-impl BrokerProcess<'_> {
+impl<'a> BrokerProcess<'a> {
+    fn parse(line: &'a str) -> Option<Self> {
+        let mut fields = line.splitn(4, ' ');
+        Some(Self {
+            pid: fields.next()?.parse().ok()?,
+            start_time: fields.next()?.parse().ok()?,
+            user_id: fields.next()?.parse().ok()?,
+            config: fields.next()?,
+        })
+    }
+
     fn has_file(&self, path: &str) -> bool {
         path.ends_with(self.config.trim_start_matches(['.', '/']))
     }
 }
 
-/// The brokers in the output of `list_servers`.
-fn find_brokers(servers: &str) -> Vec<BrokerProcess<'_>> {
-    let pairs = servers.lines().filter_map(|it| it.split_once(' '));
-    pairs.filter_map(|(pid, config)| Some(BrokerProcess { pid: pid.parse().ok()?, config })).collect()
+/// The files by which a broker is looked for.
+#[derive(Debug, Clone, Copy)]
+struct WantedFiles<'a> {
+    /// The operator's; `None` for any.
+    config: Option<&'a str>,
+    /// That for KRaft mode, which counts if it exists.
+    kraft_config: &'a str,
+    has_kraft_config: bool,
+}
+
+impl WantedFiles<'_> {
+    fn matches(&self, process: &BrokerProcess<'_>) -> bool {
+        process.config == self.kraft_config || self.config.is_none_or(|path| process.has_file(path))
+    }
+}
+
+fn describe_ambiguity(host: &str, processes: impl Iterator<Item = (u32, String)>) -> Failure {
+    let lines = Vec::from_iter(processes.map(|(pid, config)| format!("process {pid} has {config}")));
+    Failure::usage(format!("{} brokers run on {host}", lines.len()))
+        .whys(lines)
+        .next("name one of these files in --broker-config")
 }
 
 /// What a broker's command line adds to its file.
@@ -90,102 +134,196 @@ impl BrokerMachine {
     ///
     /// # Errors
     /// The machine can't be reached, has no such broker or several, or the file can't be read.
-    pub async fn read(machine: RemoteMachine, config: Option<&str>) -> Result<Self, Failure> {
-        Self::read_either(machine, config, "").await
+    pub async fn read(
+        machine: RemoteMachine,
+        identity: BrokerIdentity<'_>,
+        config: Option<&str>,
+    ) -> Result<Self, Failure> {
+        Self::read_either(machine, identity, config, "").await
     }
 
     /// The same, but the file `kraft_config` counts if it exists.
     pub(crate) async fn read_either(
         machine: RemoteMachine,
+        identity: BrokerIdentity<'_>,
         config: Option<&str>,
         kraft_config: &str,
     ) -> Result<Self, Failure> {
-        let host = machine.host.clone();
-        let mut machine = Self {
-            machine,
+        let user = if let BrokerIdentity::User(user) = identity { user } else { "" };
+        let search = shell_command!(
+            "list_servers | emit servers; echo \"$user_id\" | emit user-id; emit_presence switched {}",
+            kraft_config
+        );
+        let output = Self::begin(&machine, user).run("find the broker's process", search).await?;
+        let wanted = WantedFiles { config, kraft_config, has_kraft_config: output.has("switched") };
+        let servers = output.text("servers");
+        let mut processes = Vec::from_iter(servers.lines().filter_map(BrokerProcess::parse));
+        processes.retain(|process| wanted.matches(process));
+
+        match identity {
+            BrokerIdentity::User(_) => processes.retain(|it| it.user_id.to_string() == output.text("user-id")),
+            BrokerIdentity::OnlyTenant => {}
+            BrokerIdentity::LockHolder => match Self::find_lock_holder(&machine, &processes, wanted).await? {
+                Some(broker) => return Ok(broker),
+                None => processes.clear(),
+            },
+        }
+        match (processes.as_slice(), config) {
+            ([process], _) => Self::begin(&machine, user).read_settings(Some(process), wanted).await,
+            ([], Some(path)) if identity == BrokerIdentity::LockHolder => {
+                let owner = shell_command!("stat -L -c %u {} | emit owner", path);
+                let owner = Self::begin(&machine, "").run("find the owner of the broker's file", owner).await?;
+                Self::begin(&machine, &owner.text("owner")).read_settings(None, wanted).await
+            }
+            ([], Some(_)) => Self::begin(&machine, user).read_settings(None, wanted).await,
+            ([], None) => Err(Failure::failed(format!("no broker runs on {}", machine.host))
+                .why(format!("no Java process there has the class {MAIN_CLASS}, and the lock of its log directories"))
+                .next("name another machine in --broker, or the path of the broker's file in --broker-config")),
+            (several, _) => {
+                Err(describe_ambiguity(&machine.host, several.iter().map(|it| (it.pid, it.config.to_owned()))))
+            }
+        }
+    }
+
+    fn begin(machine: &RemoteMachine, user: &str) -> Self {
+        Self {
+            machine: machine.clone(),
+            user: user.to_owned(),
             process: None,
             working_directory: None,
             config_path: String::new(),
             config: Properties::new().into(),
             referenced: ReferencedFiles::default(),
-        };
-        let output = machine
-            .run(shell_command!(
-                "all=$(list_servers); echo \"$all\" | emit servers; emit_presence switched {}",
-                kraft_config
-            ))
-            .await?;
-        let servers = output.text("servers");
-        let mut brokers = find_brokers(&servers);
-        brokers.retain(|broker| broker.config == kraft_config || config.is_none_or(|path| broker.has_file(path)));
-        let (path, process) = match (brokers.as_slice(), config) {
-            ([broker], _) => (broker.config, Some(broker)),
-            ([], Some(path)) => (path, None),
-            ([], None) => {
-                return Err(Failure::failed(format!("no broker runs on {host}"))
-                    .why(format!("`ps` shows no Java process there with the class {MAIN_CLASS}"))
-                    .next("name another machine in --broker, or the path of the broker's file in --broker-config"));
+        }
+    }
+
+    /// Reads each of these processes as its own user, and returns the one that has its lock. If none has, the failure to
+    /// read one may be the reason.
+    async fn find_lock_holder(
+        machine: &RemoteMachine,
+        processes: &[BrokerProcess<'_>],
+        wanted: WantedFiles<'_>,
+    ) -> Result<Option<Self>, Failure> {
+        let mut holders = Vec::new();
+        let mut first_failure = None;
+        for process in processes {
+            let reading = async {
+                let mut broker =
+                    Self::begin(machine, &process.user_id.to_string()).read_settings(Some(process), wanted).await?;
+                Ok(broker.confirm_lock().await?.then_some(broker))
+            };
+            match reading.await {
+                Ok(broker) => holders.extend(broker.map(|broker| (process.pid, broker))),
+                Err(failure) => first_failure = first_failure.or(Some(failure)),
             }
-            (several, _) => {
-                return Err(Failure::usage(format!("{} brokers run on {host}", several.len()))
-                    .whys(several.iter().map(|broker| format!("process {} has {}", broker.pid, broker.config)))
-                    .next("name one of these files in --broker-config"));
-            }
+        }
+        // A relative path on another user's command line may end like the one that the operator has named.
+        let has_named_file = |broker: &Self| Some(broker.config_path.as_str()) == wanted.config;
+        if holders.iter().any(|(_, broker)| has_named_file(broker)) {
+            holders.retain(|(_, broker)| has_named_file(broker));
+        }
+        if holders.len() > 1 {
+            return Err(describe_ambiguity(&machine.host, holders.into_iter().map(|(pid, it)| (pid, it.config_path))));
+        }
+        match (holders.pop(), first_failure) {
+            (None, Some(failure)) => Err(failure),
+            (holder, _) => Ok(holder.map(|(_, broker)| broker)),
+        }
+    }
+
+    /// Whether its process has the lock of a log directory. It also learns the name of its user.
+    async fn confirm_lock(&mut self) -> Result<bool, Failure> {
+        let directories: ShellCommand = self.list_log_dirs().iter().map(|dir| shell_command!(" {}", dir)).collect();
+        let check = shell_command!("check_lock{}; echo \"$user\" | emit user-name", directories);
+        let output = self.run("see whether the process has the broker's log directories", check).await?;
+        let name = output.text("user-name");
+        if is_shell_safe(&name, "._-@") {
+            self.user = name;
+        }
+        Ok(output.has("holds-lock"))
+    }
+
+    async fn read_settings(
+        mut self,
+        process: Option<&BrokerProcess<'_>>,
+        wanted: WantedFiles<'_>,
+    ) -> Result<Self, Failure> {
+        let started_with = process.map(|it| it.config).or(wanted.config).unwrap_or_default();
+        let has_old_file = wanted.has_kraft_config && started_with != wanted.kraft_config;
+        let path = match wanted.config {
+            _ if wanted.has_kraft_config => wanted.kraft_config,
+            Some(own) if started_with == wanted.kraft_config => own,
+            _ => started_with,
         };
-        let has_old_file = output.has("switched") && path != kraft_config;
-        let path = match config {
-            _ if output.has("switched") => kraft_config,
-            Some(own) if path == kraft_config => own,
-            _ => path,
-        };
-        let mut command_line = None;
-        if let Some(BrokerProcess { pid, .. }) = process {
+        let mut overrides = Vec::new();
+        if let Some(&BrokerProcess { pid, start_time, .. }) = process {
             let reading = shell_command!(
                 "emit words </proc/{0}/cmdline; readlink /proc/{0}/cwd | emit directory",
                 pid.to_string()
             );
-            let output = machine.run(reading).await?;
-            command_line = Some(output.text("words"));
-            machine.working_directory = Some(output.text("directory")).filter(|it| !it.is_empty());
-        }
-        machine.config_path = machine.resolve_and_validate_path(path)?;
-        let file = machine.read_properties(path).await?;
-        let options = command_line
-            .as_deref()
-            .map_or_else(|| Some(BrokerOptions::default()), parse_command_line)
-            .ok_or_else(|| {
-                machine.unusable("the broker's command line", "after its file it has more than `--override KEY=VALUE`")
+            let output = self.run("read the broker's command line", reading).await?;
+            let command_line = output.text("words");
+            let options = parse_command_line(&command_line).ok_or_else(|| {
+                self.unusable("the broker's command line", "after its file it has more than `--override KEY=VALUE`")
             })?;
-        let written =
-            options.overrides.iter().filter(|_| !has_old_file).fold(file, |file, (key, value)| file.with(key, value));
-        machine.referenced = machine.read_referenced(&written, process.map(|it| it.pid)).await?;
-        machine.config = BrokerConfig::with_files(written, &machine.referenced);
-        let overrides = options.overrides.iter().map(|&(key, value)| (key.to_owned(), value.to_owned())).collect();
-        machine.process = process.zip(command_line).map(|(it, command_line)| RunningBroker {
-            pid: it.pid,
-            command_line,
-            has_old_file,
-            overrides,
-        });
-        Ok(machine)
+            overrides = options.overrides.iter().map(|&(key, value)| (key.to_owned(), value.to_owned())).collect();
+            self.working_directory = Some(output.text("directory")).filter(|it| !it.is_empty());
+            self.process =
+                Some(RunningBroker { pid, start_time, command_line, has_old_file, overrides: overrides.clone() });
+        }
+        self.config_path = self.resolve_and_validate_path(path)?;
+        let mut written = self.read_config_file().await?;
+        for (key, value) in overrides.iter().filter(|_| !has_old_file) {
+            written.set(key, value);
+        }
+        self.referenced = self.read_referenced(&written).await?;
+        self.config = BrokerConfig::with_files(written, &self.referenced);
+        Ok(self)
     }
 
-    /// Reads as the broker's user, or else as the owner of its file, so that a reference shows nothing that its author
-    /// could not read.
-    async fn read_referenced(&self, config: &Properties, pid: Option<u32>) -> Result<ReferencedFiles, Failure> {
+    /// The path of a running broker's file is from its command line. That of any other is from the operator, and its
+    /// user may lack the groups with which its service reads it.
+    async fn read_config_file(&self) -> Result<Properties, Failure> {
+        let path = &self.config_path;
+        if self.process.is_some() {
+            return self.read_properties(path).await;
+        }
+        let reading = shell_command!("[ -e {0} ] || fail there is no {0}; emit_file file {0}", path);
+        let output = self.run("read the broker's file", reading).await?;
+        Properties::from_latin1(output.bytes("file").unwrap_or_default())
+            .map_err(|error| self.unusable(path, &error.to_string()))
+    }
+
+    /// A reference shows nothing that the broker could not read.
+    async fn read_referenced(&self, config: &Properties) -> Result<ReferencedFiles, Failure> {
         let locate = |path: PathBuf| Some((self.resolve_and_validate_path(path.to_str()?).ok()?, path));
         let paths: Vec<_> = list_files(config).into_iter().filter_map(locate).collect();
         if paths.is_empty() {
             return Ok(ReferencedFiles::default());
         }
-        let owned = pid.map_or_else(|| self.config_path.clone(), |pid| format!("/proc/{pid}"));
-        let read = |(number, (path, _)): (usize, &(String, _))| {
-            shell_command!("; emit_file_as \"$user\" file-{} {}", number, path)
-        };
-        let reading: ShellCommand = paths.iter().enumerate().map(read).collect();
-        let output = self.run(shell_command!("user=$(stat -L -c %U {}){}", owned, reading)).await?;
+        let mut reading = shell_command!(":");
+        for (number, (path, _)) in paths.iter().enumerate() {
+            reading += shell_command!("; emit_servers_file file-{} {} || true", number, path);
+        }
+        let output = self.run("read the files that the broker's settings refer to", reading).await?;
         let content = |(number, (_, path))| Some((path, output.bytes(&format!("file-{number}"))?.to_vec()));
         Ok(paths.into_iter().enumerate().filter_map(content).collect())
+    }
+
+    /// The user as which it runs, if it was found as the holder of its lock.
+    pub fn user(&self) -> Option<&str> {
+        Some(self.user.as_str()).filter(|it| self.process.is_some() && !it.is_empty())
+    }
+
+    /// Tells a script the broker's user, and its process. The script forgets a process that has ended since.
+    pub(crate) fn introduce_to(&self, script: ShellScript) -> ShellScript {
+        let script = script.for_user(&self.user).with("pid", "");
+        match &self.process {
+            Some(RunningBroker { pid, start_time, .. }) => {
+                script.then(shell_command!("adopt_process {} {}", pid.to_string(), start_time.to_string()))
+            }
+            None => script,
+        }
     }
 
     /// Its JAAS file; empty if it has none, or does not run.
@@ -226,8 +364,8 @@ impl BrokerMachine {
 
     /// The name of the service that has started it, and runs nothing else.
     pub async fn find_service(&self) -> Result<Option<String>, Failure> {
-        let Some(process) = &self.process else { return Ok(None) };
-        let name = self.run(shell_command!("pid={}; find_service", process.pid.to_string())).await?.text("service");
+        let finding = shell_command!("[ -z \"$pid\" ] || find_service");
+        let name = self.run("find the broker's service", finding).await?.text("service");
         Ok(Some(name).filter(|it| is_shell_safe(it, "._-@")))
     }
 
@@ -254,19 +392,21 @@ impl BrokerMachine {
             .ok_or_else(|| self.unusable(path, "it is not an absolute path of letters, digits and /._-+@"))
     }
 
+    /// Reads as the broker's user, because that user has chosen the path.
     async fn read_file(&self, path: &str) -> Result<Vec<u8>, Failure> {
-        Ok(self
-            .run(shell_command!("emit file <{}", self.resolve_and_validate_path(path)?))
-            .await?
-            .bytes("file")
-            .unwrap_or_default()
-            .to_vec())
+        let path = self.resolve_and_validate_path(path)?;
+        let reading = shell_command!("emit_servers_file file {0} || fail \"$(describe_unreadable {0})\"", path);
+        let output = self.run("read a file that the broker names", reading).await?;
+        Ok(output.bytes("file").unwrap_or_default().to_vec())
     }
 
-    /// The release in a folder; `None` if it has none that a cluster can be migrated to.
-    pub async fn find_release(&self, folder: &str) -> Option<TargetRelease> {
-        let output = self.run(shell_command!("release={}; inspect_machine /", folder)).await.ok()?;
-        read_release(&output)?.parse().ok().map(KafkaRelease::target)
+    /// The release in a folder, if it has one that a cluster can be migrated to, and whether only root can change it.
+    pub async fn find_release(&self, folder: &str) -> (Option<TargetRelease>, bool) {
+        let listing =
+            shell_command!("release={}; list_installed; find_open_part \"$release/libs\" 0 | emit open-part", folder);
+        let Ok(output) = self.run("look at the new release", listing).await else { return (None, true) };
+        let release = InstalledRelease::parse(&output, None).version.and_then(|it| it.parse().ok());
+        (release.map(KafkaRelease::target), output.text("open-part").is_empty())
     }
 
     /// The certificates in one of the broker's stores, as PEM. Its keys stay where they are, unless that is a PEM file
@@ -279,14 +419,11 @@ impl BrokerMachine {
             CertificateStore::Inline(text) => ("its file", text.clone().into_bytes()),
             CertificateStore::Pem(path) => (path.as_str(), self.read_file(path).await?),
             CertificateStore::Java { path, password } => {
-                // The password goes through the standard input, because other users can see a command line.
                 let password = encode(format!("{}\n", password.expose()));
-                let listing = shell_command!(
-                    "all=$(decode {} | keytool -list -rfc -keystore {}); echo \"$all\" | emit list",
-                    password,
-                    self.resolve_and_validate_path(path)?
-                );
-                (path.as_str(), self.run(listing).await?.text("list").into_bytes())
+                let listing =
+                    shell_command!("list_certificates {} {}", self.resolve_and_validate_path(path)?, password);
+                let output = self.run("list the certificates in a store of the broker", listing).await?;
+                (path.as_str(), output.text("list").into_bytes())
             }
         };
         Some(select_certificates(&String::from_utf8_lossy(&text)))
@@ -294,8 +431,8 @@ impl BrokerMachine {
             .ok_or_else(|| self.unusable(name, "it has no certificate"))
     }
 
-    async fn run(&self, command: ShellCommand) -> Result<ScriptOutput, Failure> {
-        self.machine.run(&ShellScript::new(PROCESS_FUNCTIONS).then(command)).await
+    async fn run(&self, purpose: &str, command: ShellCommand) -> Result<ScriptOutput, Failure> {
+        self.machine.run(purpose, &self.introduce_to(ShellScript::new(PROCESS_FUNCTIONS)).then(command)).await
     }
 }
 
@@ -313,12 +450,17 @@ mod tests {
 
     #[tokio::test]
     async fn a_broker_is_found_by_its_class() {
-        let processes = " 20 grep kafka.Kafka a\\c\n 30 java -cp a.jar kafka.admin.ConfigCommand\n\
-            400 /usr/bin/java -cp a.jar kafka.Kafka config/server.properties --override a=b\n";
+        let pid = std::process::id();
+        let processes = format!(
+            " {pid} grep kafka.Kafka a\\c\n {pid} java -cp a.jar kafka.admin.ConfigCommand\n 0 java kafka.Kafka ended\n\
+             {pid} /usr/bin/java -cp a.jar kafka.Kafka config/server.properties --override a=b\n"
+        );
         let script = ShellScript::new(PROCESS_FUNCTIONS)
             .then(shell_command!("ps() {{ decode {}; }}; list_servers | emit all", encode(processes)));
-        let servers = RemoteMachine::new("env", "b1").unwrap().run(&script).await.unwrap().text("all");
-        assert_eq!(find_brokers(&servers), [BrokerProcess { pid: 400, config: "config/server.properties" }]);
+        let servers = RemoteMachine::new("env", "b1").unwrap().run("test", &script).await.unwrap().text("all");
+        let found =
+            Vec::from_iter(servers.lines().filter_map(BrokerProcess::parse).map(|it| (it.pid, it.user_id, it.config)));
+        assert_eq!(found, [(pid, nix::unistd::getuid().as_raw(), "config/server.properties")]);
     }
 
     #[test]
@@ -360,7 +502,10 @@ mod tests {
             .with("log.dirs", format!("${{f:{place}/absent:id}}${{f:/dev/zero:id}}"))
             .with("broker.rack", "${f:Cargo.toml:name}");
         std::fs::write(&file, config.text()).unwrap();
-        let machine = BrokerMachine::read(RemoteMachine::new("env", "b1").unwrap(), file.to_str()).await.unwrap();
+        let machine =
+            BrokerMachine::read(RemoteMachine::new("env", "b1").unwrap(), BrokerIdentity::User(""), file.to_str())
+                .await
+                .unwrap();
         assert_eq!(machine.config.get("broker.id"), Some("4"));
         // This process could read the last one, in its working directory.
         assert!(["log.dirs", "broker.rack"].iter().all(|key| machine.config.get(key) == config.get(key)));
@@ -371,8 +516,13 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let (file, planted) = (folder.path().join("server.properties"), folder.path().join("planted"));
         std::fs::write(&file, "broker.id=4").unwrap();
-        let machine =
-            BrokerMachine::read(RemoteMachine::new("env HOST={host}", "b1").unwrap(), file.to_str()).await.unwrap();
+        let machine = BrokerMachine::read(
+            RemoteMachine::new("env HOST={host}", "b1").unwrap(),
+            BrokerIdentity::User(""),
+            file.to_str(),
+        )
+        .await
+        .unwrap();
         assert_eq!(machine.config.get("broker.id"), Some("4"));
         let store = CertificateStore::Pem(format!("/a;touch {}", planted.display()));
         assert!(machine.read_certificates(&store).await.is_err() && !planted.exists());

@@ -28,8 +28,8 @@ mod with_rcgen {
         KeyPair, KeyUsagePurpose, date_time_ymd,
     };
 
-    /// No migration should end because a certificate has expired, and the keys are deleted with it.
-    const VALID_YEARS: i32 = 10;
+    /// Kafka's controllers may keep these certificates in a cluster that has no other TLS, and so no one who renews any.
+    const VALID_YEARS: i32 = 50;
 
     pub(in crate::setup) fn generate_key() -> Result<String, CertificateError> {
         map_rcgen_error(KeyPair::generate().map(|key| key.serialize_pem()))
@@ -66,12 +66,16 @@ mod with_rcgen {
         map_rcgen_error((|| Ok(build_authority_params()?.self_signed(&KeyPair::from_pem(key)?)?.pem()))())
     }
 
-    /// A new key for the controller on `host`, followed by its certificate.
-    pub(in crate::setup) fn certify_controller(host: &str, authority_key: &str) -> Result<String, CertificateError> {
+    /// A new key for the controller on `host`, followed by its certificate for these names.
+    pub(in crate::setup) fn certify_controller(
+        host: &str,
+        names: &[&str],
+        authority_key: &str,
+    ) -> Result<String, CertificateError> {
         map_rcgen_error((|| {
             let (key, issuer) =
                 (KeyPair::generate()?, Issuer::new(build_authority_params()?, KeyPair::from_pem(authority_key)?));
-            Ok(key.serialize_pem() + &build_host_params(host, &[host])?.signed_by(&key, &issuer)?.pem())
+            Ok(key.serialize_pem() + &build_host_params(host, names)?.signed_by(&key, &issuer)?.pem())
         })())
     }
 
@@ -107,7 +111,7 @@ mod with_rcgen {
         generate_key()
     }
 
-    pub(in crate::setup) fn certify_controller(_: &str, _: &str) -> Result<String, CertificateError> {
+    pub(in crate::setup) fn certify_controller(_: &str, _: &[&str], _: &str) -> Result<String, CertificateError> {
         generate_key()
     }
 

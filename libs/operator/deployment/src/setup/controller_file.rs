@@ -88,6 +88,11 @@ impl MigrationFile {
         file
     }
 
+    /// Whether the controllers' own listener has the certificates that we make for the quorum.
+    pub(super) fn serves_brokers_with_quorum_certificates(&self) -> bool {
+        self.settings().any(|(_, value)| value == format!("{SECRETS}{}", quorum_keystore("{host}")))
+    }
+
     /// The brokers' listeners that the controllers stand in for, each with its port.
     pub fn relays(&self) -> impl Iterator<Item = (&String, u16)> {
         let (between, ports) = (&self.brokers.inter_broker_listener, &self.controllers);

@@ -1,5 +1,7 @@
 //! Concludes from a broker's configuration what the controllers need. Pure.
 
+mod own_listener;
+mod settings;
 #[cfg(test)]
 mod tests;
 
@@ -8,12 +10,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use checks::BrokerFacts;
 use kafka_common::LOGIN_PRINCIPAL_TYPE;
 use kafka_config::address_limits::{AddressLimits, BROKERS_PREFIX};
-use kafka_config::cluster_settings::{
-    ClusterSettings, ConfigFix, MismatchKind, SUPER_USERS, SettingOwner, compare, role_of,
-};
+use kafka_config::cluster_settings::{ClusterSettings, ConfigFix, MismatchKind, SettingOwner, compare, role_of};
 use kafka_config::controller_config::keys;
 use kafka_config::jaas::{self, JaasSections, LoginModule};
-use kafka_config::{BrokerConfig, Properties, SecurityProtocol, is_secret};
+use kafka_config::{BrokerConfig, Properties, SecurityProtocol};
 use kafka_wire::client::keys::{
     AUTHORIZER, CLIENT_AUTH, KERBEROS_RULES, KERBEROS_SERVICE, MECHANISM, MECHANISMS, PRINCIPAL_BUILDER,
     PRINCIPAL_RULES, SET_ACL, VERIFY_HOST,
@@ -23,7 +23,7 @@ use kafka_wire::kerberos::GSSAPI;
 use metadata_core::metadata_version::MetadataVersion;
 use metadata_core::secret::Secret;
 
-use super::controller_file::{FURTHER_KEYSTORE, SECRETS};
+use self::settings::{DraftSettings, SettingTemplate};
 
 /// Where a broker has certificates.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -42,10 +42,8 @@ pub struct ControllerDraft<'a> {
     broker: &'a BrokerConfig,
     jaas: &'a JaasSections,
     broker_settings: BrokerSettings,
-    /// The lines for `zk2kraft.toml`.
-    pub settings: Properties,
-    /// The lines with secrets.
-    pub secrets: Properties,
+    /// The lines for the controllers.
+    pub settings: DraftSettings,
     /// Files for the folder of secrets, by name.
     pub files: BTreeMap<String, Properties>,
     /// Files there that get the certificates of these stores.
@@ -56,9 +54,8 @@ pub struct ControllerDraft<'a> {
     pub notes: Vec<String>,
 }
 
-fn secret_file(name: &str) -> String {
-    format!("{SECRETS}{name}")
-}
+/// The settings of TLS that say what may be negotiated.
+const TLS_POLICY: [&str; 3] = ["ssl.enabled.protocols", "ssl.protocol", "ssl.cipher.suites"];
 
 impl<'a> ControllerDraft<'a> {
     /// Derives the settings for connecting to ZooKeeper and the brokers, and for serving their listeners.
@@ -67,8 +64,7 @@ impl<'a> ControllerDraft<'a> {
             broker,
             jaas,
             broker_settings: BrokerSettings::of(broker.all()),
-            settings: Properties::new(),
-            secrets: Properties::new(),
+            settings: DraftSettings::default(),
             files: BTreeMap::new(),
             authorities: BTreeMap::new(),
             listeners: BTreeMap::new(),
@@ -78,6 +74,7 @@ impl<'a> ControllerDraft<'a> {
         draft.add_listeners();
         draft.add_certificates();
         draft.add_keytabs();
+        draft.secure_own_listener();
         draft.add_login_at_brokers();
         draft.add_plugins();
         draft
@@ -92,39 +89,22 @@ impl<'a> ControllerDraft<'a> {
         self.broker_settings.protocol_of(listener).unwrap_or(SecurityProtocol::PLAINTEXT)
     }
 
-    /// The controllers' own listener is as secure as the one between brokers. It has a login if anything depends on who calls.
-    pub fn own_protocol(&self) -> SecurityProtocol {
-        let between = self.inter_broker_listener();
-        let tls = self.protocol_of(&between).tls;
-        SecurityProtocol {
-            tls,
-            sasl: self.broker_settings.has_login_at(&between) || self.broker.get(AUTHORIZER).is_some(),
-        }
-    }
-
-    /// The key of a setting for the controllers' own listener.
-    fn own_key(&self, setting: &str) -> String {
-        key_at(self.broker.controllers_listener(), setting)
-    }
-
     fn get_for_listener(&self, listener: &str, key: &str) -> Option<&'a str> {
         self.broker.get(&key_at(listener, key)).or_else(|| self.broker.get(key))
     }
 
-    /// A reference that only the broker can follow is left to the operator.
-    fn set(&mut self, key: &str, value: &str) {
-        if Properties::new().with(key, value).get_resolved(key).is_err() {
-            self.notes.push(format!("the broker takes the value for {key} from a config provider: add that line to secrets/controllers.properties"));
-        } else if is_secret(key) {
-            self.secrets.set(key, value);
-        } else {
-            self.settings.set(key, value);
+    fn copy(&mut self, key: &str) {
+        if let Some(value) = self.broker.get(key) {
+            self.settings.copy(key, value, false);
         }
     }
 
-    fn copy(&mut self, key: &str) {
-        if let Some(value) = self.broker.get(key) {
-            self.set(key, value);
+    /// Gives the controllers' `listener` the values that these settings have at the brokers' listener `model`.
+    fn copy_for_listener(&mut self, keys: &[&str], model: &str, listener: &str) {
+        for key in keys {
+            if let Some(value) = self.get_for_listener(model, key) {
+                self.settings.set(&key_at(listener, key), value);
+            }
         }
     }
 
@@ -140,7 +120,7 @@ impl<'a> ControllerDraft<'a> {
             || (self.broker_settings.secures_znodes() && self.broker.get("zookeeper.ssl.keystore.location").is_none())
         {
             // The operator supplies the file if the brokers have a keytab in place of a password, or their JAAS file is not known.
-            self.settings.set("zookeeper.auth.sasl.file", secret_file("zookeeper-login"));
+            self.settings.set_template("zookeeper.auth.sasl.file", &SettingTemplate::secret_file("zookeeper-login"));
             let option = |name: &str| login?.options.get(name);
             if let (Some(user), Some(password)) = (option("username"), option("password")) {
                 self.files.insert(
@@ -151,21 +131,26 @@ impl<'a> ControllerDraft<'a> {
         }
         if self.broker.get("zookeeper.ssl.client.enable").is_some_and(|it| it.eq_ignore_ascii_case("true")) {
             let store = find_store("truststore", |key| self.broker.get(&format!("zookeeper.{key}")));
-            self.add_truststore("zookeeper.", "zookeeper-ca.pem", store);
+            self.add_truststore("zookeeper.", &SettingTemplate::secret_file("zookeeper-ca.pem"), store);
             if self.broker.get("zookeeper.ssl.keystore.location").is_some() {
-                self.set_store("zookeeper.", "keystore", "zookeeper.pem");
+                self.set_store("zookeeper.", "keystore", &SettingTemplate::secret_file("zookeeper.pem"));
             }
         }
     }
 
-    fn set_store(&mut self, prefix: &str, store: &str, name: &str) {
+    fn set_store(&mut self, prefix: &str, store: &str, file: &SettingTemplate) {
         self.settings.set(&format!("{prefix}ssl.{store}.type"), "PEM");
-        self.settings.set(&format!("{prefix}ssl.{store}.location"), secret_file(name));
+        self.settings.set_template(&format!("{prefix}ssl.{store}.location"), file);
     }
 
-    fn add_truststore(&mut self, prefix: &str, name: &str, stores: impl IntoIterator<Item = CertificateStore>) {
-        self.set_store(prefix, "truststore", name);
-        let known = self.authorities.entry(name.to_owned()).or_default();
+    fn add_truststore(
+        &mut self,
+        prefix: &str,
+        file: &SettingTemplate,
+        stores: impl IntoIterator<Item = CertificateStore>,
+    ) {
+        self.set_store(prefix, "truststore", file);
+        let known = self.authorities.entry(file.name_file().to_owned()).or_default();
         for store in stores {
             if !known.contains(&store) {
                 known.push(store);
@@ -216,6 +201,8 @@ impl<'a> ControllerDraft<'a> {
         let mut with_tls: Vec<_> =
             self.listeners.iter().filter(|(_, it)| it.tls).map(|(name, it)| (name.clone(), it.sasl)).collect();
         with_tls.sort_by_key(|(name, _)| *name != between);
+        let own_keystore = SettingTemplate::secret_file("{host}.pem");
+        let brokers_authorities = SettingTemplate::secret_file("brokers-ca.pem");
         let mut keystores = Vec::new();
         for (number, (name, has_sasl)) in (1..).zip(with_tls) {
             let [keystore, truststore] =
@@ -230,30 +217,30 @@ impl<'a> ControllerDraft<'a> {
             // The brokers' truststore usually has the CA of their own certificates. Without one, their chain shows the CA.
             let signers = truststore.clone().or_else(|| keystore.clone());
             if number == 1 {
-                self.set_store("", "keystore", "{host}.pem");
-                self.add_truststore(keys::CLIENT_PREFIX, "brokers-ca.pem", signers.clone());
+                self.set_store("", "keystore", &own_keystore);
+                self.add_truststore(keys::CLIENT_PREFIX, &brokers_authorities, signers);
             }
-            if name == between {
-                // Kafka's controllers will connect to each other with it.
-                self.add_truststore(&self.own_key(""), "controllers-ca.pem", signers);
-            }
+            self.copy_for_listener(&TLS_POLICY, &name, &name);
             // Its clients may trust another authority. One that vouches for them must not vouch for a broker.
             if let Some(index @ 1..) = keystores.iter().position(|it| *it == keystore) {
-                self.set_store(&key_at(&name, ""), "keystore", &format!("{{host}}{FURTHER_KEYSTORE}{}.pem", index + 1));
+                let file = SettingTemplate::numbered_pem_file("{host}-keystore", index + 1);
+                self.set_store(&key_at(&name, ""), "keystore", &file);
                 self.add_truststore(
                     keys::CLIENT_PREFIX,
-                    "brokers-ca.pem",
+                    &brokers_authorities,
                     keystore.into_iter().chain(truststore.clone().filter(|_| auth == "none")),
                 );
             }
             if auth != "none" {
                 // No more authorities than the broker has here may vouch for a client.
-                self.add_truststore(&key_at(&name, ""), &format!("clients-ca-{number}.pem"), truststore);
+                self.add_truststore(
+                    &key_at(&name, ""),
+                    &SettingTemplate::numbered_pem_file("clients-ca-", number),
+                    truststore,
+                );
                 self.settings.set(&key_at(&name, CLIENT_AUTH), auth);
-                self.get_for_listener(&name, PRINCIPAL_RULES)
-                    .into_iter()
-                    .for_each(|rules| self.set(&key_at(&name, PRINCIPAL_RULES), rules));
-                self.set_store(keys::CLIENT_PREFIX, "keystore", "{host}.pem");
+                self.copy_for_listener(&[PRINCIPAL_RULES], &name, &name);
+                self.set_store(keys::CLIENT_PREFIX, "keystore", &own_keystore);
             }
         }
         // Unlike for other keys, an empty value differs from a missing one.
@@ -261,9 +248,6 @@ impl<'a> ControllerDraft<'a> {
             self.broker.written().get_for_listener(&between, VERIFY_HOST).filter(|_| !keystores.is_empty())
         {
             self.settings.set(&format!("{}{VERIFY_HOST}", keys::CLIENT_PREFIX), value.trim());
-            if self.protocol_of(&between).tls {
-                self.settings.set(&self.own_key(VERIFY_HOST), value.trim());
-            }
         }
     }
 
@@ -294,16 +278,14 @@ impl<'a> ControllerDraft<'a> {
     }
 
     /// The first part of the brokers' principals, and a login module with which a controller is one more of them.
-    fn keytab_login(&self, listener: &str) -> (String, String) {
+    fn keytab_login(&self, listener: &str) -> (String, SettingTemplate) {
         let options = self.login_module(listener, GSSAPI).map(|module| module.options).unwrap_or_default();
         let principal = options.get("principal").map_or("", String::as_str);
         let service =
             self.get_for_listener(listener, KERBEROS_SERVICE).or(options.get("serviceName").map(String::as_str));
         let service = service.or(principal.split_once('/').map(|(service, _)| service)).unwrap_or("kafka");
-        let realm = principal.rsplit_once('@').map(|(_, realm)| format!("@{realm}")).unwrap_or_default();
-        let (keytab, principal) = (secret_file("{host}.keytab"), format!("{service}/{{host}}{realm}"));
-        let options = [("useKeyTab", "true"), ("storeKey", "true"), ("keyTab", &keytab), ("principal", &principal)];
-        (service.to_owned(), LoginModule::new(jaas::KERBEROS_MODULE, options).text())
+        let realm = principal.rsplit_once('@').map(|(_, realm)| realm);
+        (service.to_owned(), SettingTemplate::keytab_login(service, realm))
     }
 
     fn add_keytabs(&mut self) {
@@ -317,10 +299,8 @@ impl<'a> ControllerDraft<'a> {
             .map(|(name, _)| name.clone())
             .collect();
         for name in names {
-            self.settings.set(&key_at(&name, "gssapi.sasl.jaas.config"), self.keytab_login(&name).1);
-            self.get_for_listener(&name, KERBEROS_RULES)
-                .into_iter()
-                .for_each(|rules| self.set(&key_at(&name, KERBEROS_RULES), rules));
+            self.settings.set_template(&key_at(&name, "gssapi.sasl.jaas.config"), &self.keytab_login(&name).1);
+            self.copy_for_listener(&[KERBEROS_RULES], &name, &name);
         }
     }
 
@@ -337,7 +317,7 @@ impl<'a> ControllerDraft<'a> {
         if mechanism == GSSAPI {
             let (service, login) = self.keytab_login(&between);
             self.settings.set(&key(KERBEROS_SERVICE), service);
-            return self.settings.set(&key("sasl.jaas.config"), login);
+            return self.settings.set_template(&key("sasl.jaas.config"), &login);
         }
         const TOKEN_URL: &str = "sasl.oauthbearer.token.endpoint.url";
         if let Some(url) = self
@@ -345,13 +325,13 @@ impl<'a> ControllerDraft<'a> {
             .or(self.get_for_listener(&between, TOKEN_URL))
             .filter(|_| mechanism == OAUTHBEARER)
         {
-            self.set(&key(TOKEN_URL), url);
+            self.settings.set(&key(TOKEN_URL), url);
         }
         match self.login_module(&between, mechanism) {
             Some(mut module) => {
                 // The passwords of all other users stay with the brokers.
                 module.options.retain(|name, _| !name.starts_with(jaas::USER_OPTION_PREFIX));
-                self.set(&key("sasl.jaas.config"), &module.text());
+                self.settings.set(&key("sasl.jaas.config"), module.text());
             }
             None => self.notes.push(format!(
                 "the broker's login with {mechanism} is in neither its file nor its JAAS file: add {} to secrets/controllers.properties",
@@ -371,7 +351,11 @@ impl<'a> ControllerDraft<'a> {
         self.copy(PRINCIPAL_BUILDER);
         self.listeners.clone().keys().for_each(|name| self.copy(&key_at(name, PRINCIPAL_BUILDER)));
         // Nothing shows which of them are secret.
-        self.broker.list_plugin_keys().for_each(|key| self.copy_as_secret(key));
+        for key in self.broker.list_plugin_keys() {
+            if let Some(value) = self.broker.get(key) {
+                self.settings.copy(key, value, true);
+            }
+        }
         let user_at = |name: String| {
             let kind = if with_builder.contains(&name) { LOGIN_PRINCIPAL_TYPE } else { "User" };
             Some(format!("{kind}:{}", self.find_brokers_login(&name)?))
@@ -384,14 +368,6 @@ impl<'a> ControllerDraft<'a> {
              see docs/guides/plug-ins.md",
             keys::ADMIN_USERS
         ));
-    }
-
-    fn copy_as_secret(&mut self, key: &str) {
-        self.copy(key);
-        if let Some(value) = self.settings.get(key) {
-            self.secrets.set(key, value);
-            self.settings.remove(key);
-        }
     }
 
     /// The name with which the broker logs in at this listener of the others, if its configuration shows that.
@@ -414,7 +390,7 @@ impl<'a> ControllerDraft<'a> {
         let revealed: Vec<_> = revealed.iter().map(|settings| ((), settings)).collect();
         // A fix may bring up further settings, as the authorizer does its super users.
         for _ in 0..2 {
-            let ours = ClusterSettings::of_file(self.settings.iter().chain(self.secrets.iter()));
+            let ours = ClusterSettings::of_file(self.settings.public().iter().chain(self.settings.secret().iter()));
             for fix in compare(&revealed, &ours)
                 .into_iter()
                 .filter(|it| it.kind == MismatchKind::Differs)
@@ -424,13 +400,12 @@ impl<'a> ControllerDraft<'a> {
                     ConfigFix::Add(line) => Properties::parse(&line)
                         .unwrap_or_default()
                         .iter()
-                        .for_each(|(key, value)| self.set(key, value)),
+                        .for_each(|(key, value)| self.settings.copy(key, value, false)),
                     ConfigFix::Copy(key) => self.copy(key),
                     ConfigFix::Remove(key) => self.settings.remove(key),
                 }
             }
         }
-        self.notes.dedup();
         if in_file.has_hidden() {
             let is_needed = |key: &str| key == AUTHORIZER || role_of(key) == Some(SettingOwner::Hidden);
             let hidden = self.broker.all().filter(|(key, _)| is_needed(key));
@@ -439,17 +414,16 @@ impl<'a> ControllerDraft<'a> {
                 |all, (key, value)| all.with(key, value),
             );
             self.files.insert("broker.properties".into(), copy);
-            self.settings.set(keys::BROKER_FILE, secret_file("broker.properties"));
+            self.settings.set_template(keys::BROKER_FILE, &SettingTemplate::secret_file("broker.properties"));
         }
         for broker in all.iter().filter(|_| !migration_mode) {
             let in_effect = (!broker.protects_requests_of_brokers()).then(|| broker.address_limits());
             for theirs in [&broker.static_address_limits].into_iter().chain(&in_effect) {
                 let lines =
                     AddressLimits::read(BROKERS_PREFIX, |key| self.settings.get(key)).lines_to_match_broker(theirs);
-                Properties::parse(&lines.join("\n"))
-                    .unwrap_or_default()
-                    .iter()
-                    .for_each(|(key, value)| self.settings.set(key, value));
+                for (key, value) in lines.iter().filter_map(|line| line.split_once('=')) {
+                    self.settings.set(key, value);
+                }
             }
         }
         let limits = brokers.releases.values().filter_map(|release| release.highest_metadata_version());
@@ -457,56 +431,6 @@ impl<'a> ControllerDraft<'a> {
         if migration_mode {
             self.settings.set(keys::BROKER_PROTOCOL_VERSION, MetadataVersion::LATEST_PRODUCTION);
         }
-    }
-
-    /// Adds the users at the controllers' own listener, one for controllers and one for brokers, and makes them super users. Those in
-    /// `earlier` secrets are kept, because controllers may run with them. `generate_hex` returns random hexadecimal digits.
-    ///
-    /// # Errors
-    /// Those of `generate_hex`.
-    pub fn add_own_users<E>(
-        &mut self,
-        earlier: &Properties,
-        mut generate_hex: impl FnMut(usize) -> Result<String, E>,
-    ) -> Result<(), E> {
-        if !self.own_protocol().sasl {
-            return Ok(());
-        }
-        let key = self.own_key("plain.sasl.jaas.config");
-        let module = match earlier.get(&key).and_then(|text| jaas::parse(text).ok()) {
-            Some(module) => module,
-            None => {
-                // A client of the brokers with the same name would be a super user at the controllers.
-                let (suffix, passwords) = (generate_hex(8)?, [generate_hex(48)?, generate_hex(48)?]);
-                let [controller, broker] = ["controller", "broker"].map(|role| format!("{role}-{suffix}"));
-                let [as_controller, as_broker] =
-                    [&controller, &broker].map(|name| format!("{}{name}", jaas::USER_OPTION_PREFIX));
-                let options = [
-                    ("username", &controller),
-                    ("password", &passwords[0]),
-                    (&as_controller, &passwords[0]),
-                    (&as_broker, &passwords[1]),
-                ];
-                // A Java class has to know each of them, and only the controllers' user can be tried with it.
-                let count = options.len() - usize::from(self.settings.get(keys::ADMIN_USERS).is_some());
-                LoginModule::new(
-                    jaas::PLAIN_MODULE,
-                    options.map(|(name, value)| (name, value.as_str())).into_iter().take(count),
-                )
-            }
-        };
-        self.settings.set(&self.own_key(MECHANISMS), "PLAIN");
-        self.secrets.set(&key, module.text());
-        if self.settings.get(AUTHORIZER).is_some() {
-            let own = module
-                .options
-                .keys()
-                .filter_map(|option| option.strip_prefix(jaas::USER_OPTION_PREFIX))
-                .map(|name| format!("User:{name}"));
-            let users: Vec<_> = self.settings.get(SUPER_USERS).map(str::to_owned).into_iter().chain(own).collect();
-            self.settings.set(SUPER_USERS, users.join(";"));
-        }
-        Ok(())
     }
 }
 

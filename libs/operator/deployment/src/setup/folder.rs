@@ -8,9 +8,9 @@ use std::path::{Path, PathBuf};
 
 use data_directory::data_dir::create_private_dir;
 use diagnostics::Failure;
-use kafka_config::Properties;
 use kafka_config::controller_config::keys::CLIENT_PREFIX;
 use kafka_config::private_file::{PrivateFile, write_private};
+use kafka_config::{Properties, split_address};
 use metadata_core::id::NodeId;
 use nix::unistd::geteuid;
 
@@ -64,6 +64,11 @@ impl MigrationFolder {
     #[cfg(any(test, feature = "testkit"))]
     pub fn at(path: &Path) -> Self {
         Self { path: path.to_owned() }
+    }
+
+    /// From now on, every command that this process runs elsewhere is recorded in this folder.
+    pub fn begin_record(&self) {
+        crate::machine::begin_record(&self.path);
     }
 
     pub(super) fn secret(&self, name: &str) -> PathBuf {
@@ -164,6 +169,11 @@ impl MigrationFolder {
     pub fn complete_secrets(&self, file: &MigrationFile) -> Result<BTreeMap<String, String>, Failure> {
         let mut missing = BTreeMap::new();
         for member @ (id, host) in file.controllers.members() {
+            let advertised = file.advertised_address(&file.controllers.listener, id);
+            let mut names = vec![host];
+            if file.serves_brokers_with_quorum_certificates() {
+                names.extend(split_address(&advertised).map(|(name, _)| name).filter(|name| *name != host));
+            }
             if !self.has_secret(&quorum_keystore(host)) {
                 // Without this file no controller can be installed, but `status` and `rollback` still work.
                 if self.has_quorum() && !self.has_secret(QUORUM_AUTHORITY_KEY) {
@@ -178,11 +188,14 @@ impl MigrationFolder {
                 }
                 let key = self.read_or_make(QUORUM_AUTHORITY_KEY, generate_key)?;
                 self.read_or_make(QUORUM_AUTHORITY, || certify_authority(&key))?;
-                self.read_or_make(&quorum_keystore(host), || certify_controller(host, &key))?;
+                self.read_or_make(&quorum_keystore(host), || certify_controller(host, &names, &key))?;
             }
-            if let Err(why) = check_controller(host, self.secret(&quorum_keystore(host)), self.secret(QUORUM_AUTHORITY))
-            {
-                missing.insert(quorum_keystore(host), format!("delete it, and a new one is made, because {why}"));
+            for name in &names {
+                if let Err(why) =
+                    check_controller(name, self.secret(&quorum_keystore(host)), self.secret(QUORUM_AUTHORITY))
+                {
+                    missing.insert(quorum_keystore(host), format!("delete it, and a new one is made, because {why}"));
+                }
             }
             for name in file.controller_file(member, &Properties::new(), "").required_secret_files {
                 if let Some(stem) = keystore_stem(&name, host) {

@@ -11,6 +11,7 @@ use metadata_core::message_code::MessageCode;
 use serde::Deserialize;
 use toml::Value;
 
+use super::SECRETS;
 use super::addresses::ListenerAddresses;
 use crate::kubernetes::StatefulSetSection;
 use crate::machine::is_shell_safe;
@@ -66,7 +67,7 @@ pub struct ControllersSection {
     /// The lowest of their ports; [`ControllerPort`] has the order.
     pub first_port: u16,
     /// The host that they bind, if not their own.
-    pub(crate) listen_host: Option<String>,
+    pub listen_host: Option<String>,
     /// The exceptions to their hosts and ports, by the name of the listener.
     #[serde(default)]
     pub addresses: BTreeMap<String, ListenerAddresses>,
@@ -82,6 +83,8 @@ pub struct ControllersSection {
     pub program: String,
     /// The user as which they run, and Kafka's controllers after them.
     pub user: String,
+    /// The SHA-256 of the jar and the rules of the brokers' exporter, which Kafka's controllers get only if it is named here.
+    pub(crate) exporter: Option<String>,
 }
 
 /// The operator's commands in place of systemd. Each runs on the server's machine, and does nothing if the server is in
@@ -104,6 +107,19 @@ pub struct CommandsSection {
 }
 
 impl CommandsSection {
+    /// Each command that is given, with its key.
+    pub(super) fn list(&self) -> impl Iterator<Item = (&'static str, &str)> {
+        let all = [
+            ("stop_broker", &self.stop_broker),
+            ("start_broker", &self.start_broker),
+            ("start_old_broker", &self.start_old_broker),
+            ("start_controller", &self.start_controller),
+            ("stop_controller", &self.stop_controller),
+            ("start_kafka_controller", &self.start_kafka_controller),
+        ];
+        all.into_iter().filter_map(|(key, command)| Some((key, command.as_deref()?)))
+    }
+
     /// Whether brokers without a service get a launch from us.
     pub(crate) fn uses_launcher(&self) -> bool {
         self.start_broker.as_ref().is_some_and(|it| it.contains("{launcher}"))
@@ -118,6 +134,11 @@ pub struct BrokersSection {
     pub config: String,
     /// The name of their systemd service, likewise.
     pub service: Option<String>,
+    /// The user as which they run. A process of any other is not a broker. Without it, the user as which `reach` runs commands.
+    pub user: Option<String>,
+    /// The exceptions to `user`, by id.
+    #[serde(default)]
+    pub users: BTreeMap<i32, String>,
     /// The exceptions to `config`, by id.
     #[serde(default)]
     pub configs: BTreeMap<i32, String>,
@@ -168,6 +189,11 @@ impl BrokersSection {
     /// The path of the operator's file.
     pub(crate) fn config_of(&self, id: NodeId) -> String {
         self.configs.get(&id.0).unwrap_or(&self.config).replace("{id}", &id.to_string())
+    }
+
+    /// The user as which it runs; empty for the one who runs our scripts.
+    pub fn user_of(&self, id: NodeId) -> &str {
+        self.users.get(&id.0).or(self.user.as_ref()).map_or("", String::as_str)
     }
 
     /// The name of its service, with `.service`.
@@ -237,7 +263,8 @@ impl ControllersSection {
             directory: DIRECTORY.to_owned(),
             data_directory: "/var/lib/kafka-controller".to_owned(),
             program: INSTALLED_PROGRAM.to_owned(),
-            user: "kafka".to_owned(),
+            user: "kafka-controller".to_owned(),
+            exporter: None,
         }
     }
 
@@ -331,6 +358,8 @@ impl MigrationFile {
             .into_iter()
             .chain(brokers.services.values().filter(|it| !it.is_empty()).map(|it| ("brokers.services", it.clone())))
             .chain([("controllers.user", controllers.user.clone())])
+            .chain(brokers.user.iter().map(|it| ("brokers.user", it.clone())))
+            .chain(brokers.users.values().map(|it| ("brokers.users", it.clone())))
             .find(|(_, name)| !is_shell_safe(name, "._-@"))
         {
             return Err(ConfigError::new(format!("{key}: write a name of letters, digits and ._-@")));
@@ -399,6 +428,13 @@ impl MigrationFile {
         named.and_then(|(_, value)| value.parse().ok()).unwrap_or_default()
     }
 
+    /// The path of the controllers' own `krb5.conf` on their machines, if they have one.
+    pub(crate) fn locate_kerberos_config(&self) -> Option<String> {
+        let (_, path) = self.settings().find(|(key, _)| *key == "java.security.krb5.conf")?;
+        Some(path.replace(SECRETS, &format!("{}/", self.controllers.directory)))
+            .filter(|it| is_shell_safe(it, "/._-+@"))
+    }
+
     /// The `host:port` of each of ZooKeeper's servers.
     pub fn zookeeper_servers(&self) -> Vec<String> {
         let servers = self.zookeeper.split('/').next().unwrap_or_default().split(',').map(str::trim);
@@ -444,6 +480,8 @@ impl MigrationFile {
             if pairs.is_empty() { pairs } else { format!("{key} = {{ {pairs} }}\n") }
         };
         let services = line("", "service", &brokers.service)
+            + &line("# Only a process of this user counts as a broker.\n", "user", &brokers.user)
+            + &exceptions("users", &brokers.users)
             + &exceptions("configs", &brokers.configs)
             + &exceptions("services", &brokers.services);
         let about_agent = "# Beside Kafka 2.8 to 3.4 they need a Java agent, which is removed at the end: see docs/guides/old-releases.md.\n";

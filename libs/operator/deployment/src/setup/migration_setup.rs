@@ -38,7 +38,9 @@ impl MigrationSetup {
     /// The file or a secret can't be read or used.
     pub fn find() -> Result<Option<Self>, Failure> {
         let folder = MigrationFolder::open_current()?;
-        folder.read()?.map(|file| Ok(Self { missing: folder.complete_secrets(&file)?, folder, file })).transpose()
+        let Some(file) = folder.read()? else { return Ok(None) };
+        folder.begin_record();
+        Ok(Some(Self { missing: folder.complete_secrets(&file)?, folder, file }))
     }
 
     /// # Errors
@@ -106,7 +108,23 @@ impl MigrationSetup {
     /// # Errors
     /// A setting or a secret can't be used.
     pub fn derive_kafka_file(&self, id: NodeId) -> Result<Properties, Failure> {
+        Ok(self.derive_successor(id)?.properties().clone())
+    }
+
+    /// The same with the lines that only the conversion of brokers' files reads.
+    ///
+    /// # Errors
+    /// As [`Self::derive_kafka_file`].
+    pub fn derive_file_for_brokers(&self, id: NodeId) -> Result<Properties, Failure> {
+        let successor = self.derive_successor(id)?;
+        Ok(successor
+            .for_brokers
+            .iter()
+            .fold(successor.properties().clone(), |file, (key, value)| file.with(key, value)))
+    }
+
+    fn derive_successor(&self, id: NodeId) -> Result<SuccessorConfig, Failure> {
         let config = ControllerConfig::of(self.folder.derive_local_file(&self.file, self.member(id))?)?;
-        Ok(SuccessorConfig::of(&config)?.properties().clone())
+        Ok(SuccessorConfig::of(&config)?)
     }
 }

@@ -17,7 +17,7 @@ mod migration_setup;
 mod recovery;
 
 pub use self::addresses::QUORUM;
-pub use self::broker_machine::BrokerMachine;
+pub use self::broker_machine::{BrokerIdentity, BrokerMachine};
 pub use self::controller_file::SECRETS;
 pub use self::draft::ControllerDraft;
 pub use self::folder::{FILE_NAME, MigrationFolder};

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use diagnostics::Failure;
 use futures::future::join_all;
-use kafka_config::Properties;
+use kafka_config::{Properties, is_secret};
 use metadata_core::id::NodeId;
 use metadata_core::shell_command;
 
@@ -25,11 +25,26 @@ pub struct SavedSetup {
     text: String,
     /// The copy of `zk2kraft.toml`.
     pub file: MigrationFile,
+    /// Whether it had `statefulset.source`, which is a comment now.
+    pub has_lost_source: bool,
+}
+
+/// The files for the folder of secrets, by name. It has no `Debug` for that reason.
+pub struct SavedSecrets {
+    files: BTreeMap<String, Vec<u8>>,
+    /// Why some machines could not be read.
+    pub failures: Vec<Failure>,
+}
+
+/// The paths in a value that lead out of the folder of secrets. An address such as `https://host/path` has none.
+fn list_local_paths(value: &str) -> impl Iterator<Item = &str> {
+    let words = value.split(['=', '"', '\'', ' ', ',', ';']);
+    words.filter(|word| word.starts_with('/') || word.contains("file:") || word.contains("../"))
 }
 
 impl SavedSetup {
     /// Looks on these machines; `None` if none that answers has a copy for this cluster. The result has this `reach`,
-    /// because that command runs on the operator's machine.
+    /// and no `statefulset.source`, because those commands run on the operator's machine.
     ///
     /// # Errors
     /// No majority of the machines has the same copy, or that can't be used.
@@ -37,8 +52,16 @@ impl SavedSetup {
         let script =
             ShellScript::new(include_str!("recovery.sh")).then(shell_command!("find_setup {} {}", DIRECTORY, cluster));
         let read = async |host: &String| {
-            Some(RemoteMachine::new(reach, host).ok()?.run(&script).await.ok()?.text("setup") + "\n")
-                .filter(|it| it.len() > 1)
+            Some(
+                RemoteMachine::new(reach, host)
+                    .ok()?
+                    .run("look for a copy of zk2kraft.toml", &script)
+                    .await
+                    .ok()?
+                    .text("setup")
+                    + "\n",
+            )
+            .filter(|it| it.len() > 1)
         };
         let copies: Vec<_> = join_all(hosts.iter().map(read)).await.into_iter().flatten().collect();
         if copies.is_empty() {
@@ -54,21 +77,25 @@ impl SavedSetup {
                 .next(format!("if that migration has ended, delete zk2kraft-ID.toml in {DIRECTORY} there"))
         })?;
         let text = replace_line(copy, "reach", |_| format!("reach = {}\n", toml::Value::from(reach)));
-        let file = MigrationFile::parse(&text).ok().filter(|it| it.reach == reach && it.cluster == cluster);
+        let has_source = |file: &MigrationFile| file.statefulset.as_ref().is_some_and(|it| it.source.is_some());
+        let has_lost_source = MigrationFile::parse(&text).is_ok_and(|it| has_source(&it));
+        let text = replace_line(&text, "source", |line| format!("# {line}"));
+        let file =
+            MigrationFile::parse(&text).ok().filter(|it| it.reach == reach && it.cluster == cluster && !has_source(it));
         let file = file.ok_or_else(|| {
             unusable(&format!("the copy of {FILE_NAME} can't be used"))
                 .next("use the version of zk2kraft that has begun the migration")
         })?;
-        Ok(Some(Self { text, file }))
+        Ok(Some(Self { text, file, has_lost_source }))
     }
 
-    /// Fetches the secrets, and writes everything into `folder`. Returns why some machines could not be read.
+    /// Fetches the secrets from the controllers' machines.
     ///
     /// # Errors
-    /// None could, or a file can't be written.
-    pub async fn restore(&self, folder: &MigrationFolder) -> Result<Vec<Failure>, Failure> {
+    /// None can be read.
+    pub async fn fetch_secrets(&self) -> Result<SavedSecrets, Failure> {
         let (mut secrets, mut failures) = (BTreeMap::new(), Vec::new());
-        for fetched in join_all(self.file.controllers.members().map(|it| self.fetch_secrets(it))).await {
+        for fetched in join_all(self.file.controllers.members().map(|it| self.fetch_secrets_of(it))).await {
             match fetched {
                 Ok(files) => {
                     files.into_iter().for_each(|(name, bytes)| secrets.entry(name).or_insert_with(Vec::new).push(bytes))
@@ -81,15 +108,45 @@ impl SavedSetup {
         {
             return Err(failure);
         }
-        for (name, copies) in &secrets {
+        let mut files = BTreeMap::new();
+        for (name, copies) in secrets {
             // One machine may have been given the files of another folder.
             let commonest = copies.iter().max_by_key(|copy| copies.iter().filter(|it| it == copy).count());
-            commonest.map_or(Ok(()), |bytes| folder.write_secret(name, bytes))?;
+            files.extend(commonest.map(|bytes| (name, bytes.clone())));
         }
-        folder.create(&self.text).map(|()| failures)
+        Ok(SavedSecrets { files, failures })
     }
 
-    async fn fetch_secrets(&self, (id, host): (NodeId, &str)) -> Result<Vec<(String, Vec<u8>)>, Failure> {
+    /// The lines that would run a command, or open a file of this machine. They come from other machines, so the operator
+    /// has to see them first.
+    pub fn list_orders(&self, secrets: &SavedSecrets) -> Vec<String> {
+        let mut orders =
+            Vec::from_iter(self.file.commands.list().map(|(key, command)| format!("commands.{key} = {command}")));
+        let lines = secrets.files.get(SECRET_LINES).and_then(|it| Properties::from_latin1(it).ok()).unwrap_or_default();
+        for (key, value) in self.file.settings() {
+            orders.extend(list_local_paths(&value).map(|path| format!("{key} names {path}")));
+        }
+        for (key, value) in lines.iter().filter(|(key, _)| !is_secret(key) || key.ends_with("sasl.jaas.config")) {
+            // A password may look like a path, so this one is not shown.
+            if list_local_paths(value).next().is_some() {
+                orders.push(format!("{key} in secrets/{SECRET_LINES} seems to name a file"));
+            }
+        }
+        orders
+    }
+
+    /// Writes everything into `folder`.
+    ///
+    /// # Errors
+    /// A file can't be written.
+    pub fn restore(&self, secrets: &SavedSecrets, folder: &MigrationFolder) -> Result<(), Failure> {
+        for (name, bytes) in &secrets.files {
+            folder.write_secret(name, bytes)?;
+        }
+        folder.create(&self.text)
+    }
+
+    async fn fetch_secrets_of(&self, (id, host): (NodeId, &str)) -> Result<Vec<(String, Vec<u8>)>, Failure> {
         let (directory, [_, lines]) = (&self.file.controllers.directory, locate_copies(&self.file, id));
         let names = self.file.controller_file((id, host), &Properties::new(), directory).required_secret_files;
         let paths: Vec<_> = names
@@ -97,10 +154,40 @@ impl SavedSetup {
             .map(|name| (name.as_str(), format!("{directory}/{name}")))
             .chain([(SECRET_LINES, lines)])
             .collect();
-        let script = paths
-            .iter()
-            .fold(ShellScript::new(""), |script, (name, path)| script.then(shell_command!("emit {} <{}", name, path)));
-        let output = RemoteMachine::new(&self.file.reach, host)?.run(&script).await?;
+        let script = ShellScript::new("").for_user(&self.file.controllers.user);
+        let script = paths.iter().fold(script, |script, (name, path)| {
+            script.then(shell_command!("[ -f {1} ] || fail there is no {1}; emit_file {0} {1}", name, path))
+        });
+        let output = RemoteMachine::new(&self.file.reach, host)?.run("read the controller's secrets", &script).await?;
         Ok(paths.iter().filter_map(|(name, _)| Some(((*name).to_owned(), output.bytes(name)?.to_vec()))).collect())
+    }
+}
+
+#[cfg(test)]
+mod on_files {
+    use std::fs;
+
+    use super::*;
+    use crate::kubernetes::StatefulSetSection;
+
+    #[tokio::test]
+    async fn a_rebuilt_file_runs_nothing_here_and_shows_what_it_would_run_or_open() {
+        let folder = tempfile::tempdir().unwrap();
+        let mut file = crate::setup::example_file();
+        file.statefulset = Some(StatefulSetSection { source: Some("planted".to_owned()), ..Default::default() });
+        file.settings.insert("zookeeper.auth.sasl.file".to_owned(), "/home/operator/.netrc".into());
+        file.settings.insert("a".to_owned(), "https://host/path".into());
+        let commands = "[commands]\nstop_broker = \"a\"\nstart_broker = \"{launcher}\"\nstart_old_broker = \"c\"\n";
+        fs::write(folder.path().join("copy"), file.text().replace("\n[settings]", &format!("\n{commands}[settings]")))
+            .unwrap();
+        // A machine can answer whatever it likes.
+        let reach =
+            format!("echo zk2kraft begins; echo setup $(base64 -w 0 {}/copy); : {{host}}", folder.path().display());
+
+        let saved = SavedSetup::find(&reach, &["a".to_owned()], "id").await.unwrap().unwrap();
+        assert!(saved.has_lost_source && saved.file.statefulset.as_ref().unwrap().source.is_none());
+        let orders = saved.list_orders(&SavedSecrets { files: BTreeMap::new(), failures: Vec::new() });
+        assert_eq!(orders.len(), 4, "{orders:?}");
+        assert_eq!(orders[3], "zookeeper.auth.sasl.file names /home/operator/.netrc");
     }
 }

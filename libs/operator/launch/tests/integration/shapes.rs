@@ -224,7 +224,10 @@ fn the_service_does_what_a_wrapper_did_as_root_and_a_trial_gets_its_sandbox() {
     let plan = derive(&old, Some(&BrokerService { supplied, ..service(&lines, "") }));
     let privileges = "User=kafka\nGroup=kafka\nPermissionsStartOnly=yes\nLimitNOFILE=4096";
     assert!(plan.starter.ends_with(&format!("/new/bin/kafka-server-start.sh /own/file >>/out 2>&1'\n{privileges}\n")));
-    assert!(plan.sandbox.ends_with(&format!("143\nProtectSystem=strict\nEnvironment=A=kafka-%i-%%p\n{privileges}")));
+    assert!(
+        launch::render_lines(&plan.sandbox)
+            .ends_with(&format!("143\nProtectSystem=strict\nEnvironment=A=kafka-%i-%%p\n{privileges}\n"))
+    );
 }
 
 #[test]

@@ -1,17 +1,20 @@
 //! The command `docker`, in the folder with the compose file.
 
 use std::collections::BTreeSet;
-use std::process::{Output, Stdio};
+use std::process::Output;
 
 use deployment::containers::{ContainerDefinition, list_called_programs};
-use deployment::machine::RemoteMachine;
+use deployment::machine::{RecordedCommand, RemoteMachine, collect_answer};
 use diagnostics::Failure;
 use serde_json::Value;
 
 /// Ctrl-C does not reach it.
 pub(super) async fn attempt_docker(arguments: &[&str]) -> Result<Output, Failure> {
-    let running = tokio::process::Command::new("setsid").arg("docker").args(arguments).stdin(Stdio::null()).output();
-    running.await.map_err(|error| Failure::failed("docker can't be run").because(&error))
+    let purpose = format!("run `docker {}`", arguments.first().unwrap_or(&""));
+    let record = RecordedCommand::begin("Docker", &purpose, &format!("docker {}", arguments.join(" ")));
+    let output = collect_answer(tokio::process::Command::new("setsid").arg("docker").args(arguments), &[]).await;
+    record.end(&output);
+    output.map_err(|error| Failure::failed("docker can't be run").because(&error))
 }
 
 /// Returns its output.
@@ -125,6 +128,7 @@ impl TrialContainer {
 
 impl Drop for TrialContainer {
     fn drop(&mut self) {
-        _ = std::process::Command::new("docker").args(["rm", "--force", &self.0]).output();
+        let record = RecordedCommand::begin("Docker", "end the trial", &format!("docker rm --force {}", self.0));
+        record.end(&std::process::Command::new("docker").args(["rm", "--force", &self.0]).output());
     }
 }

@@ -3,7 +3,7 @@
 use kafka_config::cluster_settings::SUPER_USERS;
 use kafka_config::controller_config::keys::LISTENER_NAMES;
 use kafka_config::jaas::{self, LoginModule};
-use kafka_config::kraft_mode::PROTOCOL_MAP;
+use kafka_config::kraft_mode::{CLIENT_AUTH, PROTOCOL_MAP};
 use kafka_config::{BrokerConfig, ConfigError, Properties, QuorumVoters, SecurityProtocol};
 use kafka_wire::client::{BrokerSettings, key_at};
 use kafka_wire::settings::client_settings_among_controllers;
@@ -33,6 +33,10 @@ pub(super) fn derive_node(id: NodeId, broker: &BrokerConfig, voters: &QuorumVote
     let prefix = key_at(&between, "ssl.");
     for (key, value) in broker.written().iter().filter(|_| protocol.tls) {
         key.strip_prefix(&prefix).into_iter().for_each(|rest| node.set(&key_at(own, &format!("ssl.{rest}")), value));
+    }
+    // Beside SASL only the listener's own key asks for certificates (KIP-684).
+    if let Some((auth, _)) = settings.mtls_settings(&between) {
+        node.set(&key_at(own, CLIENT_AUTH), auth);
     }
     if protocol.sasl {
         let QuorumLogin { user, password } = login;
@@ -98,6 +102,11 @@ mod tests {
                 "listeners=IN://:1\ninter.broker.listener.name=IN\nlistener.security.protocol.map=IN:SSL\nlistener.name.in.ssl.keystore.location=/k",
                 "SSL",
                 "listener.name.controller.ssl.keystore.location=/k",
+            ),
+            (
+                "listeners=SSL://:1\nsecurity.inter.broker.protocol=SSL\nssl.client.auth=required",
+                "SASL_SSL",
+                "listener.name.controller.ssl.client.auth=required",
             ),
         ] {
             let node = derive_node(

@@ -5,7 +5,9 @@ use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
-use checks::{CheckStage, ClusterFacts, FactSource, MachineFault, check_part, group_findings, refuse};
+use checks::{
+    CheckStage, ClusterFacts, FactSource, MachineFault, check_controller_login, check_part, group_findings, refuse,
+};
 use data_directory::data_dir::create_private_dir;
 use deployment::containers::{ContainerBroker, ContainerFiles, TriedImage};
 use deployment::hosts::describe_settings_changes;
@@ -15,6 +17,7 @@ use futures::future::try_join_all;
 use kafka_config::controller_config::keys::CLIENT_PREFIX;
 use kafka_config::kraft_mode::needed_at_start;
 use kafka_config::{Properties, QuorumVoters};
+use kafka_wire::client::BrokerSettings;
 use launch::CONTAINER_FOLDER;
 use metadata_core::message_code::MessageCode;
 use preflight::{ZooKeeperSource, gather};
@@ -68,8 +71,11 @@ async fn write_logins(broker: &ContainerBroker, folder: &Path) -> Result<String,
     let mut file =
         Properties::new().with("zookeeper.connect", broker.found.config.get("zookeeper.connect").unwrap_or_default());
     let is_needed = |key: &str| ["zookeeper.", "password.encoder.", CLIENT_PREFIX].iter().any(|it| key.starts_with(it));
-    for (key, value) in draft.settings.iter().chain(draft.secrets.iter()).filter(|(key, _)| is_needed(key)) {
+    for (key, value) in draft.settings.public().iter().filter(|(key, _)| is_needed(key)) {
         file.set(key, value.replace(SECRETS, &format!("{}/", folder.display())));
+    }
+    for (key, value) in draft.settings.secret().iter().filter(|(key, _)| is_needed(key)) {
+        file.set(key, value);
     }
     draft.files.iter().try_for_each(|(name, content)| write_for_container(folder, name, content.text()))?;
     for (name, stores) in draft.authorities.iter().filter(|(name, _)| file.iter().any(|(_, it)| it.ends_with(*name))) {
@@ -204,6 +210,8 @@ pub async fn prepare_conversion(
             (broker.id, broker.found.config.clone().with_settings(&needed_at_start(metadata, broker.id)));
         let mut node = derive_node(id, &config, &voters, &login);
         cluster.brokers.old_release().into_iter().for_each(|release| config.keep_behaviour_of(release, &mut node));
+        facts.controllers.file = BrokerSettings::of(node.iter());
+        config.controllers_listener().clone_into(&mut facts.controllers.own_listener);
         let files = broker.derive_files(&node, &image, &container.definition, [&[], &[]]).await?;
         let ((mut machine, _), counters) =
             tokio::join!(broker.inspect(&container.definition, &[]), broker.read_counters());
@@ -246,8 +254,13 @@ pub async fn prepare_conversion(
         if image.version.is_4() { "--release-version" } else { "--metadata" },
         image.version
     );
-    let findings =
+    let mut findings =
         check_part(CheckStage::Restart, &[FactSource::Machines, FactSource::NewRelease, FactSource::Requests], &facts);
+    // A single node logs in only at itself.
+    if brokers.len() > 1 {
+        facts.brokers.settings.insert(first.broker.id, BrokerSettings::of(first.broker.found.config.all()));
+        findings.extend(check_controller_login(&facts));
+    }
     let shown = Vec::from_iter(findings.iter().filter(|it| it.severity != Severity::Note).cloned());
     group_findings(&shown).iter().for_each(|it| on_progress(it.text().trim_end()));
     let blockers = Vec::from_iter(shown.into_iter().filter(|it| it.severity == Severity::Blocker));

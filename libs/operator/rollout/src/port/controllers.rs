@@ -1,5 +1,7 @@
 //! Where controllers run: first ours, then Kafka's.
 
+use std::collections::BTreeMap;
+use std::fmt;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -63,6 +65,20 @@ pub struct OutdatedFiles {
     pub installed_settings: Option<Properties>,
     /// Its settings as the folder gives them.
     pub new_settings: Properties,
+    /// What the folder gives for the conversion of brokers' files; `None` if that is not known.
+    pub settings_for_brokers: Option<Properties>,
+    /// What the machine has at these paths now, except for the program.
+    pub replaced: ReplacedFiles,
+}
+
+/// The contents of files by their paths. `Debug` shows only the paths, because the files have secrets.
+#[derive(Clone, Default, PartialEq, Eq)]
+pub struct ReplacedFiles(pub BTreeMap<String, Vec<u8>>);
+
+impl fmt::Debug for ReplacedFiles {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_set().entries(self.0.keys()).finish()
+    }
 }
 
 /// The controllers' machines. Every method fails if the machine can't be reached.
@@ -82,6 +98,9 @@ pub trait ControllerServers {
 
     /// Writes those that are outdated, and creates the user and the data directory. The controller must not run.
     async fn install(&self, id: NodeId, outdated: &OutdatedFiles) -> Result<(), Failure>;
+
+    /// Puts back the files that [`Self::install`] has replaced. The controller must not run.
+    async fn restore(&self, id: NodeId, files: &ReplacedFiles) -> Result<(), Failure>;
 
     /// Leaves there what is needed to rebuild the operator's folder.
     async fn save_setup(&self, id: NodeId) -> Result<(), Failure>;

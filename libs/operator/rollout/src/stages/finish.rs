@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 
 use async_trait::async_trait;
 use diagnostics::Failure;
-
+use futures::future::try_join_all;
 use metadata_core::message_code::MessageCode;
 
 use super::{MigrationStage, StageName, StageResult, describe_unless_done};
@@ -52,12 +52,15 @@ impl MigrationStage for FinishStage {
         // An earlier run may have ended before that, and the machines don't show it.
         rollout.confirm_hand_over(controllers).await?;
         // It is asked on each machine, because nothing of ours is removed beside a controller that does not work.
-        for SurveyedMachine { id, host, .. } in &controllers.machines {
-            rollout
-                .controllers
-                .call(format!("the upgrade of the features through {host}"), WORK, |it| it.raise_features(*id, release))
-                .await?;
+        // The first one raises them, and the others only have to show that.
+        let mut upgrades = controllers.machines.iter().map(|SurveyedMachine { id, host, .. }| {
+            let what = format!("the upgrade of the features through {host}");
+            rollout.controllers.call(what, WORK, move |it| it.raise_features(*id, release))
+        });
+        if let Some(first) = upgrades.next() {
+            first.await?;
         }
+        try_join_all(upgrades).await?;
         rollout.console.print_event(&format!("metadata.version and the other features are those of Kafka {release}"));
         // A broker may not have survived that, and Kafka's log can only be read while our program is there.
         rollout.wait_for_brokers(&rollout.survey().await).await?;

@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep};
 use super::{MigrationStage, StageName, StageResult, describe_unless_done};
 use crate::port::DataDirState;
 use crate::port::timed::BULK_WORK;
-use crate::waits::{POLL_INTERVAL, WaitTracker};
+use crate::waits::WaitTracker;
 use crate::wording::{GO_BACK_BY_HAND, describe_warnings};
 use crate::{ClusterSurvey, ControllerSurvey, Rollout};
 
@@ -211,7 +211,7 @@ impl Rollout<'_> {
                     .next("fix that, then run the same command again"),
                 self.options.within,
             )?;
-            sleep(2 * POLL_INTERVAL).await;
+            sleep(waits.choose_pause(Instant::now())).await;
         }
     }
 }

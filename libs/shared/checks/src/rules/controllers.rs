@@ -5,9 +5,10 @@ use std::net::IpAddr;
 
 use diagnostics::Code;
 use kafka_common::KafkaPrincipal;
+use kafka_config::SecurityProtocol;
 use kafka_config::controller_config::keys;
-use kafka_wire::client::keys::VERIFY_HOST;
-use kafka_wire::client::{BrokerSettings, is_loopback, key_at};
+use kafka_wire::client::keys::{MECHANISM, VERIFY_HOST};
+use kafka_wire::client::{BrokerSettings, OAUTHBEARER, is_loopback, key_at};
 use metadata_core::id::NodeId;
 
 use crate::{ClusterFacts, ControllerFacts, Finding, FindingSubject, MigrationProcedure};
@@ -38,6 +39,27 @@ pub(super) fn unserved_brokers(facts: &ClusterFacts) -> Vec<Finding> {
     };
     let alive = facts.zookeeper.alive.iter().filter(|_| is_unserved);
     alive.map(|name| Finding::new(Code::BrokersUnserved, subject(name), cause, remedy)).collect()
+}
+
+/// The users at the controllers' own listener are super users, and PLAIN sends their passwords as they are. A token is
+/// sent likewise, while SCRAM and Kerberos send nothing that can be used again.
+pub(super) fn password_in_clear(facts: &ClusterFacts) -> Vec<Finding> {
+    let (controllers, own) = (&facts.controllers, &facts.controllers.own_listener);
+    let is_in_clear = |protocol: Option<SecurityProtocol>| protocol.is_some_and(|it| it.sasl && !it.tls);
+    if !is_in_clear(controllers.file.protocol_of(own)) || controllers.kerberos.contains_key(own) {
+        return Vec::new();
+    }
+    let sends_password = |broker: &BrokerSettings| {
+        is_in_clear(broker.protocol_of(&broker.inter_broker_listener()))
+            && matches!(broker.get(MECHANISM), Some("PLAIN" | OAUTHBEARER))
+    };
+    if facts.brokers.known_settings().any(|(_, _, settings)| sends_password(&settings)) {
+        return Vec::new();
+    }
+    let cause =
+        "brokers and controllers would send the passwords of super users to it in clear text, also after the migration";
+    let remedy = "give it TLS. `zk2kraft init` does so in a new zk2kraft.toml, and `compose` if the brokers have TLS between them";
+    vec![Finding::new(Code::PasswordInClear, listener(own), cause, remedy).accepted_for([own])]
 }
 
 fn has_login(controllers: &ControllerFacts, listener: &str) -> bool {
@@ -325,6 +347,23 @@ mod tests {
             ("IN:SASL_SSL,CONTROLLER:PLAINTEXT", &[], false),
         ] {
             assert_eq!(open_listener(&with_file(map, more)).len(), usize::from(is_refused), "{map}, {more:?}");
+        }
+    }
+
+    #[test]
+    fn a_password_goes_in_clear_text_only_if_the_brokers_send_theirs_so() {
+        for (own, between, mechanism, is_refused) in [
+            ("SASL_PLAINTEXT", "SASL_PLAINTEXT", "SCRAM-SHA-512", true),
+            ("SASL_PLAINTEXT", "SASL_SSL", "PLAIN", true),
+            ("SASL_PLAINTEXT", "PLAINTEXT", "GSSAPI", true),
+            ("SASL_PLAINTEXT", "SASL_PLAINTEXT", "PLAIN", false),
+            ("SASL_SSL", "SASL_PLAINTEXT", "SCRAM-SHA-512", false),
+            ("PLAINTEXT", "PLAINTEXT", "GSSAPI", false),
+        ] {
+            let mut facts = with_file(&format!("CONTROLLER:{own}"), &[]);
+            let settings = BrokerSettings::of([("security.inter.broker.protocol", between), (MECHANISM, mechanism)]);
+            facts.brokers.settings.insert(NodeId(1), settings);
+            assert_eq!(password_in_clear(&facts).len(), usize::from(is_refused), "{own}, {between}, {mechanism}");
         }
     }
 

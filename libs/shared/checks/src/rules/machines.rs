@@ -1,6 +1,6 @@
 //! Rules for the machines of brokers and controllers.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use diagnostics::Code;
 use kafka_config::controller_config::{keys, size_controller_heap};
@@ -37,9 +37,10 @@ fn subject(machine: &MachineFacts) -> FindingSubject {
     }
 }
 
-fn explain(fault: &MachineFault) -> (Code, String, String) {
+/// `None` for a fault that has a rule of its own.
+fn explain(fault: &MachineFault) -> Option<(Code, String, String)> {
     let unfit = |cause: String, remedy: &str| (Code::MachineUnfit, cause, remedy.to_owned());
-    match fault {
+    Some(match fault {
         MachineFault::Unusable { cause, remedy } => unfit(cause.clone(), remedy),
         MachineFault::NoSystemd => unfit(
             "it has no systemd".to_owned(),
@@ -107,23 +108,51 @@ fn explain(fault: &MachineFault) -> (Code, String, String) {
             "put the values that it runs with back into the file, unless the file is right".to_owned(),
         ),
         MachineFault::LogDirectory { cause, remedy } => (Code::LogDirectory, cause.clone(), remedy.clone()),
-        MachineFault::ClosedPort(address) => (
-            Code::PortClosed,
-            format!("it can't connect to {address}"),
-            "check that name there, and the firewalls".to_owned(),
-        ),
+        MachineFault::ClosedPort(_) => return None,
         MachineFault::NotChecked(what) => {
             (Code::NotChecked, format!("not tried: {what}"), "check that yourself".to_owned())
         }
+    })
+}
+
+/// One firewall closes many ports for many machines, so all brokers share one cause, and all controllers another.
+fn closed_ports(facts: &ClusterFacts) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    for are_brokers in [true, false] {
+        let mut sources = BTreeMap::<&str, BTreeSet<&str>>::new();
+        let mut machines = Vec::new();
+        for machine in facts.machines.iter().filter(|it| it.broker.is_some() == are_brokers) {
+            let mut is_affected = false;
+            for fault in &machine.faults {
+                if let MachineFault::ClosedPort(address) = fault {
+                    sources.entry(address).or_default().insert(&machine.host);
+                    is_affected = true;
+                }
+            }
+            machines.extend(is_affected.then_some(machine));
+        }
+        let mut addresses = BTreeMap::<BTreeSet<&str>, Vec<&str>>::new();
+        for (address, hosts) in sources {
+            addresses.entry(hosts).or_default().push(address);
+        }
+        let mut parts = Vec::new();
+        for (hosts, closed) in &addresses {
+            let from = format!(" from {}", Vec::from_iter(hosts.iter().copied()).join(", "));
+            parts.push(format!("{}{}", closed.join(", "), if addresses.len() > 1 { &from } else { "" }));
+        }
+        let cause = format!("it can't connect to {}", parts.join("; to "));
+        let remedy = "check those names there, and the firewalls";
+        findings.extend(machines.into_iter().map(|it| Finding::new(Code::PortClosed, subject(it), &cause, remedy)));
     }
+    findings
 }
 
 pub(super) fn faults(facts: &ClusterFacts) -> Vec<Finding> {
     let of_machine = |machine: &MachineFacts| {
-        let findings = machine.faults.iter().map(explain);
+        let findings = machine.faults.iter().filter_map(explain);
         findings.map(|(code, cause, remedy)| Finding::new(code, subject(machine), cause, remedy)).collect::<Vec<_>>()
     };
-    facts.machines.iter().flat_map(of_machine).collect()
+    facts.machines.iter().flat_map(of_machine).chain(closed_ports(facts)).collect()
 }
 
 pub(super) fn full_disks(facts: &ClusterFacts) -> Vec<Finding> {
@@ -252,6 +281,23 @@ mod tests {
                 "{:?}",
                 facts.machines
             );
+        }
+    }
+
+    #[test]
+    fn ports_that_one_firewall_closes_are_one_finding() {
+        let closed = |host: &str, addresses: &[&str]| MachineFacts {
+            faults: addresses.iter().map(|it| MachineFault::ClosedPort((*it).to_owned())).collect(),
+            ..MachineFacts::new(host, None)
+        };
+        for (machines, expected) in [
+            (vec![closed("a", &["z:1", "z:2"]), closed("b", &["z:1", "z:2"]), closed("c", &[])], "z:1, z:2"),
+            (vec![closed("a", &["b:1", "b:2"]), closed("b", &["a:1"])], "b:1, b:2 from a; to a:1 from b"),
+        ] {
+            let findings = faults(&ClusterFacts { machines, ..ClusterFacts::default() });
+            let groups = crate::group_findings(&findings);
+            assert_eq!((findings.len(), groups.len()), (2, 1));
+            assert_eq!(groups[0].cause, format!("it can't connect to {expected}"));
         }
     }
 }

@@ -64,6 +64,7 @@ const RULES: &[(CheckRule, FactSource, &[CheckStage])] = {
         (controllers::open_quorum, ControllerFile, &[Launch]),
         (controllers::exposed_relays, Settings, &[Takeover, InCharge]),
         (controllers::joined_networks, Settings, &[Takeover, InCharge]),
+        (controllers::password_in_clear, Settings, &[]),
         (controllers::open_relays, Settings, &[]),
         (controllers::untranslated_relays, Settings, &[]),
         (controllers::uncertified_host, ControllerFile, &[FirstStart, HandOver]),
@@ -145,6 +146,12 @@ pub fn check(stage: CheckStage, facts: &ClusterFacts) -> Vec<Finding> {
 pub fn check_part(stage: CheckStage, sources: &[FactSource], facts: &ClusterFacts) -> Vec<Finding> {
     let rules = list_due_rules(stage).filter(|(_, source)| sources.contains(source));
     order_findings(rules.flat_map(|(rule, _)| rule(facts)).collect(), facts)
+}
+
+/// Only the rule that no password goes to the controllers in clear text, for nodes with both roles. It needs their file,
+/// and the brokers' settings.
+pub fn check_controller_login(facts: &ClusterFacts) -> Vec<Finding> {
+    order_findings(controllers::password_in_clear(facts), facts)
 }
 
 fn list_due_rules(stage: CheckStage) -> impl Iterator<Item = (CheckRule, FactSource)> {

@@ -1,7 +1,7 @@
 //! An operator who does what a refusal of `check` says.
 
-use cluster::ClusterFixture as _;
 use cluster::lab::{DESK, FOLDER, RolloutSite};
+use cluster::{ClusterFixture as _, CommandOutput};
 use diagnostics::Failure;
 
 /// The table for the brokers of `without-units`.
@@ -19,6 +19,7 @@ pub(super) async fn satisfy_check(site: &RolloutSite<'_>) -> Result<(), Failure>
     loop {
         let output = site.attempt("check").await?;
         if output.succeeded() {
+            name_exporter(site, &output).await?;
             break;
         }
         let names_zookeeper = output.was_refused() && output.mentions("zookeeper.service");
@@ -49,4 +50,17 @@ pub(super) async fn satisfy_check(site: &RolloutSite<'_>) -> Result<(), Failure>
     let holds = counts.iter().all(|count| *count <= 1);
     site.run.check("`check` passes after at most one edit by hand for each broker", holds, format_args!("{counts:?}"));
     Ok(())
+}
+
+/// Writes the line that a warning proposes, if the brokers have an exporter.
+async fn name_exporter(site: &RolloutSite<'_>, output: &CommandOutput) -> Result<(), Failure> {
+    let screen = output.read_screen();
+    let Some(checksum) = screen.split('"').find(|it| it.len() == 64 && it.chars().all(|it| it.is_ascii_hexdigit()))
+    else {
+        return Ok(());
+    };
+    site.run.step("the exporter is named in zk2kraft.toml");
+    site.run_on(DESK, &format!("sed -i '/^first_id/i exporter = \"{checksum}\"' {FOLDER}/zk2kraft.toml"))
+        .await
+        .map(drop)
 }

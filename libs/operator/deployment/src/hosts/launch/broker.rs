@@ -6,12 +6,12 @@ use kafka_config::Properties;
 use kafka_config::kraft_mode::allowed_urls_option;
 use launch::{
     BrokerService, ENVIRONMENT_FILE, JavaProcess, LaunchConcern, LaunchFinding, LaunchPlan, LaunchTarget,
-    ProcessContext, list_lost_options,
+    ProcessContext, UnitLine, list_lost_options, render_lines,
 };
 use metadata_core::shell_command;
 
+use super::parse_process;
 use super::trial::{TrialOutcome, try_launch};
-use super::{parse_java, parse_process};
 use crate::hosts::{BrokerHost, describe_failure};
 use crate::machine::{ScriptOutput, ShellScript, encode};
 use crate::setup::FILE_NAME;
@@ -31,19 +31,22 @@ impl BrokerHost<'_> {
     /// The process that the broker has on ZooKeeper, or had before its switch; `None` if it is down and was not
     /// switched.
     pub(crate) async fn read_old_process(&self) -> Result<Option<JavaProcess>, Failure> {
-        let output = self.found.machine.run(&self.script().then(shell_command!("read_old_process"))).await?;
+        let output = self.call("read the broker's process on ZooKeeper", shell_command!("read_old_process")).await?;
         Ok(output.nested("old-process").as_ref().map(parse_process))
     }
 
     /// The Java that the new release will get.
-    pub async fn find_java(&self) -> Result<launch::JavaRuntime, Failure> {
-        parse_java(&self.found.machine.run(&self.script().then(shell_command!("find_brokers_java"))).await?)
+    ///
+    /// # Errors
+    /// The machine has none that may be run.
+    pub fn java(&self) -> Result<launch::JavaRuntime, Failure> {
+        self.release.java.clone()
     }
 
     /// Makes a folder for a trial with the settings of a service, or without any.
-    pub(super) fn begin_trial(&self, sandbox: &str) -> ShellScript {
-        let sandbox = self.unit.as_ref().map(|_| encode(format!("{sandbox}\n"))).unwrap_or_default();
-        self.script().with("sandbox", sandbox).then(shell_command!("begin_trial \"$home\"; find_user"))
+    pub(super) fn begin_trial(&self, sandbox: &[UnitLine]) -> ShellScript {
+        let sandbox = self.unit.as_ref().map(|_| encode(render_lines(sandbox))).unwrap_or_default();
+        self.script().with("sandbox", sandbox).then(shell_command!("begin_trial \"$home\""))
     }
 
     /// Changes nothing. Returns `None` if the operator's command has a launch of its own.
@@ -58,12 +61,12 @@ impl BrokerHost<'_> {
         let mut added_options = Vec::from_iter(allowed_urls_option(settings));
         added_options.extend_from_slice(&brokers.add_options);
         let programs = self.unit.as_ref().map(|it| it.list_programs()).unwrap_or_default();
-        let script = self.begin_trial(&self.unit.as_ref().map(|it| it.render_sandbox()).unwrap_or_default());
+        let script = self.begin_trial(&self.unit.as_ref().map(|it| it.list_sandbox_lines()).unwrap_or_default());
         let mut script = script.then(shell_command!("read_launch"));
         for (number, program) in programs.iter().enumerate() {
             script = script.then(shell_command!("emit_script script-{} {}", number, program));
         }
-        let output = self.found.machine.run(&script).await?;
+        let output = self.found.machine.run("read how the broker is launched", &script).await?;
         let process = output.nested("old-process").as_ref().map(parse_process).ok_or_else(|| {
             Failure::failed("its new launch is derived from its running process, and it has none")
                 .next(format!("start broker {} as it was", self.id))
@@ -77,7 +80,7 @@ impl BrokerHost<'_> {
         let target = LaunchTarget {
             release: &brokers.release,
             jars: &Vec::from_iter(output.text("jars").lines().map(str::to_owned)),
-            java: parse_java(&output)?,
+            java: self.java()?,
             config: &brokers.kraft_config_of(self.id),
             old_config: &brokers.config_of(self.id),
             environment_file: &environment_file,
@@ -90,16 +93,19 @@ impl BrokerHost<'_> {
     }
 
     fn describe_service(&self, programs: Vec<String>, output: &ScriptOutput) -> Option<BrokerService> {
+        let supplied = ProcessContext::parse(&output.text("environ"), &output.text("status"));
+        // Only root can signal the processes of other users.
+        let has_neighbours = output.text("neighbours").lines().any(|it| it == "same-user" || supplied.user == "root");
         Some(BrokerService {
             unit: self.unit.clone()?,
-            supplied: ProcessContext::parse(&output.text("environ"), &output.text("status")),
+            supplied,
             scripts: programs
                 .into_iter()
                 .enumerate()
                 .map(|(number, it)| (it, output.text(&format!("script-{number}"))))
                 .collect(),
             stop_timeout_seconds: output.text("stop-timeout").strip_suffix('s').and_then(|it| it.parse().ok()),
-            has_neighbours: output.text("servers").lines().count() > 1,
+            has_neighbours,
         })
     }
 
@@ -117,7 +123,8 @@ impl BrokerHost<'_> {
         }));
         let start = shell_command!("{}/bin/kafka-server-start.sh trial", release);
         let call = try_launch(process, edited_environment.as_ref().unwrap_or(&plan.environment), &start);
-        let report = self.found.machine.run(&self.begin_trial(&plan.sandbox).then(call)).await;
+        let script = self.begin_trial(&plan.sandbox).then(call);
+        let report = self.found.machine.run("try the broker's new launch", &script).await;
         let report = report.map_err(|failure| faults.push(describe_failure(&failure))).ok()?;
         let tried = Some(parse_process(&report)).filter(|it| !it.words.is_empty());
         faults.extend(match TrialOutcome::of(&report, process) {

@@ -1,152 +1,126 @@
 //! Derives, tries and writes the service of Kafka's controller.
 
+use checks::{MachineFacts, MachineFault};
 use diagnostics::Failure;
 use kafka_config::kraft_mode::KafkaRelease;
-use launch::{ControllerLaunch, JavaProcess, MetricsExporter};
-use metadata_core::id::NodeId;
+use launch::{ControllerLaunch, JavaProcess, UnitLine, list_sandbox_lines, render_lines};
+use metadata_core::foreign_text::ShellCommand;
 use metadata_core::shell_command;
 
+use super::exporter::{BrokerMonitoring, FoundExporter};
 use super::trial::{TrialOutcome, try_launch};
-use super::{parse_java, parse_process};
 use crate::change::{FileRights, MachineStep};
+use crate::hosts::ControllerHost;
 use crate::hosts::units::locate_kafka_unit;
-use crate::hosts::{BrokerHost, ControllerHost};
-use crate::machine::{encode, read_release};
-use crate::setup::ControllerPort;
-
-/// A broker's exporter with its files.
-struct CopiedExporter {
-    exporter: MetricsExporter,
-    /// The machine and the path of its jar.
-    origin: String,
-    /// The files by their names.
-    files: Vec<(&'static str, Vec<u8>)>,
-}
+use crate::machine::{InstalledRelease, encode, encode_command};
+use crate::setup::{ControllerPort, FILE_NAME};
 
 /// The service of Kafka's controller, ready to be tried or written.
 struct DerivedService {
     /// The files that the service needs, by their names.
     files: Vec<(&'static str, Vec<u8>)>,
-    variables: Vec<String>,
+    variables: ShellCommand,
     unit: String,
-    /// The machine and the path of the exporter's jar, if it has one.
-    exporter_origin: Option<String>,
+    monitoring: BrokerMonitoring,
+    has_exporter: bool,
+    /// Whether the controllers' user has been created.
+    has_user: bool,
 }
 
-impl BrokerHost<'_> {
-    /// Reads as the broker's user, because that user has chosen the paths.
-    async fn fetch_exporter(&self) -> Result<Option<CopiedExporter>, Failure> {
-        let call = shell_command!(
-            "read_old_process; for dir in{}; do stat -L -c %u \"$dir/meta.properties\" 2>/dev/null || true; done | emit owners",
-            self.quote_log_dirs()
-        );
-        let output = self.found.machine.run(&self.script().then(call)).await?;
-        let Some(report) = output.nested("old-process") else { return Ok(None) };
-        let Some(exporter) = MetricsExporter::find(&parse_process(&report)) else { return Ok(None) };
-        // Any user can start a process that looks like a broker. The real one has written meta.properties.
-        let user = report.text("real-uid");
-        if !output.text("owners").lines().any(|owner| owner == user) {
-            return Err(Failure::blocked(format!("the exporter of broker {} is not copied from {}", self.id, self.host()))
-                .why(format!("its process was started by the user with the id {user}, who does not own the broker's meta.properties"))
-                .next("if that process is not the broker, end it; if it is, make its user the owner of meta.properties in its log directories"));
-        }
-        let call = shell_command!(
-            "find_user; run_as \"$user\" cat {} | emit jar; emit_file_as \"$user\" rules {}",
-            exporter.jar,
-            exporter.rules
-        );
-        let output = self.found.machine.run(&self.script().then(call)).await?;
-        let rules = MetricsExporter::adapt_rules(&String::from_utf8_lossy(output.bytes("rules").unwrap_or_default()));
-        let files = vec![
-            ("exporter.jar", output.bytes("jar").unwrap_or_default().to_vec()),
-            ("exporter.yml", rules.into_bytes()),
-        ];
-        Ok(Some(CopiedExporter { origin: format!("{}:{}", self.host(), exporter.jar), exporter, files }))
+fn describe_exporter_left_out(found: &FoundExporter) -> MachineFault {
+    MachineFault::LaunchChanges {
+        cause: "Kafka's controller will have no exporter, because we copy no code from a broker's machine unless you name it"
+            .to_owned(),
+        remedy: format!(
+            "if you trust {} and its rules, write exporter = \"{}\" under [controllers] in {FILE_NAME}",
+            found.origin,
+            found.checksum()
+        ),
     }
 }
 
 impl ControllerHost<'_> {
-    /// The exporter of the broker on this machine, or else that of the first one that can be read.
-    async fn fetch_exporter(&self) -> Result<Option<CopiedExporter>, Failure> {
-        let (mut brokers, mut result) = (Vec::from_iter(&self.file.brokers.hosts), Ok(None));
-        brokers.sort_by_key(|(_, host)| *host != self.host());
-        for (id, _) in brokers {
-            result = async { BrokerHost::read(self.file, NodeId(*id)).await?.fetch_exporter().await }.await;
-            if result.is_ok() {
-                break;
-            }
-        }
-        result
-    }
-
     /// The service with its files in `folder`. Returns `None` if the machine has that unit already.
     async fn derive_service(
         &self,
+        release: &InstalledRelease,
         folder: &str,
         port: u16,
         partitions: u64,
     ) -> Result<Option<DerivedService>, Failure> {
-        let call = shell_command!(
-            "inspect_services; inspect_machine \"$data\"; find_java; emit_presence unit {}",
+        let inspection = shell_command!(
+            "inspect_services; inspect_machine \"$data\"; emit_presence unit {}",
             locate_kafka_unit(self.id)
         );
-        let (output, controllers) = (self.call(call).await?, &self.file.controllers);
+        let output = self.call("look for the service of Kafka's controller", inspection).await?;
         if output.has("unit") {
             return Ok(None);
         }
-        let copied = self.fetch_exporter().await?;
+        let controllers = &self.file.controllers;
+        let monitoring = self.find_monitoring().await?;
+        let exporter_files =
+            monitoring.exporter.as_ref().and_then(|it| it.release_files(controllers.exporter.as_deref()));
+        let exporter = monitoring.exporter.as_ref().filter(|_| exporter_files.is_some());
         let host = controllers.listen_host.as_deref().unwrap_or(self.host());
+        let kerberos_config = self.file.locate_kerberos_config();
         let launch = ControllerLaunch {
             id: self.id.0,
             user: &controllers.user,
             release: &self.file.brokers.release,
-            has_log4j_2: read_release(&output).is_some_and(|it| it.parse().is_ok_and(|it: KafkaRelease| it.is_4())),
-            java_home: &parse_java(&output)?.home,
+            has_log4j_2: release.version.as_ref().is_some_and(|it| it.parse().is_ok_and(|it: KafkaRelease| it.is_4())),
+            java_home: &release.java.clone()?.home,
             config: &controllers.kafka_file(self.id),
             folder,
             data_dir: &controllers.data_dir(self.id),
-            exporter: copied.as_ref().map(|it| it.exporter.render_option(folder, host, port)),
+            exporter: exporter.map(|it| it.exporter.render_option(folder, host, port)),
+            kerberos_config: kerberos_config.as_deref(),
+            logs_allowed_operations: monitoring.logs_allowed_operations,
             partitions,
             available_mib: output.text("available-mib").parse().unwrap_or(u64::MAX),
         };
         let (name, logging) = launch.render_logging();
-        let exporter_origin = copied.as_ref().map(|it| it.origin.clone());
-        let files = copied.into_iter().flat_map(|it| it.files).chain([(name, logging.into())]).collect();
         Ok(Some(DerivedService {
-            files,
-            variables: launch.list_variables(),
+            has_exporter: exporter_files.is_some(),
+            files: exporter_files.into_iter().flatten().chain([(name, logging.into_bytes())]).collect(),
+            variables: launch.export_variables(),
             unit: launch.render_unit(),
-            exporter_origin,
+            monitoring,
+            has_user: output.has("has-user"),
         }))
     }
 
-    /// Tries the launch that [`Self::plan_service`] will write, and changes nothing. Returns the machine and the path
-    /// of the exporter's jar, if it has run one.
+    /// Tries the launch that [`Self::plan_service`] will write, and changes nothing. Adds to `facts` what that takes over
+    /// from the brokers, and what it does not.
     ///
     /// # Errors
     /// A machine can't be reached, or the launch fails.
-    pub(crate) async fn try_service(&self) -> Result<Option<String>, Failure> {
-        let begin = shell_command!(
-            "inspect_services; sandbox=; begin_trial {};  install -d -o \"$user\" \"$trial/logs\"",
-            self.file.controllers.directory
-        );
-        let Some(service) = self.derive_service("$trial", 0, 0).await? else {
-            return Ok(None);
-        };
-        let mut script = self.script().then(begin);
-        for (name, bytes) in &service.files {
-            script = script.then(shell_command!("put \"$trial\"/{} \"$user\" 600 {}", name, encode(bytes)));
-        }
-        let none = JavaProcess::default();
-        // The shell must expand $trial in them. Whatever else they contain has been parsed, or checked to be plain.
-        let variables = format!("export \"{}\" LOG_DIR=$trial/logs", service.variables.join("\" \""));
-        let call = try_launch(
-            &none,
-            &variables,
-            &shell_command!("{}/bin/kafka-server-start.sh trial", self.file.brokers.release),
-        );
-        let why = match TrialOutcome::of(&self.machine.run(&script.then(call)).await?, &none) {
-            TrialOutcome::Launched(_) => return Ok(service.exporter_origin),
+    pub(crate) async fn try_service(
+        &self,
+        release: &InstalledRelease,
+        facts: &mut MachineFacts,
+    ) -> Result<(), Failure> {
+        let Some(service) = self.derive_service(release, ".", 0, 0).await? else { return Ok(()) };
+        let origin = service.monitoring.exporter.as_ref().filter(|_| service.has_exporter).map(|it| &it.origin);
+        let why = match self.launch_in_trial(&service).await? {
+            TrialOutcome::Launched(_) => {
+                facts.changes.extend(origin.map(|it| format!("new copy of {it}, the exporter that {FILE_NAME} names")));
+                if service.monitoring.logs_allowed_operations {
+                    facts.changes.push("Kafka's controller will log allowed operations, as the brokers do".to_owned());
+                    facts.faults.push(MachineFault::LaunchChanges {
+                        cause: "the brokers log allowed operations, and until the hand-over those that a controller allows are in no log".to_owned(),
+                        remedy: "if you need a record of each change of topics, configs and ACLs, have your administrators pause for the migration".to_owned(),
+                    });
+                }
+                facts.faults.extend(
+                    service
+                        .monitoring
+                        .exporter
+                        .filter(|_| !service.has_exporter)
+                        .as_ref()
+                        .map(describe_exporter_left_out),
+                );
+                return Ok(());
+            }
             TrialOutcome::PortInUse => {
                 "it needs a port that is in use, such as a JMX_PORT in the release's scripts".to_owned()
             }
@@ -154,11 +128,32 @@ impl ControllerHost<'_> {
         };
         Err(Failure::blocked(format!("the launch of Kafka's controller was tried on {}, and has failed", self.host()))
             .why(why)
-            .whys(service.exporter_origin.map(|it| format!("it was tried with a copy of {it}")))
+            .whys(origin.map(|it| format!("it was tried with a copy of {it}")))
             .next(format!(
-                "fix that there; or write your own {}, as in docs/guides/machines.md",
+                "the user {} must be able to read the release. Fix that there; or write your own {}, as in docs/guides/machines.md",
+                self.file.controllers.user,
                 locate_kafka_unit(self.id)
             )))
+    }
+
+    /// systemd needs an account for the sandbox. So `check` tries that with our program, and the trial before the
+    /// finalization with Kafka too.
+    async fn launch_in_trial(&self, service: &DerivedService) -> Result<TrialOutcome, Failure> {
+        let controllers = &self.file.controllers;
+        let lines = [list_sandbox_lines(&[]), vec![UnitLine::new("User", &controllers.user)]].concat();
+        let sandbox = if service.has_user { encode_command(&render_lines(&lines)) } else { String::new() };
+        let mut script = self.script().with("sandbox", sandbox).then(shell_command!(
+            "begin_trial {}; create_folder \"$trial/logs\" \"$user_id\" 700",
+            controllers.directory
+        ));
+        for (name, bytes) in &service.files {
+            script = script.then(shell_command!("put \"$trial\"/{} \"$user_id\" 600 {}", name, encode(bytes)));
+        }
+        let none = JavaProcess::default();
+        let variables = shell_command!("cd \"$trial\"; {} LOG_DIR=\"$trial/logs\"", service.variables);
+        let start = shell_command!("{}/bin/kafka-server-start.sh trial", self.file.brokers.release);
+        let script = script.then(try_launch(&none, &variables, &start));
+        Ok(TrialOutcome::of(&self.machine.run("try the launch of Kafka's controller", &script).await?, &none))
     }
 
     /// The steps that write the service, unless the machine has one or needs none. Its exporter takes over the port of
@@ -169,8 +164,9 @@ impl ControllerHost<'_> {
         }
         let controllers = &self.file.controllers;
         let folder = &controllers.directory;
-        let Some(service) = self.derive_service(folder, controllers.port(ControllerPort::Metrics), partitions).await?
-        else {
+        let release = self.find_release().await?;
+        let port = controllers.port(ControllerPort::Metrics);
+        let Some(service) = self.derive_service(&release, folder, port, partitions).await? else {
             return Ok(Vec::new());
         };
         let mut steps = Vec::new();
@@ -183,39 +179,5 @@ impl ControllerHost<'_> {
         }
         steps.push(MachineStep::write(locate_kafka_unit(self.id), FileRights::of_root("644"), service.unit));
         Ok(steps)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use std::fs;
-    use std::os::unix::fs::MetadataExt as _;
-
-    use super::*;
-
-    #[tokio::test]
-    async fn only_a_process_of_the_brokers_user_chooses_the_jar_that_is_copied() {
-        let folder = tempfile::tempdir().unwrap();
-        let at = |name: &str| folder.path().join(name).display().to_string();
-        fs::write(at("file"), format!("broker.id=1\nlog.dirs={}", at(""))).unwrap();
-        fs::write(at("meta.properties"), "").unwrap();
-        fs::write(at("a.jar"), "code").unwrap();
-        fs::create_dir_all(at("own-1/migration")).unwrap();
-        let mut file = crate::setup::example_file();
-        file.reach = "env".to_owned();
-        file.commands.start_broker = Some("true".to_owned());
-        file.brokers.config = at("file");
-        file.brokers.hosts = [(1, "b1".to_owned())].into();
-        file.brokers.service = None;
-        file.brokers.directory = at("own-{id}");
-        let owner = fs::metadata(at("meta.properties")).unwrap().uid();
-        let words = format!("java\0-javaagent:{}=7071:/rules\0kafka.Kafka\0", at("a.jar"));
-        for (user, is_copied) in [(owner.to_string(), true), ((owner + 1).to_string(), false), (String::new(), false)] {
-            let report = format!("words {}\nreal-uid {}\n", encode(&words), encode(&user));
-            fs::write(at("own-1/migration/process"), report).unwrap();
-            let copied = BrokerHost::read(&file, NodeId(1)).await.unwrap().fetch_exporter().await;
-            let origin = copied.ok().map(|it| it.unwrap().origin);
-            assert_eq!(origin, is_copied.then(|| format!("b1:{}", at("a.jar"))), "{user}");
-        }
     }
 }

@@ -2,11 +2,13 @@
 //!
 //! - `process` turns the report of `process.sh` into a value, and `broker` makes a broker's new launch from that;
 //! - `trial` runs a launch beside the server that it will replace, and `way_back` does that for the old one;
-//! - `changes` words the difference, and `controller` has the service of Kafka's controller.
+//! - `changes` words the difference, and `controller` has the service of Kafka's controller, for which `exporter` reads how
+//!   the brokers are watched.
 
 mod broker;
 mod changes;
 mod controller;
+mod exporter;
 mod process;
 mod trial;
 mod way_back;
@@ -14,5 +16,4 @@ mod way_back;
 pub(super) use self::broker::BrokerLaunch;
 pub(super) use self::changes::describe_changes;
 pub use self::changes::{describe_first_restart, describe_settings_changes};
-pub(super) use self::process::parse_java;
 pub(crate) use self::process::parse_process;

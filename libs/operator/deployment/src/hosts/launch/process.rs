@@ -1,10 +1,8 @@
-//! Reads the reports of `describe_process` and `find_java`.
+//! Reads the report of `describe_process`.
 
-use diagnostics::Failure;
-use launch::{ClassPathEntry, JavaProcess, JavaRuntime, OutputFile, ProcessContext};
+use launch::{ClassPathEntry, JavaProcess, OutputFile, ProcessContext};
 
-use crate::machine::{ScriptOutput, is_shell_safe};
-use crate::setup::FILE_NAME;
+use crate::machine::ScriptOutput;
 
 /// `O_APPEND` on Linux.
 const APPEND_FLAG: u32 = 0o2000;
@@ -26,26 +24,4 @@ pub(crate) fn parse_process(report: &ScriptOutput) -> JavaProcess {
         written_files: report.text("written-files").lines().map(str::to_owned).collect(),
         ..JavaProcess::of_command_line(&report.text("words"))
     }
-}
-
-/// # Errors
-/// The machine has no Java for the release.
-pub(crate) fn parse_java(report: &ScriptOutput) -> Result<JavaRuntime, Failure> {
-    let version = report.text("java-version").parse().map_err(|_| {
-        Failure::failed(format!(
-            "the new release needs Java {} or later, and none was found {}",
-            report.text("java-needed"),
-            report.text("java-places")
-        ))
-        .next(format!("install one beside the present Java, and keep that as the default; if it is not found, name its folder in brokers.java of {FILE_NAME}"))
-    })?;
-    let home = report.text("java-home");
-    // The folder goes into units and scripts.
-    if !is_shell_safe(&home, "/._-+@") {
-        return Err(Failure::failed(format!(
-            "the folder of Java, {home:?}, has other characters than letters, digits and /._-+@"
-        ))
-        .next(format!("name another one in brokers.java of {FILE_NAME}")));
-    }
-    Ok(JavaRuntime { home, version, is_the_brokers: report.has("java-is-own") })
 }

@@ -7,6 +7,7 @@
 # Sets $trial to a new folder beside the path $1, because a service may not see /tmp, and nothing may be run from /run. It belongs to
 # root, so the server's user can't put a link in the place of a file.
 begin_trial() {
+    require_roots_folders "$1"
     trial=$(mktemp -d "$1.zk2kraft-trial.XXXXXX")
     case $service in *@*) instance=@${service#*@} ;; *) instance=.service ;; esac
     trial_unit=zk2kraft-trial-${trial##*.}$instance
@@ -15,13 +16,13 @@ begin_trial() {
     chmod 755 "$trial"
 }
 
-# Runs the script $2 as the user $1. It may write the files `output` and `result` in $trial.
+# Runs the script $2. $1 is the user of the service, or else the server's. It may write the files `output` and `result` in $trial.
 run_in_sandbox() {
     printf '%s\n' "trial=$trial; exec >$trial/output 2>&1; echo" "$2" >"$trial/run"
     touch "$trial/output" "$trial/result"
     chown "$1" "$trial/run" "$trial/output" "$trial/result"
     if [ -z "$sandbox" ]; then
-        run_as "$1" env -i PATH=/usr/local/bin:/usr/bin:/bin timeout 100 sh "$trial/run" || true
+        as_user env -i PATH=/usr/local/bin:/usr/bin:/bin timeout 100 sh "$trial/run" || true
         return
     fi
     printf '%s\n' '[Service]' "$(decode "$sandbox")" Type=oneshot TimeoutStartSec=100 "ReadWriteDirectories=$trial" \
@@ -43,8 +44,8 @@ probe_service() {
 
 # $1 is the encoded trial_java.sh, and $2 has the ports that are in use. The script $3 sets variables, and $4 starts Kafka.
 try_launch() {
-    put "$trial/bin/java" "$(id -un)" 755 "$1"
-    run_in_sandbox "$user" "$3
+    put "$trial/bin/java" "$own_id" 755 "$1"
+    run_in_sandbox "$user_id" "$3
 export ZK2KRAFT_JAVA=\"\${JAVA_HOME:+\$JAVA_HOME/bin/}java\" ZK2KRAFT_PORTS='$2' ZK2KRAFT_RESULT=$trial/result JAVA_HOME=$trial
 $4 --version && echo launched"
     emit words <"$trial/result"

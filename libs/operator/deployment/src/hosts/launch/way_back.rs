@@ -2,7 +2,7 @@
 //! changed in the weeks since.
 
 use diagnostics::{Acceptance, Code, Failure};
-use launch::{JavaProcess, ServiceUnit};
+use launch::{JavaProcess, ServiceUnit, UnitLine};
 use metadata_core::foreign_text::ShellCommand;
 use metadata_core::shell_command;
 
@@ -19,16 +19,10 @@ impl BrokerHost<'_> {
             return Ok(None);
         }
         let (variables, start) = choose_commands(old, self.unit.as_ref());
-        let sandbox = format!(
-            "{}User={}",
-            self.unit.as_ref().map(|it| it.render_sandbox()).unwrap_or_default(),
-            old.context.user
-        );
-        let report = self
-            .found
-            .machine
-            .run(&self.begin_trial(&sandbox).then(try_launch(old, &variables.to_string(), &start)))
-            .await?;
+        let mut sandbox = self.unit.as_ref().map(|it| it.list_sandbox_lines()).unwrap_or_default();
+        sandbox.push(UnitLine::new("User", &old.context.user));
+        let script = self.begin_trial(&sandbox).then(try_launch(old, &variables.to_string(), &start));
+        let report = self.found.machine.run("try the broker's old launch", &script).await?;
         let why = match TrialOutcome::of(&report, old) {
             // Confluent Platform 8 is Kafka 4.
             TrialOutcome::Launched(version) if version.starts_with(['4', '8']) => {

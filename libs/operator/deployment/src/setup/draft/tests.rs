@@ -1,10 +1,11 @@
 use checks::{BrokerFile, ClusterFacts, check_all};
 use diagnostics::{Code, Severity};
+use kafka_config::cluster_settings::SUPER_USERS;
 use kafka_config::controller_config::ControllerConfig;
 use metadata_core::id::NodeId;
 
 use super::*;
-use crate::setup::example_file as example;
+use crate::setup::{SECRETS, example_file as example};
 
 const PASSWORD: &str = "hunter2";
 const SCRAM: &str =
@@ -75,13 +76,18 @@ fn no_rule_has_anything_against_what_is_drafted_and_no_secret_is_among_the_setti
         file.controllers.hosts = vec!["192.0.2.1".into()];
         file.brokers.inter_broker_listener = draft.inter_broker_listener();
         file.brokers.listeners = draft.listeners.iter().map(|(name, it)| (name.clone(), it.to_string())).collect();
-        file.set_settings(&draft.settings);
+        file.set_settings(draft.settings.public());
         file.accept = "NAMED_USERS_ONLY:*".parse().unwrap();
-        assert!(!file.text().contains(PASSWORD) && !draft.secrets.text().contains("other-secret"), "{}", file.text());
+        assert!(
+            !file.text().contains(PASSWORD) && !draft.settings.secret().text().contains("other-secret"),
+            "{}",
+            file.text()
+        );
 
         let folder = tempfile::tempdir().unwrap();
         draft.files.iter().for_each(|(name, content)| content.write(&folder.path().join(name)).unwrap());
-        let own = file.controller_file((NodeId(3000), "192.0.2.1"), &draft.secrets, folder.path().to_str().unwrap());
+        let own =
+            file.controller_file((NodeId(3000), "192.0.2.1"), draft.settings.secret(), folder.path().to_str().unwrap());
         let controllers = controller::describe_controller(&ControllerConfig::of(own.properties).unwrap()).unwrap();
         let mut facts = ClusterFacts { controllers, ..ClusterFacts::default() };
         facts.zookeeper.guarded_resource = broker.get(AUTHORIZER).map(|_| "a topic".to_owned());
@@ -91,7 +97,7 @@ fn no_rule_has_anything_against_what_is_drafted_and_no_secret_is_among_the_setti
         assert_eq!(check_all(&facts).into_iter().filter(is_meant).collect::<Vec<_>>(), [], "{text}");
         let logs_in = draft.protocol_of(&draft.inter_broker_listener()).sasl;
         let login = "zk2kraft.client.sasl.jaas.config";
-        assert_eq!(draft.secrets.get(login).or(draft.settings.get(login)).is_some(), logs_in, "{text}");
+        assert_eq!(draft.settings.secret().get(login).or(draft.settings.get(login)).is_some(), logs_in, "{text}");
     }
 }
 
@@ -99,9 +105,12 @@ fn no_rule_has_anything_against_what_is_drafted_and_no_secret_is_among_the_setti
 fn the_users_of_the_controllers_listener_are_kept_when_it_is_written_again() {
     let (broker, jaas) = (BrokerConfig::parse(ACLS).unwrap(), JaasSections::new());
     let first = complete(&broker, &jaas, &Properties::new());
-    let second = complete(&broker, &jaas, &first.secrets);
+    let second = complete(&broker, &jaas, first.settings.secret());
     assert_eq!(first.settings.get(SUPER_USERS), Some("User:kafka;User:broker-00000001;User:controller-00000001"));
-    assert_eq!((first.settings.text(), first.secrets.text()), (second.settings.text(), second.secrets.text()));
+    assert_eq!(
+        (first.settings.public().text(), first.settings.secret().text()),
+        (second.settings.public().text(), second.settings.secret().text())
+    );
 }
 
 #[test]
@@ -158,12 +167,69 @@ fn what_only_the_broker_can_look_up_is_named_and_not_copied() {
                 security.inter.broker.protocol=SASL_PLAINTEXT\nsasl.enabled.mechanisms=PLAIN\nsasl.mechanism.inter.broker.protocol=PLAIN";
     let (broker, jaas) = (BrokerConfig::parse(text).unwrap(), JaasSections::new());
     let draft = ControllerDraft::of(&broker, &jaas);
-    assert_eq!(draft.secrets.keys().count(), 0);
+    assert_eq!(draft.settings.secret().keys().count(), 0);
     assert!(
-        ["password.encoder.secret", "zk2kraft.client.sasl.jaas.config"]
-            .iter()
-            .all(|key| draft.notes.concat().contains(key)),
+        ["password.encoder.secret", "zk2kraft.client.sasl.jaas.config"].iter().all(|key| [
+            &draft.notes[..],
+            draft.settings.refusals()
+        ]
+        .concat()
+        .concat()
+        .contains(key)),
         "{:?}",
         draft.notes
     );
+}
+
+#[test]
+fn the_controllers_listener_is_as_strong_as_the_one_between_brokers() {
+    let scram = "sasl.enabled.mechanisms=SCRAM-SHA-512\nsasl.mechanism.inter.broker.protocol=SCRAM-SHA-512";
+    let plain = "sasl.enabled.mechanisms=PLAIN\nsasl.mechanism.inter.broker.protocol=PLAIN";
+    let strict = "ssl.client.auth=required\nssl.enabled.protocols=TLSv1.3\nssl.cipher.suites=TLS_AES_256_GCM_SHA384";
+    let own_authority = "ssl.truststore.location={secrets}/quorum-ca.pem";
+    for (between, more, protocol, lines) in [
+        ("PLAINTEXT", "", "PLAINTEXT", ""),
+        ("PLAINTEXT", ACLS, "SASL_SSL", own_authority),
+        ("SASL_PLAINTEXT", plain, "SASL_PLAINTEXT", "sasl.enabled.mechanisms=PLAIN"),
+        ("SASL_PLAINTEXT", scram, "SASL_SSL", own_authority),
+        (
+            "SASL_PLAINTEXT",
+            &format!("{scram}\nssl.truststore.location=/t.jks"),
+            "SASL_SSL",
+            "ssl.truststore.location={secrets}/controllers-ca.pem",
+        ),
+        ("SASL_PLAINTEXT", "", "SASL_PLAINTEXT", "sasl.enabled.mechanisms=GSSAPI"),
+        ("SASL_SSL", "", "SASL_SSL", "sasl.enabled.mechanisms=GSSAPI"),
+        ("SSL", strict, "SASL_SSL", strict),
+    ] {
+        let broker = BrokerConfig::parse(&format!("security.inter.broker.protocol={between}\n{more}")).unwrap();
+        let jaas = JaasSections::new();
+        let draft = complete(&broker, &jaas, &Properties::new());
+        assert_eq!(draft.own_protocol().to_string(), protocol, "{between} {more}");
+        for (key, value) in lines.lines().filter_map(|line| line.split_once('=')) {
+            assert_eq!(draft.settings.get(&key_at("CONTROLLER", key)), Some(value), "{between} {more}");
+        }
+    }
+}
+
+#[test]
+fn a_brokers_file_gives_no_order() {
+    let oauth = format!(
+        "security.inter.broker.protocol=SASL_PLAINTEXT\nsasl.mechanism.inter.broker.protocol=OAUTHBEARER\n\
+         listener.name.sasl_plaintext.oauthbearer.sasl.jaas.config={} required",
+        jaas::OAUTH_MODULE
+    );
+    for text in [
+        format!("{oauth};\nsasl.oauthbearer.token.endpoint.url=file:/planted"),
+        format!("{oauth} ssl.truststore.location=\"/planted\";"),
+        format!("{ACLS}super.users=User:{{secrets}}/planted"),
+        "authorizer.class.name=a.B\nzk2kraft.client.security.protocol=planted".to_owned(),
+        "authorizer.class.name=a.B\njava.security.krb5.conf=/planted".to_owned(),
+        "authorizer.class.name=a.B\nzookeeper.auth.sasl.file=/planted".to_owned(),
+        "security.inter.broker.protocol=SASL_PLAINTEXT\nsasl.kerberos.service.name={secrets}/planted".to_owned(),
+    ] {
+        let (broker, jaas) = (BrokerConfig::parse(&text).unwrap(), JaasSections::new());
+        let settings = complete(&broker, &jaas, &Properties::new()).settings;
+        assert!(!(settings.public().text() + &settings.secret().text()).contains("planted"), "{text}");
+    }
 }

@@ -106,10 +106,7 @@ impl Rollout<'_> {
         change_together(at_once.iter().map(|(machine, files)| self.install_controller(machine, files))).await?;
         self.start_controllers().await?;
         in_turn.sort_by_key(|(machine, _)| machine.leads());
-        for (machine, files) in in_turn {
-            self.install_controller(machine, files).await?;
-            self.start_controllers().await?;
-        }
+        self.replace_in_turn(survey, &in_turn).await?;
         self.save_setup(&controllers.select(|_| true)).await
     }
 

@@ -5,13 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use control_protocol::RegisteredMode;
 use diagnostics::Failure;
 use kafka_config::controller_config::keys;
-use kafka_config::kraft_mode::{CLIENT_AUTH, PROTOCOL_MAP};
+use kafka_config::kraft_mode::{CLIENT_AUTH, PROTOCOL_MAP, in_kraft_mode};
 use kafka_config::{Properties, SecurityProtocol, jaas};
 use metadata_core::id::NodeId;
 
 use crate::ClusterSurvey;
 use crate::broker_file::ConfigFile;
-use crate::port::OutdatedFiles;
+use crate::port::{BrokerState, OutdatedFiles};
 use crate::wording::name_brokers_with_verb;
 
 const PLAIN_LOGIN: &str = "plain.sasl.jaas.config";
@@ -147,6 +147,37 @@ fn list_logins(survey: &ClusterSurvey) -> Vec<(NodeId, Option<BrokerLogin>)> {
     logins
 }
 
+/// The settings for the controllers' listener that a migrated broker lacks, if its file is made again for controllers
+/// with the settings `new`. Its login is left out, because any of their users will do, and so is all that its own old
+/// file decides.
+fn list_needed_changes(id: NodeId, state: &BrokerState, new: &Properties) -> Option<Vec<String>> {
+    let old = state.zookeeper_file.as_ref()?.parse().ok()?;
+    let written = state.kraft_file.as_ref()?.parse().ok()?;
+    let needed = match in_kraft_mode(id, &old.clone().into(), new) {
+        Ok(needed) => needed,
+        Err(error) => return Some(vec![format!("its file could no longer be made: {error}")]),
+    };
+    let listener = needed.get(keys::LISTENER_NAMES)?;
+    let prefix = format!("listener.name.{}.", listener.to_lowercase());
+    let mut changes = Vec::new();
+    for (key, value) in needed.iter() {
+        let is_about_controllers = key.starts_with(&prefix) || [keys::VOTERS, MECHANISM].contains(&key);
+        let is_from_old_file = key.starts_with(&prefix) && old.iter().any(|(_, it)| it == value);
+        if is_about_controllers
+            && !is_from_old_file
+            && !key.ends_with("sasl.jaas.config")
+            && written.get(key) != Some(value)
+        {
+            changes.push(format!("brokers would need another {key}"));
+        }
+    }
+    let [needed, written] = [&needed, &written].map(|it| SecurityProtocol::in_map(it.get(PROTOCOL_MAP), listener).ok());
+    if needed != written {
+        changes.push(format!("brokers would need another protocol for {listener}"));
+    }
+    Some(changes)
+}
+
 /// Refuses settings that take something away from brokers which depend on the controllers. If only a minority of the
 /// controllers would change, those are the ones that are wrong now.
 pub(super) fn refuse_lockout(survey: &ClusterSurvey, outdated: &[OutdatedFiles]) -> Result<(), Failure> {
@@ -163,6 +194,15 @@ pub(super) fn refuse_lockout(survey: &ClusterSurvey, outdated: &[OutdatedFiles])
                 changes.insert(change);
                 brokers.insert(*id);
                 is_changed = true;
+            }
+        }
+        if let Some(new) = files.settings_for_brokers.as_ref().filter(|_| !files.replaced.0.is_empty()) {
+            for (id, state) in survey.seen_brokers() {
+                for change in list_needed_changes(id, state, new).unwrap_or_default() {
+                    changes.insert(change);
+                    brokers.insert(id);
+                    is_changed = true;
+                }
             }
         }
         changed_controllers += usize::from(is_changed);
@@ -210,6 +250,29 @@ mod tests {
         let result = refuse_lockout(&survey, &outdated);
         assert!(!format!("{result:?}").contains("hunter"), "{result:?}");
         result.is_err()
+    }
+
+    #[test]
+    fn a_brokers_file_is_made_again_from_the_new_folder_and_compared() {
+        let authority = "listener.name.ctrl.ssl.truststore.certificates=ONE\n";
+        let installed = Properties::parse(&format!("{CONTROLLER}{authority}")).unwrap();
+        let old = "broker.id=1\nlisteners=PLAINTEXT://:1";
+        let written = in_kraft_mode(NodeId(1), &Properties::parse(old).unwrap().into(), &installed).unwrap();
+        let state = BrokerState {
+            zookeeper_file: Some(ConfigFile::new(old)),
+            kraft_file: Some(ConfigFile::new(written.text())),
+            ..BrokerState::default()
+        };
+        for (from, to, expected) in [
+            ("num.partitions=1", "num.partitions=2", 0),
+            (" user_b", " user_a=\"hunter3\" user_b", 0),
+            ("=ONE", "=ANOTHER", 1),
+            ("c:9093", "c:9094", 1),
+            ("CTRL:SASL_SSL", "CTRL:SASL_PLAINTEXT", 1),
+        ] {
+            let new = Properties::parse(&format!("{CONTROLLER}{authority}").replace(from, to)).unwrap();
+            assert_eq!(list_needed_changes(NodeId(1), &state, &new).unwrap().len(), expected, "{to}");
+        }
     }
 
     #[test]

@@ -2,6 +2,7 @@
 
 mod deployment;
 mod lockout;
+mod replacement;
 mod startup;
 
 use std::ops::ControlFlow;
@@ -63,6 +64,9 @@ impl MigrationStage for ControllersStage {
     }
 
     async fn run(&self, rollout: &Rollout<'_>, survey: &ClusterSurvey) -> StageResult {
+        if survey.controllers.require_all_machines().is_err() && survey.has_migration() != Ok(false) {
+            rollout.start_reachable_controllers(&survey.controllers).await?;
+        }
         self.check(rollout, survey).await?;
         rollout.deploy_controllers(survey).await?;
         Ok(ControlFlow::Continue(()))

@@ -10,7 +10,7 @@ use crate::pending::change_together;
 use crate::port::DataDirState;
 use crate::port::timed::{BULK_WORK, LOOK};
 use crate::survey::SurveyedMachine;
-use crate::waits::{POLL_INTERVAL, WaitTracker};
+use crate::waits::WaitTracker;
 use crate::{ControllerSurvey, Rollout};
 
 /// A controller reads its whole log before it answers.
@@ -66,6 +66,25 @@ impl Rollout<'_> {
         self.start_until(is_wanted, |it| it.is_quorum_complete() || it.is_finalized(), BEGIN_ANEW).await.map(drop)
     }
 
+    /// Starts the stopped controllers whose machines answer, with the files that they have. The cluster may need them for
+    /// a majority.
+    pub(super) async fn start_reachable_controllers(&self, survey: &ControllerSurvey) -> Result<(), Failure> {
+        let has_log = |machine: &SurveyedMachine| machine.data_dir() == Some(DataDirState::Ours);
+        let stopped = survey.select(|it| it.data_dir == DataDirState::Ours && it.status.is_none());
+        if stopped.is_empty() {
+            return Ok(());
+        }
+        let is_enough = |now: &ControllerSurvey| {
+            let do_all_run = now.machines.iter().all(|it| !has_log(it) || it.status().is_some());
+            do_all_run && (now.leader().is_some() || !now.has_majority(|it| it == DataDirState::Ours))
+        };
+        self.start_until(has_log, |now| is_enough(now) || now.is_any_handed_over(), BEGIN_ANEW).await?;
+        for SurveyedMachine { id, host, .. } in stopped {
+            self.console.print_event(&format!("started controller {id} on {host}"));
+        }
+        Ok(())
+    }
+
     /// Repeatedly starts the selected controllers that are not running, because one that learns of a rollback stops.
     /// The `last_resort` is advised if that is not enough, and no broker is known to depend on them.
     pub(crate) async fn start_until(
@@ -97,7 +116,7 @@ impl Rollout<'_> {
             }
             has_tried = true;
             self.keep_waiting(&mut waits, describe_unready_quorum(&survey), Duration::MAX)?;
-            sleep(POLL_INTERVAL).await;
+            sleep(waits.choose_pause(Instant::now())).await;
         }
     }
 

@@ -1,0 +1,141 @@
+//! The record for an auditor: every command that this process runs on another machine, in Kubernetes or in Docker.
+//! `docs/guides/security.md` describes its format.
+
+use std::fs::{DirBuilder, OpenOptions};
+use std::io::{self, Write as _};
+use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
+use std::path::{Path, PathBuf};
+use std::process::Output;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Once, OnceLock};
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use chrono::{SecondsFormat, Utc};
+use kafka_config::private_file::write_private;
+use serde_json::{Value, json};
+
+use super::script::{HIDDEN_LABEL, SHOWN_LABEL, ShellScript, checksum};
+
+const FOLDER: &str = "scripts";
+const FILE: &str = "record.jsonl";
+
+/// The folder of the record. It belongs to the process, so that no caller can run a command past it.
+static RECORD_FOLDER: OnceLock<PathBuf> = OnceLock::new();
+static NEXT_NUMBER: AtomicU64 = AtomicU64::new(1);
+
+/// From now on records this process's commands in the folder `scripts` below `operators_folder`.
+pub fn begin_record(operators_folder: &Path) {
+    RECORD_FOLDER.get_or_init(|| operators_folder.join(FOLDER));
+}
+
+/// A command that has begun. Its end is recorded when this is dropped.
+pub struct RecordedCommand {
+    id: String,
+    machine: String,
+    result: String,
+}
+
+impl RecordedCommand {
+    /// Records a command before it runs, so that it is in the record even if this process is killed. `purpose` completes
+    /// "to ...", and `command` must have no secret.
+    pub fn begin(machine: &str, purpose: &str, command: &str) -> Self {
+        Self::begin_with(machine, json!({"purpose": purpose, "command": command}))
+    }
+
+    /// The same for a command that reads a script.
+    pub(super) fn begin_script(machine: &str, purpose: &str, command: &str, script: &ShellScript) -> Self {
+        let functions = script.render_functions();
+        let name = format!("functions-{:.16}.sh", checksum(functions.as_bytes()));
+        write_in_folder(|folder| match folder.join(&name) {
+            path if path.exists() => Ok(()),
+            path => write_private(&path, &functions),
+        });
+        let calls = remove_secrets(&script.render_calls());
+        Self::begin_with(machine, json!({"purpose": purpose, "command": command, "functions": name, "script": calls}))
+    }
+
+    fn begin_with(machine: &str, fields: Value) -> Self {
+        let id = format!("{}-{}", std::process::id(), NEXT_NUMBER.fetch_add(1, Ordering::Relaxed));
+        let command = Self { id, machine: machine.to_owned(), result: "not awaited".to_owned() };
+        command.append(fields);
+        command
+    }
+
+    /// Records how the command has ended. Its output is left out, because that may have secrets.
+    pub fn end(self, output: &io::Result<Output>) {
+        match output {
+            Ok(output) if output.status.success() => self.end_with("succeeded"),
+            Ok(output) => self.end_with(&format!("failed with {}", output.status)),
+            Err(error) => self.end_with(&format!("failed: {error}")),
+        }
+    }
+
+    pub(crate) fn end_with(mut self, result: &str) {
+        result.clone_into(&mut self.result);
+    }
+
+    fn append(&self, mut fields: Value) {
+        fields["id"] = json!(self.id);
+        fields["machine"] = json!(self.machine);
+        fields["time"] = json!(Utc::now().to_rfc3339_opts(SecondsFormat::Millis, true));
+        write_in_folder(|folder| {
+            let mut file = OpenOptions::new().append(true).create(true).mode(0o600).open(folder.join(FILE))?;
+            file.write_all(format!("{fields}\n").as_bytes())
+        });
+    }
+}
+
+impl Drop for RecordedCommand {
+    fn drop(&mut self) {
+        self.append(json!({"result": self.result}));
+    }
+}
+
+/// A full disk on the operator's machine must not stop a rollback, so a failure is only reported.
+fn write_in_folder(write: impl FnOnce(&Path) -> io::Result<()>) {
+    static WARNING: Once = Once::new();
+    let Some(folder) = RECORD_FOLDER.get() else { return };
+    if let Err(error) = DirBuilder::new().recursive(true).mode(0o700).create(folder).and_then(|()| write(folder)) {
+        WARNING.call_once(|| tracing::warn!(%error, "{FOLDER}/{FILE} can't be written, so it will lack commands"));
+    }
+}
+
+/// Replaces each encoded word with this label by what `replace` makes of its base64.
+fn replace_encoded(text: &str, label: &str, replace: impl Fn(&str) -> String) -> String {
+    let mut parts = text.split(label);
+    let mut replaced = parts.next().unwrap_or_default().to_owned();
+    for part in parts {
+        let rest = part.trim_start_matches(|it: char| it.is_ascii_alphanumeric() || "+/=".contains(it));
+        replaced += &replace(&part[..part.len() - rest.len()]);
+        replaced += rest;
+    }
+    replaced
+}
+
+/// The calls of a script with the size of each file in its place, and with its commands in plain text.
+fn remove_secrets(calls: &str) -> String {
+    let decode = |encoded: &str| STANDARD.decode(encoded).unwrap_or_default();
+    let calls = replace_encoded(calls, HIDDEN_LABEL, |it| format!("<{} bytes>", decode(it).len()));
+    replace_encoded(&calls, SHOWN_LABEL, |it| format!("<{}>", String::from_utf8_lossy(&decode(it))))
+}
+
+#[cfg(test)]
+mod tests {
+    use metadata_core::shell_command;
+
+    use super::*;
+    use crate::machine::encode;
+
+    #[test]
+    fn a_recorded_script_shows_its_commands_and_only_the_size_of_its_files() {
+        let script = ShellScript::new("")
+            .for_user("kafka")
+            .with_command("stop", "systemctl stop kafka")
+            .then(shell_command!("put /etc/a kafka 600 {}; commit /etc/a", encode("password=hush")));
+        assert_eq!(
+            remove_secrets(&script.render_calls()),
+            "set_user kafka\nstop=$(decode <systemctl stop kafka>)\nput /etc/a kafka 600 <13 bytes>; commit /etc/a"
+        );
+    }
+}

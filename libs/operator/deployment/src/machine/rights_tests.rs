@@ -1,0 +1,98 @@
+//! `rights.sh` against a user who plants links. `daemon` stands for the broker's user, and `games` for any other.
+
+use std::fs;
+use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
+use std::process::Command;
+
+use metadata_core::foreign_text::ShellCommand;
+use metadata_core::shell_command;
+use tempfile::TempDir;
+
+use super::{InstalledRelease, RemoteMachine, ScriptOutput, ShellScript, encode};
+
+const LAY_OUT: &str = r#"
+    mkdir roots && echo only-for-root >roots/file && chmod 600 roots/file
+    install -d -o daemon users && install -d users/inner && echo public >users/inner/file && chmod 600 users/inner/file
+    ln -s "$PWD/roots/file" users/link && ln -s "$PWD/roots" users/folder-link && ln -s roots roots-link
+    for owner in root games; do
+        install -d -o $owner $owner-java && mkdir $owner-java/bin
+        printf '#!/bin/sh\necho version \\"17\\"; echo %s >>%s/users/ran\n' $owner "$PWD" | install /dev/stdin $owner-java/bin/java
+    done
+"#;
+
+/// `None` unless this is root, because no other user has anything to lose.
+fn lay_out(case: &str) -> Option<TempDir> {
+    if !nix::unistd::geteuid().is_root() {
+        println!("case {case}: not run, it needs root");
+        return None;
+    }
+    let folder = tempfile::tempdir().unwrap();
+    fs::set_permissions(&folder, fs::Permissions::from_mode(0o755)).unwrap();
+    let script = format!("umask 022; {LAY_OUT}");
+    assert!(Command::new("sh").args(["-ec", &script]).current_dir(&folder).status().unwrap().success());
+    Some(folder)
+}
+
+async fn run(folder: &TempDir, command: ShellCommand) -> Option<ScriptOutput> {
+    let script = ShellScript::new("").for_user("daemon").with("at", folder.path()).then(command);
+    RemoteMachine::new("env", "b1").unwrap().run("test", &script).await.ok()
+}
+
+#[tokio::test]
+async fn root_follows_only_its_own_links() {
+    let Some(folder) = lay_out("root_follows_only_its_own_links") else { return };
+    for (path, is_read) in [
+        ("roots/file", true),
+        ("roots-link/file", true),
+        ("users/inner/file", true),
+        ("users/link", false),
+        ("users/folder-link/file", false),
+    ] {
+        let output = run(&folder, shell_command!("emit_file file \"$at\"/{}", path)).await;
+        assert_eq!(output.is_some_and(|it| it.has("file")), is_read, "{path}");
+    }
+}
+
+#[tokio::test]
+async fn no_link_of_the_servers_user_gets_a_file_of_root_changed() {
+    let Some(folder) = lay_out("no_link_of_the_servers_user_gets_a_file_of_root_changed") else { return };
+    let content = encode("planted");
+    for command in [
+        shell_command!("put \"$at\"/users/folder-link/file daemon 600 {}", content),
+        shell_command!("put \"$at\"/users/folder-link/new/file daemon 600 {}", content),
+        shell_command!("put_like \"$at\"/users/copy \"$at\"/users/link {}", content),
+        shell_command!("create_folder \"$at\"/users/folder-link/new daemon 700"),
+        shell_command!("remove \"$at\"/users/folder-link/file"),
+    ] {
+        assert!(run(&folder, command.clone()).await.is_none(), "{command}");
+        let roots = folder.path().join("roots");
+        assert_eq!(fs::read_to_string(roots.join("file")).unwrap(), "only-for-root\n", "{command}");
+        assert_eq!(fs::read_dir(&roots).unwrap().count(), 1, "{command}");
+    }
+
+    // The user's own files are written, and keep their owner.
+    let own =
+        shell_command!("put \"$at\"/users/a daemon 400 {0}; put_like \"$at\"/users/a \"$at\"/users/a {0}", content);
+    assert!(run(&folder, own).await.is_some());
+    let written = fs::metadata(folder.path().join("users/a")).unwrap();
+    assert!(written.uid() != 0 && written.mode() & 0o777 == 0o400);
+}
+
+#[tokio::test]
+async fn the_java_of_another_user_is_never_run() {
+    let Some(folder) = lay_out("the_java_of_another_user_is_never_run") else { return };
+    for (owner, is_chosen) in [("games", false), ("root", true)] {
+        let home = format!("{}/{owner}-java", folder.path().display());
+        let output = run(&folder, shell_command!("release=$at named_java={}; list_installed", home)).await.unwrap();
+        assert_eq!(InstalledRelease::parse(&output, Some(&home)).java.is_ok(), is_chosen, "{owner}");
+    }
+    assert_eq!(fs::read_to_string(folder.path().join("users/ran")).unwrap(), "root\n");
+}
+
+#[tokio::test]
+async fn a_user_that_does_not_exist_yet_is_not_replaced_by_a_shared_one() {
+    let Some(folder) = lay_out("a_user_that_does_not_exist_yet_is_not_replaced_by_a_shared_one") else { return };
+    let naming = shell_command!("set_user not-created-yet; as_user id -u | emit id; as_user id -un 2>&1 | emit name");
+    let output = run(&folder, naming).await.unwrap();
+    assert!(output.text("id") != "0" && output.text("name").contains("cannot find name"), "{}", output.text("name"));
+}

@@ -1,0 +1,164 @@
+//! Makes the controllers' own listener as strong as the one between brokers. It stays after the migration.
+//!
+//! | between brokers | at the controllers |
+//! | --- | --- |
+//! | no login, and no authorizer | the same |
+//! | Kerberos | Kerberos |
+//! | any other login, or only an authorizer | PLAIN, because Kafka's controllers can't use SCRAM among themselves |
+//! | TLS | TLS with the same versions and suites, which asks for certificates if the brokers do |
+//! | no TLS, and no password in clear text | TLS all the same, if the login is PLAIN |
+
+use kafka_config::cluster_settings::SUPER_USERS;
+use kafka_config::controller_config::keys;
+use kafka_config::jaas::{self, LoginModule};
+use kafka_config::{Properties, SecurityProtocol};
+use kafka_wire::client::keys::{AUTHORIZER, CLIENT_AUTH, KERBEROS_RULES, MECHANISM, MECHANISMS, VERIFY_HOST};
+use kafka_wire::client::{OAUTHBEARER, key_at};
+use kafka_wire::kerberos::GSSAPI;
+
+use super::{ControllerDraft, SettingTemplate, TLS_POLICY, find_store};
+
+impl ControllerDraft<'_> {
+    /// The protocol of the controllers' own listener. It has a login if anything depends on who calls.
+    pub fn own_protocol(&self) -> SecurityProtocol {
+        let between = self.inter_broker_listener();
+        let protocol = self.protocol_of(&between);
+        let sasl = self.broker_settings.has_login_at(&between) || self.broker.get(AUTHORIZER).is_some();
+        let sends_password = protocol.sasl && matches!(self.broker.get(MECHANISM), Some("PLAIN" | OAUTHBEARER));
+        let hides_password = sasl && !sends_password && !self.uses_kerberos_between_brokers();
+        SecurityProtocol { tls: protocol.tls || hides_password, sasl }
+    }
+
+    fn uses_kerberos_between_brokers(&self) -> bool {
+        self.protocol_of(&self.inter_broker_listener()).sasl && self.broker.get(MECHANISM).unwrap_or(GSSAPI) == GSSAPI
+    }
+
+    /// The key of a setting for the controllers' own listener.
+    fn own_key(&self, setting: &str) -> String {
+        key_at(self.broker.controllers_listener(), setting)
+    }
+
+    pub(super) fn secure_own_listener(&mut self) {
+        let between = self.inter_broker_listener();
+        let own = self.broker.controllers_listener();
+        if self.uses_kerberos_between_brokers() {
+            self.settings.set(&self.own_key(MECHANISMS), GSSAPI);
+            self.settings.set_template(&self.own_key("gssapi.sasl.jaas.config"), &self.keytab_login(&between).1);
+            self.copy_for_listener(&[KERBEROS_RULES], &between, own);
+        }
+        if self.protocol_of(&between).tls {
+            self.add_tls_like_brokers(&between);
+        } else if self.own_protocol().tls {
+            self.add_tls_for_passwords();
+        }
+    }
+
+    fn add_tls_like_brokers(&mut self, between: &str) {
+        // The brokers' truststore usually has the CA of their own certificates. Without one, their chain shows the CA.
+        let find = |store| find_store(store, |key| self.get_for_listener(between, key));
+        let signers = find("truststore").or_else(|| find("keystore"));
+        self.add_truststore(&self.own_key(""), &SettingTemplate::secret_file("controllers-ca.pem"), signers);
+        self.copy_for_listener(&TLS_POLICY, between, self.broker.controllers_listener());
+
+        let auth = match self.protocol_of(between).sasl {
+            true => self.broker_settings.client_auth_with_sasl(between),
+            false => self.broker_settings.mtls_settings(between).map_or_else(|| "none".to_owned(), |(auth, _)| auth),
+        };
+        if auth != "none" {
+            self.settings.set(&self.own_key(CLIENT_AUTH), auth);
+        }
+        // Unlike for other keys, an empty value differs from a missing one.
+        if let Some(value) = self.broker.written().get_for_listener(between, VERIFY_HOST) {
+            self.settings.set(&self.own_key(VERIFY_HOST), value.trim());
+        }
+    }
+
+    /// A broker with a truststore can't be given our own authority beside it, so then the certificates must come from
+    /// one that it trusts.
+    fn add_tls_for_passwords(&mut self) {
+        let prefix = self.own_key("");
+        let why = "brokers log in at the controllers with a password, so that listener gets TLS";
+        match find_store("truststore", |key| self.broker.get(key)) {
+            Some(store) => {
+                self.set_store(&prefix, "keystore", &SettingTemplate::secret_file("{host}.pem"));
+                self.add_truststore(&prefix, &SettingTemplate::secret_file("controllers-ca.pem"), [store]);
+                self.notes.push(format!("{why}. An authority in the brokers' truststore must sign its certificates"));
+            }
+            None => {
+                self.set_store(&prefix, "keystore", &SettingTemplate::secret_file("{host}-quorum.pem"));
+                self.set_store(&prefix, "truststore", &SettingTemplate::secret_file("quorum-ca.pem"));
+                self.notes.push(format!("{why}, with certificates from an authority that was made for this cluster"));
+            }
+        }
+    }
+
+    /// With rules of the operator's own we can't tell the controllers' name. Then `check` says if it is no super user.
+    fn add_kerberos_user(&mut self) {
+        let between = self.inter_broker_listener();
+        if self.get_for_listener(&between, KERBEROS_RULES).is_none() {
+            self.add_super_users([self.keytab_login(&between).0.as_str()]);
+        }
+    }
+
+    fn add_super_users<'b>(&mut self, names: impl IntoIterator<Item = &'b str>) {
+        if self.settings.get(AUTHORIZER).is_none() {
+            return;
+        }
+        let mut users =
+            Vec::from_iter(self.settings.get(SUPER_USERS).into_iter().flat_map(|it| it.split(';')).map(str::to_owned));
+        for user in names.into_iter().map(|name| format!("User:{name}")) {
+            if !users.iter().any(|it| it.trim() == user) {
+                users.push(user);
+            }
+        }
+        self.settings.set(SUPER_USERS, users.join(";"));
+    }
+
+    /// Adds the users at the controllers' own listener, and makes them super users. With PLAIN there is one for controllers and one
+    /// for brokers. Those in
+    /// `earlier` secrets are kept, because controllers may run with them. `generate_hex` returns random hexadecimal digits.
+    ///
+    /// # Errors
+    /// Those of `generate_hex`.
+    pub fn add_own_users<E>(
+        &mut self,
+        earlier: &Properties,
+        mut generate_hex: impl FnMut(usize) -> Result<String, E>,
+    ) -> Result<(), E> {
+        if !self.own_protocol().sasl {
+            return Ok(());
+        }
+        if self.uses_kerberos_between_brokers() {
+            self.add_kerberos_user();
+            return Ok(());
+        }
+        let key = self.own_key("plain.sasl.jaas.config");
+        let module = match earlier.get(&key).and_then(|text| jaas::parse(text).ok()) {
+            Some(module) => module,
+            None => {
+                // A client of the brokers with the same name would be a super user at the controllers.
+                let (suffix, passwords) = (generate_hex(8)?, [generate_hex(48)?, generate_hex(48)?]);
+                let [controller, broker] = ["controller", "broker"].map(|role| format!("{role}-{suffix}"));
+                let [as_controller, as_broker] =
+                    [&controller, &broker].map(|name| format!("{}{name}", jaas::USER_OPTION_PREFIX));
+                let options = [
+                    ("username", &controller),
+                    ("password", &passwords[0]),
+                    (&as_controller, &passwords[0]),
+                    (&as_broker, &passwords[1]),
+                ];
+                // A Java class has to know each of them, and only the controllers' user can be tried with it.
+                let count = options.len() - usize::from(self.settings.get(keys::ADMIN_USERS).is_some());
+                LoginModule::new(
+                    jaas::PLAIN_MODULE,
+                    options.map(|(name, value)| (name, value.as_str())).into_iter().take(count),
+                )
+            }
+        };
+        self.settings.set(&self.own_key(MECHANISMS), "PLAIN");
+        self.settings.set(&key, module.text());
+        let names = module.options.keys().filter_map(|option| option.strip_prefix(jaas::USER_OPTION_PREFIX));
+        self.add_super_users(names);
+        Ok(())
+    }
+}

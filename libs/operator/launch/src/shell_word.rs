@@ -1,0 +1,38 @@
+//! What may enter a file of variables or a start script. Their lines are made by `shell_command!`, so only text in the
+//! source code can be syntax.
+
+use metadata_core::foreign_text::ShellArgument;
+
+use crate::quote;
+
+/// The name of a variable, which a shell can't take for anything else.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct VariableName<'a>(&'a str);
+
+impl<'a> VariableName<'a> {
+    /// `None` if a shell has no such names.
+    pub(crate) fn parse(name: &'a str) -> Option<Self> {
+        let is_name = name.starts_with(|it: char| !it.is_ascii_digit())
+            && name.chars().all(|it| it.is_ascii_alphanumeric() || it == '_');
+        is_name.then_some(Self(name))
+    }
+
+    pub(crate) fn as_str(self) -> &'a str {
+        self.0
+    }
+}
+
+impl ShellArgument for VariableName<'_> {
+    fn quoted(&self) -> String {
+        self.0.to_owned()
+    }
+}
+
+/// A value that keeps its line breaks, as a key in a variable must. It does not belong in a comment.
+pub(crate) struct ExactText<'a>(pub(crate) &'a str);
+
+impl ShellArgument for ExactText<'_> {
+    fn quoted(&self) -> String {
+        quote(self.0)
+    }
+}

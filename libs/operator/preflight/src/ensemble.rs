@@ -1,0 +1,105 @@
+//! Finds ZooKeeper's servers for a broker that knows only the one on its own machine, as `localhost:2181`.
+
+use deployment::machine::is_loopback_address;
+use diagnostics::Failure;
+use zk_session::config::{ConnectString, ServerAddress};
+
+use crate::ZooKeeperTarget;
+
+/// Where every ZooKeeper from 3.5 on lists its members.
+const MEMBERS_PATH: &str = "/zookeeper/config";
+
+fn join(servers: impl Iterator<Item = ServerAddress>, chroot: &str) -> String {
+    let mut names = Vec::new();
+    for name in servers.map(|server| server.to_string()) {
+        if !names.contains(&name) {
+            names.push(name);
+        }
+    }
+    names.join(",") + chroot
+}
+
+/// The same servers as other machines reach them; `None` if they need no other names. `host` is the broker's machine.
+pub(crate) fn replace_loopback(connect: &str, host: &str) -> Option<String> {
+    let connect: ConnectString = connect.parse().ok()?;
+    if is_loopback_address(host) || !connect.servers().iter().any(|it| is_loopback_address(&it.host)) {
+        return None;
+    }
+    let rename = |server: &ServerAddress| match is_loopback_address(&server.host) {
+        true => ServerAddress { host: host.to_owned(), port: server.port },
+        false => server.clone(),
+    };
+    Some(join(connect.servers().iter().map(rename), connect.chroot()))
+}
+
+/// Reads lines such as `server.1=zk1:2888:3888:participant;0.0.0.0:2181`. The port for clients may be missing, or not be the
+/// one with TLS, and then all members are taken to have that of the `known` server.
+fn parse_members(text: &str, known: &ServerAddress) -> Vec<ServerAddress> {
+    let mut members = Vec::new();
+    for (_, member) in text.lines().filter(|line| line.starts_with("server.")).filter_map(|line| line.split_once('=')) {
+        let (peer, client) = member.split_once(';').unwrap_or((member, ""));
+        let host = match peer.strip_prefix('[') {
+            Some(rest) => rest.split(']').next(),
+            None => peer.split(':').next(),
+        };
+        let host = host.filter(|it| !is_loopback_address(it) && !["0.0.0.0", "::"].contains(it)).unwrap_or(&known.host);
+        members.push((host, client.rsplit(':').next().and_then(|port| port.parse::<u16>().ok())));
+    }
+    let has_ports = members.iter().any(|(_, port)| *port == Some(known.port));
+    let choose_port = |port: Option<u16>| port.filter(|_| has_ports).unwrap_or(known.port);
+    members.into_iter().map(|(host, port)| ServerAddress { host: host.to_owned(), port: choose_port(port) }).collect()
+}
+
+/// Asks ZooKeeper for its members, and returns a connect string with all of them. A single server lists none.
+///
+/// # Errors
+/// It can't be asked.
+pub(crate) async fn list_members(zookeeper: &ZooKeeperTarget) -> Result<String, Failure> {
+    let connect = &zookeeper.settings.client.connect;
+    let mut client = zookeeper.settings.client.clone();
+    client.connect = connect.with_chroot("")?;
+    let session = client.connector()?.connect().await?;
+    let listing = session.get_data(MEMBERS_PATH).await.map(|znode| znode.data).unwrap_or_default();
+    if let Err(error) = session.close().await {
+        tracing::debug!("the session of a look was not closed: {error}");
+    }
+    let members = match connect.servers() {
+        [known] => parse_members(&String::from_utf8_lossy(&listing), known),
+        _ => Vec::new(),
+    };
+    let servers = if members.is_empty() { connect.servers().to_vec() } else { members };
+    Ok(join(servers.into_iter(), connect.chroot()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_loopback_address_means_the_brokers_machine() {
+        for (connect, host, expected) in [
+            ("localhost:2181/kafka", "b1", Some("b1:2181/kafka")),
+            ("127.0.0.1,b2:2181,[::1]:2181", "b1", Some("b1:2181,b2:2181")),
+            ("zk1:2181", "b1", None),
+            ("localhost:2181", "127.0.0.1", None),
+        ] {
+            assert_eq!(replace_loopback(connect, host).as_deref(), expected, "{connect}");
+        }
+    }
+
+    #[test]
+    fn the_members_have_the_port_of_the_known_server_unless_they_name_theirs() {
+        let known = ServerAddress { host: "b1".to_owned(), port: 2181 };
+        for (listing, expected) in [
+            ("server.1=0.0.0.0:2888:3888:participant\nserver.2=b2:2888:3888:participant\nversion=0", "b1:2181,b2:2181"),
+            (
+                "server.1=b1:1:2:participant;0.0.0.0:2181\nserver.2=[fd::2]:3:4:observer;0.0.0.0:2182",
+                "b1:2181,[fd::2]:2182",
+            ),
+            ("server.1=b1:1:2:participant;0.0.0.0:2281", "b1:2181"),
+            ("", ""),
+        ] {
+            assert_eq!(join(parse_members(listing, &known).into_iter(), ""), expected, "{listing}");
+        }
+    }
+}

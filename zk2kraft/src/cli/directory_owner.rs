@@ -1,0 +1,34 @@
+//! Keeps root out of a controller's data directory. Its user can put a link in the place of any file there.
+
+use std::fs;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::Path;
+
+use diagnostics::Failure;
+use nix::unistd::{Gid, Uid, User, geteuid, setgid, setgroups, setuid};
+
+/// The ids of the user and the group that decide what this path leads to, unless that is root. Without a link on the way
+/// it is the owner of the directory. A link may be the work of whoever owns the folder above it.
+fn find_owner(data_dir: &Path) -> Option<(Uid, Gid)> {
+    let path = std::path::absolute(data_dir).ok()?;
+    let target = fs::metadata(&path).ok();
+    let has_link = path.ancestors().any(Path::is_symlink);
+    let folders = path.ancestors().skip(1).filter(|_| has_link).filter_map(|folder| fs::metadata(folder).ok());
+    let owned = target.into_iter().chain(folders).find(|it| it.uid() != 0)?;
+    let uid = Uid::from_raw(owned.uid());
+    let account = User::from_uid(uid).ok().flatten();
+    Some((uid, account.map_or(Gid::from_raw(owned.gid()), |it| it.gid)))
+}
+
+/// If this process is root's, it goes on as the user who owns the directory.
+///
+/// # Errors
+/// The system refuses that.
+pub(crate) fn become_directory_owner(data_dir: &Path) -> Result<(), Failure> {
+    let Some((uid, gid)) = find_owner(data_dir).filter(|_| geteuid().is_root()) else { return Ok(()) };
+    setgroups(&[gid]).and_then(|()| setgid(gid)).and_then(|()| setuid(uid)).map_err(|error| {
+        Failure::failed(format!("root does not work in {}, and can't become its owner", data_dir.display()))
+            .because(&error)
+            .next(format!("run this as the user with the id {uid}"))
+    })
+}
