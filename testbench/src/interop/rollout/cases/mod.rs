@@ -1,16 +1,19 @@
 //! The cases. Each first takes the cluster to the stage that it needs, so it can run alone or after any that is listed
 //! before it.
 
+mod attacks;
+mod controllers;
 mod crossing;
 mod endings;
 mod files;
 mod logins;
 mod losses;
 mod own_tool;
+mod secrets;
 mod services;
 mod two_operators;
 
-use cluster::lab::ClusterLayout::{self, Compact, MigrationMode, Usual, WithAgent};
+use cluster::lab::ClusterLayout::{self, Compact, MigrationMode, Usual, WithAgent, WithScram};
 use cluster::lab::RolloutSite;
 use diagnostics::Failure;
 use futures::future::LocalBoxFuture;
@@ -34,9 +37,13 @@ pub(in crate::interop) const ROLLOUT: ScenarioCatalog<RolloutStory> = ScenarioCa
     name: "rollout",
     scenarios: &[
         case!("required-zookeeper", Compact, services::require_zookeeper),
+        case!("debian-names", Compact, controllers::resolve_names),
         case!("there-and-back", Compact, crossing::go_back_and_on),
         case!("stop-script", Compact, services::stop_broker_beside_controller),
+        case!("obeyed-file", Usual, attacks::give_orders),
+        case!("foreign-exporter", Usual, attacks::offer_exporter),
         case!("login-greeting", Usual, logins::greet_at_login),
+        case!("stopped-controller", Usual, controllers::stop_beside_lost_machine),
         case!("missed-rollback", Usual, losses::miss_rollback),
         case!("dead-broker", Usual, losses::retire_dead_broker),
         case!("lost-folder", Usual, losses::lose_folder),
@@ -61,6 +68,12 @@ pub(in crate::interop) const ROLLOUT: ScenarioCatalog<RolloutStory> = ScenarioCa
         case!("left-behind", WithAgent, losses::leave_broker_behind),
         case!("open-permit", WithAgent, two_operators::roll_back_before_restart),
         case!("migration-mode", MigrationMode, crossing::go_back_and_on),
+        case!("clear-password", WithScram, secrets::remove_tls),
+        case!("trial-secrets", WithScram, secrets::watch_trials),
+        case!("imitated-broker", WithScram, attacks::imitate_broker),
+        case!("changed-listener", WithScram, controllers::change_listener),
+        case!("planted-links", WithScram, attacks::plant_links),
+        case!("quiet-wire", WithScram, secrets::capture_logins),
         case!("own-tool", Usual, own_tool::go_back_and_on),
     ],
     sample: &["there-and-back"],
