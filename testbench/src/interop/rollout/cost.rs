@@ -1,19 +1,22 @@
 //! What the operator waits for: a migration beside plain restarts of the same cluster.
 
 use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::time::Duration;
 
-use cluster::lab::{ClusterLayout, ORDERS, RolloutSite, SharedCluster};
+use chrono::DateTime;
+use cluster::lab::{ClusterLayout, DESK, FOLDER, ORDERS, RolloutSite, SharedCluster};
 use cluster::{ClusterFixture as _, MessageCode, ScenarioRun, includes_code, wait_until};
 use diagnostics::Failure;
 use futures::future::{join, try_join_all};
 use futures::stream::{FuturesUnordered, StreamExt as _};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, interval, sleep};
 
 use crate::interop::PartFindings;
 
+const RECORD: &str = "scripts/record.jsonl";
 const PROBE_INTERVAL: Duration = Duration::from_millis(200);
 const OUTPUT_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -29,6 +32,8 @@ struct MigrationCost {
     /// From then until the verdict on its clients.
     verdicts: Vec<f64>,
     migration: f64,
+    /// For how long scripts of each purpose ran, on any machine. Purposes overlap.
+    scripts: BTreeMap<String, f64>,
     without_controller_at_takeover: f64,
     without_controller_at_hand_over: f64,
     start_of_kafkas_controllers: f64,
@@ -99,6 +104,36 @@ async fn time_migration(site: &RolloutSite<'_>) -> Result<Vec<Instant>, Failure>
     }
 }
 
+/// Reads from the auditor's record where the time has gone.
+async fn time_scripts(site: &RolloutSite<'_>) -> Result<BTreeMap<String, f64>, Failure> {
+    #[derive(Deserialize)]
+    struct RecordLine {
+        id: String,
+        time: String,
+        purpose: Option<String>,
+    }
+    let mut running = BTreeMap::<String, String>::new();
+    let mut seconds = BTreeMap::<String, f64>::new();
+    let mut previous_time = None;
+    for line in site.run_on(DESK, &format!("cat {FOLDER}/{RECORD}")).await?.lines() {
+        let line: RecordLine = serde_json::from_str(line).map_err(Failure::from_error)?;
+        let time = DateTime::parse_from_rfc3339(&line.time).map_err(Failure::from_error)?;
+        let elapsed = time - previous_time.replace(time).unwrap_or(time);
+        let mut purposes = BTreeSet::from_iter(running.values().map(String::as_str));
+        if purposes.is_empty() {
+            purposes.insert("(no script runs)");
+        }
+        for purpose in purposes {
+            *seconds.entry(purpose.to_owned()).or_default() += elapsed.as_seconds_f64();
+        }
+        match line.purpose {
+            Some(purpose) => running.insert(line.id, purpose.replace(char::is_numeric, "").replace("  ", " ")),
+            None => running.remove(&line.id),
+        };
+    }
+    Ok(seconds)
+}
+
 async fn time_start_of_controllers(site: &RolloutSite<'_>, probe: &ControllerProbe) -> Result<f64, Failure> {
     let command_all = async |verb| {
         let script = format!("cd /etc/systemd/system; systemctl {verb} kafka-controller-*.service");
@@ -116,6 +151,7 @@ async fn measure(site: &RolloutSite<'_>, probe: &ControllerProbe) -> Result<Migr
     site.ask_brokers("drop-requirement").await?;
     let restarts_on_zookeeper = time_rolling_restart(site).await?;
     site.init().await?;
+    site.run_on(DESK, &format!("rm {FOLDER}/{RECORD}")).await?;
     probe.wait_for_answer().await?;
     let (began, moments, ended) = (Instant::now(), time_migration(site).await?, Instant::now());
     let parts = list_intervals(&moments);
@@ -124,6 +160,7 @@ async fn measure(site: &RolloutSite<'_>, probe: &ControllerProbe) -> Result<Migr
         turns: parts.chunks(3).map(|it| it[0] + it[1]).collect(),
         preparations: parts.chunks(3).map(|it| it[0]).collect(),
         verdicts: parts.chunks(3).map(|it| it[2]).collect(),
+        scripts: time_scripts(site).await?,
         migration: (ended - began).as_secs_f64(),
         without_controller_at_takeover: probe.find_longest_silence(began, moments[0]),
         without_controller_at_hand_over: probe.find_longest_silence(moments[moments.len() - 1], ended),
@@ -162,6 +199,10 @@ impl MigrationCost {
         ] {
             findings.add_line(format!("{label:<48}{ratio:7.2}"));
             findings.add_field(field, ratio);
+        }
+        findings.add_line("what ran on the machines for a second or more:".to_owned());
+        for (purpose, seconds) in self.scripts.iter().filter(|(_, seconds)| **seconds >= 1.0) {
+            findings.add_line(format!("{seconds:6.1} s  {purpose}"));
         }
         findings.add_field("times", self);
         findings
