@@ -24,7 +24,7 @@ async fn a_greeting_is_ignored_and_a_failed_script_is_told_apart_from_a_failed_l
 
 #[tokio::test]
 async fn an_answer_without_an_end_is_cut_off() {
-    for flood in [shell_command!("cat /dev/zero"), shell_command!("cat /dev/zero >&2")] {
+    for flood in [shell_command!("cat /dev/zero >&3"), shell_command!("cat /dev/zero >&2")] {
         let script = ShellScript::new("").then(flood);
         let failure = RemoteMachine::new("env", "b1").unwrap().run("test", &script).await.unwrap_err();
         assert!(failure.to_string().contains("its answer has more than 64 MiB"), "{failure}");

@@ -279,6 +279,7 @@ async fn find_broker(file: &MigrationFile, id: i32, host: &str) -> Option<Broker
             BrokerMachine::read(RemoteMachine::new(&file.reach, host).ok()?, BrokerIdentity::LockHolder, config);
         if let Ok(machine) = reading.await
             && machine.user().is_some()
+            && config.is_none_or(|path| path == machine.config_path)
             && machine.config.id().is_none_or(|it| it.0 == id)
             && machine.read_cluster_id().await.is_some_and(|it| it == file.cluster)
         {

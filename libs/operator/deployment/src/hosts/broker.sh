@@ -19,7 +19,7 @@ read_service() {
 # Prints the report of the broker's process in ZooKeeper mode: the one that runs, or else the one that its switch has stopped.
 describe_old_process() (
     find_process "$config"
-    if [ -n "$pid" ]; then describe_process; elif [ -f "$copies/process" ]; then cat "$copies/process"; fi
+    if [ -n "$pid" ]; then print_report describe_process; elif [ -f "$copies/process" ]; then cat "$copies/process"; fi
 )
 
 read_old_process() {

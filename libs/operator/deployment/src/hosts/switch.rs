@@ -35,7 +35,7 @@ impl BrokerHost<'_> {
     pub(crate) async fn plan_switch(&self, order: &SwitchOrder) -> Result<Result<BrokerRestart, Failure>, Failure> {
         let found = self.read_files().await?;
         let planner = self.begin_plan(&found);
-        let mut checks = vec![shell_command!("require_own_file {}", found.own_path)];
+        let mut checks = Vec::new();
         let mut check_after_stop = None;
         let steps = match &order.target {
             SwitchTarget::MigrationMode => planner.plan_migration_mode(order),

@@ -9,11 +9,31 @@
 find_broker() {
     find_process "$kraft_config" exactly
     [ -n "$pid" ] || find_process "$config"
+    recall_groups
+}
+
+# A broker that is down may need the groups that its service gave it, to reach its files.
+recall_groups() {
+    [ -z "${pid:-}" ] || return 0
+    groups=$(recall status | awk '$1 == "Gid:" { groups = $2 } $1 == "Groups:" { for (i = 2; i <= NF; i++) groups = groups "," $i } END { print groups }')
+    [ -z "$groups" ] || user_groups=$groups user_group=${groups%%,*}
+}
+
+# Sets $own_file to the operator's file behind any links. A link of the broker's user must not choose what root writes, so then that user
+# replaces the link itself.
+locate_own_file() {
+    own_file=$(readlink -m "$config")
+    [ "$user_id" != "$own_id" ] || return 0
+    if trace_path "$config" 0; then
+        own_file=$real_path
+    elif [ ! -f "$own_file" ] || (enter_folder "${own_file%/*}" && is_closed . 0); then
+        own_file=$config
+    fi
 }
 
 read_state() {
     [ -f "$config" ] || [ -f "$kraft_config" ] || fail "there is no $config"
-    own_file=$(readlink -m "$config")
+    locate_own_file
     # A switch that begins or ends while the rest is read counts too.
     report_switch
     # The broker may read its file with the groups of its service.
@@ -26,7 +46,7 @@ read_state() {
     emit_presence original-file "$own_file.before-migration"
     for path in "$agent" "$copies" "$home.zk2kraft-lock" "$own_file"*."$staged"*; do emit_presence leftovers "$path"; done
     find_process "$kraft_config" exactly
-    if [ -z "$pid" ]; then find_process "$config"; elif [ -f "$copies/process" ]; then describe_activity | emit activity; fi
+    if [ -z "$pid" ]; then find_process "$config"; elif [ -f "$copies/process" ]; then print_report describe_activity | emit activity; fi
     [ -z "$pid" ] || emit running </dev/null
     report_switch
     list_zookeeper_services
@@ -60,7 +80,9 @@ report_switch() {
 
 # The holder deletes the lock's file, so a lock only counts if that file is still there.
 lock() {
-    own_file=$(readlink -m "$config") lock_file=$(readlink -f "$home.zk2kraft-lock")
+    recall_groups
+    locate_own_file
+    lock_file=$(readlink -f "$home.zk2kraft-lock")
     [ -e "$lock_file" ] || (set -C && : >"$lock_file")
     exec 9<"$lock_file"
     if ! flock -w 2 9 || [ "$(readlink "/proc/$$/fd/9")" != "$lock_file" ]; then
@@ -81,9 +103,6 @@ is_unchanged() {
     [ "$found" = "$expected" ]
 }
 
-# The path $1 was found through links that the broker's user may have made. So it is only written if it has the broker's own settings.
-require_own_file() { [ ! -e "$1" ] || has_same_content "$config" "$1" || fail "$config has just been replaced"; }
-
 require_unchanged() { is_unchanged || fail "the broker's file has just been edited"; }
 
 # $1 is the last second in which the switch may begin. From here on the lock shows the switch to other operators, however long it takes.
@@ -96,7 +115,13 @@ require_turn() {
 staged=zk2kraft-new
 staged_files=
 
-note_staged() { staged_files="$staged_files $(printf %s "$1" | base64 | tr -d '\n')"; }
+# In a sticky folder the broker's user could stage a file, but not put it in the place of root's after the stop.
+note_staged() {
+    if [ "$user_id" != "$own_id" ] && [ -k "${1%/*}/" ] && [ -e "$1" ] && ! stat -c %u "${1%/*}/" "$1" | grep -qx "$user_id"; then
+        fail "$user can't replace $1, because its folder is sticky: give that file to $user"
+    fi
+    staged_files="$staged_files $(printf %s "$1" | base64 | tr -d '\n')"
+}
 
 # Deletes what this script has staged and not committed.
 remove_staged() { for path in $staged_files; do remove "$(decode "$path").$staged" || true; done; }
@@ -161,7 +186,8 @@ describe_file() {
 }
 
 read_files() {
-    own_file=$(readlink -m "$config")
+    recall_groups
+    locate_own_file
     echo "$user" | emit broker-user
     echo "$own_file" | emit own-path
     echo "$environment" | emit environment-path

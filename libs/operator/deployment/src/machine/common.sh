@@ -14,8 +14,11 @@ echo() { printf '%s\n' "$*"; }
 
 fail() { echo "$*" >&2; exit 1; }
 
-# Reports its standard input under the name $1.
-emit() { printf '%s ' "$1"; base64 | tr -d '\n'; echo; }
+# Reports its standard input under the name $1. The report has a descriptor of its own, which no other user's process inherits.
+emit() { { printf '%s ' "$1"; base64 | tr -d '\n'; echo; } >&3; }
+
+# Prints what a function reports, so that it can become one value of our own report.
+print_report() { "$@" 3>&1 >/dev/null; }
 
 # The body of a command that prints the file $1 in base64. It refuses a pipe or a device, which may have no end.
 print_encoded='[ -f "$1" ] && [ "$(wc -c <"$1")" -le 33554432 ] && base64 <"$1"'
@@ -99,7 +102,7 @@ has_any() {
 run_command() {
     said=$(mktemp)
     status=0
-    (umask 022 && exec sh -c "$1") >"$said" 2>&1 9>&- || status=$?
+    (umask 022 && exec sh -c "$1") >"$said" 2>&1 3>&- 9>&- || status=$?
     [ $status = 0 ] || tail -n 10 "$said" >&2
     rm -f "$said"
     [ $status = 0 ] || fail "this has ended with $status: $1"

@@ -29,6 +29,17 @@ list_servers() {
         done
 }
 
+# The same before the broker's user is known. Only root can put a process into a system service, so if one of them has a broker, the
+# processes of other users don't count.
+list_candidates() {
+    servers=$(list_servers)
+    users=$(echo "$servers" | while read -r process _ owner _; do
+        unit=$(sed -n 's|^[^/]*/system\.slice/\(.*/\)\?\([^/]*\)\.service$|\2|p' "/proc/$process/cgroup" 2>/dev/null | head -n 1)
+        case $unit in '' | cron* | atd | ssh* | kafka-controller-*) ;; *) printf ' %s ' "$owner" ;; esac
+    done)
+    echo "$servers" | awk -v users="$users" 'users == "" || index(users, " " $3 " ")'
+}
+
 # Sets $pid to $1 if that is still $user's process with the start time $2, and otherwise to nothing. Its service may have given it
 # further groups, with which it reads its files.
 adopt_process() {

@@ -8,6 +8,8 @@
 # - A program is run only if `find_open_part` finds nothing. It never does in a container, where $has_one_tenant is true.
 
 own_id=$(id -u)
+# PAM may have given root a temporary folder that the server's user can't enter.
+[ "$own_id" != 0 ] || unset TMPDIR TMP
 
 is_user() { [ "$1" = "$own_id" ] || id "$1" >/dev/null 2>&1; }
 
@@ -37,14 +39,16 @@ set_user() {
 # Runs a command as the server's user. Unlike runuser, chroot takes an id without an account, and opens no session that is logged.
 as_user() {
     if [ "$user_id" = "$own_id" ]; then
-        "$@"
+        "$@" 3>&-
     else
-        chroot --userspec="+$user_id:+$user_group" --groups="$user_groups" / "$@" 9>&-
+        chroot --userspec="+$user_id:+$user_group" --groups="$user_groups" / "$@" 3>&- 9>&-
     fi
 }
 
 # Whether the group with the id $1 has no other member than the user with the id $2. A group from a directory service may have any.
 is_private_group() {
+    # A service can give its process groups that no file of accounts shows.
+    case ,$user_groups, in *,"$1",*) is_trusted_id "$user_id" "$2" || return 1 ;; esac
     [ "$1" = 0 ] || awk -F : -v group="$1" -v trusted="$2" -v own="$own_id" '
         FILENAME == "/etc/passwd" { if ($3 == 0 || $3 == trusted || $3 == own) names[$1]; else if ($4 == group) others = 1; next }
         $3 == group { is_local = 1; for (i = split($4, members, ","); i > 0; i--) if (!(members[i] in names)) others = 1 }
@@ -133,9 +137,21 @@ find_open_part() (
     if [ -n "$open_part" ]; then echo "$open_part" && exit; fi
     [ -d "$real_path" ] || exit 0
     # One file stands for all that have the same owner, group and mode.
-    find -L "$real_path" -maxdepth 2 ! -type l -printf '%U:%G:%m %p\n' 2>/dev/null | awk '!seen[$1]++' | while read -r _ path; do
-        is_closed "$path" "$2" || echo "$path"
-    done | head -n 1
+    {
+        find -L "$real_path" -maxdepth 2 ! -type l -printf '%U:%G:%m %p\n' 2>/dev/null | awk '!seen[$1]++' | while read -r _ path; do
+            is_closed "$path" "$2" || echo "$path"
+        done
+        find "$real_path" -maxdepth 2 -type l \( -name '*.jar' -o -name '*.sh' \) | while read -r path; do find_open_part "$path" "$2"; done
+    } | head -n 1
+)
+
+# Prints the user who decides what the path $1 leads to. If that can't be told, it is a name that set_user turns into an unused id.
+name_decider() (
+    trace_path "$1" 0 || true
+    if [ "$own_id" != 0 ] || [ -z "$open_part" ]; then echo "$own_id" && exit; fi
+    owner=$(stat -c %u "$open_part")
+    [ "$owner" != 0 ] || owner=$(stat -c %u "$1")
+    if [ "$owner" != 0 ]; then echo "$owner"; else echo unknown-user; fi
 )
 
 # Root runs or believes what is in these folders, so no other user may be able to replace them.

@@ -96,3 +96,28 @@ async fn a_user_that_does_not_exist_yet_is_not_replaced_by_a_shared_one() {
     let output = run(&folder, naming).await.unwrap();
     assert!(output.text("id") != "0" && output.text("name").contains("cannot find name"), "{}", output.text("name"));
 }
+
+#[tokio::test]
+async fn a_folder_is_not_roots_if_the_servers_process_is_in_its_group() {
+    let Some(folder) = lay_out("a_folder_is_not_roots_if_the_servers_process_is_in_its_group") else { return };
+    for (groups, writer) in [("1", "root"), ("1,0", "daemon")] {
+        let asking = "mkdir -p \"$at\"/shared; chmod 775 \"$at\"/shared; work_in \"$at\"/shared id -un | emit writer";
+        let output = run(&folder, shell_command!("user_groups={}; eval {}", groups, asking)).await.unwrap();
+        assert_eq!(output.text("writer"), writer, "{groups}");
+    }
+}
+
+#[tokio::test]
+async fn no_process_of_the_servers_user_can_write_into_the_report() {
+    let Some(folder) = lay_out("no_process_of_the_servers_user_can_write_into_the_report") else { return };
+    let forging = "for descriptor in 1 3; do (eval \"echo forged eA== >&$descriptor\") || true; done";
+    assert!(!run(&folder, shell_command!("as_user sh -c {}", forging)).await.unwrap().has("forged"));
+}
+
+#[tokio::test]
+async fn a_jar_that_links_into_another_users_folder_is_found() {
+    let Some(folder) = lay_out("a_jar_that_links_into_another_users_folder_is_found") else { return };
+    let linking = shell_command!("mkdir \"$at\"/libs; ln -s ../games-java/bin/java \"$at\"/libs/a.jar");
+    let output = run(&folder, shell_command!("{}; find_open_part \"$at\"/libs 0 | emit open", linking)).await.unwrap();
+    assert!(output.text("open").ends_with("games-java"), "{}", output.text("open"));
+}

@@ -79,7 +79,7 @@ impl ShellScript {
     /// nothing.
     pub(crate) fn text(&self) -> String {
         format!(
-            "{}\n{{\necho; echo {BEGIN}; id -un 2>/dev/null | emit user\n{}\n}} </dev/null\n",
+            "{}\n{{\necho; echo {BEGIN}; exec 3>&1 >/dev/null; id -un 2>/dev/null | emit user\n{}\n}} </dev/null\n",
             self.render_functions(),
             self.render_calls()
         )

@@ -150,8 +150,10 @@ impl BrokerMachine {
         kraft_config: &str,
     ) -> Result<Self, Failure> {
         let user = if let BrokerIdentity::User(user) = identity { user } else { "" };
+        let listing = if identity == BrokerIdentity::LockHolder { "list_candidates" } else { "list_servers" };
         let search = shell_command!(
-            "list_servers | emit servers; echo \"$user_id\" | emit user-id; emit_presence switched {}",
+            "{} | emit servers; echo \"$user_id\" | emit user-id; emit_presence switched {}",
+            listing,
             kraft_config
         );
         let output = Self::begin(&machine, user).run("find the broker's process", search).await?;
@@ -171,7 +173,7 @@ impl BrokerMachine {
         match (processes.as_slice(), config) {
             ([process], _) => Self::begin(&machine, user).read_settings(Some(process), wanted).await,
             ([], Some(path)) if identity == BrokerIdentity::LockHolder => {
-                let owner = shell_command!("stat -L -c %u {} | emit owner", path);
+                let owner = shell_command!("name_decider {} | emit owner", path);
                 let owner = Self::begin(&machine, "").run("find the owner of the broker's file", owner).await?;
                 Self::begin(&machine, &owner.text("owner")).read_settings(None, wanted).await
             }

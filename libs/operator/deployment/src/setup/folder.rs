@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io::ErrorKind;
 use std::os::unix::fs::MetadataExt as _;
-use std::path::{Path, PathBuf};
+use std::path::{Component, Path, PathBuf};
 
 use data_directory::data_dir::create_private_dir;
 use diagnostics::Failure;
@@ -291,8 +291,13 @@ impl MigrationFolder {
         write_private(&self.path.join(name), text).map_err(Failure::unwritten(&self.path.join(name)))
     }
 
-    /// The same in a folder below it, which only the operator can enter.
+    /// The same in a folder below it, which only the operator can enter. A part of `name` may come from another machine, so
+    /// it must not lead out of the folder.
     pub fn write_nested(&self, name: &str, bytes: &[u8]) -> Result<(), Failure> {
+        if !Path::new(name).components().all(|part| matches!(part, Component::Normal(_))) {
+            return Err(Failure::failed(format!("{name} would be outside your folder, so it was not written"))
+                .next("find out why that machine has answered with such a path"));
+        }
         let path = self.path.join(name);
         path.parent().map_or(Ok(()), create_private_dir)?;
         write_private(&path, bytes).map_err(Failure::unwritten(&path))
@@ -458,5 +463,20 @@ mod tests {
             folder.complete_secrets(&file).unwrap()["d-quorum.pem"].contains(QUORUM_AUTHORITY_KEY)
                 && !folder.has_secret("d-quorum.pem")
         );
+    }
+}
+
+#[cfg(test)]
+mod on_files {
+    use super::*;
+
+    #[test]
+    fn no_path_from_another_machine_leads_out_of_the_folder() {
+        let parent = tempfile::tempdir().unwrap();
+        let folder = MigrationFolder { path: parent.path().join("own") };
+        for (name, is_written) in [("b1/etc/a", true), ("b1/../../a", false), ("/dev/null", false)] {
+            assert_eq!(folder.write_nested(name, b"").is_ok(), is_written, "{name}");
+        }
+        assert!(!parent.path().join("a").exists());
     }
 }

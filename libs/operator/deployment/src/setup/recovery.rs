@@ -39,7 +39,7 @@ pub struct SavedSecrets {
 /// The paths in a value that lead out of the folder of secrets. An address such as `https://host/path` has none.
 fn list_local_paths(value: &str) -> impl Iterator<Item = &str> {
     let words = value.split(['=', '"', '\'', ' ', ',', ';']);
-    words.filter(|word| word.starts_with('/') || word.contains("file:") || word.contains("../"))
+    words.filter(|word| word.starts_with('/') || word.contains("file:") || word.contains("../") || word.contains("${"))
 }
 
 impl SavedSetup {
@@ -126,9 +126,11 @@ impl SavedSetup {
         for (key, value) in self.file.settings() {
             orders.extend(list_local_paths(&value).map(|path| format!("{key} names {path}")));
         }
-        for (key, value) in lines.iter().filter(|(key, _)| !is_secret(key) || key.ends_with("sasl.jaas.config")) {
+        orders.extend(self.file.brokers.add_options.iter().map(|option| format!("brokers.add_options has {option}")));
+        for (key, value) in lines.iter() {
             // A password may look like a path, so this one is not shown.
-            if list_local_paths(value).next().is_some() {
+            let may_name_file = !is_secret(key) || key.ends_with("sasl.jaas.config") || value.contains("${");
+            if may_name_file && list_local_paths(value).next().is_some() {
                 orders.push(format!("{key} in secrets/{SECRET_LINES} seems to name a file"));
             }
         }
@@ -177,6 +179,7 @@ mod on_files {
         file.statefulset = Some(StatefulSetSection { source: Some("planted".to_owned()), ..Default::default() });
         file.settings.insert("zookeeper.auth.sasl.file".to_owned(), "/home/operator/.netrc".into());
         file.settings.insert("a".to_owned(), "https://host/path".into());
+        file.settings.insert("b".to_owned(), "${provider:key}".into());
         let commands = "[commands]\nstop_broker = \"a\"\nstart_broker = \"{launcher}\"\nstart_old_broker = \"c\"\n";
         fs::write(folder.path().join("copy"), file.text().replace("\n[settings]", &format!("\n{commands}[settings]")))
             .unwrap();
@@ -187,7 +190,7 @@ mod on_files {
         let saved = SavedSetup::find(&reach, &["a".to_owned()], "id").await.unwrap().unwrap();
         assert!(saved.has_lost_source && saved.file.statefulset.as_ref().unwrap().source.is_none());
         let orders = saved.list_orders(&SavedSecrets { files: BTreeMap::new(), failures: Vec::new() });
-        assert_eq!(orders.len(), 4, "{orders:?}");
-        assert_eq!(orders[3], "zookeeper.auth.sasl.file names /home/operator/.netrc");
+        assert_eq!(orders.len(), 5, "{orders:?}");
+        assert_eq!(orders[4], "zookeeper.auth.sasl.file names /home/operator/.netrc");
     }
 }

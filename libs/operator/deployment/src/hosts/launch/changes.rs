@@ -32,15 +32,14 @@ fn compare_command_lines(launch: &BrokerLaunch, tried: &JavaProcess) -> Vec<Stri
     let (old, new) =
         (list(&launch.process, launch.process.release_folder().unwrap_or("its release")), list(tried, &launch.release));
     let (kept, removed): (Vec<_>, Vec<_>) = old.iter().partition(|it| new.contains(it));
-    let (shown, others): (Vec<&String>, Vec<_>) =
-        kept.into_iter().partition(|it| it.starts_with("-Xmx") || it.starts_with("-javaagent"));
+    let shown = Vec::from_iter(kept.into_iter().filter(|it| it.starts_with("-Xmx") || it.starts_with("-javaagent")));
     let marked = [('-', removed), ('+', new.iter().filter(|it| !old.contains(it)).collect()), (' ', shown)];
     let mut lines: Vec<_> = marked
         .iter()
         .flat_map(|(sign, words)| words.iter().map(move |it| format!("  {sign} {}", redact_option(it))))
         .collect();
     lines.extend(launch.plan.class_path.split_terminator(':').map(|it| format!("    the jars {it}")));
-    lines.push(format!("    and {} more as before", others.len()));
+    lines.push("    and the others as before".to_owned());
     lines
 }
 

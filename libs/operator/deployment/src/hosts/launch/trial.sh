@@ -17,10 +17,12 @@ begin_trial() {
 }
 
 # Runs the script $2. $1 is the user of the service, or else the server's. It may write the files `output` and `result` in $trial.
+# With `public` as $3 the script has no secret, and stays root's.
 run_in_sandbox() {
     printf '%s\n' "trial=$trial; exec >$trial/output 2>&1; echo" "$2" >"$trial/run"
     touch "$trial/output" "$trial/result"
-    chown "$1" "$trial/run" "$trial/output" "$trial/result"
+    chown "$1" "$trial/output" "$trial/result"
+    if [ "${3:-}" = public ]; then chmod 644 "$trial/run"; else chown "$1" "$trial/run"; fi
     if [ -z "$sandbox" ]; then
         as_user env -i PATH=/usr/local/bin:/usr/bin:/bin timeout 100 sh "$trial/run" || true
         return
@@ -33,11 +35,12 @@ run_in_sandbox() {
 }
 
 # Reports what a process inherits from the service. systemd has too many rules for that to be worked out from the unit.
+# Root may run this script, because the sandbox lacks any user that our own drop-in names.
 probe_service() {
     owner=$(systemctl show "$service" --property User | cut -d = -f 2)
     # shellcheck disable=SC2016 # The inner shell expands them.
     run_in_sandbox "${owner:-root}" 'PATH=/usr/bin:/bin; cat /proc/$$/environ >"$trial/result"
-        printf "%s\n" "User: $(id -un)" "Group: $(id -gn)" "Directory: $(pwd -P)"; cat /proc/$$/status /proc/$$/limits'
+        printf "%s\n" "User: $(id -un)" "Group: $(id -gn)" "Directory: $(pwd -P)"; cat /proc/$$/status /proc/$$/limits' public
     emit environ <"$trial/result"
     emit status <"$trial/output"
 }
