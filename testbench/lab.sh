@@ -182,6 +182,8 @@ boot() {
     echo "$1" >"$own/root/etc/hostname"
     # Debian's installer writes a machine's own name like this.
     sed -i "s/^[0-9.]* $1\$/127.0.1.1 $1/" "$own/root/etc/hosts"
+    # Only the operator uses Ansible, and `check` would take this for a sign that it manages the machine.
+    rm -f "$own/root/usr/bin/ansible-pull"
     ip netns add "$net-$1"
     ip -n $net link add name "$1" type veth peer name eth0 address "02:00:00:00:00:$number" netns "$net-$1"
     ip -n $net link set dev "$1" master switch up

@@ -178,12 +178,12 @@ pub async fn write_setup(
     let target = match &pods {
         Some(pods) => Some(pods.complete(&mut file).await?),
         None => {
-            let (target, is_roots) = machine.find_release(&file.brokers.release).await;
-            if let Some(user) = machine.user().filter(|user| !is_roots && *user != "root") {
+            let (target, suits_own_user) = machine.find_release(&file.brokers.release).await;
+            if let Some(user) = machine.user().filter(|user| !suits_own_user && *user != "root") {
                 user.clone_into(&mut file.controllers.user);
                 draft.notes.push(format!(
-                    "root does not own the new release, so the controllers will run as {user}, like the brokers. To give them a \
-                     user of their own, have root own it on all machines, and change controllers.user"
+                    "the new release belongs to the brokers' user or its group, so the controllers will run as {user} too. To give them \
+                     a user of their own, have root own it on all machines, let every user read it, and change controllers.user"
                 ));
             }
             target

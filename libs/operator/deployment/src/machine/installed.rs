@@ -1,7 +1,10 @@
 //! Recognizes the new release on a machine, and chooses its Java, from what `list_installed` has reported. Pure.
 
+use std::path::Path;
+
 use diagnostics::Failure;
 use launch::JavaRuntime;
+use metadata_core::shell_command;
 
 use super::{ScriptOutput, is_shell_safe};
 use crate::setup::FILE_NAME;
@@ -72,10 +75,7 @@ impl InstalledRelease {
         let is_3 = version.as_ref().is_some_and(|it| it.starts_with("3."));
         let java = match output.text("release-open-part").as_str() {
             "" => choose_java(&output.text("javas"), if is_3 { 8 } else { 17 }, named_java),
-            part => {
-                Err(Failure::blocked(format!("the new release is not run, because another user can change {part}"))
-                    .next(advise_on_owner(part)))
-            }
+            part => Err(refuse_open_release(part, &output.text("release-folder"))),
         };
         Self { version, java }
     }
@@ -94,6 +94,18 @@ impl InstalledRelease {
 /// The version in a name such as `kafka-clients-4.4.0.jar`.
 fn read_jar_version(name: &str, beginning: &str) -> Option<String> {
     Some(name.strip_prefix(beginning)?.strip_suffix(".jar")?.split('-').next()?.to_owned())
+}
+
+/// `part` is only the first of the paths that are open, so the advice is for the whole release if it lies there.
+fn refuse_open_release(part: &str, release: &str) -> Failure {
+    let command = if !release.is_empty() && Path::new(part).starts_with(release) {
+        shell_command!("chown -R root {0} && chmod -R go-w {0}", release)
+    } else {
+        shell_command!("chown root {0} && chmod go-w {0}", part)
+    };
+    Failure::blocked(format!("the new release is not run, because another user can change {part}")).next(format!(
+        "run `{command}` there. Or, if that is the brokers' user, have the controllers share it: name it in controllers.user"
+    ))
 }
 
 fn advise_on_owner(part: &str) -> String {
@@ -149,6 +161,17 @@ mod tests {
                 (Err(failure), Err(expected)) => assert!(failure.to_string().contains(expected), "{failure}"),
                 (found, _) => panic!("{listing}: {found:?}"),
             }
+        }
+    }
+
+    #[test]
+    fn one_command_closes_all_of_a_release() {
+        for (part, command) in [
+            ("/opt/k/libs", "`chown -R root /opt/k && chmod -R go-w /opt/k`"),
+            ("/opt", "`chown root /opt && chmod go-w /opt`"),
+        ] {
+            let failure = refuse_open_release(part, "/opt/k");
+            assert!(failure.remedies()[0].text.contains(command), "{part}");
         }
     }
 }

@@ -22,6 +22,7 @@ describe_java() {
 list_installed() {
     if [ -x "$release/bin/kafka-server-start.sh" ]; then (cd "$release/libs" && ls -d kafka-clients-*) | emit clients-jar; fi
     for name in bin libs config; do find_open_part "$release/$name" "$user_id"; done | head -n 1 | emit release-open-part
+    (cd -P "$release" 2>/dev/null && pwd) | emit release-folder
     if [ -n "${named_java:-}" ]; then
         { describe_java named "$named_java" && describe_java server "${1:-}"; } | emit javas
         return

@@ -402,13 +402,17 @@ impl BrokerMachine {
         Ok(output.bytes("file").unwrap_or_default().to_vec())
     }
 
-    /// The release in a folder, if it has one that a cluster can be migrated to, and whether only root can change it.
+    /// The release in a folder, if it has one that a cluster can be migrated to, and whether it suits a user of the
+    /// controllers' own: only root can change it, and every user can run it.
     pub async fn find_release(&self, folder: &str) -> (Option<TargetRelease>, bool) {
-        let listing =
-            shell_command!("release={}; list_installed; find_open_part \"$release/libs\" 0 | emit open-part", folder);
+        let listing = shell_command!(
+            "release={}; list_installed; find_open_part \"$release/libs\" 0 | emit open-part; set_user unknown-user; \
+             [ ! -d \"$release\" ] || as_user test -x \"$release/bin/kafka-server-start.sh\" || emit private </dev/null",
+            folder
+        );
         let Ok(output) = self.run("look at the new release", listing).await else { return (None, true) };
         let release = InstalledRelease::parse(&output, None).version.and_then(|it| it.parse().ok());
-        (release.map(KafkaRelease::target), output.text("open-part").is_empty())
+        (release.map(KafkaRelease::target), output.text("open-part").is_empty() && !output.has("private"))
     }
 
     /// The certificates in one of the broker's stores, as PEM. Its keys stay where they are, unless that is a PEM file

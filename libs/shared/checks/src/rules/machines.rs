@@ -52,7 +52,8 @@ fn explain(fault: &MachineFault) -> Option<(Code, String, String)> {
         ),
         MachineFault::ReleaseDoesNotRun(why) => unfit(
             format!("the new release does not run: {why}"),
-            "unpack all of it, where the server's user can read it",
+            "unpack all of it, where the server's user can read it. The controllers' user is that in controllers.user: let \
+             others read the release (`chmod -R o+rX`), or name the brokers' user there",
         ),
         MachineFault::ConfigRefused(why) => (
             Code::BrokerConfigRefused,
