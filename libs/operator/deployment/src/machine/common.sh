@@ -43,8 +43,9 @@ emit_servers_file() {
 # Reports the name $1 without a value, if the path $2 exists.
 emit_presence() { if [ -e "$2" ]; then emit "$1" </dev/null; fi; }
 
-# printf is a part of the shell, so its arguments are on no command line. A label may come before the base64.
-decode() { printf %s "${1#*:}" | base64 -d; }
+# printf is a part of the shell, so its arguments are on no command line. A label may come before the base64. The shell's own
+# `${1#*:}` would take minutes to find that a jar has none.
+decode() { printf %s "$1" | sed '1s/^[a-z]*://' | base64 -d; }
 
 # Creates the folder $1 with the owner $2 and the mode $3, unless it exists. Others may write to the folder above, as to /var/log, so
 # root changes only an empty folder that it has entered.
