@@ -8,7 +8,7 @@ use diagnostics::Failure;
 use nix::unistd::{Gid, Uid, User, geteuid, setgid, setgroups, setuid};
 
 /// The ids of the user and the group that decide what this path leads to, unless that is root. Without a link on the way
-/// it is the owner of the directory. A link may be the work of whoever owns the folder above it.
+/// it is the owner of the directory. The owner of the folder above a link may have made that link.
 fn find_owner(data_dir: &Path) -> Option<(Uid, Gid)> {
     let path = std::path::absolute(data_dir).ok()?;
     let target = fs::metadata(&path).ok();

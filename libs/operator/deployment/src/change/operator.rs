@@ -120,6 +120,11 @@ fn is_due(number: usize, output: &ScriptOutput) -> bool {
     output.has(&format!("due-{number}"))
 }
 
+fn explain_missing_original(host: &str, original: &str, copy: &str) -> Failure {
+    Failure::failed(format!("{original} is missing on {host}, and {copy} must be a copy of it"))
+        .next("run `zk2kraft status` to see what has become of that controller")
+}
+
 impl PendingTask {
     fn begin(change: &MachineChange) -> Self {
         let task =
@@ -158,7 +163,10 @@ impl PendingTask {
                 }
                 let bytes = match content {
                     FileContent::Bytes(bytes) => bytes.clone(),
-                    FileContent::CopyOf(_) => output.bytes(&format!("content-{number}")).unwrap_or_default().to_vec(),
+                    FileContent::CopyOf(original) => match output.bytes(&format!("content-{number}")) {
+                        Some(bytes) => bytes.to_vec(),
+                        None => return Err(explain_missing_original(&self.task.host, original, path)),
+                    },
                     FileContent::Program { local_path, .. } => std::fs::read(local_path)
                         .map_err(|error| Failure::failed("this program's file can't be read").because(&error))?,
                 };
@@ -315,4 +323,21 @@ fn explain_failed_start(restart: &BrokerRestart, output: &ScriptOutput) -> Failu
         .whys((!journal.is_empty()).then_some(journal))
         .next("if it was started, fix what its log shows")
         .next(format!("start it with `{}`, then run the same command again", commands.join("; ")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_copy_of_a_missing_file_is_not_handed_out_as_an_empty_one() {
+        let task = OperatorTask { host: "c1".to_owned(), purpose: String::new(), steps: Vec::new() };
+        let mut pending = PendingTask { task, files: BTreeMap::new() };
+        let content = FileContent::CopyOf("/data/kafka.properties".to_owned());
+        let path = "/etc/server.properties".to_owned();
+        let step = MachineStep::from(StepAction::WriteFile { path, rights: FileRights::of_root("600"), content });
+        let output = ScriptOutput::of_lines(["due-0 "].into_iter());
+        assert!(pending.add_step(0, &step, &output).is_err());
+        assert!(pending.files.is_empty());
+    }
 }

@@ -15,7 +15,7 @@ find_broker() {
 # A broker that is down may need the groups that its service gave it, to reach its files.
 recall_groups() {
     [ -z "${pid:-}" ] || return 0
-    groups=$(recall status | awk '$1 == "Gid:" { groups = $2 } $1 == "Groups:" { for (i = 2; i <= NF; i++) groups = groups "," $i } END { print groups }')
+    groups=$(recall status | list_groups)
     [ -z "$groups" ] || user_groups=$groups user_group=${groups%%,*}
 }
 

@@ -41,7 +41,7 @@ pub async fn save_installation(MigrationSetup { file, folder, .. }: &MigrationSe
             // A machine must not choose where we write.
             let (path, rights) = line
                 .split_once(' ')
-                .filter(|(it, _)| it.starts_with('/') && is_shell_safe(it, "/._-+@") && !it.contains("/../"))
+                .filter(|(it, _)| it.starts_with('/') && is_shell_safe(it, "/._-+@"))
                 .ok_or_else(|| Failure::failed(format!("{host} has answered with an odd path")))?;
             folder.write_nested(&format!("{FOLDER}/{host}{path}"), output.bytes(path).unwrap_or_default())?;
             rows.insert(format!("| {host} | `{path}` | {} |\n", rights.replace(' ', " | ")));

@@ -5,14 +5,13 @@
 #
 # Any user can give a process the command line of a broker, but not the broker's user. So a process only counts if it is $user's.
 
-# Prints the id of the user, and then those of the groups, of the process $1. Fails for a program such as su or sudo, which seems to be
-# root's whoever has started it.
+# Prints the ids of the groups in a process's status, which is the input. The first is its own.
+list_groups() { awk '$1 == "Gid:" { groups = $2 } $1 == "Groups:" { for (i = 2; i <= NF; i++) groups = groups "," $i } END { print groups }'; }
+
+# Prints the id of the user of the process $1. Fails for a program such as su or sudo, which seems to be root's even if another user has
+# started it.
 read_owner() {
-    [ ! -u "/proc/$1/exe" ] && awk '
-        $1 == "Uid:" && $2 == $3 && $2 == $4 { user = $2 }
-        $1 == "Gid:" { groups = $2 }
-        $1 == "Groups:" { for (i = 2; i <= NF; i++) groups = groups "," $i }
-        END { if (user == "") exit 1; print user, groups }' "/proc/$1/status" 2>/dev/null
+    [ ! -u "/proc/$1/exe" ] && awk '$1 == "Uid:" && $2 == $3 && $2 == $4 { print $2; found = 1 } END { exit !found }' "/proc/$1/status" 2>/dev/null
 }
 
 # Prints when the process $1 has started, in ticks since the boot. An id is used again, but not within one tick.
@@ -25,7 +24,7 @@ list_servers() {
         for process in /proc/[0-9]*; do echo "${process#/proc/} $(tr '\0\n' '  ' <"$process/cmdline")"; done 2>/dev/null)
     echo "$processes" | awk '$2 ~ /java$/ { for (i = 3; i < NF; i++) if ($i == "kafka.Kafka") { print $1, $(i + 1); next } }' |
         while read -r process file; do
-            if owner=$(read_owner "$process"); then echo "$process $(read_start_time "$process") ${owner% *} $file"; fi
+            if owner=$(read_owner "$process"); then echo "$process $(read_start_time "$process") $owner $file"; fi
         done
 }
 
@@ -45,8 +44,9 @@ list_candidates() {
 adopt_process() {
     pid=
     owner=$(read_owner "${1:-none}") || return 0
-    [ "${owner% *}" = "$user_id" ] && [ "$(read_start_time "$1")" = "$2" ] || return 0
-    pid=$1 user_groups=${owner#* }
+    groups=$(list_groups 2>/dev/null <"/proc/$1/status") || return 0
+    [ "$owner" = "$user_id" ] && [ "$(read_start_time "$1")" = "$2" ] || return 0
+    pid=$1 user_groups=$groups
     user_group=${user_groups%%,*}
 }
 

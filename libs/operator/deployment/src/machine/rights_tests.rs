@@ -4,11 +4,20 @@ use std::fs;
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 use std::process::Command;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use metadata_core::foreign_text::ShellCommand;
 use metadata_core::shell_command;
 use tempfile::TempDir;
 
 use super::{InstalledRelease, RemoteMachine, ScriptOutput, ShellScript, encode};
+
+const FUNCTIONS: &str = concat!(
+    include_str!("process.sh"),
+    include_str!("../hosts/broker.sh"),
+    include_str!("../hosts/switch.sh"),
+    include_str!("../hosts/launch/trial.sh")
+);
 
 const LAY_OUT: &str = r#"
     mkdir roots && echo only-for-root >roots/file && chmod 600 roots/file
@@ -34,7 +43,7 @@ fn lay_out(case: &str) -> Option<TempDir> {
 }
 
 async fn run(folder: &TempDir, command: ShellCommand) -> Option<ScriptOutput> {
-    let script = ShellScript::new("").for_user("daemon").with("at", folder.path()).then(command);
+    let script = ShellScript::new(FUNCTIONS).for_user("daemon").with("at", folder.path()).then(command);
     RemoteMachine::new("env", "b1").unwrap().run("test", &script).await.ok()
 }
 
@@ -120,4 +129,92 @@ async fn a_jar_that_links_into_another_users_folder_is_found() {
     let linking = shell_command!("mkdir \"$at\"/libs; ln -s ../games-java/bin/java \"$at\"/libs/a.jar");
     let output = run(&folder, shell_command!("{}; find_open_part \"$at\"/libs 0 | emit open", linking)).await.unwrap();
     assert!(output.text("open").ends_with("games-java"), "{}", output.text("open"));
+}
+
+#[tokio::test]
+async fn no_link_of_the_servers_user_chooses_which_file_is_the_brokers() {
+    let Some(folder) = lay_out("no_link_of_the_servers_user_chooses_which_file_is_the_brokers") else { return };
+    let linking = shell_command!("ln -sfn \"$at\"/roots/new \"$at\"/users/dangling");
+    for (config, written) in
+        [("users/dangling", "users/dangling"), ("users/link", "users/link"), ("roots-link/file", "roots/file")]
+    {
+        let locating = shell_command!("config=\"$at\"/{}; locate_own_file; echo \"$own_file\" | emit path", config);
+        let output = run(&folder, shell_command!("{}; {}", linking, locating)).await.unwrap();
+        assert!(output.text("path").ends_with(written), "{config}: {}", output.text("path"));
+    }
+}
+
+#[tokio::test]
+async fn a_file_that_the_servers_user_cannot_replace_is_refused_before_the_stop() {
+    let Some(folder) = lay_out("a_file_that_the_servers_user_cannot_replace_is_refused_before_the_stop") else {
+        return;
+    };
+    for (owner, is_staged) in [("root", false), ("daemon", true)] {
+        let creating =
+            shell_command!("install -D -o {} /dev/null \"$at\"/sticky/file; chmod 1777 \"$at\"/sticky", owner);
+        let output = run(&folder, shell_command!("{}; note_staged \"$at\"/sticky/file", creating)).await;
+        assert_eq!(output.is_some(), is_staged, "{owner}");
+    }
+}
+
+#[tokio::test]
+async fn a_broker_that_is_down_keeps_the_groups_of_its_service() {
+    let Some(folder) = lay_out("a_broker_that_is_down_keeps_the_groups_of_its_service") else { return };
+    let status = STANDARD.encode("Gid:\t1\t1\t1\t1\nGroups:\t5 60\n");
+    fs::write(folder.path().join("roots/process"), format!("status {status}\n")).unwrap();
+    let asking = shell_command!("copies=\"$at\"/roots; recall_groups; as_user id -G | emit groups");
+    assert_eq!(run(&folder, asking).await.unwrap().text("groups"), "1 5 60");
+}
+
+#[tokio::test]
+async fn a_probe_that_root_may_run_stays_roots() {
+    let Some(folder) = lay_out("a_probe_that_root_may_run_stays_roots") else { return };
+    let probing =
+        "systemctl() { echo User=daemon; }; service= sandbox= trial=$at/roots; chmod 755 \"$trial\"; probe_service";
+    run(&folder, shell_command!("eval {}", probing)).await.unwrap();
+    assert_eq!(fs::metadata(folder.path().join("roots/run")).unwrap().uid(), 0);
+}
+
+#[tokio::test]
+async fn the_servers_user_gets_no_temporary_folder_that_only_root_can_enter() {
+    let Some(folder) = lay_out("the_servers_user_gets_no_temporary_folder_that_only_root_can_enter") else { return };
+    let machine = RemoteMachine::new(&format!("env TMPDIR={}/roots", folder.path().display()), "b1").unwrap();
+    let script = ShellScript::new("").for_user("daemon").then(shell_command!("as_user mktemp -u | emit path"));
+    assert!(!machine.run("test", &script).await.unwrap().text("path").contains("roots"));
+}
+
+#[tokio::test]
+async fn the_user_who_decides_a_path_is_named() {
+    let Some(folder) = lay_out("the_user_who_decides_a_path_is_named") else { return };
+    for (path, decider) in
+        [("roots/file", "0"), ("roots-link/file", "0"), ("users/inner/file", "1"), ("users/link", "1")]
+    {
+        let output = run(&folder, shell_command!("name_decider \"$at\"/{} | emit id", path)).await.unwrap();
+        assert_eq!(output.text("id"), decider, "{path}");
+    }
+}
+
+#[tokio::test]
+async fn a_broker_in_a_system_service_outranks_the_processes_of_other_users() {
+    let Some(folder) = lay_out("a_broker_in_a_system_service_outranks_the_processes_of_other_users") else { return };
+    for (unit, candidates) in [("kafka", "10"), ("cron", "10 11")] {
+        // Two processes of different users, of which the first is in that service.
+        let machine = format!(
+            "list_servers() {{ echo 10 1 1 a; echo 11 1 5 b; }}; \
+             sed() {{ case $3 in /proc/10/*) echo 0::/system.slice/{unit}.service ;; esac | command sed \"$1\" \"$2\"; }}"
+        );
+        let listing = shell_command!("eval {}; list_candidates | cut -d ' ' -f 1 | xargs | emit found", machine);
+        assert_eq!(run(&folder, listing).await.unwrap().text("found"), candidates, "{unit}");
+    }
+}
+
+/// The shell's own patterns took longer than a script may.
+#[tokio::test]
+async fn a_file_of_the_size_of_a_jar_is_read_whole() {
+    let folder = tempfile::tempdir().unwrap();
+    let jar = vec![7; 8 << 20];
+    fs::write(folder.path().join("jar"), &jar).unwrap();
+    let script = ShellScript::new("").with("at", folder.path()).then(shell_command!("emit_file jar \"$at\"/jar"));
+    let output = RemoteMachine::new("env", "b1").unwrap().run("test", &script).await.unwrap();
+    assert!(output.bytes("jar") == Some(&jar));
 }

@@ -119,7 +119,7 @@ impl ScriptOutput {
         self.has(name).then(|| Self::of_lines(self.text(name).lines()))
     }
 
-    fn of_lines<'a>(lines: impl Iterator<Item = &'a str>) -> Self {
+    pub(crate) fn of_lines<'a>(lines: impl Iterator<Item = &'a str>) -> Self {
         let value = |line: &str| {
             let (name, value) = line.split_once(' ')?;
             Some((name.to_owned(), STANDARD.decode(value).ok()?))

@@ -39,6 +39,13 @@ fn describe_exporter_left_out(found: &FoundExporter) -> MachineFault {
     }
 }
 
+fn describe_unread_broker(cause: &str) -> MachineFault {
+    MachineFault::LaunchChanges {
+        cause: format!("Kafka's controller will be monitored like another broker, because one was not read: {cause}"),
+        remedy: "fix that, and run `zk2kraft check` again".to_owned(),
+    }
+}
+
 impl ControllerHost<'_> {
     /// The service with its files in `folder`. Returns `None` if the machine has that unit already.
     async fn derive_service(
@@ -111,14 +118,14 @@ impl ControllerHost<'_> {
                         remedy: "if you need a record of each change of topics, configs and ACLs, have your administrators pause for the migration".to_owned(),
                     });
                 }
-                facts.faults.extend(
-                    service
-                        .monitoring
-                        .exporter
-                        .filter(|_| !service.has_exporter)
-                        .as_ref()
-                        .map(describe_exporter_left_out),
-                );
+                for cause in &service.monitoring.unread {
+                    facts.faults.push(describe_unread_broker(cause));
+                }
+                if let Some(exporter) = &service.monitoring.exporter
+                    && !service.has_exporter
+                {
+                    facts.faults.push(describe_exporter_left_out(exporter));
+                }
                 return Ok(());
             }
             TrialOutcome::PortInUse => {

@@ -38,6 +38,8 @@ impl FoundExporter {
 pub(super) struct BrokerMonitoring {
     pub(super) exporter: Option<FoundExporter>,
     pub(super) logs_allowed_operations: bool,
+    /// Why each broker that was asked before this one could not be read.
+    pub(super) unread: Vec<String>,
 }
 
 impl BrokerHost<'_> {
@@ -64,6 +66,7 @@ impl BrokerHost<'_> {
             logs_allowed_operations: logs_allowed_operations(
                 &Properties::from_latin1(&read("logging")).unwrap_or_default(),
             ),
+            unread: Vec::new(),
         })
     }
 }
@@ -81,27 +84,31 @@ impl ControllerHost<'_> {
         let mut brokers = Vec::from_iter(&self.file.brokers.hosts);
         brokers.sort_by_key(|(_, host)| *host != self.host());
         let mut others = Vec::new();
-        let mut last_failure = None;
+        let mut unread = Vec::new();
         for (id, _) in brokers {
             let reading = async { BrokerHost::read(self.file, NodeId(*id)).await?.read_monitoring().await };
-            match reading.await {
-                Ok(found)
-                    if named.is_none() || found.exporter.as_ref().map(FoundExporter::checksum).as_deref() == named =>
-                {
-                    return Ok(found);
+            let found = match reading.await {
+                Ok(found) => found,
+                Err(failure) => {
+                    unread.push(format!("broker {id}: {failure}"));
+                    continue;
                 }
-                Ok(found) => others.extend(found.exporter.map(|it| format!("{} has {}", it.origin, it.checksum()))),
-                Err(failure) => last_failure = Some(failure),
+            };
+            let checksum = found.exporter.as_ref().map(FoundExporter::checksum);
+            if named.is_none() || checksum.as_deref() == named {
+                return Ok(BrokerMonitoring { unread, ..found });
             }
+            others.extend(found.exporter.map(|it| format!("{} has {}", it.origin, it.checksum())));
         }
-        match (named, last_failure) {
-            (None, Some(failure)) => Err(failure),
-            (None, None) => Ok(BrokerMonitoring::default()),
-            (Some(_), unread) => Err(Failure::blocked(format!("no broker has the exporter that {FILE_NAME} names"))
-                .whys(others.into_iter().take(3))
-                .whys(unread.map(|it| it.to_string()))
-                .next("if you have changed its jar or its rules, write the new checksum in controllers.exporter")),
+        if named.is_none() {
+            return Err(Failure::failed("no broker can be read, to see how Kafka's controllers must be monitored")
+                .whys(unread.into_iter().take(3))
+                .next("fix that, then run the same command again"));
         }
+        Err(Failure::blocked(format!("no broker has the exporter that {FILE_NAME} names"))
+            .whys(others.into_iter().take(3))
+            .whys(unread.into_iter().take(3))
+            .next("if you have changed its jar or its rules, write the new checksum in controllers.exporter"))
     }
 }
 

@@ -1,4 +1,4 @@
-//! What a switch does to a broker's log directories, whoever makes it.
+//! What a switch does to a broker's log directories, whether we make it or the operator does.
 
 use std::time::Duration;
 
