@@ -40,6 +40,7 @@ codes! {
     BrokerAlive = "BROKER_ALIVE";
     BrokerUnnamed = "BROKER_UNNAMED";
     EditIgnored = "EDIT_IGNORED";
+    StartRefused = "START_REFUSED";
     ManifestsMixed = "MANIFESTS_MIXED";
     SourceUnknown = "SOURCE_UNKNOWN";
     SourceOutdated = "SOURCE_OUTDATED";

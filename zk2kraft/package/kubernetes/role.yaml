@@ -25,10 +25,18 @@ rules:
     resources: [persistentvolumeclaims]
     resourceNames: [data-kafka-controller-0, data-kafka-controller-1, data-kafka-controller-2]
     verbs: [get, list, watch, delete]
+  - apiGroups: [""]
+    resources: [configmaps]
+    resourceNames: [kafka-kraft]
+    verbs: [get]
   # Kubernetes can't limit this to a name.
   - apiGroups: [""]
-    resources: [secrets]
+    resources: [secrets, configmaps]
     verbs: [create]
+  # They show which labels the controllers must not have, and whether they are protected.
+  - apiGroups: ["", networking.k8s.io]
+    resources: [services, networkpolicies]
+    verbs: [list]
   # Brokers are restarted by deleting their pods, and each trial has a pod with a name of its own.
   - apiGroups: [""]
     resources: [pods]

@@ -1,9 +1,9 @@
 //! `zk2kraft check`: finds what would go wrong before the migration starts.
 
-use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use checks::ClientInventory;
+use deployment::installation::HoldSearch;
 use deployment::setup::MigrationSetup;
 use diagnostics::{Code, Failure, counted};
 use planning::rehearse::{ActReport, RehearsalReport, rehearse_checked};
@@ -184,40 +184,38 @@ async fn rehearse(examined: &CheckResults, shell: &Shell) -> Result<Option<Rehea
 }
 
 fn describe_remains(remains: &MigrationRemains) -> VerbOutcome {
-    let seen = match remains.has_zookeeper_answered {
-        true => "and it has no other program's znodes",
-        false => "but it does not answer, so other programs' znodes were not looked for",
-    };
-    let mut lines = Vec::new();
-    if !remains.holds_on_zookeeper.is_empty() {
-        let step = "the cluster itself no longer uses it: move or stop these, then run this again";
-        lines.extend(describe_holds("ZooKeeper", &remains.holds_on_zookeeper, step));
-    } else if remains.were_machines_inspected {
-        lines.push(String::new());
-        lines.push(format!("ZooKeeper can go: nothing on the brokers' machines uses it, {seen}"));
-    } else {
-        lines.push(format!("ZooKeeper can go unless other pods use it: the brokers don't, {seen}"));
-    }
-    if !remains.holds_on_old_release.is_empty() {
+    let mut lines = Vec::from_iter(remains.warnings.iter().map(|warning| format!("WARNING: {warning}")));
+    let step = "the cluster itself no longer uses it: move or stop these, then run this again";
+    let blind_spot = "a program that connects only now and then, such as a nightly job";
+    lines.extend(describe_search("ZooKeeper", &remains.zookeeper, step, blind_spot));
+    if let Some(search) = &remains.old_release {
         let step = "one broker at a time: stop it, move these files elsewhere, change those lines, run `systemctl daemon-reload`, \
             and start it. Never delete a folder in log.dirs. Until then leave the link to that release alone";
-        lines.extend(describe_holds("the old release", &remains.holds_on_old_release, step));
-    } else if remains.were_machines_inspected {
-        lines.push(String::new());
-        lines.push(
-            "the old release can go: no process, service or cron job on the brokers' machines uses it".to_owned(),
-        );
+        let blind_spot = "your own scripts, other machines, and paths in dynamic configs";
+        lines.extend(describe_search("the old release", search, step, blind_spot));
     }
     let outcome = VerbOutcome::done()
-        .field("holds_on_zookeeper", &remains.holds_on_zookeeper)
-        .field("holds_on_old_release", &remains.holds_on_old_release);
+        .field("zookeeper", &remains.zookeeper)
+        .field("old_release", &remains.old_release)
+        .field("warnings", &remains.warnings);
     lines.into_iter().fold(outcome, VerbOutcome::add_line)
 }
 
-fn describe_holds(subject: &str, holds: &BTreeSet<String>, step: &str) -> Vec<String> {
-    let mut lines = vec![String::new(), format!("{subject} is still needed:")];
-    lines.extend(holds.iter().map(|hold| format!("    {hold}")));
-    lines.push(format!("    -> {step}"));
+/// `step` is the advice if something needs the `subject`, and `blind_spot` what no search can see.
+fn describe_search(subject: &str, search: &HoldSearch, step: &str, blind_spot: &str) -> Vec<String> {
+    let mut lines = vec![String::new()];
+    if !search.holds.is_empty() {
+        lines.push(format!("{subject} is still needed:"));
+        lines.extend(search.holds.iter().map(|hold| format!("    {hold}")));
+        lines.push(format!("    -> {step}"));
+    } else if !search.unjudged.is_empty() {
+        lines.push(format!("no use of {subject} was found, but check what was not judged before you remove it"));
+    } else {
+        lines.push(format!("{subject} can go, as far as this search shows"));
+    }
+    lines.extend(search.unjudged.iter().map(|it| format!("    not judged: {it}")));
+    lines.extend(search.searched.iter().map(|it| format!("    searched: {it}")));
+    lines.push(format!("    not searched: {blind_spot}"));
     lines
 }
 
@@ -226,6 +224,14 @@ mod tests {
     use terminal::wording::FailureText as _;
 
     use super::*;
+
+    #[test]
+    fn nothing_can_go_while_something_was_not_judged() {
+        let can_go = |search: &HoldSearch| describe_search("it", search, "", "").concat().contains("can go");
+        assert!(can_go(&HoldSearch::default()));
+        assert!(!can_go(&HoldSearch { unjudged: ["a".to_owned()].into(), ..HoldSearch::default() }));
+        assert!(!can_go(&HoldSearch { holds: ["a".to_owned()].into(), ..HoldSearch::default() }));
+    }
 
     #[test]
     fn every_code_is_explained() {

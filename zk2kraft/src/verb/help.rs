@@ -16,7 +16,6 @@ const EXAMPLES: &[&str] = &[
     "tool verify",
     "tool backup --to zookeeper.backup",
     "tool restore --zookeeper zk1:2181/kafka --from zookeeper.backup /config/users --dry-run",
-    "tool agent --kafka /opt/kafka_2.13-4.4.0 --to /opt/zk2kraft-agent",
     "tool dump-log DIR",
     "tool completions bash",
     "tool manual",

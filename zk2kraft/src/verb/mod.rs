@@ -1,6 +1,5 @@
 //! One module per verb: its flags, and what it does with them.
 
-mod agent;
 mod backup;
 mod check;
 mod compose;
@@ -69,8 +68,6 @@ pub enum ToolVerb {
     Backup(backup::BackupArgs),
     /// Put parts of a backup back into ZooKeeper
     Restore(restore::RestoreArgs),
-    /// Build the Java agent that new brokers need beside Kafka 2.8 to 3.4, if `migrate` does not restart them
-    Agent(agent::AgentArgs),
     /// Print every batch and record of a metadata log as JSON
     DumpLog(dump_log::DumpLogArgs),
     /// Print completions for a shell
@@ -132,7 +129,6 @@ impl ToolVerb {
             Self::Verify(args) => on_tokio(verify::run(args, shell)),
             Self::Backup(args) => on_tokio(backup::run(args, shell)),
             Self::Restore(args) => on_tokio(restore::run(args, shell)),
-            Self::Agent(args) => agent::run(&args),
             Self::DumpLog(args) => on_tokio(dump_log::run(args, shell)),
             Self::Completions(args) => manual::completions(&args),
             Self::Manual => manual::manual(),

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use metadata_core::id::NodeId;
 
+use crate::controller_config::BROKER_SESSION_DEFAULT;
 use crate::{ConfigError, Properties, ReferencedFiles, resolve};
 
 /// Kafka's default for `zookeeper.session.timeout.ms`.
@@ -76,9 +77,13 @@ impl BrokerConfig {
         millis.map_or(ZOOKEEPER_SESSION_DEFAULT, Duration::from_millis).min(ZOOKEEPER_SESSION_MAX)
     }
 
-    /// The value of `broker.session.timeout.ms` with which it may be silent for as long in KRaft mode.
+    /// The value of `broker.session.timeout.ms` for its cluster. With Kafka 4 no restart is shorter than that, so a
+    /// cluster that has ZooKeeper mode's default gets the shorter one of KRaft mode. Any other value was chosen, and is kept.
     pub fn kraft_session(&self) -> Duration {
-        self.zookeeper_session().max(KRAFT_SESSION_MIN)
+        match self.zookeeper_session() {
+            ZOOKEEPER_SESSION_DEFAULT => BROKER_SESSION_DEFAULT,
+            chosen => chosen.max(KRAFT_SESSION_MIN),
+        }
     }
 
     /// The settings as the file has them, with references to config providers.

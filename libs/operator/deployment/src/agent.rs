@@ -1,45 +1,43 @@
-//! The Java agent for brokers in KRaft mode beside releases before 3.5 (`docs/guides/old-releases.md`). This program embeds its source, which is
-//! compiled on the machine that has the new release.
+//! The Java agent for brokers in KRaft mode beside releases before 3.5 (`docs/guides/old-releases.md`).
+//!
+//! This program embeds the jar, because most images of Kafka have no compiler. `agent/build.sh` makes it again.
 
-use std::fs;
-use std::path::{Path, PathBuf};
-use std::process::Command;
+use metadata_core::foreign_text::ShellCommand;
+use metadata_core::shell_command;
 
-use diagnostics::Failure;
+use crate::machine::{ScriptOutput, encode};
 
-/// The files from which it is built, by name.
-pub(crate) const SOURCES: [(&str, &str); 2] =
-    [("Agent.java", include_str!("../agent/Agent.java")), ("build.sh", include_str!("../agent/build.sh"))];
+/// The content of the jar.
+pub const AGENT_JAR: &[u8] = include_bytes!("../agent/agent.jar");
 
-/// The name of the result.
+/// Its name beside a broker.
 pub(crate) const JAR: &str = "agent.jar";
 
-/// Builds the agent in `folder`, which is created, and tries it with the jars of a Kafka release in `libs`. Returns the jar's absolute
-/// path. This blocks for some seconds.
-///
-/// # Errors
-/// The folder can't be written, there is no Java with a compiler, or the agent refuses that release.
-pub fn build(libs: &Path, folder: &Path) -> Result<PathBuf, Failure> {
-    let failed = || Failure::failed("the agent was not built");
-    fs::create_dir_all(folder).map_err(Failure::unwritten(folder))?;
-    let [libs, folder] = [libs, folder].map(std::path::absolute);
-    let (libs, folder) = libs.and_then(|libs| Ok((libs, folder?))).map_err(|error| failed().because(&error))?;
-    SOURCES
-        .iter()
-        .try_for_each(|(name, text)| fs::write(folder.join(name), text))
-        .map_err(Failure::unwritten(&folder))?;
-    let output =
-        Command::new("sh").arg(folder.join("build.sh")).arg(libs).output().map_err(|error| failed().because(&error))?;
-    if output.status.success() {
-        return Ok(folder.join(JAR));
-    }
-    Err(failed()
-        .why(find_reason(&String::from_utf8_lossy(&output.stderr)))
-        .next("use a release of Kafka that docs/guides/old-releases.md names, and a Java with the module jdk.compiler on which that release runs"))
+/// The call that has the new release start with the agent.
+pub(crate) fn try_agent() -> ShellCommand {
+    shell_command!("try_agent {}", encode(AGENT_JAR))
 }
 
-/// The line of a failed build that says why.
-pub(crate) fn find_reason(stderr: &str) -> String {
-    let is_cause = |line: &&str| line.contains("agent stops") || line.contains("error:");
-    stderr.lines().find(is_cause).or(stderr.lines().last()).unwrap_or("it printed nothing").trim().to_owned()
+/// Why the release does not start with the agent, by the output of a script that has called [`try_agent`].
+pub(crate) fn find_refusal(output: &ScriptOutput) -> Option<String> {
+    if output.has("agent-works") {
+        return None;
+    }
+    let said = output.text("agent-refused");
+    let line = said.lines().find(|line| line.contains("agent stops")).or(said.lines().last());
+    Some(line.unwrap_or("it printed nothing").trim().to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_jar_was_built_from_the_present_source() {
+        let source = include_bytes!("../agent/Agent.java");
+        assert!(
+            AGENT_JAR.windows(source.len()).any(|part| part == source),
+            "run: libs/operator/deployment/agent/build.sh target/kafka-4.4.0/lib"
+        );
+    }
 }

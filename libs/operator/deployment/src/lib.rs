@@ -20,6 +20,7 @@ pub mod installation;
 pub mod kubernetes;
 pub mod machine;
 mod meta_properties;
+mod monitoring;
 pub mod ports;
 pub mod restart;
 pub mod setup;

@@ -7,10 +7,16 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use crate::script_variables::{derive_variables, is_for_script};
-use crate::{JavaProcess, JavaRuntime, LaunchTarget, ProcessContext, file_name, parent, quote};
+use crate::{JavaProcess, JavaRuntime, LaunchTarget, ProcessContext, file_name, parent, quote, render_lines};
 
 /// Where a broker's container has its new files.
 pub const CONTAINER_FOLDER: &str = "/etc/kafka-broker";
+
+/// The file that a broker in a pod runs with. Its script makes it at each start.
+pub const RUNNING_FILE: &str = "/tmp/kafka-broker.properties";
+
+/// The variable with the address of a pod's node.
+pub const NODE_VARIABLE: &str = "BROKER_NODE_IP";
 
 /// Ends each line of a start script that only a migration needs.
 const TEMPORARY: &str = " # until the end of the migration";
@@ -36,11 +42,10 @@ pub fn is_within(path: &str, folders: &[String]) -> bool {
 pub struct CopiedPaths(pub BTreeMap<String, String>);
 
 impl CopiedPaths {
-    /// Gives a file a name among those of the broker `owner`. A Secret allows only some characters in its keys.
-    pub fn add(&mut self, owner: &str, path: &str) -> String {
+    /// Gives a file a name that begins with `prefix`. A Secret allows only some characters in its keys.
+    pub fn add(&mut self, prefix: &str, path: &str) -> String {
         let name = file_name(path).replace(|it: char| !it.is_ascii_alphanumeric() && !"._-".contains(it), "_");
-        let name = format!("{owner}.{}-{name}", self.0.len() + 1);
-        self.0.entry(path.to_owned()).or_insert(name).clone()
+        self.0.entry(path.to_owned()).or_insert(format!("{prefix}-{name}")).clone()
     }
 
     /// A text that names the copies in place of the old files.
@@ -70,6 +75,8 @@ pub struct ContainerTarget<'a> {
     pub supplied: &'a BTreeMap<String, String>,
     /// The IP addresses of the present container.
     pub addresses: &'a [String],
+    /// The address of its node, if the next one has that of its own in [`NODE_VARIABLE`].
+    pub node_address: Option<&'a str>,
     /// Its host name, if the next one gets another.
     pub passing_name: Option<&'a str>,
     /// Options for Java that it gets beside its own.
@@ -86,6 +93,7 @@ impl ContainerTarget<'_> {
             let host = part.trim_end_matches(is_separator);
             let renewed = match host {
                 _ if self.addresses.iter().any(|it| it == host) => OWN_ADDRESS,
+                _ if self.node_address == Some(host) => "${BROKER_NODE_IP}",
                 _ if self.passing_name == Some(host) => "${HOSTNAME}",
                 _ => {
                     return part
@@ -103,7 +111,7 @@ impl ContainerTarget<'_> {
     fn render_overrides(&self, listeners: &[(&str, &str)]) -> String {
         let quoted = listeners.iter().map(|(key, value)| self.quote(&format!("{key}={value}")));
         quoted
-            .filter(|it| it.contains(OWN_ADDRESS) || it.contains("${HOSTNAME}"))
+            .filter(|it| it.contains(OWN_ADDRESS) || it.contains("${HOSTNAME}") || it.contains(NODE_VARIABLE))
             .map(|it| format!(" --override {it}"))
             .collect()
     }
@@ -149,7 +157,11 @@ pub struct ContainerLaunch {
     /// The variables for Kafka's script. An empty one leaves the choice to that.
     pub variables: BTreeMap<String, String>,
     exports: Vec<String>,
-    start: String,
+    start_script: String,
+    /// The path of its file.
+    config: String,
+    /// The arguments that follow that.
+    overrides: String,
     /// The old release's command line, with the copy of the old file.
     fallback: String,
 }
@@ -165,7 +177,8 @@ impl ContainerLaunch {
         let java = JavaRuntime { version: target.java_version, ..JavaRuntime::default() };
         let ContainerTarget { name, release, added_options, dropped_options, mounts, .. } = *target;
         let on_machine = LaunchTarget { release, java, added_options, dropped_options, ..LaunchTarget::default() };
-        let mut variables = derive_variables(process, &ProcessContext::default(), &on_machine);
+        let supplied = ProcessContext { environment: target.supplied.clone(), ..ProcessContext::default() };
+        let mut variables = derive_variables(process, &supplied, &on_machine);
         variables.retain(|name, _| is_for_script(name));
         variables.values_mut().for_each(|value| *value = copies.redirect(value));
         let mounted = process.list_written_class_path().into_iter().filter(|it| is_within(it, mounts));
@@ -183,10 +196,9 @@ impl ContainerLaunch {
         let options = process.options().into_iter().map(|it| format!(" {}", target.quote(&copies.redirect(it))));
         Self {
             exports: variables.iter().filter_map(render).collect(),
-            start: format!(
-                "{release}/bin/kafka-server-start.sh {CONTAINER_FOLDER}/{name}.properties{}",
-                target.render_overrides(listeners)
-            ),
+            start_script: format!("{release}/bin/kafka-server-start.sh"),
+            config: format!("{CONTAINER_FOLDER}/{name}.properties"),
+            overrides: target.render_overrides(listeners),
             fallback: format!(
                 "mkdir -p {}; exec {}{} -cp {} kafka.Kafka {CONTAINER_FOLDER}/{name}.zookeeper{}",
                 quote(process.find_option("-Dkafka.logs.dir=").unwrap_or(LOG_DIR)),
@@ -199,17 +211,13 @@ impl ContainerLaunch {
         }
     }
 
-    fn render_around(&self, before: &[String], between: &[String]) -> String {
-        let temporary = |lines: &[String]| Vec::from_iter(lines.iter().map(|it| format!("{it}{TEMPORARY}")));
-        let heading =
-            vec!["# Starts the broker with the options that it had before its migration to KRaft.".to_owned()];
-        let start = vec![format!("exec {}\n", self.start)];
-        [heading, temporary(before), self.exports.clone(), temporary(between), start].concat().join("\n")
-    }
-
     /// The script for a broker that has no way back.
     pub fn render(&self) -> String {
-        self.render_around(&[], &[])
+        let mut lines =
+            vec!["# Starts the broker with the options that it had before its migration to KRaft.".to_owned()];
+        lines.extend(self.exports.clone());
+        lines.push(format!("exec {} {}{}", self.start_script, self.config, self.overrides));
+        render_lines(&lines)
     }
 
     /// The script while the broker may still return to ZooKeeper, by `rollback` or because a chart is applied again.
@@ -223,11 +231,17 @@ impl ContainerLaunch {
         let restore_ids = way_back.edit_directory_ids(r"s/^#directory\.id=/directory.id=/");
         let agent = agent.map(|jar| format!("export KAFKA_OPTS=\"-javaagent:{CONTAINER_FOLDER}/{jar} $KAFKA_OPTS\""));
         let run = [
-            format!("{} & trap 'kill $!' TERM", self.start),
+            // The file in the Secret goes at the end of the migration, while this process runs on.
+            format!("(umask 077 && cat {} >{RUNNING_FILE}) || exit", self.config),
+            format!("{} {RUNNING_FILE}{} & trap 'kill $!' TERM", self.start_script, self.overrides),
             "while wait $!; status=$?; kill -0 $! 2>/dev/null; do :; done".to_owned(),
             format!("[ ! -e {CONTAINER_FOLDER}/{name}.zookeeper ] || clear_way; exit $status"),
         ];
-        self.render_around(&before, &Vec::from_iter(restore_ids.into_iter().chain(agent).chain(run)))
+        let mark = |line: String| format!("{line}{TEMPORARY}");
+        let mut lines = Vec::from(before.map(mark));
+        lines.extend(self.exports.clone());
+        lines.extend(restore_ids.into_iter().chain(agent).chain(run).map(mark));
+        render_lines(&lines)
     }
 }
 
@@ -268,7 +282,7 @@ impl WayBack {
     }
 }
 
-/// A start script without the lines that only the migration has needed. An operator's edits stay.
+/// The lines of a script for the migration that set the broker's variables, with any that the operator has added.
 pub fn remove_temporary_lines(script: &str) -> String {
     script.split_inclusive('\n').filter(|line| !line.trim_end().ends_with(TEMPORARY)).collect()
 }
@@ -284,6 +298,10 @@ mod tests {
         let mut process = JavaProcess::of_command_line(&(Vec::from_iter(WORDS.split_whitespace()).join("\0") + "\0"));
         process.context =
             ProcessContext::parse("KAFKA_HEAP_OPTS=-Xmx4G\0PATH=/old\0KAFKA_CFG_X=1", "Directory: /opt/old");
+        derive_for(process, supplied)
+    }
+
+    fn derive_for(process: JavaProcess, supplied: &[(&str, &str)]) -> ContainerLaunch {
         let mut copies = CopiedPaths::default();
         copies.add("k-0", "/opt/old/bin/../config/log4j.properties");
         let target = ContainerTarget {
@@ -293,11 +311,13 @@ mod tests {
             mounts: &["/plugins".to_owned()],
             supplied: &supplied.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect(),
             addresses: &["10.0.0.7".to_owned()],
+            node_address: Some("10.9.9.9"),
             passing_name: Some("ab12"),
             added_options: &[],
             dropped_options: &[],
         };
-        let listeners = [("listeners", "A://10.0.0.70:1"), ("advertised.listeners", "A://10.0.0.7:1,B://ab12:2")];
+        let listeners =
+            [("listeners", "A://10.0.0.70:1"), ("advertised.listeners", "A://10.0.0.7:1,B://ab12:2,C://10.9.9.9:3")];
         ContainerLaunch::derive(&process.with_absolute_paths(), &copies, &listeners, &target)
     }
 
@@ -306,10 +326,10 @@ mod tests {
         let script = derive(&[]).render();
         for kept in [
             "KAFKA_HEAP_OPTS=\"-Xmx4G\"",
-            "file:/etc/kafka-broker/k-0.1-log4j.properties",
+            "file:/etc/kafka-broker/k-0-log4j.properties",
             "CLASSPATH=\"/plugins/c.jar\"",
             "hostname=$(hostname -i",
-            "k-0.properties --override \"advertised.listeners=A://$(hostname -i | cut -d ' ' -f 1):1,B://${HOSTNAME}:2\"\n",
+            "k-0.properties --override \"advertised.listeners=A://$(hostname -i | cut -d ' ' -f 1):1,B://${HOSTNAME}:2,C://${BROKER_NODE_IP}:3\"\n",
         ] {
             assert!(script.contains(kept), "{kept}: {script}");
         }
@@ -321,7 +341,16 @@ mod tests {
     }
 
     #[test]
-    fn the_script_of_the_migration_becomes_the_plain_one() {
+    fn the_heap_follows_the_definition_even_if_that_has_kafkas_default_or_other_options() {
+        for heap in ["-Xmx1G -Xms1G", "-Xmx4g -XX:MetaspaceSize=96m"] {
+            let process = JavaProcess::of_command_line(&format!("java {heap} kafka.Kafka file ").replace(' ', "\0"));
+            let script = derive_for(process, &[("KAFKA_HEAP_OPTS", heap)]).render();
+            assert!(!script.contains("HEAP") && !script.contains("Metaspace"), "{script}");
+        }
+    }
+
+    #[test]
+    fn only_the_variables_outlast_the_migration() {
         let launch = derive(&[]);
         let way_back = WayBack { log_dirs: vec!["/a".to_owned(), "/b".to_owned()], ..WayBack::default() };
         let script = launch.render_for_migration("k-0", &way_back, Some("agent.jar"));
@@ -329,7 +358,7 @@ mod tests {
             script.contains("-cp '/opt/old/libs/*:/plugins/*' kafka.Kafka /etc/kafka-broker/k-0.zookeeper"),
             "{script}"
         );
-        assert_eq!(remove_temporary_lines(&script), launch.render());
+        assert_eq!(remove_temporary_lines(&script), render_lines(&launch.exports));
     }
 
     #[test]
@@ -337,11 +366,11 @@ mod tests {
         let mut copies = CopiedPaths::default();
         assert_eq!(
             [copies.add("k", "/a/b c+"), copies.add("k", "/a/key"), copies.add("k", "/a/key")],
-            ["k.1-b_c_", "k.2-key", "k.2-key"]
+            ["k-b_c_", "k-key", "k-key"]
         );
         assert_eq!(
             copies.redirect("x=\"/a/key\" /a/key2 ${file:/a/key:y}"),
-            "x=\"/etc/kafka-broker/k.2-key\" /a/key2 ${file:/etc/kafka-broker/k.2-key:y}"
+            "x=\"/etc/kafka-broker/k-key\" /a/key2 ${file:/etc/kafka-broker/k-key:y}"
         );
     }
 }

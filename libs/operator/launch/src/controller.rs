@@ -138,6 +138,8 @@ pub struct ControllerLaunch<'a> {
     pub data_dir: &'a str,
     /// The result of [`MetricsExporter::render_option`], if the brokers have an exporter.
     pub exporter: Option<String>,
+    /// The operator's further options for Java. None has a space, a quotation mark, `%`, `$` or a backslash.
+    pub added_options: &'a [String],
     /// Its `krb5.conf`, if that is not the machine's.
     pub kerberos_config: Option<&'a str>,
     /// Whether it records the operations that it allows, as the brokers do.
@@ -185,6 +187,7 @@ impl ControllerLaunch<'_> {
         ];
         let mut options = Vec::from_iter(self.exporter.clone());
         options.extend(self.kerberos_config.map(|path| format!("-Djava.security.krb5.conf={path}")));
+        options.extend_from_slice(self.added_options);
         if !options.is_empty() {
             variables.push(format!("KAFKA_OPTS={}", options.join(" ")));
         }

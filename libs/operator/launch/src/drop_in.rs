@@ -12,6 +12,8 @@ const HOOKS: [&str; 6] = ["ExecCondition", "ExecStartPre", "ExecStartPost", "Exe
 const HARMLESS_PROGRAMS: [&str; 12] =
     ["mkdir", "chown", "chmod", "install", "touch", "sleep", "echo", "logger", "true", "test", "mountpoint", "sysctl"];
 
+const ZOOKEEPER_WORDS: [&str; 4] = ["zookeeper", "zkcli", "zkserver", "2181"];
+
 /// A broker that is killed while it stops has to recover its logs.
 const STOP_SECONDS_MIN: u64 = 30;
 
@@ -27,12 +29,50 @@ enum HookVerdict {
     Unknown,
 }
 
-/// A command and the text of its script, without comments.
+/// A command and the text of its script, without comments, and with the values of the service's variables. Those may
+/// be secrets, so it must not be shown.
 fn expand(command: &str, service: &BrokerService) -> String {
-    let script = service.scripts.get(&name_program(command)).map_or("", String::as_str);
-    let lines: Vec<_> =
-        [command].into_iter().chain(script.lines()).filter(|it| !it.trim_start().starts_with('#')).collect();
+    let command = service.supplied.expand(command);
+    let script = service.scripts.get(&name_program(&command)).map_or("", String::as_str);
+    let mut lines = vec![command];
+    for line in script.lines().filter(|it| !it.trim_start().starts_with('#')) {
+        lines.push(service.supplied.expand(line));
+    }
     lines.join("\n")
+}
+
+/// The commands that a service runs around each start, as in "ExecStartPre /usr/local/bin/wait-for".
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct StartHooks {
+    /// Those that mention ZooKeeper.
+    pub needing_zookeeper: Vec<String>,
+    /// Those whose effect is not known.
+    pub unknown: Vec<String>,
+}
+
+/// Judges them after the migration. `zookeeper_servers` are the cluster's, as `HOST:PORT`.
+pub fn judge_start_hooks(service: &BrokerService, zookeeper_servers: &[String]) -> StartHooks {
+    let servers = Vec::from_iter(zookeeper_servers.iter().map(String::as_str));
+    let mut hooks = StartHooks::default();
+    for key in ["ExecCondition", "ExecStartPre", "ExecStartPost"] {
+        for command in service.unit.list(key) {
+            let name = format!("{key} {}", name_program(command));
+            let text = expand(command, service);
+            if is_harmless(command) {
+                continue;
+            }
+            if mentions(&text, &ZOOKEEPER_WORDS) || mentions(&text, &servers) {
+                hooks.needing_zookeeper.push(name);
+            } else {
+                hooks.unknown.push(name);
+            }
+        }
+    }
+    hooks
+}
+
+fn is_harmless(command: &str) -> bool {
+    HARMLESS_PROGRAMS.contains(&file_name(&name_program(command))) && !command.contains([';', '&', '|', '>'])
 }
 
 fn mentions(text: &str, words: &[&str]) -> bool {
@@ -54,16 +94,15 @@ fn judge_hook(key: &str, command: &str, service: &BrokerService, old_config: &st
     let (program, text) = (name_program(command), expand(command, service));
     let (stops, starts) =
         (key.starts_with("ExecStop") || key == "ExecReload", key.starts_with("ExecStart") || key == "ExecCondition");
-    let is_harmless = HARMLESS_PROGRAMS.contains(&file_name(&program)) && !command.contains([';', '&', '|', '>']);
     let rules = [
         (
             stops && (command.contains("kafka-server-st") || program == service.unit.start_program()),
             HookVerdict::Needless,
         ),
-        (is_harmless || file_name(&program) == "kill" && command.contains("MAINPID"), HookVerdict::Harmless),
+        (is_harmless(command) || file_name(&program) == "kill" && command.contains("MAINPID"), HookVerdict::Harmless),
         (stops && may_kill(&text) || key == "ExecStartPre" && may_kill(command), HookVerdict::StopScript),
         (starts && may_edit(&text, old_config), HookVerdict::EditsOldFile),
-        (starts && mentions(&text, &["zookeeper", "zkcli", "zkserver", "2181"]), HookVerdict::NeedsZooKeeper),
+        (starts && mentions(&text, &ZOOKEEPER_WORDS), HookVerdict::NeedsZooKeeper),
     ];
     rules.into_iter().find(|(applies, _)| *applies).map_or(HookVerdict::Unknown, |(_, verdict)| verdict)
 }
@@ -233,4 +272,31 @@ pub(crate) fn derive_drop_in(
         derive_privileges(&process.context, &service.supplied),
     ]
     .concat()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ServiceUnit;
+
+    #[test]
+    fn a_command_is_judged_with_its_variables_and_its_script_and_an_unknown_one_is_named() {
+        for (command, script, needs_zookeeper, is_unknown) in [
+            ("/bin/mkdir -p /var/lib/zookeeper-like", "", false, false),
+            ("/bin/wait-for ${ZK}", "", true, false),
+            ("/bin/wait-for", "until nc -z $ZK; do sleep 1; done", true, false),
+            ("/bin/wait-for $ZKX", "# No longer for ZooKeeper.", false, true),
+        ] {
+            let service = BrokerService {
+                unit: ServiceUnit::parse("kafka.service", &format!("[Service]\nExecStartPre={command}")),
+                supplied: ProcessContext::parse("ZK=z1:12000", ""),
+                scripts: [("/bin/wait-for".to_owned(), script.to_owned())].into(),
+                stop_timeout_seconds: None,
+                has_neighbours: false,
+            };
+            let hooks = judge_start_hooks(&service, &["z1:12000".to_owned()]);
+            assert_eq!(!hooks.needing_zookeeper.is_empty(), needs_zookeeper, "{command}");
+            assert_eq!(!hooks.unknown.is_empty(), is_unknown, "{command}");
+        }
+    }
 }

@@ -11,7 +11,7 @@ use metadata_core::shell_command;
 use crate::java_options::translate_option;
 use crate::script_variables::{OPTION_VARIABLES, OTHER};
 use crate::shell_word::{ExactText, VariableName};
-use crate::{JavaProcess, LaunchTarget, ProcessContext, file_name};
+use crate::{JavaProcess, LaunchTarget, ProcessContext, file_name, render_lines};
 
 const OLD_RELEASE: &str = "# The old release was in ";
 
@@ -145,11 +145,7 @@ pub(crate) fn render_environment(
     if let Some(mask) = umask.as_ref().filter(|_| supplied.is_none_or(|it| it.umask != *umask)) {
         lines.push(shell_command!("umask {}", mask));
     }
-    render_script(&lines)
-}
-
-pub(crate) fn render_script(lines: &[ShellCommand]) -> String {
-    lines.iter().map(|line| format!("{line}\n")).collect()
+    render_lines(&lines)
 }
 
 /// The folder of the old release, and the link to it if there was one, from the text of a file of variables.
@@ -157,12 +153,16 @@ pub fn find_old_release(environment: &str) -> Vec<&str> {
     environment.lines().filter_map(|it| it.strip_prefix(OLD_RELEASE)).collect()
 }
 
-/// The paths within these folders that a text names outside its comments.
-pub fn list_mentions(text: &str, folders: &[&str]) -> Vec<String> {
-    let lines = text.lines().filter(|it| !it.trim_start().starts_with('#'));
-    let words = lines
-        .flat_map(|it| it.split(|it: char| it.is_whitespace() || "=:,;'\"\\<>".contains(it)))
-        .map(|it| it.trim_start_matches(['-', '+']));
-    let is_within = |path: &&str| folders.iter().any(|it| std::path::Path::new(path).starts_with(it));
-    words.filter(is_within).map(str::to_owned).collect()
+/// The absolute paths that a text names outside its comments.
+pub fn list_paths(text: &str) -> Vec<&str> {
+    let mut paths = Vec::new();
+    for line in text.lines().filter(|it| !it.trim_start().starts_with('#')) {
+        for word in line.split(|it: char| it.is_whitespace() || "=:,;'\"\\<>".contains(it)) {
+            let word = word.trim_start_matches(['-', '+']);
+            if word.starts_with('/') {
+                paths.push(word);
+            }
+        }
+    }
+    paths
 }

@@ -15,6 +15,7 @@ mod controller;
 mod drop_in;
 mod environment;
 mod java_options;
+mod monitoring;
 mod plan;
 mod process;
 mod redaction;
@@ -25,11 +26,13 @@ mod unit_line;
 
 pub use self::comparison::{list_losses, list_lost_options};
 pub use self::container::{
-    CONTAINER_FOLDER, ContainerLaunch, ContainerTarget, CopiedPaths, WayBack, is_within, list_named_paths,
-    remove_temporary_lines,
+    CONTAINER_FOLDER, ContainerLaunch, ContainerTarget, CopiedPaths, NODE_VARIABLE, RUNNING_FILE, WayBack, is_within,
+    list_named_paths, remove_temporary_lines,
 };
 pub use self::controller::{ControllerLaunch, MetricsExporter, list_sandbox_lines, logs_allowed_operations};
-pub use self::environment::{find_old_release, list_mentions, render_added_option};
+pub use self::drop_in::{StartHooks, judge_start_hooks};
+pub use self::environment::{find_old_release, list_paths, render_added_option};
+pub use self::monitoring::MetricsAccess;
 pub use self::plan::{BrokerService, JavaRuntime, LaunchConcern, LaunchFinding, LaunchPlan, LaunchTarget};
 pub use self::process::{ClassPathEntry, JavaProcess, OutputFile, ProcessContext};
 pub use self::redaction::{redact_option, redact_output};

@@ -5,8 +5,9 @@ use std::collections::BTreeMap;
 use metadata_core::shell_command;
 
 use crate::drop_in::{derive_drop_in, derive_privileges};
-use crate::environment::{render_environment, render_script, render_variables};
+use crate::environment::{render_environment, render_variables};
 use crate::java_options::is_removed;
+use crate::render_lines;
 use crate::script_variables::{derive_variables, find_own_logging_file, is_for_script, list_overruled};
 use crate::unit::name_program;
 use crate::{JavaProcess, ProcessContext, ServiceUnit, UnitLine, redact_option, render_unit};
@@ -183,7 +184,7 @@ fn render_launcher(ProcessContext { user, limits, .. }: &ProcessContext, target:
     lines.push(shell_command!("[ \"$(id -un)\" = {0} ] || exec /sbin/runuser -u {0} -- \"$0\" \"$@\"", user));
     lines.push(shell_command!(". {}", target.environment_file));
     lines.push(shell_command!("exec {} \"$@\" {}", target.start_script(), target.config));
-    render_script(&lines)
+    render_lines(&lines)
 }
 
 fn inspect_process(process: &JavaProcess, overruled: &[&str], target: &LaunchTarget<'_>) -> Vec<LaunchFinding> {

@@ -48,6 +48,25 @@ impl ProcessContext {
     pub(crate) fn variable(&self, name: &str) -> &str {
         self.environment.get(name).map_or("", String::as_str)
     }
+
+    /// A text with the value of each of its variables in place of `$NAME` and `${NAME}`. Other names stay.
+    pub fn expand(&self, text: &str) -> String {
+        let mut parts = text.split('$');
+        let mut expanded = parts.next().unwrap_or_default().to_owned();
+        for part in parts {
+            let (name, rest) = match part.strip_prefix('{').and_then(|it| it.split_once('}')) {
+                Some(braced) => braced,
+                None => {
+                    part.split_at(part.find(|it: char| !it.is_ascii_alphanumeric() && it != '_').unwrap_or(part.len()))
+                }
+            };
+            match self.environment.get(name) {
+                Some(value) => expanded += &format!("{value}{rest}"),
+                None => expanded += &format!("${part}"),
+            }
+        }
+        expanded
+    }
 }
 
 /// A jar or a folder on the class path.

@@ -42,7 +42,7 @@ impl Display for UnitLine {
 }
 
 /// These lines, each with its line break.
-pub fn render_lines(lines: &[UnitLine]) -> String {
+pub fn render_lines(lines: &[impl std::fmt::Display]) -> String {
     lines.iter().map(|line| format!("{line}\n")).collect()
 }
 

@@ -62,8 +62,8 @@ pub(crate) fn describe_changes(file: &MigrationFile, machines: &[MachineFacts]) 
         lines.push("what will change for the controllers:".to_owned());
         lines.push(format!("  new StatefulSet, Service, PodDisruptionBudget and Secret {name}"));
         lines.push(format!(
-            "  {count} pods of {}, each with {} of memory and a volume of {}",
-            section.image, section.memory, section.storage
+            "  {count} pods of {}, as in controller-pod.yaml, each with a volume of {}",
+            section.image, section.storage
         ));
         return [lines, vec![String::new()]].concat();
     }

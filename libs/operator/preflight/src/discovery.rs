@@ -112,7 +112,7 @@ pub async fn write_setup(
     }
     folder.begin_record();
     let pods = match request.statefulset.take() {
-        Some((name, image)) => Some(FoundStatefulSet::read(&name, image).await?),
+        Some((name, image)) => Some(FoundStatefulSet::read(&name, image, folder).await?),
         None => None,
     };
     if let Some(FoundStatefulSet { section, pods, .. }) = &pods {
@@ -176,7 +176,7 @@ pub async fn write_setup(
         settings: BTreeMap::new(),
     };
     let target = match &pods {
-        Some(pods) => Some(pods.complete(&mut file).await?),
+        Some(pods) => Some(pods.complete(&mut file, folder).await?),
         None => {
             let (target, suits_own_user) = machine.find_release(&file.brokers.release).await;
             if let Some(user) = machine.user().filter(|user| !suits_own_user && *user != "root") {
@@ -242,7 +242,10 @@ pub async fn write_setup(
     let asked = facts.brokers.settings.len();
     let running = facts.brokers.running.len();
     let origin = SetupOrigin::Brokers { config_location: format!("{host}:{}", machine.config_path), asked, running };
-    if pods.is_none() {
+    if let Some(pods) = &pods {
+        draft.notes.push("the controllers' pods will be as in controller-pod.yaml, which you may edit".to_owned());
+        draft.notes.extend(leave_out_closed_listeners(pods, &facts, &mut file.brokers).await?);
+    } else {
         file.brokers.hosts = find_machines(&facts, &file.brokers.inter_broker_listener);
         confirm_machines(&file, &origin).await?;
         draft.notes.extend(find_installations(&mut file).await);
@@ -258,6 +261,28 @@ pub async fn write_setup(
         );
     }
     Ok(WrittenSetup { file, origin, notes: [draft.settings.refusals(), &draft.notes].concat(), missing })
+}
+
+/// Some charts advertise a listener for clients outside Kubernetes, even if nothing opens its port. Returns a note for each.
+async fn leave_out_closed_listeners(
+    pods: &FoundStatefulSet,
+    facts: &ClusterFacts,
+    brokers: &mut BrokersSection,
+) -> Result<Vec<String>, Failure> {
+    let mut notes = Vec::new();
+    let names = Vec::from_iter(brokers.listeners.keys().filter(|it| **it != brokers.inter_broker_listener).cloned());
+    for name in names {
+        let endpoints = facts.zookeeper.registrations.values().filter_map(|it| it.endpoints.get(&name));
+        let addresses = Vec::from_iter(endpoints.map(ToString::to_string));
+        if !addresses.is_empty() && pods.find_closed_ports(&addresses).await?.len() == addresses.len() {
+            brokers.listeners.remove(&name);
+            notes.push(format!(
+                "no pod can connect to the listener {name}, so the controllers will not stand in for it. If it has clients \
+                 outside, read docs/guides/kubernetes.md#limits"
+            ));
+        }
+    }
+    Ok(notes)
 }
 
 /// Has the controllers listen on all interfaces if one could not bind its own name. `check` names a machine that can't be

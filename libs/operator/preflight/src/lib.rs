@@ -30,6 +30,7 @@ mod tests;
 mod transactions;
 mod verdict;
 mod zookeeper;
+mod zookeeper_clients;
 
 pub use self::activity::{StoppedCluster, check_stopped};
 pub use self::check::{CheckRequest, CheckResults, check_cluster};

@@ -3,7 +3,7 @@
 use async_trait::async_trait;
 use checks::{ClusterFacts, MachineFacts};
 use deployment::hosts::BrokerHost;
-use deployment::installation::{MachineHolds, find_holds, save_installation};
+use deployment::installation::{find_holds, save_installation};
 use deployment::kubernetes::BrokerPods;
 use deployment::restart::broker_facts::InspectedBroker;
 use deployment::setup::MigrationSetup;
@@ -12,6 +12,7 @@ use kafka_log::BrokerDir;
 use kafka_wire::client::ChannelSecurity;
 use metadata_core::id::NodeId;
 
+use crate::MigrationRemains;
 use crate::machines::inspect_machines;
 
 /// What a check reads from the places where brokers and controllers run.
@@ -29,8 +30,8 @@ pub(crate) trait BrokerPlatform {
     /// Copies what stays after the migration into the operator's folder, and returns the path of the page about it.
     async fn save_installation(&self) -> Result<String, Failure>;
 
-    /// What still needs ZooKeeper or the old release; `None` if the neighbours of a broker can't be seen.
-    async fn find_holds(&self) -> Result<Option<MachineHolds>, Failure>;
+    /// What still needs ZooKeeper or the old release there.
+    async fn find_remains(&self) -> Result<MigrationRemains, Failure>;
 }
 
 pub(crate) fn choose_platform(setup: &MigrationSetup) -> Box<dyn BrokerPlatform + '_> {
@@ -60,8 +61,13 @@ impl BrokerPlatform for MachinePlatform<'_> {
         save_installation(self.0).await
     }
 
-    async fn find_holds(&self) -> Result<Option<MachineHolds>, Failure> {
-        find_holds(&self.0.file).await.map(Some)
+    async fn find_remains(&self) -> Result<MigrationRemains, Failure> {
+        let holds = find_holds(&self.0.file).await?;
+        Ok(MigrationRemains {
+            zookeeper: holds.on_zookeeper,
+            old_release: Some(holds.on_old_release),
+            warnings: Vec::new(),
+        })
     }
 }
 
@@ -85,8 +91,8 @@ impl BrokerPlatform for PodPlatform<'_> {
         self.0.save_installation().await
     }
 
-    /// A pod has nothing of the old image but its init containers, and other pods are not seen.
-    async fn find_holds(&self) -> Result<Option<MachineHolds>, Failure> {
-        Ok(None)
+    async fn find_remains(&self) -> Result<MigrationRemains, Failure> {
+        let (zookeeper, warnings) = self.0.find_remains().await?;
+        Ok(MigrationRemains { zookeeper, old_release: None, warnings })
     }
 }

@@ -69,7 +69,7 @@ const OF_HEALTHY: [Code; 8] = [
     Code::ListenerUnreachable,
     Code::NotCopied,
     Code::SecretReadable,
-    Code::SessionShorter,
+    Code::SessionChanges,
     Code::TooFewReplicas,
 ];
 

@@ -459,10 +459,21 @@ pub struct MachineFacts {
     pub available_mib: Option<u64>,
     /// The file for Log4j 1 that its broker keeps with the new release.
     pub logging_file: Option<String>,
+    /// How its broker is monitored, and what to do so that the controllers are too.
+    pub monitoring: Vec<MonitoringAdvice>,
     /// What will change for its server, as the lines of a diff. Brokers that are alike have the same.
     pub changes: Vec<String>,
     /// What was tried there, and has failed.
     pub faults: Vec<MachineFault>,
+}
+
+/// One way in which a broker is monitored.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct MonitoringAdvice {
+    /// What was found, such as "the JMX port 9999".
+    pub found: String,
+    /// What to do before the takeover.
+    pub remedy: String,
 }
 
 /// The requests that a broker has answered since its start.
@@ -555,6 +566,15 @@ pub enum MachineFault {
     /// The broker would not start in KRaft mode on one of its log directories.
     LogDirectory {
         /// Which one, and why.
+        cause: String,
+        /// What to do.
+        remedy: String,
+    },
+    /// A reboot may empty this log directory.
+    VolatileDirectory(String),
+    /// The controllers are less protected against a failure, or against other pods, than they should be.
+    ControllersExposed {
+        /// What was found.
         cause: String,
         /// What to do.
         remedy: String,

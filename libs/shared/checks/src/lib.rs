@@ -34,8 +34,8 @@ pub use self::rules::OPEN_TRANSACTION_AGE;
 pub use self::{
     facts::{
         BrokerFacts, BrokerFile, BrokerMode, ClusterFacts, ControllerRoleHolder, CoordinatedGroups, FactSource,
-        LogDirectoryFacts, MachineFacts, MachineFault, MarkerState, MigrationTraces, RequestCount, RequestCounts,
-        ZooKeeperFacts,
+        LogDirectoryFacts, MachineFacts, MachineFault, MarkerState, MigrationTraces, MonitoringAdvice, RequestCount,
+        RequestCounts, ZooKeeperFacts,
     },
     finding::{Finding, FindingGroup, FindingSubject, RemedyFile, group_findings, summarize_subjects},
     inventory::{ClientInventory, ClientSoftware, GroupEntry, SoftwareEntry},

@@ -267,8 +267,14 @@ codes! {
         "Cruise Control, CMAK, Burrow or Strimzi's Topic Operator has a znode here, and may depend on this ZooKeeper";
     ReleaseFault = "RELEASE_FAULT", Warning,
         "the new release has a known fault that hits clusters which come from ZooKeeper";
-    SessionShorter = "SESSION_SHORTER", Warning,
-        "the controllers' `broker.session.timeout.ms` is below a broker's `zookeeper.session.timeout.ms`, so a shorter pause would cost that broker its partitions";
+    SessionChanges = "SESSION_CHANGES", Warning,
+        "the controllers' `broker.session.timeout.ms` is the shortest time that a broker's restart takes with Kafka 4, and may be less than a broker can be silent now";
+    LogDirectoryVolatile = "LOG_DIRECTORY_VOLATILE", Warning,
+        "a reboot may empty a log directory, and in KRaft mode a broker does not start with an empty one";
+    MonitoringChanges = "MONITORING_CHANGES", Warning,
+        "the controller's metrics move from the brokers to the controllers, so your alerts need a change before the takeover";
+    ControllersExposed = "CONTROLLERS_EXPOSED", Warning,
+        "two controllers may share a node or a zone, or no NetworkPolicy protects them as it does the brokers";
     ReporterMissing = "REPORTER_MISSING", Warning,
         "a dynamic `metric.reporters` lacks JmxReporter, which Kafka 4 no longer adds by itself";
     OldConsumers = "OLD_CONSUMERS", Warning,
@@ -302,8 +308,8 @@ codes! {
         "a broker runs Kafka 2.8 to 3.4, so it takes a Java agent: see docs/guides/old-releases.md";
     ClientsCounted = "CLIENTS_COUNTED", Note,
         "for how long the brokers have counted requests, without any that Kafka 4 refuses";
-    MonitoringChanges = "MONITORING_CHANGES", Note,
-        "metrics move from the brokers to the controllers, or lag monitors get a new format";
+    OffsetsFormat = "OFFSETS_FORMAT", Note,
+        "lag monitors that read `__consumer_offsets` get a new format";
     LoggingChanges = "LOGGING_CHANGES", Note,
         "the new release may not read all of a broker's file for Log4j 1";
     SecretReadable = "SECRET_READABLE", Note,

@@ -58,8 +58,8 @@ impl RolloutSite<'_> {
     async fn check_zookeeper_can_go(&self) -> Result<(), Failure> {
         let output = self.attempt("check").await?;
         let object = output.object();
-        let is_unused = object["holds_on_zookeeper"].as_array().is_some_and(Vec::is_empty);
-        let holds = output.succeeded() && is_unused && object["holds_on_old_release"].is_array();
+        let is_unused = object["zookeeper"]["holds"].as_array().is_some_and(Vec::is_empty);
+        let holds = output.succeeded() && is_unused && object["old_release"]["holds"].is_array();
         self.run.check("`check` says that ZooKeeper can go, and whether the old release can", holds, output);
         Ok(())
     }

@@ -113,9 +113,11 @@ impl TestBroker {
         self.folder.join(format!("agent/{}", self.id))
     }
 
-    /// Builds the agent there, and leaves its source beside it.
-    pub fn build_agent(&self) -> Result<(), Failure> {
-        deployment::agent::build(&self.kraft_mode_release.folder().join("lib"), &self.agent_folder()).map(drop)
+    /// Puts the agent there.
+    pub fn install_agent(&self) -> Result<(), Failure> {
+        let folder = self.agent_folder();
+        std::fs::create_dir_all(&folder).map_err(Failure::unwritten(&folder))?;
+        std::fs::write(folder.join("agent.jar"), deployment::agent::AGENT_JAR).map_err(Failure::unwritten(&folder))
     }
 
     /// Its znode in ZooKeeper mode.
@@ -151,7 +153,7 @@ impl TestBroker {
         let (kafka, agent) = (self.kraft_mode_release.clone(), self.agent_folder().join("agent.jar"));
         if self.zookeeper_mode_release.release().needs_agent() && self.find_migrated_file().is_none() && !agent.exists()
         {
-            self.build_agent()?;
+            self.install_agent()?;
         }
         self.launch_release(
             &if agent.exists() { kafka.with_agent(&agent) } else { kafka },

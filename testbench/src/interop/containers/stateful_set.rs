@@ -6,7 +6,7 @@ use diagnostics::Failure;
 
 const CLIENT: &str = "--bootstrap-server kafka:9092 --topic orders";
 
-async fn start_producer(lab: &ContainerLab<'_>) -> Result<(), Failure> {
+pub(super) async fn start_producer(lab: &ContainerLab<'_>) -> Result<(), Failure> {
     let topic = "--create --if-not-exists --partitions 6 --replication-factor 3 --config min.insync.replicas=2";
     lab.wait_for(&format!(
         "{KUBECTL} exec client -- kafka-topics.sh {CLIENT} --command-config /tmp/client.properties {topic}"
@@ -106,7 +106,7 @@ fn describe_objects() -> String {
     )
 }
 
-async fn count_messages(lab: &ContainerLab<'_>) -> Result<(), Failure> {
+pub(super) async fn count_messages(lab: &ContainerLab<'_>) -> Result<(), Failure> {
     let written =
         "sed -n '/producer_send_success/s/.*\"value\":\"\\([0-9]*\\)\".*/\\1/p' produced | sort >acknowledged";
     lab.require(&format!(
@@ -166,7 +166,7 @@ pub(super) async fn run(run: &ScenarioRun, kind: ChartKind) -> Result<(), Failur
     lab.require(&set_source("cat manifests/brokers.yaml")).await?;
     site.migrate("").await?;
     let day_after = site.require("check").await?;
-    let is_unused = day_after.object()["holds_on_zookeeper"].as_array().is_some_and(Vec::is_empty);
+    let is_unused = day_after.object()["zookeeper"]["holds"].as_array().is_some_and(Vec::is_empty);
     run.check("`check` lets ZooKeeper go", is_unused, day_after);
     lab.require(&format!("{KUBECTL} apply --filename manifests")).await?;
     run.check(
@@ -175,8 +175,9 @@ pub(super) async fn run(run: &ScenarioRun, kind: ChartKind) -> Result<(), Failur
         format_args!("{migrated:?}"),
     );
     let secrets = "go-template={{range .items}}{{range .data}}{{base64decode .}}{{end}}{{end}}";
-    let objects =
-        format!("{KUBECTL} get pods,statefulsets,services --output yaml; {KUBECTL} get secrets --output '{secrets}'");
+    let objects = format!(
+        "{KUBECTL} get pods,statefulsets,services,configmaps --output yaml; {KUBECTL} get secrets --output '{secrets}'"
+    );
     let ours = lab.read(&format!("{{ {objects}; {KUBECTL} exec kafka-controller-0 -- find /var/lib/kafka-controller; }} | {{ grep -ai 'zk2kraft\\|javaagent' || true; }}")).await?;
     run.check("nothing of ours is left", ours.is_empty(), format_args!("{ours:.300}"));
 

@@ -43,10 +43,10 @@ pub(super) async fn run_with_offsets(run: &ScenarioRun) -> Result<(), Failure> {
     run.step("the same with an agent that leaves the format of offsets alone");
     cluster.brokers[0].stop().await?;
     let libs = cluster.brokers[0].kraft_mode_release.folder().join("lib");
-    cluster.brokers[0].build_agent()?;
+    cluster.brokers[0].install_agent()?;
     let agent = cluster.brokers[0].agent_folder();
     run.run_shell(
-        &shell_command!("cd {} && sed -i '/agent.writeOlderOffsets/d' Agent.java && sh build.sh {}", agent, libs)
+        &shell_command!("cd {} && cp {}/libs/operator/deployment/agent/* . && sed -i '/agent.writeOlderOffsets/d' Agent.java && sh build.sh {}", agent, testbed::repository_root(), libs)
             .to_string(),
     )?;
     cluster.brokers[0].start_in_kraft_mode().await?;

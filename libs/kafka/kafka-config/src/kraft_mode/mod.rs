@@ -347,7 +347,7 @@ mod tests {
         assert_eq!(broker.get("log.message.timestamp.after.max.ms"), Some("5"));
         assert_eq!(controller.get("listeners"), Some("CONTROLLER://:9093"));
         assert_eq!(controller.get("log.dirs"), Some("/c"));
-        assert_eq!(controller.get(BROKER_SESSION), Some("18000"));
+        assert_eq!(controller.get(BROKER_SESSION), Some("9000"));
         assert_eq!(controller.get("log.retention.hours"), broker.get("log.retention.hours"), "topics inherit it");
         assert_eq!(controller.get("log.cleaner.threads"), None);
     }

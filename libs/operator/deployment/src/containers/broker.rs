@@ -26,7 +26,7 @@ use crate::hosts::inspection::{add_conditions, try_ports};
 use crate::hosts::log_listing::read_log_directory;
 use crate::hosts::refusal_log::list_summaries;
 use crate::hosts::{describe_failure, parse_process};
-use crate::machine::{RemoteMachine, ScriptOutput, ShellScript};
+use crate::machine::{RemoteMachine, ScriptOutput, ShellScript, checksum};
 use crate::restart::disks::{BrokerDisks, describe_leftover_log};
 use crate::setup::{BrokerIdentity, BrokerMachine};
 
@@ -49,6 +49,12 @@ pub struct ContainerDefinition {
     pub mounts: Vec<String>,
     /// Those of these whose content outlives the container.
     pub lasting_mounts: Vec<String>,
+    /// Those that an init container fills.
+    pub prepared_mounts: Vec<String>,
+    /// The second since 1970 at which it started. A file in `prepared_mounts` that is older will be in the next container too.
+    pub started: i64,
+    /// The address of its node, if it is a pod's.
+    pub node_address: Option<String>,
     /// Its variables. One whose value comes from elsewhere has an empty one here.
     pub variables: BTreeMap<String, String>,
     /// The programs that its probes and hooks call.
@@ -65,11 +71,33 @@ pub struct ContainerFiles {
     /// How the new release is started with them.
     pub launch: ContainerLaunch,
     pub(crate) copied: CopiedPaths,
+    /// The path of its file on ZooKeeper, if the next container has that too.
+    pub(crate) lasting_source: Option<String>,
     /// The content of each copy, by its name.
     pub copies: BTreeMap<String, Vec<u8>>,
     /// What it names in the old image, and what is too large to be copied; and the programs of its probes.
     pub(crate) needed_in_image: BTreeSet<String>,
     pub(crate) classes: BTreeSet<PluginClass>,
+}
+
+/// Names the copy of each file after its content, so that brokers with the same file share it. Returns the names by the old paths, and
+/// the contents by the names. A file that names others is named after them.
+fn name_copies(originals: BTreeMap<String, Vec<u8>>) -> (CopiedPaths, BTreeMap<String, Vec<u8>>) {
+    let names_another =
+        |bytes: &[u8]| list_named_paths(&String::from_utf8_lossy(bytes)).any(|it| originals.contains_key(it));
+    let mut ordered = Vec::from_iter(&originals);
+    ordered.sort_by_key(|(_, bytes)| names_another(bytes));
+    let mut copied = CopiedPaths::default();
+    let mut copies = BTreeMap::new();
+    for (path, bytes) in ordered {
+        let content = match std::str::from_utf8(bytes) {
+            Ok(text) => copied.redirect(text).into_bytes(),
+            Err(_) => bytes.clone(),
+        };
+        let prefix = format!("{:.8}", checksum(&content));
+        copies.insert(copied.add(&prefix, path), content);
+    }
+    (copied, copies)
 }
 
 /// A broker, as its container showed it when it was read.
@@ -78,13 +106,14 @@ pub struct ContainerBroker {
     pub found: BrokerMachine,
     /// Its running process.
     pub process: JavaProcess,
-    /// Its id and that of its cluster, from its disk, because ZooKeeper may have generated the first.
+    /// Its id, from its disk, because ZooKeeper may have generated it.
     pub id: NodeId,
-    pub(crate) cluster: String,
+    /// The id of its cluster.
+    pub cluster: String,
     /// The numbers of its user and its group.
     pub owner: [u32; 2],
-    host_name: String,
-    addresses: Vec<String>,
+    pub(crate) host_name: String,
+    pub(crate) addresses: Vec<String>,
 }
 
 impl ContainerBroker {
@@ -144,7 +173,7 @@ impl ContainerBroker {
         self.found.introduce_to(begin_script()).with("class_path", self.process.abbreviate_class_path())
     }
 
-    async fn call(&self, purpose: &str, command: ShellCommand) -> Result<ScriptOutput, Failure> {
+    pub(crate) async fn call(&self, purpose: &str, command: ShellCommand) -> Result<ScriptOutput, Failure> {
         self.found.machine.run(purpose, &self.script().then(command)).await
     }
 
@@ -236,29 +265,48 @@ impl ContainerBroker {
         let written = self.found.config.log_dirs();
         let is_lasting =
             |dir: &&PathBuf| written.contains(dir) && is_within(&dir.to_string_lossy(), &definition.lasting_mounts);
-        troubles.extend(dirs.iter().filter(|dir| !is_lasting(dir)).map(|dir| {
-            let cause = format!(
-                "{} is not on a volume that a new container would get, or log.dirs does not name it by that path",
-                dir.display()
-            );
-            (
-                cause,
-                "move the data to a named volume or a claim first, and write its absolute path in log.dirs".to_owned(),
-            )
-        }));
-        troubles.extend(dirs.iter().filter(|dir| meets_image_volume(dir, &definition.mounts)).map(|dir| {
-            let cause = format!(
-                "Apache's image puts a volume of its own at {IMAGE_VOLUME}, which would hide or disturb {}",
-                dir.display()
-            );
-            (cause, "mount that volume at another path, such as /data, and change log.dirs to match".to_owned())
-        }));
+        for dir in &dirs {
+            let path = dir.display();
+            if !is_lasting(&dir) {
+                troubles.push((
+                    format!("{path} is not on a volume, or log.dirs does not name it by that path, so a new container would not have it"),
+                    "don't replace that container: move the data first, as in docs/guides/troubleshooting.md#log_directory-in-a-container".to_owned(),
+                ));
+            } else if meets_image_volume(dir, &definition.mounts) {
+                troubles.push((
+                    format!(
+                        "Apache's image puts a volume of its own at {IMAGE_VOLUME}, which would hide or disturb {path}"
+                    ),
+                    "mount the same volume at /data instead, and change log.dirs to match".to_owned(),
+                ));
+            }
+        }
         if output.has("records") && self.found.config.get("process.roles").is_none() {
             troubles.push(describe_leftover_log(&log, false));
         }
         troubles.extend(BrokerDisks::of(&listed).list_unformatted_dirs());
         facts.faults.extend(troubles.into_iter().map(|(cause, remedy)| MachineFault::LogDirectory { cause, remedy }));
         (facts, listed)
+    }
+
+    /// Those of these paths that the next container will not have by itself.
+    async fn select_passing(
+        &self,
+        mut paths: BTreeSet<String>,
+        definition: &ContainerDefinition,
+    ) -> Result<BTreeSet<String>, Failure> {
+        paths.retain(|path| !is_within(path, &definition.lasting_mounts));
+        let prepared = Vec::from_iter(paths.iter().filter(|path| is_within(path, &definition.prepared_mounts)));
+        if !prepared.is_empty() {
+            let arguments: ShellCommand = prepared.iter().map(|path| shell_command!(" {}", path)).collect();
+            let listing = shell_command!("list_older_files {}{}", definition.started.to_string(), arguments);
+            for path in
+                self.call("find the files that an init container has made", listing).await?.text("older").lines()
+            {
+                paths.remove(path);
+            }
+        }
+        Ok(paths)
     }
 
     /// Reads the files that the broker names, and derives its launch with the settings `new`. `options` are those for Java to add, and to drop.
@@ -276,36 +324,31 @@ impl ContainerBroker {
             self.process.options().into_iter().filter(|it| !dropped.iter().any(|begin| it.starts_with(begin)));
         let values = new.iter().chain(self.found.config.written().iter()).map(|(_, value)| value);
         let mut texts = Vec::from_iter(options.chain(values).map(str::to_owned));
-        let (mut copied, mut copies, mut needed_in_image) =
-            (CopiedPaths::default(), BTreeMap::new(), definition.programs.clone());
+        let mut needed_in_image = definition.programs.clone();
+        let mut originals = BTreeMap::<String, Vec<u8>>::new();
         // A JAAS file may name a keytab.
         for _ in 0..2 {
-            let named = texts.iter().flat_map(|it| list_named_paths(it));
-            let paths = BTreeSet::from_iter(
-                named
-                    .filter(|it| !is_within(it, &definition.lasting_mounts) && !copied.0.contains_key(*it))
-                    .map(str::to_owned),
-            );
-            let reading = paths
-                .iter()
-                .enumerate()
-                .map(|(number, path)| shell_command!("; read_named_file file-{} {}", number, path));
-            let reading = shell_command!(":{}", reading.collect::<ShellCommand>());
+            let named = texts.iter().flat_map(|it| list_named_paths(it)).filter(|it| !originals.contains_key(*it));
+            let paths = self.select_passing(named.map(str::to_owned).collect(), definition).await?;
+            let mut reading = shell_command!(":");
+            for (number, path) in paths.iter().enumerate() {
+                reading += shell_command!("; read_named_file file-{} {}", number, path);
+            }
             let output = self.call("read the files that the broker names", reading).await?;
             texts.clear();
             for (number, path) in paths.into_iter().enumerate() {
                 if let Some(bytes) = output.bytes(&format!("file-{number}")) {
                     texts.extend(String::from_utf8(bytes.to_vec()).ok().filter(|it| it.contains("LoginModule")));
-                    copies.insert(copied.add(self.name(), &path), bytes.to_vec());
+                    originals.insert(path, bytes.to_vec());
                 } else if output.has(&format!("large-file-{number}")) && !is_within(&path, &definition.mounts) {
                     needed_in_image.insert(path);
                 }
             }
         }
-        for bytes in copies.values_mut() {
-            *bytes =
-                std::str::from_utf8(bytes).map_or_else(|_| bytes.clone(), |text| copied.redirect(text).into_bytes());
-        }
+        let (copied, copies) = name_copies(originals);
+        let source = &self.found.config_path;
+        let is_source_passing = !self.select_passing([source.clone()].into(), definition).await?.is_empty();
+        let lasting_source = if is_source_passing { None } else { Some(source.clone()) };
         let settings = new.iter().fold(Properties::new(), |all, (key, value)| all.with(key, copied.redirect(value)));
         let listeners =
             Vec::from_iter(new.iter().filter(|(key, _)| ["listeners", "advertised.listeners"].contains(key)));
@@ -316,6 +359,7 @@ impl ContainerBroker {
             mounts: &definition.mounts,
             supplied: &definition.variables,
             addresses: &self.addresses,
+            node_address: definition.node_address.as_deref(),
             passing_name: (!definition.keeps_name).then_some(&self.host_name),
             added_options: &Vec::from_iter(allowed_urls_option(new).into_iter().chain(added.iter().cloned())),
             dropped_options: dropped,
@@ -323,6 +367,6 @@ impl ContainerBroker {
         let launch = ContainerLaunch::derive(&self.process, &copied, &listeners, &target);
         let mut classes = list_plugins(&self.found.referenced.resolve(new));
         classes.extend(list_login_modules(&self.found.read_jaas().await?));
-        Ok(ContainerFiles { settings, launch, copied, copies, needed_in_image, classes })
+        Ok(ContainerFiles { settings, launch, copied, lasting_source, copies, needed_in_image, classes })
     }
 }

@@ -30,6 +30,29 @@ read_named_file() {
     if [ "$2" = "${2%.jar}" ] && [ "$(wc -c <"$2")" -le 102400 ]; then emit "$1" <"$2"; else emit "large-$1" </dev/null; fi
 }
 
+# Reports those of the files after $1 that were last changed before that second since 1970.
+list_older_files() {
+    second=$1
+    shift
+    for path; do [ ! -f "$path" ] || [ "$(stat -L -c %Z "$path")" -ge "$second" ] || echo "$path"; done | emit older
+}
+
+# Reports the container's variables, and the file $1 if it exists.
+read_chart_sources() {
+    emit variables </proc/$$/environ
+    [ ! -f "$1" ] || emit source <"$1"
+}
+
+# Reports what the encoded script $1 makes of the encoded files $2 and $3, as server.properties and secrets.properties.
+try_shared_files() {
+    begin_scratch
+    decode "$2" | write_scratch server.properties
+    decode "$3" | write_scratch secrets.properties
+    decode "$1" | write_scratch start.sh
+    said=$(folder=$scratch bash "$scratch/start.sh" 2>&1 >"$scratch/filled") || fail "$said"
+    emit filled <"$scratch/filled"
+}
+
 # A second Java counts towards the container's limit, and the kernel would kill the larger one.
 has_spare_memory() {
     limit=$(cat /sys/fs/cgroup/memory.max /sys/fs/cgroup/memory/memory.limit_in_bytes 2>/dev/null | head -n 1)

@@ -7,9 +7,9 @@ use metadata_core::foreign_text::ShellCommand;
 use metadata_core::shell_command;
 
 use super::{ContainerFiles, begin_script};
-use crate::agent::{JAR, SOURCES, find_reason};
+use crate::agent::{find_refusal, try_agent};
 use crate::hosts::inspection::{add_release, load_classes, validate_config_command};
-use crate::machine::{InstalledRelease, RemoteMachine, ScriptOutput, encode};
+use crate::machine::{InstalledRelease, RemoteMachine, ScriptOutput};
 
 /// What an image has.
 pub struct TriedImage {
@@ -95,20 +95,11 @@ impl TriedImage {
         Ok(())
     }
 
-    /// Builds the Java agent, or tries the one that is `supplied`. The inner error says why there is none.
+    /// Why the release does not start with the Java agent, if it does not.
     ///
     /// # Errors
     /// The container can't be reached.
-    pub(crate) async fn build_agent(&self, supplied: Option<&[u8]>) -> Result<Result<Vec<u8>, String>, Failure> {
-        let [source, script] = SOURCES.map(|(_, text)| encode(text));
-        let build = shell_command!("build_agent {} {} {}", source, script, supplied.map(encode).unwrap_or_default());
-        let output = self.call("build the Java agent", "", build).await?;
-        Ok(match output.bytes("agent-built").filter(|jar| !jar.is_empty()) {
-            Some(jar) => Ok(jar.to_vec()),
-            None => Err(format!(
-                "{}; if the image has no compiler, put the jar that `zk2kraft tool agent` builds into secrets/{JAR}",
-                find_reason(&output.text("agent-refused"))
-            )),
-        })
+    pub(crate) async fn try_agent(&self) -> Result<Option<String>, Failure> {
+        Ok(find_refusal(&self.call("try the Java agent", "", try_agent()).await?))
     }
 }

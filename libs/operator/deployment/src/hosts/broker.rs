@@ -13,7 +13,7 @@ use futures::future::try_join;
 use kafka_config::kraft_mode::{PluginClass, list_appenders, list_login_modules, list_plugins};
 use kafka_config::{BrokerConfig, Properties};
 use kafka_log::BrokerDir;
-use launch::ServiceUnit;
+use launch::{JavaProcess, ServiceUnit};
 use metadata_core::foreign_text::ShellCommand;
 use metadata_core::id::NodeId;
 use metadata_core::shell_command;
@@ -23,10 +23,11 @@ use tokio::time::Instant;
 use super::broker_place::{BrokerPlace, begin_script, locate_starter};
 use super::counters::{BrokerCounters, assemble_reading, read_metrics};
 use super::inspection::{add_conditions, describe_failure, try_ports};
-use super::log_listing::read_log_directory;
+use super::log_listing::{is_volatile, read_log_directory};
 use super::refusal_log::list_summaries;
 use super::release_trial::ReleaseTrial;
 use crate::machine::{InstalledRelease, ScriptOutput, ShellScript};
+use crate::monitoring::advise_on_monitoring;
 use crate::restart::disks::{BrokerDisks, describe_leftover_log, has_migration_settings};
 use crate::setup::{BrokerIdentity, BrokerMachine, FILE_NAME, MigrationFile};
 
@@ -205,6 +206,13 @@ impl<'a> BrokerHost<'a> {
             Err(failure) => return (facts.with(describe_failure(&failure)), Vec::new()),
         };
         trial.add_to(&mut facts);
+        if let Some(running) = &self.found.process
+            && runs_on_zookeeper
+        {
+            let mut process = JavaProcess::of_command_line(&running.command_line);
+            process.context.directory = self.found.resolve(Path::new("")).display().to_string();
+            facts.monitoring = advise_on_monitoring(self.file, &process);
+        }
         let counters = (runs_on_zookeeper && trial.has_tools()).then(|| BrokerCounters::of(&output));
         self.clients.replace(counters.as_ref().map(|it| assemble_reading(&output, it, &list_summaries(&output), &[])));
         facts.requests = counters.map(|it| it.map(|it| it.requests));
@@ -237,6 +245,9 @@ impl<'a> BrokerHost<'a> {
             if output.has(&format!("private-{number}")) {
                 facts.faults.push(describe_private_directory(dir));
                 return Vec::new();
+            }
+            if is_volatile(&output.text(&format!("place-{number}"))) {
+                facts.faults.push(MachineFault::VolatileDirectory(dir.display().to_string()));
             }
             match read_log_directory(output, number, dir) {
                 Ok(dir) => listed.push(dir),

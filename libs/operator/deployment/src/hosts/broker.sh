@@ -111,6 +111,7 @@ read_metrics() {
 list_log_directory() {
     if [ -n "${pid:-}" ] && [ -d "/proc/$pid/root$2" ] && [ ! -d "$2" ]; then emit "private-$1" </dev/null; fi
     [ -d "$2" ] || return 0
+    as_user sh -c 'cd -P "$1" && echo "$(stat -f -c %T .) $PWD"' - "$2" | emit "place-$1"
     [ ! -e "$2/meta.properties" ] || emit_servers_file "meta-$1" "$2/meta.properties" || fail "$(describe_unreadable "$2/meta.properties")"
     as_user sh -c 'cd "$1" && find -L . -mindepth 1 -maxdepth 1 -type d' - "$2" | emit "directories-$1"
     as_user sh -c 'cd "$1" && find -L . -mindepth 2 -maxdepth 2 -name partition.metadata -exec grep -H ^topic_id: {} +' - "$2" | emit "topic-ids-$1"
@@ -159,21 +160,14 @@ describe_rights() {
     if has_access_list "$2"; then emit "$1-access-list" </dev/null; fi
 }
 
-# $1 and $2 are the encoded Agent.java and build.sh. Reports the jar, or why there is none. For a Java without a compiler, $3 may be a
-# jar that the operator has supplied.
-build_agent() {
-    require_java
+# $1 is the encoded jar of the agent. Reports whether the release starts with it.
+try_agent() {
     begin_scratch
-    decode "$1" | write_scratch Agent.java
-    decode "$2" | write_scratch build.sh
-    [ -z "$3" ] || decode "$3" | write_scratch agent.jar
-    if said=$(as_user env JAVA_HOME="$java_home" sh "$scratch/build.sh" "$release/libs" 2>&1); then
-        emit_servers_file agent-built "$scratch/agent.jar"
+    decode "$1" | write_scratch agent.jar
+    if said=$(run_java "" "-javaagent:$scratch/agent.jar" -version 2>&1); then
+        emit agent-works </dev/null
     else
         printf %s "$said" | emit agent-refused
     fi
     end_scratch
 }
-
-# Prints the encoded jar that the operator has put beside $agent, if any.
-encode_supplied_agent() { [ -z "$agent" ] || encode_file "${agent%/*}/agent.jar" || true; }

@@ -139,6 +139,13 @@ impl<'a> BrokerPlace<'a> {
         let old_settings = read("zookeeper-file").and_then(|it| it.parse().ok()).unwrap_or_default();
         let listeners =
             old.words.iter().rev().find_map(|it| it.strip_prefix("listeners=")).or(old_settings.get("listeners"));
+        let service_fault = if has_lost_drop_in {
+            Some(self.explain_lost_drop_in(output.has("kraft-file")))
+        } else if let Some(dependency) = self.find_zookeeper_dependency(&output) {
+            Some(dependency.while_doing(format!("broker {}", self.id)))
+        } else {
+            self.judge_later_changes(&output, &file, unused_file.as_ref()).await
+        };
         Ok(BrokerState {
             location,
             file,
@@ -157,9 +164,7 @@ impl<'a> BrokerPlace<'a> {
             is_switching: output.has("switching"),
             has_failed: output.has("failed"),
             journal: Some(redact_output(&output.text("journal"), &old)).filter(|it| !it.is_empty()),
-            service_fault: has_lost_drop_in
-                .then(|| self.explain_lost_drop_in(output.has("kraft-file")))
-                .or_else(|| Some(self.find_zookeeper_dependency(&output)?.while_doing(format!("broker {}", self.id)))),
+            service_fault,
         })
     }
 }

@@ -30,6 +30,23 @@ pub(crate) fn read_log_directory(output: &ScriptOutput, number: usize, path: &Pa
     Ok(BrokerDir::of_listing(path, properties, names.map(|name| (name, ids.get(name).copied()))))
 }
 
+/// Whether a reboot may empty a directory. `place` is the type of its file system, a space, and its path without links.
+pub(crate) fn is_volatile(place: &str) -> bool {
+    let (file_system, path) = place.split_once(' ').unwrap_or_default();
+    ["tmpfs", "ramfs"].contains(&file_system) || Path::new(path).starts_with("/tmp")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_directory_in_memory_or_below_tmp_is_volatile() {
+        let places = ["xfs /tmp/kafka-logs", "tmpfs /data", "xfs /tmpdata", "ext2/ext3 /var/lib/kafka"];
+        assert_eq!(places.map(is_volatile), [true, true, false, false]);
+    }
+}
+
 #[cfg(test)]
 mod on_files {
     use std::fs;

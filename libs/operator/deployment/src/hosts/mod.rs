@@ -6,6 +6,7 @@
 //!   `log_listing` its log directories, `counters` and `refusal_log` what it knows of its clients, and `old_release` what it needs beside Kafka 2.8 to 3.4;
 //! - `release_trial` is the slow part of that look, and `TriedBrokers` keeps it until the broker's turn;
 //! - [`ControllerHost`] looks at a controller's machine, and `controller_plan` has the changes there. `units` has their services;
+//! - `later_changes` judges what a team has done since the end of the migration;
 //! - `inspection` reads what the scripts report of any machine.
 //!
 //! The scripts are the `.sh` files here. Each of their functions can be run again after it was interrupted.
@@ -20,6 +21,7 @@ mod controller;
 pub(crate) mod counters;
 mod features;
 pub(crate) mod inspection;
+mod later_changes;
 mod launch;
 pub(crate) mod log_listing;
 mod old_release;
@@ -37,4 +39,5 @@ pub use self::inspection::describe_failure;
 pub(crate) use self::launch::parse_process;
 pub use self::launch::{describe_first_restart, describe_settings_changes};
 pub(crate) use self::tried_brokers::TriedBrokers;
+pub(crate) use self::units::kafka_service;
 pub use self::units::locate_kafka_unit;

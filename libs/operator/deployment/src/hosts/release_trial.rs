@@ -12,7 +12,7 @@ use metadata_core::shell_command;
 use super::BrokerHost;
 use super::inspection::{add_release, describe_failure, load_classes, validate_config_command};
 use super::launch::{BrokerLaunch, describe_changes};
-use super::old_release::build_agent;
+use crate::agent::try_agent;
 use crate::machine::{ScriptOutput, is_shell_safe};
 
 /// What has come of trying the new release beside a broker.
@@ -79,7 +79,7 @@ impl BrokerHost<'_> {
         Ok(ReleaseTrial { settings: new.cloned(), with_agent: self.needs_agent, facts, has_tools, launch })
     }
 
-    /// Has the release read the file, load its classes and build the agent. Returns whether its tools run.
+    /// Has the release read the file, load its classes and try the agent. Returns whether its tools run.
     async fn run_tools(
         &self,
         new: Option<&Properties>,
@@ -101,7 +101,7 @@ impl BrokerHost<'_> {
             script = script.then(validate_config_command(new)).then(load_classes(&classes));
         }
         if self.needs_agent {
-            script = script.then(build_agent());
+            script = script.then(try_agent());
         }
         let output = match self.release.is_runnable() {
             true => self.found.machine.run("have the new release read the broker's new file", &script).await?,

@@ -8,12 +8,11 @@ use rollout::port::{SwitchOrder, SwitchTarget};
 
 use super::broker_files::BrokerFiles;
 use super::broker_place::begin_script;
-use super::old_release::build_agent;
 use super::switch_plan::{
     SwitchPlanner, SwitchSteps, name_agent_option, plan_agent_removal, plan_copy_removal, render_agent_line,
 };
 use super::{BrokerHost, BrokerPlace};
-use crate::agent::find_reason;
+use crate::agent::AGENT_JAR;
 use crate::change::{BrokerRestart, MachineChange, MachineStep};
 use crate::machine::{checksum, encode};
 use crate::setup::CommandPlaceholders;
@@ -31,7 +30,7 @@ impl BrokerHost<'_> {
     /// Does the slow work of a switch, and changes nothing. The inner failure says why the broker would not start.
     ///
     /// # Errors
-    /// The machine can't be reached, no launch can be derived, or the agent can't be built.
+    /// The machine can't be reached, or no launch can be derived.
     pub(crate) async fn plan_switch(&self, order: &SwitchOrder) -> Result<Result<BrokerRestart, Failure>, Failure> {
         let found = self.read_files().await?;
         let planner = self.begin_plan(&found);
@@ -98,18 +97,7 @@ impl BrokerHost<'_> {
             Some(tried) => Some(tried),
             None => self.derive_launch(&order.new_file.parse()?).await?,
         };
-        let agent = if with_agent { Some(self.fetch_agent().await?) } else { None };
-        Ok(planner.plan_kraft_mode(order, launch.as_ref().map(|it| &it.plan), agent.as_deref()))
-    }
-
-    /// Builds the agent on the machine, and returns its jar.
-    async fn fetch_agent(&self) -> Result<Vec<u8>, Failure> {
-        let output = self.call("build the Java agent", build_agent()).await?;
-        match output.bytes("agent-built") {
-            Some(jar) if !jar.is_empty() => Ok(jar.to_vec()),
-            _ => Err(Failure::failed(format!("the agent was not built on {}", self.host()))
-                .why(find_reason(&output.text("agent-refused")))),
-        }
+        Ok(planner.plan_kraft_mode(order, launch.as_ref().map(|it| &it.plan), with_agent.then_some(AGENT_JAR)))
     }
 
     fn render_stop(&self, order: &SwitchOrder, is_in_kraft_mode: bool) -> String {

@@ -56,6 +56,21 @@ read_state() {
         if has_failed "$service"; then emit failed </dev/null && pid=; fi
     fi
     [ -n "$pid" ] || report_last_output
+    if [ -f "$kraft_config" ] && [ ! -d "$copies" ]; then read_later_changes; fi
+}
+
+# After the migration: reports whether the next start would read a file that no start has read, and where the link to the old release
+# leads if it was moved to a release that the broker does not run.
+read_later_changes() {
+    emit migrated </dev/null
+    age=$(ps -o etimes= -p "${pid:-0}" 2>/dev/null) || age=
+    if [ -z "$age" ] || [ "$(stat -L -c %Y "$kraft_config")" -gt $(($(date +%s) - age)) ]; then emit untried-file </dev/null; fi
+    old=$(with_file "$environment" sed -n 's/^# The old release was in //p' 2>/dev/null) || return 0
+    link=$(echo "$old" | sed -n 2p)
+    target=$(as_user readlink -e "$link") || return 0
+    current=$(grep -so '/[^ ]*/bin/kafka-server-start\.sh' "$starter" | tail -n 1)
+    case $target in "$(echo "$old" | head -n 1)" | "$(readlink -m "${current%/bin/*}")") return ;; esac
+    [ -z "$current" ] || echo "$link leads to $target" | emit moved-link
 }
 
 report_process() {

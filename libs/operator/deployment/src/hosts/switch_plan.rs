@@ -115,10 +115,7 @@ impl SwitchPlanner<'_> {
     ) -> SwitchSteps {
         let SwitchSteps { mut before_stop, mut after_stop } = SwitchSteps::default();
         if let Some((folder, jar)) = self.file.brokers.agent_of(self.id).zip(agent) {
-            // Each build gives another jar, and any of them will do.
-            let path = format!("{folder}/{JAR}");
-            let is_missing = shell_command!("[ ! -s {} ]", path);
-            before_stop.push(MachineStep::write(path, FileRights::of_root("644"), jar).only_if(is_missing));
+            before_stop.push(MachineStep::write(format!("{folder}/{JAR}"), FileRights::of_root("644"), jar));
         }
         if let Some(report) = &self.found.old_process {
             before_stop.push(self.write_copy("process", report.clone()));

@@ -54,7 +54,7 @@ pub(super) fn render_hand_over_units(id: NodeId, script: &str, trigger: &str) ->
     ]
 }
 
-pub(super) fn kafka_service(id: NodeId) -> String {
+pub(crate) fn kafka_service(id: NodeId) -> String {
     format!("kafka-controller-{id}.service")
 }
 

@@ -1,60 +1,208 @@
 //! What still holds on to ZooKeeper, and to the old release, after the point of no return.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 
 use diagnostics::Failure;
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
-use launch::{ENVIRONMENT_FILE, ServiceUnit, find_old_release, list_mentions};
+use kafka_config::{BrokerConfig, Properties};
+use launch::{
+    BrokerService, CONFIG_FILE, ENVIRONMENT_FILE, ProcessContext, ServiceUnit, find_old_release, judge_start_hooks,
+    list_paths,
+};
 use metadata_core::foreign_text::ShellCommand;
 use metadata_core::id::NodeId;
 use metadata_core::shell_command;
 use rollout::PARALLEL_MACHINES_MAX;
+use serde::Serialize;
 
 use super::files::FUNCTIONS;
-use crate::machine::{RemoteMachine, ShellScript};
+use crate::machine::{RemoteMachine, ScriptOutput, ShellScript, encode};
 use crate::setup::MigrationFile;
 
-/// What on the brokers' machines needs the old world, in sentences that begin with the machine.
+/// The search for what still needs something, in sentences. Finding nothing only counts for the places that were searched.
+#[derive(Debug, Clone, Default, Serialize)]
+pub struct HoldSearch {
+    /// What needs it.
+    pub holds: BTreeSet<String>,
+    /// What may need it, and could not be judged.
+    pub unjudged: BTreeSet<String>,
+    /// Where it was looked for.
+    pub searched: BTreeSet<String>,
+}
+
+impl HoldSearch {
+    fn merge(&mut self, other: Self) {
+        self.holds.extend(other.holds);
+        self.unjudged.extend(other.unjudged);
+        self.searched.extend(other.searched);
+    }
+}
+
+/// What on the brokers' machines needs the old world.
 #[derive(Debug, Clone, Default)]
 pub struct MachineHolds {
     /// What uses ZooKeeper.
-    pub on_zookeeper: BTreeSet<String>,
+    pub on_zookeeper: HoldSearch,
     /// What uses the old release of Kafka.
-    pub on_old_release: BTreeSet<String>,
+    pub on_old_release: HoldSearch,
 }
 
-async fn inspect_machine(file: &MigrationFile, id: NodeId, host: &str) -> Result<MachineHolds, Failure> {
-    let run = async |call| {
-        let script = ShellScript::new(FUNCTIONS).for_user(file.brokers.user_of(id)).then(call);
-        RemoteMachine::new(&file.reach, host)?.run("find what still needs ZooKeeper or the old release", &script).await
-    };
-    let (service, home) = (file.brokers.service_of(id).unwrap_or_default(), file.brokers.directory_of(id));
-    let ports: BTreeSet<u16> =
-        file.zookeeper_servers().iter().filter_map(|it| it.rsplit(':').next()?.parse().ok()).collect();
-    let ports: ShellCommand = ports.iter().map(|it| shell_command!(" {}", format!("{it:04X}"))).collect();
-    let output =
-        run(shell_command!("list_zookeeper_users{} | emit users; read_launch_files {} {}", ports, service, home))
-            .await?;
-    let environment = output.text(&format!("{home}/{ENVIRONMENT_FILE}"));
-    let of_release = match find_old_release(&environment).as_slice() {
-        [] => vec!["its folder is not known, so look for yourself".to_owned()],
-        folders => {
-            let listing = output.text("files");
-            let files = listing.lines().filter_map(|it| it.split(' ').next()).map(|path| (path, output.text(path)));
-            let unit = ServiceUnit::parse_with_ours(&service, &output.text("unit")).render_settings();
-            let place = format!("{service} or its drop-in {}", launch::DROP_IN);
-            let named = files.chain([(place.as_str(), unit)]).flat_map(|(path, text)| {
-                list_mentions(&text, folders).into_iter().map(move |it| format!("{it} in {path}"))
-            });
-            let all: ShellCommand =
-                folders.iter().map(|it| shell_command!("list_release_users {} {}; ", service, it)).collect();
-            let users = run(shell_command!("{{ {}}} | emit users", all)).await?;
-            named.chain(users.text("users").lines().map(str::to_owned)).collect()
+/// The variables that the next start of a service gets. Those of its files overrule those of its unit.
+fn parse_variables(output: &ScriptOutput) -> ProcessContext {
+    let of_unit = shlex::split(&output.text("variables")).unwrap_or_default();
+    let of_files = output.text("variable-files");
+    let mut context = ProcessContext::default();
+    for assignment in of_unit.iter().map(String::as_str).chain(of_files.lines()) {
+        if let Some((name, value)) = assignment.trim().split_once('=')
+            && !name.starts_with('#')
+        {
+            context.environment.insert(name.to_owned(), value.trim_matches(['"', '\'']).to_owned());
         }
-    };
-    let on_zookeeper = output.text("users").lines().map(|user| format!("{host}: {user}")).collect();
-    let on_old_release = of_release.iter().map(|user| format!("{host}: {user}")).collect();
-    Ok(MachineHolds { on_zookeeper, on_old_release })
+    }
+    context
+}
+
+/// One broker's machine.
+struct HoldInspector<'a> {
+    file: &'a MigrationFile,
+    id: NodeId,
+    host: &'a str,
+    /// Empty without systemd.
+    service: String,
+}
+
+impl HoldInspector<'_> {
+    async fn call(&self, command: ShellCommand) -> Result<ScriptOutput, Failure> {
+        let script = ShellScript::new(FUNCTIONS).for_user(self.file.brokers.user_of(self.id)).then(command);
+        let machine = RemoteMachine::new(&self.file.reach, self.host)?;
+        machine.run("find what still needs ZooKeeper or the old release", &script).await
+    }
+
+    async fn read_service(&self, launch: &ScriptOutput) -> Result<BrokerService, Failure> {
+        let unit = ServiceUnit::parse_with_ours(&self.service, &launch.text("unit"));
+        let supplied = parse_variables(launch);
+        let in_force = unit.render_settings();
+        let programs = Vec::from_iter(unit.list_programs().into_iter().filter(|it| in_force.contains(it)));
+        let mut reading = shell_command!(":");
+        for (number, program) in programs.iter().enumerate() {
+            reading += shell_command!("; read_script script-{} {}", number, program);
+        }
+        let output = self.call(reading).await?;
+        let mut scripts = BTreeMap::new();
+        for (number, program) in programs.into_iter().enumerate() {
+            scripts.insert(program, output.text(&format!("script-{number}")));
+        }
+        Ok(BrokerService { unit, supplied, scripts, stop_timeout_seconds: None, has_neighbours: false })
+    }
+
+    fn search_for_zookeeper(&self, launch: &ScriptOutput, service: &BrokerService) -> HoldSearch {
+        let Self { host, service: name, .. } = self;
+        let mut search = HoldSearch::default();
+        search.holds.extend(launch.text("users").lines().map(|user| format!("{host}: {user}")));
+        search.searched.insert("the open connections on the brokers' machines".to_owned());
+        if name.is_empty() {
+            search.unjudged.insert(format!("{host}: what starts the broker, because it has no service"));
+            return search;
+        }
+        let hooks = judge_start_hooks(service, &self.file.zookeeper_servers());
+        search.holds.extend(hooks.needing_zookeeper.iter().map(|hook| format!("{host}: {hook} of {name} mentions it")));
+        search.unjudged.extend(hooks.unknown.iter().map(|hook| format!("{host}: what {hook} of {name} does")));
+        search
+            .searched
+            .insert("the brokers' services, with their dependencies, commands, scripts and variables".to_owned());
+        search
+    }
+
+    /// Each text that decides how the broker starts, with its variables expanded, by the name of its place.
+    fn list_launch_texts(&self, launch: &ScriptOutput, service: &BrokerService) -> Vec<(String, String)> {
+        let home = self.file.brokers.directory_of(self.id);
+        let mut texts = vec![
+            (format!("{home}/{CONFIG_FILE}"), launch.text("settings")),
+            (format!("{home}/{ENVIRONMENT_FILE}"), launch.text("environment")),
+            (format!("{home}/{}", launch::LAUNCHER), launch.text("launcher")),
+            (format!("{} or one of its drop-ins", self.service), service.unit.render_settings()),
+            (format!("an EnvironmentFile of {}", self.service), launch.text("variable-files")),
+        ];
+        texts.extend(service.scripts.clone());
+        for (_, text) in &mut texts {
+            *text = service.supplied.expand(text);
+        }
+        texts
+    }
+
+    async fn search_for_old_release(
+        &self,
+        launch: &ScriptOutput,
+        service: &BrokerService,
+    ) -> Result<HoldSearch, Failure> {
+        let host = self.host;
+        let mut search = HoldSearch::default();
+        let environment = launch.text("environment");
+        let folders = find_old_release(&environment);
+        if folders.is_empty() {
+            search.unjudged.insert(format!("{host}: everything, because the folder of the old release is not known"));
+            return Ok(search);
+        }
+
+        let texts = self.list_launch_texts(launch, service);
+        let named =
+            String::from_iter(texts.iter().flat_map(|(_, text)| list_paths(text)).map(|path| format!("{path}\n")));
+        let settings = Properties::from_latin1(launch.bytes("settings").unwrap_or_default()).unwrap_or_default();
+        let log_dirs: ShellCommand =
+            BrokerConfig::from(settings).log_dirs().iter().map(|it| shell_command!(" {}", it)).collect();
+        let users: ShellCommand =
+            folders.iter().map(|it| shell_command!("list_release_users {} {}; ", self.service, it)).collect();
+        let output = self
+            .call(shell_command!(
+                "follow_paths {} | emit targets; follow_links {}{} | emit links; {{ {}}} | emit users",
+                encode(named),
+                self.file.brokers.release,
+                log_dirs,
+                users
+            ))
+            .await?;
+
+        let is_old = |path: &str| folders.iter().any(|folder| Path::new(path).starts_with(folder));
+        let targets = output.text("targets");
+        let targets = BTreeMap::from_iter(targets.lines().filter_map(|it| it.split_once('\t')));
+        for (place, text) in &texts {
+            for path in list_paths(text) {
+                if is_old(path) {
+                    search.holds.insert(format!("{host}: {path} in {place}"));
+                } else if let Some(target) = targets.get(path).filter(|it| is_old(it)) {
+                    search.holds.insert(format!("{host}: {path} in {place} leads to {target}"));
+                }
+            }
+        }
+        for (link, target) in output.text("links").lines().filter_map(|it| it.split_once('\t')) {
+            if is_old(target) && !is_old(link) {
+                search.holds.insert(format!("{host}: {link} leads to {target}"));
+            }
+        }
+        search.holds.extend(output.text("users").lines().map(|user| format!("{host}: {user}")));
+        search.searched.extend([
+            "the paths in each broker's file, service, scripts and variables, and where their links lead".to_owned(),
+            "the links in its log directories and in the new release".to_owned(),
+            "the open files, the services and the cron jobs on the brokers' machines".to_owned(),
+        ]);
+        Ok(search)
+    }
+
+    async fn inspect(&self) -> Result<MachineHolds, Failure> {
+        let servers = self.file.zookeeper_servers();
+        let ports: BTreeSet<u16> = servers.iter().filter_map(|it| it.rsplit(':').next()?.parse().ok()).collect();
+        let ports: ShellCommand = ports.iter().map(|it| shell_command!(" {}", format!("{it:04X}"))).collect();
+        let home = self.file.brokers.directory_of(self.id);
+        let reading =
+            shell_command!("list_zookeeper_users{} | emit users; read_launch_files {} {}", ports, self.service, home);
+        let launch = self.call(reading).await?;
+        let service = self.read_service(&launch).await?;
+        Ok(MachineHolds {
+            on_zookeeper: self.search_for_zookeeper(&launch, &service),
+            on_old_release: self.search_for_old_release(&launch, &service).await?,
+        })
+    }
 }
 
 /// Inspects the machines of all brokers.
@@ -62,12 +210,16 @@ async fn inspect_machine(file: &MigrationFile, id: NodeId, host: &str) -> Result
 /// # Errors
 /// One can't be read.
 pub async fn find_holds(file: &MigrationFile) -> Result<MachineHolds, Failure> {
-    let inspections = file.brokers.hosts.iter().map(|(id, host)| inspect_machine(file, NodeId(*id), host));
-    let found: Vec<_> = stream::iter(inspections).buffered(PARALLEL_MACHINES_MAX).try_collect().await?;
+    let inspect = async |(id, host): (&i32, &String)| {
+        let id = NodeId(*id);
+        HoldInspector { file, id, host, service: file.brokers.service_of(id).unwrap_or_default() }.inspect().await
+    };
+    let found: Vec<_> =
+        stream::iter(&file.brokers.hosts).map(inspect).buffered(PARALLEL_MACHINES_MAX).try_collect().await?;
     let mut all = MachineHolds::default();
     for holds in found {
-        all.on_zookeeper.extend(holds.on_zookeeper);
-        all.on_old_release.extend(holds.on_old_release);
+        all.on_zookeeper.merge(holds.on_zookeeper);
+        all.on_old_release.merge(holds.on_old_release);
     }
     Ok(all)
 }

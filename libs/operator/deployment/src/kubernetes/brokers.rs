@@ -9,10 +9,9 @@ use async_trait::async_trait;
 use control_protocol::roll::{RestartBaseline, RollDirection};
 use diagnostics::Failure;
 use kafka_config::Properties;
-use launch::{JavaProcess, redact_output, remove_temporary_lines};
+use launch::{CONTAINER_FOLDER, JavaProcess, redact_output};
 use metadata_core::foreign_text::ShellCommand;
 use metadata_core::id::NodeId;
-use metadata_core::message_code::MessageCode;
 use metadata_core::shell_command;
 use rollout::broker_file::ConfigFile;
 use rollout::port::{
@@ -26,19 +25,19 @@ use tokio::time::{Instant, sleep};
 use super::inspection::{ImageTrials, TriedBroker};
 use super::kubectl::is_hopeless;
 use super::managers::refuse_unfit;
-use super::manifests::remove_server_fields;
+use super::manifests::POD_VARIABLE;
 use super::pod_line::{LineMove, PodLaunch};
+use super::shared_files::{SCRIPT_KEY, SETTINGS_KEY};
 use super::snapshot::{OLD_STRATEGY, OLD_TEMPLATE, SetSnapshot};
-use super::{ControllerSet, StatefulSetSection, text};
-use crate::agent::JAR;
+use super::{StatefulSetSection, text};
+use crate::agent::{AGENT_JAR, JAR};
 use crate::containers::{ContainerBroker, begin_script};
 use crate::hosts::refusal_log::list_summaries;
-use crate::machine::{RecordedCommand, RemoteMachine, collect_answer, detached_shell, name_pod};
+use crate::machine::{RemoteMachine, name_pod};
 use crate::restart::checks::check_topic_ids;
 use crate::setup::{FILE_NAME, MigrationSetup};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-const BROKERS_MANIFEST: &str = "manifests/brokers.yaml";
 
 /// The brokers of `zk2kraft.toml`, each in its pod.
 pub struct BrokerPods<'a> {
@@ -47,7 +46,7 @@ pub struct BrokerPods<'a> {
     /// The latest look, and when it began.
     seen: Mutex<Option<(Instant, Rc<SetSnapshot<'a>>)>>,
     /// Held from a look until the write that follows from it.
-    writing: Mutex<()>,
+    pub(super) writing: Mutex<()>,
     pub(super) trials: Mutex<ImageTrials<'a>>,
     pub(super) tried: RefCell<BTreeMap<NodeId, Rc<TriedBroker>>>,
 }
@@ -132,14 +131,18 @@ impl<'a> BrokerPods<'a> {
         let tried = known.ok_or_else(|| Failure::failed(format!("the new image was not tried for broker {id}")))?;
         let _turn = self.writing.lock().await;
         let snapshot = self.look().await?;
-        let (mut secret, TriedBroker { files, way_back, agent, .. }) = (snapshot.secret.clone(), &*tried);
+        let (mut secret, TriedBroker { files, way_back, .. }) = (snapshot.secret.clone(), &*tried);
         let old_file = files.copied.redirect(&String::from_utf8_lossy(&order.expected_file.to_bytes()));
         let script = files.launch.render_for_migration(pod, way_back, with_agent.then_some(JAR));
         secret.set(&format!("{pod}.properties"), order.new_file.to_bytes());
         secret.set(&format!("{pod}.zookeeper"), old_file);
         secret.set(&format!("{pod}.sh"), script);
         files.copies.iter().for_each(|(name, bytes)| secret.set(name, bytes));
-        agent.iter().for_each(|jar| secret.set(JAR, jar));
+        secret.set(SCRIPT_KEY, format!("exec bash {CONTAINER_FOLDER}/\"${POD_VARIABLE}\".sh\n"));
+        secret.set(&format!("{pod}.source"), files.lasting_source.as_deref().unwrap_or_default());
+        if with_agent {
+            secret.set(JAR, AGENT_JAR);
+        }
         secret.set(OLD_TEMPLATE, snapshot.find_own_template()?.to_string());
         if secret.read(OLD_STRATEGY).is_none() {
             secret.set(OLD_STRATEGY, snapshot.set["spec"]["updateStrategy"].to_string());
@@ -166,29 +169,15 @@ impl<'a> BrokerPods<'a> {
         )))
     }
 
-    async fn write_set(&self, snapshot: &SetSnapshot<'_>, template: Value, strategy: Value) -> Result<(), Failure> {
+    pub(super) async fn write_set(
+        &self,
+        snapshot: &SetSnapshot<'_>,
+        template: Value,
+        strategy: Value,
+    ) -> Result<(), Failure> {
         let mut set = snapshot.set.clone();
         (set["spec"]["template"], set["spec"]["updateStrategy"]) = (template, strategy);
         if set == snapshot.set { Ok(()) } else { self.section.kubectl().write(&set).await }
-    }
-
-    /// The StatefulSet as it is meant to stay.
-    async fn save_manifest(&self) -> Result<(), Failure> {
-        let snapshot = self.look().await?;
-        let mut set = remove_server_fields(&snapshot.set);
-        snapshot.secret.read_json(OLD_STRATEGY).into_iter().for_each(|it| set["spec"]["updateStrategy"] = it);
-        self.setup.folder.write_nested(BROKERS_MANIFEST, self.section.kubectl().render(&[set]).await?.as_bytes())
-    }
-
-    /// Writes the manifests of what stays, and returns their folder.
-    pub async fn save_installation(&self) -> Result<String, Failure> {
-        self.save_manifest().await?;
-        if let Some(controllers) = ControllerSet::of(self.setup) {
-            self.setup
-                .folder
-                .write_nested("manifests/controllers.yaml", controllers.render_final().await?.as_bytes())?;
-        }
-        Ok("the folder manifests".to_owned())
     }
 }
 
@@ -226,8 +215,18 @@ impl BrokerServers for BrokerPods<'_> {
         };
         if launch != PodLaunch::Own {
             state.service_fault = snapshot.find_mixture();
-            (state.location, state.file) =
-                (format!("{pod}.properties in the Secret {secret}"), new.clone().unwrap_or_default());
+            if let Some(file) = new {
+                state.location = format!("{pod}.properties in the Secret {secret}");
+                state.file = file;
+            } else {
+                let shared = snapshot.config_map.as_ref().map_or("", |it| text(&it["data"][SETTINGS_KEY]));
+                state.location = format!("{SETTINGS_KEY} in the ConfigMap {secret}");
+                state.file = ConfigFile::new(shared);
+                state.unused_file = Some(UnusedFile::default());
+                state.journal = if state.has_failed { self.read_journal(pod, status).await } else { None };
+                state.service_fault = state.service_fault.or_else(|| self.judge_shared_file(&state.file));
+                return Ok(state);
+            }
             state.unused_file = old.map(|file| UnusedFile { location: format!("the old file of {pod}"), file });
         } else if state.is_running {
             let script = begin_script().then(shell_command!("read_running_file"));
@@ -322,36 +321,7 @@ impl BrokerServers for BrokerPods<'_> {
     }
 
     async fn check_source(&self) -> Result<(), Failure> {
-        self.save_manifest().await?;
-        let refusal =
-            Failure::blocked("your own manifests could start the brokers on ZooKeeper again, so nothing was finalized");
-        let advise = |failure: Failure| {
-            failure
-                .next(format!("bring the template in {BROKERS_MANIFEST} into your chart, and name the command that renders it under [statefulset] in {FILE_NAME}, as in source = \"helm template kafka ./chart\""))
-                .next(format!("or make that file your source from now on, with source = \"cat {BROKERS_MANIFEST}\"; then never upgrade, roll back or uninstall a Helm release that has these brokers"))
-        };
-        let Some(source) = &self.section.source else {
-            return Err(advise(
-                refusal.why("it is not known where they come from").with_code(MessageCode::SourceUnknown),
-            ));
-        };
-        let record = RecordedCommand::begin("localhost", "render your manifests", source);
-        let printed = collect_answer(detached_shell(source).kill_on_drop(true), &[]).await;
-        record.end(&printed);
-        let printed = printed.map_err(Failure::from_error)?;
-        if !printed.status.success() {
-            return Err(advise(
-                refusal.why(format!("`{source}` has failed: {:.300}", String::from_utf8_lossy(&printed.stderr).trim())),
-            ));
-        }
-        let rendered = self
-            .section
-            .kubectl()
-            .read(&["create", "--dry-run=client", "--validate=false", "--filename=-"], &printed.stdout)
-            .await?;
-        self.section
-            .find_old_state(&rendered)
-            .map_or(Ok(()), |why| Err(advise(refusal.why(why).with_code(MessageCode::SourceOutdated))))
+        self.require_new_source().await
     }
 
     async fn lock_out_zookeeper_mode(&self, id: NodeId) -> Result<(), Failure> {
@@ -368,22 +338,9 @@ impl BrokerServers for BrokerPods<'_> {
 
     async fn tidy_up_after_migration(&self, id: NodeId) -> Result<Vec<String>, Failure> {
         self.lock_out_zookeeper_mode(id).await?;
-        let _turn = self.writing.lock().await;
-        let snapshot = self.look().await?;
-        let mut secret = snapshot.secret.clone();
-        if let Some(strategy) = secret.read_json(OLD_STRATEGY) {
-            self.write_set(&snapshot, snapshot.template().clone(), strategy).await?;
-            for key in snapshot.name_pods().iter().map(|pod| format!("{pod}.sh")) {
-                secret.set(
-                    &key,
-                    remove_temporary_lines(&String::from_utf8_lossy(&secret.read(&key).unwrap_or_default())),
-                );
-            }
-            secret.retain(|key| ![OLD_STRATEGY, OLD_TEMPLATE, JAR].contains(&key) && !key.ends_with(".zookeeper"));
-            self.section.kubectl().write(&secret.0).await?;
-        }
+        self.switch_to_shared_files().await?;
         Ok(vec![format!(
-            "each broker's settings are in the Secret {} now, and no longer in its variables",
+            "the brokers' settings are in the ConfigMap {} now, and no longer in your chart's values",
             self.section.name_secret()
         )])
     }

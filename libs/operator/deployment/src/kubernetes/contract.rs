@@ -77,6 +77,7 @@ fn make_trial_result() -> TriedBroker {
         mounts: &[],
         supplied: &BTreeMap::new(),
         addresses: &[],
+        node_address: None,
         passing_name: None,
         added_options: &[],
         dropped_options: &[],
@@ -85,12 +86,13 @@ fn make_trial_result() -> TriedBroker {
         settings: Default::default(),
         launch: ContainerLaunch::derive(&JavaProcess::default(), &CopiedPaths::default(), &[], &target),
         copied: CopiedPaths::default(),
+        lasting_source: None,
         copies: [].into(),
         needed_in_image: [].into(),
         classes: [].into(),
     };
     let way_back = WayBack::default();
-    TriedBroker { files, owner: [1, 1], way_back, agent: None, facts: Default::default() }
+    TriedBroker { files, owner: [1, 1], way_back, facts: Default::default() }
 }
 
 #[tokio::main(flavor = "current_thread")]
@@ -103,7 +105,12 @@ async fn run(case: impl AsyncFn(&dyn BrokerProbe) -> Result<(), Failure>) -> Res
     fs::write(root.join("state.json"), json!({"StatefulSet": set, "revisions": {}, "stops": 0}).to_string()).unwrap();
     fs::write(root.join("broker.properties"), "broker.id=1\nzookeeper.connect=z\n").unwrap();
     let stand_in = Some(concat!(env!("CARGO_MANIFEST_DIR"), "/testdata/kubectl.py").to_owned());
-    file.statefulset = Some(StatefulSetSection { context: root.display().to_string(), stand_in, ..section });
+    file.statefulset = Some(StatefulSetSection {
+        context: root.display().to_string(),
+        namespace: "n".to_owned(),
+        stand_in,
+        ..section
+    });
     file.brokers.hosts = [(BROKER.0, "k-0".to_owned())].into();
     let setup = MigrationSetup { folder: MigrationFolder::at(root), file, missing: [].into() };
     let pods = BrokerPods::of(&setup).unwrap();

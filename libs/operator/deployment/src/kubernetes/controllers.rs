@@ -4,14 +4,16 @@ use std::collections::BTreeMap;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use checks::MachineFault;
 use diagnostics::Failure;
 use metadata_core::shell_command;
 use serde_json::{Value, json};
 
-use super::StatefulSetSection;
+use super::exposure::ControllerSurroundings;
 use super::kubectl::Kubectl;
 use super::manifests::TEMPORARY;
 use super::snapshot::SetSnapshot;
+use super::{StatefulSetSection, text};
 use crate::containers::begin_script;
 use crate::machine::name_pod;
 use crate::setup::MigrationSetup;
@@ -83,7 +85,36 @@ impl<'a> ControllerSet<'a> {
 
     async fn derive(&self, supervisor: Option<&str>) -> Result<[Value; 3], Failure> {
         let brokers = SetSnapshot::take(self.section).await?;
-        Ok(self.section.derive_controllers(&self.setup.file, &brokers.template()["spec"], supervisor))
+        let own = self.section.read_pod_template(&self.setup.folder).await?;
+        Ok(self.section.derive_controllers(&self.setup.file, &own, &brokers.set, supervisor))
+    }
+
+    /// What leaves the controllers less safe than the brokers, which have these labels.
+    pub(super) async fn find_exposure(&self, broker_labels: &Value) -> Result<Vec<MachineFault>, Failure> {
+        let kubectl = self.kubectl();
+        let set = match self.read().await? {
+            Some(set) => set,
+            None => self.derive(None).await?[2].take(),
+        };
+        let names =
+            Vec::from_iter(self.setup.file.controllers.hosts.iter().map(|host| format!("pod/{}", name_pod(host))));
+        let pods = kubectl.get(&Vec::from_iter(names.iter().map(String::as_str))).await?;
+        let names = Vec::from_iter(pods.iter().map(|pod| format!("node/{}", text(&pod["spec"]["nodeName"]))));
+        let nodes = if pods.is_empty() {
+            None
+        } else {
+            kubectl.get(&Vec::from_iter(names.iter().map(String::as_str))).await.ok()
+        };
+        let policies = kubectl.get(&["networkpolicies"]).await?;
+        let template = &set["spec"]["template"];
+        Ok(ControllerSurroundings {
+            template,
+            pods: &pods,
+            nodes: nodes.as_deref(),
+            policies: &policies,
+            broker_labels,
+        }
+        .judge())
     }
 
     /// The objects as they stay.
@@ -141,24 +172,36 @@ impl<'a> ControllerSet<'a> {
             .is_some_and(|it| !it["spec"]["template"].to_string().contains(&self.setup.file.controllers.program)))
     }
 
+    /// Copies the files of Kafka's controllers into their Secret, unless they run from that already.
+    pub(super) async fn save_files(&self) -> Result<(), Failure> {
+        if self.is_final().await? {
+            return Ok(());
+        }
+        let controllers = &self.setup.file.controllers;
+        let mut files = BTreeMap::new();
+        for (id, host) in controllers.members() {
+            let paths = [self.setup.paths_for(id), vec![controllers.kafka_file(id)]].concat();
+            let script = paths
+                .iter()
+                .fold(begin_script(), |script, path| script.then(shell_command!("emit_file {0} {0}", path)));
+            let output = self.section.reach_pod(host)?.run("read the files of Kafka's controller", &script).await?;
+            files.extend(
+                paths.iter().filter_map(|path| {
+                    Some((path.rsplit('/').next()?.to_owned(), STANDARD.encode(output.bytes(path)?)))
+                }),
+            );
+        }
+        let name = self.section.name_controllers();
+        self.kubectl()
+            .apply(&[json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": name}, "data": files})])
+            .await
+    }
+
     /// Moves the files of Kafka's controllers into a Secret, and has Kubernetes restart them one by one, without our script.
     pub async fn make_final(&self) -> Result<(), Failure> {
         let (name, controllers) = (self.section.name_controllers(), &self.setup.file.controllers);
         if !self.is_final().await? {
-            let mut files = BTreeMap::new();
-            for (id, host) in controllers.members() {
-                let paths = [self.setup.paths_for(id), vec![controllers.kafka_file(id)]].concat();
-                let script = paths
-                    .iter()
-                    .fold(begin_script(), |script, path| script.then(shell_command!("emit_file {0} {0}", path)));
-                let output = self.section.reach_pod(host)?.run("read the files of Kafka's controller", &script).await?;
-                files.extend(paths.iter().filter_map(|path| {
-                    Some((path.rsplit('/').next()?.to_owned(), STANDARD.encode(output.bytes(path)?)))
-                }));
-            }
-            self.kubectl()
-                .apply(&[json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": name}, "data": files})])
-                .await?;
+            self.save_files().await?;
             let mut objects = self.derive(None).await?;
             objects[2]["metadata"]["annotations"] =
                 self.read().await?.unwrap_or_default()["metadata"]["annotations"].take();

@@ -13,7 +13,7 @@ use kafka_config::Properties;
 use kafka_config::kraft_mode::needed_at_start;
 use kafka_log::BrokerDir;
 use kafka_wire::client::ChannelSecurity;
-use launch::WayBack;
+use launch::{JavaProcess, WayBack};
 use metadata_core::id::NodeId;
 use metadata_core::proof_topics::PROOF_TOPIC_PREFIX;
 use rollout::PARALLEL_MACHINES_MAX;
@@ -21,11 +21,11 @@ use rollout::port::{BrokerServers as _, ClientReading, KraftConfig};
 
 use super::managers::refuse_unfit;
 use super::pod_line::PodLaunch;
-use super::trial::TrialPod;
+use super::trial::{TrialPod, try_init_containers};
 use super::{BrokerPods, text};
-use crate::agent::JAR;
 use crate::containers::{ContainerBroker, ContainerDefinition, ContainerFiles};
 use crate::hosts::{ControllerHost, OwnProgram, describe_failure, describe_settings_changes};
+use crate::monitoring::advise_on_monitoring;
 use crate::restart::broker_facts::{
     InspectedBroker, convert_settings, find_changed_settings, ignore_partial_zk_outage,
 };
@@ -35,11 +35,11 @@ use crate::restart::prepare::{BrokerInspector, PreparedConfig, RestartGate};
 /// A trial pod ends by itself after an hour.
 const TRIAL_POD_KEPT_FOR: Duration = Duration::from_secs(1800);
 
-/// The trial pod, and the agent that was built there. Brokers take turns, because each trial starts Java.
+/// The trial pod, and why the agent does not work there, once it was tried. Brokers take turns, because each trial starts Java.
 #[derive(Default)]
 pub(super) struct ImageTrials<'a> {
     pod: Option<Rc<TrialPod<'a>>>,
-    agent: Option<Result<Vec<u8>, String>>,
+    agent_refusal: Option<Option<String>>,
 }
 
 /// What a broker's switch needs from its latest trial.
@@ -47,8 +47,24 @@ pub(super) struct TriedBroker {
     pub(super) files: ContainerFiles,
     pub(super) owner: [u32; 2],
     pub(super) way_back: WayBack,
-    pub(super) agent: Option<Vec<u8>>,
     pub(super) facts: MachineFacts,
+}
+
+/// A number of bytes as Kubernetes or Java writes it. `unit` is the size of a K without `i`.
+fn parse_size(size: &str, unit: f64) -> Option<f64> {
+    let number = size.trim_end_matches(|it: char| it.is_ascii_alphabetic());
+    let suffix = size.strip_prefix(number)?.to_uppercase();
+    let base = if suffix.ends_with('I') { 1024.0 } else { unit };
+    let power = (0..).zip(["", "K", "M", "G", "T"]).find(|(_, it)| *it == suffix.trim_end_matches('I'))?.0;
+    Some(number.parse::<f64>().ok()? * base.powi(power))
+}
+
+fn find_heap_above_limit(process: &JavaProcess, limit: &str) -> Option<MachineFault> {
+    let heap = process.find_option("-Xmx")?;
+    (parse_size(heap, 1024.0)? >= parse_size(limit, 1000.0)?).then(|| MachineFault::LaunchChanges {
+        cause: format!("its heap may grow to {heap}, and its container is killed at {limit}, which the new release may reach sooner"),
+        remedy: "raise that limit, or lower the heap".to_owned(),
+    })
 }
 
 /// A broker that runs on ZooKeeper, in its pod.
@@ -79,12 +95,11 @@ impl PodBroker<'_, '_> {
             Some(earlier) => facts = earlier.facts.clone(),
             None => trial.image.try_files(&files, &mut facts).await?,
         }
-        if self.needs_agent && trials.agent.is_none() {
-            let supplied = setup.folder.read_nested(&format!("secrets/{JAR}"));
-            trials.agent = Some(trial.image.build_agent(supplied.as_deref()).await?);
+        if self.needs_agent && trials.agent_refusal.is_none() {
+            trials.agent_refusal = Some(trial.image.try_agent().await?);
         }
         facts.faults.retain(|it| !matches!(it, MachineFault::NoAgent(_)));
-        facts.faults.extend(trials.agent.clone().and_then(Result::err).map(MachineFault::NoAgent));
+        facts.faults.extend(trials.agent_refusal.clone().flatten().map(MachineFault::NoAgent));
         let major = if trial.image.version.is_4() { 4 } else { 3 };
         let tried = Rc::new(TriedBroker {
             files,
@@ -95,7 +110,6 @@ impl PodBroker<'_, '_> {
                 log_dirs: broker.found.list_log_dirs().iter().map(|it| it.display().to_string()).collect(),
                 proof_prefix: PROOF_TOPIC_PREFIX.to_owned(),
             },
-            agent: trials.agent.clone().and_then(Result::ok),
             facts,
         });
         pods.tried.borrow_mut().insert(broker.id, Rc::clone(&tried));
@@ -106,12 +120,12 @@ impl PodBroker<'_, '_> {
         let (section, name) = (self.pods.section, self.broker.name());
         let mut lines = vec![
             format!(
-                "its pod gets the image {}, and the command `bash {}/POD.sh`",
+                "its pod gets the image {}, and the command `bash {}/start.sh`",
                 section.image,
                 launch::CONTAINER_FOLDER
             ),
             format!(
-                "new POD.properties in the Secret {}, from the file that it runs with; variables no longer count as settings",
+                "new POD.properties in the Secret {}, from the file that it runs with; at the end one file for all brokers, in a ConfigMap",
                 section.name_secret()
             ),
         ];
@@ -129,6 +143,9 @@ impl BrokerInspector for PodBroker<'_, '_> {
         let reading = self.broker.read_clients(self.pods.summarize_output(self.broker.name()));
         let ((mut facts, dirs), read, tried) = tokio::join!(looking, reading, trying);
         facts.faults.extend(self.risks.iter().cloned());
+        if self.runs_on_zookeeper() {
+            facts.monitoring = advise_on_monitoring(&self.pods.setup.file, &self.broker.process);
+        }
         match tried {
             Some(Ok(tried)) => {
                 (facts.release, facts.changes) = (tried.facts.release.clone(), self.describe_changes(&tried.files));
@@ -166,9 +183,25 @@ impl<'a> BrokerPods<'a> {
         if let Some(pod) = trials.pod.clone().filter(|it| it.began.elapsed() < TRIAL_POD_KEPT_FOR) {
             return Ok(pod);
         }
+        let own = self.section.read_pod_template(&self.setup.folder).await?;
         let pod =
-            TrialPod::start(self.section, &self.look().await?.template()["spec"], &self.setup.file.controllers).await?;
+            TrialPod::start(self.section, &own, &self.look().await?.template()["spec"], &self.setup.file.controllers)
+                .await?;
         Ok(Rc::clone(trials.pod.insert(Rc::new(pod))))
+    }
+
+    /// A chart's values usually have one image for the broker and for its init containers.
+    async fn try_init_containers(&self) -> Result<Option<MachineFault>, Failure> {
+        let snapshot = self.look().await?;
+        if snapshot.set["metadata"]["annotations"]["meta.helm.sh/release-name"].is_null() {
+            return Ok(None);
+        }
+        let own = self.section.read_pod_template(&self.setup.folder).await?;
+        let why = try_init_containers(self.section, &own, &snapshot.set).await?;
+        Ok(why.map(|why| MachineFault::LaunchChanges {
+            cause: format!("your chart's values will give the brokers' init containers the new image too. They were tried with it, and {why}"),
+            remedy: "if a program is missing, build an image that has it, and name that in statefulset.image before you begin".to_owned(),
+        }))
     }
 
     /// A broker's log directories as they are now.
@@ -190,13 +223,20 @@ impl<'a> BrokerPods<'a> {
         let (broker, snapshot) = tokio::try_join!(self.read_broker(id), self.look())?;
         refuse_unfit(&snapshot.set)?;
         let mut risks = self.section.find_risks(&snapshot.set);
-        let node = snapshot.find_pod(broker.name()).map_or("", |it| text(&it["status"]["hostIP"]));
-        let definition = self.section.describe_container(&snapshot.template()["spec"]);
-        let advertised = broker.found.config.get("advertised.listeners").unwrap_or_default();
-        risks.extend((advertised.contains(&format!("//{node}:")) && !broker.is_passing_host(node, &definition)).then(|| MachineFault::LaunchUncertain {
-            cause: "it advertises the address of its node, and its new file keeps that if the pod moves to another one".to_owned(),
-            remedy: "have it advertise a name, or make sure that any node forwards that port to it".to_owned(),
-        }));
+        let spec = &snapshot.template()["spec"];
+        let started = text(&snapshot.find_status(broker.name())["state"]["running"]["startedAt"]);
+        let definition = ContainerDefinition {
+            started: chrono::DateTime::parse_from_rfc3339(started).map_or(0, |it| it.timestamp()),
+            node_address: snapshot
+                .find_pod(broker.name())
+                .and_then(|it| it["status"]["hostIP"].as_str())
+                .map(str::to_owned),
+            ..self.section.describe_container(spec)
+        };
+        risks.extend(find_heap_above_limit(
+            &broker.process,
+            text(&self.section.find_container(spec)["resources"]["limits"]["memory"]),
+        ));
         let is_pending = snapshot.read_line().template == PodLaunch::Own
             && snapshot.list_pods_beside("updateRevision").iter().any(|it| it == broker.name());
         risks.extend(is_pending.then(|| MachineFault::Unusable {
@@ -294,12 +334,31 @@ impl<'a> BrokerPods<'a> {
             .collect()
             .await;
         // The node's memory and its disk are not those that a controller gets.
-        let machine = MachineFacts {
+        let mut machine = MachineFacts {
             host: name,
             available_mib: None,
             free_mib: None,
             ..ignore_partial_zk_outage(machine, &servers)
         };
+        match self.find_exposure().await {
+            Ok(faults) => machine.faults.extend(faults),
+            Err(failure) => machine.faults.push(describe_failure(&failure)),
+        }
+        machine.faults.extend(self.try_init_containers().await.unwrap_or_else(|failure| {
+            Some(MachineFault::NotChecked(format!("the brokers' init containers with the new image ({failure})")))
+        }));
         Ok((vec![machine], brokers))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_heap_that_does_not_fit_into_its_container_is_named() {
+        let process = JavaProcess::of_command_line("java\0-Xmx1024m\0kafka.Kafka\0");
+        let found = ["768Mi", "1G", "1.5Gi", ""].map(|limit| find_heap_above_limit(&process, limit).is_some());
+        assert_eq!(found, [true, true, false, false]);
     }
 }

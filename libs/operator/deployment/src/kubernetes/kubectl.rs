@@ -25,7 +25,8 @@ pub(super) struct Kubectl<'a> {
 impl Kubectl<'_> {
     pub(super) fn list_flags(&self) -> Vec<String> {
         let context = (!self.context.is_empty()).then(|| format!("--context={}", self.context));
-        context.into_iter().chain([format!("--namespace={}", self.namespace)]).collect()
+        let namespace = (!self.namespace.is_empty()).then(|| format!("--namespace={}", self.namespace));
+        context.into_iter().chain(namespace).collect()
     }
 
     fn record(&self, arguments: &[&str]) -> RecordedCommand {
@@ -129,8 +130,15 @@ impl Kubectl<'_> {
         Err(Failure::failed(format!("the pod {name} does not start"))
             .whys(events.iter().rev().take(3).map(|it| text(&it["message"]).to_owned()))
             .next(
-                "fix that, in zk2kraft.toml if it is about the image or the volumes, then run the same command again",
+                "fix that, in zk2kraft.toml if it is about the image or the volumes, and otherwise in controller-pod.yaml, then run the same command again",
             ))
+    }
+
+    /// The objects in a text of YAML, which may name any namespace.
+    pub(super) async fn parse(&self, yaml: &[u8]) -> Result<Vec<Value>, Failure> {
+        Kubectl { namespace: "", ..*self }
+            .read(&["create", "--dry-run=client", "--validate=false", "--filename=-"], yaml)
+            .await
     }
 
     /// Objects as YAML.
@@ -150,9 +158,15 @@ fn read_output(arguments: &[&str], output: &Output) -> Result<String, Failure> {
     if output.status.success() {
         return Ok(String::from_utf8_lossy(&output.stdout).into_owned());
     }
-    Err(describe_failed_call(arguments)
-        .why(format!("{:.600}", String::from_utf8_lossy(&output.stderr).trim()))
-        .next("docs/guides/kubernetes.md has the rights that you need; fix that, then run the same command again"))
+    let said = String::from_utf8_lossy(&output.stderr);
+    let step = if said.contains("quota") || said.contains("admission") || said.contains("violates") {
+        "if that is about the controllers' pods, change controller-pod.yaml; then run the same command again"
+    } else if said.contains("forbidden") {
+        "docs/guides/kubernetes.md has the rights that you need; fix that, then run the same command again"
+    } else {
+        "fix that, then run the same command again"
+    };
+    Err(describe_failed_call(arguments).why(format!("{:.600}", said.trim())).next(step))
 }
 
 /// Whether a container in this state needs a person.

@@ -43,6 +43,38 @@ pub(super) fn refuse_unfit(set: &Value) -> Result<(), Failure> {
 }
 
 impl StatefulSetSection {
+    /// Whether the command of an init container, or of a probe, names ZooKeeper, also through a variable.
+    pub(super) fn may_wait_for_zookeeper(&self, set: &Value) -> bool {
+        let spec = &set["spec"]["template"]["spec"];
+        let names_zookeeper = |text: &str| ["zookeeper", "2181"].iter().any(|word| text.to_lowercase().contains(word));
+        let is_suspect = |container: &Value, command: &Value| {
+            let command = command.to_string();
+            let mut used = list(&container["env"]).filter(|it| command.contains(text(&it["name"])));
+            names_zookeeper(&command) || used.any(|it| names_zookeeper(text(&it["value"])))
+        };
+        let broker = self.find_container(spec);
+        list(&spec["initContainers"]).any(|it| is_suspect(it, &it["command"]) || is_suspect(it, &it["args"]))
+            || list_handlers(broker).any(|command| is_suspect(broker, command))
+    }
+
+    /// What the broker's container has in the template `live`, and lacks in the operator's rendered manifests. Helm replaces a list in
+    /// the values, so ours may have displaced the operator's.
+    pub(super) fn find_lost_parts(&self, live: &Value, rendered: &[Value]) -> Option<String> {
+        let set = rendered.iter().find(|it| it["kind"] == "StatefulSet" && it["metadata"]["name"] == *self.name)?;
+        if self.classify(&set["spec"]["template"]) != PodLaunch::Kraft {
+            return None;
+        }
+        let now = self.find_container(&live["spec"]);
+        let next = self.find_container(&set["spec"]["template"]["spec"]);
+        let mut lost = Vec::new();
+        for (field, key) in [("env", "name"), ("volumeMounts", "mountPath")] {
+            let is_kept = |entry: &&Value| list(&next[field]).any(|it| it[key] == entry[key]);
+            lost.extend(list(&now[field]).filter(|it| !is_kept(it)).map(|it| text(&it[key])));
+        }
+        (!lost.is_empty())
+            .then(|| format!("their container {} lacks what it has now: {}", self.container, lost.join(", ")))
+    }
+
     /// What may undo the migration of a broker, or keep its pod from starting without ZooKeeper.
     pub(super) fn find_risks(&self, set: &Value) -> Vec<MachineFault> {
         let reconcilers = RECONCILERS.iter().filter(|(mark, ..)| is_marked(set, mark)).map(|(_, name, pause)| {
@@ -57,13 +89,7 @@ impl StatefulSetSection {
             remedy: "don't upgrade that release until your chart has the new state; `finalize` asks for that"
                 .to_owned(),
         });
-        let spec = &set["spec"]["template"]["spec"];
-        let commands = list(&spec["initContainers"])
-            .flat_map(|it| [&it["command"], &it["args"]])
-            .chain(list_handlers(self.find_container(spec)));
-        let names_zookeeper =
-            |it: &Value| ["zookeeper", "2181"].iter().any(|word| it.to_string().to_lowercase().contains(word));
-        let waits = commands.into_iter().any(names_zookeeper).then(|| MachineFault::LaunchUncertain {
+        let waits = self.may_wait_for_zookeeper(set).then(|| MachineFault::LaunchUncertain {
             cause:
                 "an init container or a probe of its pod names ZooKeeper, so the pod may not start once that is gone"
                     .to_owned(),
@@ -130,6 +156,21 @@ mod tests {
             );
         }
         assert!(section.find_old_state(&[]).is_some());
+    }
+
+    #[test]
+    fn values_that_displace_a_mount_of_the_operators_are_noticed() {
+        let (section, own) = example();
+        let live = section.derive_kraft_template(&own, [1, 1]);
+        let find = |template: &Value| {
+            section.find_lost_parts(
+                &live,
+                &[json!({"kind": "StatefulSet", "metadata": {"name": "k"}, "spec": {"template": template}})],
+            )
+        };
+        let mut displaced = live.clone();
+        displaced["spec"]["containers"][1]["volumeMounts"][2].take();
+        assert!(find(&live).is_none() && find(&displaced).unwrap().ends_with("/tls"));
     }
 
     #[test]

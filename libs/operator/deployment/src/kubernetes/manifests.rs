@@ -1,10 +1,11 @@
 //! The objects that a migration reads and makes. Pure.
 
 use kafka_config::kraft_mode::TargetRelease;
-use launch::CONTAINER_FOLDER;
+use launch::{CONTAINER_FOLDER, NODE_VARIABLE};
 use serde_json::{Value, json};
 
 use super::pod_line::PodLaunch;
+use super::shared_files::SCRIPT_KEY;
 use super::{StatefulSetSection, list, text};
 use crate::containers::{ContainerDefinition, list_called_programs};
 use crate::setup::{ControllerPort, ControllersSection, MigrationFile};
@@ -12,7 +13,7 @@ use crate::setup::{ControllerPort, ControllersSection, MigrationFile};
 /// The volume with the brokers' new files.
 const FILES_VOLUME: &str = "kraft-files";
 const TMP_VOLUME: &str = "kraft-tmp";
-const POD_VARIABLE: &str = "BROKER_POD";
+pub(super) const POD_VARIABLE: &str = "BROKER_POD";
 
 /// Marks what is ours, for as long as it is.
 pub(super) const TEMPORARY: &str = "zk2kraft/temporary";
@@ -21,18 +22,35 @@ pub(super) const TEMPORARY: &str = "zk2kraft/temporary";
 const HANDLERS: [&str; 5] =
     ["/livenessProbe", "/readinessProbe", "/startupProbe", "/lifecycle/postStart", "/lifecycle/preStop"];
 
-fn render_command() -> Value {
-    json!(["bash", format!("{CONTAINER_FOLDER}/$({POD_VARIABLE}).sh")])
+/// Whether a variable, a volume or a mount is one that the migration has added to the brokers' pods.
+pub(super) fn is_added(entry: &Value) -> bool {
+    [FILES_VOLUME, TMP_VOLUME, POD_VARIABLE, NODE_VARIABLE].contains(&text(&entry["name"]))
 }
 
-fn push(list: &mut Value, entry: Value) {
+/// The metadata of a new object that the program which owns the brokers' StatefulSet can adopt. Helm refuses any other.
+pub(super) fn mark_like_brokers(name: &str, labels: &Value, brokers: &Value) -> Value {
+    let mut metadata = json!({"name": name, "labels": labels});
+    let annotations =
+        select(&brokers["metadata"]["annotations"], &["meta.helm.sh/release-name", "meta.helm.sh/release-namespace"]);
+    if annotations != json!({}) {
+        metadata["labels"]["app.kubernetes.io/managed-by"] = json!("Helm");
+        metadata["annotations"] = annotations;
+    }
+    metadata
+}
+
+fn render_command() -> Value {
+    json!(["bash", format!("{CONTAINER_FOLDER}/{SCRIPT_KEY}")])
+}
+
+pub(super) fn push(list: &mut Value, entry: Value) {
     match list.as_array_mut() {
         Some(entries) => entries.push(entry),
         None => *list = json!([entry]),
     }
 }
 
-fn select(object: &Value, keys: &[&str]) -> Value {
+pub(super) fn select(object: &Value, keys: &[&str]) -> Value {
     keys.iter().filter(|key| !object[**key].is_null()).map(|key| (*key, object[*key].clone())).collect()
 }
 
@@ -72,6 +90,9 @@ impl StatefulSetSection {
         ContainerDefinition {
             mounts: paths(&|_| true),
             lasting_mounts: paths(&|name| !is_empty(name)),
+            prepared_mounts: paths(&|name| {
+                list(&spec["initContainers"]).flat_map(|it| list(&it["volumeMounts"])).any(|it| it["name"] == *name)
+            }),
             variables: list(&container["env"])
                 .map(|it| (text(&it["name"]).to_owned(), text(&it["value"]).to_owned()))
                 .collect(),
@@ -79,6 +100,7 @@ impl StatefulSetSection {
                 .flat_map(|it| list_called_programs(&Vec::from_iter(list(it).map(text))))
                 .collect(),
             keeps_name: spec["hostNetwork"] != true,
+            ..ContainerDefinition::default()
         }
     }
 
@@ -88,19 +110,20 @@ impl StatefulSetSection {
         let spec = &mut template["spec"];
         container.as_object_mut().map(|it| it.remove("args"));
         (container["image"], container["command"]) = (json!(self.image), render_command());
-        push(
-            &mut container["env"],
-            json!({"name": POD_VARIABLE, "valueFrom": {"fieldRef": {"fieldPath": "metadata.name"}}}),
-        );
+        for (name, field) in [(POD_VARIABLE, "metadata.name"), (NODE_VARIABLE, "status.hostIP")] {
+            push(&mut container["env"], json!({"name": name, "valueFrom": {"fieldRef": {"fieldPath": field}}}));
+        }
         if container["securityContext"]["runAsUser"].is_null() && spec["securityContext"]["runAsUser"].is_null() {
             (container["securityContext"]["runAsUser"], container["securityContext"]["runAsGroup"]) =
                 (json!(user), json!(group));
         }
         // Without a group the files belong to root.
         let mode = if spec["securityContext"]["fsGroup"].is_null() { 0o444 } else { 0o440 };
+        // The Secret comes last, so its script is the one that counts until the end of the migration.
+        let sources = json!([{"configMap": {"name": self.name_secret(), "optional": true}}, {"secret": {"name": self.name_secret()}}]);
         push(
             &mut spec["volumes"],
-            json!({"name": FILES_VOLUME, "secret": {"secretName": self.name_secret(), "defaultMode": mode}}),
+            json!({"name": FILES_VOLUME, "projected": {"sources": sources, "defaultMode": mode}}),
         );
         push(
             &mut container["volumeMounts"],
@@ -128,12 +151,7 @@ impl StatefulSetSection {
         for key in restored.iter().filter(|(is_ours, _)| *is_ours).flat_map(|(_, keys)| *keys) {
             container[key] = old[key].clone();
         }
-        let without_ours = |entries: &Value| -> Value {
-            list(entries)
-                .filter(|it| ![FILES_VOLUME, TMP_VOLUME, POD_VARIABLE].contains(&text(&it["name"])))
-                .cloned()
-                .collect()
-        };
+        let without_ours = |entries: &Value| -> Value { list(entries).filter(|it| !is_added(it)).cloned().collect() };
         (container["env"], container["volumeMounts"]) =
             (without_ours(&container["env"]), without_ours(&container["volumeMounts"]));
         container
@@ -157,70 +175,103 @@ impl StatefulSetSection {
         json!({"app.kubernetes.io/name": self.name_controllers()})
     }
 
-    fn select_controllers(&self) -> Value {
+    pub(super) fn select_controllers(&self) -> Value {
         json!({"app.kubernetes.io/name": self.name_controllers(), "app.kubernetes.io/component": "controller"})
     }
 
-    /// A pod of the new image without rights, on the nodes that the brokers may use.
-    fn derive_plain_spec(&self, brokers: &Value, controllers: &ControllersSection, command: &str) -> Value {
-        let mut spec = select(
-            brokers,
-            &[
-                "imagePullSecrets",
-                "nodeSelector",
-                "tolerations",
-                "priorityClassName",
-                "serviceAccountName",
-                "securityContext",
-            ],
-        );
-        let (user, security) = (controllers.user.parse::<u32>().unwrap_or_default(), &mut spec["securityContext"]);
-        (security["runAsUser"], security["runAsNonRoot"], security["fsGroupChangePolicy"]) =
-            (json!(user), json!(true), json!("OnRootMismatch"));
-        for (key, default) in [("fsGroup", json!(user)), ("seccompProfile", json!({"type": "RuntimeDefault"}))] {
-            security[key] = Some(security[key].take()).filter(|it| !it.is_null()).unwrap_or(default);
+    /// The operator's template for the controllers, with these labels, the new image and a command. Its own container comes first.
+    fn complete_template(&self, own: &Value, labels: &Value, command: &str) -> Value {
+        let mut template = own.clone();
+        for (key, value) in labels.as_object().into_iter().flatten() {
+            template["metadata"]["labels"][key] = value.clone();
         }
-        (spec["automountServiceAccountToken"], spec["enableServiceLinks"]) = (json!(false), json!(false));
-        spec["volumes"] = json!([{"name": TMP_VOLUME, "emptyDir": {}}]);
-        spec["containers"] = json!([{
-            "name": self.container,
-            "image": self.image,
-            "command": ["bash", "-c", command],
-            "securityContext": {"allowPrivilegeEscalation": false, "readOnlyRootFilesystem": true, "capabilities": {"drop": ["ALL"]}},
-            "resources": {"requests": {"cpu": "100m", "memory": self.memory}, "limits": {"memory": self.memory}},
-            "volumeMounts": [{"name": TMP_VOLUME, "mountPath": "/tmp"}],
-        }]);
-        spec
+        let mut container = self.find_container(&own["spec"]).clone();
+        container["image"] = json!(self.image);
+        container["command"] = json!(["bash", "-c", command]);
+        push(&mut container["volumeMounts"], json!({"name": TMP_VOLUME, "mountPath": "/tmp"}));
+        let mut containers = vec![container];
+        containers.extend(list(&own["spec"]["containers"]).filter(|it| it["name"] != *self.container).cloned());
+        template["spec"]["containers"] = json!(containers);
+        push(&mut template["spec"]["volumes"], json!({"name": TMP_VOLUME, "emptyDir": {}}));
+        template
     }
 
     /// A pod that waits. It has the brokers' files, such as mounted jars, and none of their data.
-    pub(super) fn derive_trial_pod(&self, name: &str, brokers: &Value, controllers: &ControllersSection) -> Value {
-        let mut spec = self.derive_plain_spec(brokers, controllers, "trap exit TERM; sleep 3600 & wait");
+    pub(super) fn derive_trial_pod(
+        &self,
+        name: &str,
+        own: &Value,
+        brokers: &Value,
+        controllers: &ControllersSection,
+    ) -> Value {
+        let mut pod = self.complete_template(own, &self.label_controllers(), "trap exit TERM; sleep 3600 & wait");
+        let mut spec = pod["spec"].take();
+        spec["containers"] = json!([spec["containers"][0].take()]);
+        // It must find a place while every controller has one.
+        spec["affinity"] = select(&spec["affinity"], &["nodeAffinity"]);
+        spec["topologySpreadConstraints"] = json!([]);
         let is_shared = |it: &&Value| {
             ["configMap", "secret", "projected", "image"].iter().any(|kind| !it[kind].is_null())
                 && it["name"] != FILES_VOLUME
+                && !list(&own["spec"]["volumes"]).any(|other| other["name"] == it["name"])
         };
         let volumes = Vec::from_iter(list(&brokers["volumes"]).filter(is_shared).cloned());
         let is_kept =
             |it: &&Value| volumes.iter().any(|volume| volume["name"] == it["name"]) && it["subPathExpr"].is_null();
         let mounts = list(&self.find_container(brokers)["volumeMounts"]).filter(is_kept).cloned();
-        let own = json!({"name": "kraft-trial", "mountPath": controllers.data_directory});
-        mounts.chain([own]).for_each(|it| push(&mut spec["containers"][0]["volumeMounts"], it));
+        let data = json!({"name": "kraft-trial", "mountPath": controllers.data_directory});
+        mounts.chain([data]).for_each(|it| push(&mut spec["containers"][0]["volumeMounts"], it));
         volumes
             .into_iter()
             .chain([json!({"name": "kraft-trial", "emptyDir": {}})])
             .for_each(|it| push(&mut spec["volumes"], it));
         spec["restartPolicy"] = json!("Never");
-        let mut labels = self.label_controllers();
+        let mut metadata = pod["metadata"].take();
+        metadata["name"] = json!(name);
+        metadata["labels"][TEMPORARY] = json!(self.name);
+        json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec})
+    }
+
+    /// A pod that runs those init containers which have the broker's image with the new one, as a chart's values would have them.
+    /// It has empty volumes in the place of the claims. `None` if there are no such containers.
+    pub(super) fn derive_init_trial(&self, name: &str, own: &Value, set: &Value) -> Option<Value> {
+        let mut spec = set["spec"]["template"]["spec"].clone();
+        let old_image = self.find_container(&spec)["image"].clone();
+        let mut containers =
+            Vec::from_iter(list(&spec["initContainers"]).filter(|it| it["image"] == old_image).cloned());
+        let mut last = containers.first()?.clone();
+        for container in containers.iter_mut().chain([&mut last]) {
+            container["image"] = json!(self.image);
+            container["terminationMessagePolicy"] = json!("FallbackToLogsOnError");
+            container["resources"] = self.find_container(&own["spec"])["resources"].clone();
+        }
+        last["name"] = json!(self.container);
+        last["command"] = json!(["true"]);
+        spec["initContainers"] = json!(containers);
+        spec["containers"] = json!([last]);
+        spec["affinity"] = select(&spec["affinity"], &["nodeAffinity"]);
+        spec["topologySpreadConstraints"] = json!([]);
+        spec["restartPolicy"] = json!("Never");
+        spec["activeDeadlineSeconds"] = json!(60);
+        for claim in list(&set["spec"]["volumeClaimTemplates"]) {
+            push(&mut spec["volumes"], json!({"name": claim["metadata"]["name"], "emptyDir": {}}));
+        }
+        for volume in spec["volumes"].as_array_mut().into_iter().flatten() {
+            if !volume["persistentVolumeClaim"].is_null() || !volume["hostPath"].is_null() {
+                *volume = json!({"name": volume["name"], "emptyDir": {}});
+            }
+        }
+        let mut labels = own["metadata"]["labels"].clone();
         labels[TEMPORARY] = json!(self.name);
-        json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name, "labels": labels}, "spec": spec})
+        Some(json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name, "labels": labels}, "spec": spec}))
     }
 
     /// The controllers' Service, PodDisruptionBudget and StatefulSet. With a `supervisor` their files are on their volumes, and otherwise in
-    /// a Secret.
+    /// a Secret. `own` is the operator's template for their pods, and `brokers` the brokers' StatefulSet.
     pub(super) fn derive_controllers(
         &self,
         file: &MigrationFile,
+        own: &Value,
         brokers: &Value,
         supervisor: Option<&str>,
     ) -> [Value; 3] {
@@ -229,20 +280,38 @@ impl StatefulSetSection {
         // Without a file Log4j 2 writes to the standard output.
         let logging =
             if file.target_release() == TargetRelease::Kafka4 { " KAFKA_LOG4J_OPTS=-Dlog4j2.level=INFO" } else { "" };
-        let kerberos =
-            file.locate_kerberos_config().map(|path| format!(" KAFKA_OPTS=-Djava.security.krb5.conf={path}"));
+        let kerberos = file
+            .locate_kerberos_config()
+            .map(|path| format!(" KAFKA_OPTS=\"$KAFKA_OPTS -Djava.security.krb5.conf={path}\""));
         let kerberos = kerberos.unwrap_or_default();
         let start = format!(
-            "id=$(({first_id} + ${{HOSTNAME##*-}}))\nstart_kafka() {{ LOG_DIR=/tmp KAFKA_HEAP_OPTS=-XX:MaxRAMPercentage=66 EXTRA_ARGS='-name kafkaServer'{logging}{kerberos} \
+            "id=$(({first_id} + ${{HOSTNAME##*-}}))\nstart_kafka() {{ LOG_DIR=/tmp KAFKA_HEAP_OPTS=${{KAFKA_HEAP_OPTS:--XX:MaxRAMPercentage=66}} EXTRA_ARGS='-name kafkaServer'{logging}{kerberos} \
              exec {}/bin/kafka-server-start.sh {directory}/controller-$id.properties; }}\n",
             file.brokers.release
         );
-        let rest = supervisor.map_or("start_kafka\n".to_owned(), |it| {
+        // Three controllers that formatted themselves would be a cluster without topics, whose brokers delete their replicas.
+        let await_format = format!(
+            "trap exit TERM\nuntil [[ -e {data_directory}/$id/meta.properties ]]; do\n    \
+             echo 'This volume is empty. The runbook has the command that formats it.'\n    sleep 5\ndone\nstart_kafka\n"
+        );
+        let rest = supervisor.map_or(await_format, |it| {
             format!("files={directory} data={data_directory}/$id program={}\n{it}", controllers.program)
         });
-        let mut spec = self.derive_plain_spec(brokers, controllers, &(start + &rest));
-        let apart = json!({"weight": 100, "podAffinityTerm": {"topologyKey": "kubernetes.io/hostname", "labelSelector": {"matchLabels": labels}}});
-        spec["affinity"] = json!({"podAntiAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": [apart]}});
+        let mut template = self.complete_template(own, &labels, &(start + &rest));
+        if supervisor.is_some() {
+            // An exporter is there from the hand-over on, but has nothing to read until then.
+            for container in
+                template["spec"]["containers"].as_array_mut().into_iter().flatten().filter_map(Value::as_object_mut)
+            {
+                container.retain(|key, _| !key.ends_with("Probe"));
+            }
+        }
+        if supervisor.is_some() && !own["metadata"]["annotations"]["prometheus.io/scrape"].is_null() {
+            let annotations = &mut template["metadata"]["annotations"];
+            annotations["prometheus.io/port"] = json!(controllers.port(ControllerPort::Metrics).to_string());
+            annotations["prometheus.io/path"] = json!("/metrics");
+        }
+        let spec = &mut template["spec"];
         push(&mut spec["containers"][0]["volumeMounts"], json!({"name": "data", "mountPath": data_directory}));
         if supervisor.is_some() {
             push(
@@ -260,10 +329,16 @@ impl StatefulSetSection {
         }
         let mut claim = json!({"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": self.storage}}});
         self.storage_class.iter().for_each(|class| claim["storageClassName"] = json!(class));
-        let object = |version: &str, kind: &str, spec: Value| json!({"apiVersion": version, "kind": kind, "metadata": {"name": name, "labels": labels}, "spec": spec});
+        let metadata = mark_like_brokers(&name, &labels, brokers);
+        let object = |version: &str, kind: &str, spec: Value| json!({"apiVersion": version, "kind": kind, "metadata": metadata, "spec": spec});
+        let ports = json!([{"name": "tcp-controller", "port": controllers.port(ControllerPort::Own)}]);
         [
             // No controller gets ready before it has found the others.
-            object("v1", "Service", json!({"clusterIP": "None", "publishNotReadyAddresses": true, "selector": labels})),
+            object(
+                "v1",
+                "Service",
+                json!({"clusterIP": "None", "publishNotReadyAddresses": true, "selector": labels, "ports": ports}),
+            ),
             object(
                 "policy/v1",
                 "PodDisruptionBudget",
@@ -277,7 +352,7 @@ impl StatefulSetSection {
                     "serviceName": name,
                     "podManagementPolicy": "Parallel",
                     "selector": {"matchLabels": labels},
-                    "template": {"metadata": {"labels": labels}, "spec": spec},
+                    "template": template,
                     "volumeClaimTemplates": [{"metadata": {"name": "data"}, "spec": claim}],
                 }),
             ),
@@ -336,9 +411,12 @@ pub(super) mod tests {
     #[test]
     fn what_stays_does_not_name_us_and_the_trial_has_no_data() {
         let ((section, own), file) = (example(), crate::setup::example_file());
-        assert!(!json!(section.derive_controllers(&file, &own["spec"], None)).to_string().contains("zk2kraft"));
+        let template = super::super::controller_pod::tests::derive_example();
+        assert!(
+            !json!(section.derive_controllers(&file, &template, &Value::Null, None)).to_string().contains("zk2kraft")
+        );
         assert!(!section.derive_kraft_template(&own, [1, 1]).to_string().contains("zk2kraft"));
-        let trial = section.derive_trial_pod("t", &own["spec"], &file.controllers);
+        let trial = section.derive_trial_pod("t", &template, &own["spec"], &file.controllers);
         assert_eq!(section.describe_container(&trial["spec"]).mounts, ["/tmp", "/tls", "/var/lib/kafka-controller"]);
     }
 }

@@ -4,24 +4,33 @@
 //! - `pod_line` decides which pod can change, `manifests` derives objects, and `managers` knows who else writes them. These are pure;
 //! - [`BrokerPods`] is the port for the brokers, with `inspection` for its checks. [`ControllerSet`] makes pods on which controllers are
 //!   installed as on any machine;
+//! - `controller_pod` begins the template of those pods, and `exposure` judges where they run. Both are pure;
+//! - `ending` leaves the team `shared_files` for all brokers, and the changes to its `chart`;
 //! - `trial` is a pod of the new image, and `setup` the part of `init`.
 
 mod brokers;
+mod chart;
 #[cfg(test)]
 mod contract;
+mod controller_pod;
 mod controllers;
+mod ending;
+mod exposure;
 mod inspection;
 mod kubectl;
 mod managers;
 mod manifests;
 mod pod_line;
+mod selectors;
 mod setup;
+mod shared_files;
 mod snapshot;
 mod trial;
 
 use serde_json::Value;
 
 pub use self::brokers::BrokerPods;
+pub use self::controller_pod::POD_TEMPLATE_FILE;
 pub use self::controllers::ControllerSet;
 pub(crate) use self::controllers::{START_COMMAND, STOP_COMMAND};
 pub use self::setup::FoundStatefulSet;

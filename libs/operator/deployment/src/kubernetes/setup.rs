@@ -7,8 +7,9 @@ use futures::future::try_join_all;
 use kafka_config::kraft_mode::TargetRelease;
 use metadata_core::foreign_text::ShellArgument as _;
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
+use serde_json::{Value, json};
 
+use super::controller_pod::{BrokerModel, HEADING, POD_TEMPLATE_FILE};
 use super::controllers::is_ours;
 use super::kubectl::Kubectl;
 use super::managers::refuse_unfit;
@@ -16,8 +17,9 @@ use super::snapshot::SetSnapshot;
 use super::trial::TrialPod;
 use super::{list, text};
 use crate::containers::{ContainerBroker, begin_script};
+use crate::hosts::inspection::try_ports;
 use crate::machine::RemoteMachine;
-use crate::setup::{ControllersSection, MigrationFile};
+use crate::setup::{ControllersSection, MigrationFile, MigrationFolder};
 
 /// The user of the controllers if the brokers run as root. Apache's image has that one.
 const USER_BESIDE_ROOT: u32 = 1000;
@@ -35,8 +37,7 @@ pub struct StatefulSetSection {
     pub(crate) container: String,
     /// The image that brokers and controllers will run.
     pub image: String,
-    /// The memory of each controller, and the size and the class of its volume.
-    pub memory: String,
+    /// The size and the class of each controller's volume.
     pub storage: String,
     pub(crate) storage_class: Option<String>,
     /// A command that prints the operator's manifests.
@@ -65,7 +66,7 @@ impl StatefulSetSection {
         RemoteMachine::new(&self.render_reach(), name)
     }
 
-    /// The name of the Secret with the brokers' new files.
+    /// The name of the Secret and of the ConfigMap with the brokers' new files.
     pub(super) fn name_secret(&self) -> String {
         format!("{}-kraft", self.name)
     }
@@ -73,6 +74,29 @@ impl StatefulSetSection {
     /// The name of the controllers' StatefulSet, Service and Secret.
     pub fn name_controllers(&self) -> String {
         format!("{}-controller", self.name)
+    }
+
+    /// The operator's template for the controllers' pods.
+    ///
+    /// # Errors
+    /// Its file is missing, or has no such template.
+    pub(super) async fn read_pod_template(&self, folder: &MigrationFolder) -> Result<Value, Failure> {
+        let unusable = || Failure::usage(format!("{POD_TEMPLATE_FILE} can't be used"));
+        let Some(yaml) = folder.read_nested(POD_TEMPLATE_FILE) else {
+            return Err(unusable()
+                .why("it is missing")
+                .next("put it back; or delete zk2kraft.toml, and run `zk2kraft init` again"));
+        };
+        let objects =
+            self.kubectl().parse(&yaml).await.map_err(|failure| unusable().because(&failure).next("correct it"))?;
+        match objects.into_iter().next() {
+            Some(mut object) if self.find_container(&object["template"]["spec"]).is_object() => {
+                Ok(object["template"].take())
+            }
+            _ => Err(unusable()
+                .why(format!("it is not a PodTemplate with a container {}", self.container))
+                .next("correct it")),
+        }
     }
 
     /// The names at which the controllers are reached.
@@ -93,27 +117,32 @@ pub struct FoundStatefulSet {
 }
 
 impl FoundStatefulSet {
-    /// `named` is `NAMESPACE/NAME`.
+    /// `named` is `NAMESPACE/NAME`. Writes the template of the controllers' pods into `folder`, unless that has one.
     ///
     /// # Errors
     /// There is no such StatefulSet, it can't be migrated, or a pod has no broker that runs.
-    pub async fn read(named: &str, image: String) -> Result<Self, Failure> {
+    pub async fn read(named: &str, image: String, folder: &MigrationFolder) -> Result<Self, Failure> {
         let (namespace, name) = named
             .split_once('/')
             .ok_or_else(|| Failure::usage("--statefulset can't be used").next("write it as NAMESPACE/NAME"))?;
-        let (namespace, name, memory, storage) =
-            (namespace.to_owned(), name.to_owned(), "1536Mi".to_owned(), "8Gi".to_owned());
-        let mut section = StatefulSetSection { namespace, name, image, memory, storage, ..Default::default() };
+        let mut section = StatefulSetSection {
+            namespace: namespace.to_owned(),
+            name: name.to_owned(),
+            image,
+            storage: "8Gi".to_owned(),
+            ..Default::default()
+        };
         // Inside a pod there is none.
         section.context =
             section.kubectl().run(&["config", "current-context"], b"").await.unwrap_or_default().trim().to_owned();
-        let (set, names, has_secret) =
-            SetSnapshot::take(&section).await.map(|it| (it.set.clone(), it.name_pods(), it.secret.exists()))?;
+        let (set, names, has_secret) = SetSnapshot::take(&section)
+            .await
+            .map(|it| (it.set.clone(), it.name_pods(), it.secret.exists() || it.config_map.is_some()))?;
         refuse_unfit(&set)?;
         let controllers = section.kubectl().get(&["statefulset", &section.name_controllers()]).await?;
         if !controllers.iter().any(is_ours) && (has_secret || !controllers.is_empty()) {
             return Err(Failure::blocked(format!(
-                "there is a Secret {} or a StatefulSet {} already",
+                "there is a Secret or a ConfigMap {}, or a StatefulSet {} already",
                 section.name_secret(),
                 section.name_controllers()
             ))
@@ -137,6 +166,20 @@ impl FoundStatefulSet {
         let brokers =
             try_join_all(names.iter().map(async |name| ContainerBroker::read(section.reach_pod(name)?).await)).await?;
         let user = brokers.first().map(|it| it.owner[0]).filter(|it| *it != 0).unwrap_or(USER_BESIDE_ROOT);
+        if let Some(broker) = brokers.first()
+            && folder.read_nested(POD_TEMPLATE_FILE).is_none()
+        {
+            let services = section.kubectl().get(&["services"]).await?;
+            let own = section.derive_pod_template(&BrokerModel {
+                set: &set,
+                services: &services,
+                process: &broker.process,
+                user,
+            });
+            let object = json!({"apiVersion": "v1", "kind": "PodTemplate", "metadata": {"name": section.name_controllers()}, "template": own});
+            let yaml = section.kubectl().render(&[object]).await?;
+            folder.write_nested(POD_TEMPLATE_FILE, format!("{HEADING}{yaml}").as_bytes())?;
+        }
         Ok(Self { pods: brokers.iter().map(|it| (it.id.0, it.name().to_owned())).collect(), section, user, template })
     }
 
@@ -144,14 +187,25 @@ impl FoundStatefulSet {
     ///
     /// # Errors
     /// Such a pod does not start, or the image can't be used.
-    pub async fn complete(&self, file: &mut MigrationFile) -> Result<TargetRelease, Failure> {
+    pub async fn complete(&self, file: &mut MigrationFile, folder: &MigrationFolder) -> Result<TargetRelease, Failure> {
         let ControllersSection { listen_host, program, data_directory, user, .. } = &mut file.controllers;
         // A new pod's name is not known in DNS at once.
         (*listen_host, *program, *user) =
             (Some("0.0.0.0".to_owned()), format!("{data_directory}/zk2kraft"), self.user.to_string());
-        let trial = TrialPod::start(&self.section, &self.template["spec"], &file.controllers).await?;
+        let own = self.section.read_pod_template(folder).await?;
+        let trial = TrialPod::start(&self.section, &own, &self.template["spec"], &file.controllers).await?;
         file.brokers.release.clone_from(&trial.image.release);
         (file.brokers.hosts, file.statefulset) = (self.pods.clone(), Some(self.section.clone()));
         Ok(trial.image.version.target())
+    }
+
+    /// Those of these addresses that a broker can't connect to either.
+    ///
+    /// # Errors
+    /// Its pod can't be reached.
+    pub async fn find_closed_ports(&self, addresses: &[String]) -> Result<Vec<String>, Failure> {
+        let pod = self.section.reach_pod(self.pods.values().next().map_or("", String::as_str))?;
+        let output = pod.run("try the brokers' listeners", &begin_script().then(try_ports(addresses))).await?;
+        Ok(output.text("closed-ports").lines().map(str::to_owned).collect())
     }
 }

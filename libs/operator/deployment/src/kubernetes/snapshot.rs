@@ -34,6 +34,20 @@ impl FilesSecret {
         self.0["data"].as_object_mut().into_iter().for_each(|data| data.retain(|key, _| is_kept(key)));
     }
 
+    /// The names of the files that were copied from the old containers. Each begins with a checksum.
+    pub(super) fn list_copies(&self) -> Vec<String> {
+        let is_copy = |key: &&String| {
+            key.split_once('-').is_some_and(|(sum, _)| sum.len() == 8 && sum.chars().all(|it| it.is_ascii_hexdigit()))
+        };
+        self.0["data"]
+            .as_object()
+            .into_iter()
+            .flat_map(|it| it.keys())
+            .filter(|key| is_copy(key) || *key == super::shared_files::OPTIONS_KEY)
+            .cloned()
+            .collect()
+    }
+
     pub(super) fn exists(&self) -> bool {
         !self.0["metadata"]["resourceVersion"].is_null()
     }
@@ -44,6 +58,8 @@ pub(super) struct SetSnapshot<'a> {
     section: &'a StatefulSetSection,
     pub(super) set: Value,
     pub(super) secret: FilesSecret,
+    /// The files of all brokers, once the migration has ended.
+    pub(super) config_map: Option<Value>,
     /// Its pods and its revisions.
     parts: Vec<Value>,
 }
@@ -53,7 +69,8 @@ impl<'a> SetSnapshot<'a> {
     /// The API server can't be asked, or there is no such StatefulSet.
     pub(super) async fn take(section: &'a StatefulSetSection) -> Result<Self, Failure> {
         let (kubectl, name) = (section.kubectl(), section.name_secret());
-        let mut found = kubectl.get(&[&format!("statefulset/{}", section.name), &format!("secret/{name}")]).await?;
+        let set_name = format!("statefulset/{}", section.name);
+        let mut found = kubectl.get(&[&set_name, &format!("secret/{name}"), &format!("configmap/{name}")]).await?;
         let mut take = |kind: &str| found.extract_if(.., |it| it["kind"] == kind).next();
         let set = take("StatefulSet").ok_or_else(|| {
             Failure::failed(format!("the namespace {} has no StatefulSet {}", section.namespace, section.name))
@@ -61,10 +78,11 @@ impl<'a> SetSnapshot<'a> {
         })?;
         let secret =
             take("Secret").unwrap_or_else(|| json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": name}}));
+        let config_map = take("ConfigMap");
         let labels = set["spec"]["selector"]["matchLabels"].as_object().into_iter().flatten();
         let selector = Vec::from_iter(labels.map(|(key, value)| format!("{key}={}", text(value)))).join(",");
         let parts = kubectl.get(&["pods,controllerrevisions", &format!("--selector={selector}")]).await?;
-        Ok(Self { section, set, secret: FilesSecret(secret), parts })
+        Ok(Self { section, set, secret: FilesSecret(secret), config_map, parts })
     }
 
     pub(super) fn template(&self) -> &Value {

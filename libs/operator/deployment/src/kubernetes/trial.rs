@@ -1,10 +1,12 @@
 //! A pod of the new image, for as long as something is tried there.
 
+use std::time::Duration;
+
 use diagnostics::Failure;
 use serde_json::Value;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
-use super::{StatefulSetSection, text};
+use super::{StatefulSetSection, list, text};
 use crate::containers::TriedImage;
 use crate::setup::ControllersSection;
 
@@ -17,6 +19,48 @@ impl Drop for PodGuard<'_> {
     }
 }
 
+/// Why the init containers of the brokers' StatefulSet `set` may not work with the new image, if they may not. `own` is the template
+/// of the controllers' pods.
+///
+/// # Errors
+/// The pod can't be created.
+pub(super) async fn try_init_containers(
+    section: &StatefulSetSection,
+    own: &Value,
+    set: &Value,
+) -> Result<Option<String>, Failure> {
+    // Scripts take the broker's number from the end of the pod's name.
+    let name = format!("{}-trial-{}-0", section.name, crate::setup::generate_digits(6)?);
+    let Some(pod) = section.derive_init_trial(&name, own, set) else { return Ok(None) };
+    let _guard = PodGuard(section, name.clone());
+    section.kubectl().write(&pod).await?;
+    for _ in 0..90 {
+        let status = section.kubectl().get(&["pod", &name]).await?.pop().unwrap_or_default()["status"].take();
+        let statuses = Vec::from_iter(list(&status["initContainerStatuses"]));
+        let exit_code = |it: &Value| it["state"]["terminated"]["exitCode"].as_i64();
+        if let Some(failed) = statuses.iter().find(|it| exit_code(it).is_some_and(|code| code != 0)) {
+            // Other lines may have a password.
+            let message = text(&failed["state"]["terminated"]["message"]);
+            let missing = message
+                .lines()
+                .rfind(|line| line.ends_with("not found") || line.ends_with("No such file or directory"));
+            return Ok(Some(format!(
+                "{} has failed: {}",
+                text(&failed["name"]),
+                missing.unwrap_or("its reason is not known")
+            )));
+        }
+        if !statuses.is_empty() && statuses.iter().all(|it| exit_code(it) == Some(0)) {
+            return Ok(None);
+        }
+        if status["phase"] == "Failed" {
+            break;
+        }
+        sleep(Duration::from_secs(1)).await;
+    }
+    Ok(Some("they have not ended within a minute".to_owned()))
+}
+
 pub(super) struct TrialPod<'a> {
     _guard: PodGuard<'a>,
     pub(super) image: TriedImage,
@@ -25,18 +69,19 @@ pub(super) struct TrialPod<'a> {
 }
 
 impl<'a> TrialPod<'a> {
-    /// `brokers` is the `spec` of the brokers' template.
+    /// `own` is the template of the controllers' pods, and `brokers` the `spec` of the brokers' template.
     ///
     /// # Errors
     /// The pod does not start, or the image can't be used.
     pub(super) async fn start(
         section: &'a StatefulSetSection,
+        own: &Value,
         brokers: &Value,
         controllers: &ControllersSection,
     ) -> Result<Self, Failure> {
         let (name, began) = (format!("{}-trial-{}", section.name, crate::setup::generate_digits(6)?), Instant::now());
         let guard = PodGuard(section, name.clone());
-        section.kubectl().write(&section.derive_trial_pod(&name, brokers, controllers)).await?;
+        section.kubectl().write(&section.derive_trial_pod(&name, own, brokers, controllers)).await?;
         let address = text(&section.kubectl().wait_for_pod(&name).await?["status"]["podIP"]).to_owned();
         Ok(Self {
             _guard: guard,

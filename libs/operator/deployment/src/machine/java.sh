@@ -76,8 +76,9 @@ run_kafka_tool() {
     # These variables may be passwords too, and their names are that user's choice. So only that user's shell reads them.
     printf %s "${exports:-}" | write_scratch variables
     status=0
+    # In a container the tool would inherit the options, and so the ports, of the server.
     # shellcheck disable=SC2086 # $flag may be two words.
-    said=$(as_user env LOG_DIR="$scratch" JAVA_HOME="$java_home" ${class_path:+CLASSPATH="$class_path"} \
+    said=$(as_user env JMX_PORT= KAFKA_JMX_OPTS= KAFKA_OPTS= LOG_DIR="$scratch" JAVA_HOME="$java_home" ${class_path:+CLASSPATH="$class_path"} \
         sh -c '. "$0" && exec "$@"' "$scratch/variables" "$tool" $flag "$scratch/properties" "$@" 2>&1) || status=$?
     end_scratch
     printf %s "$said" | emit kafka

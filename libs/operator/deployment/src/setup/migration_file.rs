@@ -85,6 +85,9 @@ pub struct ControllersSection {
     pub user: String,
     /// The SHA-256 of the jar and the rules of the brokers' exporter, which Kafka's controllers get only if it is named here.
     pub(crate) exporter: Option<String>,
+    /// Options for Java that Kafka's controllers get, such as those for a JMX port.
+    #[serde(default)]
+    pub(crate) add_options: Vec<String>,
 }
 
 /// The operator's commands in place of systemd. Each runs on the server's machine, and does nothing if the server is in
@@ -265,6 +268,7 @@ impl ControllersSection {
             program: INSTALLED_PROGRAM.to_owned(),
             user: "kafka-controller".to_owned(),
             exporter: None,
+            add_options: Vec::new(),
         }
     }
 
@@ -338,6 +342,15 @@ impl MigrationFile {
         }
         if hosts.len() % 2 == 0 || hosts.iter().collect::<BTreeSet<_>>().len() < hosts.len() {
             return Err(ConfigError::new("controllers.hosts: name an odd number of different machines, usually three"));
+        }
+        if controllers
+            .add_options
+            .iter()
+            .any(|it| !it.starts_with('-') || !is_shell_safe(it.trim_start_matches('-'), "/._-+@=:,"))
+        {
+            return Err(ConfigError::new(
+                "controllers.add_options: write each option as one word of letters, digits and /._-+@=:,",
+            ));
         }
         let paths = [
             ("controllers.directory", &controllers.directory),
@@ -494,12 +507,12 @@ impl MigrationFile {
         };
         let listen_host = line("", "listen_host", &controllers.listen_host);
         let statefulset = self.statefulset.as_ref().map_or_else(String::new, |it| {
-            let StatefulSetSection { context, namespace, name, container, image, memory, storage, .. } = it;
+            let StatefulSetSection { context, namespace, name, container, image, storage, .. } = it;
             let names = [("context", context), ("namespace", namespace), ("name", name), ("container", container), ("image", image)];
-            let [names, sizes] = [&names[..], &[("memory", memory), ("storage", storage)]]
+            let [names, sizes] = [&names[..], &[("storage", storage)]]
                 .map(|all| String::from_iter(all.iter().map(|(key, value)| format!("{key} = {}\n", quoted(value)))));
             format!(
-                "\n[statefulset]\n{names}# For each controller.\n{sizes}{}# `finalize` needs a command that prints your own manifests, as in source = \"helm template kafka ./chart\".\n{}",
+                "\n[statefulset]\n{names}# The volume of each controller. controller-pod.yaml has the rest of their pods.\n{sizes}{}# `finalize` needs a command that prints your own manifests, as in source = \"helm template kafka ./chart\".\n{}",
                 line("", "storage_class", &it.storage_class),
                 line("", "source", &it.source)
             )

@@ -307,5 +307,8 @@ fn only_what_is_in_force_holds_on_to_the_old_release() {
         plan.starter
     );
     let text = ServiceUnit::parse_with_ours("k.service", &unit).render_settings() + &plan.environment;
-    assert_eq!(list_mentions(&text, &find_old_release(&plan.environment)), ["/opt/kafka/jaas", "/opt/old/logs"]);
+    let folders = find_old_release(&plan.environment);
+    let mut paths = list_paths(&text);
+    paths.retain(|path| folders.iter().any(|folder| std::path::Path::new(path).starts_with(folder)));
+    assert_eq!(paths, ["/opt/kafka/jaas", "/opt/old/logs"]);
 }

@@ -31,6 +31,7 @@ fn prepare(root: &Path) {
         mounts: &[],
         supplied: &BTreeMap::new(),
         addresses: &[],
+        node_address: None,
         passing_name: None,
         added_options: &[],
         dropped_options: &[],
@@ -43,8 +44,10 @@ fn prepare(root: &Path) {
         proof_prefix: "proof-".to_owned(),
     };
     let launch = ContainerLaunch::derive(&process, &CopiedPaths::default(), &[], &target);
-    fs::write(at("start"), launch.render_for_migration("k", &way_back, None).replace(CONTAINER_FOLDER, &at("")))
+    let script = launch.render_for_migration("k", &way_back, None);
+    fs::write(at("start"), script.replace(CONTAINER_FOLDER, &at("")).replace(launch::RUNNING_FILE, &at("running")))
         .unwrap();
+    fs::write(at("k.properties"), "").unwrap();
     run_bash(root, LAY_OUT);
 }
 

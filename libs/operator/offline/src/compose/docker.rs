@@ -1,6 +1,6 @@
 //! The command `docker`, in the folder with the compose file.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::process::Output;
 
 use deployment::containers::{ContainerDefinition, list_called_programs};
@@ -36,16 +36,40 @@ pub(super) fn reach_service(service: &str) -> Result<RemoteMachine, Failure> {
     RemoteMachine::new("docker compose exec -T {host}", service)
 }
 
+/// The volumes of a container that its compose file does not name, by their paths. `inspected` is the output of `docker inspect`.
+fn list_anonymous_volumes(inspected: &Value, declared: &[String]) -> BTreeMap<String, String> {
+    let mut volumes = BTreeMap::new();
+    for mount in inspected["Mounts"].as_array().into_iter().flatten() {
+        if let (Some(path), Some(name)) = (mount["Destination"].as_str(), mount["Name"].as_str())
+            && !declared.iter().any(|it| it.trim_end_matches('/') == path)
+        {
+            volumes.insert(path.to_owned(), name.to_owned());
+        }
+    }
+    volumes
+}
+
+/// The files from which the running services of this folder were started, as a value of `COMPOSE_FILE`.
+pub(super) async fn find_started_files() -> Option<String> {
+    let here = std::env::current_dir().ok()?;
+    let filter = format!("--filter=label=com.docker.compose.project.working_dir={}", here.display());
+    let labels =
+        run_docker(&["ps", &filter, "--format={{.Label \"com.docker.compose.project.config_files\"}}"]).await.ok()?;
+    Some(labels.lines().next()?.replace(&format!("{}/", here.display()), "").replace(',', ":"))
+}
+
 /// A service's running container.
 pub(super) struct ServiceContainer {
     pub(super) id: String,
     pub(super) definition: ContainerDefinition,
     /// Whether it has the host's network, where the names of services mean nothing.
     pub(super) is_on_host: bool,
+    /// Docker's name for each anonymous volume, by the path at which it is mounted.
+    pub(super) anonymous_volumes: BTreeMap<String, String>,
 }
 
 impl ServiceContainer {
-    /// `declared` is the service in `docker compose config`. An anonymous volume is not in there with a source, and is lost by `down`.
+    /// `declared` is the service in `docker compose config`. An anonymous volume is not in there with a source.
     pub(super) async fn read(service: &str, declared: &Value) -> Result<Self, Failure> {
         let id = run_docker(&["compose", "ps", "--quiet", service]).await?;
         if id.lines().count() != 1 {
@@ -58,8 +82,11 @@ impl ServiceContainer {
         let list = |key: &str| declared[key].as_array().into_iter().flatten();
         let target = |it: &Value| Some(it["target"].as_str()?.to_owned());
         let files = list("secrets").chain(list("configs")).filter_map(target).chain(["/run/secrets".to_owned()]);
-        let lasting_mounts =
+        let mut lasting_mounts =
             Vec::from_iter(list("volumes").filter(|it| it["source"].is_string()).filter_map(target).chain(files));
+        let inspected = read_json(&["inspect", "--format={{json .}}", &id]).await?;
+        let anonymous_volumes = list_anonymous_volumes(&inspected, &lasting_mounts);
+        lasting_mounts.extend(anonymous_volumes.keys().cloned());
         let test =
             Vec::from_iter(declared["healthcheck"]["test"].as_array().into_iter().flatten().filter_map(Value::as_str));
         let variables = declared["environment"].as_object().into_iter().flatten();
@@ -72,8 +99,9 @@ impl ServiceContainer {
                 words => list_called_programs(words.get(1..).unwrap_or_default()),
             }),
             keeps_name: declared["hostname"].is_string() || declared["network_mode"] == "host",
+            ..ContainerDefinition::default()
         };
-        Ok(Self { id, definition, is_on_host: declared["network_mode"] == "host" })
+        Ok(Self { id, definition, is_on_host: declared["network_mode"] == "host", anonymous_volumes })
     }
 
     /// The ports on the host that Docker has chosen, and will choose anew for the next container.

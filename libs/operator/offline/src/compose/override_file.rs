@@ -10,7 +10,7 @@ use diagnostics::Failure;
 use serde_json::Value;
 
 use super::OVERRIDE_FILE;
-use super::docker::{attempt_docker, read_json, run_docker};
+use super::docker::{attempt_docker, find_started_files, read_json, run_docker};
 
 const PLACEHOLDER_COMMENT: &str = "# A placeholder, which `zk2kraft compose` will replace.\n";
 const PROBE_SERVICE: &str = "zk2kraft-probe";
@@ -65,6 +65,49 @@ impl OverrideUse {
     }
 }
 
+/// The variables of compose, one on each line. Its older releases don't print them, and have those of this process and of `.env`.
+async fn list_variables() -> String {
+    if let Ok(printed) = run_docker(&["compose", "config", "--environment"]).await {
+        return printed;
+    }
+    let own = std::env::var("COMPOSE_FILE").map(|files| format!("COMPOSE_FILE={files}\n")).unwrap_or_default();
+    own + &fs::read_to_string(".env").unwrap_or_default()
+}
+
+/// Refuses if the services were started with `--file`, because our calls of compose would read other files, or none.
+///
+/// # Errors
+/// Blocked: it is so. Or the placeholder can't be written.
+pub(super) async fn require_same_files() -> Result<(), Failure> {
+    let Some(started) = find_started_files().await else { return Ok(()) };
+    let variables = list_variables().await;
+    let named =
+        variables.lines().find_map(|line| line.strip_prefix("COMPOSE_FILE=")).map(|it| it.trim_matches(['"', '\'']));
+    if is_read_by_default(&started, named) {
+        return Ok(());
+    }
+    write_placeholder("")?;
+    Err(Failure::blocked("compose would not read the files from which the services were started, so no broker was stopped")
+        .why(format!("they were started from {started}"))
+        .next(format!(
+            "write `COMPOSE_FILE={}:{OVERRIDE_FILE}` into .env, and leave out --file from now on; then run the same command again",
+            started.trim_end_matches(&format!(":{OVERRIDE_FILE}"))
+        )))
+}
+
+/// Whether compose reads each of the `started` files without a flag. `named` is the value of `COMPOSE_FILE`.
+fn is_read_by_default(started: &str, named: Option<&str>) -> bool {
+    let name_of = |path: &str| path.rsplit('/').next().unwrap_or(path).to_owned();
+    let read = match named {
+        Some(named) => Vec::from_iter(named.split([':', ',', ';']).map(name_of)),
+        None => {
+            let usual = ["compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml"];
+            Vec::from_iter(usual.into_iter().find(|it| Path::new(it).exists()).map(str::to_owned))
+        }
+    };
+    started.split(':').map(name_of).all(|name| name == OVERRIDE_FILE || read.contains(&name))
+}
+
 /// Asks compose whether it would read the override file. There must be none yet.
 ///
 /// # Errors
@@ -82,8 +125,7 @@ pub(super) async fn require_override_is_read() -> Result<(), Failure> {
                 .next(format!("run the same command in that folder, with the {OVERRIDE_FILE} there in COMPOSE_FILE")))
         }
         OverrideUse::Ignored => {
-            // Older releases of compose lack this flag.
-            let variables = run_docker(&["compose", "config", "--environment"]).await.unwrap_or_default();
+            let variables = list_variables().await;
             write_placeholder("")?;
             Err(Failure::blocked(format!("compose would not read {OVERRIDE_FILE}, so no broker was stopped"))
                 .why("it would start the old image on the converted volumes")
@@ -93,7 +135,7 @@ pub(super) async fn require_override_is_read() -> Result<(), Failure> {
     }
 }
 
-/// `variables` is the output of `docker compose config --environment`.
+/// `variables` is the result of [`list_variables`].
 fn advise_on_variable(variables: &str) -> String {
     let find = |name: &str| variables.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix('='));
     let files = find("COMPOSE_FILE").unwrap_or("YOUR_FILES");
@@ -120,6 +162,13 @@ mod tests {
         ] {
             assert_eq!(OverrideUse::of(&config, |folder| folder == "/here"), expected);
         }
+    }
+
+    #[test]
+    fn every_file_of_the_running_services_must_be_read_without_a_flag() {
+        assert!(is_read_by_default("a.yml:stacks/b.yml", Some("./a.yml:stacks/b.yml:compose.override.yaml")));
+        assert!(!is_read_by_default("a.yml:b.yml", Some("a.yml:compose.override.yaml")));
+        assert!(!is_read_by_default("a.yml", None));
     }
 
     #[test]

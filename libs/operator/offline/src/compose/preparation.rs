@@ -12,7 +12,7 @@ use data_directory::data_dir::create_private_dir;
 use deployment::containers::{ContainerBroker, ContainerFiles, TriedImage};
 use deployment::hosts::describe_settings_changes;
 use deployment::setup::{ControllerDraft, SECRETS, generate_digits};
-use diagnostics::{AcceptedFindings, Failure, Severity};
+use diagnostics::{AcceptedFindings, Code, Failure, Severity};
 use futures::future::try_join_all;
 use kafka_config::controller_config::keys::CLIENT_PREFIX;
 use kafka_config::kraft_mode::needed_at_start;
@@ -26,7 +26,7 @@ use serde_json::{Value, json};
 use super::conversion::{BrokerAddress, SavedConversion, ZOOKEEPER_FILE};
 use super::docker::{ServiceContainer, TrialContainer, reach_service, read_json};
 use super::node::{QuorumLogin, derive_admin_settings, derive_node};
-use super::override_file::{has_override, require_override_is_read};
+use super::override_file::{has_override, require_override_is_read, require_same_files};
 use super::{FOLDER, OVERRIDE_FILE, WORK_FOLDER};
 
 /// The first port that a controller may get.
@@ -134,12 +134,26 @@ fn choose_voters(brokers: &[ComposeBroker], addresses: &BTreeMap<i32, BrokerAddr
     voters
 }
 
+/// The anonymous volumes with a broker's log directories: the name for each in the override file, its path, and Docker's name.
+/// Compose keeps an anonymous volume only as long as its container, so the override file names it.
+fn list_kept_volumes(ComposeBroker { container, broker }: &ComposeBroker) -> Vec<[String; 3]> {
+    let log_dirs = broker.found.list_log_dirs();
+    let mut kept = Vec::new();
+    for (path, volume) in &container.anonymous_volumes {
+        if log_dirs.iter().any(|dir| dir.starts_with(path)) {
+            kept.push([format!("{}-data-{}", broker.name(), kept.len() + 1), path.clone(), volume.clone()]);
+        }
+    }
+    kept
+}
+
 /// Writes a node's folder, and returns its part of the override file.
 fn write_node(
     broker: &ContainerBroker,
     files: &ContainerFiles,
     image: &str,
     declared: &Value,
+    kept_volumes: &[[String; 3]],
 ) -> Result<String, Failure> {
     let (name, [user, group]) = (broker.name(), broker.owner);
     let folder = Path::new(FOLDER).join(name);
@@ -148,10 +162,12 @@ fn write_node(
     write_for_container(&folder, &format!("{name}.properties"), files.settings.text())?;
     write_for_container(&folder, &format!("{name}.sh"), files.launch.render())?;
     files.copies.iter().try_for_each(|(name, bytes)| write_for_container(&folder, name, bytes))?;
+    let kept =
+        String::from_iter(kept_volumes.iter().map(|[name, path, _]| format!(", {}", json!(format!("{name}:{path}")))));
     let build = if declared["build"].is_null() { "" } else { "    build: !reset null\n" };
     Ok(format!(
         "  {name}:\n    image: {}\n{build}    user: \"{user}:{group}\"\n    entrypoint: [bash, {CONTAINER_FOLDER}/{name}.sh]\n    \
-         volumes: [\"./{FOLDER}/{name}:{CONTAINER_FOLDER}:ro\"]\n",
+         volumes: [\"./{FOLDER}/{name}:{CONTAINER_FOLDER}:ro\"{kept}]\n",
         json!(image)
     ))
 }
@@ -170,6 +186,7 @@ pub async fn prepare_conversion(
             .next("if `zk2kraft compose` has written it, go on with `docker compose up --detach`")
             .next("if it is yours, move its lines into your compose file, because compose reads only one such file"));
     }
+    require_same_files().await?;
     require_override_is_read().await?;
     let declared = &read_json(&["compose", "config", "--format=json"]).await?["services"];
     let read = async |service: &String| {
@@ -181,6 +198,16 @@ pub async fn prepare_conversion(
     if let Some(other) = brokers.iter().find(|it| it.broker.found.config.get("zookeeper.connect").is_none()) {
         return Err(Failure::blocked(format!("{} does not run on ZooKeeper", other.broker.name()))
             .next("name only brokers that do"));
+    }
+    if let Some(other) = brokers.iter().find(|it| it.broker.cluster != first.broker.cluster) {
+        return Err(Failure::blocked(format!(
+            "{} and {} belong to different clusters",
+            first.broker.name(),
+            other.broker.name()
+        ))
+        .next(format!(
+            "convert one cluster at a time, and move the lines of {OVERRIDE_FILE} into your compose file in between"
+        )));
     }
     create_private_dir(Path::new(FOLDER))?;
     fs::set_permissions(FOLDER, Permissions::from_mode(0o700)).map_err(Failure::unwritten(Path::new(FOLDER)))?;
@@ -205,16 +232,32 @@ pub async fn prepare_conversion(
     let image = TriedImage::inspect(trial.reach()?, &request.image).await?;
     let mut facts = ClusterFacts { accepted: request.accepted.clone(), ..ClusterFacts::default() };
     facts.controllers.target = image.version.target();
-    for ComposeBroker { container, broker } in &brokers {
+    let mut volume_lines = String::new();
+    for compose_broker @ ComposeBroker { container, broker } in &brokers {
+        let kept_volumes = list_kept_volumes(compose_broker);
+        for [name, path, volume] in &kept_volumes {
+            on_progress(&format!(
+                "{path} of {} is an anonymous volume, which {OVERRIDE_FILE} will keep as {name}; \
+                 `docker volume prune` still deletes it while no container has it",
+                broker.name()
+            ));
+            volume_lines += &format!("  {name}: {{external: true, name: {}}}\n", json!(volume));
+        }
+        // The next container lacks the other anonymous volumes, so files in them are copied.
+        let mut definition = container.definition.clone();
+        let is_lost = |path: &String| {
+            container.anonymous_volumes.contains_key(path) && kept_volumes.iter().all(|it| it[1] != *path)
+        };
+        definition.mounts.retain(|path| !is_lost(path));
+        definition.lasting_mounts.retain(|path| !is_lost(path));
         let (id, config) =
             (broker.id, broker.found.config.clone().with_settings(&needed_at_start(metadata, broker.id)));
         let mut node = derive_node(id, &config, &voters, &login);
         cluster.brokers.old_release().into_iter().for_each(|release| config.keep_behaviour_of(release, &mut node));
         facts.controllers.file = BrokerSettings::of(node.iter());
         config.controllers_listener().clone_into(&mut facts.controllers.own_listener);
-        let files = broker.derive_files(&node, &image, &container.definition, [&[], &[]]).await?;
-        let ((mut machine, _), counters) =
-            tokio::join!(broker.inspect(&container.definition, &[]), broker.read_counters());
+        let files = broker.derive_files(&node, &image, &definition, [&[], &[]]).await?;
+        let ((mut machine, _), counters) = tokio::join!(broker.inspect(&definition, &[]), broker.read_counters());
         image.try_files(&files, &mut machine).await?;
         let mut advertised = cluster.zookeeper.registrations.get(&id).into_iter().flat_map(|it| it.endpoints.values());
         let passing = container.list_passing_ports().await?;
@@ -236,13 +279,16 @@ pub async fn prepare_conversion(
         describe_settings_changes(broker.found.config.written(), &files.settings)
             .iter()
             .for_each(|line| on_progress(line));
-        saved.override_text += &write_node(broker, &files, &request.image, &declared[broker.name()])?;
+        saved.override_text += &write_node(broker, &files, &request.image, &declared[broker.name()], &kept_volumes)?;
         write_for_container(&work, &format!("{id}.properties"), config.written().clone().with("broker.id", id).text())?;
         saved.export.push(format!("--broker-config={}/{id}.properties", work.display()));
         for dir in broker.found.list_log_dirs() {
             // Without a volume there is a blocker.
             container.locate(&dir).await.into_iter().for_each(|(volume, rest)| saved.add_log_dir(id, &volume, &rest));
         }
+    }
+    if !volume_lines.is_empty() {
+        saved.override_text += &format!("volumes:\n{volume_lines}");
     }
     saved.export.push(format!("--quorum-voters={voters}"));
     // With the broker's variables the tool would want the broker's ports.
@@ -261,8 +307,14 @@ pub async fn prepare_conversion(
         facts.brokers.settings.insert(first.broker.id, BrokerSettings::of(first.broker.found.config.all()));
         findings.extend(check_controller_login(&facts));
     }
+    // Most other remedies replace the container, which would lose such a directory.
+    if findings.iter().any(|it| it.code == Code::LogDirectory) {
+        findings.retain(|it| it.code == Code::LogDirectory);
+    }
     let shown = Vec::from_iter(findings.iter().filter(|it| it.severity != Severity::Note).cloned());
-    group_findings(&shown).iter().for_each(|it| on_progress(it.text().trim_end()));
+    for group in group_findings(&shown) {
+        group.text().trim_end().lines().for_each(on_progress);
+    }
     let blockers = Vec::from_iter(shown.into_iter().filter(|it| it.severity == Severity::Blocker));
     refuse(&blockers, "no broker was stopped")?;
     saved.try_program().await?;

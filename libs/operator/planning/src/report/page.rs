@@ -190,8 +190,9 @@ pub(super) fn table<const N: usize>(head: &[&str; N], rows: &[[String; N]]) -> M
 }
 
 /// What is left after `migrate`, which removes nothing that the operator owns.
-const REMAINING_STEPS: [&str; 4] = [
-    "Put the files in the folder `installation`, or `manifests` for a StatefulSet, under your configuration management.",
+const REMAINING_STEPS: [&str; 5] = [
+    "Follow `installation/README.md`, or `manifests/README.md` for a StatefulSet, to bring your template or your chart up to date.",
+    "Check that your monitoring reads Kafka's controllers. No broker reports the active controller or the offline partitions any longer.",
     "Remove ZooKeeper, the old release and the brokers' old files once `zk2kraft check` says that they can go.",
     "Look for folders that end in `-stray` in each broker's `log.dirs`. They are replicas that the metadata did not have, and nothing deletes them.",
     "Delete the folder `secrets` last.",

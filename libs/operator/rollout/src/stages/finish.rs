@@ -82,7 +82,7 @@ impl MigrationStage for FinishStage {
         }
         rollout.tidy_up_brokers(survey).await?;
         let page = rollout.cluster.call("the copying of the installation", WORK, |it| it.save_installation()).await?;
-        rollout.console.print_event(&format!("wrote {page}, with the files for your configuration management"));
+        rollout.console.print_event(&format!("wrote {page}, the runbook: read it before you run your own tools again"));
         let removals = controllers.machines.iter().map(|SurveyedMachine { id, host, .. }| {
             rollout.controllers.call(format!("the removal from {host}"), WORK, |it| it.remove_beside_kafka(*id))
         });

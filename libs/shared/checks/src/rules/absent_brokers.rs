@@ -146,8 +146,7 @@ mod tests {
                 facts.zookeeper.stuck_deletions.insert("doomed".to_owned());
                 facts.zookeeper.replicas_of_deletions.insert("doomed".to_owned(), [1, 4].map(NodeId).into());
             }
-            let mut found = check_all(&facts);
-            found.retain(|it| it.code != Code::MonitoringChanges);
+            let found = check_all(&facts);
             let [finding] = found.as_slice() else { panic!("{replicas:?}: {found:?}") };
             assert_eq!((finding.code, &finding.subject), (Code::BrokerAbsent, &NodeId(4).into()));
             let steps = Vec::from_iter(finding.remedy.lines().skip(1));

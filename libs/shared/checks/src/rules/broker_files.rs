@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use diagnostics::Code;
 use kafka_config::cluster_settings::is_compared;
 use kafka_config::controller_config::{find_ignored_settings, keys};
+use kafka_config::kraft_mode::TargetRelease;
 use kafka_config::kraft_mode::{QuorumAddresses, find_refusals};
 use kafka_config::{BrokerRelease, ProtocolVersion, QuorumVoters};
 use metadata_core::id::NodeId;
@@ -75,18 +76,32 @@ pub(super) fn unsupported_directories(ClusterFacts { brokers, controllers, .. }:
     brokers.files.iter().filter(is_unsupported).map(finding).collect()
 }
 
-/// In KRaft mode the controllers decide how long a broker may be silent, for example during a garbage collection.
-pub(super) fn shorter_sessions(ClusterFacts { brokers, controllers, .. }: &ClusterFacts) -> Vec<Finding> {
-    let on_zookeeper = brokers.files.iter().filter(|file| file.config.get("process.roles").is_none());
-    let shortened = on_zookeeper.filter(|file| file.config.zookeeper_session() > controllers.broker_session);
-    let finding = |file: &BrokerFile| {
-        let [old, new] = [file.config.zookeeper_session(), controllers.broker_session].map(|it| it.as_millis());
-        let cause =
-            format!("it may be silent for {old} ms now, and in KRaft mode would lose its partitions after {new} ms");
-        let remedy = format!("set {}={old} in the controllers' file", keys::BROKER_SESSION);
-        Finding::new(Code::SessionShorter, file.subject(), cause, remedy)
-    };
-    shortened.map(finding).collect()
+/// In KRaft mode the controllers decide how long a broker may be silent, for example during a garbage collection. Those
+/// of Kafka 4 also refuse a broker's next run until that time has passed, even after a clean stop
+/// (`ClusterControlManager.registerBroker`).
+pub(super) fn changed_sessions(ClusterFacts { brokers, controllers, .. }: &ClusterFacts) -> Vec<Finding> {
+    let new = controllers.broker_session.as_secs_f64();
+    let mut findings = Vec::new();
+    for file in brokers.files.iter().filter(|file| file.config.get("process.roles").is_none()) {
+        let old = file.config.zookeeper_session().as_secs_f64();
+        let mut effects = Vec::new();
+        if old > new {
+            effects.push(format!("it will lose its partitions after {new} s of silence, and now does after {old} s"));
+        }
+        if controllers.target == TargetRelease::Kafka4 {
+            effects.push(format!(
+                "each restart will take at least {new} s, because Kafka 4 waits until the old session ends"
+            ));
+        }
+        if !effects.is_empty() {
+            let remedy = format!(
+                "if your brokers pause for longer, such as for a garbage collection, raise \"{}\" under [settings] in zk2kraft.toml",
+                keys::BROKER_SESSION
+            );
+            findings.push(Finding::new(Code::SessionChanges, file.subject(), effects.join("; "), remedy));
+        }
+    }
+    findings
 }
 
 fn check_file(file: &BrokerFile, facts: &ClusterFacts) -> Vec<Finding> {
@@ -176,7 +191,10 @@ mod tests {
         ] {
             let mut facts = ClusterFacts::default();
             (facts.brokers.files, facts.controllers.broker_session) = (vec![file(line)], Duration::from_secs(seconds));
-            assert_eq!(!shorter_sessions(&facts).is_empty(), warns, "{line} {seconds}");
+            let is_on_zookeeper = !line.contains("process.roles");
+            assert_eq!(!changed_sessions(&facts).is_empty(), is_on_zookeeper, "Kafka 4 restarts slowly: {line}");
+            facts.controllers.target = TargetRelease::Kafka3_9;
+            assert_eq!(!changed_sessions(&facts).is_empty(), warns, "{line} {seconds}");
         }
     }
 }

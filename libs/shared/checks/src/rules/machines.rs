@@ -109,6 +109,12 @@ fn explain(fault: &MachineFault) -> Option<(Code, String, String)> {
             "put the values that it runs with back into the file, unless the file is right".to_owned(),
         ),
         MachineFault::LogDirectory { cause, remedy } => (Code::LogDirectory, cause.clone(), remedy.clone()),
+        MachineFault::VolatileDirectory(path) => (
+            Code::LogDirectoryVolatile,
+            format!("a reboot may empty {path}. On ZooKeeper the broker would refill it, but in KRaft mode it does not start"),
+            "move it to a lasting disk, or have its service format it before each start: the runbook in `installation` will have the command".to_owned(),
+        ),
+        MachineFault::ControllersExposed { cause, remedy } => (Code::ControllersExposed, cause.clone(), remedy.clone()),
         MachineFault::ClosedPort(_) => return None,
         MachineFault::NotChecked(what) => {
             (Code::NotChecked, format!("not tried: {what}"), "check that yourself".to_owned())
@@ -274,7 +280,7 @@ mod tests {
             (vec![sound.clone().with(MachineFault::ClosedPort("c:1".into()))], Some(Code::PortClosed), true),
         ] {
             let facts = ClusterFacts { machines, ..ClusterFacts::default() };
-            let first = check_all(&facts).into_iter().find(|it| it.code != Code::MonitoringChanges);
+            let first = check_all(&facts).into_iter().next();
             assert_eq!(first.map(|it| it.code), named, "{:?}", facts.machines);
             assert_eq!(
                 !check_part(CheckStage::Restart, &[Machines, NewRelease], &facts).is_empty(),

@@ -116,7 +116,7 @@ const RULES: &[(CheckRule, FactSource, &[CheckStage])] = {
         (broker_files::log_directories, Settings, &[Report]),
         (broker_files::unconvertible_settings, Settings, &[Report]),
         (broker_files::unsupported_directories, Settings, &[Restart, Report]),
-        (broker_files::shorter_sessions, Settings, &[]),
+        (broker_files::changed_sessions, Settings, &[]),
         (machines::faults, Machines, &[Restart]),
         (machines::full_disks, Machines, &[Restart]),
         (machines::scarce_memory, Machines, &[Restart]),

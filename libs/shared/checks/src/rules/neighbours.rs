@@ -3,7 +3,7 @@
 use diagnostics::Code;
 use kafka_config::kraft_mode::TargetRelease;
 
-use crate::{ClusterFacts, Finding, FindingSubject};
+use crate::{ClusterFacts, Finding, FindingSubject, MonitoringAdvice};
 
 /// Programs that watch or write Kafka's znodes: a part of the name of their own znode in lower case, what happens, and
 /// what to do.
@@ -52,27 +52,35 @@ pub(super) fn zookeeper_users(ClusterFacts { zookeeper, .. }: &ClusterFacts) -> 
     within.chain(beside).chain(groups).collect()
 }
 
-/// Monitoring tools can't be detected, so these findings appear for every cluster whose machines are configured.
+/// A monitor that was not found may still exist, so every cluster whose machines were read gets a warning.
 pub(super) fn monitors(facts: &ClusterFacts) -> Vec<Finding> {
-    if facts.machines.is_empty() {
-        return Vec::new();
+    let mut findings = Vec::new();
+    for MonitoringAdvice { found, remedy } in facts.machines.iter().flat_map(|it| &it.monitoring) {
+        let cause = format!(
+            "the brokers have {found}. From the takeover on only the controllers report kafka.controller, so an alert on the brokers \
+             alone pages for no active controller, and misses offline partitions"
+        );
+        findings.push(Finding::new(
+            Code::MonitoringChanges,
+            FindingSubject::Other("your alerts".to_owned()),
+            cause,
+            remedy,
+        ));
     }
-    let alerts = Finding::new(
-        Code::MonitoringChanges,
-        FindingSubject::Other("your alerts".to_owned()),
-        "from the takeover on no broker reports the metrics kafka.controller, such as OfflinePartitionsCount, so alerts on them go quiet",
-        "before the takeover, scrape the controllers, as in docs/reference/monitoring.md. Kafka's own get the brokers' Prometheus exporter at the same port, but neither Jolokia nor a JMX port",
-    );
+    if facts.machines.is_empty() {
+        return findings;
+    }
     let has_groups = facts.image.as_ref().is_some_and(|it| it.topics().id("__consumer_offsets").is_some());
     let lag = (has_groups && facts.controllers.target == TargetRelease::Kafka4).then(|| {
         Finding::new(
-            Code::MonitoringChanges,
+            Code::OffsetsFormat,
             FindingSubject::Topic("__consumer_offsets".to_owned()),
             "Kafka 4 writes commits in version 4, which older lag monitors such as Burrow and KMinion can't decode",
             "before the first restart, upgrade every program that reads this topic",
         )
     });
-    [alerts].into_iter().chain(lag).collect()
+    findings.extend(lag);
+    findings
 }
 
 #[cfg(test)]

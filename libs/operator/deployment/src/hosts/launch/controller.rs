@@ -80,6 +80,7 @@ impl ControllerHost<'_> {
             folder,
             data_dir: &controllers.data_dir(self.id),
             exporter: exporter.map(|it| it.exporter.render_option(folder, host, port)),
+            added_options: &controllers.add_options,
             kerberos_config: kerberos_config.as_deref(),
             logs_allowed_operations: monitoring.logs_allowed_operations,
             partitions,
@@ -156,11 +157,13 @@ impl ControllerHost<'_> {
         for (name, bytes) in &service.files {
             script = script.then(shell_command!("put \"$trial\"/{} \"$user_id\" 600 {}", name, encode(bytes)));
         }
-        let none = JavaProcess::default();
+        // Our controller has these ports until the hand-over.
+        let ports = [ControllerPort::Peers, ControllerPort::Metrics].map(|it| controllers.port(it));
+        let running = JavaProcess { ports: ports.into(), ..JavaProcess::default() };
         let variables = shell_command!("cd \"$trial\"; {} LOG_DIR=\"$trial/logs\"", service.variables);
         let start = shell_command!("{}/bin/kafka-server-start.sh trial", self.file.brokers.release);
-        let script = script.then(try_launch(&none, &variables, &start));
-        Ok(TrialOutcome::of(&self.machine.run("try the launch of Kafka's controller", &script).await?, &none))
+        let script = script.then(try_launch(&running, &variables, &start));
+        Ok(TrialOutcome::of(&self.machine.run("try the launch of Kafka's controller", &script).await?, &running))
     }
 
     /// The steps that write the service, unless the machine has one or needs none. Its exporter takes over the port of

@@ -1,0 +1,137 @@
+//! The page in the folder `installation`. It has no secret. Pure.
+
+use kafka_config::Properties;
+use metadata_core::foreign_text::ShellCommand;
+use metadata_core::id::NodeId;
+use metadata_core::shell_command;
+
+use super::difference::{BrokerSettingsPair, group_differences};
+use super::page::fill_runbook;
+use crate::hosts::{kafka_service, locate_kafka_unit, locate_starter};
+use crate::setup::MigrationFile;
+
+const BROKERS_LOGIN: &str =
+    "Put the line in `secrets/brokers-login.properties` into your template, and restart one broker at a time.
+Renew the copy of each with `choose ID && fetch_files`.";
+
+/// A file that stays on a machine.
+pub(super) struct StayingFile {
+    pub(super) path: String,
+    pub(super) owner: String,
+    pub(super) group: String,
+    pub(super) mode: String,
+}
+
+/// A broker or a controller, as its machine has shown it.
+pub(super) struct InstalledServer {
+    pub(super) id: NodeId,
+    pub(super) host: String,
+    pub(super) user: String,
+    pub(super) java_home: String,
+    pub(super) settings: Properties,
+    /// A broker's settings on ZooKeeper.
+    pub(super) old_settings: Properties,
+    pub(super) files: Vec<StayingFile>,
+}
+
+/// A case of the function `choose`. An operator pastes it into a shell, so every value is quoted.
+fn render_case(server: &InstalledServer, service: &str, paths: &ShellCommand) -> String {
+    let values =
+        shell_command!("host={} user={} service={} java={}", server.host, server.user, service, server.java_home);
+    format!("    {}) {values}\n        {paths} ;;", server.id)
+}
+
+fn render_differences(brokers: &[InstalledServer]) -> String {
+    let mut pairs = Vec::new();
+    for broker in brokers {
+        pairs.push(BrokerSettingsPair {
+            id: broker.id,
+            host: &broker.host,
+            old: &broker.old_settings,
+            new: &broker.settings,
+        });
+    }
+    let mut blocks = Vec::new();
+    for (diff, ids) in group_differences(&pairs) {
+        let noun = if ids.len() == 1 { "broker" } else { "brokers" };
+        blocks.push(format!("For {noun} {}:\n\n```diff\n{diff}```", join_ids(ids, ", ")));
+    }
+    blocks.join("\n\n")
+}
+
+fn join_ids(ids: impl IntoIterator<Item = NodeId>, separator: &str) -> String {
+    Vec::from_iter(ids.into_iter().map(|it| it.to_string())).join(separator)
+}
+
+/// The whole page.
+pub(super) fn render_runbook(
+    file: &MigrationFile,
+    brokers: &[InstalledServer],
+    controllers: &[InstalledServer],
+) -> String {
+    let mut cases = Vec::new();
+    for broker in brokers {
+        let id = broker.id;
+        let paths = shell_command!("file={} launch={}", file.brokers.kraft_config_of(id), locate_starter(file, id));
+        cases.push(render_case(broker, &file.brokers.service_of(id).unwrap_or_default(), &paths));
+    }
+    for controller in controllers {
+        let id = controller.id;
+        let section = &file.controllers;
+        let paths = shell_command!(
+            "file={} launch={} data={}",
+            section.kafka_file(id),
+            locate_kafka_unit(id),
+            section.data_dir(id)
+        );
+        cases.push(render_case(controller, &kafka_service(id), &paths));
+    }
+    let mut rows = Vec::new();
+    for server in brokers.iter().chain(controllers) {
+        for StayingFile { path, owner, group, mode } in &server.files {
+            rows.push(format!("| {} | {} | {path} | {owner} | {group} | {mode} |", server.id, server.host));
+        }
+    }
+    let first_broker = brokers.first().map(|it| it.id);
+    let next_broker = brokers.last().map(|it| NodeId(it.id.0.saturating_add(1)));
+    let values = vec![
+        ("reach", file.reach.replace("{host}", "\"$host\"")),
+        ("brokers", join_ids(brokers.iter().map(|it| it.id), " ")),
+        ("broker", join_ids(first_broker, "")),
+        ("next broker", join_ids(next_broker, "")),
+        ("directory", file.brokers.directory.replace("{id}", "<id>")),
+        ("folder of", file.brokers.directory.replace("{id}", "")),
+        ("cases", cases.join("\n")),
+        ("files", rows.join("\n")),
+        ("differences", render_differences(brokers)),
+        ("brokers login", BROKERS_LOGIN.to_owned()),
+    ];
+    let mechanism = controllers.first().and_then(|it| it.settings.get("sasl.mechanism.controller.protocol"));
+    fill_runbook(include_str!("runbook.md"), file, mechanism, values)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_page_has_no_secret_and_no_open_place_and_a_machine_adds_no_command_to_it() {
+        let server = |id, text: &str| InstalledServer {
+            id: NodeId(id),
+            host: "b1".to_owned(),
+            user: "kafka".to_owned(),
+            java_home: "/a; touch planted".to_owned(),
+            settings: Properties::parse(text).unwrap(),
+            old_settings: Properties::parse("ssl.key.password=hush").unwrap(),
+            files: Vec::new(),
+        };
+        let login = "sasl.mechanism.controller.protocol=PLAIN\nlistener.name.controller.plain.sasl.jaas.config=hush";
+        let page = render_runbook(&crate::setup::example_file(), &[server(1, login)], &[server(3000, login)]);
+        assert!(!page.contains("hush") && !page.contains('%'), "{page}");
+
+        let functions = page.split("```bash\n").nth(1).unwrap().split("```").next().unwrap();
+        let script = format!("{functions}\nchoose 1; echo \"$java\"");
+        let output = std::process::Command::new("bash").args(["-ec", &script]).output().unwrap();
+        assert_eq!(String::from_utf8_lossy(&output.stdout), "/a; touch planted\n");
+    }
+}

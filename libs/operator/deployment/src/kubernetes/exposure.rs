@@ -1,0 +1,122 @@
+//! Whether one failure can take two controllers, and whether other pods can reach them. Pure.
+
+use std::collections::BTreeSet;
+
+use checks::MachineFault;
+use serde_json::Value;
+
+use super::controller_pod::{NODE_KEY, POD_TEMPLATE_FILE, ZONE_KEY};
+use super::selectors::is_selected;
+use super::{list, text};
+
+const GUIDE: &str = "docs/guides/kubernetes.md";
+
+/// What the API server shows of the controllers' surroundings.
+pub(super) struct ControllerSurroundings<'a> {
+    /// The template of their pods, with all labels.
+    pub(super) template: &'a Value,
+    /// Their pods, once they exist.
+    pub(super) pods: &'a [Value],
+    /// The nodes of those; `None` without the right to read them.
+    pub(super) nodes: Option<&'a [Value]>,
+    pub(super) policies: &'a [Value],
+    /// The labels of the brokers' pods.
+    pub(super) broker_labels: &'a Value,
+}
+
+fn report(cause: impl Into<String>, remedy: impl Into<String>) -> MachineFault {
+    MachineFault::ControllersExposed { cause: cause.into(), remedy: remedy.into() }
+}
+
+impl ControllerSurroundings<'_> {
+    /// Whether the scheduler must keep them apart by this label of the nodes.
+    fn is_kept_apart(&self, key: &str) -> bool {
+        let spec = &self.template["spec"];
+        let required = list(&spec["affinity"]["podAntiAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"]);
+        let spread = list(&spec["topologySpreadConstraints"])
+            .filter(|it| it["whenUnsatisfiable"] == "DoNotSchedule" && it["maxSkew"] == 1);
+        required.chain(spread).any(|rule| rule["topologyKey"] == key)
+    }
+
+    fn judge_plan(&self) -> Option<MachineFault> {
+        if self.is_kept_apart(ZONE_KEY) {
+            return None;
+        }
+        let place = if self.is_kept_apart(NODE_KEY) { "a zone" } else { "a node or a zone" };
+        Some(report(
+            format!("two controllers may come to share {place}, and their volumes would keep them there"),
+            format!("if you have three of each, require that they are apart in {POD_TEMPLATE_FILE}, as in {GUIDE}"),
+        ))
+    }
+
+    fn judge_placement(&self) -> Option<MachineFault> {
+        let remedy = format!("the cluster stops if that fails. Move one of them, as in {GUIDE}");
+        let names = BTreeSet::from_iter(self.pods.iter().map(|it| text(&it["spec"]["nodeName"])));
+        if names.len() < self.pods.len() {
+            return Some(report("two controllers share a node", remedy));
+        }
+        let Some(nodes) = self.nodes else {
+            let what = "whether two controllers share a zone, because that needs the right to get nodes";
+            return Some(MachineFault::NotChecked(what.to_owned()));
+        };
+        let zones = Vec::from_iter(nodes.iter().filter_map(|it| it["metadata"]["labels"][ZONE_KEY].as_str()));
+        (BTreeSet::from_iter(&zones).len() < zones.len()).then(|| report("two controllers share a zone", remedy))
+    }
+
+    fn judge_policies(&self) -> Option<MachineFault> {
+        let protects = |policy: &&Value, labels: &Value| {
+            list(&policy["spec"]["policyTypes"]).any(|it| it == "Ingress")
+                && is_selected(labels, &policy["spec"]["podSelector"])
+        };
+        if self.policies.iter().any(|it| protects(&it, &self.template["metadata"]["labels"])) {
+            return None;
+        }
+        let policy = self.policies.iter().find(|it| protects(it, self.broker_labels))?;
+        Some(report(
+            format!(
+                "the NetworkPolicy {} protects the brokers, and none protects the controllers",
+                text(&policy["metadata"]["name"])
+            ),
+            format!("add one for them, as in {GUIDE}"),
+        ))
+    }
+
+    pub(super) fn judge(&self) -> Vec<MachineFault> {
+        let placement = if self.pods.is_empty() { self.judge_plan() } else { self.judge_placement() };
+        placement.into_iter().chain(self.judge_policies()).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn judge(places: &[(&str, &str)], may_read_nodes: bool, selectors: &[Value]) -> String {
+        let pods = Vec::from_iter(places.iter().map(|(node, _)| json!({"spec": {"nodeName": node}})));
+        let nodes = Vec::from_iter(places.iter().map(|(_, zone)| json!({"metadata": {"labels": {ZONE_KEY: zone}}})));
+        let policies =
+            Vec::from_iter(selectors.iter().map(|it| json!({"spec": {"policyTypes": ["Ingress"], "podSelector": it}})));
+        let surroundings = ControllerSurroundings {
+            template: &json!({"metadata": {"labels": {"app": "controller"}}}),
+            pods: &pods,
+            nodes: may_read_nodes.then_some(&nodes),
+            policies: &policies,
+            broker_labels: &json!({"app": "broker"}),
+        };
+        format!("{:?}", surroundings.judge())
+    }
+
+    #[test]
+    fn controllers_pass_only_if_they_are_seen_to_be_apart_and_protected() {
+        let apart = [("n1", "a"), ("n2", "b")];
+        let of_brokers = json!({"matchExpressions": [{"key": "app", "operator": "In", "values": ["broker"]}]});
+        assert_eq!(judge(&apart, true, &[of_brokers.clone(), json!({})]), "[]");
+        assert!(judge(&apart, true, &[of_brokers]).contains("none protects"));
+        assert!(judge(&apart, false, &[]).contains("NotChecked"));
+        assert!(judge(&[("n1", "a"), ("n2", "a")], true, &[]).contains("share a zone"));
+        assert!(judge(&[("n1", "a"), ("n1", "a")], false, &[]).contains("share a node"));
+        assert!(judge(&[], true, &[]).contains("may come to share"));
+    }
+}

@@ -1,0 +1,116 @@
+//! Asks ZooKeeper's servers who is connected, with their four-letter commands.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use deployment::installation::HoldSearch;
+use deployment::setup::MigrationFile;
+use kafka_wire::network::{NetworkTransport, TcpTransport};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::time::{sleep, timeout};
+
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
+const ANSWER_BYTES_MAX: u64 = 4 << 20;
+
+/// A health check is connected only for a moment, and so is a session of ours that has just been closed.
+const SECOND_LOOK_AFTER: Duration = Duration::from_secs(2);
+
+/// What one server says of its clients, without the connection that asks.
+#[derive(Debug, PartialEq, Eq)]
+enum ConnectedClients {
+    /// Their addresses.
+    Listed(BTreeSet<String>),
+    /// It allows `srvr`, as every server does by default, but not `cons`.
+    Counted(u64),
+    Unknown,
+}
+
+/// Reads lines such as ` /10.0.0.7:51234[1](queued=0,recved=5,sent=5,sid=0x100,...)`. Only a client with a session has a `sid`.
+fn parse_connections(answer: &str) -> Option<BTreeSet<String>> {
+    if !answer.contains("(queued=") {
+        return None;
+    }
+    let with_session = answer.lines().filter(|line| line.contains("sid=0x"));
+    Some(
+        with_session
+            .filter_map(|line| Some(line.split_once('/')?.1.split('(').next()?.rsplit_once(':')?.0.to_owned()))
+            .collect(),
+    )
+}
+
+fn parse_count(answer: &str) -> Option<u64> {
+    let count: u64 = answer.lines().find_map(|line| line.strip_prefix("Connections: "))?.trim().parse().ok()?;
+    Some(count.saturating_sub(1))
+}
+
+async fn send_command(network: &dyn NetworkTransport, server: &str, command: &str) -> Option<String> {
+    let (host, port) = kafka_config::split_address(server)?;
+    let asking = async {
+        let mut stream = network.connect(host, port).await.ok()?;
+        stream.write_all(command.as_bytes()).await.ok()?;
+        let mut answer = Vec::new();
+        // Some servers reset the connection after their answer.
+        drop(stream.take(ANSWER_BYTES_MAX).read_to_end(&mut answer).await);
+        Some(String::from_utf8_lossy(&answer).into_owned())
+    };
+    timeout(ANSWER_TIMEOUT, asking).await.ok()?
+}
+
+async fn ask_server(network: &dyn NetworkTransport, server: &str) -> ConnectedClients {
+    if let Some(addresses) = send_command(network, server, "cons").await.and_then(|it| parse_connections(&it)) {
+        return ConnectedClients::Listed(addresses);
+    }
+    match send_command(network, server, "srvr").await.and_then(|it| parse_count(&it)) {
+        Some(count) => ConnectedClients::Counted(count),
+        None => ConnectedClients::Unknown,
+    }
+}
+
+/// Adds the clients of each server in `zk2kraft.toml`. No session of this process may be open.
+pub(crate) async fn add_connected_clients(file: &MigrationFile, search: &mut HoldSearch) {
+    let network: Box<dyn NetworkTransport> = match file.open_tunnel() {
+        Ok(Some(tunnel)) => Box::new(tunnel),
+        _ => Box::new(TcpTransport),
+    };
+    for server in file.zookeeper_servers() {
+        let mut clients = ask_server(&*network, &server).await;
+        if matches!(clients, ConnectedClients::Counted(1..)) {
+            sleep(SECOND_LOOK_AFTER).await;
+            clients = ask_server(&*network, &server).await;
+        }
+        let port = server.rsplit(':').next().unwrap_or_default();
+        let how = format!("`ss -tn sport = :{port}` there lists them");
+        match clients {
+            ConnectedClients::Listed(addresses) => {
+                search.holds.extend(addresses.iter().map(|it| format!("a client on {it} is connected to {server}")));
+            }
+            ConnectedClients::Counted(0) => {}
+            ConnectedClients::Counted(count) => {
+                let clients = diagnostics::counted(count as usize, "client");
+                search.holds.insert(format!("{server} has {clients}, and does not allow `cons`: {how}"));
+            }
+            ConnectedClients::Unknown => {
+                search
+                    .unjudged
+                    .insert(format!("the clients of {server}, because it answers neither `cons` nor `srvr`: {how}"));
+                continue;
+            }
+        }
+        search.searched.insert(format!("the clients that are connected to {server} now"));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_refused_command_is_not_an_empty_list_and_the_one_who_asks_is_no_client() {
+        let own = " /127.0.0.1:1[0](queued=0,recved=1,sent=0)\n";
+        let other = " /10.0.0.7:2[1](queued=0,recved=5,sent=5,sid=0x100,lop=PING)\n";
+        assert_eq!(parse_connections("cons is not executed because it is not in the whitelist."), None);
+        assert_eq!(parse_connections(own), Some(BTreeSet::new()));
+        assert_eq!(parse_connections(&[own, other].concat()), Some(["10.0.0.7".to_owned()].into()));
+        assert_eq!(["Sent: 4\nConnections: 3\n", ""].map(parse_count), [Some(2), None]);
+    }
+}
