@@ -93,7 +93,8 @@ build_images() {
         "$project/testbench/lab.sh" unpack "$version" "$context/kafka"
         cp "$project"/testbench/containers/{Dockerfile,entry-point.sh} "$root/usr/bin/busybox" "$context"
         # The image of Kafka 4 has another user and another folder than the old ones, and BusyBox, as Apache's has.
-        if [[ $version == 4.* ]]; then set -- RUNS_AS=1000 RELEASE=/opt/kafka TOOLS=/busybox; else set -- RUNS_AS=0 RELEASE=/opt/vendor/kafka TOOLS=/usr/bin; fi
+        set -- RUNS_AS=0 RELEASE=/opt/vendor/kafka TOOLS=/usr/bin OWN_VOLUME=/etc/kafka/secrets
+        [[ $version != 4.* ]] || set -- RUNS_AS=1000 RELEASE=/opt/kafka TOOLS=/busybox OWN_VOLUME=/var/lib/kafka/data
         on_node docker build --quiet "${@/#/--build-arg=}" --tag "lab/kafka:$version" --tag "lab/kafka-$sum:$version" "$context"
         rm -rf "$context" "$root/loaded"
     done

@@ -101,12 +101,23 @@ add_java() {
     if [[ -d $download/lib/jvm ]]; then mv "$download/lib/jvm" "$home"; else mv "$download" "$home"; fi
 }
 
+# Installs Prometheus for all machines, and puts the JMX exporter with its rules into /srv/lab.
+add_monitoring() {
+    if [[ ! -e $lab/base/usr/bin/prometheus ]]; then
+        add_packages prometheus
+        chroot "$lab/base" systemctl disable prometheus
+    fi >&2
+    add_jar io.prometheus.jmx jmx_prometheus_javaagent 0.12.0
+    cp testbench/lab/exporter.yml zk2kraft/package/monitoring/kafka-alerts.yml "$lab/base/srv/lab"
+}
+
 # Downloads only what these files of shapes mention.
 add_needs() {
     ! grep -qw java-8 "$@" || add_java 8
     ! grep -qw java-11 "$@" || add_java 11
     ! grep -qw EXPORTER "$@" || add_jar io.prometheus.jmx jmx_prometheus_javaagent 0.12.0
     ! grep -qw JOLOKIA "$@" || add_jar org.jolokia jolokia-jvm 1.6.2 agent
+    ! grep -qw PROMETHEUS "$@" || add_monitoring
     if grep -qw supervisor "$@" && [[ ! -e $lab/base/usr/bin/supervisord ]]; then
         add_packages supervisor
         chroot "$lab/base" systemctl disable supervisor
@@ -441,7 +452,7 @@ case ${1-} in
 up | run | count | down) "$@" ;;
 install) install_program "${2:?name the program}" ;;
 unpack) add_release "$2" "$3" ;;
-bootstrap | probe | start-cluster | start-broker | forward | enter | boot | power-on | power-off | replace | save-journals)
+add-monitoring | bootstrap | probe | start-cluster | start-broker | forward | enter | boot | power-on | power-off | replace | save-journals)
     "${1//-/_}" "${@:2}"
     ;;
 *) usage ;;

@@ -11,7 +11,7 @@ tools=org.apache.kafka.tools configs=kafka.admin producer=kafka.tools
 for program in storage:kafka.tools.StorageTool topics:$tools.TopicCommand features:$tools.FeatureCommand configs:$configs.ConfigCommand \
     reassign-partitions:$tools.reassign.ReassignPartitionsCommand leader-election:$tools.LeaderElectionCommand \
     verifiable-producer:$tools.VerifiableProducer console-consumer:$tools.consumer.ConsoleConsumer \
-    console-producer:$producer.ConsoleProducer; do
+    console-producer:$producer.ConsoleProducer metadata-quorum:$tools.MetadataQuorumCommand; do
     install /dev/stdin "$bin/kafka-${program%:*}.sh" <<END
 #!/bin/sh
 exec "\$(dirname "\$0")/kafka-run-class.sh" ${program#*:} "\$@"

@@ -52,7 +52,7 @@ fi
 # Only in the lab: loading classes is much of a start, so the first process archives them for all machines. Old Javas can't do that,
 # nor can one with an agent. A run with --version loads too few classes, and an archive with added jars would fit no other process.
 classes=
-if [[ $(realpath -q "$(command -v "$java")") == /usr/lib/jvm/java-17* && $CLASSPATH == "$release"/libs/* ]]; then
+if [[ $(realpath "$(command -v "$java")" 2>/dev/null) == /usr/lib/jvm/java-17* && $CLASSPATH == "$release"/libs/* ]]; then
     archive=/var/cache/classes/$(basename "$(realpath "$release")")-$1
     # Tools often run with a umask that hides their archive from other users.
     [[ $1 == kafka.Kafka || $name ]] || archive+=-$EUID

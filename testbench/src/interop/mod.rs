@@ -20,6 +20,7 @@ mod issuer;
 mod kafka_reads;
 mod kafka_tests;
 mod kinds;
+mod month_after;
 mod offline;
 mod online;
 mod part;

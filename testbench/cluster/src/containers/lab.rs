@@ -103,6 +103,24 @@ impl<'a> ContainerLab<'a> {
         self.require(&making).await.map(drop)
     }
 
+    /// Puts Prometheus, its alerts and the JMX exporter into the operator's folder.
+    pub(super) async fn fetch_monitoring(&self) -> Result<(), Failure> {
+        let target = find_target_folder();
+        let base = target.join("lab/base");
+        let copying = shell_command!(
+            "CARGO_TARGET_DIR={0} $FILES/../lab.sh add-monitoring; cp {1}/usr/bin/prom{{etheus,tool}} {1}/srv/lab/kafka-alerts.yml .; \
+             cp {1}/srv/lab/jmx_prometheus_javaagent-0.12.0.jar exporter.jar; echo hostPort: localhost:5555 | cat {1}/srv/lab/exporter.yml - >exporter.yml",
+            target,
+            base
+        );
+        self.require(&copying).await.map(drop)
+    }
+
+    /// Runs a line of shell on the node, in the operator's folder, and returns its output. It can reach the pods from there.
+    pub async fn read_on_node(&self, line: &str) -> Result<String, Failure> {
+        self.read(&format!("{} run sh -c {}", name_script(), shell_command!("{}", line))).await
+    }
+
     /// Checks that a line that ends with a command of zk2kraft is refused, for a reason with this code.
     pub async fn check_refusal(&self, line: &str, code: impl std::fmt::Display) -> Result<(), Failure> {
         let output = self.attempt(&ask_for_json(line)).await?;

@@ -32,7 +32,9 @@ impl NetworkTransport for ClientPodNetwork {
     /// Either relay ends with its input.
     async fn connect(&self, host: &str, port: u16) -> io::Result<Box<dyn ConnectionStream>> {
         let relay = match self.kind {
-            ChartKind::Variables => format!("bash -c 'exec 3<>/dev/tcp/{host}/{port}; cat <&3 & cat >&3; kill $!'"),
+            ChartKind::Variables | ChartKind::Public => {
+                format!("bash -c 'exec 3<>/dev/tcp/{host}/{port}; cat <&3 & cat >&3; kill $!'")
+            }
             ChartKind::Secured => format!("openssl s_client -quiet -no_ign_eof -nocommands {host}:{port}"),
         };
         let mut shell = Command::new("sh");
@@ -41,7 +43,7 @@ impl NetworkTransport for ClientPodNetwork {
         let (output, input) = child.stdout.take().zip(child.stdin.take()).ok_or(io::ErrorKind::BrokenPipe)?;
         let stream = Box::new(join(output, input));
         match self.kind {
-            ChartKind::Variables => Ok(stream),
+            ChartKind::Variables | ChartKind::Public => Ok(stream),
             ChartKind::Secured => log_in(stream).await.map_err(io::Error::other),
         }
     }

@@ -27,6 +27,8 @@ pub enum ChartKind {
     Variables,
     /// `testbench/containers/secured.yaml`: Kafka 2.8 with SASL and TLS, configured by an init container.
     Secured,
+    /// `testbench/containers/public-chart`: Kafka 3.9 with SASL and an exporter, from Helm, with the traits of public charts.
+    Public,
 }
 
 impl ChartKind {
@@ -61,6 +63,13 @@ impl<'a> StatefulSetSite<'a> {
             lab.require(&format!("{KUBECTL} create secret generic stores --from-file stores")).await?;
             lab.require(&format!("printf '%s\\n' {CLIENT_LOGIN} >client.properties")).await?;
             lab.require(&format!("{KUBECTL} create --filename $FILES/secured.yaml")).await?;
+        } else if kind == ChartKind::Public {
+            lab.fetch_monitoring().await?;
+            lab.require(&format!(
+                "{KUBECTL} create configmap exporter --from-file exporter.jar --from-file exporter.yml"
+            ))
+            .await?;
+            lab.require("helm --namespace streaming install kafka $FILES/public-chart").await?;
         } else {
             lab.require("helm --namespace streaming install kafka $FILES/chart").await?;
         }

@@ -30,6 +30,8 @@ pub enum ClusterLayout {
     MigrationMode,
     /// The brokers use SCRAM without TLS, and the controllers run beside them.
     WithScram,
+    /// The same, installed by a role of Ansible, and scraped by Prometheus.
+    WithRole,
     /// Each broker is installed in another way, and the controllers run beside the first three.
     Mixed(MixedCluster),
 }
@@ -66,13 +68,14 @@ impl ClusterLayout {
     fn shapes(self) -> &'static [&'static str] {
         match self {
             Self::Usual | Self::WithAgent | Self::MigrationMode | Self::WithScram => &["tidy"; 3],
+            Self::WithRole => &["role"; 3],
             Self::Compact => &["tutorial"; 3],
             Self::Mixed(cluster) => cluster.shapes,
         }
     }
 
     fn is_apart(self) -> bool {
-        !matches!(self, Self::Compact | Self::WithScram | Self::Mixed(_))
+        !matches!(self, Self::Compact | Self::WithScram | Self::WithRole | Self::Mixed(_))
     }
 
     fn has_ensemble(self) -> bool {
@@ -112,7 +115,7 @@ impl ClusterLayout {
 
     fn name_protection(self) -> &'static str {
         match self {
-            Self::WithScram => "open-scram",
+            Self::WithScram | Self::WithRole => "open-scram",
             _ if self.is_secured() => "tls-scram",
             _ => "plain",
         }

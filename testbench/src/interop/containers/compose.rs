@@ -39,6 +39,9 @@ async fn count_messages(lab: &ContainerLab<'_>, when: &str) -> Result<(), Failur
 
 async fn start_cluster(lab: &ContainerLab<'_>, file: &str, services: &[&str]) -> Result<(), Failure> {
     lab.require(&format!("cp $FILES/compose/{file}.yaml compose.yaml; tail -n +2 $FILES/compose/zookeeper.yaml | sed -i '/^services:/r /dev/stdin' compose.yaml")).await?;
+    if file == "anonymous" {
+        lab.require("mv compose.yaml stack.yml; echo COMPOSE_FILE=stack.yml >.env").await?;
+    }
     lab.make_stores(services).await?;
     lab.require("docker compose up --detach").await?;
     let topic = format!(
@@ -54,12 +57,64 @@ async fn start_cluster(lab: &ContainerLab<'_>, file: &str, services: &[&str]) ->
     count_messages(lab, "on ZooKeeper").await
 }
 
+/// Writes the line that the refusal gives, because the services were started with `--file`.
+async fn follow_advice_on_files(lab: &ContainerLab<'_>, convert: &str) -> Result<(), Failure> {
+    lab.require("rm .env").await?;
+    let refusal = lab.attempt(&format!("{convert} --json")).await?;
+    let advice = refusal.object().to_string();
+    let line = advice.split('`').find(|it| it.starts_with("COMPOSE_FILE=")).unwrap_or_default();
+    lab.run.check(
+        "it refuses before the stop, and gives a line for .env",
+        refusal.was_refused() && !line.is_empty(),
+        &refusal,
+    );
+    lab.require(&shell_command!("echo {} >.env", line)).await.map(drop)
+}
+
+/// Follows both remedies for a log directory that the new container would not see.
+async fn follow_advice_on_data(lab: &ContainerLab<'_>, convert: &str) -> Result<(), Failure> {
+    let require_refusal = async |remedy: &str| {
+        let refusal = lab.attempt(convert).await?;
+        lab.run.check(
+            &format!("it refuses, and advises {remedy}"),
+            !refusal.succeeded() && refusal.read_screen().contains(remedy),
+            refusal,
+        );
+        Ok::<_, Failure>(())
+    };
+    require_refusal("troubleshooting.md").await?;
+    let page = std::fs::read_to_string(testbed::repository_root().join("docs/guides/troubleshooting.md"))
+        .map_err(Failure::from_error)?;
+    let commands = page.lines().filter(|it| it.starts_with("docker "));
+    for command in commands {
+        lab.require(&format!("{command} ").replace(" kafka ", " kafka1 ").replace(" kafka)", " kafka1)")).await?;
+    }
+    lab.require(
+        "sed -i 's|volumes: .*|volumes: [./kafka-logs:/tmp/kafka-logs]|' compose.yaml; docker compose up --detach",
+    )
+    .await?;
+    count_messages(lab, "in the copy").await?;
+
+    lab.run.step("the volume is mounted above the one of the new image");
+    lab.require("sed -i 's|/tmp/kafka-logs|/var/lib/kafka|' compose.yaml; docker compose up --detach").await?;
+    count_messages(lab, "there").await?;
+    require_refusal("at /data").await?;
+    lab.require("sed -i 's|/var/lib/kafka\\([],]\\)|/data\\1|' compose.yaml; docker compose up --detach").await?;
+    count_messages(lab, "at /data").await
+}
+
 pub(super) async fn run(run: &ScenarioRun, file: &str, services: &[&str]) -> Result<(), Failure> {
     let (lab, commands) = (ContainerLab::start(run, "").await?, read_commands(services)?);
     let [convert, start, verify] = commands.as_slice() else {
         return Err(Failure::failed("the guide does not have its three commands"));
     };
     start_cluster(&lab, file, services).await?;
+    if file == "anonymous" {
+        follow_advice_on_files(&lab, convert).await?;
+    }
+    if file == "unmounted" {
+        follow_advice_on_data(&lab, convert).await?;
+    }
     if services.len() > 1 {
         lab.check_refusal(&convert.replace(" kafka2", ""), MessageCode::BrokerUnnamed.about(2)).await?;
         lab.require(convert).await?;
@@ -81,7 +136,11 @@ pub(super) async fn run(run: &ScenarioRun, file: &str, services: &[&str]) -> Res
     count_messages(&lab, "in new containers").await?;
     let (listener, protocol) = (
         lab.read("grep -o 'CONTROLLER[\\]*:[A-Z_]\\+' kraft/kafka1/kafka1.properties").await?,
-        if file == "two" { "SASL_SSL" } else { "SASL_PLAINTEXT" },
+        match file {
+            "two" => "SASL_SSL",
+            "one" => "SASL_PLAINTEXT",
+            _ => ":PLAINTEXT",
+        },
     );
     run.check(&format!("the controllers' listener has {protocol}"), listener.ends_with(protocol), listener);
     let exposed = lab.read("find kraft -maxdepth 0 -perm /077").await?;

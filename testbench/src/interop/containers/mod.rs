@@ -1,6 +1,7 @@
 //! Brokers in real Docker and real Kubernetes, from `testbench/containers.sh`. The operator reaches them only with `docker` and `kubectl`.
 
 mod compose;
+mod month_after;
 mod stateful_set;
 
 use cluster::InteropLab;
@@ -16,9 +17,12 @@ pub(super) const CONTAINERS: ScenarioCatalog = ScenarioCatalog {
     scenarios: &[
         scenario!("compose-of-one", compose::run, "one", &["kafka1"]),
         scenario!("compose-of-two", compose::run, "two", &["kafka1", "kafka2"]),
+        scenario!("compose-anonymous", compose::run, "anonymous", &["kafka1"]),
+        scenario!("compose-unmounted", compose::run, "unmounted", &["kafka1"]),
         scenario!("own-image", compose::run_own_image),
         scenario!("helm-release", stateful_set::run, Variables),
         scenario!("secured-from-2.8", stateful_set::run, Secured),
+        scenario!("month-after", month_after::run),
     ],
     sample: &["compose-of-one"],
 };

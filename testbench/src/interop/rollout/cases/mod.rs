@@ -8,12 +8,13 @@ mod endings;
 mod files;
 mod logins;
 mod losses;
+mod month_after;
 mod own_tool;
 mod secrets;
 mod services;
 mod two_operators;
 
-use cluster::lab::ClusterLayout::{self, Compact, MigrationMode, Usual, WithAgent, WithScram};
+use cluster::lab::ClusterLayout::{self, Compact, MigrationMode, Usual, WithAgent, WithRole, WithScram};
 use cluster::lab::RolloutSite;
 use diagnostics::Failure;
 use futures::future::LocalBoxFuture;
@@ -75,6 +76,7 @@ pub(in crate::interop) const ROLLOUT: ScenarioCatalog<RolloutStory> = ScenarioCa
         case!("planted-links", WithScram, attacks::plant_links),
         case!("quiet-wire", WithScram, secrets::capture_logins),
         case!("own-tool", Usual, own_tool::go_back_and_on),
+        case!("month-after", WithRole, month_after::follow_runbook),
     ],
     sample: &["there-and-back"],
 };

@@ -53,7 +53,10 @@ pub(super) async fn satisfy_check(site: &RolloutSite<'_>) -> Result<(), Failure>
 }
 
 /// Writes the line that a warning proposes, if the brokers have an exporter.
-async fn name_exporter(site: &RolloutSite<'_>, output: &CommandOutput) -> Result<(), Failure> {
+pub(in crate::interop::rollout) async fn name_exporter(
+    site: &RolloutSite<'_>,
+    output: &CommandOutput,
+) -> Result<(), Failure> {
     let screen = output.read_screen();
     let Some(checksum) = screen.split('"').find(|it| it.len() == 64 && it.chars().all(|it| it.is_ascii_hexdigit()))
     else {

@@ -1,7 +1,7 @@
 //! Machines as people install them. Each case is a cluster whose brokers have different shapes, from
 //! `testbench/lab/shapes`.
 
-mod advice;
+pub(super) mod advice;
 mod journey;
 
 use cluster::lab::{ClusterLayout, MixedCluster};
