@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use kafka_config::Properties;
 use kafka_config::definitions::is_sensitive;
+use metadata_core::foreign_text::PrintableText;
 use metadata_core::id::NodeId;
 use metadata_core::image::ConfigResourceType;
 
@@ -23,7 +24,7 @@ impl BrokerSettingsPair<'_> {
     fn render(&self) -> String {
         let mut text = String::new();
         for (key, _) in self.old.iter().filter(|(key, value)| self.new.get(key) != Some(value)) {
-            text += &format!("- {key}\n");
+            text += &format!("- {}\n", PrintableText(key));
         }
         for (key, value) in self.new.iter().filter(|(key, value)| self.old.get(key) != Some(value)) {
             let shown = if key == "node.id" {
@@ -66,5 +67,12 @@ mod tests {
         let expected = "- broker.id\n- zookeeper.ssl.keystore.password\n- listeners\n\
             + node.id=<id>\n+ ssl.key.password=<from the copy>\n+ listeners=B://<host>:1\n";
         assert_eq!(groups, [(expected.to_owned(), vec![NodeId(1), NodeId(2)])]);
+    }
+
+    #[test]
+    fn a_key_adds_no_line_to_the_page() {
+        let old = Properties::new().with("zookeeper.a\n```bash\nreboot", "1");
+        let pair = BrokerSettingsPair { id: NodeId(1), host: "b1", old: &old, new: &Properties::new() };
+        assert_eq!(pair.render().lines().count(), 1);
     }
 }

@@ -1,6 +1,7 @@
 //! What the runbooks for machines and for pods share. Pure.
 
 use kafka_config::cluster_settings::{SettingOwner, roles};
+use metadata_core::foreign_text::ShellArgument as _;
 
 use crate::setup::MigrationFile;
 
@@ -47,7 +48,8 @@ pub(crate) fn fill_runbook(
     let addresses =
         Vec::from_iter(controllers.members().map(|(id, _)| file.advertised_address(&controllers.listener, id)));
     values.extend([
-        ("cluster", file.cluster.clone()),
+        // It comes from a znode, and passes through the operator's shell into that of a server.
+        ("cluster", file.cluster.quoted().quoted()),
         ("release", file.brokers.release.clone()),
         ("controllers", ids.join(" ")),
         ("controller", controllers.first_id.to_string()),

@@ -134,4 +134,17 @@ mod tests {
         let output = std::process::Command::new("bash").args(["-ec", &script]).output().unwrap();
         assert_eq!(String::from_utf8_lossy(&output.stdout), "/a; touch planted\n");
     }
+
+    #[test]
+    fn a_znode_adds_no_command_on_the_operators_machine_or_on_a_server() {
+        let mut file = crate::setup::example_file();
+        file.cluster = "a $(echo b)'".to_owned();
+        let page = render_runbook(&file, &[], &[]);
+        let functions = page.split("```bash\n").nth(1).unwrap().split("```").next().unwrap();
+        let script =
+            format!("{functions}\nRELEASE=echo\\ ; as_server() {{ sh; }}; as_root() {{ cat; }}; format_and_start");
+        let output = std::process::Command::new("bash").args(["-ec", &script]).output().unwrap();
+        let printed = String::from_utf8_lossy(&output.stdout);
+        assert!(printed.contains("--cluster-id=a $(echo b)' "), "{printed}");
+    }
 }

@@ -1,7 +1,7 @@
 //! The few changes that the team's chart needs, as values and on a page. Pure.
 
 use kafka_config::Properties;
-use metadata_core::foreign_text::ShellCommand;
+use metadata_core::foreign_text::{PrintableText, ShellCommand};
 use metadata_core::shell_command;
 use serde_json::{Value, json};
 
@@ -68,7 +68,7 @@ pub(super) fn render_objects(manifests: &[String]) -> String {
 }
 
 fn list_or_none(names: impl IntoIterator<Item = impl std::fmt::Display>) -> String {
-    let lines = Vec::from_iter(names.into_iter().map(|it| format!("- `{it}`")));
+    let lines = Vec::from_iter(names.into_iter().map(|it| format!("- `{}`", PrintableText(it))));
     if lines.is_empty() { "- none".to_owned() } else { lines.join("\n") }
 }
 
