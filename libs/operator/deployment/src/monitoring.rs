@@ -45,7 +45,9 @@ pub(crate) fn advise_on_monitoring(file: &MigrationFile, process: &JavaProcess) 
             ),
         };
         let remedy = if file.statefulset.is_some() {
-            format!("{until_hand_over}. Afterwards they have the variables and the sidecars in {POD_TEMPLATE_FILE}")
+            format!(
+                "{until_hand_over}. Afterwards they have only what {POD_TEMPLATE_FILE} gives them, so see that it has the same"
+            )
         } else if access == MetricsAccess::Exporter {
             format!(
                 "before the takeover, add {targets} to the job that scrapes the brokers, and sum over all targets, as in {PAGE}"
