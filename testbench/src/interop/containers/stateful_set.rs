@@ -126,6 +126,25 @@ pub(super) async fn count_messages(lab: &ContainerLab<'_>) -> Result<(), Failure
     Ok(())
 }
 
+/// Puts a new certificate into the Secret from which the init container takes the stores.
+async fn renew_certificate(lab: &ContainerLab<'_>) -> Result<(), Failure> {
+    lab.run.step("the brokers' certificate is renewed in the team's own Secret");
+    lab.require(&format!(
+        "openssl x509 -in kafka.crt -CA ca.pem -CAkey ca.key -set_serial 2 -out renewed.crt
+         openssl pkcs12 -export -in renewed.crt -inkey kafka.key -passout pass:store-secret -out stores/keystore.p12
+         {KUBECTL} create secret generic stores --from-file stores --dry-run=client --output yaml | {KUBECTL} replace --filename -"
+    ))
+    .await
+    .map(drop)
+}
+
+async fn check_certificate_is_served(lab: &ContainerLab<'_>) -> Result<(), Failure> {
+    let connect = format!("{KUBECTL} exec client -- openssl s_client kafka-0.kafka:9092 </dev/null");
+    let serial = lab.read(&format!("{{ {connect} || true; }} | openssl x509 -noout -serial")).await?;
+    lab.run.check("a broker has the renewed certificate", serial == "serial=02", serial);
+    Ok(())
+}
+
 pub(super) async fn run(run: &ScenarioRun, kind: ChartKind) -> Result<(), Failure> {
     let (site, ids) = (StatefulSetSite::start(run, kind).await?, Vec::from_iter(kind.broker_ids()));
     let lab = &site.lab;
@@ -181,9 +200,15 @@ pub(super) async fn run(run: &ScenarioRun, kind: ChartKind) -> Result<(), Failur
     let ours = lab.read(&format!("{{ {objects}; {KUBECTL} exec kafka-controller-0 -- find /var/lib/kafka-controller; }} | {{ grep -ai 'zk2kraft\\|javaagent' || true; }}")).await?;
     run.check("nothing of ours is left", ours.is_empty(), format_args!("{ours:.300}"));
 
+    if kind == ChartKind::Secured {
+        renew_certificate(lab).await?;
+    }
     run.step("ZooKeeper goes, and all pods of brokers and controllers are deleted at once");
     lab.require(&format!("{KUBECTL} delete pod zookeeper kafka-{{0,1,2}} kafka-controller-{{0,1,2}}")).await?;
     lab.wait_for("zk2kraft check").await?;
+    if kind == ChartKind::Secured {
+        check_certificate_is_served(lab).await?;
+    }
     count_messages(lab).await?;
     site.check_works().await
 }

@@ -49,10 +49,8 @@ pub struct ContainerDefinition {
     pub mounts: Vec<String>,
     /// Those of these whose content outlives the container.
     pub lasting_mounts: Vec<String>,
-    /// Those that an init container fills.
+    /// Those that an init container fills. A file there that is older than the container will be in the next one too.
     pub prepared_mounts: Vec<String>,
-    /// The second since 1970 at which it started. A file in `prepared_mounts` that is older will be in the next container too.
-    pub started: i64,
     /// The address of its node, if it is a pod's.
     pub node_address: Option<String>,
     /// Its variables. One whose value comes from elsewhere has an empty one here.
@@ -98,6 +96,18 @@ fn name_copies(originals: BTreeMap<String, Vec<u8>>) -> (CopiedPaths, BTreeMap<S
         copies.insert(copied.add(&prefix, path), content);
     }
     (copied, copies)
+}
+
+/// The paths that were last changed before the time `created`. Each line of `changed` has a time, a tab and a path. The times are as
+/// `stat` prints them in UTC, so they sort as texts.
+fn list_older_files<'a>(changed: &'a str, created: &str) -> Vec<&'a str> {
+    let mut older = Vec::new();
+    for (time, path) in changed.lines().filter_map(|line| line.split_once('\t')) {
+        if time < created {
+            older.push(path);
+        }
+    }
+    older
 }
 
 /// A broker, as its container showed it when it was read.
@@ -299,10 +309,9 @@ impl ContainerBroker {
         let prepared = Vec::from_iter(paths.iter().filter(|path| is_within(path, &definition.prepared_mounts)));
         if !prepared.is_empty() {
             let arguments: ShellCommand = prepared.iter().map(|path| shell_command!(" {}", path)).collect();
-            let listing = shell_command!("list_older_files {}{}", definition.started.to_string(), arguments);
-            for path in
-                self.call("find the files that an init container has made", listing).await?.text("older").lines()
-            {
+            let listing = shell_command!("read_change_times{}", arguments);
+            let output = self.call("find the files that an init container has made", listing).await?;
+            for path in list_older_files(&output.text("changed"), &output.text("created")) {
                 paths.remove(path);
             }
         }
@@ -368,5 +377,17 @@ impl ContainerBroker {
         let mut classes = list_plugins(&self.found.referenced.resolve(new));
         classes.extend(list_login_modules(&self.found.read_jaas().await?));
         Ok(ContainerFiles { settings, launch, copied, lasting_source, copies, needed_in_image, classes })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_init_container_is_told_from_the_entry_point_within_one_second() {
+        let changed = "2027-01-05 02:47:00.259620981 +0000\t/of-init\n2027-01-05 02:47:00.800000000 +0000\t/of-entry";
+        assert_eq!(list_older_files(changed, "2027-01-05 02:47:00.712544329 +0000"), ["/of-init"]);
+        assert!(list_older_files(changed, "").is_empty());
     }
 }

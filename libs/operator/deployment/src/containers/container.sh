@@ -30,11 +30,11 @@ read_named_file() {
     if [ "$2" = "${2%.jar}" ] && [ "$(wc -c <"$2")" -le 102400 ]; then emit "$1" <"$2"; else emit "large-$1" </dev/null; fi
 }
 
-# Reports those of the files after $1 that were last changed before that second since 1970.
-list_older_files() {
-    second=$1
-    shift
-    for path; do [ ! -f "$path" ] || [ "$(stat -L -c %Z "$path")" -ge "$second" ] || echo "$path"; done | emit older
+# Reports when the container was created, and when each of these files was last changed. Kubernetes knows only the second, in which an
+# init container may have ended too. The runtime makes the link /dev/fd anew for each container.
+read_change_times() {
+    TZ=UTC stat -c %z /dev/fd | emit created
+    for path; do [ ! -f "$path" ] || printf '%s\t%s\n' "$(TZ=UTC stat -L -c %z "$path")" "$path"; done | emit changed
 }
 
 # Reports the container's variables, and the file $1 if it exists.

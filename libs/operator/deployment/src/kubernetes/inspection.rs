@@ -224,9 +224,7 @@ impl<'a> BrokerPods<'a> {
         refuse_unfit(&snapshot.set)?;
         let mut risks = self.section.find_risks(&snapshot.set);
         let spec = &snapshot.template()["spec"];
-        let started = text(&snapshot.find_status(broker.name())["state"]["running"]["startedAt"]);
         let definition = ContainerDefinition {
-            started: chrono::DateTime::parse_from_rfc3339(started).map_or(0, |it| it.timestamp()),
             node_address: snapshot
                 .find_pod(broker.name())
                 .and_then(|it| it["status"]["hostIP"].as_str())
