@@ -129,7 +129,8 @@ impl Team<'_> {
 
     /// One upgrade of the release changes a setting, revokes a user, adds a broker, and takes ZooKeeper out of the values.
     async fn change_values(&self) -> Result<(), Failure> {
-        let (site, lab) = (&self.site, &self.site.lab);
+        let site = &self.site;
+        let lab = &site.lab;
         let module = "org.apache.kafka.common.security.plain.PlainLoginModule required username=\"alice\" password=\"alice-secret\";";
         let login =
             format!("printf '%s\\n' security.protocol=SASL_PLAINTEXT sasl.mechanism=PLAIN 'sasl.jaas.config={module}'");

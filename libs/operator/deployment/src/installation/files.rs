@@ -17,21 +17,30 @@ use crate::setup::MigrationSetup;
 pub(super) const FUNCTIONS: &str = include_str!("installation.sh");
 const FOLDER: &str = "installation";
 
-/// Writes the files that a machine has reported into the operator's folder. The runbook's commands use their names.
+/// Reads a path, an owner, a group and a mode. The runbook's commands use them, so none may have a character of the shell's.
+fn parse_listed_file(line: &str) -> Option<StayingFile> {
+    let words = Vec::from_iter(line.split(' ').map(str::to_owned));
+    if !line.starts_with('/') || !words.iter().all(|word| is_shell_safe(word, "/._-+@")) {
+        return None;
+    }
+    let [path, owner, group, mode] = words.try_into().ok()?;
+    Some(StayingFile { path, owner, group, mode })
+}
+
+/// Writes the files that a machine has reported into the operator's folder.
 fn save_copies(setup: &MigrationSetup, host: &str, output: &ScriptOutput) -> Result<Vec<StayingFile>, Failure> {
     let mut files = Vec::new();
     for line in output.text("files").lines() {
-        let words = Vec::from_iter(line.split(' ').map(str::to_owned));
-        let is_plain = line.starts_with('/') && words.iter().all(|word| is_shell_safe(word, "/._-+@"));
-        let (true, Ok([path, owner, group, mode])) = (is_plain, <[String; 4]>::try_from(words)) else {
+        let Some(file) = parse_listed_file(line) else {
             return Err(Failure::failed(format!(
                 "{host} has a file whose name or owner can't be written into a command"
             ))
             .why(line)
             .next("rename it, then run the same command again"));
         };
-        setup.folder.write_nested(&format!("{FOLDER}/{host}{path}"), output.bytes(&path).unwrap_or_default())?;
-        files.push(StayingFile { path, owner, group, mode });
+        let content = output.bytes(&file.path).unwrap_or_default();
+        setup.folder.write_nested(&format!("{FOLDER}/{host}{}", file.path), content)?;
+        files.push(file);
     }
     Ok(files)
 }

@@ -131,7 +131,8 @@ impl<'a> BrokerPods<'a> {
         let tried = known.ok_or_else(|| Failure::failed(format!("the new image was not tried for broker {id}")))?;
         let _turn = self.writing.lock().await;
         let snapshot = self.look().await?;
-        let (mut secret, TriedBroker { files, way_back, .. }) = (snapshot.secret.clone(), &*tried);
+        let mut secret = snapshot.secret.clone();
+        let TriedBroker { files, way_back, .. } = &*tried;
         let old_file = files.copied.redirect(&String::from_utf8_lossy(&order.expected_file.to_bytes()));
         let script = files.launch.render_for_migration(pod, way_back, with_agent.then_some(JAR));
         secret.set(&format!("{pod}.properties"), order.new_file.to_bytes());

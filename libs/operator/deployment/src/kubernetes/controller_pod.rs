@@ -49,7 +49,11 @@ pub(super) struct BrokerModel<'a> {
 /// Puts `selector` in the place of every selector of pods in these rules.
 fn redirect_selectors(rules: &mut Value, selector: &Value) {
     match rules {
-        Value::Array(entries) => entries.iter_mut().for_each(|entry| redirect_selectors(entry, selector)),
+        Value::Array(entries) => {
+            for entry in entries {
+                redirect_selectors(entry, selector);
+            }
+        }
         Value::Object(fields) => {
             for (name, field) in fields {
                 if name == "labelSelector" {
@@ -70,7 +74,10 @@ fn derive_jmx_variable(process: &JavaProcess) -> Option<Value> {
         return None;
     };
     let is_off = |name: &str| options.iter().any(|it| it.ends_with(&format!("jmxremote.{name}=false")));
-    (is_off("authenticate") && is_off("ssl")).then(|| json!({"name": "KAFKA_JMX_OPTS", "value": options.join(" ")}))
+    if !is_off("authenticate") || !is_off("ssl") {
+        return None;
+    }
+    Some(json!({"name": "KAFKA_JMX_OPTS", "value": options.join(" ")}))
 }
 
 impl StatefulSetSection {

@@ -179,7 +179,7 @@ impl BrokerPods<'_> {
                 kubectl.render(&[self.render_config_map(&snapshot.set, data.clone())]).await?,
             );
         }
-        if let Some(controllers) = ControllerSet::of(self.setup).filter(|_| has_ended) {
+        if has_ended && let Some(controllers) = ControllerSet::of(self.setup) {
             // They can't start without it, and the operator may apply them from now on.
             controllers.save_files().await?;
             manifests.insert("controllers.yaml", controllers.render_final().await?);

@@ -60,7 +60,10 @@ impl ControllerSurroundings<'_> {
             return Some(MachineFault::NotChecked(what.to_owned()));
         };
         let zones = Vec::from_iter(nodes.iter().filter_map(|it| it["metadata"]["labels"][ZONE_KEY].as_str()));
-        (BTreeSet::from_iter(&zones).len() < zones.len()).then(|| report("two controllers share a zone", remedy))
+        if BTreeSet::from_iter(&zones).len() < zones.len() {
+            return Some(report("two controllers share a zone", remedy));
+        }
+        None
     }
 
     fn judge_policies(&self) -> Option<MachineFault> {

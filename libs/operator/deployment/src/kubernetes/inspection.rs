@@ -61,8 +61,13 @@ fn parse_size(size: &str, unit: f64) -> Option<f64> {
 
 fn find_heap_above_limit(process: &JavaProcess, limit: &str) -> Option<MachineFault> {
     let heap = process.find_option("-Xmx")?;
-    (parse_size(heap, 1024.0)? >= parse_size(limit, 1000.0)?).then(|| MachineFault::LaunchChanges {
-        cause: format!("its heap may grow to {heap}, and its container is killed at {limit}, which the new release may reach sooner"),
+    if parse_size(heap, 1024.0)? < parse_size(limit, 1000.0)? {
+        return None;
+    }
+    Some(MachineFault::LaunchChanges {
+        cause: format!(
+            "its heap may grow to {heap}, and its container is killed at {limit}, which the new release may reach sooner"
+        ),
         remedy: "raise that limit, or lower the heap".to_owned(),
     })
 }

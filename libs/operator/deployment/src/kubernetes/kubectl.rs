@@ -24,9 +24,14 @@ pub(super) struct Kubectl<'a> {
 
 impl Kubectl<'_> {
     pub(super) fn list_flags(&self) -> Vec<String> {
-        let context = (!self.context.is_empty()).then(|| format!("--context={}", self.context));
-        let namespace = (!self.namespace.is_empty()).then(|| format!("--namespace={}", self.namespace));
-        context.into_iter().chain(namespace).collect()
+        let mut flags = Vec::new();
+        if !self.context.is_empty() {
+            flags.push(format!("--context={}", self.context));
+        }
+        if !self.namespace.is_empty() {
+            flags.push(format!("--namespace={}", self.namespace));
+        }
+        flags
     }
 
     fn record(&self, arguments: &[&str]) -> RecordedCommand {

@@ -71,8 +71,10 @@ impl StatefulSetSection {
             let is_kept = |entry: &&Value| list(&next[field]).any(|it| it[key] == entry[key]);
             lost.extend(list(&now[field]).filter(|it| !is_kept(it)).map(|it| text(&it[key])));
         }
-        (!lost.is_empty())
-            .then(|| format!("their container {} lacks what it has now: {}", self.container, lost.join(", ")))
+        if lost.is_empty() {
+            return None;
+        }
+        Some(format!("their container {} lacks what it has now: {}", self.container, lost.join(", ")))
     }
 
     /// What may undo the migration of a broker, or keep its pod from starting without ZooKeeper.

@@ -204,7 +204,8 @@ impl StatefulSetSection {
         brokers: &Value,
         controllers: &ControllersSection,
     ) -> Value {
-        let mut pod = self.complete_template(own, &self.label_controllers(), "trap exit TERM; sleep 3600 & wait");
+        // With any other exit code it would be listed as an error until it is gone.
+        let mut pod = self.complete_template(own, &self.label_controllers(), "trap 'exit 0' TERM; sleep 3600 & wait");
         let mut spec = pod["spec"].take();
         spec["containers"] = json!([spec["containers"][0].take()]);
         // It must find a place while every controller has one.
@@ -220,11 +221,13 @@ impl StatefulSetSection {
             |it: &&Value| volumes.iter().any(|volume| volume["name"] == it["name"]) && it["subPathExpr"].is_null();
         let mounts = list(&self.find_container(brokers)["volumeMounts"]).filter(is_kept).cloned();
         let data = json!({"name": "kraft-trial", "mountPath": controllers.data_directory});
-        mounts.chain([data]).for_each(|it| push(&mut spec["containers"][0]["volumeMounts"], it));
-        volumes
-            .into_iter()
-            .chain([json!({"name": "kraft-trial", "emptyDir": {}})])
-            .for_each(|it| push(&mut spec["volumes"], it));
+        for mount in mounts.chain([data]) {
+            push(&mut spec["containers"][0]["volumeMounts"], mount);
+        }
+        for volume in volumes {
+            push(&mut spec["volumes"], volume);
+        }
+        push(&mut spec["volumes"], json!({"name": "kraft-trial", "emptyDir": {}}));
         spec["restartPolicy"] = json!("Never");
         let mut metadata = pod["metadata"].take();
         metadata["name"] = json!(name);

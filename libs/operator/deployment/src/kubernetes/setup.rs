@@ -135,12 +135,13 @@ impl FoundStatefulSet {
         // Inside a pod there is none.
         section.context =
             section.kubectl().run(&["config", "current-context"], b"").await.unwrap_or_default().trim().to_owned();
-        let (set, names, has_secret) = SetSnapshot::take(&section)
-            .await
-            .map(|it| (it.set.clone(), it.name_pods(), it.secret.exists() || it.config_map.is_some()))?;
+        let snapshot = SetSnapshot::take(&section).await?;
+        let names = snapshot.name_pods();
+        let has_files = snapshot.secret.exists() || snapshot.config_map.is_some();
+        let set = snapshot.set;
         refuse_unfit(&set)?;
         let controllers = section.kubectl().get(&["statefulset", &section.name_controllers()]).await?;
-        if !controllers.iter().any(is_ours) && (has_secret || !controllers.is_empty()) {
+        if !controllers.iter().any(is_ours) && (has_files || !controllers.is_empty()) {
             return Err(Failure::blocked(format!(
                 "there is a Secret or a ConfigMap {}, or a StatefulSet {} already",
                 section.name_secret(),

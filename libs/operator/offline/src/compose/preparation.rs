@@ -134,14 +134,22 @@ fn choose_voters(brokers: &[ComposeBroker], addresses: &BTreeMap<i32, BrokerAddr
     voters
 }
 
-/// The anonymous volumes with a broker's log directories: the name for each in the override file, its path, and Docker's name.
-/// Compose keeps an anonymous volume only as long as its container, so the override file names it.
-fn list_kept_volumes(ComposeBroker { container, broker }: &ComposeBroker) -> Vec<[String; 3]> {
+/// An anonymous volume with a log directory. Compose would keep it only as long as its container, so the override file names it.
+struct KeptVolume {
+    /// Its name in that file.
+    name: String,
+    /// Where the container has it.
+    path: String,
+    docker_name: String,
+}
+
+fn list_kept_volumes(ComposeBroker { container, broker }: &ComposeBroker) -> Vec<KeptVolume> {
     let log_dirs = broker.found.list_log_dirs();
     let mut kept = Vec::new();
-    for (path, volume) in &container.anonymous_volumes {
+    for (path, docker_name) in &container.anonymous_volumes {
         if log_dirs.iter().any(|dir| dir.starts_with(path)) {
-            kept.push([format!("{}-data-{}", broker.name(), kept.len() + 1), path.clone(), volume.clone()]);
+            let name = format!("{}-data-{}", broker.name(), kept.len() + 1);
+            kept.push(KeptVolume { name, path: path.clone(), docker_name: docker_name.clone() });
         }
     }
     kept
@@ -153,7 +161,7 @@ fn write_node(
     files: &ContainerFiles,
     image: &str,
     declared: &Value,
-    kept_volumes: &[[String; 3]],
+    kept_volumes: &[KeptVolume],
 ) -> Result<String, Failure> {
     let (name, [user, group]) = (broker.name(), broker.owner);
     let folder = Path::new(FOLDER).join(name);
@@ -162,8 +170,10 @@ fn write_node(
     write_for_container(&folder, &format!("{name}.properties"), files.settings.text())?;
     write_for_container(&folder, &format!("{name}.sh"), files.launch.render())?;
     files.copies.iter().try_for_each(|(name, bytes)| write_for_container(&folder, name, bytes))?;
-    let kept =
-        String::from_iter(kept_volumes.iter().map(|[name, path, _]| format!(", {}", json!(format!("{name}:{path}")))));
+    let mut kept = String::new();
+    for volume in kept_volumes {
+        kept += &format!(", {}", json!(format!("{}:{}", volume.name, volume.path)));
+    }
     let build = if declared["build"].is_null() { "" } else { "    build: !reset null\n" };
     Ok(format!(
         "  {name}:\n    image: {}\n{build}    user: \"{user}:{group}\"\n    entrypoint: [bash, {CONTAINER_FOLDER}/{name}.sh]\n    \
@@ -235,18 +245,18 @@ pub async fn prepare_conversion(
     let mut volume_lines = String::new();
     for compose_broker @ ComposeBroker { container, broker } in &brokers {
         let kept_volumes = list_kept_volumes(compose_broker);
-        for [name, path, volume] in &kept_volumes {
+        for KeptVolume { name, path, docker_name } in &kept_volumes {
             on_progress(&format!(
                 "{path} of {} is an anonymous volume, which {OVERRIDE_FILE} will keep as {name}; \
                  `docker volume prune` still deletes it while no container has it",
                 broker.name()
             ));
-            volume_lines += &format!("  {name}: {{external: true, name: {}}}\n", json!(volume));
+            volume_lines += &format!("  {name}: {{external: true, name: {}}}\n", json!(docker_name));
         }
         // The next container lacks the other anonymous volumes, so files in them are copied.
         let mut definition = container.definition.clone();
         let is_lost = |path: &String| {
-            container.anonymous_volumes.contains_key(path) && kept_volumes.iter().all(|it| it[1] != *path)
+            container.anonymous_volumes.contains_key(path) && kept_volumes.iter().all(|it| it.path != *path)
         };
         definition.mounts.retain(|path| !is_lost(path));
         definition.lasting_mounts.retain(|path| !is_lost(path));
@@ -313,7 +323,9 @@ pub async fn prepare_conversion(
     }
     let shown = Vec::from_iter(findings.iter().filter(|it| it.severity != Severity::Note).cloned());
     for group in group_findings(&shown) {
-        group.text().trim_end().lines().for_each(on_progress);
+        for line in group.text().trim_end().lines() {
+            on_progress(line);
+        }
     }
     let blockers = Vec::from_iter(shown.into_iter().filter(|it| it.severity == Severity::Blocker));
     refuse(&blockers, "no broker was stopped")?;
