@@ -186,12 +186,14 @@ async fn rehearse(examined: &CheckResults, shell: &Shell) -> Result<Option<Rehea
 fn describe_remains(remains: &MigrationRemains) -> VerbOutcome {
     let mut lines = Vec::from_iter(remains.warnings.iter().map(|warning| format!("WARNING: {warning}")));
     let step = "the cluster itself no longer uses it: move or stop these, then run this again";
-    let blind_spot = "a program that connects only now and then, such as a nightly job";
+    let blind_spot =
+        "a program that connects only now and then, such as a nightly job, and a broker that zk2kraft.toml lacks";
     lines.extend(describe_search("ZooKeeper", &remains.zookeeper, step, blind_spot));
     if let Some(search) = &remains.old_release {
         let step = "one broker at a time: stop it, move these files elsewhere, change those lines, run `systemctl daemon-reload`, \
             and start it. Never delete a folder in log.dirs. Until then leave the link to that release alone";
-        let blind_spot = "your own scripts, other machines, and paths in dynamic configs";
+        let blind_spot =
+            "your own scripts, paths in dynamic configs, and all machines but those of the brokers in zk2kraft.toml";
         lines.extend(describe_search("the old release", search, step, blind_spot));
     }
     let outcome = VerbOutcome::done()

@@ -7,7 +7,7 @@ use metadata_core::id::NodeId;
 use metadata_core::message_code::MessageCode;
 
 use crate::broker_file::find_ignored_edits;
-use crate::port::{ControllerState, DataDirState};
+use crate::port::{BrokerState, ControllerState, DataDirState};
 use crate::stages::list_stages;
 use crate::wording::{advise_on_absent_broker, advise_on_replaced_file, find_objection};
 use crate::{ClusterSurvey, Rollout, StageName};
@@ -59,16 +59,17 @@ impl ClusterSurvey {
             let is_serving = self.roll().is_none_or(|it| it.place_of(id).is_serving());
             let can_be_judged = self.has_started_in_kraft_mode(id) || is_serving && state.service_fault.is_some();
             if state.is_switched() && !state.is_switching && can_be_judged {
-                codes.extend(
-                    find_objection(id, state)
-                        .or_else(|| find_ignored_edits(state))
-                        .iter()
-                        .flat_map(Failure::list_codes),
-                );
+                codes.extend(find_warning(id, state).iter().flat_map(Failure::list_codes));
             }
         }
         codes
     }
+}
+
+/// The worst that is wrong with a broker that serves in KRaft mode. A moved link to the old release comes before the edits of the old
+/// file, because it puts another file in its place.
+fn find_warning(id: NodeId, state: &BrokerState) -> Option<Failure> {
+    find_objection(id, state).or_else(|| state.ignored_change.clone()).or_else(|| find_ignored_edits(state))
 }
 
 /// For an operator who goes back, no stage is announced as due.
@@ -153,7 +154,7 @@ fn list_warnings(survey: &ClusterSurvey) -> Vec<String> {
             Ok(state) if !state.is_running => format!("broker {id} is down: no process has {}", state.location),
             Ok(_) if is_fenced(id) => format!("broker {id} has a process, but is not in the cluster"),
             Ok(state) if state.is_switched() && survey.has_started_in_kraft_mode(*id) => {
-                explain(&find_objection(*id, state).or_else(|| find_ignored_edits(state))?)
+                explain(&find_warning(*id, state)?)
             }
             Ok(_) => return None,
         })
@@ -224,6 +225,13 @@ mod tests {
                 "ZooKeeper is up to date",
             ]
         );
+    }
+
+    #[test]
+    fn a_change_without_an_effect_is_a_warning_and_no_objection() {
+        let state = BrokerState { ignored_change: Some(Failure::blocked("a moved link")), ..BrokerState::default() };
+        assert!(find_warning(NodeId(1), &state).is_some());
+        assert!(find_objection(NodeId(1), &state).is_none());
     }
 
     #[test]

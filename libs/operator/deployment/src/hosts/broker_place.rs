@@ -144,8 +144,9 @@ impl<'a> BrokerPlace<'a> {
         } else if let Some(dependency) = self.find_zookeeper_dependency(&output) {
             Some(dependency.while_doing(format!("broker {}", self.id)))
         } else {
-            self.judge_later_changes(&output, &file, unused_file.as_ref()).await
+            self.judge_next_start(&output, &file).await
         };
+        let ignored_change = self.find_ignored_change(&output, &file, unused_file.as_ref()).await;
         Ok(BrokerState {
             location,
             file,
@@ -165,6 +166,7 @@ impl<'a> BrokerPlace<'a> {
             has_failed: output.has("failed"),
             journal: Some(redact_output(&output.text("journal"), &old)).filter(|it| !it.is_empty()),
             service_fault,
+            ignored_change,
         })
     }
 }

@@ -1,8 +1,7 @@
 //! What a team has changed on a broker's machine since the end of the migration, and what its next start will make of that.
 
 use diagnostics::Failure;
-use kafka_config::cluster_settings::{SettingOwner, role_of};
-use kafka_config::definitions::ConfigDefs;
+use kafka_config::cluster_settings::{ClusterSettings, SettingOwner, role_of};
 use kafka_config::kraft_mode::find_refusals;
 use kafka_config::{Properties, list_variables};
 use kafka_wire::client::keys::AUTHORIZER;
@@ -45,8 +44,13 @@ impl BrokerPlace<'_> {
         Ok(empty.map(|it| format!("its log directory {} is not formatted", it.path.display())))
     }
 
-    async fn judge_next_start(&self, file: &ConfigFile, location: &str) -> Option<Failure> {
+    /// Why the broker may not start with `file`, if it has not started with that yet. `output` is that of `read_state`.
+    pub(super) async fn judge_next_start(&self, output: &ScriptOutput, file: &ConfigFile) -> Option<Failure> {
+        if !output.has("untried-file") {
+            return None;
+        }
         let id = self.id;
+        let location = self.locate_kraft_file();
         match self.try_next_start(file).await {
             Ok(None) => None,
             Ok(Some(why)) => Some(
@@ -63,32 +67,40 @@ impl BrokerPlace<'_> {
         }
     }
 
-    /// The screen names a controller that can't be read.
-    async fn judge_controller_settings(&self, old: &Properties, new: &Properties, location: &str) -> Option<Failure> {
-        let mut edited = list_edits_for_controllers(old, new);
-        if edited.is_empty() {
-            return None;
-        }
+    fn locate_kraft_file(&self) -> String {
+        format!("{}:{}", self.machine.host, self.file.brokers.kraft_config_of(self.id))
+    }
+
+    /// The file of the first controller that can be read. The screen names one that can't.
+    async fn read_controller_file(&self) -> Option<Properties> {
         for controller in ControllerHost::list_all(self.file).ok()? {
-            if let Ok(theirs) = controller.read_kafka_file().await {
-                edited.retain(|key| theirs.get(key).or_else(|| find_default(key)) != new.get(key).map(str::trim));
-                if edited.is_empty() {
-                    return None;
-                }
-                let keys = edited.join(", ");
-                let ignored = Failure::blocked(format!(
-                    "{location} has other values than the controllers, which decide by theirs: {keys}"
-                ));
-                return Some(
-                    ignored.with_code(MessageCode::EditIgnored).next(format!("change them there too, as in {RUNBOOK}")),
-                );
+            if let Ok(settings) = controller.read_kafka_file().await {
+                return Some(settings);
             }
         }
         None
     }
 
-    /// `output` is that of `read_state`, `file` the broker's, and `old` the one that it had on ZooKeeper.
-    pub(super) async fn judge_later_changes(
+    async fn judge_controller_settings(&self, old: &Properties, new: &Properties) -> Option<Failure> {
+        let edited = list_edits_for_controllers(old, new);
+        if edited.is_empty() {
+            return None;
+        }
+        let differences = describe_differences(&edited, new, &self.read_controller_file().await?);
+        if differences.is_empty() {
+            return None;
+        }
+        let location = self.locate_kraft_file();
+        Some(
+            Failure::blocked(format!("{location} has other values than the controllers, which decide by theirs"))
+                .why(differences.join("; "))
+                .with_code(MessageCode::EditIgnored)
+                .next(format!("change them there too, as in {RUNBOOK}")),
+        )
+    }
+
+    /// A change that has no effect. `output` is that of `read_state`, `file` the broker's, and `old` the one that it had on ZooKeeper.
+    pub(super) async fn find_ignored_change(
         &self,
         output: &ScriptOutput,
         file: &ConfigFile,
@@ -97,39 +109,41 @@ impl BrokerPlace<'_> {
         if !output.has("migrated") {
             return None;
         }
-        let id = self.id;
-        let host = &self.machine.host;
-        let location = format!("{host}:{}", self.file.brokers.kraft_config_of(id));
-        if output.has("untried-file")
-            && let Some(refusal) = self.judge_next_start(file, &location).await
-        {
-            return Some(refusal);
-        }
         if output.has("moved-link") {
+            let id = self.id;
+            let host = &self.machine.host;
+            let moved = output.text("moved-link");
             let starter = locate_starter(self.file, id);
-            let ignored = format!(
-                "on {host} {}, but broker {id} runs the release that {starter} names",
-                output.text("moved-link")
-            );
             return Some(
-                Failure::blocked(ignored)
+                Failure::blocked(format!("on {host} {moved}, but broker {id} runs the release that {starter} names"))
                     .with_code(MessageCode::EditIgnored)
                     .next(format!("upgrade Kafka as in {RUNBOOK}")),
             );
         }
         let old = old.and_then(|it| it.file.parse().ok()).unwrap_or_default();
-        self.judge_controller_settings(&old, &file.parse().ok()?, &location).await
+        self.judge_controller_settings(&old, &file.parse().ok()?).await
     }
-}
-
-fn find_default(key: &str) -> Option<&'static str> {
-    ConfigDefs::broker().resolve_name(key)?.default
 }
 
 /// The settings by which the controllers decide, and which `new` has with another value than `old`.
 fn list_edits_for_controllers<'a>(old: &Properties, new: &'a Properties) -> Vec<&'a str> {
     let is_for_controllers = |key: &str| role_of(key) == Some(SettingOwner::Controller);
     new.keys().filter(|key| is_for_controllers(key) && *key != AUTHORIZER && old.get(key) != new.get(key)).collect()
+}
+
+/// Those of these settings that mean something else to Kafka in the two files, each with both values.
+fn describe_differences(keys: &[&str], broker: &Properties, controller: &Properties) -> Vec<String> {
+    let of_broker = ClusterSettings::of_file(broker.iter()).summary();
+    let of_controller = ClusterSettings::of_file(controller.iter()).summary();
+    let mut differences = Vec::new();
+    for key in keys {
+        let here = of_broker.get(*key).map_or("the default", String::as_str);
+        let there = of_controller.get(*key).map_or("the default", String::as_str);
+        if here != there {
+            differences.push(format!("{key} is {here} here, and {there} there"));
+        }
+    }
+    differences
 }
 
 #[cfg(test)]
@@ -141,5 +155,12 @@ mod tests {
         let old = Properties::parse("num.partitions=1\ndelete.topic.enable=true\nauthorizer.class.name=A").unwrap();
         let new = old.clone().with("num.partitions", 6).with("num.io.threads", 2).with(AUTHORIZER, "B");
         assert_eq!(list_edits_for_controllers(&old, &new), ["num.partitions"]);
+    }
+
+    #[test]
+    fn a_value_is_compared_as_kafka_reads_it() {
+        let broker = Properties::parse("delete.topic.enable=True\nnum.partitions=6").unwrap();
+        let differences = describe_differences(&["delete.topic.enable", "num.partitions"], &broker, &Properties::new());
+        assert_eq!(differences, ["num.partitions is 6 here, and the default there"]);
     }
 }

@@ -44,6 +44,8 @@ pub struct BrokerState {
     pub journal: Option<String>,
     /// Why its service would not keep it in KRaft mode without ZooKeeper, and the remedy.
     pub service_fault: Option<Failure>,
+    /// What the operator has changed since the end of the migration without an effect, and the remedy. It blocks nothing.
+    pub ignored_change: Option<Failure>,
     /// What its process had on ZooKeeper and lacks in KRaft mode, such as "the port 7071". One that is starting lacks
     /// much.
     pub losses: Vec<String>,

@@ -157,7 +157,10 @@ impl Team<'_> {
                 lines.push(added.replace("<id>", "{{ id }}").replace("<host>", "{{ inventory_hostname }}"));
             }
         }
-        lines.extend(["log.retention.hours=999", "num.partitions=6"].map(str::to_owned));
+        // Ansible writes a boolean with a capital letter.
+        lines.extend(
+            ["log.retention.hours=999", "num.partitions=6", "delete.topic.enable={{ true }}"].map(str::to_owned),
+        );
         self.type_in(&format!("cat >{TEMPLATE} <<'END'\n{}\nEND\n{RUN_ROLE} -e restart=false", lines.join("\n")))
             .await?;
         let status = site.attempt("status").await?;
@@ -168,6 +171,8 @@ impl Team<'_> {
             is_right,
             status,
         );
+        let remains = site.attempt("check").await?;
+        site.run.check("that does not keep `check` from answering", remains.succeeded(), remains);
         self.follow("Change a setting", |blocks| blocks).await?;
         let status = site.require("status").await?;
         site.run.check("`status` has no warning", status.object()["warning_codes"] == serde_json::json!([]), status);
