@@ -1,8 +1,11 @@
 //! How a broker offers its metrics, and the options with which Kafka's controller would do the same.
 
+use std::net::IpAddr;
+
 use crate::{JavaProcess, MetricsExporter, file_name, redact_option};
 
 const JMX_PREFIX: &str = "-Dcom.sun.management.jmxremote";
+const RMI_HOST: &str = "-Djava.rmi.server.hostname=";
 
 /// The endings of the options for JMX whose values are no secrets.
 const PLAIN_JMX_OPTIONS: [&str; 3] = [".password.file", ".access.file", ".ssl.config.file"];
@@ -14,7 +17,7 @@ pub enum MetricsAccess {
     Exporter,
     /// A port for JMX.
     JmxPort {
-        /// The options for Java that open the controller's port with the same protection.
+        /// The options for Java that open the controller's port with the same protection. `{host}` stands for its machine.
         options: Vec<String>,
     },
     /// Jolokia, as an agent.
@@ -26,19 +29,27 @@ pub enum MetricsAccess {
     OtherAgent(String),
 }
 
+fn is_loopback_name(host: &str) -> bool {
+    host == "localhost" || host.parse::<IpAddr>().is_ok_and(|it| it.is_loopback())
+}
+
 fn derive_jmx_options(process: &JavaProcess, port: u16) -> Vec<String> {
     let mut options = vec![format!("{JMX_PREFIX}.port={port}"), format!("{JMX_PREFIX}.rmi.port={port}")];
     for option in process.options() {
-        let name = option.split('=').next().unwrap_or(option);
+        let (name, value) = option.split_once('=').unwrap_or((option, ""));
         if !name.starts_with(JMX_PREFIX) || name == JMX_PREFIX || name.ends_with(".port") {
             continue;
         }
-        let is_loopback = option.ends_with("=127.0.0.1") || option.ends_with("=localhost");
-        if is_loopback || PLAIN_JMX_OPTIONS.iter().any(|it| name.ends_with(it)) {
+        if is_loopback_name(value) || PLAIN_JMX_OPTIONS.iter().any(|it| name.ends_with(it)) {
             options.push(option.to_owned());
         } else if !name.ends_with(".host") {
             options.push(redact_option(option));
         }
+    }
+    // A client connects a second time, to this name. Without it Debian's Java answers with 127.0.1.1.
+    if let Some(name) = process.find_option(RMI_HOST) {
+        let name = if is_loopback_name(name) { "127.0.0.1" } else { "{host}" };
+        options.push(format!("{RMI_HOST}{name}"));
     }
     // Without the broker's own choice Java asks for a login and TLS, but Kafka's script would turn both off.
     for name in ["authenticate", "ssl"] {
@@ -54,7 +65,7 @@ fn derive_jolokia_option(jar: &str, arguments: &str, port: u16) -> String {
     for (name, value) in arguments.split(',').filter_map(|it| it.split_once('=')) {
         match name {
             "port" => {}
-            "host" if !value.starts_with("127.") && value != "localhost" => kept.push("host=0.0.0.0".to_owned()),
+            "host" if !is_loopback_name(value) => kept.push("host=0.0.0.0".to_owned()),
             "host" | "config" | "policyLocation" | "protocol" => kept.push(format!("{name}={value}")),
             _ => kept.push(format!("{name}=...")),
         }
@@ -103,6 +114,10 @@ mod tests {
             (
                 "JMX.port=9999 JMX.host=10.0.0.7 JMX.ssl=false JMX.password.file=/etc/jmx",
                 r#"[JmxPort { options: ["JMX.port=1", "JMX.rmi.port=1", "JMX.ssl=false", "JMX.password.file=/etc/jmx", "JMX.authenticate=true"] }]"#,
+            ),
+            (
+                "JMX.port=9999 JMX.ssl=false JMX.authenticate=false -Djava.rmi.server.hostname=b1",
+                r#"[JmxPort { options: ["JMX.port=1", "JMX.rmi.port=1", "JMX.ssl=false", "JMX.authenticate=false", "-Djava.rmi.server.hostname={host}"] }]"#,
             ),
             (
                 "-javaagent:/jolokia.jar=port=8778,host=b1,password=hush",

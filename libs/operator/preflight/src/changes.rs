@@ -75,6 +75,9 @@ pub(crate) fn describe_changes(file: &MigrationFile, machines: &[MachineFacts]) 
     if file.commands.start_controller.is_none() {
         lines.push("  new service kafka-controller-ID, which logs into /var/log/kafka-controller-ID; until the hand-over zk2kraft-ID".to_owned());
     }
+    if !controllers.add_options.is_empty() {
+        lines.push(format!("  Kafka's controllers get the options {}", controllers.add_options.join(" ")));
+    }
     for machine in machines.iter().filter(|it| it.broker.is_none()) {
         lines.extend(machine.changes.iter().map(|it| format!("  on {}: {it}", machine.host)));
     }

@@ -8,7 +8,7 @@ use metadata_core::shell_command;
 use super::difference::{BrokerSettingsPair, group_differences};
 use super::page::fill_runbook;
 use crate::hosts::{kafka_service, locate_kafka_unit, locate_starter};
-use crate::setup::MigrationFile;
+use crate::setup::{ControllerPort, ControllersSection, MigrationFile};
 
 const BROKERS_LOGIN: &str =
     "Put the line in `secrets/brokers-login.properties` into your template, and restart one broker at a time.
@@ -59,6 +59,23 @@ fn render_differences(brokers: &[InstalledServer]) -> String {
     blocks.join("\n\n")
 }
 
+/// An option may have a password, so none is shown.
+fn describe_monitoring(controllers: &ControllersSection) -> String {
+    let mut sentences = Vec::new();
+    if controllers.exporter.is_some() {
+        sentences
+            .push(format!("They have Prometheus' exporter at port {}.", controllers.port(ControllerPort::Metrics)));
+    }
+    if !controllers.add_options.is_empty() {
+        sentences.push("Their services have your options, such as a JMX port, in `KAFKA_OPTS`.".to_owned());
+    }
+    if sentences.is_empty() {
+        return "**The migration gave them no exporter and no JMX port.** Add one to `KAFKA_OPTS` in their services, and restart one at a time."
+            .to_owned();
+    }
+    sentences.join(" ")
+}
+
 fn join_ids(ids: impl IntoIterator<Item = NodeId>, separator: &str) -> String {
     Vec::from_iter(ids.into_iter().map(|it| it.to_string())).join(separator)
 }
@@ -104,6 +121,7 @@ pub(super) fn render_runbook(
         ("cases", cases.join("\n")),
         ("files", rows.join("\n")),
         ("differences", render_differences(brokers)),
+        ("monitoring", describe_monitoring(&file.controllers)),
         ("brokers login", BROKERS_LOGIN.to_owned()),
     ];
     let mechanism = controllers.first().and_then(|it| it.settings.get("sasl.mechanism.controller.protocol"));

@@ -70,9 +70,11 @@ fn redirect_selectors(rules: &mut Value, selector: &Value) {
 /// The variable that opens the brokers' JMX port. One with a login or TLS needs files that only the operator can supply.
 fn derive_jmx_variable(process: &JavaProcess) -> Option<Value> {
     let port = process.find_option("-Dcom.sun.management.jmxremote.port=")?.parse().ok()?;
-    let MetricsAccess::JmxPort { options } = MetricsAccess::list(process, port, 0).into_iter().next()? else {
+    let MetricsAccess::JmxPort { mut options } = MetricsAccess::list(process, port, 0).into_iter().next()? else {
         return None;
     };
+    // A pod's own name leads to its address.
+    options.retain(|it| !it.contains("{host}"));
     let is_off = |name: &str| options.iter().any(|it| it.ends_with(&format!("jmxremote.{name}=false")));
     if !is_off("authenticate") || !is_off("ssl") {
         return None;

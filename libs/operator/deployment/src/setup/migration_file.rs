@@ -85,9 +85,9 @@ pub struct ControllersSection {
     pub user: String,
     /// The SHA-256 of the jar and the rules of the brokers' exporter, which Kafka's controllers get only if it is named here.
     pub(crate) exporter: Option<String>,
-    /// Options for Java that Kafka's controllers get, such as those for a JMX port.
+    /// Options for Java that Kafka's controllers get, such as those for a JMX port. `{host}` stands for each one's machine.
     #[serde(default)]
-    pub(crate) add_options: Vec<String>,
+    pub add_options: Vec<String>,
 }
 
 /// The operator's commands in place of systemd. Each runs on the server's machine, and does nothing if the server is in
@@ -277,6 +277,11 @@ impl ControllersSection {
         (i32::from(self.first_id)..).map(NodeId).zip(self.hosts.iter().map(String::as_str))
     }
 
+    /// The added options of Kafka's controller on this machine.
+    pub(crate) fn options_for(&self, host: &str) -> Vec<String> {
+        self.add_options.iter().map(|option| option.replace("{host}", host)).collect()
+    }
+
     pub(crate) fn data_dir(&self, id: NodeId) -> String {
         format!("{}/{id}", self.data_directory)
     }
@@ -343,11 +348,9 @@ impl MigrationFile {
         if hosts.len() % 2 == 0 || hosts.iter().collect::<BTreeSet<_>>().len() < hosts.len() {
             return Err(ConfigError::new("controllers.hosts: name an odd number of different machines, usually three"));
         }
-        if controllers
-            .add_options
-            .iter()
-            .any(|it| !it.starts_with('-') || !is_shell_safe(it.trim_start_matches('-'), "/._-+@=:,"))
-        {
+        let is_plain_option =
+            |it: &String| it.starts_with('-') && is_shell_safe(it.trim_start_matches('-'), "/._-+@=:,");
+        if !controllers.options_for("host").iter().all(is_plain_option) {
             return Err(ConfigError::new(
                 "controllers.add_options: write each option as one word of letters, digits and /._-+@=:,",
             ));

@@ -86,7 +86,7 @@ pub(super) fn changed_sessions(ClusterFacts { brokers, controllers, .. }: &Clust
         let old = file.config.zookeeper_session().as_secs_f64();
         let mut effects = Vec::new();
         if old > new {
-            effects.push(format!("it will lose its partitions after {new} s of silence, and now does after {old} s"));
+            effects.push(format!("a broker will lose its partitions after {new} s of silence, in place of {old} s"));
         }
         if controllers.target == TargetRelease::Kafka4 {
             effects.push(format!(

@@ -112,6 +112,20 @@ pub(super) async fn offer_exporter(site: &RolloutSite<'_>) -> Result<(), Failure
     let checksum = broker.run("cat /srv/planted/{own.jar,rules.yml} | sha256sum | cut -c 1-64").await?;
     site.run.check("`check` says how to name it", output.read_screen().contains(&checksum), &checksum);
 
+    site.run.step("the operator's options name a copy of it that a local user of c1 could replace");
+    site.run_on(DESK, "ssh broker1 cat /srv/planted/own.jar | ssh c1 install -o games /dev/stdin /srv/own.jar").await?;
+    let option = "/^first_id/i add_options = [\"-javaagent:/srv/own.jar\"]";
+    let adding = shell_command!(
+        "cd {}; cp zk2kraft.toml saved; sed -i -e '/^add_options/d' -e {} zk2kraft.toml",
+        FOLDER,
+        option
+    );
+    site.run_on(DESK, &adding).await?;
+    let output = site.attempt("check").await?;
+    let is_refused = output.was_refused() && output.mentions("/srv/own.jar");
+    site.run.check("`check` refuses that, and does not run it", is_refused && !has_run_on_c1().await, output);
+    site.run_on(DESK, &format!("cd {FOLDER}; mv saved zk2kraft.toml")).await?;
+
     site.run.step("the operator names it");
     let line = format!("/^first_id/i exporter = \"{checksum}\"");
     site.run_on(DESK, &shell_command!("sed -i {} {}/zk2kraft.toml", line, FOLDER)).await?;

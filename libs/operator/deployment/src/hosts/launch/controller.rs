@@ -3,7 +3,7 @@
 use checks::{MachineFacts, MachineFault};
 use diagnostics::Failure;
 use kafka_config::kraft_mode::KafkaRelease;
-use launch::{ControllerLaunch, JavaProcess, UnitLine, list_sandbox_lines, render_lines};
+use launch::{ControllerLaunch, JavaProcess, UnitLine, list_paths, list_sandbox_lines, render_lines};
 use metadata_core::foreign_text::ShellCommand;
 use metadata_core::shell_command;
 
@@ -47,6 +47,24 @@ fn describe_unread_broker(cause: &str) -> MachineFault {
 }
 
 impl ControllerHost<'_> {
+    /// Refuses if these options name a file, such as an agent's jar, that another user could replace.
+    async fn require_closed_files(&self, options: &[String]) -> Result<(), Failure> {
+        let mut search = ShellCommand::default();
+        for path in options.iter().flat_map(|option| list_paths(option)) {
+            search += shell_command!("[ ! -f {0} ] || find_open_part {0} \"$user_id\"; ", path);
+        }
+        if search.is_empty() {
+            return Ok(());
+        }
+        let search = shell_command!("{{ {}}} | emit open-parts", search);
+        let open_parts = self.call("check who can change the files in add_options", search).await?.text("open-parts");
+        let Some(part) = open_parts.lines().next() else { return Ok(()) };
+        let user = &self.file.controllers.user;
+        Err(Failure::blocked(format!("controllers.add_options names a file that is not safe on {}", self.host()))
+            .why(format!("a user other than root and {user} can change {part}"))
+            .next(format!("copy that file into a folder of root, and name the copy in {FILE_NAME}")))
+    }
+
     /// The service with its files in `folder`. Returns `None` if the machine has that unit already.
     async fn derive_service(
         &self,
@@ -64,6 +82,8 @@ impl ControllerHost<'_> {
             return Ok(None);
         }
         let controllers = &self.file.controllers;
+        let added_options = controllers.options_for(self.host());
+        self.require_closed_files(&added_options).await?;
         let monitoring = self.find_monitoring().await?;
         let exporter_files =
             monitoring.exporter.as_ref().and_then(|it| it.release_files(controllers.exporter.as_deref()));
@@ -80,7 +100,7 @@ impl ControllerHost<'_> {
             folder,
             data_dir: &controllers.data_dir(self.id),
             exporter: exporter.map(|it| it.exporter.render_option(folder, host, port)),
-            added_options: &controllers.add_options,
+            added_options: &added_options,
             kerberos_config: kerberos_config.as_deref(),
             logs_allowed_operations: monitoring.logs_allowed_operations,
             partitions,
