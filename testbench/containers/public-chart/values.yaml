@@ -1,6 +1,7 @@
 image: {registry: "", repository: lab/kafka, tag: 3.9.2}
-# The passwords for PLAIN. The brokers log in as `kafka`.
-users: {kafka: kafka-secret, alice: alice-secret}
+# The passwords for PLAIN. Each listener has users of its own.
+interBrokerPassword: kafka-secret
+users: {alice: alice-secret, bob: bob-secret}
 settings: log.retention.hours=168
 broker:
   replicaCount: 3

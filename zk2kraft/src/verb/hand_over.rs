@@ -11,6 +11,8 @@ use data_directory::hand_over::{
     HandOverRecord, KAFKA_PROPERTIES, SET_ASIDE_DIR, check_left_behind, confirm_hand_over, is_handed_over,
 };
 use diagnostics::{Failure, OperatorAction};
+use kafka_config::Properties;
+use kafka_config::controller_config::keys::INTER_BROKER_LISTENER;
 use preflight::read_channel_security;
 use terminal::{Shell, VerbOutcome, VerbResult};
 
@@ -50,6 +52,11 @@ pub(crate) async fn run(args: HandOverArgs, shell: &Shell) -> VerbResult {
     }
 }
 
+/// The file of one of our controllers names it, and a client's does not.
+fn read_inter_broker_listener(file: &Path) -> Option<String> {
+    Properties::read(file).ok()?.get(INTER_BROKER_LISTENER).map(str::to_uppercase)
+}
+
 async fn wait_for_kafka(args: &HandOverArgs, within: Duration, shell: &Shell) -> VerbResult {
     let path = &args.data_dir;
     let security = read_channel_security(args.broker_client_config.as_deref())?;
@@ -60,7 +67,8 @@ async fn wait_for_kafka(args: &HandOverArgs, within: Duration, shell: &Shell) ->
     }
     shell.note("waiting for Kafka's controllers: start those that don't run yet, here with");
     shell.note(format_args!("  bin/kafka-server-start.sh {}", path.join(KAFKA_PROPERTIES).display()));
-    let found = confirm_hand_over(path, &security, within).await?;
+    let listener = args.broker_client_config.as_deref().and_then(read_inter_broker_listener);
+    let found = confirm_hand_over(path, &security, listener.as_deref(), within).await?;
     let HandOverOutcome { leader, epoch, led_after_seconds, partitions, partitions_online } = &found;
     Ok(VerbOutcome::done()
         .add_line(format!("Kafka's controller {leader} leads in epoch {epoch}, after {led_after_seconds:.1} s"))

@@ -20,7 +20,8 @@ spec:
           command: [bash, /scripts/prepare.sh]
           securityContext: {{ $locked }}
           env:
-            - {name: OPTIONS, valueFrom: {secretKeyRef: {name: users, key: options}}}
+            - {name: OWN_PASSWORD, valueFrom: {secretKeyRef: {name: users, key: own}}}
+            - {name: USERS, valueFrom: {secretKeyRef: {name: users, key: users}}}
             - {name: NODE, valueFrom: {fieldRef: {fieldPath: status.hostIP}}}
           volumeMounts: [{name: made, mountPath: /made}, {name: scripts, mountPath: /scripts}, {name: tmp, mountPath: /tmp}]
       containers:

@@ -1,12 +1,12 @@
 //! Whether Apache Kafka's controllers lead after a hand-over, and the cluster is unchanged.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use control_protocol::HandOverOutcome;
 use diagnostics::{Failure, OperatorAction};
-use kafka_config::{Properties, QuorumVoters};
+use kafka_config::{Properties, QuorumVoters, SecurityProtocol};
 use kafka_protocol::messages::{MetadataRequest, MetadataResponse};
 use kafka_wire::client::{BrokerConnection, ChannelSecurity};
 use kafka_wire::convert::from_kafka;
@@ -102,7 +102,7 @@ impl HandOverBaseline {
 
 /// Waits until Kafka's controllers lead and every partition that had a leader has one, as the brokers report to
 /// clients. A topic that Kafka's log has deleted since does not count. If that log no longer reaches back to the hand-over,
-/// the brokers are compared with its end.
+/// the brokers are compared with its end. `listener` is the one for which `security` is meant, if that is known.
 ///
 /// # Errors
 /// This does not happen `within` that time, or the metadata is not what was handed over. The failure names what is
@@ -110,6 +110,7 @@ impl HandOverBaseline {
 pub async fn confirm_hand_over(
     directory: &Path,
     security: &ChannelSecurity,
+    listener: Option<&str>,
     within: Duration,
 ) -> Result<HandOverOutcome, Failure> {
     let (began, deadline) = (Instant::now(), Instant::now() + within);
@@ -138,7 +139,7 @@ pub async fn confirm_hand_over(
         None => LogOnDisk::read(directory, None)?.image,
     };
     let (partitions, partitions_online) =
-        count_partitions(&wait_for_leaders(directory, &expected, security, leader, deadline).await?);
+        count_partitions(&wait_for_leaders(directory, &expected, security, listener, leader, deadline).await?);
     Ok(HandOverOutcome { leader: leader.0, epoch, led_after_seconds, partitions, partitions_online })
 }
 
@@ -147,13 +148,14 @@ async fn wait_for_leaders(
     directory: &Path,
     before: &MetadataImage,
     security: &ChannelSecurity,
+    listener: Option<&str>,
     controller: NodeId,
     deadline: Instant,
 ) -> Result<MetadataResponse, Failure> {
     let mut newest = before.clone();
     let mut next_reading = Instant::now();
     loop {
-        let failure = match fetch_metadata(&newest, security).await {
+        let failure = match fetch_metadata(&newest, security, listener).await {
             Ok(answer) => {
                 let leaderless = list_leaderless(before.topics(), newest.topics(), &answer);
                 if leaderless.is_empty() {
@@ -195,17 +197,35 @@ fn list_leaderless(before: &TopicsImage, now: &TopicsImage, answer: &MetadataRes
     lost.filter_map(|(key, _)| Some(format!("{}-{}", now.name(key.topic_id)?, key.partition))).collect()
 }
 
+/// Where to ask a broker, in order. Another `listener` than ours may have other users, and a login that fails there would count as a
+/// client's that is refused. So only those without a login follow.
+fn choose_endpoints<'a>(
+    all: &'a BTreeMap<String, ListenerEndpoint>,
+    listener: Option<&str>,
+) -> Vec<&'a ListenerEndpoint> {
+    let Some(own) = listener.and_then(|name| all.get(name)) else { return all.values().collect() };
+    let mut chosen = vec![own];
+    for other in all.values() {
+        if other != own && other.security_protocol == SecurityProtocol::PLAINTEXT.number() {
+            chosen.push(other);
+        }
+    }
+    chosen
+}
+
 /// The metadata that the first broker to answer reports to clients. Its most complete answer counts, because on some listeners we are a user
 /// from whom it hides topics.
-async fn fetch_metadata(image: &MetadataImage, security: &ChannelSecurity) -> Result<MetadataResponse, ChannelError> {
+async fn fetch_metadata(
+    image: &MetadataImage,
+    security: &ChannelSecurity,
+    listener: Option<&str>,
+) -> Result<MetadataResponse, ChannelError> {
     let request = MetadataRequest::default().with_topics(None).with_allow_auto_topic_creation(false);
     let mut reason = "none is registered".to_owned();
-    let brokers = image.cluster().brokers().filter(|(_, broker)| !broker.fenced);
-    let brokers: Vec<Vec<ListenerEndpoint>> =
-        brokers.map(|(_, broker)| broker.endpoints.values().cloned().collect()).collect();
-    for endpoints in &brokers {
+    let brokers = Vec::from_iter(image.cluster().brokers().filter(|(_, broker)| !broker.fenced));
+    for (_, broker) in brokers {
         let mut fullest: Option<MetadataResponse> = None;
-        for endpoint in endpoints {
+        for endpoint in choose_endpoints(&broker.endpoints, listener) {
             let asked = async {
                 let connection = BrokerConnection::open(endpoint, security, NodeId::NONE).await?;
                 connection.with_large_responses().ask(&request, METADATA_VERSION).await
@@ -274,6 +294,17 @@ mod tests {
             MetadataResponseTopic::default().with_topic_id(Uuid::from_u64_pair(1, *id)).with_partitions(vec![partition])
         });
         MetadataResponse::default().with_topics(topics.collect())
+    }
+
+    #[test]
+    fn the_brokers_login_is_not_tried_at_a_listener_for_clients() {
+        let mut all = BTreeMap::new();
+        for (name, port, security_protocol) in [("CLIENT", 1, 2), ("EXTERNAL", 2, 0), ("INTERNAL", 3, 2)] {
+            all.insert(name.to_owned(), ListenerEndpoint { host: "b1".to_owned(), port, security_protocol });
+        }
+        let list_ports = |listener| Vec::from_iter(choose_endpoints(&all, listener).iter().map(|it| it.port));
+        assert_eq!(list_ports(Some("INTERNAL")), [3, 2]);
+        assert_eq!(list_ports(None), [1, 2, 3]);
     }
 
     #[test]
