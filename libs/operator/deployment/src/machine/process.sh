@@ -88,7 +88,8 @@ find_jmx_address() {
 print_counters() {
     for folder in "/proc/$pid/root/tmp"/hsperfdata_*; do
         { [ -d "$folder" ] && [ ! -L "$folder" ]; } || continue
-        as_user sh -c 'cd -P /proc/self/fd/7/ && [ "$(stat -c %u:%a .)" = "$1:755" ] && [ -f "$2" ] && cat "$2"' - "$user_id" "$pid" 7<"$folder" || true
+        as_user sh -c 'cd -P /proc/self/fd/7/ && [ "$(find . -maxdepth 0 -uid "$1" ! -perm /022)" ] && [ -f "$2" ] && cat "$2"' \
+            - "$user_id" "$pid" 7<"$folder" || true
     done
 }
 

@@ -208,6 +208,27 @@ async fn a_broker_in_a_system_service_outranks_the_processes_of_other_users() {
     }
 }
 
+#[tokio::test]
+async fn javas_counters_are_read_whatever_the_umask_but_not_from_a_folder_that_others_can_change() {
+    let Some(folder) =
+        lay_out("javas_counters_are_read_whatever_the_umask_but_not_from_a_folder_that_others_can_change")
+    else {
+        return;
+    };
+    for (owner, mode, is_read) in
+        [("daemon", "755", true), ("daemon", "700", true), ("daemon", "775", false), ("games", "755", false)]
+    {
+        let counters = tempfile::Builder::new().prefix("hsperfdata_").tempdir_in("/tmp").unwrap();
+        let reading = shell_command!(
+            "pid=$$; echo counters | install -m 644 /dev/stdin {0}/$pid; chown {1} {0}; chmod {2} {0}; print_counters | emit read",
+            counters.path(),
+            owner,
+            mode
+        );
+        assert_eq!(run(&folder, reading).await.unwrap().text("read") == "counters", is_read, "{owner} {mode}");
+    }
+}
+
 /// The shell's own patterns took longer than a script may.
 #[tokio::test]
 async fn a_file_of_the_size_of_a_jar_is_read_whole() {
