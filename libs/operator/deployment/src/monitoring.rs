@@ -18,9 +18,35 @@ fn advise_on_options(file: &MigrationFile, access: &str, options: &[String]) -> 
     }
     let list = serde_json::json!(options);
     format!(
-        "after the hand-over: Kafka's controllers have no /metrics. For {access}, write this under [controllers] in {FILE_NAME} now, \
-         and put any file that it names on their machines:\nadd_options = {list}"
+        "after the hand-over: Kafka's controllers have no /metrics. For {access}, put any file that these options name on their \
+         machines, and write this under [controllers] in {FILE_NAME} now: add_options = {list}"
     )
+}
+
+/// What to do for Kafka's controllers, if the brokers have this `access`.
+fn advise_on_kafkas_controllers(file: &MigrationFile, access: &MetricsAccess) -> String {
+    if file.statefulset.is_some() {
+        return format!(
+            "after the hand-over: Kafka's controllers have only the ports, agents and sidecars in {POD_TEMPLATE_FILE}, so see now \
+             that it has yours"
+        );
+    }
+    let jmx_port = file.controllers.port(ControllerPort::Peers);
+    let http_port = file.controllers.port(ControllerPort::Metrics);
+    match access {
+        MetricsAccess::Exporter => {
+            "after the hand-over: Kafka's controllers have the same addresses, if controllers.exporter names it"
+                .to_owned()
+        }
+        MetricsAccess::JmxPort { options } => advise_on_options(file, &format!("JMX at port {jmx_port}"), options),
+        MetricsAccess::Jolokia { option } => {
+            advise_on_options(file, &format!("Jolokia at port {http_port}"), std::slice::from_ref(option))
+        }
+        MetricsAccess::OtherAgent(_) => format!(
+            "after the hand-over: Kafka's controllers have no /metrics. If that agent monitors the brokers, write its option into \
+             controllers.add_options in {FILE_NAME} now"
+        ),
+    }
 }
 
 fn name_access(access: &MetricsAccess) -> String {
@@ -37,40 +63,25 @@ pub(crate) fn advise_on_monitoring(file: &MigrationFile, process: &JavaProcess) 
     let jmx_port = file.controllers.port(ControllerPort::Peers);
     let http_port = file.controllers.port(ControllerPort::Metrics);
     let targets = Vec::from_iter(file.controllers.hosts.iter().map(|host| format!("{host}:{http_port}"))).join(", ");
-    let before_takeover = format!("before the takeover: alert on /metrics at {targets}, as in {PAGE}");
+    let new_alerts = format!("before the takeover: alert on /metrics at {targets}, as in {PAGE}");
 
     let mut advice = Vec::new();
     for access in MetricsAccess::list(process, jmx_port, http_port) {
-        let remedy = match &access {
-            _ if file.statefulset.is_some() => format!(
-                "{before_takeover}\nafter the hand-over: Kafka's controllers have only the ports, agents and sidecars in \
-                 {POD_TEMPLATE_FILE}, so see now that it has yours"
-            ),
-            MetricsAccess::Exporter => format!(
-                "before the takeover, add {targets} to the job that scrapes the brokers, and sum over all targets, as in {PAGE}"
-            ),
-            MetricsAccess::JmxPort { options } => {
-                let afterwards = advise_on_options(file, &format!("JMX at port {jmx_port}"), options);
-                format!("{before_takeover}\n{afterwards}")
-            }
-            MetricsAccess::Jolokia { option } => {
-                let afterwards =
-                    advise_on_options(file, &format!("Jolokia at port {http_port}"), std::slice::from_ref(option));
-                format!("{before_takeover}\n{afterwards}")
-            }
-            MetricsAccess::OtherAgent(_) => format!(
-                "{before_takeover}\nafter the hand-over: Kafka's controllers have no /metrics. If that agent monitors the brokers, \
-                 write its option into controllers.add_options in {FILE_NAME} now"
-            ),
+        let before_takeover = if access == MetricsAccess::Exporter {
+            format!(
+                "before the takeover: add {targets} to the job that scrapes the brokers, and sum over all targets, as in {PAGE}"
+            )
+        } else {
+            new_alerts.clone()
         };
-        advice.push(MonitoringAdvice { found: name_access(&access), remedy });
+        let steps = vec![before_takeover, advise_on_kafkas_controllers(file, &access)];
+        advice.push(MonitoringAdvice { found: name_access(&access), steps });
     }
     if advice.is_empty() {
-        let found = "no JMX port and no agent, but a local program or a metrics reporter may read them".to_owned();
-        let remedy = format!(
-            "{before_takeover}\nafter the hand-over: Kafka's controllers have no /metrics, so read them as you read the brokers"
-        );
-        advice.push(MonitoringAdvice { found, remedy });
+        let found = "none, but a local program or a metrics reporter may read the metrics".to_owned();
+        let afterwards =
+            "after the hand-over: Kafka's controllers have no /metrics, so read them as you read the brokers";
+        advice.push(MonitoringAdvice { found, steps: vec![new_alerts, afterwards.to_owned()] });
     }
     advice
 }
@@ -85,10 +96,10 @@ mod tests {
         let process = JavaProcess::of_command_line(
             "java\0-Dcom.sun.management.jmxremote.port=9999\0-Djava.rmi.server.hostname=b1\0kafka.Kafka\0",
         );
-        let remedy = advise_on_monitoring(&file, &process).remove(0).remedy;
+        let remedy = advise_on_monitoring(&file, &process).remove(0).steps.remove(1);
         let list = remedy.split_once("add_options = ").unwrap().1;
         file.controllers.add_options = serde_json::from_str(list).unwrap();
         file.validate().unwrap();
-        assert!(!advise_on_monitoring(&file, &process)[0].remedy.contains("add_options"));
+        assert!(!advise_on_monitoring(&file, &process)[0].steps[1].contains("add_options"));
     }
 }

@@ -470,10 +470,10 @@ pub struct MachineFacts {
 /// One way in which a broker is monitored.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct MonitoringAdvice {
-    /// What was found, such as "the JMX port 9999".
+    /// What was found, such as "a JMX port".
     pub found: String,
-    /// What to do before the takeover.
-    pub remedy: String,
+    /// What to do, each on one line.
+    pub steps: Vec<String>,
 }
 
 /// The requests that a broker has answered since its start.

@@ -2,6 +2,8 @@
 
 use diagnostics::Code;
 use kafka_config::kraft_mode::TargetRelease;
+use metadata_core::foreign_text::PrintableText;
+use metadata_core::id::NodeId;
 
 use crate::{ClusterFacts, Finding, FindingSubject, MonitoringAdvice};
 
@@ -52,20 +54,24 @@ pub(super) fn zookeeper_users(ClusterFacts { zookeeper, .. }: &ClusterFacts) -> 
     within.chain(beside).chain(groups).collect()
 }
 
+fn warn_of_monitoring(broker: NodeId, advice: &MonitoringAdvice) -> Finding {
+    let cause = format!(
+        "monitoring that was found: {}. From the takeover on only the controllers report kafka.controller, so an alert on the brokers \
+         alone pages for no active controller, and misses offline partitions",
+        PrintableText(&advice.found)
+    );
+    let steps = Vec::from_iter(advice.steps.iter().map(|step| PrintableText(step).to_string()));
+    Finding::with_lines(Code::MonitoringChanges, broker.into(), cause, steps.join("\n"))
+}
+
 /// A monitor that was not found may still exist, so every cluster whose machines were read gets a warning.
 pub(super) fn monitors(facts: &ClusterFacts) -> Vec<Finding> {
     let mut findings = Vec::new();
-    for MonitoringAdvice { found, remedy } in facts.machines.iter().flat_map(|it| &it.monitoring) {
-        let cause = format!(
-            "the brokers have {found}. From the takeover on only the controllers report kafka.controller, so an alert on the brokers \
-             alone pages for no active controller, and misses offline partitions"
-        );
-        findings.push(Finding::new(
-            Code::MonitoringChanges,
-            FindingSubject::Other("your alerts".to_owned()),
-            cause,
-            remedy,
-        ));
+    for machine in &facts.machines {
+        let Some(broker) = machine.broker else { continue };
+        for advice in &machine.monitoring {
+            findings.push(warn_of_monitoring(broker, advice));
+        }
     }
     if facts.machines.is_empty() {
         return findings;
@@ -86,6 +92,13 @@ pub(super) fn monitors(facts: &ClusterFacts) -> Vec<Finding> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn each_step_for_the_monitoring_has_a_line_and_a_broker_adds_none() {
+        let advice = MonitoringAdvice { found: "a\nb".to_owned(), steps: vec!["c\nd".to_owned(), "e".to_owned()] };
+        let finding = warn_of_monitoring(NodeId(1), &advice);
+        assert_eq!([finding.cause.lines().count(), finding.remedy.lines().count()], [1, 2]);
+    }
 
     #[test]
     fn a_known_tool_is_a_warning_wherever_its_znode_is_and_another_cluster_is_nothing() {
