@@ -345,7 +345,10 @@ fn describe_private_directory(dir: &Path) -> MachineFault {
             "only its service sees {}, as with PrivateTmp, so its messages may be deleted when it stops",
             dir.display()
         ),
-        remedy: "reassign its partitions to other brokers, and give it a lasting folder in log.dirs".to_owned(),
+        remedy:
+            "name a lasting folder in log.dirs, and restart it, so that it copies its replicas from the others. First \
+            reassign any partition that has no other replica in sync"
+                .to_owned(),
     }
 }
 

@@ -5,7 +5,7 @@ use metadata_core::foreign_text::ShellArgument as _;
 
 use crate::setup::MigrationFile;
 
-const WITHOUT_PASSWORDS: &str = "The controllers' listener has no passwords. If it has keytabs or certificates, replace those files, and run `restart_controllers`.\n";
+const WITHOUT_PASSWORDS: &str = "The controllers' listener has no passwords.\n";
 
 /// A page with each `%NAME%` replaced. A value is never searched for names, because it may come from another machine.
 fn fill_page(page: &str, values: &[(&str, String)]) -> String {

@@ -384,7 +384,7 @@ fn explain_missing(name: &str, host: &str) -> (String, String) {
         "zookeeper-login" => "the lines username= and password= of a user of ZooKeeper. If only an observer knows that user, as in docs/guides/kerberos.md, name it in --zookeeper".to_owned(),
         "zookeeper.pem" => "the key and the certificate with which the brokers log in at ZooKeeper, as PEM".to_owned(),
         _ if name.ends_with(".keytab") => {
-            format!("a keytab for the principal that {FILE_NAME} names, with {host} as its host")
+            format!("a keytab for the principal that {FILE_NAME} names, with {host} as its host. If a broker has that principal, copy its keytab, because a new key would lock its clients out")
         }
         _ if name.contains("-ca") => {
             format!("the authorities' certificates, as PEM; the key in {FILE_NAME} shows for which listener")
