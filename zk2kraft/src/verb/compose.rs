@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use deployment::machine::begin_record;
-use offline::compose::{ConversionRequest, FOLDER, OVERRIDE_FILE, SavedConversion, WORK_FOLDER, prepare_conversion};
+use offline::compose::{ConversionRequest, FOLDER, SavedConversion, WORK_FOLDER, prepare_conversion};
 use terminal::{InterruptSignal, Shell, VerbOutcome, VerbResult, confirm};
 
 use crate::cli::AcceptArgs;
@@ -46,10 +46,12 @@ pub(crate) async fn run(args: ComposeArgs, shell: &Shell) -> VerbResult {
             .field("upgrade", &verified.upgrade));
     }
     if args.undo {
-        SavedConversion::require()?.undo().await?;
+        let conversion = SavedConversion::require()?;
+        let compose = conversion.project.render_command();
+        conversion.undo().await?;
         return Ok(VerbOutcome::done()
             .add_line("the volumes are as they were")
-            .add_line("next: docker compose up --detach"));
+            .add_line(format!("next: {compose} up --detach")));
     }
     convert(args, shell).await
 }
@@ -73,8 +75,13 @@ async fn convert(args: ComposeArgs, shell: &Shell) -> VerbResult {
         let question = "Type yes to stop the brokers, and to convert their volumes:";
         interrupt.run_unless_requested(confirm(question, "no broker was stopped", shell)).await?;
     }
+    let override_file = conversion.project.override_file();
+    let start = format!("{} up --detach", conversion.project.with_override().render_command());
     conversion.convert(&print).await?;
     Ok(VerbOutcome::done()
-        .add_line(format!("converted the volumes, and wrote {OVERRIDE_FILE}; keep it, and the folder {FOLDER}"))
-        .add_line("next: docker compose up --detach; then zk2kraft compose --verify. Until the first, `zk2kraft compose --undo` goes back"))
+        .add_line(format!("converted the volumes, and wrote {override_file}; keep it, and the folder {FOLDER}"))
+        .add_line(format!(
+            "next: {start}; then zk2kraft compose --verify. Until the first, `zk2kraft compose --undo` goes back"
+        ))
+        .field("start", start))
 }

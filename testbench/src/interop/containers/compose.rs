@@ -57,9 +57,8 @@ async fn start_cluster(lab: &ContainerLab<'_>, file: &str, services: &[&str]) ->
     count_messages(lab, "on ZooKeeper").await
 }
 
-/// Writes the line that the refusal gives, because the services were started with `--file`.
+/// Writes the line that the refusal gives, because `COMPOSE_FILE` lacks the override file.
 async fn follow_advice_on_files(lab: &ContainerLab<'_>, convert: &str) -> Result<(), Failure> {
-    lab.require("rm .env").await?;
     let refusal = lab.attempt(&format!("{convert} --json")).await?;
     let advice = refusal.object().to_string();
     let line = advice.split('`').find(|it| it.starts_with("COMPOSE_FILE=")).unwrap_or_default();
@@ -156,6 +155,25 @@ pub(super) async fn run(run: &ScenarioRun, file: &str, services: &[&str]) -> Res
         changed,
     );
     Ok(())
+}
+
+/// The operator names the file with `--file`, and another project has its `compose.yaml` in the same folder.
+pub(super) async fn run_with_named_file(run: &ScenarioRun) -> Result<(), Failure> {
+    let lab = ContainerLab::start(run, "").await?;
+    start_cluster(&lab, "anonymous", &["kafka1"]).await?;
+    lab.require("mv .env saved; echo 'services: {other: {image: none}}' >compose.yaml").await?;
+
+    let converted = lab.attempt(&format!("zk2kraft compose kafka1 --image {NEW_IMAGE} --yes --json")).await?;
+    run.check("it converts at the first try", converted.succeeded(), &converted);
+    let services = lab.read("docker compose config --services").await?;
+    run.check("the other project is as it was", services == "other", services);
+    lab.require(converted.object()["start"].as_str().unwrap_or("false")).await?;
+    let verified = lab.attempt("zk2kraft compose --verify --json").await?;
+    run.check("the cluster is as before", verified.succeeded(), &verified);
+    lab.wait_for(verified.object()["upgrade"].as_str().unwrap_or("false")).await?;
+
+    lab.require("mv saved .env").await?;
+    count_messages(&lab, "afterwards").await
 }
 
 /// The image of `cargo xtask dist` has only the static program, so that must find names in DNS by itself.

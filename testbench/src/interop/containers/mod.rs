@@ -19,6 +19,7 @@ pub(super) const CONTAINERS: ScenarioCatalog = ScenarioCatalog {
         scenario!("compose-of-two", compose::run, "two", &["kafka1", "kafka2"]),
         scenario!("compose-anonymous", compose::run, "anonymous", &["kafka1"]),
         scenario!("compose-unmounted", compose::run, "unmounted", &["kafka1"]),
+        scenario!("compose-named-file", compose::run_with_named_file),
         scenario!("own-image", compose::run_own_image),
         scenario!("helm-release", stateful_set::run, Variables),
         scenario!("secured-from-2.8", stateful_set::run, Secured),

@@ -20,9 +20,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
-use super::docker::{attempt_docker, reach_service, run_docker};
 use super::override_file::{has_override, withdraw_override, write_override};
-use super::{ConversionRequest, FOLDER, OVERRIDE_FILE, WORK_FOLDER};
+use super::{ComposeProject, ConversionRequest, FOLDER, WORK_FOLDER};
 
 /// The file in [`WORK_FOLDER`] with the logins at ZooKeeper and at the brokers.
 pub(super) const ZOOKEEPER_FILE: &str = "logins.properties";
@@ -46,6 +45,8 @@ pub(super) struct BrokerAddress {
 /// All that can't be read again once the brokers are stopped. It is on disk from just before that.
 #[derive(Default, Serialize, Deserialize)]
 pub struct SavedConversion {
+    /// How compose is called.
+    pub project: ComposeProject,
     services: Vec<String>,
     client_config: Option<PathBuf>,
     /// The flags of `docker compose run`, and those of `export` there.
@@ -64,10 +65,16 @@ fn locate_saved() -> PathBuf {
 
 impl SavedConversion {
     /// `user` owns the volumes, and `work` is the absolute path of [`WORK_FOLDER`].
-    pub(super) fn begin(request: &ConversionRequest, user: &str, work: &Path) -> Result<Self, Failure> {
+    pub(super) fn begin(
+        request: &ConversionRequest,
+        project: ComposeProject,
+        user: &str,
+        work: &Path,
+    ) -> Result<Self, Failure> {
         let (program, work) = (std::env::current_exe().map_err(Failure::from_error)?, work.display());
         let volumes = [format!("--volume={}:/zk2kraft:ro", program.display()), format!("--volume={work}:{work}:ro")];
         Ok(Self {
+            project,
             services: request.services.clone(),
             client_config: request.broker_client_config.clone(),
             container: [format!("--user={user}"), "--entrypoint=/zk2kraft".to_owned()]
@@ -106,16 +113,20 @@ impl SavedConversion {
     /// # Errors
     /// Docker can't be asked.
     pub async fn find_interrupted() -> Result<Option<Self>, Failure> {
-        let Some(saved) = Self::require().ok().filter(|_| !has_override(OVERRIDE_FILE)) else { return Ok(None) };
+        let Some(saved) = Self::require().ok().filter(|it| !has_override(it.project.override_file())) else {
+            return Ok(None);
+        };
         Ok(saved.run_on_services(&["ps", "--quiet"]).await?.is_empty().then_some(saved))
     }
 
     async fn run_on_services(&self, words: &[&str]) -> Result<String, Failure> {
-        run_docker(&[&["compose"], words, &Vec::from_iter(self.services.iter().map(String::as_str))].concat()).await
+        self.project.run(&[words, &Vec::from_iter(self.services.iter().map(String::as_str))].concat()).await
     }
 
     pub(super) fn open_tunnel(&self) -> Result<ContainerTunnel, Failure> {
-        Ok(ContainerTunnel::through(self.services.iter().map(|it| reach_service(it)).collect::<Result<Vec<_>, _>>()?))
+        Ok(ContainerTunnel::through(
+            self.services.iter().map(|it| self.project.reach_service(it)).collect::<Result<Vec<_>, _>>()?,
+        ))
     }
 
     pub(super) fn read_security(&self) -> Result<ChannelSecurity, Failure> {
@@ -148,7 +159,7 @@ impl SavedConversion {
     /// Runs this program in a new container of the first service, so that it reaches ZooKeeper.
     async fn run_program(&self, arguments: &[&str]) -> Result<std::process::Output, Failure> {
         let flags = Vec::from_iter(self.container.iter().chain(self.services.first()).map(String::as_str));
-        attempt_docker(&[&["compose", "run", "--rm", "--no-deps", "-T"], &flags[..], arguments].concat()).await
+        self.project.attempt(&[&["run", "--rm", "--no-deps", "-T"], &flags[..], arguments].concat()).await
     }
 
     pub(super) async fn try_program(&self) -> Result<(), Failure> {
@@ -208,7 +219,7 @@ impl SavedConversion {
         self.run_export(&[]).await.map_err(|it| {
             it.next("the brokers are stopped: run the same command again, or `zk2kraft compose --undo`")
         })?;
-        write_override(&self.override_text)
+        write_override(&self.project, &self.override_text)
     }
 
     /// Puts the volumes back as they were.
@@ -217,12 +228,12 @@ impl SavedConversion {
     /// Kafka has started in KRaft mode, or a volume can't be written.
     pub async fn undo(self) -> Result<(), Failure> {
         // Without that file a start finds volumes that the old release refuses. With it, it could find some without their metadata.
-        let text = fs::read(OVERRIDE_FILE).ok();
-        withdraw_override().await?;
+        let text = fs::read(self.project.override_file()).ok();
+        withdraw_override(&self.project).await?;
         if let Err(failure) = self.run_export(&["--undo"]).await {
             let is_untouched = failure.exit() == ExitStatus::Blocked;
             if is_untouched && let Some(text) = text {
-                write_override(text)?;
+                write_override(&self.project, text)?;
             }
             return Err(failure);
         }
@@ -238,8 +249,9 @@ impl SavedConversion {
     /// # Errors
     /// Divergent: something differs. Or the nodes don't answer in time.
     pub async fn verify(self, on_progress: &dyn Fn(&str)) -> Result<VerifiedConversion, Failure> {
-        if !has_override(OVERRIDE_FILE) {
-            return Err(Failure::blocked(format!("there is no {OVERRIDE_FILE}")).next("run `zk2kraft compose` again"));
+        let override_file = self.project.override_file();
+        if !has_override(override_file) {
+            return Err(Failure::blocked(format!("there is no {override_file}")).next("run `zk2kraft compose` again"));
         }
         let (before, mut deadline) = (self.before.clone().unwrap_or_default(), Instant::now() + STARTED_WITHIN);
         on_progress("comparing the cluster with what it was before the stop; the nodes get three minutes to start");

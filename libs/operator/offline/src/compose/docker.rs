@@ -8,6 +8,8 @@ use deployment::machine::{RecordedCommand, RemoteMachine, collect_answer};
 use diagnostics::Failure;
 use serde_json::Value;
 
+use super::ComposeProject;
+
 /// Ctrl-C does not reach it.
 pub(super) async fn attempt_docker(arguments: &[&str]) -> Result<Output, Failure> {
     let purpose = format!("run `docker {}`", arguments.first().unwrap_or(&""));
@@ -32,10 +34,6 @@ pub(super) async fn read_json(arguments: &[&str]) -> Result<Value, Failure> {
         .map_err(|error| Failure::failed("the output of docker can't be read").because(&error))
 }
 
-pub(super) fn reach_service(service: &str) -> Result<RemoteMachine, Failure> {
-    RemoteMachine::new("docker compose exec -T {host}", service)
-}
-
 /// The volumes of a container that its compose file does not name, by their paths. `inspected` is the output of `docker inspect`.
 fn list_anonymous_volumes(inspected: &Value, declared: &[String]) -> BTreeMap<String, String> {
     let mut volumes = BTreeMap::new();
@@ -47,15 +45,6 @@ fn list_anonymous_volumes(inspected: &Value, declared: &[String]) -> BTreeMap<St
         }
     }
     volumes
-}
-
-/// The files from which the running services of this folder were started, as a value of `COMPOSE_FILE`.
-pub(super) async fn find_started_files() -> Option<String> {
-    let here = std::env::current_dir().ok()?;
-    let filter = format!("--filter=label=com.docker.compose.project.working_dir={}", here.display());
-    let labels =
-        run_docker(&["ps", &filter, "--format={{.Label \"com.docker.compose.project.config_files\"}}"]).await.ok()?;
-    Some(labels.lines().next()?.replace(&format!("{}/", here.display()), "").replace(',', ":"))
 }
 
 /// A service's running container.
@@ -70,8 +59,8 @@ pub(super) struct ServiceContainer {
 
 impl ServiceContainer {
     /// `declared` is the service in `docker compose config`. An anonymous volume is not in there with a source.
-    pub(super) async fn read(service: &str, declared: &Value) -> Result<Self, Failure> {
-        let id = run_docker(&["compose", "ps", "--quiet", service]).await?;
+    pub(super) async fn read(project: &ComposeProject, service: &str, declared: &Value) -> Result<Self, Failure> {
+        let id = project.run(&["ps", "--quiet", service]).await?;
         if id.lines().count() != 1 {
             return Err(Failure::failed(format!(
                 "the service {service} has {} containers that run",

@@ -24,17 +24,18 @@ use preflight::{ZooKeeperSource, gather};
 use serde_json::{Value, json};
 
 use super::conversion::{BrokerAddress, SavedConversion, ZOOKEEPER_FILE};
-use super::docker::{ServiceContainer, TrialContainer, reach_service, read_json};
+use super::docker::{ServiceContainer, TrialContainer};
 use super::node::{QuorumLogin, derive_admin_settings, derive_node};
-use super::override_file::{has_override, require_override_is_read, require_same_files};
-use super::{FOLDER, OVERRIDE_FILE, WORK_FOLDER};
+use super::override_file::{has_override, require_override_is_read};
+use super::project::{ComposeProject, USUAL_OVERRIDE};
+use super::{FOLDER, WORK_FOLDER};
 
 /// The first port that a controller may get.
 const FIRST_PORT: u16 = 9093;
 
 /// The files that compose reads by itself beside the main one. It takes only one of them.
 const OVERRIDE_FILES: [&str; 4] =
-    [OVERRIDE_FILE, "compose.override.yml", "docker-compose.override.yaml", "docker-compose.override.yml"];
+    [USUAL_OVERRIDE, "compose.override.yml", "docker-compose.override.yaml", "docker-compose.override.yml"];
 
 /// What to convert.
 #[derive(Debug, Clone)]
@@ -182,6 +183,16 @@ fn write_node(
     ))
 }
 
+fn require_no_override(project: &ComposeProject) -> Result<(), Failure> {
+    let own = [project.override_file()];
+    let names: &[&str] = if project.must_name_override() { &own } else { &OVERRIDE_FILES };
+    let Some(name) = names.iter().find(|it| has_override(it)) else { return Ok(()) };
+    let compose = project.with_override().render_command();
+    Err(Failure::blocked(format!("there is a {name} already"))
+        .next(format!("if `zk2kraft compose` has written it, go on with `{compose} up --detach`"))
+        .next("if it is yours, move its lines into your compose file, because compose reads only one such file"))
+}
+
 /// Reads and tries everything, and writes the folder `kraft`. The brokers go on as they are. `on_progress` is called with
 /// each line for the operator.
 ///
@@ -191,17 +202,15 @@ pub async fn prepare_conversion(
     request: &ConversionRequest,
     on_progress: &dyn Fn(&str),
 ) -> Result<SavedConversion, Failure> {
-    if let Some(name) = OVERRIDE_FILES.iter().find(|it| has_override(it)) {
-        return Err(Failure::blocked(format!("there is a {name} already"))
-            .next("if `zk2kraft compose` has written it, go on with `docker compose up --detach`")
-            .next("if it is yours, move its lines into your compose file, because compose reads only one such file"));
-    }
-    require_same_files().await?;
-    require_override_is_read().await?;
-    let declared = &read_json(&["compose", "config", "--format=json"]).await?["services"];
+    let project = ComposeProject::find(request.services.first().map_or("", String::as_str)).await?;
+    require_no_override(&project)?;
+    require_override_is_read(&project).await?;
+    let override_file = project.override_file();
+    let declared = &project.read_config().await?["services"];
     let read = async |service: &String| {
-        let container = ServiceContainer::read(service, &declared[service]).await?;
-        Ok::<_, Failure>(ComposeBroker { container, broker: ContainerBroker::read(reach_service(service)?).await? })
+        let container = ServiceContainer::read(&project, service, &declared[service]).await?;
+        let broker = ContainerBroker::read(project.reach_service(service)?).await?;
+        Ok::<_, Failure>(ComposeBroker { container, broker })
     };
     let brokers = try_join_all(request.services.iter().map(read)).await?;
     let Some(first) = brokers.first() else { return Err(Failure::usage("no service is named")) };
@@ -216,7 +225,7 @@ pub async fn prepare_conversion(
             other.broker.name()
         ))
         .next(format!(
-            "convert one cluster at a time, and move the lines of {OVERRIDE_FILE} into your compose file in between"
+            "convert one cluster at a time, and move the lines of {override_file} into your compose file in between"
         )));
     }
     create_private_dir(Path::new(FOLDER))?;
@@ -224,7 +233,7 @@ pub async fn prepare_conversion(
     let work = std::path::absolute(WORK_FOLDER).map_err(Failure::from_error)?;
     let listener = write_logins(&first.broker, &work).await?;
     let user = format!("{}:{}", first.broker.owner[0], first.broker.owner[1]);
-    let mut saved = SavedConversion::begin(request, &user, &work)?;
+    let mut saved = SavedConversion::begin(request, project.clone(), &user, &work)?;
 
     let zookeeper =
         ZooKeeperSource { tunnel: Some(saved.open_tunnel()?), ..ZooKeeperSource::in_file(work.join(ZOOKEEPER_FILE)) }
@@ -247,7 +256,7 @@ pub async fn prepare_conversion(
         let kept_volumes = list_kept_volumes(compose_broker);
         for KeptVolume { name, path, docker_name } in &kept_volumes {
             on_progress(&format!(
-                "{path} of {} is an anonymous volume, which {OVERRIDE_FILE} will keep as {name}; \
+                "{path} of {} is an anonymous volume, which {override_file} will keep as {name}; \
                  `docker volume prune` still deletes it while no container has it",
                 broker.name()
             ));
@@ -303,7 +312,8 @@ pub async fn prepare_conversion(
     saved.export.push(format!("--quorum-voters={voters}"));
     // With the broker's variables the tool would want the broker's ports.
     saved.upgrade = format!(
-        "docker compose exec -e JMX_PORT= -e KAFKA_JMX_OPTS= -e KAFKA_OPTS= {} {}/bin/kafka-features.sh --bootstrap-controller {} --command-config {CONTAINER_FOLDER}/admin.properties upgrade {} {}",
+        "{} exec -e JMX_PORT= -e KAFKA_JMX_OPTS= -e KAFKA_OPTS= {} {}/bin/kafka-features.sh --bootstrap-controller {} --command-config {CONTAINER_FOLDER}/admin.properties upgrade {} {}",
+        project.with_override().render_command(),
         first.broker.name(),
         image.release,
         voters.0.get(&first.broker.id).map_or("", String::as_str),
@@ -329,6 +339,11 @@ pub async fn prepare_conversion(
     }
     let blockers = Vec::from_iter(shown.into_iter().filter(|it| it.severity == Severity::Blocker));
     refuse(&blockers, "no broker was stopped")?;
+    if project.must_name_override() {
+        on_progress(&format!(
+            "you start these services with --file, so afterwards every command of yours must add `--file {override_file}`"
+        ));
+    }
     saved.try_program().await?;
     saved.take_inventory().await.map(|_| saved)
 }

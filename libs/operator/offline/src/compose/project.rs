@@ -1,0 +1,160 @@
+//! The files of the brokers' compose project, and the calls of `docker compose` with them.
+
+use std::path::Path;
+use std::process::Output;
+
+use deployment::machine::RemoteMachine;
+use diagnostics::Failure;
+use metadata_core::foreign_text::ShellCommand;
+use metadata_core::shell_command;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use super::docker::{attempt_docker, read_json, run_docker};
+
+/// The override file that compose reads by itself.
+pub(super) const USUAL_OVERRIDE: &str = "compose.override.yaml";
+
+/// The one for an operator who names the files. Compose would add the usual one to any other project in the same folder.
+const NAMED_OVERRIDE: &str = "compose.kraft.yaml";
+
+/// The files that compose looks for by itself. It takes the first that exists.
+const USUAL_FILES: [&str; 4] = ["compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml"];
+
+/// How the operator calls compose in the working directory.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ComposeProject {
+    /// The values of `--file`, without the override file. It is empty if compose finds the files by itself.
+    files: Vec<String>,
+}
+
+/// The value of a variable of compose, such as `COMPOSE_FILE`.
+pub(super) async fn read_variable(name: &str) -> Option<String> {
+    let variables = match run_docker(&["compose", "config", "--environment"]).await {
+        Ok(printed) => printed,
+        // Older releases of compose don't print them, nor does any that finds no file.
+        Err(_) => match std::env::var(name) {
+            Ok(value) => return Some(value),
+            Err(_) => std::fs::read_to_string(".env").ok()?,
+        },
+    };
+    let value = variables.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix('='))?;
+    Some(value.trim_matches(['"', '\'']).to_owned())
+}
+
+/// The files from which the running container of this service was started. There are none if the working directory has no such container.
+async fn list_started_files(service: &str) -> Result<Vec<String>, Failure> {
+    let here = std::env::current_dir().map_err(Failure::from_error)?;
+    let labels = run_docker(&[
+        "ps",
+        &format!("--filter=label=com.docker.compose.project.working_dir={}", here.display()),
+        &format!("--filter=label=com.docker.compose.service={service}"),
+        "--format={{.Label \"com.docker.compose.project.config_files\"}}",
+    ])
+    .await?;
+    let mut files = Vec::new();
+    for path in labels.lines().take(1).flat_map(|line| line.split(',')).map(Path::new) {
+        files.push(path.strip_prefix(&here).unwrap_or(path).display().to_string());
+    }
+    Ok(files)
+}
+
+impl ComposeProject {
+    /// The project of this service, as it was started.
+    ///
+    /// # Errors
+    /// Docker can't be asked.
+    pub(super) async fn find(service: &str) -> Result<Self, Failure> {
+        let started = list_started_files(service).await?;
+        let usual_file = USUAL_FILES.into_iter().find(|it| Path::new(it).exists());
+        let read_without_flag = read_variable("COMPOSE_FILE").await.or(usual_file.map(str::to_owned));
+        Ok(Self::of(started, &read_without_flag.unwrap_or_default()))
+    }
+
+    /// `read_without_flag` has the form of `COMPOSE_FILE`.
+    fn of(mut started: Vec<String>, read_without_flag: &str) -> Self {
+        started.retain(|it| it != USUAL_OVERRIDE && it != NAMED_OVERRIDE);
+        let names = Vec::from_iter(read_without_flag.split([':', ',', ';']).map(|it| Path::new(it).file_name()));
+        if started.iter().all(|it| names.contains(&Path::new(it).file_name())) {
+            return Self::default();
+        }
+        Self { files: started }
+    }
+
+    /// The name of the file that makes compose start the nodes in KRaft mode.
+    pub fn override_file(&self) -> &'static str {
+        if self.files.is_empty() { USUAL_OVERRIDE } else { NAMED_OVERRIDE }
+    }
+
+    /// Whether the operator must add the override file to each command, with `--file`.
+    pub fn must_name_override(&self) -> bool {
+        !self.files.is_empty()
+    }
+
+    /// The project once it has the override file.
+    #[must_use]
+    pub fn with_override(&self) -> Self {
+        let mut files = self.files.clone();
+        if self.must_name_override() {
+            files.push(NAMED_OVERRIDE.to_owned());
+        }
+        Self { files }
+    }
+
+    /// The beginning of each command, such as `docker compose --file kafka.yml`.
+    pub fn render_command(&self) -> ShellCommand {
+        let mut command = shell_command!("docker compose");
+        for file in &self.files {
+            command += shell_command!(" --file {}", file);
+        }
+        command
+    }
+
+    fn list_words<'a>(&'a self, arguments: &[&'a str]) -> Vec<&'a str> {
+        let mut words = vec!["compose"];
+        for file in &self.files {
+            words.extend(["--file", file]);
+        }
+        words.extend(arguments);
+        words
+    }
+
+    pub(super) async fn attempt(&self, arguments: &[&str]) -> Result<Output, Failure> {
+        attempt_docker(&self.list_words(arguments)).await
+    }
+
+    pub(super) async fn run(&self, arguments: &[&str]) -> Result<String, Failure> {
+        run_docker(&self.list_words(arguments)).await
+    }
+
+    /// All of its files as one, with their variables filled in.
+    pub(super) async fn read_config(&self) -> Result<Value, Failure> {
+        read_json(&self.list_words(&["config", "--format=json"])).await
+    }
+
+    pub(super) fn reach_service(&self, service: &str) -> Result<RemoteMachine, Failure> {
+        RemoteMachine::new(&format!("{} exec -T {{host}}", self.render_command()), service)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn files_are_named_only_if_compose_would_not_read_them_by_itself() {
+        for (started, read_without_flag, start) in [
+            ("compose.yaml compose.override.yaml", "compose.yaml", "docker compose"),
+            ("a.yml stacks/b.yml", "./a.yml:stacks/b.yml:compose.override.yaml", "docker compose"),
+            ("a.yml", "compose.yaml", "docker compose --file a.yml --file compose.kraft.yaml"),
+            (
+                "a.yml b.yml compose.kraft.yaml",
+                "",
+                "docker compose --file a.yml --file b.yml --file compose.kraft.yaml",
+            ),
+        ] {
+            let project = ComposeProject::of(started.split(' ').map(str::to_owned).collect(), read_without_flag);
+            assert_eq!(&*project.with_override().render_command(), start);
+        }
+    }
+}
