@@ -6,10 +6,11 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
 use checks::{
-    CheckStage, ClusterFacts, FactSource, MachineFault, check_controller_login, check_part, group_findings, refuse,
+    CheckStage, ClusterFacts, FactSource, Finding, MachineFault, check_controller_login, check_part, group_findings,
+    refuse,
 };
 use data_directory::data_dir::create_private_dir;
-use deployment::containers::{ContainerBroker, ContainerFiles, TriedImage};
+use deployment::containers::{ContainerBroker, ContainerDefinition, ContainerFiles, TriedImage};
 use deployment::hosts::describe_settings_changes;
 use deployment::setup::{ControllerDraft, SECRETS, generate_digits};
 use diagnostics::{AcceptedFindings, Code, Failure, Severity};
@@ -156,6 +157,47 @@ fn list_kept_volumes(ComposeBroker { container, broker }: &ComposeBroker) -> Vec
     kept
 }
 
+/// The next container lacks the anonymous volumes that are not kept, so files in those must be copied.
+fn describe_next_container(broker: &ComposeBroker) -> ContainerDefinition {
+    let kept_volumes = list_kept_volumes(broker);
+    let is_lost = |path: &String| {
+        broker.container.anonymous_volumes.contains_key(path) && kept_volumes.iter().all(|it| it.path != *path)
+    };
+    let mut definition = broker.container.definition.clone();
+    definition.mounts.retain(|path| !is_lost(path));
+    definition.lasting_mounts.retain(|path| !is_lost(path));
+    definition
+}
+
+/// Shows all but the notes, and refuses if there is a blocker.
+fn show_and_refuse(findings: &[Finding], on_progress: &dyn Fn(&str)) -> Result<(), Failure> {
+    let shown = Vec::from_iter(findings.iter().filter(|it| it.severity != Severity::Note).cloned());
+    for group in group_findings(&shown) {
+        for line in group.text().trim_end().lines() {
+            on_progress(line);
+        }
+    }
+    let blockers = Vec::from_iter(shown.into_iter().filter(|it| it.severity == Severity::Blocker));
+    refuse(&blockers, "no broker was stopped")
+}
+
+/// This comes before all other findings, because most of their remedies replace the container, which may lose such a directory. Nor
+/// does the new image start with a volume that is mounted above its own.
+async fn require_usable_log_directories(
+    brokers: &[ComposeBroker],
+    accepted: &AcceptedFindings,
+    on_progress: &dyn Fn(&str),
+) -> Result<(), Failure> {
+    let mut facts = ClusterFacts { accepted: accepted.clone(), ..ClusterFacts::default() };
+    for compose_broker in brokers {
+        let (machine, _) = compose_broker.broker.inspect(&describe_next_container(compose_broker), &[]).await;
+        facts.machines.push(machine);
+    }
+    let mut findings = check_part(CheckStage::Restart, &[FactSource::Machines], &facts);
+    findings.retain(|it| it.code == Code::LogDirectory);
+    show_and_refuse(&findings, on_progress)
+}
+
 /// Writes a node's folder, and returns its part of the override file.
 fn write_node(
     broker: &ContainerBroker,
@@ -228,6 +270,7 @@ pub async fn prepare_conversion(
             "convert one cluster at a time, and move the lines of {override_file} into your compose file in between"
         )));
     }
+    require_usable_log_directories(&brokers, &request.accepted, on_progress).await?;
     create_private_dir(Path::new(FOLDER))?;
     fs::set_permissions(FOLDER, Permissions::from_mode(0o700)).map_err(Failure::unwritten(Path::new(FOLDER)))?;
     let work = std::path::absolute(WORK_FOLDER).map_err(Failure::from_error)?;
@@ -262,13 +305,7 @@ pub async fn prepare_conversion(
             ));
             volume_lines += &format!("  {name}: {{external: true, name: {}}}\n", json!(docker_name));
         }
-        // The next container lacks the other anonymous volumes, so files in them are copied.
-        let mut definition = container.definition.clone();
-        let is_lost = |path: &String| {
-            container.anonymous_volumes.contains_key(path) && kept_volumes.iter().all(|it| it.path != *path)
-        };
-        definition.mounts.retain(|path| !is_lost(path));
-        definition.lasting_mounts.retain(|path| !is_lost(path));
+        let definition = describe_next_container(compose_broker);
         let (id, config) =
             (broker.id, broker.found.config.clone().with_settings(&needed_at_start(metadata, broker.id)));
         let mut node = derive_node(id, &config, &voters, &login);
@@ -327,18 +364,7 @@ pub async fn prepare_conversion(
         facts.brokers.settings.insert(first.broker.id, BrokerSettings::of(first.broker.found.config.all()));
         findings.extend(check_controller_login(&facts));
     }
-    // Most other remedies replace the container, which would lose such a directory.
-    if findings.iter().any(|it| it.code == Code::LogDirectory) {
-        findings.retain(|it| it.code == Code::LogDirectory);
-    }
-    let shown = Vec::from_iter(findings.iter().filter(|it| it.severity != Severity::Note).cloned());
-    for group in group_findings(&shown) {
-        for line in group.text().trim_end().lines() {
-            on_progress(line);
-        }
-    }
-    let blockers = Vec::from_iter(shown.into_iter().filter(|it| it.severity == Severity::Blocker));
-    refuse(&blockers, "no broker was stopped")?;
+    show_and_refuse(&findings, on_progress)?;
     if project.must_name_override() {
         on_progress(&format!(
             "you start these services with --file, so afterwards every command of yours must add `--file {override_file}`"
