@@ -130,7 +130,8 @@ pub(super) async fn count_messages(lab: &ContainerLab<'_>) -> Result<(), Failure
 async fn renew_certificate(lab: &ContainerLab<'_>) -> Result<(), Failure> {
     lab.run.step("the brokers' certificate is renewed in the team's own Secret");
     lab.require(&format!(
-        "openssl x509 -in kafka.crt -CA ca.pem -CAkey ca.key -set_serial 2 -out renewed.crt
+        "openssl x509 -x509toreq -in kafka.crt -key kafka.key -copy_extensions copy |
+             openssl x509 -req -CA ca.pem -CAkey ca.key -copy_extensions copy -set_serial 2 -out renewed.crt
          openssl pkcs12 -export -in renewed.crt -inkey kafka.key -passout pass:store-secret -out stores/keystore.p12
          {KUBECTL} create secret generic stores --from-file stores --dry-run=client --output yaml | {KUBECTL} replace --filename -"
     ))

@@ -101,8 +101,8 @@ impl Team<'_> {
         let checked = site.require(&format!("check {ACCEPTED}")).await?;
         name_exporter(site, &checked).await?;
 
-        let advice =
-            String::from_iter(checked.select_findings("MONITORING_CHANGES").iter().map(|it| it["remedy"].to_string()));
+        let findings = checked.select_findings("MONITORING_CHANGES");
+        let advice = findings.first().map(|it| it["remedy"].to_string()).unwrap_or_default();
         let mut targets = Vec::from_iter(
             advice.split([' ', ',']).filter(|it| it.starts_with("broker") && it.contains(':')).map(str::to_owned),
         );
