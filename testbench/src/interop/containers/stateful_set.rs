@@ -140,7 +140,7 @@ async fn renew_certificate(lab: &ContainerLab<'_>) -> Result<(), Failure> {
 }
 
 async fn check_certificate_is_served(lab: &ContainerLab<'_>) -> Result<(), Failure> {
-    let connect = format!("{KUBECTL} exec client -- openssl s_client kafka-0.kafka:9092 </dev/null");
+    let connect = format!("{KUBECTL} exec client -- openssl s_client kafka-0.kafka:9092 </dev/null 2>/dev/null");
     let serial = lab.read(&format!("{{ {connect} || true; }} | openssl x509 -noout -serial")).await?;
     lab.run.check("a broker has the renewed certificate", serial == "serial=02", serial);
     Ok(())
