@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use metadata_core::error::{Error, ErrorKind};
 use metadata_core::id::{KRaftLeaderEpoch, NodeId, ZkControllerEpoch, ZkVersion};
 use metadata_core::record::ZkMigrationState;
-use metadata_core::rollback::{OwnLogState, RaisedEpoch, RollbackStage};
+use metadata_core::rollback::{OwnLogState, RaisedEpoch, RollbackStartState};
 
 use crate::claim::{
     ClaimRefusal, ObservedController, ObservedControllerEpoch, ObservedMarker, QuorumIdentity, SyncState, ZkFacts,
@@ -17,7 +17,7 @@ use crate::claim::{
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RollbackDecision {
     /// What was found.
-    pub stage: RollbackStage,
+    pub stage: RollbackStartState,
     /// The new `/controller_epoch`, if it is raised.
     pub raise: Option<RaisedEpoch>,
     /// The version at which `/controller` is deleted.
@@ -241,7 +241,7 @@ pub fn decide_rollback(
     });
     // Node ids don't tell logs apart: after a rollback only the marker shows that something is ours.
     if own.sealed && !matches!(ours, Some(Ok(()))) {
-        return Ok(RollbackDecision::nothing(RollbackStage::RolledBack));
+        return Ok(RollbackDecision::nothing(RollbackStartState::RolledBack));
     }
     if let Some(Err(foreign)) = ours {
         return Err(RollbackRefusal::NotOurs(foreign));
@@ -275,7 +275,7 @@ fn foreign_controller(
 }
 
 impl RollbackDecision {
-    fn nothing(stage: RollbackStage) -> Self {
+    fn nothing(stage: RollbackStartState) -> Self {
         Self { stage, raise: None, delete_controller: None, delete_marker: None, unfinished: None }
     }
 }
@@ -294,14 +294,14 @@ impl RollbackTable<'_> {
                 raise: Some(self.raise()?),
                 delete_controller: Some(holder.zk_version),
                 unfinished: self.without_position(),
-                ..RollbackDecision::nothing(RollbackStage::ControllerLeft)
+                ..RollbackDecision::nothing(RollbackStartState::ControllerLeft)
             }),
             RoleHolderKind::Vacant if migrating && is_epoch_too_low => Ok(RollbackDecision {
                 raise: Some(self.raise()?),
-                ..RollbackDecision::nothing(RollbackStage::EpochTooLow)
+                ..RollbackDecision::nothing(RollbackStartState::EpochTooLow)
             }),
-            _ if migrating => Ok(RollbackDecision::nothing(RollbackStage::RolledBack)),
-            _ => Ok(RollbackDecision::nothing(RollbackStage::NothingTaken)),
+            _ if migrating => Ok(RollbackDecision::nothing(RollbackStartState::RolledBack)),
+            _ => Ok(RollbackDecision::nothing(RollbackStartState::NothingTaken)),
         }
     }
 
@@ -323,7 +323,11 @@ impl RollbackTable<'_> {
         };
         let both = RollbackDecision {
             delete_marker: Some(marker.zk_version),
-            ..RollbackDecision::nothing(if migrating { RollbackStage::Migrating } else { RollbackStage::RoleHeld })
+            ..RollbackDecision::nothing(if migrating {
+                RollbackStartState::Migrating
+            } else {
+                RollbackStartState::RoleHeld
+            })
         };
         let controller = match holder {
             RoleHolderKind::Ours(holder) => Some(holder.zk_version),
@@ -358,7 +362,7 @@ impl RollbackTable<'_> {
             RoleHolderKind::Broker(_) => None,
             _ => Some(self.raise()?),
         };
-        Ok(RollbackDecision { stage: RollbackStage::MarkerLeft, raise, delete_controller: controller, ..both })
+        Ok(RollbackDecision { stage: RollbackStartState::MarkerLeft, raise, delete_controller: controller, ..both })
     }
 
     /// What is only half written in ZooKeeper, according to the marker. A paused writer knows better: it leaves out

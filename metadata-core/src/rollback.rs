@@ -36,7 +36,7 @@ pub struct OwnLogState {
 /// What was found in ZooKeeper: the stage at which the rollback starts.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
 #[non_exhaustive]
-pub enum RollbackStage {
+pub enum RollbackStartState {
     /// This log never took the role; at most, its controllers were provisioned.
     #[default]
     NothingTaken,
@@ -54,7 +54,7 @@ pub enum RollbackStage {
     RolledBack,
 }
 
-impl RollbackStage {
+impl RollbackStartState {
     /// All stages.
     pub const ALL: [Self; 7] = [
         Self::NothingTaken,
@@ -150,7 +150,7 @@ pub struct BrokerRestart {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RollbackPlan {
     /// The stage that was found.
-    pub stage: RollbackStage,
+    pub stage: RollbackStartState,
     /// How `/controller_epoch` is raised, if it must be.
     pub raise: Option<RaisedEpoch>,
     /// The version that `/controller_epoch` must still have.
@@ -183,7 +183,7 @@ impl RollbackPlan {
     /// changes for ZooKeeper.
     pub fn must_drain(&self, state: ZkMigrationState) -> bool {
         state == ZkMigrationState::Migration
-            && matches!(self.stage, RollbackStage::Migrating | RollbackStage::ControllerLeft)
+            && matches!(self.stage, RollbackStartState::Migrating | RollbackStartState::ControllerLeft)
     }
 }
 
@@ -230,7 +230,7 @@ pub trait ControllerRole: Send + Sync {
     /// # Errors
     /// `Conflict`, not applied: something in the plan has changed, or the plan is unfinished; plan again. `Unavailable`
     /// with `WriteOutcome::Unknown`: it happened as a whole or not at all; plan again to find out
-    /// ([`RollbackStage::RolledBack`]). `Unauthorized` as usual.
+    /// ([`RollbackStartState::RolledBack`]). `Unauthorized` as usual.
     async fn roll_back(&self, plan: &RollbackPlan) -> Result<()>;
 
     /// The present controller and marker. Linearizable.

@@ -33,7 +33,7 @@ pub enum SetupError {
     #[error("brokers register in the store `{0}`, and a claim would leave them without a controller: call `brokers`")]
     BrokersUnwatched(&'static str),
     /// Brokers without migration settings are to be taken over, and nothing could be sent to them.
-    #[error("`among_brokers` takes brokers over, which needs a way to reach them: call `channel`")]
+    #[error("`relay_endpoints` takes brokers over, which needs a way to reach them: call `channel`")]
     NoChannel,
 }
 
@@ -138,7 +138,7 @@ impl MigrationBuilder {
         if !capability.full_sync {
             return Err(SetupError::NoFullSync(capability.name));
         }
-        if !options.among_brokers.is_empty() && channel.is_none() {
+        if !options.relay_endpoints.is_empty() && channel.is_none() {
             return Err(SetupError::NoChannel);
         }
         let controllers = voters.ok_or(SetupError::NoVoters)?;
@@ -198,7 +198,7 @@ mod tests {
         let complete = |it: MigrationBuilder| it.sole_voter(NodeId(1)).without_brokers();
         let taking_over = |mut it: MigrationBuilder| {
             let endpoint = ListenerEndpoint { host: "c1".to_owned(), port: 9092, security_protocol: 0 };
-            it.options.among_brokers.insert("PLAINTEXT".to_owned(), endpoint);
+            it.options.relay_endpoints.insert("PLAINTEXT".to_owned(), endpoint);
             complete(it)
         };
         let rows: [(_, &dyn Fn(MigrationBuilder) -> MigrationBuilder, _); 6] = [

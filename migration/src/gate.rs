@@ -51,8 +51,8 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
 pub use admission::{
-    DivergenceBudget, GateObservation, GateRefusal, GateVerdict, LogPhase, StoreLag, WaitReason, WriteClass, admission,
-    as_markdown,
+    DivergenceBudget, GateDecision, GateObservation, GateRefusal, LogPhase, StoreLag, WaitReason, WriteClass,
+    admission, as_markdown,
 };
 pub use error::GateError;
 pub(crate) use meter::LagMeter;
@@ -237,9 +237,9 @@ impl Gate {
         waited: Duration,
     ) -> Option<Result<GatePass, GateError>> {
         match admission(seen, class, self.shared.budget) {
-            GateVerdict::Pass => Some(Ok(GatePass { class, waited })),
-            GateVerdict::Refuse(refusal) => Some(Err(GateError::Refused { class, phase: seen.phase, refusal })),
-            GateVerdict::Wait(_) => None,
+            GateDecision::Pass => Some(Ok(GatePass { class, waited })),
+            GateDecision::Refuse(refusal) => Some(Err(GateError::Refused { class, phase: seen.phase, refusal })),
+            GateDecision::Wait(_) => None,
         }
     }
 

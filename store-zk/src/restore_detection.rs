@@ -15,7 +15,7 @@ use znodes::znode::marker::MigrationMarker;
 #[error(
     "ZooKeeper went back in time, as after a restore from a backup, so it may have rights, \
     passwords and configs that were changed since. The log keeps its own, and takes over none from ZooKeeper: look at \
-    the differences, and mend ZooKeeper, which writes the log's settings to it. Afterwards restart \
+    the differences, and repair ZooKeeper, which writes the log's settings to it. Afterwards restart \
     the brokers in ZooKeeper mode, because they ignore change notifications whose numbers they have seen before"
 )]
 #[doc(hidden)]

@@ -116,7 +116,7 @@ fn the_command_for_each_action_exists() {
     let path = || "/data".into();
     #[rustfmt::skip]
         let actions = [
-            ShowStatus, ShowStatusOf(path()), DumpLog(path()), TakeOver, CheckCluster, AwaitBroker, Verify, Mend, Finalize, HandOver,
+            ShowStatus, ShowStatusOf(path()), DumpLog(path()), TakeOver, CheckCluster, AwaitBroker, Verify, Repair, Finalize, HandOver,
             CallOffHandOver, TakeBack(path()), Migrate, CancelRollback, RollBack, RollBackWith(path()), PlanRollback, 
             OperatorAction::accept_for(diagnostics::Code::MessagesLost, [1, 2]), OverruleZooKeeper, ServeNoBrokers, LogInAtBrokers,
         ];

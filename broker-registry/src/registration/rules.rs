@@ -9,7 +9,7 @@ use metadata_core::record::ZkMigrationState;
 use super::{RegistrationRefusal, RegistrationRequest};
 use crate::view::ClusterView;
 
-type RegistrationVerdict = Result<(), RegistrationRefusal>;
+type RegistrationResult = Result<(), RegistrationRefusal>;
 
 /// Judges a request; `Ok` if the broker may be registered. An existing registration of the broker does not matter,
 /// except for another process that has a session.
@@ -30,7 +30,7 @@ type RegistrationVerdict = Result<(), RegistrationRefusal>;
 ///
 /// # Errors
 /// The first rule that the request breaks.
-pub(crate) fn check_registration(request: &RegistrationRequest, view: &ClusterView<'_>) -> RegistrationVerdict {
+pub(crate) fn check_registration(request: &RegistrationRequest, view: &ClusterView<'_>) -> RegistrationResult {
     check_cluster(request, view)?;
     check_id(request, view)?;
     check_mode(request, view)?;
@@ -39,7 +39,7 @@ pub(crate) fn check_registration(request: &RegistrationRequest, view: &ClusterVi
     check_features(request, view)
 }
 
-fn check_cluster(request: &RegistrationRequest, view: &ClusterView<'_>) -> RegistrationVerdict {
+fn check_cluster(request: &RegistrationRequest, view: &ClusterView<'_>) -> RegistrationResult {
     let expected = &view.settings.cluster_id;
     if request.cluster_id == *expected {
         return Ok(());
@@ -47,7 +47,7 @@ fn check_cluster(request: &RegistrationRequest, view: &ClusterView<'_>) -> Regis
     Err(RegistrationRefusal::OtherCluster { broker: request.cluster_id.clone(), expected: expected.clone() })
 }
 
-fn check_id(request: &RegistrationRequest, view: &ClusterView<'_>) -> RegistrationVerdict {
+fn check_id(request: &RegistrationRequest, view: &ClusterView<'_>) -> RegistrationResult {
     let id = request.id;
     // Kafka: `BrokerHeartbeatManager.hasValidSession`, which is never true for a fenced broker. A fenced broker serves
     // no clients, so the process that asked last counts. After a failover no broker has been heard yet, so an unfenced
@@ -71,7 +71,7 @@ fn check_id(request: &RegistrationRequest, view: &ClusterView<'_>) -> Registrati
     Ok(())
 }
 
-fn check_mode(request: &RegistrationRequest, view: &ClusterView<'_>) -> RegistrationVerdict {
+fn check_mode(request: &RegistrationRequest, view: &ClusterView<'_>) -> RegistrationResult {
     let state = view.image.zk_migration_state();
     let version = view.metadata_version();
     match (request.is_migrating_zk_broker, state) {
@@ -84,7 +84,7 @@ fn check_mode(request: &RegistrationRequest, view: &ClusterView<'_>) -> Registra
     }
 }
 
-fn check_listener(request: &RegistrationRequest, view: &ClusterView<'_>) -> RegistrationVerdict {
+fn check_listener(request: &RegistrationRequest, view: &ClusterView<'_>) -> RegistrationResult {
     match &view.settings.inter_broker_listener {
         Some(wanted) if request.is_migrating_zk_broker && !request.listeners.contains_key(wanted) => {
             Err(RegistrationRefusal::NoInterBrokerListener { wanted: wanted.clone() })
@@ -93,7 +93,7 @@ fn check_listener(request: &RegistrationRequest, view: &ClusterView<'_>) -> Regi
     }
 }
 
-fn check_directories(request: &RegistrationRequest, view: &ClusterView<'_>) -> RegistrationVerdict {
+fn check_directories(request: &RegistrationRequest, view: &ClusterView<'_>) -> RegistrationResult {
     let directories = &request.log_dirs;
     let metadata_version = view.metadata_version();
     if !metadata_version.supports_directories() {
@@ -122,7 +122,7 @@ fn check_directories(request: &RegistrationRequest, view: &ClusterView<'_>) -> R
     foreign.map_or(Ok(()), Err)
 }
 
-fn check_features(request: &RegistrationRequest, view: &ClusterView<'_>) -> RegistrationVerdict {
+fn check_features(request: &RegistrationRequest, view: &ClusterView<'_>) -> RegistrationResult {
     let expected = view.metadata_version();
     let supported = request.metadata_versions();
     if !supported.is_some_and(|range| range.contains(expected)) {

@@ -94,7 +94,7 @@ impl World {
         self.watched.get_or_insert_default().insert(NodeId(id), presence);
     }
 
-    pub(crate) fn go(&mut self, id: i32) {
+    pub(crate) fn leave(&mut self, id: i32) {
         self.watched.get_or_insert_default().remove(&NodeId(id));
     }
 

@@ -83,7 +83,7 @@ fn the_life_of_a_broker_that_never_asks() {
     assert_eq!((world.registered(1), world.epoch(1)), (UNFENCED, first), "the same process");
     assert_eq!(world.image.cluster().broker(NodeId(1)).unwrap().endpoints["PLAINTEXT"], moved);
     // Its session ends.
-    world.go(1);
+    world.leave(1);
     world.settle();
     assert_eq!((world.registered(1), world.epoch(1)), (FENCED, first));
     // The same znode is seen again, first unchanged, then changed in the meantime: the broker is unfenced.
@@ -91,7 +91,7 @@ fn the_life_of_a_broker_that_never_asks() {
         world.watch(1, presence);
         world.settle();
         assert_eq!((world.registered(1), world.epoch(1)), (UNFENCED, first));
-        world.go(1);
+        world.leave(1);
         world.settle();
         assert_eq!(world.registered(1), FENCED);
     }
@@ -124,7 +124,7 @@ fn nothing_is_written_because_of_zookeeper_unless_a_migration_goes_on() {
         world.settle();
         // Electing a controller without the flag does not end a migration, so brokers come and go as before.
         assert_eq!(world.registered(1).is_some(), state == Migration, "{state} without the flag");
-        world.go(1);
+        world.leave(1);
         world.settle();
         assert!(world.registered(1).is_none_or(|(fenced, _)| fenced), "{state} without the flag");
     }
@@ -265,13 +265,13 @@ fn a_broker_that_asks_is_its_own_source() {
     let facts = BrokerRecordFacts::gather(NodeId(1), &world.view());
     assert_eq!(facts.registered.unwrap().source, metadata_core::brokers::BrokerSource::Registration);
     // Neither the end of its znode nor a new one changes anything any more.
-    world.go(1);
+    world.leave(1);
     assert_eq!(world.settle_once().changes, []);
     world.come(1, 9);
     assert_eq!(world.settle_once().changes, []);
     // Nor does a new active controller that has not heard any broker yet.
     world.sessions = BrokerSessions::new();
-    world.go(1);
+    world.leave(1);
     assert_eq!(world.settle_once().changes, []);
     // The end of its session does.
     world.sessions.expire(NodeId(1));
@@ -508,7 +508,7 @@ fn a_kraft_broker_with_the_id_of_a_live_zookeeper_broker_is_fenced() {
         world.beat(1, heartbeat(world.epoch(1))).unwrap();
         world.settle();
         assert_eq!(world.registered(1), Some((true, false)));
-        world.go(1);
+        world.leave(1);
         world.settle();
         assert_eq!(world.registered(1), Some((false, false)), "the duplicate is gone");
     }
@@ -558,7 +558,7 @@ fn a_broker_may_go_to_kraft_mode_and_back() {
     let mut world = World::at(MetadataVersion::V3_9_IV0, ZkMigrationState::Migration);
     world.come(1, 5);
     world.settle();
-    world.go(1);
+    world.leave(1);
     world.ask(kraft_request(1, 1)).unwrap();
     world.settle();
     assert_eq!(world.registered(1), Some((true, false)));
@@ -608,7 +608,7 @@ fn a_broker_without_migration_settings_is_known_by_its_own_epoch_there_and_back(
         assert_eq!((world.epoch(1), world.registered(1)), (BrokerEpoch(czxid), Some((false, true))));
     }
     // It is restarted in KRaft mode, and stopped later.
-    world.go(1);
+    world.leave(1);
     world.settle();
     world.ask(kraft_request(1, 1)).unwrap();
     world.settle();

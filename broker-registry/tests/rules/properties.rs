@@ -44,7 +44,7 @@ fn happening() -> impl Strategy<Value = LifeEvent> {
 fn happens(world: &mut World, happening: &LifeEvent) {
     match happening {
         LifeEvent::Comes { id, czxid } => world.come(*id, *czxid),
-        LifeEvent::Goes(id) => world.go(*id),
+        LifeEvent::Goes(id) => world.leave(*id),
         LifeEvent::Malforms(id) => {
             world.watch(*id, BrokerPresence { malformed: Some("odd".into()), ..BrokerPresence::in_zookeeper(0) });
         }
@@ -98,7 +98,7 @@ proptest! {
     ) {
         let mut world = World::new();
         for (id, czxid, comes, written) in on_the_way {
-            if comes { world.come(id, czxid) } else { world.go(id) }
+            if comes { world.come(id, czxid) } else { world.leave(id) }
             if written { world.settle_once(); }
         }
         world.watched = Some(last.iter().map(|(id, czxid)| (NodeId(*id), znode(*id, *czxid))).collect());

@@ -78,7 +78,7 @@ fn with_a_channel_brokers_must_be_registered() {
         [(7, UnreadyReason::Missing { replicas: 4 })]
     );
     // Unlike in Kafka, it is not enough that a broker was registered once.
-    world.go(1);
+    world.leave(1);
     world.settle();
     assert_eq!(waiting(&world, &[(1, 3)], BrokerServiceKind::Served), [(1, UnreadyReason::Missing { replicas: 3 })]);
     // Nor that an earlier run of it is.
@@ -114,7 +114,7 @@ fn no_claim_with_no_broker_there_one_missing_or_one_not_yet_asked() {
         let mut world = World::new();
         [1, 2].into_iter().for_each(|id| world.come(id, 5));
         world.settle();
-        gone.iter().for_each(|id| world.go(*id));
+        gone.iter().for_each(|id| world.leave(*id));
         world.settle();
         let probes = [(NodeId(1), Passed)].into_iter().chain(of_two.map(|result| (NodeId(2), result))).collect();
         let assessment = assessed(&world, &[(1, 3), (2, 3)], BrokerServiceKind::Served).with_probes(&probes);
@@ -277,7 +277,7 @@ fn who_still_runs_in_zookeeper_mode_is_computed_from_all_sources() {
     let mut world = World::at(MetadataVersion::V3_9_IV0, ZkMigrationState::Migration);
     world.come(1, 5);
     world.settle();
-    world.go(1);
+    world.leave(1);
     world.settle();
     world.come(2, 5);
     world.ask(kraft_request(3, 3)).unwrap();

@@ -320,7 +320,7 @@ fn an_unauthorized_caller_is_shown_beside_a_brokers_troubles_and_causes_none() {
         ("it has left", |world| {
             world.come(1, 5);
             world.settle();
-            world.go(1);
+            world.leave(1);
         }),
     ];
     let mut shown = 0;

@@ -87,7 +87,7 @@ fn with_marker(change: impl FnOnce(&mut ObservedMarker)) -> Zk {
 }
 
 /// A summary of a decision: the stage, the raised epoch, what is deleted, and whether it must wait.
-fn brief(zk: &Zk, own: &OwnLogState) -> (RollbackStage, Option<i32>, &'static str, bool) {
+fn brief(zk: &Zk, own: &OwnLogState) -> (RollbackStartState, Option<i32>, &'static str, bool) {
     let decided = decide(zk, own).unwrap();
     let deleted = match (decided.delete_controller.is_some(), decided.delete_marker.is_some()) {
         (true, true) => "both",
@@ -121,7 +121,7 @@ fn the_log_of_a_plain_kraft_cluster_is_refused() {
 #[test]
 fn in_dual_write_both_go_and_the_epoch_is_raised() {
     let decided = decide(&dual_writing(), &migrating()).unwrap();
-    assert_eq!(decided.stage, RollbackStage::Migrating);
+    assert_eq!(decided.stage, RollbackStartState::Migrating);
     assert_eq!((decided.delete_controller, decided.delete_marker), (Some(ZkVersion(0)), Some(ZkVersion(33))));
     let raise = decided.raise.unwrap();
     assert_eq!((raise.present.0, raise.zk_version, raise.raised.0), (7, ZkVersion(9), 8));
@@ -149,7 +149,7 @@ fn an_epoch_that_leaves_no_room_for_the_next_controller_is_refused() {
 #[test]
 fn a_deleted_controller_is_no_obstacle() {
     let zk = with(|zk| zk.facts.controller = None);
-    assert_eq!(brief(&zk, &migrating()), (RollbackStage::Migrating, Some(8), "marker", false));
+    assert_eq!(brief(&zk, &migrating()), (RollbackStartState::Migrating, Some(8), "marker", false));
 }
 
 #[test]
@@ -157,7 +157,7 @@ fn what_is_half_written_is_finished_first() {
     let half = with_marker(|marker| (marker.batch_end, marker.next_op) = (Some(Offset(180)), 3));
     let syncing = with_marker(|marker| marker.sync = SyncState::Running);
     for zk in [&half, &syncing] {
-        assert_eq!(brief(zk, &migrating()), (RollbackStage::Migrating, Some(8), "both", true));
+        assert_eq!(brief(zk, &migrating()), (RollbackStartState::Migrating, Some(8), "both", true));
     }
     // A paused writer knows that the sync is unfinished only because of what it left out.
     let held = |last| OwnLogState { drained: Some(Position::after(Offset(last), KRaftLeaderEpoch(2))), ..migrating() };
@@ -170,9 +170,9 @@ fn what_is_half_written_is_finished_first() {
 fn before_the_copy_nothing_was_written_that_must_be_finished() {
     let zk = with_marker(|marker| (marker.position, marker.sync) = (Position::START, SyncState::Running));
     // After that the first sync may have written something, and it does not move the position until it ends.
-    assert_eq!(brief(&zk, &migrating()), (RollbackStage::Migrating, Some(8), "both", true));
+    assert_eq!(brief(&zk, &migrating()), (RollbackStartState::Migrating, Some(8), "both", true));
     for state in [ZkMigrationState::None, ZkMigrationState::PreMigration] {
-        assert_eq!(brief(&zk, &log(state)), (RollbackStage::RoleHeld, Some(8), "both", false), "{state}");
+        assert_eq!(brief(&zk, &log(state)), (RollbackStartState::RoleHeld, Some(8), "both", false), "{state}");
     }
 }
 
@@ -197,7 +197,7 @@ fn what_another_log_wrote_is_left_alone() {
         for epoch in [1, 9] {
             let facts = ZkFacts { controller: Some(controller(3000, Some(epoch))), ..zk.facts.clone() };
             let zk = Zk { facts, ..zk.clone() };
-            assert_eq!(brief(&zk, &sealed), (RollbackStage::RolledBack, None, "nothing", false), "{epoch}");
+            assert_eq!(brief(&zk, &sealed), (RollbackStartState::RolledBack, None, "nothing", false), "{epoch}");
         }
     }
 }
@@ -217,10 +217,10 @@ fn a_controller_that_is_not_ours_is_left_alone() {
 fn a_controller_without_its_marker_goes_too() {
     let zk = with(|zk| zk.facts.marker = None);
     let held = OwnLogState { drained: Some(Position::START), ..migrating() };
-    assert_eq!(brief(&zk, &held), (RollbackStage::ControllerLeft, Some(8), "controller", false));
+    assert_eq!(brief(&zk, &held), (RollbackStartState::ControllerLeft, Some(8), "controller", false));
     assert!(brief(&zk, &migrating()).3, "it is unknown how far ZooKeeper was written");
     let pre = log(ZkMigrationState::PreMigration);
-    assert_eq!(brief(&zk, &pre), (RollbackStage::ControllerLeft, Some(8), "controller", false));
+    assert_eq!(brief(&zk, &pre), (RollbackStartState::ControllerLeft, Some(8), "controller", false));
     let zk = with(|zk| (zk.facts.marker, zk.facts.controller_epoch) = (None, None));
     assert!(matches!(decide(&zk, &pre), Err(RollbackRefusal::NoControllerEpoch { .. })));
 }
@@ -229,11 +229,11 @@ fn a_controller_without_its_marker_goes_too() {
 fn what_is_given_back_stays_so() {
     for holder in [None, Some(controller(1, None))] {
         let zk = with(|zk| (zk.facts.marker, zk.facts.controller) = (None, holder));
-        assert_eq!(brief(&zk, &migrating()), (RollbackStage::RolledBack, None, "nothing", false));
+        assert_eq!(brief(&zk, &migrating()), (RollbackStartState::RolledBack, None, "nothing", false));
         for state in [ZkMigrationState::None, ZkMigrationState::PreMigration] {
-            assert_eq!(brief(&zk, &log(state)), (RollbackStage::NothingTaken, None, "nothing", false), "{state}");
+            assert_eq!(brief(&zk, &log(state)), (RollbackStartState::NothingTaken, None, "nothing", false), "{state}");
             let sealed = OwnLogState { sealed: true, ..log(state) };
-            assert_eq!(brief(&zk, &sealed).0, RollbackStage::RolledBack, "{state}");
+            assert_eq!(brief(&zk, &sealed).0, RollbackStartState::RolledBack, "{state}");
         }
     }
 }
@@ -246,12 +246,12 @@ fn an_epoch_that_a_rollback_by_hand_left_too_low_is_raised_while_there_is_no_con
             zk.partition_epoch_max = Some(ZkControllerEpoch(8));
         })
     };
-    assert_eq!(brief(&by_hand(None), &migrating()), (RollbackStage::EpochTooLow, Some(9), "nothing", false));
+    assert_eq!(brief(&by_hand(None), &migrating()), (RollbackStartState::EpochTooLow, Some(9), "nothing", false));
     // The active controller checks that version with each write.
     let governed = by_hand(Some(controller(1, None)));
-    assert_eq!(brief(&governed, &migrating()), (RollbackStage::RolledBack, None, "nothing", false));
+    assert_eq!(brief(&governed, &migrating()), (RollbackStartState::RolledBack, None, "nothing", false));
     let governed = by_hand(None);
-    assert_eq!(brief(&governed, &log(ZkMigrationState::PreMigration)).0, RollbackStage::NothingTaken);
+    assert_eq!(brief(&governed, &log(ZkMigrationState::PreMigration)).0, RollbackStartState::NothingTaken);
 }
 
 #[test]
@@ -263,11 +263,11 @@ fn a_marker_that_a_rollback_by_hand_left_goes_and_the_governing_broker_is_not_di
         zk
     };
     let governed = moved(left(Some(controller(1, None))));
-    assert_eq!(brief(&governed, &migrating()), (RollbackStage::MarkerLeft, None, "marker", false));
-    assert_eq!(brief(&moved(left(None)), &migrating()), (RollbackStage::MarkerLeft, Some(9), "marker", false));
+    assert_eq!(brief(&governed, &migrating()), (RollbackStartState::MarkerLeft, None, "marker", false));
+    assert_eq!(brief(&moved(left(None)), &migrating()), (RollbackStartState::MarkerLeft, Some(9), "marker", false));
     // The epoch was raised by hand, as Kafka's documentation advises, and no controller has been elected yet.
     let raised = moved(left(Some(controller(3000, Some(5)))));
-    assert_eq!(brief(&raised, &migrating()), (RollbackStage::MarkerLeft, Some(9), "both", false));
+    assert_eq!(brief(&raised, &migrating()), (RollbackStartState::MarkerLeft, Some(9), "both", false));
     // A half-written change can't be finished while another controller is active.
     for change in
         [(|marker: &mut ObservedMarker| marker.batch_end = Some(Offset(180))) as fn(&mut ObservedMarker), |marker| {
@@ -303,16 +303,26 @@ fn kafkas_own_controllers_are_taken_back_by_who_is_registered() {
             ZkMigrationState::Migration,
             Some(150),
             Some(controller(3000, Some(5))),
-            (RollbackStage::Migrating, Some(8), true),
+            (RollbackStartState::Migrating, Some(8), true),
         ),
-        (ZkMigrationState::Migration, Some(150), None, (RollbackStage::MarkerLeft, Some(8), false)),
-        (ZkMigrationState::Migration, Some(150), Some(controller(1, None)), (RollbackStage::MarkerLeft, None, false)),
-        (ZkMigrationState::PreMigration, None, Some(controller(1, None)), (RollbackStage::MarkerLeft, None, false)),
+        (ZkMigrationState::Migration, Some(150), None, (RollbackStartState::MarkerLeft, Some(8), false)),
+        (
+            ZkMigrationState::Migration,
+            Some(150),
+            Some(controller(1, None)),
+            (RollbackStartState::MarkerLeft, None, false),
+        ),
+        (
+            ZkMigrationState::PreMigration,
+            None,
+            Some(controller(1, None)),
+            (RollbackStartState::MarkerLeft, None, false),
+        ),
         (
             ZkMigrationState::PreMigration,
             None,
             Some(controller(3000, Some(5))),
-            (RollbackStage::RoleHeld, Some(8), true),
+            (RollbackStartState::RoleHeld, Some(8), true),
         ),
     ] {
         let zk = with(|zk| (zk.facts.marker, zk.facts.controller) = (marker(last), holder));

@@ -64,7 +64,7 @@ pub(crate) enum DriverEvent {
     /// An order could not be carried out, or dual-write stopped.
     Failed(Error),
     /// Dual-write stopped because an operator wants ZooKeeper to be made equal to the log.
-    MendAsked,
+    RepairRequested,
     /// It is time to try again.
     RetryDue,
 }
@@ -88,9 +88,9 @@ pub(crate) enum EventKind {
     /// See `DriverEvent::Rehearsed`.
     Rehearsed,
     /// The brokers allow the claim, before or after the rehearsal, but this leader lacks the operator's order to take over.
-    ReadyWithoutGo,
+    ReadyWithoutOrder,
     /// The decision is to resume the copy, but this leader lacks the operator's order to take over.
-    InterruptedWithoutGo,
+    InterruptedWithoutOrder,
     /// Claimed; the copy follows.
     ClaimedToCopy,
     /// Claimed; a full sync follows.
@@ -166,7 +166,7 @@ impl DriverEvent {
                 _ => EventKind::FailedForNow,
             },
             // The next step is the same: a new claim, which compares everything.
-            Self::MendAsked => EventKind::FailedForNow,
+            Self::RepairRequested => EventKind::FailedForNow,
             Self::RetryDue => EventKind::RetryDue,
         }
     }

@@ -19,7 +19,7 @@ const FINALIZATION_ANNOUNCED: &str = "no controller has zookeeper.metadata.migra
     about to be finalized, which can't be undone; to call it off, restart one controller with the flag";
 
 /// The reason while only the operator's order is missing.
-const AWAITS_GO: &str = "the checks have passed, and nothing is taken over until that is ordered";
+const AWAITS_ORDER: &str = "the checks have passed, and nothing is taken over until that is ordered";
 
 /// The same, once the role is taken.
 const INTERRUPTED: &str = "the copy was interrupted, so the brokers have no controller: it goes on if the takeover was \
@@ -116,8 +116,8 @@ impl MigrationDriver {
             self.claimed = None;
         }
         match kind {
-            EventKind::ReadyWithoutGo => self.note_setback(Some(WaitReasons::awaiting_takeover(AWAITS_GO)), None),
-            EventKind::InterruptedWithoutGo => {
+            EventKind::ReadyWithoutOrder => self.note_setback(Some(WaitReasons::awaiting_takeover(AWAITS_ORDER)), None),
+            EventKind::InterruptedWithoutOrder => {
                 self.apply_event(event);
                 self.note_setback(Some(WaitReasons::awaiting_takeover(INTERRUPTED)), None);
             }
@@ -140,8 +140,10 @@ impl MigrationDriver {
             EventKind::BrokersTold if self.decision == Some(DriverDecision::DualWriteToFinalize) => {
                 EventKind::BrokersToldToFinalize
             }
-            EventKind::BrokersReady | EventKind::Rehearsed if !self.may_take_over() => EventKind::ReadyWithoutGo,
-            EventKind::Decided(DriverDecision::ResumeCopy) if !self.may_take_over() => EventKind::InterruptedWithoutGo,
+            EventKind::BrokersReady | EventKind::Rehearsed if !self.may_take_over() => EventKind::ReadyWithoutOrder,
+            EventKind::Decided(DriverDecision::ResumeCopy) if !self.may_take_over() => {
+                EventKind::InterruptedWithoutOrder
+            }
             kind => kind,
         }
     }
@@ -163,7 +165,7 @@ impl MigrationDriver {
                 // The controller that was active in ZooKeeper in the meantime has the role now.
                 self.holds_role &= error.kind() != ErrorKind::GovernedElsewhere;
             }
-            DriverEvent::MendAsked => {
+            DriverEvent::RepairRequested => {
                 let reason = "ZooKeeper is being made equal to the log".to_owned();
                 self.note_setback(Some(reason.into()), Some(ErrorKind::Unavailable));
             }

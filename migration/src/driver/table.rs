@@ -87,7 +87,7 @@ pub(crate) const TRANSITIONS: &[StateTransition] = &[
     any(On::Decided(D::WaitForControllers), S::WaitForControllerQuorum, &[Report, RetryLater]),
     any(On::Decided(D::WaitForBrokers), S::WaitForBrokers, &[JudgeBrokers]),
     any(On::Decided(D::ResumeCopy), S::BecomeController, &[Claim]),
-    any(On::InterruptedWithoutGo, S::WaitForControllerQuorum, &[Report, RetryLater]),
+    any(On::InterruptedWithoutOrder, S::WaitForControllerQuorum, &[Report, RetryLater]),
     any(On::Decided(D::DualWrite), S::BecomeController, &[Claim]),
     any(On::Decided(D::DualWriteDisagreed), S::BecomeController, &[Report, Claim]),
     any(On::Decided(D::DualWriteToFinalize), S::BecomeController, &[Claim]),
@@ -102,7 +102,7 @@ pub(crate) const TRANSITIONS: &[StateTransition] = &[
     // without all three.
     row(S::WaitForBrokers, On::BrokersReady, S::WaitForBrokers, &[Rehearse]),
     row(S::WaitForBrokers, On::BrokersWaiting, S::WaitForBrokers, &[Report, RetryLater]),
-    row(S::WaitForBrokers, On::ReadyWithoutGo, S::WaitForBrokers, &[Report, RetryLater]),
+    row(S::WaitForBrokers, On::ReadyWithoutOrder, S::WaitForBrokers, &[Report, RetryLater]),
     row(S::WaitForBrokers, On::Rehearsed, S::BecomeController, &[Claim]),
     later(S::WaitForBrokers),
     then_later(S::WaitForBrokers, On::FailedClaim),

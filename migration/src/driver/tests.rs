@@ -327,7 +327,7 @@ fn flags_that_go_while_it_dual_writes_lead_to_finalization() {
 }
 
 #[test]
-fn what_only_an_operator_can_mend_is_never_retried() {
+fn what_only_an_operator_can_repair_is_never_retried() {
     let states = [
         DriverState::WaitForBrokers,
         DriverState::BecomeController,
@@ -383,7 +383,7 @@ fn no_failure_is_dropped_and_none_ends_in_silence() {
 
 /// The possible results of a survey. (It looks at ZooKeeper by itself, so that decision is never its answer.)
 const SURVEYED: [EventKind; 18] = [
-    EventKind::InterruptedWithoutGo,
+    EventKind::InterruptedWithoutOrder,
     EventKind::Decided(DriverDecision::ResumeCopy),
     EventKind::Decided(DriverDecision::BootstrapKRaft),
     EventKind::Decided(DriverDecision::BootstrapMigration),
@@ -414,7 +414,7 @@ fn orders_that_answer_are_answered_wherever_they_are_given() {
                     DriverEffect::Survey => &SURVEYED,
                     DriverEffect::BootstrapKRaft | DriverEffect::BootstrapMigration => &[EventKind::Bootstrapped],
                     DriverEffect::JudgeBrokers => {
-                        &[EventKind::BrokersReady, EventKind::BrokersWaiting, EventKind::ReadyWithoutGo]
+                        &[EventKind::BrokersReady, EventKind::BrokersWaiting, EventKind::ReadyWithoutOrder]
                     }
                     DriverEffect::Rehearse => {
                         &[EventKind::Rehearsed, EventKind::BrokersWaiting, EventKind::FailedClaim]
@@ -554,7 +554,7 @@ fn the_role_outlasts_the_claim_until_another_leads_or_governs() {
 }
 
 #[test]
-fn an_interrupted_copy_goes_on_without_a_look_at_the_brokers_but_not_without_the_operators_go() {
+fn an_interrupted_copy_goes_on_without_a_look_at_the_brokers_but_not_without_the_operators_order() {
     use DriverEffect::*;
     use MarkerFinding::{Absent, Unwritten};
     let given = |epoch| TakeoverPermit::Given(KRaftLeaderEpoch(epoch));

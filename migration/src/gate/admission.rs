@@ -181,7 +181,7 @@ pub struct GateObservation {
 
 /// The verdict on a write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum GateVerdict {
+pub enum GateDecision {
     /// It may be written now.
     Pass,
     /// The write must wait until ZooKeeper has caught up.
@@ -275,13 +275,13 @@ fn rule(phase: LogPhase, class: WriteClass) -> AdmissionRule {
 }
 
 /// Whether this write may be made now.
-pub fn admission(seen: GateObservation, class: WriteClass, budget: DivergenceBudget) -> GateVerdict {
+pub fn admission(seen: GateObservation, class: WriteClass, budget: DivergenceBudget) -> GateDecision {
     match (rule(seen.phase, class), seen.lag) {
-        (AdmissionRule::Pass, _) => GateVerdict::Pass,
-        (AdmissionRule::Refuse(reason), _) => GateVerdict::Refuse(reason),
-        (AdmissionRule::Bounded, None) => GateVerdict::Wait(WaitReason::LagUnknown),
-        (AdmissionRule::Bounded, Some(lag)) if budget.allows(lag) => GateVerdict::Pass,
-        (AdmissionRule::Bounded, Some(lag)) => GateVerdict::Wait(WaitReason::OverBudget(lag)),
+        (AdmissionRule::Pass, _) => GateDecision::Pass,
+        (AdmissionRule::Refuse(reason), _) => GateDecision::Refuse(reason),
+        (AdmissionRule::Bounded, None) => GateDecision::Wait(WaitReason::LagUnknown),
+        (AdmissionRule::Bounded, Some(lag)) if budget.allows(lag) => GateDecision::Pass,
+        (AdmissionRule::Bounded, Some(lag)) => GateDecision::Wait(WaitReason::OverBudget(lag)),
     }
 }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use metadata_core::id::Offset;
 
-use super::admission::{DivergenceBudget, GateObservation, GateVerdict, StoreLag, WaitReason, WriteClass, admission};
+use super::admission::{DivergenceBudget, GateDecision, GateObservation, StoreLag, WaitReason, WriteClass, admission};
 
 /// Ends of the log that are seen closer together than this count as one.
 const MARKS_APART: Duration = Duration::from_millis(100);
@@ -103,7 +103,7 @@ impl LagAlarm {
         waits: bool,
         now: Duration,
     ) -> Option<AlarmEvent> {
-        let GateVerdict::Wait(reason) = admission(seen, WriteClass::Administrative, budget) else {
+        let GateDecision::Wait(reason) = admission(seen, WriteClass::Administrative, budget) else {
             let closed = self.closed.take().filter(|closed| closed.raised)?;
             return Some(AlarmEvent::Reopened { after: now.saturating_sub(closed.since), worst: closed.worst });
         };

@@ -59,10 +59,10 @@ fn only_administrative_writes_in_migration_ever_wait() {
                 let verdict = admission(GateObservation { phase, lag }, class, BUDGET);
                 let may_wait = phase == LogPhase::Migration && MAY_WAIT.contains(&class);
                 match lag {
-                    Some(lag) if may_wait && BUDGET.allows(lag) => assert_eq!(verdict, GateVerdict::Pass),
-                    Some(lag) if may_wait => assert_eq!(verdict, GateVerdict::Wait(WaitReason::OverBudget(lag))),
-                    None if may_wait => assert_eq!(verdict, GateVerdict::Wait(WaitReason::LagUnknown)),
-                    _ => assert!(!matches!(verdict, GateVerdict::Wait(_)), "{phase} {class:?} {lag:?}"),
+                    Some(lag) if may_wait && BUDGET.allows(lag) => assert_eq!(verdict, GateDecision::Pass),
+                    Some(lag) if may_wait => assert_eq!(verdict, GateDecision::Wait(WaitReason::OverBudget(lag))),
+                    None if may_wait => assert_eq!(verdict, GateDecision::Wait(WaitReason::LagUnknown)),
+                    _ => assert!(!matches!(verdict, GateDecision::Wait(_)), "{phase} {class:?} {lag:?}"),
                 }
             }
         }

@@ -454,13 +454,13 @@ impl<'a> RequestBuilder<'a> {
     fn new(
         controller: ActingController,
         listener: &'a str,
-        among_brokers: &BTreeMap<String, ListenerEndpoint>,
+        relay_endpoints: &BTreeMap<String, ListenerEndpoint>,
         image: &'a MetadataImage,
     ) -> Self {
         let live_brokers: Arc<[_]> = live_brokers(image).collect();
-        let with_controller = match among_brokers.is_empty() {
+        let with_controller = match relay_endpoints.is_empty() {
             true => Arc::clone(&live_brokers),
-            false => live_brokers_with_controller(controller.id, image, among_brokers),
+            false => live_brokers_with_controller(controller.id, image, relay_endpoints),
         };
         Self { controller, listener, image, live_brokers, with_controller }
     }

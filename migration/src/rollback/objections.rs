@@ -70,7 +70,7 @@ impl RollbackObjections {
         let silent = join(silent).map(|silent| {
             format!(
                 "these of them are named only because they have not listed their replicas: {silent}. If that can't be \
-                 mended, ask them with kafka-log-dirs.sh, and give it their ids. One that reports no error, and only partitions that \
+                 repaired, ask them with kafka-log-dirs.sh, and give it their ids. One that reports no error, and only partitions that \
                  ZooKeeper assigns to it, can keep running while you roll back despite the brokers"
             )
         });

@@ -24,7 +24,7 @@ use crate::finalization::{
 use crate::propagate::{BrokerChannel, DeletedTopics};
 use crate::status::MigrationStatus;
 
-/// The arguments of [`MigrationHandle::go`].
+/// The arguments of [`MigrationHandle::take_over`].
 #[derive(Debug, Clone)]
 pub(super) struct TakeoverOrder {
     pub(super) epoch: KRaftLeaderEpoch,
@@ -36,9 +36,9 @@ pub(super) enum RunnerRequest {
     /// Pause dual-write.
     Hold(HoldRequest),
     /// Take the brokers over.
-    Go(TakeoverOrder),
-    /// Take `Go` back if it is not too late; the answer is the driver's state.
-    WithdrawGo(oneshot::Sender<DriverState>),
+    TakeOver(TakeoverOrder),
+    /// Take `TakeOver` back if it is not too late; the answer is the driver's state.
+    CancelTakeover(oneshot::Sender<DriverState>),
     /// Probe the brokers again; the answer comes once the status no longer has the old results.
     ProbeAgain(oneshot::Sender<()>),
     /// Claim again, and make ZooKeeper equal to the log.
@@ -146,34 +146,34 @@ impl MigrationHandle {
         self.wait_for_settings_turn().await.map(drop)
     }
 
-    /// Takes [`Self::go`] back. Returns the driver's state at that point: in WAIT_FOR_BROKERS, nothing is claimed until
+    /// Takes [`Self::take_over`] back. Returns the driver's state at that point: in WAIT_FOR_BROKERS, nothing is claimed until
     /// `takeover` is called again; once ZooKeeper is being claimed it is too late.
     ///
     /// # Errors
     /// `Unavailable`: the migration has been stopped.
-    pub async fn withdraw_go(&self) -> Result<DriverState> {
+    pub async fn cancel_takeover(&self) -> Result<DriverState> {
         let stopped = || Error::not_applied(ErrorKind::Unavailable, "the migration has been stopped");
         let (answer, state) = oneshot::channel();
-        self.requests.send(RunnerRequest::WithdrawGo(answer)).await.map_err(|_| stopped())?;
+        self.requests.send(RunnerRequest::CancelTakeover(answer)).await.map_err(|_| stopped())?;
         state.await.map_err(|_| stopped())
     }
 
     /// Allows brokers without migration settings to be taken over, as soon as nothing else prevents it, while this
     /// controller leads in `epoch`. Every later leadership needs the call again, also one of this controller. The claim
     /// does not wait for the brokers in `left_out` if they are missing or can't be reached. Without
-    /// [`among_brokers`](super::MigrationOptions::among_brokers) the call changes nothing.
+    /// [`relay_endpoints`](super::MigrationOptions::relay_endpoints) the call changes nothing.
     ///
     /// # Errors
     /// `Unavailable`: the migration has been stopped.
-    pub async fn go(&self, epoch: KRaftLeaderEpoch, left_out: BTreeSet<NodeId>) -> Result<()> {
+    pub async fn take_over(&self, epoch: KRaftLeaderEpoch, left_out: BTreeSet<NodeId>) -> Result<()> {
         let stopped = |_| Error::not_applied(ErrorKind::Unavailable, "the migration has been stopped");
         self.requests
-            .send(RunnerRequest::Go(TakeoverOrder { epoch, excluded_brokers: left_out }))
+            .send(RunnerRequest::TakeOver(TakeoverOrder { epoch, excluded_brokers: left_out }))
             .await
             .map_err(stopped)
     }
 
-    /// Requests a new probe of the brokers before the claim, as [`Self::go`] does. When this returns, the status counts them
+    /// Requests a new probe of the brokers before the claim, as [`Self::take_over`] does. When this returns, the status counts them
     /// as not probed, until there are new results.
     ///
     /// # Errors
@@ -191,8 +191,8 @@ impl MigrationHandle {
     /// # Errors
     /// `Unavailable`: there is no dual-write now, or it stopped meanwhile; in the latter case the next claim of this
     /// controller does the work.
-    pub async fn mend(&self) -> Result<()> {
-        let (mut status, mut mends) = (self.watch(), self.full_sync_requested.subscribe());
+    pub async fn repair(&self) -> Result<()> {
+        let (mut status, mut repairs) = (self.watch(), self.full_sync_requested.subscribe());
         let state = status.borrow().state;
         if state != DriverState::DualWrite {
             return Err(not_writing_error(state));
@@ -201,7 +201,7 @@ impl MigrationHandle {
         self.full_sync_requested.send_replace(true);
         self.requests.send(RunnerRequest::FullSync).await.map_err(|_| stopped())?;
         loop {
-            let (state, wanted) = (status.borrow_and_update().state, *mends.borrow_and_update());
+            let (state, wanted) = (status.borrow_and_update().state, *repairs.borrow_and_update());
             match state {
                 DriverState::DualWrite if !wanted => return Ok(()),
                 DriverState::Inactive | DriverState::Blocked | DriverState::ZkGoverned => {
@@ -211,7 +211,7 @@ impl MigrationHandle {
             }
             tokio::select! {
                 changed = status.changed() => changed.map_err(|_| stopped())?,
-                Ok(()) = mends.changed() => {}
+                Ok(()) = repairs.changed() => {}
             }
         }
     }

@@ -166,10 +166,11 @@ impl Migration {
                 disclosure: disclosure.clone(),
                 deleted_topics: handle.deleted_topics.clone(),
             };
-            PropagationHandle::new(Arc::clone(&ports.log), channel, listener, options.among_brokers.clone(), sources)
+            PropagationHandle::new(Arc::clone(&ports.log), channel, listener, options.relay_endpoints.clone(), sources)
         });
         let (telling, tells) = telling.unzip();
-        let permit = if options.among_brokers.is_empty() { TakeoverPermit::NotNeeded } else { TakeoverPermit::Missing };
+        let permit =
+            if options.relay_endpoints.is_empty() { TakeoverPermit::NotNeeded } else { TakeoverPermit::Missing };
         let copy_check = Arc::new(CopyCheck::new(Arc::clone(&ports.projection)));
         let migration = Self {
             shared: OrderContext {
@@ -474,7 +475,7 @@ impl Migration {
                     tracing::warn!(error, "order failed");
                 }
             }
-            DriverEvent::MendAsked => tracing::info!("claiming ZooKeeper again to make it equal to the log"),
+            DriverEvent::RepairRequested => tracing::info!("claiming ZooKeeper again to make it equal to the log"),
             _ => {}
         }
     }
@@ -555,7 +556,7 @@ impl Migration {
 
     fn handle_request(&mut self, word: RunnerRequest) -> Option<DriverAnswer> {
         match word {
-            RunnerRequest::Go(order) => {
+            RunnerRequest::TakeOver(order) => {
                 self.set_order(Some(order));
                 let resumes = self.driver.decision == Some(DriverDecision::ResumeCopy);
                 return self.probe_again().or_else(|| self.retry_now_if(resumes));
@@ -567,7 +568,7 @@ impl Migration {
                 let _ = answer.send(());
                 return retry;
             }
-            RunnerRequest::WithdrawGo(answer) => {
+            RunnerRequest::CancelTakeover(answer) => {
                 self.set_order(None);
                 // The caller may be gone.
                 let _ = answer.send(self.driver.state);

@@ -62,9 +62,9 @@ pub struct MigrationOptions {
     pub inter_broker_listener: Option<String>,
     /// Take over brokers that run without migration settings. They look for their controller among the brokers, and
     /// find this one at these addresses, by the name of the listener: the inter-broker listener, and those for clients.
-    /// Nothing is taken over before [`MigrationHandle::go`](crate::MigrationHandle::go). Empty if brokers are taken
+    /// Nothing is taken over before [`MigrationHandle::take_over`](crate::MigrationHandle::take_over). Empty if brokers are taken
     /// over only in migration mode.
-    pub among_brokers: BTreeMap<String, ListenerEndpoint>,
+    pub relay_endpoints: BTreeMap<String, ListenerEndpoint>,
     /// Facts about all brokers that only the operator can provide.
     pub operator: OperatorsSettings,
     /// A digest of our ZooKeeper settings, which every other controller must have too; `None` if they can't be
@@ -95,7 +95,7 @@ impl MigrationOptions {
             service: BrokerServiceKind::None,
             registers_brokers: true,
             inter_broker_listener: None,
-            among_brokers: BTreeMap::new(),
+            relay_endpoints: BTreeMap::new(),
             operator: OperatorsSettings::default(),
             zookeeper_fingerprint: None,
             overrule_zk_governed: false,

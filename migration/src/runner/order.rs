@@ -422,7 +422,7 @@ impl OrderContext {
             let ended = match writer.run(requests, &mut *self.turns.lock().await).await {
                 DualWriteEnd::Failed(error) => DriverEvent::Failed(error),
                 DualWriteEnd::Finalized => DriverEvent::Finalized,
-                DualWriteEnd::ResyncRequested => DriverEvent::MendAsked,
+                DualWriteEnd::ResyncRequested => DriverEvent::RepairRequested,
             };
             (ended, ClaimState::default())
         })

@@ -65,21 +65,22 @@ pub(super) struct PropagationHandle {
 
 impl PropagationHandle {
     /// Creates the sender over `channel`, and its work, which runs until the log has stopped. `listener` is where
-    /// brokers are reached; `among_brokers` is where brokers without migration settings reach this controller, by the
+    /// brokers are reached; `relay_endpoints` is where brokers without migration settings reach this controller, by the
     /// name of the listener.
     pub(super) fn new(
         log: Arc<dyn MetadataLog>,
         channel: Arc<dyn BrokerChannel>,
         listener: String,
-        among_brokers: BTreeMap<String, ListenerEndpoint>,
+        relay_endpoints: BTreeMap<String, ListenerEndpoint>,
         sources: PropagationSources,
     ) -> (Self, BoxFuture<'static, ()>) {
         let acting = Arc::new(watch::Sender::new(None));
         let (done, told) = watch::channel(0);
         let (claims, deleted_topics) = (acting.subscribe(), sources.deleted_topics.clone());
         let work = async move {
-            let propagator =
-                |controller| MetadataPropagator::new(controller, &listener).with_relay_endpoints(among_brokers.clone());
+            let propagator = |controller| {
+                MetadataPropagator::new(controller, &listener).with_relay_endpoints(relay_endpoints.clone())
+            };
             tokio::select! {
                 biased;
                 () = run_propagation(log, Arc::clone(&channel), propagator, claims, done, sources) => {}

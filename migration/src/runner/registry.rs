@@ -66,7 +66,7 @@ impl BrokerRegistry {
             inter_broker_listener: options.inter_broker_listener.clone(),
             controllers: Default::default(),
             register_by: match options.service {
-                BrokerServiceKind::Served if options.among_brokers.is_empty() => RegistrationMethod::Request,
+                BrokerServiceKind::Served if options.relay_endpoints.is_empty() => RegistrationMethod::Request,
                 BrokerServiceKind::Served | BrokerServiceKind::None | BrokerServiceKind::UnservedAccepted => {
                     RegistrationMethod::Presence
                 }

@@ -14,7 +14,7 @@ use metadata_core::log::{AppendRequest, MetadataLog};
 use metadata_core::record::{MetadataRecord, RegisterBrokerRecord, VersionedRecord, ZkMigrationState};
 use metadata_core::rollback::{
     ActiveZkController, ControllerRole, OwnLogState, PartitionSurvey, RollbackKeeper, RollbackPlan, RollbackProgress,
-    RollbackStage,
+    RollbackStartState,
 };
 use metadata_core::store::{StoreCapability, TransactionPart};
 use migration::finalization::{FinalizationBlocker, FinalizationOutcome, FinalizeOptions};
@@ -205,7 +205,7 @@ impl ControllerRole for Role {
             return Err(Error::not_applied(ErrorKind::Unsupported, "there is no way back"));
         }
         Ok(RollbackPlan {
-            stage: RollbackStage::Migrating,
+            stage: RollbackStartState::Migrating,
             raise: None,
             epoch_zk_version: None,
             deleted: Vec::new(),

@@ -933,7 +933,7 @@ async fn the_word_to_take_brokers_over_holds_until_it_is_taken_back_or_the_claim
     let mut cluster = Cluster::holding(&MetadataImage::empty());
     cluster.channel = Some(Arc::new(Channel::default()));
     let at = ListenerEndpoint { host: "h".to_owned(), port: 9092, security_protocol: 0 };
-    cluster.options.among_brokers = [("PLAINTEXT".to_owned(), at)].into();
+    cluster.options.relay_endpoints = [("PLAINTEXT".to_owned(), at)].into();
     let channel = cluster.channel.clone().expect("it is there");
     channel.deaf.lock().insert(NodeId(4), "it is asleep".to_owned());
     cluster.watch_reports(broker(4));
@@ -946,32 +946,32 @@ async fn the_word_to_take_brokers_over_holds_until_it_is_taken_back_or_the_claim
         })
         .await;
     };
-    let go = async || {
+    let take_over = async || {
         let epoch = handle.watch().borrow().leadership.expect("it leads").epoch;
-        handle.go(epoch, [].into()).await
+        handle.take_over(epoch, [].into()).await
     };
     waits_for("asleep").await;
-    go().await.expect("it runs");
-    assert_eq!(handle.withdraw_go().await.expect("it runs"), DriverState::WaitForBrokers);
+    take_over().await.expect("it runs");
+    assert_eq!(handle.cancel_takeover().await.expect("it runs"), DriverState::WaitForBrokers);
 
-    // The obstacle is gone, but nothing happens without the operator's go.
+    // The obstacle is gone, but nothing happens without the operator's order.
     channel.deaf.lock().clear();
     waits_for("is ordered").await;
     tokio::time::sleep(std::time::Duration::from_secs(3600)).await;
     assert_eq!(handle.watch().borrow().state, DriverState::WaitForBrokers);
 
-    go().await.expect("it runs");
+    take_over().await.expect("it runs");
     reach(&handle, |status| status.state == DriverState::DualWrite).await;
-    assert_eq!(handle.withdraw_go().await.expect("it runs"), DriverState::DualWrite, "too late");
+    assert_eq!(handle.cancel_takeover().await.expect("it runs"), DriverState::DualWrite, "too late");
     end(handle, task).await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn brokers_that_leave_zookeeper_are_not_taken_over_without_the_operators_go() {
+async fn brokers_that_leave_zookeeper_are_not_taken_over_without_the_operators_order() {
     let mut cluster = Cluster::holding(&MetadataImage::empty());
     cluster.channel = Some(Arc::new(Channel::default()));
     let at = ListenerEndpoint { host: "h".to_owned(), port: 9092, security_protocol: 0 };
-    cluster.options.among_brokers = [("PLAINTEXT".to_owned(), at)].into();
+    cluster.options.relay_endpoints = [("PLAINTEXT".to_owned(), at)].into();
     cluster.watch_reports(broker(4));
     let (handle, task) = cluster.start(BrokerServiceKind::Served);
     cluster.log.elect(CONTROLLER);

@@ -205,7 +205,7 @@ mod tests {
                 true,
             ),
             ("something malformed", "{".to_owned(), &[], true),
-            ("it is mended by taking it out", configs(&[("a", "1")]), &[(list, None)], false),
+            ("it is repaired by taking it out", configs(&[("a", "1")]), &[(list, None)], false),
         ];
         let says = znodes(CONFIG, Some(&says));
         for (what, there, changed, is_held_back) in cases {

@@ -21,7 +21,7 @@ use metadata_core::error::{Error, ErrorKind, Result};
 use metadata_core::id::ZkControllerEpoch;
 use metadata_core::image::MetadataImage;
 use metadata_core::rollback::{
-    ActiveZkController, ControllerRole, OwnLogState, PartitionSurvey, RollbackPlan, RollbackStage, ZnodeBackup,
+    ActiveZkController, ControllerRole, OwnLogState, PartitionSurvey, RollbackPlan, RollbackStartState, ZnodeBackup,
 };
 use zk_session::{NodeData, ZkCode, ZkError, ZkOp, ZkSession};
 use znodes::znode::controller::encode_epoch;
@@ -153,7 +153,7 @@ impl ControllerRole for ZkStore {
         let (quorum, voters) = (self.options().quorum.identity(), self.options().quorum.voters());
         let facts = found.observed.to_facts();
         let decision = decide_rollback(&facts, partitions.epoch_max, own, &quorum, &voters)?;
-        if decision.stage == RollbackStage::Migrating && found.observed.is_marked_restored() {
+        if decision.stage == RollbackStartState::Migrating && found.observed.is_marked_restored() {
             let message = "after a rollback ZooKeeper's old settings would apply for good";
             return Err(Error::not_applied(ErrorKind::Invalid, message).with_source(RestoredZooKeeper));
         }
@@ -164,7 +164,7 @@ impl ControllerRole for ZkStore {
             None => Vec::new(),
         };
         // In the other stages no client was served, or the marks are requests to another controller.
-        let was_served = matches!(decision.stage, RollbackStage::Migrating | RollbackStage::ControllerLeft);
+        let was_served = matches!(decision.stage, RollbackStartState::Migrating | RollbackStartState::ControllerLeft);
         let marked_for_deletion = if was_served { undeleted.into_iter().collect() } else { Vec::new() };
         Ok(RollbackPlan { restarts, marked_for_deletion, ..found.plan(decision, partitions) })
     }
@@ -234,7 +234,7 @@ mod tests {
         let raise =
             RaisedEpoch { present: ZkControllerEpoch(7), zk_version: ZkVersion(9), raised: ZkControllerEpoch(8) };
         let plan = RollbackPlan {
-            stage: RollbackStage::Migrating,
+            stage: RollbackStartState::Migrating,
             raise: Some(raise),
             epoch_zk_version: Some(ZkVersion(9)),
             deleted: vec![entry("/migration", 33), entry("/controller", 0)],

@@ -392,7 +392,7 @@ fn not_for_a_log() -> Vec<(&'static str, String, &'static str)> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_no_log_can_hold_stays_as_it_is_while_all_else_goes_on_and_is_told_until_it_is_mended() {
+async fn what_no_log_can_hold_stays_as_it_is_while_all_else_goes_on_and_is_told_until_it_is_repaired() {
     for (path, written, reason) in not_for_a_log() {
         let mut governed = GovernedCluster::new().await;
         governed.zookeeper.foreign(vec![create("/brokers/ids/1", "{}")]).expect("a broker in ZooKeeper mode");
@@ -415,7 +415,7 @@ async fn what_no_log_can_hold_stays_as_it_is_while_all_else_goes_on_and_is_told_
 
         // It doesn't count as a difference, and it is repaired where it was written.
         governed.assert_in_step(path).await;
-        governed.zookeeper.foreign(vec![set(path, &before)]).expect("it is mended");
+        governed.zookeeper.foreign(vec![set(path, &before)]).expect("it is repaired");
         assert_eq!((governed.taken_over().await, governed.store.held_back()), (vec![], vec![]));
         governed.assert_in_step(path).await;
     }

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use control_protocol::{ControlRequest, GoOrder, GoReport};
+use control_protocol::{ControlRequest, TakeoverReport, TakeoverRequest};
 use data_directory::on_disk::LogOnDisk;
 use diagnostics::Failure;
 use kafka_config::Properties;
@@ -234,10 +234,10 @@ pub(super) async fn run(args: &ChaosArgs, servers: &str, folder: &Path, shell: &
 
     let no_port = |error| Failure::failed("no port is free").because(&error);
     let listener = format!("127.0.0.1:{}", free_port().map_err(no_port)?);
-    let among_brokers = format!("{CONTROLLER}@127.0.0.1:{}", free_port().map_err(no_port)?);
+    let relay_endpoints = format!("{CONTROLLER}@127.0.0.1:{}", free_port().map_err(no_port)?);
     let start = || {
         let settings = Properties::new().with("listeners", format!("CONTROLLER://{listener}"));
-        let settings = settings.with("zk2kraft.relay.plaintext", &among_brokers);
+        let settings = settings.with("zk2kraft.relay.plaintext", &relay_endpoints);
         let mut command = controller_command(&find_own_program()?, &cluster.config, &settings, &cluster.data_dir)?;
         command.stdout(Stdio::null()).stderr(Stdio::null());
         spawn(command)
@@ -245,7 +245,8 @@ pub(super) async fn run(args: &ChaosArgs, servers: &str, folder: &Path, shell: &
     let mut controller = start()?;
     let waits = |status: &serde_json::Value| status["driver_state"] == "WAIT_FOR_BROKERS";
     wait_for_status(&cluster.data_dir, &mut controller, "WAIT_FOR_BROKERS", waits).await?;
-    ask_leader::<GoReport>(&cluster.data_dir, &ControlRequest::Go { order: GoOrder::default() }).await?;
+    ask_leader::<TakeoverReport>(&cluster.data_dir, &ControlRequest::TakeOver { order: TakeoverRequest::default() })
+        .await?;
     shell.print_line("the brokers follow our controller, and both sides change settings");
 
     let ledger = WriteLedger::default();

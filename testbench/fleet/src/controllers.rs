@@ -44,7 +44,7 @@ pub(super) enum FleetControllers {
     Ours {
         controllers: Box<LocalQuorum>,
         folder: PathBuf,
-        among_brokers: QuorumVoters,
+        relay_endpoints: QuorumVoters,
     },
     Kafkas(BTreeMap<i32, (KafkaServer, u16)>),
 }
@@ -86,17 +86,17 @@ impl FleetControllers {
             .with("zookeeper.connect", zookeeper.connector.describe())
             .with("password.encoder.secret", PASSWORD_ENCODER_SECRET)
             .with("authorizer.class.name", "");
-        let among_brokers = voters(&reserve_ports()?);
+        let relay_endpoints = voters(&reserve_ports()?);
         let folder = folder.join("controllers");
         let controllers = LocalQuorum::start(LocalQuorumSpec {
             program: find_tested_program(program)?,
             folder: folder.clone(),
             ids: IDS.map(NodeId).into(),
-            settings: settings.with(&keys::relay("PLAINTEXT"), &among_brokers),
+            settings: settings.with(&keys::relay("PLAINTEXT"), &relay_endpoints),
             flags: Vec::new(),
             brokers: Some(for_brokers),
         })?;
-        Ok(Self::Ours { controllers: Box::new(controllers), folder, among_brokers })
+        Ok(Self::Ours { controllers: Box::new(controllers), folder, relay_endpoints })
     }
 
     async fn start_kafkas(
@@ -195,7 +195,7 @@ impl FleetControllers {
     /// The address of a controller for clients.
     pub(super) fn for_clients(&self, id: i32) -> Option<String> {
         match self {
-            Self::Ours { among_brokers, .. } => among_brokers.0.get(&NodeId(id)).cloned(),
+            Self::Ours { relay_endpoints, .. } => relay_endpoints.0.get(&NodeId(id)).cloned(),
             Self::Kafkas(servers) => servers.get(&id).map(|(_, port)| format!("127.0.0.1:{port}")),
         }
     }

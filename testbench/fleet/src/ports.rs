@@ -15,7 +15,7 @@ use diagnostics::Failure;
 use kafka_config::kraft_mode::KafkaRelease;
 use metadata_core::id::{NodeId, TimestampMs};
 use rollout::port::{
-    CheckVerdict, ClusterInspector, ControllerServers, ControllerState, DataDirState, OperatorConsole, OutdatedFiles,
+    CheckOutcome, ClusterInspector, ControllerServers, ControllerState, DataDirState, OperatorConsole, OutdatedFiles,
     ReplacedFiles, ZooKeeperHealth, ZooKeeperState,
 };
 use rollout::{MigrationRoute, Rollout, RolloutOptions, RolloutPorts};
@@ -143,8 +143,8 @@ impl ClusterInspector for FleetPorts<'_> {
         })
     }
 
-    async fn check(&self) -> Result<CheckVerdict, Failure> {
-        Ok(CheckVerdict { lines: Vec::new(), summary: Ok("there are no machines to check".to_owned()), is_large: true })
+    async fn check(&self) -> Result<CheckOutcome, Failure> {
+        Ok(CheckOutcome { lines: Vec::new(), summary: Ok("there are no machines to check".to_owned()), is_large: true })
     }
 
     async fn read_health(&self) -> Result<ZooKeeperHealth, Failure> {

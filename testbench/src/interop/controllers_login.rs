@@ -234,7 +234,7 @@ impl ControllersLogin {
     }
 
     /// As [`Self::security`], for the listener between brokers; `None` if that has no SASL.
-    pub(super) fn among_brokers(&self, caller: CallerIdentity) -> Option<Result<ControllersSecurity, Failure>> {
+    pub(super) fn relay_endpoints(&self, caller: CallerIdentity) -> Option<Result<ControllersSecurity, Failure>> {
         let has_sasl = self.certificates.is_some() && !self.by_certificate;
         has_sasl.then(|| {
             if self.issuer.is_some() { self.by_issuer(caller) } else { self.by_password(caller, (USER, PASSWORD)) }

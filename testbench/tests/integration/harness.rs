@@ -6,7 +6,7 @@ use std::process::{Child, Command, Output, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
 
-use control_protocol::{ChangeReport, ControlRequest, FinalizeReport, GoOrder, GoReport};
+use control_protocol::{ChangeReport, ControlRequest, FinalizeReport, TakeoverReport, TakeoverRequest};
 use controller::change::MetadataChange;
 use diagnostics::{ExitStatus, Failure};
 use kafka_config::Properties;
@@ -188,12 +188,12 @@ impl Cluster {
         ask_leader(&self.file("data"), &request).await
     }
 
-    pub(crate) async fn take_over(&self, order: GoOrder) -> Result<GoReport, Failure> {
-        self.request(ControlRequest::Go { order }).await
+    pub(crate) async fn take_over(&self, order: TakeoverRequest) -> Result<TakeoverReport, Failure> {
+        self.request(ControlRequest::TakeOver { order }).await
     }
 
-    pub(crate) async fn check_takeover(&self) -> Result<GoReport, Failure> {
-        self.request(ControlRequest::CheckGo { without: [].into() }).await
+    pub(crate) async fn check_takeover(&self) -> Result<TakeoverReport, Failure> {
+        self.request(ControlRequest::CheckTakeover { without: [].into() }).await
     }
 
     /// Finalizes although the brokers, which are only znodes, are not in KRaft mode.

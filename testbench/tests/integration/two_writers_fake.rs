@@ -88,11 +88,11 @@ enum Fault {
     /// The leader's session ends, and ZooKeeper is unreachable for a while.
     Outage,
     /// An operator repairs ZooKeeper.
-    Mend,
+    Repair,
 }
 
 impl Fault {
-    const ALL: [Self; 5] = [Self::Nothing, Self::Death, Self::DeathAndUpgrade, Self::Outage, Self::Mend];
+    const ALL: [Self; 5] = [Self::Nothing, Self::Death, Self::DeathAndUpgrade, Self::Outage, Self::Repair];
 }
 
 /// The cluster, with helpers for the tests.
@@ -160,7 +160,7 @@ impl Cluster {
                 tokio::time::sleep(A_WHILE).await;
                 self.zookeeper.set_reachable(true);
             }
-            Fault::Mend => self.led().handle.mend().await.expect("ZooKeeper is mended"),
+            Fault::Repair => self.led().handle.repair().await.expect("ZooKeeper is repaired"),
         }
     }
 
@@ -242,7 +242,7 @@ async fn a_topic_of_a_broker_that_a_client_has_deleted_stays_deleted() {
             Ok(ControllerResult { records: removed.into_iter().map(Into::into).collect(), answer: () })
         };
         cluster.led().writer.write(WriteClass::Administrative, decide).await.expect("it is deleted");
-        if matches!(fault, Fault::Nothing | Fault::Mend) {
+        if matches!(fault, Fault::Nothing | Fault::Repair) {
             cluster.zookeeper.sessions().into_iter().for_each(|session| cluster.zookeeper.release(session));
         }
         cluster.suffer(fault).await;

@@ -9,7 +9,7 @@ use controller::audit::AuditLog;
 use controller::{PortInterceptor, check_nothing_to_roll_back, inspect_cluster, roll_back_on_disk};
 use data_directory::data_dir::DataDir;
 use diagnostics::Failure;
-use metadata_core::rollback::RollbackStage;
+use metadata_core::rollback::RollbackStartState;
 use metadata_core::shell_command;
 use rollout::give_role_back_as_accepted;
 use terminal::{Shell, VerbOutcome, VerbResult};
@@ -112,10 +112,10 @@ fn verdict(report: &RollbackReport) -> String {
         (true, true, _) => "already rolled back: nothing is left to do".to_owned(),
         (true, false, _) => "this is the plan; nothing was written to ZooKeeper".to_owned(),
         (false, true, true) => format!("rolled back; {RETRY_HINT}"),
-        (false, true, false) if report.stage == RollbackStage::NothingTaken && report.data_dir.is_none() => {
+        (false, true, false) if report.stage == RollbackStartState::NothingTaken && report.data_dir.is_none() => {
             format!("there was nothing to roll back; {RETRY_HINT}")
         }
-        (false, true, false) if report.stage == RollbackStage::NothingTaken => {
+        (false, true, false) if report.stage == RollbackStartState::NothingTaken => {
             format!("there was nothing to roll back, and the data directory is sealed; {RETRY_HINT}")
         }
         (false, true, false) => format!("already rolled back; {RETRY_HINT}"),

@@ -38,7 +38,7 @@ pub struct VerifyArgs {
 
     /// Show the differences, have the running controller correct them in ZooKeeper, and compare again
     #[arg(long)]
-    mend: bool,
+    repair: bool,
 }
 
 /// The controller that compares.
@@ -67,20 +67,20 @@ pub(crate) async fn run(args: VerifyArgs, shell: &Shell) -> VerbResult {
     let request = ControlRequest::Verify { differences_max: args.differences, show_secrets: args.show_secrets };
     let mut report = match (controller.ask(&request, shell).await?, &args.data_dir) {
         (Some(report), _) => report,
-        (None, Some(data_dir)) if !args.mend => compare_with_directory(data_dir, &args, shell).await?,
-        (None, _) => return Err(refuse_mending()),
+        (None, Some(data_dir)) if !args.repair => compare_with_directory(data_dir, &args, shell).await?,
+        (None, _) => return Err(refuse_repair()),
     };
-    if args.mend && report.total.divergent > 0 {
+    if args.repair && report.total.divergent > 0 {
         describe_comparison(&report).iter().for_each(|line| shell.print_line(line));
-        let synced: SyncedReport = controller.ask(&ControlRequest::Mend, shell).await?.ok_or_else(refuse_mending)?;
-        shell.print_line(format_args!("mended: {} written, {} deleted", synced.written, synced.deleted));
-        report = controller.ask(&request, shell).await?.ok_or_else(refuse_mending)?;
+        let synced: SyncedReport = controller.ask(&ControlRequest::Repair, shell).await?.ok_or_else(refuse_repair)?;
+        shell.print_line(format_args!("repaired: {} written, {} deleted", synced.written, synced.deleted));
+        report = controller.ask(&request, shell).await?.ok_or_else(refuse_repair)?;
     }
     conclude(&report, shell)
 }
 
-fn refuse_mending() -> Failure {
-    Failure::failed("nothing was mended")
+fn refuse_repair() -> Failure {
+    Failure::failed("nothing was repaired")
         .why("none of zk2kraft's controllers runs here, and only they may write")
         .next("start the controller, then run the same command again")
 }
@@ -121,7 +121,7 @@ fn conclude(report: &VerifyReport, shell: &Shell) -> VerbResult {
         return Err(failure.fields(fields));
     }
     let failure = Failure::divergent(verdict).next_by(
-        OperatorAction::Mend,
+        OperatorAction::Repair,
         "find out what wrote there; then, while a controller runs, make ZooKeeper equal to the log again",
     );
     Err(failure.fields(fields))

@@ -3,7 +3,7 @@
 
 use std::error::Error;
 
-use controller::{Controller, ControllerConfig, GoOrder, RollbackOrder};
+use controller::{Controller, ControllerConfig, RollbackOrder, TakeoverRequest};
 use tokio::signal::unix::{SignalKind, signal};
 
 #[tokio::main]
@@ -20,7 +20,7 @@ async fn govern() -> Result<(), Box<dyn Error>> {
 
     // From here on Ctrl-C must not kill the process, because the brokers would have no controller.
     let mut ctrl_c = signal(SignalKind::interrupt())?;
-    let takeover = controller.take_over(GoOrder::default()).await?;
+    let takeover = controller.take_over(TakeoverRequest::default()).await?;
     let topics = controller.image().topics().len();
     println!("in charge of brokers {:?} and {topics} topics; Ctrl-C gives the role back", takeover.brokers);
 

@@ -59,7 +59,7 @@ fn describe_request(request: &ControlRequest) -> Option<String> {
         String::from_iter(accepted.iter().map(|it| format!(", accepting {it}")))
     };
     Some(match request {
-        ControlRequest::Go { order } => {
+        ControlRequest::TakeOver { order } => {
             let without: String = order.without.iter().map(|id| format!(", without broker {id}")).collect();
             format!("take over{}{without}", flag(order.trial_seconds.is_some(), "on trial"))
         }
@@ -79,7 +79,7 @@ fn describe_request(request: &ControlRequest) -> Option<String> {
         ControlRequest::SetDirection { direction: RollDirection::Forward } => "call off the rollback".to_owned(),
         ControlRequest::RetireBroker { broker } => format!("retire broker {broker}"),
         ControlRequest::CallOffHandOver => "call off the hand-over".to_owned(),
-        ControlRequest::Mend => "mend ZooKeeper".to_owned(),
+        ControlRequest::Repair => "repair ZooKeeper".to_owned(),
         ControlRequest::AddVoter { id, .. } => format!("add voter {id}"),
         ControlRequest::RemoveVoter { id } => format!("remove voter {id}"),
         ControlRequest::Verify { show_secrets: true, .. } => "verify, with secrets".to_owned(),
@@ -88,7 +88,7 @@ fn describe_request(request: &ControlRequest) -> Option<String> {
         ControlRequest::Change { .. } | ControlRequest::Random { .. } => return None,
         ControlRequest::Status
         | ControlRequest::Health
-        | ControlRequest::CheckGo { .. }
+        | ControlRequest::CheckTakeover { .. }
         | ControlRequest::CheckFinalize { .. }
         | ControlRequest::Roll(_)
         | ControlRequest::ReturnPermits { .. }

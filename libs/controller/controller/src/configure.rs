@@ -5,7 +5,7 @@ use std::fmt::Display;
 use std::net::{IpAddr, ToSocketAddrs as _};
 use std::path::Path;
 
-use broker_service::serve::{AdvertisedListener, BrokerPresenceOptions, RelayListener};
+use broker_service::serve::{AdvertisedListener, RelayEndpoints, RelayListener};
 use broker_service::settings::ServingSettings;
 use checks::{ControllerFacts, MigrationProcedure};
 use data_directory::hand_over::{OwnPrincipal, SuccessorConfig, find_own_principal, find_uncertified_host};
@@ -215,17 +215,14 @@ fn configure_serving(config: &ControllerConfig, address: &str) -> Result<BrokerS
     let relays = quorum.relays.iter().map(|(name, voters)| Ok((name.clone(), configure_relay(config, name, voters)?)));
     let listeners: BTreeMap<_, _> = relays.collect::<Result<_, ConfigError>>()?;
     let inter_broker_listener = quorum.inter_broker_listener().to_owned();
-    let among_brokers = BrokerPresenceOptions {
-        inter_broker_listener: inter_broker_listener.clone(),
-        listeners,
-        channel: channel.clone(),
-    };
+    let relay_endpoints =
+        RelayEndpoints { inter_broker_listener: inter_broker_listener.clone(), listeners, channel: channel.clone() };
     Ok(BrokerServiceOptions {
         listen: address.to_owned(),
         security: users.into_iter().fold(security, ListenerSecurity::with_users),
         advertised,
         inter_broker_listener,
-        among_brokers: Some(among_brokers).filter(|it| !it.listeners.is_empty()),
+        relay_endpoints: Some(relay_endpoints).filter(|it| !it.listeners.is_empty()),
         facts: describe_controller(config)?,
         channel,
     })

@@ -5,11 +5,11 @@
 //! cluster over, and later gives it back, or finalizes the migration and hands over to Apache Kafka's own controllers:
 //!
 //! ```no_run
-//! use controller::{Controller, ControllerConfig, GoOrder};
+//! use controller::{Controller, ControllerConfig, TakeoverRequest};
 //!
 //! # async fn example() -> Result<(), Box<dyn std::error::Error>> {
 //! let controller = Controller::run(ControllerConfig::read("controller.properties".as_ref())?).await?;
-//! controller.take_over(GoOrder::default()).await?;
+//! controller.take_over(TakeoverRequest::default()).await?;
 //! let end = controller.wait_for_end().await?;
 //! controller.stop().await?;
 //! println!("ended: {end:?}");
@@ -51,10 +51,10 @@ mod zookeeper_store;
 
 pub use control_protocol::{
     BrokerModes, BrokerReport, ChangeReport, ClaimReport, ClientRequestCounts, ControllerReport, CopyReport,
-    DifferenceReport, FamilyReport, FinalizeChecks, FinalizeReport, GateReport, GoOrder, GoReport, HandOverOptions,
-    HandOverReport, HealthReport, HeldBackReport, IgnoredRequestReport, MemberReport, QuorumReport, RequestProgress,
-    RequestTally, RollbackOrder, RollbackReport, RollbackStep, ServedReport, StatusReport, SyncedReport, UnreadyReport,
-    VerifyReport,
+    DifferenceReport, FamilyReport, FinalizeChecks, FinalizeReport, GateReport, HandOverOptions, HandOverReport,
+    HealthReport, HeldBackReport, IgnoredRequestReport, MemberReport, QuorumReport, RequestProgress, RequestTally,
+    RollbackOrder, RollbackReport, RollbackStep, ServedReport, StatusReport, SyncedReport, TakeoverReport,
+    TakeoverRequest, UnreadyReport, VerifyReport,
 };
 pub use diagnostics::{Acceptance, AcceptedFindings, Code, ExitStatus, Failure, NextStep, OperatorAction};
 pub use kafka_config::controller_config::ControllerConfig;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use broker_service::serve::{AdvertisedVoters, BrokerPresenceOptions};
+use broker_service::serve::{AdvertisedVoters, RelayEndpoints};
 use broker_service::settings::ServingSettings;
 use checks::ControllerFacts;
 use data_directory::data_dir::DataDir;
@@ -110,7 +110,7 @@ pub struct BrokerServiceOptions {
     /// How connections to that listener are secured.
     pub channel: ChannelSecurity,
     /// Where brokers without migration settings find this controller, if they are to be taken over.
-    pub among_brokers: Option<BrokerPresenceOptions>,
+    pub relay_endpoints: Option<RelayEndpoints>,
     /// What the rules of the crate `checks` need to know of the controllers.
     pub facts: ControllerFacts,
 }

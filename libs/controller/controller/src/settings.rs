@@ -3,7 +3,7 @@
 //! Before the claim the migration checks both by itself: the probe of each broker, and the announcements of the voters.
 //! But any broker or controller can be restarted with another file afterwards. So the leader keeps comparing, and
 //! `finalize` and `hand-over` compare once more. What would have kept a broker from being taken over is then only a warning, because
-//! stopping the migration would not mend it.
+//! stopping the migration would not repair it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use std::time::Duration;
 use broker_registry::{controllers_with_other_settings, watched_czxid};
 use broker_service::channel::SettingsRules;
 use checks::{
-    BrokerMode, CheckStage, ClusterFacts, ControllerFacts, FactSource, Finding, check, check_part, group_findings,
+    BrokerMode, CheckOccasion, ClusterFacts, ControllerFacts, FactSource, Finding, check, check_part, group_findings,
     refuse,
 };
 use diagnostics::{AcceptedFindings, Code, Failure, NextStep, OperatorAction, Severity};
@@ -145,7 +145,8 @@ impl SettingsCheck {
         });
         let mut facts = self.facts_for_takeover();
         join_all(asked).await.into_iter().for_each(|(id, answer)| facts.brokers.add_answer(id, answer));
-        let mut found = check_part(CheckStage::Takeover, &[FactSource::ControllerFile, FactSource::Settings], &facts);
+        let mut found =
+            check_part(CheckOccasion::Takeover, &[FactSource::ControllerFile, FactSource::Settings], &facts);
         found.retain(|it| it.severity == Severity::Blocker);
         refuse(&found, REFUSED).map_err(|failure| {
             failure.next("restart the controllers if you have changed their file, then run the same command again")
@@ -184,7 +185,7 @@ impl SettingsCheck {
         facts.brokers.running = on_zookeeper.map(|(id, _)| id).collect();
         facts.brokers.protocols = self.last_comparison.lock().protocols.clone();
         facts.gathered.insert(FactSource::Metadata);
-        check(CheckStage::Permit, &facts)
+        check(CheckOccasion::Permit, &facts)
     }
 
     /// The advice to go on without brokers that could not be asked, if there were any.
@@ -235,7 +236,7 @@ impl SettingsCheck {
         answers.iter().for_each(|(id, cached)| facts.brokers.add_answer(*id, cached.answer.clone().map(Ok)));
         facts.gathered.extend([FactSource::ControllerFile, FactSource::Settings]);
         let (found, mut objections): (Vec<_>, Vec<_>) =
-            check(CheckStage::InCharge, &facts).into_iter().partition(|it| DIFFERENCE_CODES.contains(&it.code));
+            check(CheckOccasion::InCharge, &facts).into_iter().partition(|it| DIFFERENCE_CODES.contains(&it.code));
         let keeps_failing = |it: &&Finding| {
             answers.iter().any(|(id, cached)| cached.failures >= FAILURES_REPORTED && it.subject == (*id).into())
         };
@@ -302,7 +303,7 @@ impl SettingsRules for SettingsCheck {
         let mode = if broker.mode == ControllerMode::ZooKeeper { BrokerMode::ZooKeeper } else { BrokerMode::Migration };
         facts.brokers.modes.insert(broker.id, mode);
         facts.brokers.add_answer(broker.id, Ok(settings));
-        check_part(CheckStage::Takeover, &[FactSource::ControllerFile, FactSource::Settings], &facts)
+        check_part(CheckOccasion::Takeover, &[FactSource::ControllerFile, FactSource::Settings], &facts)
             .iter()
             .map(Finding::sentence)
             .collect()

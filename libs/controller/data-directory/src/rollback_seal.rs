@@ -267,7 +267,7 @@ impl RollbackKeeper for SealKeeper {
 mod tests {
     use diagnostics::ExitStatus;
     use metadata_core::id::{ZkControllerEpoch, ZkVersion};
-    use metadata_core::rollback::{PartitionSurvey, RaisedEpoch, RollbackStage};
+    use metadata_core::rollback::{PartitionSurvey, RaisedEpoch, RollbackStartState};
 
     use super::*;
 
@@ -285,7 +285,7 @@ mod tests {
         let raise =
             RaisedEpoch { present: ZkControllerEpoch(7), zk_version: ZkVersion(9), raised: ZkControllerEpoch(8) };
         RollbackPlan {
-            stage: RollbackStage::Migrating,
+            stage: RollbackStartState::Migrating,
             raise: Some(raise),
             epoch_zk_version: Some(ZkVersion(9)),
             deleted: vec![entry],

@@ -62,7 +62,7 @@ fn config(kind: ConfigResourceType, name: &str, key: &str, value: &str) -> Metad
     .into()
 }
 
-fn judged(image: &MetadataImage, release: &str) -> HandOverVerdict {
+fn judged(image: &MetadataImage, release: &str) -> HandOverAssessment {
     let successor = successor("");
     let (voters, release) = ([NodeId(3000)].into(), release.parse().unwrap());
     assess_hand_over(&HandOverFacts { image, voters: &voters, release, successor: Some(&successor), authorizer: None })
@@ -71,7 +71,7 @@ fn judged(image: &MetadataImage, release: &str) -> HandOverVerdict {
 #[test]
 fn a_finalized_cluster_that_is_well_has_nothing_against_it() {
     for release in ["3.9", "4.0", "4.4"] {
-        assert_eq!(judged(&image(Vec::new()), release), HandOverVerdict::default(), "{release}");
+        assert_eq!(judged(&image(Vec::new()), release), HandOverAssessment::default(), "{release}");
     }
 }
 
@@ -86,11 +86,11 @@ fn what_stands_in_the_way_is_told_with_what_to_do() {
         (small.clone(), "4.0", "orders: segment.bytes is below 1048576, with which Kafka 4 brokers refuse to start"),
     ];
     for (record, release, expected) in rows {
-        let HandOverVerdict { blockers, .. } = judged(&image(vec![record]), release);
+        let HandOverAssessment { blockers, .. } = judged(&image(vec![record]), release);
         assert!(matches!(&blockers[..], [one] if one.contains(expected)), "{expected}: {blockers:?}");
     }
     // Kafka 3.9 accepts it.
-    assert_eq!(judged(&image(vec![small]), "3.9"), HandOverVerdict::default());
+    assert_eq!(judged(&image(vec![small]), "3.9"), HandOverAssessment::default());
 }
 
 #[test]
@@ -99,7 +99,7 @@ fn notes_do_not_block_the_hand_over() {
     let old = config(ConfigResourceType::Topic, "orders", "message.format.version", "2.4");
     let leaderless =
         PartitionRecord { partition_id: 1.into(), topic_id: ORDERS, leader: NodeId::NONE, ..Default::default() };
-    let HandOverVerdict { blockers, notes } = judged(&image(vec![fenced.into(), old, leaderless.into()]), "4.0");
+    let HandOverAssessment { blockers, notes } = judged(&image(vec![fenced.into(), old, leaderless.into()]), "4.0");
     assert_eq!(blockers, [""; 0]);
     for (note, part) in
         notes.iter().zip(["broker 7 is fenced", "orders-1 is without a leader", "message.format.version"])
@@ -134,7 +134,7 @@ fn controllers_that_do_not_know_all_others_do_not_take_over() {
         successor: Some(&successor),
         authorizer: None,
     };
-    let HandOverVerdict { blockers, .. } = assess_hand_over(&standing);
+    let HandOverAssessment { blockers, .. } = assess_hand_over(&standing);
     assert!(
         matches!(&blockers[..], [one] if one.contains("the voters 3000, but the quorum has 3000, 3001")),
         "{blockers:?}"
@@ -170,7 +170,7 @@ fn controllers_that_may_not_speak_with_each_other_do_not_take_over() {
 fn the_jar_of_a_policy_is_asked_for() {
     let (image, successor) = (image(Vec::new()), successor("create.topic.policy.class.name=a.Policy"));
     let (voters, release) = ([NodeId(3000)].into(), "4.4".parse().unwrap());
-    let HandOverVerdict { blockers, notes } = assess_hand_over(&HandOverFacts {
+    let HandOverAssessment { blockers, notes } = assess_hand_over(&HandOverFacts {
         image: &image,
         voters: &voters,
         release,

@@ -18,7 +18,7 @@ const ZOOKEEPER_WORDS: [&str; 4] = ["zookeeper", "zkcli", "zkserver", "2181"];
 const STOP_SECONDS_MIN: u64 = 30;
 
 /// What becomes of a command beside `ExecStart`.
-enum HookVerdict {
+enum HookKind {
     Harmless,
     /// It is taken out. systemd does its work, or there is none left.
     Needless,
@@ -90,21 +90,18 @@ fn may_edit(text: &str, config: &str) -> bool {
         .any(|line| line.contains(file_name(config)) && mentions(line, &writes) && !line.contains("kafka-server-start"))
 }
 
-fn judge_hook(key: &str, command: &str, service: &BrokerService, old_config: &str) -> HookVerdict {
+fn judge_hook(key: &str, command: &str, service: &BrokerService, old_config: &str) -> HookKind {
     let (program, text) = (name_program(command), expand(command, service));
     let (stops, starts) =
         (key.starts_with("ExecStop") || key == "ExecReload", key.starts_with("ExecStart") || key == "ExecCondition");
     let rules = [
-        (
-            stops && (command.contains("kafka-server-st") || program == service.unit.start_program()),
-            HookVerdict::Needless,
-        ),
-        (is_harmless(command) || file_name(&program) == "kill" && command.contains("MAINPID"), HookVerdict::Harmless),
-        (stops && may_kill(&text) || key == "ExecStartPre" && may_kill(command), HookVerdict::StopScript),
-        (starts && may_edit(&text, old_config), HookVerdict::EditsOldFile),
-        (starts && mentions(&text, &ZOOKEEPER_WORDS), HookVerdict::NeedsZooKeeper),
+        (stops && (command.contains("kafka-server-st") || program == service.unit.start_program()), HookKind::Needless),
+        (is_harmless(command) || file_name(&program) == "kill" && command.contains("MAINPID"), HookKind::Harmless),
+        (stops && may_kill(&text) || key == "ExecStartPre" && may_kill(command), HookKind::StopScript),
+        (starts && may_edit(&text, old_config), HookKind::EditsOldFile),
+        (starts && mentions(&text, &ZOOKEEPER_WORDS), HookKind::NeedsZooKeeper),
     ];
-    rules.into_iter().find(|(applies, _)| *applies).map_or(HookVerdict::Unknown, |(_, verdict)| verdict)
+    rules.into_iter().find(|(applies, _)| *applies).map_or(HookKind::Unknown, |(_, verdict)| verdict)
 }
 
 /// The lines that take commands out of a service. systemd can only cancel all of one key, so the others are repeated.
@@ -122,22 +119,22 @@ fn derive_hooks(
                 format!("{key} of its service, {},", name_program(command)),
             );
             findings.extend(match verdict {
-                HookVerdict::Harmless | HookVerdict::Needless => None,
-                HookVerdict::StopScript => Some(Change.about(
+                HookKind::Harmless | HookKind::Needless => None,
+                HookKind::StopScript => Some(Change.about(
                     format!("{hook} will no longer run, because it might stop a controller too; systemd signals the broker itself"),
                     "if it does more than that, give the rest a command of its own",
                 )),
-                HookVerdict::NeedsZooKeeper => Some(Doubt.about(
+                HookKind::NeedsZooKeeper => Some(Doubt.about(
                     format!("{hook} mentions ZooKeeper, so the broker may not start once that is gone"),
                     "take that out, and run `systemctl daemon-reload`; the broker need not be restarted",
                 )),
-                HookVerdict::EditsOldFile => Some(doubt_edit(&hook, target)),
-                HookVerdict::Unknown => Some(Change.about(
+                HookKind::EditsOldFile => Some(doubt_edit(&hook, target)),
+                HookKind::Unknown => Some(Change.about(
                     format!("{hook} stays as it is, and was not tried with the new release"),
                     "make sure that it needs neither ZooKeeper nor the old release",
                 )),
             });
-            if !matches!(verdict, HookVerdict::Needless | HookVerdict::StopScript) {
+            if !matches!(verdict, HookKind::Needless | HookKind::StopScript) {
                 kept.push(UnitLine::repeat(key, command));
             }
         }

@@ -77,7 +77,7 @@ fn blockers(kept: &ZkBackup, present: &ZkBackup, despite_brokers: bool) -> Vec<(
         let reason = format!("KRaft controller {} is active, and its log decides what ZooKeeper contains", holder.id);
         reasons.push((
             reason,
-            "make the change with Kafka's own tools; `tool verify --mend` makes ZooKeeper equal to the log",
+            "make the change with Kafka's own tools; `tool verify --repair` makes ZooKeeper equal to the log",
         ));
     }
     let alive: Vec<_> = present

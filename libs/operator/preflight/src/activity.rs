@@ -1,6 +1,6 @@
 //! Checks that the cluster of a ZooKeeper is stopped, and that no migration of it is under way.
 
-use checks::{CheckStage, ClusterFacts, ControllerRoleHolder, FactSource, MarkerState, MigrationTraces, check_part};
+use checks::{CheckOccasion, ClusterFacts, ControllerRoleHolder, FactSource, MarkerState, MigrationTraces, check_part};
 use controller::{ClusterSummary, inspect_cluster};
 use diagnostics::Failure;
 use metadata_core::id::{NodeId, Offset, TimestampMs};
@@ -34,7 +34,7 @@ pub async fn check_stopped(connector: &dyn ZkConnector) -> Result<StoppedCluster
     let mut facts = ClusterFacts::default();
     facts.zookeeper.ownerless.clone_from(&seen.ownerless);
     reasons.extend(
-        check_part(CheckStage::Launch, &[FactSource::Registrations], &facts)
+        check_part(CheckOccasion::Launch, &[FactSource::Registrations], &facts)
             .iter()
             .map(|it| format!("{} {}", it.subject, it.sentence())),
     );

@@ -1,7 +1,7 @@
 //! ZooKeeper and the brokers' listeners, as the operator's machine reaches them.
 
 use async_trait::async_trait;
-use checks::{CheckStage, ControllerRoleHolder, MarkerState, check, group_findings};
+use checks::{CheckOccasion, ControllerRoleHolder, MarkerState, check, group_findings};
 use chrono::Utc;
 use control_protocol::roll::{FindingSummary, ReplicaSync};
 use controller::inspect_cluster;
@@ -9,7 +9,7 @@ use deployment::setup::MigrationSetup;
 use diagnostics::{Code, Failure};
 use metadata_core::id::NodeId;
 use restart_control::roll::list_lagging_brokers;
-use rollout::port::{BrokerHealth, CheckVerdict, ClusterInspector, HealthObstacle, ZooKeeperHealth, ZooKeeperState};
+use rollout::port::{BrokerHealth, CheckOutcome, ClusterInspector, HealthObstacle, ZooKeeperHealth, ZooKeeperState};
 
 use crate::activity::check_no_migration;
 use crate::platform::choose_platform;
@@ -52,7 +52,7 @@ impl ClusterInspector for SetupInspector<'_> {
 
     async fn read_health(&self) -> Result<ZooKeeperHealth, Failure> {
         let facts = CheckRequest::of_setup(self.setup).await?.gather().await?.1.facts;
-        let (brokers, found) = (&facts.brokers, check(CheckStage::Report, &facts));
+        let (brokers, found) = (&facts.brokers, check(CheckOccasion::Report, &facts));
         let mut health = ZooKeeperHealth::default();
         if facts.image.is_none() {
             health.obstacles.push(HealthObstacle::MetadataUnreadable);
@@ -83,12 +83,12 @@ impl ClusterInspector for SetupInspector<'_> {
         Ok(health)
     }
 
-    async fn check(&self) -> Result<CheckVerdict, Failure> {
+    async fn check(&self) -> Result<CheckOutcome, Failure> {
         let examined = check_cluster(&CheckRequest::of_setup(self.setup).await?).await?;
-        let verdict = CheckSummary::of(&examined);
-        Ok(CheckVerdict {
-            summary: verdict.refuse_blockers().map(|()| verdict.summary.clone()),
-            lines: [verdict.lines, save_remedies(&examined.findings)].concat(),
+        let worded = CheckSummary::of(&examined);
+        Ok(CheckOutcome {
+            summary: worded.refuse_blockers().map(|()| worded.summary.clone()),
+            lines: [worded.lines, save_remedies(&examined.findings)].concat(),
             is_large: examined.is_large(),
         })
     }

@@ -25,10 +25,10 @@ mod remaining_steps;
 mod remains;
 mod replicas;
 mod second_reading;
+mod summary;
 #[cfg(test)]
 mod tests;
 mod transactions;
-mod verdict;
 mod zookeeper;
 mod zookeeper_clients;
 
@@ -43,5 +43,5 @@ pub use self::remains::{MigrationRemains, find_remains};
 pub use self::replicas::{
     CheckedBrokers, DirectoryConversion, TopicIdToWrite, check_brokers, derive_directory_id, known_topic_ids,
 };
-pub use self::verdict::{CheckSummary, save_remedies, summarize_by_severity};
+pub use self::summary::{CheckSummary, save_remedies, summarize_by_severity};
 pub use self::zookeeper::{ZooKeeperSource, ZooKeeperTarget, read_channel_security, unusable_file};

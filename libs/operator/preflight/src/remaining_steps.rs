@@ -1,7 +1,7 @@
 //! What is left to do in a migration that is under way or over. The controllers' log has all of it, so there may be no
 //! ZooKeeper any more.
 
-use checks::{BrokerMode, CheckStage, ClusterFacts, FactSource, Finding, check};
+use checks::{BrokerMode, CheckOccasion, ClusterFacts, FactSource, Finding, check};
 use control_protocol::roll::{RollPlace, RollQuestion};
 use diagnostics::{AcceptedFindings, Code};
 use metadata_core::image::MetadataImage;
@@ -24,7 +24,7 @@ pub fn check_remaining_steps(image: &MetadataImage, accepted: AcceptedFindings) 
         facts.brokers.modes = restarted.map(|id| (id, BrokerMode::KRaft)).collect();
     }
     facts.gathered.extend([FactSource::Metadata, FactSource::Settings]);
-    let mut found = check(CheckStage::Report, &facts);
+    let mut found = check(CheckOccasion::Report, &facts);
     found.retain(|finding| !is_finalized || CODES_AFTER_FINALIZATION.contains(&finding.code));
     found
 }

@@ -278,7 +278,7 @@ async fn a_message_format_without_leader_epochs_holds_restarts_back_while_a_brok
     for (protocol, is_refused) in [((2, 8), true), ((3, 0), false)] {
         let version = kafka_config::ProtocolVersion(protocol.0, protocol.1);
         facts.brokers.protocols = facts.brokers.running.iter().map(|id| (*id, version)).collect();
-        let found = checks::check(checks::CheckStage::Permit, &facts);
+        let found = checks::check(checks::CheckOccasion::Permit, &facts);
         assert_eq!(codes(&found).contains(&Code::MessageFormat), is_refused, "{protocol:?}");
     }
 }
@@ -329,7 +329,7 @@ const UNFIT: [(&str, Code); 9] = [
 ];
 
 #[tokio::test(start_paused = true)]
-async fn a_broker_that_go_refuses_is_a_blocker_by_its_file_and_by_its_own_word() {
+async fn a_broker_that_the_takeover_refuses_is_a_blocker_by_its_file_and_by_its_own_word() {
     let healthy = CapturedCluster::healthy().facts(None).await;
     for (settings, code) in UNFIT {
         // With this map, every listener is PLAINTEXT.

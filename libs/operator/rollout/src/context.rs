@@ -13,7 +13,7 @@ use tokio::time::Instant;
 
 use crate::port::timed::{BULK_WORK, TimedPort};
 use crate::port::{
-    ActiveController, BrokerServers, CheckVerdict, ClusterInspector, ControllerServers, OperatorConsole,
+    ActiveController, BrokerServers, CheckOutcome, ClusterInspector, ControllerServers, OperatorConsole,
 };
 use crate::verdict::ShownVerdicts;
 use crate::waits::WaitTracker;
@@ -97,7 +97,7 @@ pub struct Rollout<'a> {
     pub(crate) console: &'a dyn OperatorConsole,
     /// The last check that the cluster has passed in this run, until a restart makes it outdated. A check takes
     /// minutes.
-    passed_check: RefCell<Option<CheckVerdict>>,
+    passed_check: RefCell<Option<CheckOutcome>>,
     restarted: RefCell<Vec<NodeId>>,
     pub(crate) verdicts: RefCell<ShownVerdicts>,
 }
@@ -151,7 +151,7 @@ impl<'a> Rollout<'a> {
     }
 
     /// Applies every rule to the cluster and its machines, unless this run has just done that.
-    pub(crate) async fn check_cluster(&self) -> Result<CheckVerdict, Failure> {
+    pub(crate) async fn check_cluster(&self) -> Result<CheckOutcome, Failure> {
         if let Some(verdict) = self.passed_check.borrow().clone() {
             return Ok(verdict);
         }

@@ -171,10 +171,8 @@ fn describe_health(status: &StatusReport) -> Vec<String> {
         status.served.iter().flatten().flat_map(|it| it.list_obstacles()).map(|lack| format!("WARNING: {lack}")),
     );
     // Before the takeover the reason is that it waits for the operator.
-    let reason = status
-        .reason
-        .as_ref()
-        .filter(|_| !status.zookeeper_may_go && (status.lag_records.is_some() || status.taking_over));
+    let reason =
+        status.reason.as_ref().filter(|_| !status.finalized && (status.lag_records.is_some() || status.taking_over));
     lines.extend(reason.into_iter().flat_map(|reason| labelled_lines("WAITING: ", reason)));
     if status.unrepresentable_count + status.held_back_count + status.foreign_writes > 0
         || !status.ignored_requests.is_empty()
@@ -183,7 +181,7 @@ fn describe_health(status: &StatusReport) -> Vec<String> {
             "WARNING: ZooKeeper and the log don't have the same metadata: see `zk2kraft status --details`".to_owned(),
         );
     }
-    lines.extend(status.lag_records.filter(|_| !status.zookeeper_may_go).map(|lag| match lag {
+    lines.extend(status.lag_records.filter(|_| !status.finalized).map(|lag| match lag {
         0 => "ZooKeeper is up to date".to_owned(),
         _ => "ZooKeeper is behind".to_owned(),
     }));

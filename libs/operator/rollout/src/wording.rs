@@ -4,7 +4,7 @@ use std::fmt::Display;
 
 use checks::format_acceptances;
 
-use control_protocol::{FinalizeChecks, GoReport, describe_modes};
+use control_protocol::{FinalizeChecks, TakeoverReport, describe_modes};
 use diagnostics::{Acceptance, Code, Failure};
 use metadata_core::id::NodeId;
 
@@ -31,7 +31,7 @@ pub(crate) fn advise_on_leaving_behind(ids: impl IntoIterator<Item: Display>) ->
 }
 
 /// What an operator should know before a takeover, a line for each.
-pub fn describe_warnings(report: &GoReport) -> impl Iterator<Item = String> {
+pub fn describe_warnings(report: &TakeoverReport) -> impl Iterator<Item = String> {
     let left_out = report
         .left_out
         .iter()

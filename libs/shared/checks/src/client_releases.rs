@@ -48,20 +48,20 @@ pub enum Kafka4Support {
 /// The major, minor and patch number of a release.
 type ReleaseNumber = [u32; 3];
 
-/// A fault that librdkafka has until a release mends it.
+/// A fault that librdkafka has until a release fixes it.
 struct LibrdkafkaFault {
-    mended_in: ReleaseNumber,
+    fixed_in: ReleaseNumber,
     /// The only login with which it shows, if it depends on that.
     login: Option<ClientLogin>,
     reason: &'static str,
     remedy: &'static str,
 }
 
-/// The first that applies is reported, so the later release comes first: its remedy mends both.
+/// The first that applies is reported, so the later release comes first: its remedy fixes both.
 const LIBRDKAFKA_FAULTS: [LibrdkafkaFault; 2] = [
     // It repeats its own nonce in the last message of the login (confluentinc/librdkafka#4895).
     LibrdkafkaFault {
-        mended_in: [2, 6, 1],
+        fixed_in: [2, 6, 1],
         login: Some(ClientLogin::Scram),
         reason: "librdkafka before 2.6.1 can't log in with SCRAM",
         remedy: "upgrade it to librdkafka 2.6.1",
@@ -69,7 +69,7 @@ const LIBRDKAFKA_FAULTS: [LibrdkafkaFault; 2] = [
     // It asks with ListOffsets 0, which KIP-896 has removed. The table has 1.7.0 and 1.8.2; the change is in 1.8.0
     // (confluentinc/librdkafka#3423).
     LibrdkafkaFault {
-        mended_in: [1, 8, 0],
+        fixed_in: [1, 8, 0],
         login: None,
         reason: "librdkafka before 1.8.0 can write, but its consumers can't find the start or the end of a partition",
         remedy: "upgrade it to librdkafka 1.8.0, or to 2.6.1 if it may use SCRAM",
@@ -92,7 +92,7 @@ const OLDEST_SERVED: [(&str, ReleaseNumber); 3] =
 pub fn predict_kafka_4_support(software_name: &str, software_version: &str, login: ClientLogin) -> Kafka4Support {
     if let Some(release) = find_librdkafka_release(software_name, software_version) {
         for fault in &LIBRDKAFKA_FAULTS {
-            if release < fault.mended_in && fault.login.is_none_or(|it| it == login) {
+            if release < fault.fixed_in && fault.login.is_none_or(|it| it == login) {
                 return Kafka4Support::Refused { reason: fault.reason, remedy: fault.remedy };
             }
         }

@@ -1,18 +1,18 @@
 //! The rules that judge a cluster, and the controllers that are to take it over.
 //!
 //! They are pure functions from `ClusterFacts` to `Finding`s, in one table. `check_all` runs all of them, weeks before
-//! the migration. Each later step runs those of its `CheckStage` with `check`, so it can't refuse anything that was not
+//! the migration. Each later step runs those of its `CheckOccasion` with `check`, so it can't refuse anything that was not
 //! announced. A rule whose `FactSource` the step has not gathered does not pass, but says so.
 //!
 //! The rules serve the program and `controller`, so only the types that a controller's options name are documented.
 //!
 //! ```
-//! use checks::{CheckStage, ClusterFacts, check, check_all};
+//! use checks::{CheckOccasion, ClusterFacts, check, check_all};
 //! use diagnostics::Code;
 //!
 //! let mut facts = ClusterFacts::default();
 //! facts.zookeeper.guarded_resource = Some("/kafka-acl/Topic/orders".to_owned());
-//! let refused = check(CheckStage::Start, &facts);
+//! let refused = check(CheckOccasion::Start, &facts);
 //! assert_eq!(refused[0].code, Code::AuthorizerMissing);
 //! assert!(check_all(&facts).contains(&refused[0]));
 //! ```
@@ -39,7 +39,7 @@ pub use self::{
     },
     finding::{Finding, FindingGroup, FindingSubject, RemedyFile, group_findings, summarize_subjects},
     inventory::{ClientInventory, ClientSoftware, GroupEntry, SoftwareEntry},
-    rules::{CheckStage, HOW_TO_RESTORE, OLDEST_VERSIONS, check, check_all, check_controller_login, check_part},
+    rules::{CheckOccasion, HOW_TO_RESTORE, OLDEST_VERSIONS, check, check_all, check_controller_login, check_part},
     spare_replicas::{MinInSync, without_spare_replica},
     throttles::list_throttled_topics,
 };

@@ -5,7 +5,7 @@
 //! another version, lines that are too long, and what is not JSON. A process that can open the socket can do
 //! everything, so it has mode 0600; secrets travel over it in clear text.
 //!
-//! [`ask`] is the client. The orders and reports, such as [`GoOrder`] and [`StatusReport`], are plain data, so the operator's side
+//! [`ask`] is the client. The orders and reports, such as [`TakeoverRequest`] and [`StatusReport`], are plain data, so the operator's side
 //! can use them without building a controller. [`roll`] has those for restarts, and [`verdict`] those about clients.
 
 mod audit;
@@ -48,5 +48,5 @@ pub use self::status::{
     WARNINGS_MAX,
 };
 pub use self::store_error::{explain_store_error, zookeeper_read_failure};
-pub use self::takeover::{GoOrder, GoReport};
+pub use self::takeover::{TakeoverReport, TakeoverRequest};
 pub use self::verify::{DifferenceReport, FamilyReport, VerifyReport};

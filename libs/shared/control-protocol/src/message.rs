@@ -9,7 +9,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::GoOrder;
+use crate::TakeoverRequest;
 use crate::roll::{RollDirection, RollQuestion};
 
 /// The version of this protocol. Controller and client come from the same build, or nearly so; another version is
@@ -32,13 +32,13 @@ pub enum ControlRequest {
     Health,
     /// Take over brokers that run without migration settings, and wait until they have shown that they work with the
     /// controllers, or have their own one back.
-    Go {
+    TakeOver {
         /// How to take them over.
-        order: GoOrder,
+        order: TakeoverRequest,
     },
-    /// A dry run of [`Self::Go`]. It is a request of its own, because an older controller would ignore a new field, and
+    /// A dry run of [`Self::TakeOver`]. It is a request of its own, because an older controller would ignore a new field, and
     /// take the brokers over.
-    CheckGo {
+    CheckTakeover {
         /// The brokers that `takeover` would leave out.
         without: BTreeSet<NodeId>,
     },
@@ -143,7 +143,7 @@ pub enum ControlRequest {
         show_secrets: bool,
     },
     /// Bring ZooKeeper in line with the log.
-    Mend,
+    Repair,
     /// Give ZooKeeper's controller role back to the brokers, and stop.
     Rollback {
         /// Whether to make only the plan.
@@ -162,7 +162,7 @@ impl ControlRequest {
         match self {
             Self::Status
             | Self::Health
-            | Self::CheckGo { .. }
+            | Self::CheckTakeover { .. }
             | Self::CheckFinalize { .. }
             | Self::Roll(_)
             | Self::RenewPermits { .. }
@@ -172,7 +172,7 @@ impl ControlRequest {
             Self::Random { .. } => false,
             #[cfg(feature = "test-requests")]
             Self::Change { .. } => true,
-            Self::Go { .. }
+            Self::TakeOver { .. }
             | Self::AllowRestart { .. }
             | Self::ReserveRestart { .. }
             | Self::ReturnPermits { .. }
@@ -183,7 +183,7 @@ impl ControlRequest {
             | Self::Finalize { .. }
             | Self::HandOver { .. }
             | Self::CallOffHandOver
-            | Self::Mend
+            | Self::Repair
             | Self::Rollback { .. } => true,
         }
     }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use metadata_core::foreign_text::abbreviate_list;
 use metadata_core::record::ZkMigrationState;
-use metadata_core::rollback::RollbackStage;
+use metadata_core::rollback::RollbackStartState;
 use serde::{Deserialize, Serialize};
 
 use crate::state_names;
@@ -47,7 +47,7 @@ pub struct RollbackStep {
 pub struct RollbackReport {
     /// The stage in which the rollback found the migration.
     #[serde(with = "state_names")]
-    pub stage: RollbackStage,
+    pub stage: RollbackStartState,
     /// The migration state in the log; `None` without a log.
     #[serde(with = "state_names")]
     pub migration_state: ZkMigrationState,

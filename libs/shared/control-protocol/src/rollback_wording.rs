@@ -1,7 +1,7 @@
 //! The report of a rollback in words.
 
 use diagnostics::ids;
-use metadata_core::rollback::RollbackStage;
+use metadata_core::rollback::RollbackStartState;
 use metadata_core::shell_command;
 
 use crate::{RollbackReport, describe_kept_topics};
@@ -21,7 +21,7 @@ pub fn describe_rollback(report: &RollbackReport) -> Vec<String> {
             report.versions_above,
             report.partition_states,
             report.versions_below,
-            if report.stage == RollbackStage::RolledBack {
+            if report.stage == RollbackStartState::RolledBack {
                 "; ignore those that have had an election since the rollback"
             } else {
                 ""
@@ -85,12 +85,12 @@ pub fn describe_rollback(report: &RollbackReport) -> Vec<String> {
 
 fn explain_stage(report: &RollbackReport) -> &'static str {
     match report.stage {
-        RollbackStage::NothingTaken => "this log never took over anything",
-        RollbackStage::RoleHeld => "the controller role is taken, but nothing is copied",
-        RollbackStage::Migrating => "the metadata is copied, and dual-write keeps ZooKeeper up to date",
-        RollbackStage::ControllerLeft => "the marker is gone, but our registration is still there",
-        RollbackStage::MarkerLeft => "the role is no longer ours, but our marker is still there",
-        RollbackStage::EpochTooLow => {
+        RollbackStartState::NothingTaken => "this log never took over anything",
+        RollbackStartState::RoleHeld => "the controller role is taken, but nothing is copied",
+        RollbackStartState::Migrating => "the metadata is copied, and dual-write keeps ZooKeeper up to date",
+        RollbackStartState::ControllerLeft => "the marker is gone, but our registration is still there",
+        RollbackStartState::MarkerLeft => "the role is no longer ours, but our marker is still there",
+        RollbackStartState::EpochTooLow => {
             "nothing of ours is there, but the next controller could not change every partition"
         }
         _ => "ZooKeeper no longer holds anything of this log",

@@ -1,7 +1,7 @@
 //! Writes states into JSON by the names that Kafka and our documents have for them, with `#[serde(with = "state_names")]`.
 
 use metadata_core::record::ZkMigrationState;
-use metadata_core::rollback::RollbackStage;
+use metadata_core::rollback::RollbackStartState;
 use migration::DriverState;
 use serde::de::Error as _;
 use serde::{Deserialize as _, Deserializer, Serializer};
@@ -44,7 +44,7 @@ impl NamedState for ZkMigrationState {
     }
 }
 
-impl NamedState for RollbackStage {
+impl NamedState for RollbackStartState {
     fn all() -> Vec<Self> {
         Self::ALL.into()
     }

@@ -46,7 +46,7 @@ pub struct StatusReport {
     /// milliseconds.
     pub finalized_in_ms: Option<i64>,
     /// Whether ZooKeeper is no longer needed and can be shut down: the migration is finalized.
-    pub zookeeper_may_go: bool,
+    pub finalized: bool,
     /// How many attempts have failed in a row.
     pub attempt: u32,
     /// The cluster's id.

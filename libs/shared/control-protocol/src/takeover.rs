@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 /// How brokers that run without migration settings are to be taken over.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub struct GoOrder {
+pub struct TakeoverRequest {
     /// How many seconds live brokers have after the takeover to show that they work with the new controller. If one
     /// doesn't, the controller role goes back.
     pub within_seconds: u64,
@@ -20,14 +20,14 @@ pub struct GoOrder {
     pub without: BTreeSet<NodeId>,
 }
 
-impl Default for GoOrder {
+impl Default for TakeoverRequest {
     /// A minute, no trial, and every broker.
     fn default() -> Self {
         Self { within_seconds: 60, trial_seconds: None, without: BTreeSet::new() }
     }
 }
 
-impl GoOrder {
+impl TakeoverRequest {
     /// [`Self::within_seconds`] as a duration.
     pub fn within(&self) -> Duration {
         Duration::from_secs(self.within_seconds)
@@ -41,7 +41,7 @@ impl GoOrder {
 
 /// The result of a takeover.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct GoReport {
+pub struct TakeoverReport {
     /// The live brokers in ZooKeeper mode. Each has shown that it works with this controller; in a dry run,
     /// each has passed the checks.
     pub brokers: Vec<i32>,

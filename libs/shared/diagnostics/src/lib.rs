@@ -21,7 +21,7 @@ pub use self::blocking::run_blocking;
 pub use self::code::{Code, Severity};
 pub use self::exit::ExitStatus;
 pub use self::missing_fact::MissingFact;
-pub use self::remedy::{NextStep, OperatorAction, list_mending_steps};
+pub use self::remedy::{NextStep, OperatorAction, list_repair_steps};
 pub use self::wording::{counted, format_duration, ids, labelled_lines};
 
 /// Keys and values of a JSON object.

@@ -53,7 +53,7 @@ pub enum OperatorAction {
     /// Compare ZooKeeper with the log.
     Verify,
     /// Bring ZooKeeper in line with the log.
-    Mend,
+    Repair,
     /// Finalize the migration.
     Finalize,
     /// Hand the log over to Apache Kafka's controllers.
@@ -95,9 +95,9 @@ impl OperatorAction {
 }
 
 /// The steps for a ZooKeeper that differs from the log.
-pub fn list_mending_steps() -> [NextStep; 2] {
+pub fn list_repair_steps() -> [NextStep; 2] {
     [
         NextStep::by(OperatorAction::Verify, "see where ZooKeeper differs from the log"),
-        NextStep::by(OperatorAction::Mend, "make it equal to the log"),
+        NextStep::by(OperatorAction::Repair, "make it equal to the log"),
     ]
 }

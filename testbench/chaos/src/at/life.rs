@@ -149,7 +149,7 @@ impl ClusterLife {
         command.env(DIE_AT, moment.to_string());
         let mut controller =
             command.spawn().map_err(|error| Failure::failed("can't start the controller").because(&error))?;
-        let lived = self.go(&mut controller).await;
+        let lived = self.live(&mut controller).await;
         if lived.is_err() {
             // The client notices the death before the exit status is available.
             drop(tokio::time::timeout(DEATH_MAX, controller.wait()).await);
@@ -178,7 +178,7 @@ impl ClusterLife {
     }
 
     /// The part of the story in which a controller may die. Fails when the controller dies.
-    async fn go(&mut self, controller: &mut Child) -> Result<(), Failure> {
+    async fn live(&mut self, controller: &mut Child) -> Result<(), Failure> {
         self.cluster.run_to_comparison(controller).await?;
         match self.story {
             ClusterStory::Migration => Ok(()),

@@ -4,7 +4,7 @@
 use std::fmt;
 use std::path::PathBuf;
 
-use control_protocol::{ControlRequest, FinalizeReport, GoOrder, GoReport, HandOverReport};
+use control_protocol::{ControlRequest, FinalizeReport, HandOverReport, TakeoverReport, TakeoverRequest};
 use diagnostics::{Acceptance, AcceptedFindings, Code, ExitStatus, Failure};
 use kafka_config::kraft_mode::KafkaRelease;
 use metadata_core::id::NodeId;
@@ -94,12 +94,12 @@ impl<T> fmt::Display for LeaderAnswer<T> {
 /// A takeover that was ordered, and has not been waited for.
 pub struct PendingTakeover<'a> {
     run: &'a ScenarioRun,
-    answer: JoinHandle<Result<GoReport, Failure>>,
+    answer: JoinHandle<Result<TakeoverReport, Failure>>,
 }
 
 impl PendingTakeover<'_> {
     /// Waits for the answer.
-    pub async fn finish(self) -> LeaderAnswer<GoReport> {
+    pub async fn finish(self) -> LeaderAnswer<TakeoverReport> {
         let result = self.answer.await.unwrap_or_else(|error| Err(Failure::from_error(error)));
         LeaderAnswer::record(self.run, result)
     }
@@ -123,33 +123,36 @@ impl<'a> TestCluster<'a> {
     }
 
     /// Orders a takeover or a trial, and does not wait for its end.
-    pub fn spawn_takeover(&self, order: GoOrder) -> PendingTakeover<'a> {
-        let request = ControlRequest::Go { order };
+    pub fn spawn_takeover(&self, order: TakeoverRequest) -> PendingTakeover<'a> {
+        let request = ControlRequest::TakeOver { order };
         self.run.transcribe(format_args!("the leader gets {request:?}"));
         let answer = tokio::spawn(ask_when_elected(self.controllers.folder.clone(), request));
         PendingTakeover { run: self.run, answer }
     }
 
     /// Orders the takeover of all brokers.
-    pub async fn order_takeover(&self) -> LeaderAnswer<GoReport> {
-        self.ask(ControlRequest::Go { order: GoOrder::default() }).await
+    pub async fn order_takeover(&self) -> LeaderAnswer<TakeoverReport> {
+        self.ask(ControlRequest::TakeOver { order: TakeoverRequest::default() }).await
     }
 
     /// Orders a takeover for which this broker need not show that it works.
-    pub async fn order_takeover_without(&self, broker: i32) -> LeaderAnswer<GoReport> {
-        self.ask(ControlRequest::Go { order: GoOrder { without: [NodeId(broker)].into(), ..GoOrder::default() } }).await
+    pub async fn order_takeover_without(&self, broker: i32) -> LeaderAnswer<TakeoverReport> {
+        self.ask(ControlRequest::TakeOver {
+            order: TakeoverRequest { without: [NodeId(broker)].into(), ..TakeoverRequest::default() },
+        })
+        .await
     }
 
     /// Asks whether all brokers could be taken over now.
-    pub async fn ask_about_takeover(&self) -> LeaderAnswer<GoReport> {
-        self.ask(ControlRequest::CheckGo { without: [].into() }).await
+    pub async fn ask_about_takeover(&self) -> LeaderAnswer<TakeoverReport> {
+        self.ask(ControlRequest::CheckTakeover { without: [].into() }).await
     }
 
     /// Orders a takeover, and cuts the controllers off from ZooKeeper at the moment of their claim, before its answer.
     pub async fn go_until_claimed(&self) -> Result<PendingTakeover<'a>, Failure> {
         self.run.step("takeover, and the controller loses ZooKeeper at the moment of its claim");
         self.controllers.link.proxy.isolate_after_deletion("/controller");
-        let takeover = self.spawn_takeover(GoOrder::default());
+        let takeover = self.spawn_takeover(TakeoverRequest::default());
         let is_claimed = async || self.zookeeper.read_controller().await.is_some_and(|id| id >= FIRST_CONTROLLER);
         wait_until("the role is claimed", is_claimed).await?;
         self.controllers.link.cut();

@@ -4,7 +4,7 @@ use async_trait::async_trait;
 use control_protocol::roll::{FindingSummary, ReplicaSync};
 use diagnostics::{Code, Failure};
 use metadata_core::id::NodeId;
-use rollout::port::{BrokerHealth, CheckVerdict, ClusterInspector, HealthObstacle, ZooKeeperHealth, ZooKeeperState};
+use rollout::port::{BrokerHealth, CheckOutcome, ClusterInspector, HealthObstacle, ZooKeeperHealth, ZooKeeperState};
 
 use super::SimPorts;
 use crate::world::{LogPhase, SimWorld};
@@ -65,9 +65,9 @@ impl ClusterInspector for SimPorts<'_> {
         .await
     }
 
-    async fn check(&self) -> Result<CheckVerdict, Failure> {
+    async fn check(&self) -> Result<CheckOutcome, Failure> {
         self.call("check", |world| {
-            Ok(CheckVerdict {
+            Ok(CheckOutcome {
                 lines: Vec::new(),
                 summary: require_all_brokers(world).map(|()| "0 blockers".to_owned()),
                 is_large: false,

@@ -5,7 +5,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use control_protocol::roll::{RestartBaseline, RollDirection, RollQuestion, RollReport, refuse_way_back};
 use control_protocol::{
-    BrokerModes, FinalizeReport, GoOrder, GoReport, HandOverOptions, HandOverReport, RollbackOrder,
+    BrokerModes, FinalizeReport, HandOverOptions, HandOverReport, RollbackOrder, TakeoverReport, TakeoverRequest,
 };
 use diagnostics::{AcceptedFindings, Failure};
 use kafka_config::kraft_mode::KafkaRelease;
@@ -19,10 +19,10 @@ use super::cluster::require_all_brokers;
 use super::controllers::require;
 use crate::world::{LogPhase, ProcessMode, SimWorld};
 
-fn check_takeover(world: &mut SimWorld) -> Result<GoReport, Failure> {
+fn check_takeover(world: &mut SimWorld) -> Result<TakeoverReport, Failure> {
     world.reach_leader()?;
     world.quorum.ledger.direction().require(RollDirection::Forward)?;
-    require_all_brokers(world).map(|()| GoReport::default())
+    require_all_brokers(world).map(|()| TakeoverReport::default())
 }
 
 fn check_finalization(world: &mut SimWorld) -> Result<FinalizeReport, Failure> {
@@ -34,11 +34,11 @@ fn check_finalization(world: &mut SimWorld) -> Result<FinalizeReport, Failure> {
 
 #[async_trait(?Send)]
 impl ActiveController for SimPorts<'_> {
-    async fn check_takeover(&self) -> Result<GoReport, Failure> {
+    async fn check_takeover(&self) -> Result<TakeoverReport, Failure> {
         self.call("check_takeover", check_takeover).await
     }
 
-    async fn take_over(&self, order: GoOrder) -> Result<GoReport, Failure> {
+    async fn take_over(&self, order: TakeoverRequest) -> Result<TakeoverReport, Failure> {
         self.call("take_over", |world| {
             let report = check_takeover(world)?;
             if world.quorum.phase == LogPhase::Waiting {

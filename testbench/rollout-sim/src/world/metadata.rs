@@ -115,7 +115,7 @@ impl SimWorld {
         let leader = quorum.leader.filter(|_| quorum.is_following(id));
         Ok(StatusReport {
             migration_state: phase.to_state(),
-            zookeeper_may_go: phase >= LogPhase::Finalized,
+            finalized: phase >= LogPhase::Finalized,
             log_end_offset: phase as i64,
             modes: BrokerModes::of(&self.build_image()?),
             direction: if quorum.has_log(id) { quorum.ledger.direction() } else { RollDirection::Forward },

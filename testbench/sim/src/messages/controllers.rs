@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use broker_service::serve::{AdvertisedListener, BrokerPresenceOptions, RelayListener};
+use broker_service::serve::{AdvertisedListener, RelayEndpoints, RelayListener};
 use checks::ControllerFacts;
 use controller::{BrokerServiceOptions, Controller, ControllerOptions};
 use data_directory::data_dir::DataDir;
@@ -145,7 +145,7 @@ impl SimControllers {
             advertised: VOTERS.map(|id| (id, advertised(id))).into(),
             security: ListenerSecurity::default(),
             inter_broker_listener: LISTENER.into(),
-            among_brokers: Some(BrokerPresenceOptions {
+            relay_endpoints: Some(RelayEndpoints {
                 inter_broker_listener: LISTENER.into(),
                 listeners: [(LISTENER.into(), among)].into(),
                 channel: channel.clone(),

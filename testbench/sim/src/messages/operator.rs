@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use control_protocol::roll::{MessageState, RollQuestion};
-use controller::{Controller, GoOrder, RollbackOrder};
+use controller::{Controller, RollbackOrder, TakeoverRequest};
 use diagnostics::{Acceptance, Code, Failure};
 use metadata_core::id::NodeId;
 use stand_ins::seed::SeededRandom;
@@ -68,7 +68,7 @@ impl SimOperator {
     pub(super) async fn run(mut self) -> &'static str {
         self.cluster.lock().note(format_args!("the operator's goal: {:?}", self.goal));
         sleep(draw_seconds(&mut self.random, 3, 50)).await;
-        if self.go().await && self.roll().await {
+        if self.take_over().await && self.roll().await {
             while self.ask("finalize", async |it| it.finalize(&Default::default()).await).await.is_none() {
                 self.accept_excused_loss().await;
             }
@@ -97,13 +97,13 @@ impl SimOperator {
             Some((process, controller)) => {
                 let is_restored =
                     controller.health().unfit.is_some_and(|why| why == store_zk::RestoredZooKeeper.to_string());
-                let mended = async {
+                let repaired = async {
                     if is_restored && verb != "next" {
-                        controller.mend().await?;
+                        controller.repair().await?;
                     }
                     command(&controller).await
                 };
-                process.run_unless_killed(mended).await
+                process.run_unless_killed(repaired).await
             }
             None => None,
         };
@@ -135,12 +135,12 @@ impl SimOperator {
     }
 
     /// Returns whether the brokers are taken over for good.
-    async fn go(&mut self) -> bool {
+    async fn take_over(&mut self) -> bool {
         while !self.is_rolled_back() {
             let down = self.cluster.lock().brokers.values().filter(|it| it.run.is_none()).map(|it| it.id).collect();
             let without = if self.random.draw_chance(60) { down } else { BTreeSet::new() };
             self.cluster.lock().note(format_args!("go, without {without:?}"));
-            let order = GoOrder {
+            let order = TakeoverRequest {
                 within_seconds: 30,
                 trial_seconds: (self.goal == OperatorGoal::Trial).then_some(15),
                 without: without.into_iter().map(NodeId).collect(),

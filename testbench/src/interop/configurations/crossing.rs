@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
 use cluster::{InteropLab, ManualRestart, failed, includes_code};
-use control_protocol::{ControlRequest, GoOrder, GoReport};
+use control_protocol::{ControlRequest, TakeoverReport, TakeoverRequest};
 use diagnostics::{Code, Failure};
 use kafka_config::controller_config::keys;
 use kafka_config::{BrokerConfig, Properties, SecurityProtocol};
@@ -341,7 +341,8 @@ impl ControllerProcess {
     ) -> Result<(), Failure> {
         let answers = |status: &Value| status["process"].is_u64();
         wait_for_status(&self.data_dir, &mut self.child, "an answer", answers).await?;
-        ask_leader::<GoReport>(&self.data_dir, &ControlRequest::Go { order: GoOrder::default() }).await?;
+        ask_leader::<TakeoverReport>(&self.data_dir, &ControlRequest::TakeOver { order: TakeoverRequest::default() })
+            .await?;
         if let Some(address) = &changed.clients {
             configure_clients(tools, address, file).await?;
         }

@@ -10,7 +10,7 @@ use cluster::{
     ClusterFixture as _, ClusterSetup, MessageCode, REACTION_MAX, SHORT_SESSION_MS, ScenarioRun, TestCluster,
     holds_within, includes_code, list_texts, wait_until,
 };
-use control_protocol::GoOrder;
+use control_protocol::TakeoverRequest;
 use diagnostics::Failure;
 use kafka_protocol::messages::{DeleteTopicsRequest, UnregisterBrokerRequest};
 use metadata_core::id::NodeId;
@@ -233,7 +233,8 @@ pub(super) async fn run_with_trial(run: &ScenarioRun) -> Result<(), Failure> {
     let cluster = TestCluster::start(run, with_short_sessions(2)).await?;
     cluster.fill_topic(SINGLE, &[&[0]], 50).await?;
     cluster.migrate("--until controllers").await?;
-    let trial = cluster.spawn_takeover(GoOrder { trial_seconds: Some(TRIAL_SECONDS), ..GoOrder::default() });
+    let trial =
+        cluster.spawn_takeover(TakeoverRequest { trial_seconds: Some(TRIAL_SECONDS), ..TakeoverRequest::default() });
     cluster.wait_for_dual_write().await?;
     // A deletion waits until the takeover is proved.
     cluster.client.create_topic(1, "probe", &[&[1]]).await?;
@@ -344,7 +345,7 @@ pub(super) async fn run_with_deletion_after_order(run: &ScenarioRun) -> Result<(
     cluster.brokers[0].stop().await?;
     cluster.brokers[2].stop().await?;
     cluster.start_controllers().await?;
-    let go = cluster.spawn_takeover(GoOrder { without: [NodeId(0)].into(), ..GoOrder::default() });
+    let go = cluster.spawn_takeover(TakeoverRequest { without: [NodeId(0)].into(), ..TakeoverRequest::default() });
     // The order has broker 1 probed again, and it would fail that probe if it had already dropped the topics.
     wait_until("the order waits only for broker 2", async || list_awaited_brokers(&cluster).await == [2]).await?;
     run.step("the topics are deleted");

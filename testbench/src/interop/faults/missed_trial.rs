@@ -1,7 +1,7 @@
 //! A controller is down when a trial ends, and comes back with the trial's log after the others have begun anew.
 
 use cluster::{ClusterFixture as _, ClusterSetup, FIRST_CONTROLLER, ScenarioRun, TestCluster, wait_until};
-use control_protocol::GoOrder;
+use control_protocol::TakeoverRequest;
 use diagnostics::Failure;
 use metadata_core::id::NodeId;
 
@@ -11,7 +11,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     cluster.migrate("--until controllers").await?;
 
     run.step("a follower is killed during a trial");
-    let trial = cluster.spawn_takeover(GoOrder { trial_seconds: Some(5), ..GoOrder::default() });
+    let trial = cluster.spawn_takeover(TakeoverRequest { trial_seconds: Some(5), ..TakeoverRequest::default() });
     cluster.wait_for_dual_write().await?;
     let follower =
         FIRST_CONTROLLER + i32::from(cluster.find_leading_controller().await == Some(NodeId(FIRST_CONTROLLER)));

@@ -57,7 +57,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
         .zookeeper
         .write([IGNORED_DELETION, ELECTION, REASSIGNMENT].map(|path| ZkOp::delete(path, None)).into())
         .await?;
-    cluster.require("tool verify --mend").await?;
+    cluster.require("tool verify --repair").await?;
     check_ignored(run, &cluster, "`status` no longer names them", &[]).await;
     let finalize = cluster.ask_about_early_finalization().await;
     run.check("it is no longer refused", finalize.succeeded(), &finalize);

@@ -4,7 +4,7 @@
 //! the cluster without any.
 
 use cluster::{ClusterFixture as _, ClusterSetup, FIRST_CONTROLLER, ScenarioRun, TestCluster};
-use control_protocol::GoOrder;
+use control_protocol::TakeoverRequest;
 use diagnostics::Failure;
 
 pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
@@ -13,7 +13,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     cluster.migrate("--until controllers").await?;
 
     run.step("a trial is ordered, and then a takeover");
-    let trial = cluster.spawn_takeover(GoOrder { trial_seconds: Some(300), ..GoOrder::default() });
+    let trial = cluster.spawn_takeover(TakeoverRequest { trial_seconds: Some(300), ..TakeoverRequest::default() });
     cluster.wait_for_dual_write().await?;
     let go = cluster.order_takeover().await;
     let trial = trial.finish().await;

@@ -23,16 +23,16 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let mut status = cluster.read_status().await;
     holds_within(DECIDED_WITHIN, async || {
         status = cluster.read_status().await;
-        status["zookeeper_may_go"] == true || status["reason"].to_string().contains("num.partitions")
+        status["finalized"] == true || status["reason"].to_string().contains("num.partitions")
     })
     .await;
-    let is_refused = status["zookeeper_may_go"] == false && status["reason"].to_string().contains("num.partitions=4");
+    let is_refused = status["finalized"] == false && status["reason"].to_string().contains("num.partitions=4");
     run.check("it does not finalize, and `status` has the line to add", is_refused, &status["reason"]);
 
     run.step("the line is added");
     cluster.controllers.set("num.partitions", "4")?;
     cluster.start_controllers().await?;
-    let is_finalized = holds_within(DECIDED_WITHIN, async || cluster.read_status().await["zookeeper_may_go"] == true);
+    let is_finalized = holds_within(DECIDED_WITHIN, async || cluster.read_status().await["finalized"] == true);
     run.check("it finalizes by itself", is_finalized.await, &cluster.read_status().await["migration_state"]);
     cluster.check_works().await
 }

@@ -74,8 +74,8 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     check_revoked(run, "the broker does not grant the right again", is_granted_by_broker(&cluster).await);
 
     if is_named {
-        run.step("`tool verify --mend`, as the warning advises");
-        cluster.require("tool verify --mend").await?;
+        run.step("`tool verify --repair`, as the warning advises");
+        cluster.require("tool verify --repair").await?;
         check_revoked(run, "the right is revoked in ZooKeeper again", is_granted_in_zookeeper(&cluster).await);
         cluster.check_health().await;
         let finalize = cluster.attempt("migrate --yes --until finalize").await?;

@@ -27,9 +27,9 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     }
     let mut cluster = TestCluster::start(run, ClusterSetup::brokers(2).controllers(3)).await?;
     cluster.fill_topic("orders", &[&[0, 1]], 10).await?;
-    // Until the file `mended` exists, 3001 is down and alice runs 3002.
+    // Until the file `repaired` exists, 3001 is down and alice runs 3002.
     cluster.controllers.prelude = r#"holder=controller
-        [ -e mended ] || case "$file" in *3001.properties) exit;; *3002.properties) holder=alice;; esac
+        [ -e repaired ] || case "$file" in *3001.properties) exit;; *3002.properties) holder=alice;; esac
         cat $holder.key $holder.pem > "$file.pem"
         printf 'zk2kraft.quorum.ssl.%s\n' truststore.location=ca.pem keystore.location="$file.pem" >> "$file""#
         .to_owned();
@@ -43,8 +43,8 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let is_accepted = holds_within(ACCEPTED_WITHIN, &is_heard).await;
     run.check("she is refused", !is_accepted, if is_accepted { "3000 takes her for 3002" } else { "with a reason" });
 
-    let mended = run.folder.join("mended");
-    std::fs::write(&mended, "").map_err(Failure::unwritten(&mended))?;
+    let repaired = run.folder.join("repaired");
+    std::fs::write(&repaired, "").map_err(Failure::unwritten(&repaired))?;
     cluster.take_over_by_hand().await?;
     cluster.check_works().await
 }

@@ -41,7 +41,7 @@ async fn it_is_refused_with_every_reason_then_done_and_zookeeper_is_written_no_m
     }
     let status = cluster.get("status", &[]).await;
     assert_eq!((&status["driver_state"], &status["migration_state"]), (&"DUAL_WRITE".into(), &"MIGRATION".into()));
-    assert_eq!(status["zookeeper_may_go"], false);
+    assert_eq!(status["finalized"], false);
 
     // A znode that differs can't be overridden.
     let session = cluster.session().await;
@@ -64,7 +64,7 @@ async fn it_is_refused_with_every_reason_then_done_and_zookeeper_is_written_no_m
     cluster.change_at_random(50, 4).await.unwrap();
     let status = cluster.get("status", &[]).await;
     assert_eq!((&status["driver_state"], &status["migration_state"]), (&"INACTIVE".into(), &"POST_MIGRATION".into()));
-    assert_eq!((&status["zookeeper_may_go"], &status["decision"]), (&true.into(), &"FINALIZED".into()));
+    assert_eq!((&status["finalized"], &status["decision"]), (&true.into(), &"FINALIZED".into()));
     assert!(cluster.finalize_without_brokers().await.unwrap().already);
     let stopped = running.stop().await;
     assert_eq!(stopped.code, Some(0), "{stopped:#?}");
@@ -86,7 +86,7 @@ async fn after_a_kill_it_catches_up_first_and_then_zookeeper_may_be_switched_off
     assert!(!cluster.finalize_without_brokers().await.unwrap().already);
     assert_eq!(running.stop().await.code, Some(0));
     let status = cluster.get("status", &[]).await;
-    assert_eq!((&status["migration_state"], &status["zookeeper_may_go"]), (&"POST_MIGRATION".into(), &true.into()));
+    assert_eq!((&status["migration_state"], &status["finalized"]), (&"POST_MIGRATION".into(), &true.into()));
 
     drop(server);
     let running = RunningController::start_finalized(&cluster).await;

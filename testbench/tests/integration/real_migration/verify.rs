@@ -69,13 +69,13 @@ async fn what_a_stranger_wrote_is_found_and_shown_without_secrets() {
     assert_eq!((alone.code, &alone.object["divergent"]), (Some(4), &4.into()), "{alone:#?}");
 
     // Following its advice makes both sides equal again.
-    assert!(alone.stderr.contains("verify --mend"), "{alone:#?}");
-    let alone = cluster.ask("verify", &["--mend"]).await;
+    assert!(alone.stderr.contains("verify --repair"), "{alone:#?}");
+    let alone = cluster.ask("verify", &["--repair"]).await;
     assert_eq!(alone.code, Some(1), "no other controller may write: {alone:#?}");
     let running = RunningController::start(&cluster).await;
-    let mended = cluster.ask("verify", &["--mend"]).await;
-    assert_eq!((mended.code, &mended.object["divergent"]), (Some(0), &0.into()), "{mended:#?}");
-    assert!(mended.stderr.contains("mended: ") && !mended.stderr.contains(&stored_key), "{mended:#?}");
+    let repaired = cluster.ask("verify", &["--repair"]).await;
+    assert_eq!((repaired.code, &repaired.object["divergent"]), (Some(0), &0.into()), "{repaired:#?}");
+    assert!(repaired.stderr.contains("repaired: ") && !repaired.stderr.contains(&stored_key), "{repaired:#?}");
     assert_eq!(running.stop().await.code, Some(0));
 }
 

@@ -126,7 +126,7 @@ async fn a_zookeeper_that_went_back_in_time_is_noticed_by_former_followers_after
     let order = RollbackOrder { dry_run: false, election_max: Duration::ZERO, despite_brokers: false };
     assert!(is_named(&controller.roll_back(order).await.unwrap_err().to_string()));
 
-    controller.mend().await.unwrap();
+    controller.repair().await.unwrap();
     assert_eq!(controller.health().unfit, None);
     controller.finalize(&"BROKER_LEFT_BEHIND:*".parse().unwrap()).await.unwrap();
     assert_eq!(session.get_children("/controller").await.unwrap().names, [""; 0], "nothing of ours is left there");

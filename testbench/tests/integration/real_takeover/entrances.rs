@@ -4,7 +4,7 @@
 use std::fs;
 use std::sync::Arc;
 
-use control_protocol::GoOrder;
+use control_protocol::TakeoverRequest;
 use controller::{Controller, ControllerOptions};
 use data_directory::data_dir::DataDir;
 use diagnostics::{Code, ExitStatus, Severity};
@@ -223,7 +223,7 @@ async fn every_blocker_is_refused_at_every_entrance() {
     }
 
     let _controller = old.controller().await;
-    old.cluster.take_over(GoOrder::default()).await.unwrap();
+    old.cluster.take_over(TakeoverRequest::default()).await.unwrap();
     old.brokers.keep_up();
     old.until_restart_is_due().await;
     for &(code, cause, words) in BLOCKERS {

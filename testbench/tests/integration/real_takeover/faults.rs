@@ -6,7 +6,7 @@ use std::panic::AssertUnwindSafe;
 use std::time::Duration;
 
 use control_protocol::roll::RollQuestion;
-use control_protocol::{ControlRequest, GoOrder, GoReport};
+use control_protocol::{ControlRequest, TakeoverReport, TakeoverRequest};
 use diagnostics::{ExitStatus, Failure};
 use futures::{FutureExt as _, StreamExt as _, stream};
 use kafka_protocol::ResponseError;
@@ -74,7 +74,7 @@ fn is_asked_before(request: ApiKey) -> bool {
 }
 
 /// Orders the takeover while a client creates topics. Returns the result, and the acknowledged topics.
-async fn go(old: &OldCluster, order: GoOrder) -> (Result<GoReport, Failure>, Vec<String>) {
+async fn take_over(old: &OldCluster, order: TakeoverRequest) -> (Result<TakeoverReport, Failure>, Vec<String>) {
     let acknowledged = Mutex::new(Vec::new());
     let ended = tokio::select! {
         ended = old.cluster.take_over(order) => ended,
@@ -141,7 +141,8 @@ async fn take_over_in_vain(number: u64, mut fault: FaultTrigger, limit: Duration
     old.brokers.set_fault(FAULTY, Some(fault));
     let before = epoch(&old).await;
     let controller = old.controller().await;
-    let (ended, acknowledged) = go(&old, GoOrder { within_seconds: limit.as_secs(), ..GoOrder::default() }).await;
+    let (ended, acknowledged) =
+        take_over(&old, TakeoverRequest { within_seconds: limit.as_secs(), ..TakeoverRequest::default() }).await;
     let ended = ended.unwrap_err();
     assert_eq!(ended.exit(), ExitStatus::Blocked, "{fault:?}: {ended:#?}");
     if !is_asked_before(fault.request) {
@@ -178,7 +179,7 @@ async fn no_topic_is_deleted_while_a_broker_has_not_done_its_part() {
         until("the role is taken", async || status().await["driver_state"] == "DUAL_WRITE").await;
         KafkaConnection::open(&old.controller_at).await?.ask(&request, 5).await
     };
-    let order = GoOrder { within_seconds: 15, ..GoOrder::default() };
+    let order = TakeoverRequest { within_seconds: 15, ..TakeoverRequest::default() };
     let (ended, answer) = tokio::join!(old.cluster.take_over(order), deleting);
     let codes: Vec<_> = answer.unwrap().responses.iter().map(|it| it.error_code).collect();
     assert_eq!(codes, vec![ResponseError::NotController.code(); topics.len()]);
@@ -202,7 +203,7 @@ async fn a_topic_that_is_marked_for_deletion_just_before_the_claim_is_copied() {
         session.multi(vec![ZkOp::create(&*mark, "", ZkAcl::world_all())]).await.unwrap();
         old.brokers.set_fault(FAULTY, None);
     };
-    tokio::join!(old.cluster.take_over(GoOrder::default()), marking).0.unwrap();
+    tokio::join!(old.cluster.take_over(TakeoverRequest::default()), marking).0.unwrap();
     let there = session.get_children("/brokers/topics").await.unwrap().names;
     assert!(topics.iter().all(|name| there.contains(name)), "{there:?}");
     let renamed = format!("{mark}:ignored");
@@ -214,7 +215,8 @@ async fn a_trial_is_taken_back_though_all_is_well() {
     let old = OldCluster::start(3, 0).await;
     let before = epoch(&old).await;
     let _controller = old.controller().await;
-    let (ended, acknowledged) = go(&old, GoOrder { trial_seconds: Some(2), ..GoOrder::default() }).await;
+    let (ended, acknowledged) =
+        take_over(&old, TakeoverRequest { trial_seconds: Some(2), ..TakeoverRequest::default() }).await;
     ended.unwrap();
     assert!(epoch(&old).await > before);
     is_taken_back(&old, &acknowledged).await;
@@ -231,8 +233,11 @@ async fn a_broker_that_is_left_out_by_name_need_not_do_its_part() {
     let old = OldCluster::start(4, 0).await;
     old.brokers.set_fault(FAULTY, Some(FaultTrigger { request: AlterPartition, how: Ignored }));
     let _controller = old.controller().await;
-    let report =
-        old.cluster.take_over(GoOrder { without: [NodeId(FAULTY)].into(), ..GoOrder::default() }).await.unwrap();
+    let report = old
+        .cluster
+        .take_over(TakeoverRequest { without: [NodeId(FAULTY)].into(), ..TakeoverRequest::default() })
+        .await
+        .unwrap();
     assert_eq!((report.brokers, report.left_out), (vec![1, 3], vec![FAULTY]));
     assert_ne!(old.brokers.asks_at(FAULTY, AllocateProducerIds).as_ref(), Some(&old.controller_at), "it is left alone");
 }
@@ -248,8 +253,14 @@ async fn a_broker_that_is_down_blocks_go_unless_it_is_named_and_is_then_not_star
         .await;
     assert_blocked(&old.cluster.check_takeover().await, "is not in /brokers/ids");
 
-    old.cluster.request::<GoReport>(ControlRequest::CheckGo { without: [NodeId(FAULTY)].into() }).await.unwrap();
-    old.cluster.take_over(GoOrder { without: [NodeId(FAULTY)].into(), ..GoOrder::default() }).await.unwrap();
+    old.cluster
+        .request::<TakeoverReport>(ControlRequest::CheckTakeover { without: [NodeId(FAULTY)].into() })
+        .await
+        .unwrap();
+    old.cluster
+        .take_over(TakeoverRequest { without: [NodeId(FAULTY)].into(), ..TakeoverRequest::default() })
+        .await
+        .unwrap();
     controller.kill().await;
     let _next_leader = old.controller_that(|status| status["driver_state"] == "DUAL_WRITE").await;
     let accepted = "TOO_FEW_REPLICAS:*".parse().unwrap();

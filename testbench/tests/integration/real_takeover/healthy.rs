@@ -1,6 +1,6 @@
 //! Brokers that behave correctly.
 
-use control_protocol::GoOrder;
+use control_protocol::TakeoverRequest;
 use serde_json::json;
 
 use super::machines::ClusterMachines;
@@ -11,7 +11,7 @@ use crate::harness::assert_blocked;
 async fn brokers_that_know_of_no_migration_work_with_the_new_controller_and_govern_themselves_after_a_rollback() {
     let old = OldCluster::start(1, 0).await;
     let controller = old.controller().await;
-    old.cluster.take_over(GoOrder::default()).await.unwrap();
+    old.cluster.take_over(TakeoverRequest::default()).await.unwrap();
     old.are_governed().await;
 
     let config = old.cluster.path("kafka.properties");
@@ -34,7 +34,7 @@ async fn a_dry_run_takes_nothing_over_and_the_operator_sees_what_was_done() {
     let ready = old.cluster.check_takeover().await.unwrap();
     assert!(from_afar("status --details").await["claim"].is_null());
 
-    old.cluster.take_over(GoOrder::default()).await.unwrap();
+    old.cluster.take_over(TakeoverRequest::default()).await.unwrap();
     assert_eq!(from_afar("status --details").await["modes"]["remaining"], json!(ready.brokers));
     assert_eq!(from_afar("tool verify").await["divergent"], 0);
     assert_blocked(&old.cluster.check_takeover().await, "has already been ordered");
@@ -48,6 +48,6 @@ async fn a_dry_run_takes_nothing_over_and_the_operator_sees_what_was_done() {
 async fn brokers_that_know_seventy_thousand_partitions_are_governed() {
     let old = OldCluster::start(2, 70_000).await;
     let _controller = old.controller().await;
-    old.cluster.take_over(GoOrder::default()).await.unwrap();
+    old.cluster.take_over(TakeoverRequest::default()).await.unwrap();
     old.are_governed().await;
 }

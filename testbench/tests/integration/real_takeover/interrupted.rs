@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use control_protocol::GoOrder;
+use control_protocol::TakeoverRequest;
 use kafka_protocol::messages::ApiKey::{AlterPartition, ApiVersions};
 use serde_json::Value;
 use stand_ins::stand_in::FaultBehaviour::Ignored;
@@ -42,7 +42,7 @@ async fn a_broker_that_is_gone_has_not_shown_that_it_works_with_the_new_controll
         let gone = ZkOp::delete(format!("/brokers/ids/{FAULTY}"), None);
         old.cluster.session().await.multi(vec![gone]).await.unwrap();
     };
-    let order = GoOrder { within_seconds: 5, ..GoOrder::default() };
+    let order = TakeoverRequest { within_seconds: 5, ..TakeoverRequest::default() };
     let (ended, ()) = tokio::join!(old.cluster.take_over(order), goes_away);
     assert_blocked(&ended, "broker 2 has left /brokers/ids");
     controller.ends().await;
@@ -57,7 +57,7 @@ async fn a_claim_that_no_later_leader_can_go_on_with_is_given_back() {
         is_claimed(&old).await;
         controller.kill().await;
     };
-    let (ended, ()) = tokio::join!(old.cluster.take_over(GoOrder::default()), dies);
+    let (ended, ()) = tokio::join!(old.cluster.take_over(TakeoverRequest::default()), dies);
     ended.unwrap_err();
     old.brokers.set_fault(FAULTY, Some(FaultTrigger { request: ApiVersions, how: Ignored }));
     // The log has the command, and the broker can't be asked whether it can be taken over.
@@ -73,9 +73,9 @@ async fn a_trial_that_is_under_way_can_be_made_one_for_good() {
         old.are_governed().await;
         // The trial has succeeded by now, or will in a moment.
         sleep(Duration::from_secs(2)).await;
-        old.cluster.take_over(GoOrder::default()).await
+        old.cluster.take_over(TakeoverRequest::default()).await
     };
-    let order = GoOrder { trial_seconds: Some(3600), ..GoOrder::default() };
+    let order = TakeoverRequest { trial_seconds: Some(3600), ..TakeoverRequest::default() };
     let (trial, for_good) = tokio::join!(old.cluster.take_over(order), for_good);
     assert_blocked(&trial, "taken them over for good");
     assert_eq!(for_good.unwrap().rolled_back_to, None);

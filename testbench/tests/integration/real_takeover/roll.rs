@@ -2,7 +2,7 @@
 
 use std::process::Stdio;
 
-use control_protocol::GoOrder;
+use control_protocol::TakeoverRequest;
 use tokio::io::AsyncWriteExt as _;
 use tokio::process::Command;
 
@@ -13,7 +13,7 @@ use super::old_cluster::OldCluster;
 async fn a_dry_run_restarts_no_broker_and_a_failed_restart_does_not_hold_up_the_next_operator() {
     let old = OldCluster::start(4, 0).await;
     let _controller = old.controller().await;
-    old.cluster.take_over(GoOrder::default()).await.unwrap();
+    old.cluster.take_over(TakeoverRequest::default()).await.unwrap();
     old.brokers.keep_up();
     let machines = ClusterMachines::lay_out(&old.cluster).await;
     machines.allow_installation().await;
@@ -37,7 +37,7 @@ async fn only_a_typed_yes_answers_a_question() {
     }
     let old = OldCluster::start(4, 0).await;
     let _controller = old.controller().await;
-    old.cluster.take_over(GoOrder::default()).await.unwrap();
+    old.cluster.take_over(TakeoverRequest::default()).await.unwrap();
     let machines = ClusterMachines::lay_out(&old.cluster).await;
     machines.allow_installation().await;
     let unasked = machines.run_verb("migrate --until controllers").await;

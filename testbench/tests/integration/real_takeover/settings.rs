@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use control_protocol::{ControlRequest, FinalizeReport, GoOrder, HandOverReport};
+use control_protocol::{ControlRequest, FinalizeReport, HandOverReport, TakeoverRequest};
 
 use super::old_cluster::{OldCluster, until};
 use crate::harness::assert_blocked;
@@ -23,13 +23,13 @@ async fn other_settings_keep_the_takeover_from_beginning_and_the_migration_from_
     append(&old, OTHER);
     let controller = old.controller().await;
     assert_blocked(&old.cluster.check_takeover().await, CURE);
-    assert_blocked(&old.cluster.take_over(GoOrder::default()).await, CURE);
+    assert_blocked(&old.cluster.take_over(TakeoverRequest::default()).await, CURE);
     old.govern_themselves().await;
     controller.stop().await;
 
     append(&old, &format!("{CURE}\n"));
     let controller = old.controller().await;
-    old.cluster.take_over(GoOrder::default()).await.unwrap();
+    old.cluster.take_over(TakeoverRequest::default()).await.unwrap();
     controller.stop().await;
 
     append(&old, OTHER);

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use control_protocol::roll::{RollObstacle, RollQuestion};
 use controller::control::ControlServer;
-use controller::{Controller, ControllerOptions, GoOrder};
+use controller::{Controller, ControllerOptions, TakeoverRequest};
 use data_directory::data_dir::DataDir;
 use diagnostics::{Code, ExitStatus, Failure};
 use futures::{FutureExt as _, StreamExt as _, stream};
@@ -309,7 +309,7 @@ impl<'a> ClusterUnderTest<'a> {
     }
 
     async fn report_open_dry_run(&self, words: &str) -> Option<String> {
-        report_open_call("check_go", self.old.cluster.check_takeover().await, words)
+        report_open_call("check_takeover", self.old.cluster.check_takeover().await, words)
     }
 
     async fn find_open_takeovers(&self, controller: &Controller, words: &str) -> Vec<String> {
@@ -324,7 +324,7 @@ impl<'a> ClusterUnderTest<'a> {
             }
         }
         let mut open = Vec::from_iter(open);
-        open.extend(report_open_call("take_over", controller.take_over(GoOrder::default()).await, words));
+        open.extend(report_open_call("take_over", controller.take_over(TakeoverRequest::default()).await, words));
         open.extend((read_epoch().await != before).then(|| "one of them: the controller role has moved".to_owned()));
         open
     }
@@ -334,7 +334,7 @@ impl<'a> ClusterUnderTest<'a> {
         controller: &Controller,
         (_, action, defects, words): BlockerRow,
     ) -> Vec<String> {
-        controller.take_over(GoOrder::default()).await.unwrap();
+        controller.take_over(TakeoverRequest::default()).await.unwrap();
         self.old.brokers.keep_up();
         let question = RollQuestion {
             among: [NodeId(1)].into(),

@@ -39,16 +39,11 @@ impl BannedHosts {
     }
 
     /// The ban if any broker refuses connections from `address`, unless a broker advertises it.
-    pub(super) async fn find_ban(
-        &self,
-        image: &MetadataImage,
-        address: IpAddr,
-        is_among_brokers: bool,
-    ) -> Option<HostBan> {
+    pub(super) async fn find_ban(&self, image: &MetadataImage, address: IpAddr, is_relay: bool) -> Option<HostBan> {
         let address = address.to_canonical();
         let mut is_refused = false;
         for limits in self.limits_in_effect(image) {
-            is_refused |= match limits.admits_others() || !is_among_brokers {
+            is_refused |= match limits.admits_others() || !is_relay {
                 true => self.is_listed(&limits, address, |limit| limit == 0).await,
                 false => !self.is_listed(&limits, address, |limit| limit > 0).await,
             };

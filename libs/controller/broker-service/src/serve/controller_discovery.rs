@@ -34,7 +34,7 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
 use super::admin::generate_id;
-use super::{BrokerPresenceOptions, CurrentBrokers};
+use super::{CurrentBrokers, RelayEndpoints};
 use crate::channel::{DeliveryMonitor, INIT_PRODUCER_ID_VERSION, METADATA_VERSION};
 use crate::proof::ObservedRequests;
 use crate::write::MetadataWriter;
@@ -136,7 +136,7 @@ pub(super) struct DiscoveryTrigger<'a> {
     pub(super) own: NodeId,
     pub(super) log: &'a Arc<dyn MetadataLog>,
     pub(super) writer: &'a MetadataWriter,
-    pub(super) presence: &'a BrokerPresenceOptions,
+    pub(super) presence: &'a RelayEndpoints,
     pub(super) deliveries: &'a DeliveryMonitor,
     pub(super) discoveries: &'a DiscoveryLog,
     pub(super) left_out: &'a CurrentBrokers,

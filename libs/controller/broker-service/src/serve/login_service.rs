@@ -35,8 +35,8 @@ impl RequestHandler for LoginService {
         self.0.has_cluster_action(&with_login_principal(caller))
     }
 
-    async fn find_ban(&self, address: IpAddr, is_among_brokers: bool) -> Option<HostBan> {
-        self.0.find_ban(address, is_among_brokers).await
+    async fn find_ban(&self, address: IpAddr, is_relay: bool) -> Option<HostBan> {
+        self.0.find_ban(address, is_relay).await
     }
 
     fn note_refusal(&self, refusal: ListenerRefusal) {

@@ -101,7 +101,7 @@ pub struct ServeOptions {
     /// The limits for connections.
     pub limits: ListenerLimits,
     /// The listeners at which it acts as one of the brokers, for brokers without migration settings and their clients.
-    pub among_brokers: Option<BrokerPresenceOptions>,
+    pub relay_endpoints: Option<RelayEndpoints>,
     /// What brokers in ZooKeeper mode have accepted, as shown by the migration's channel.
     pub deliveries: DeliveryMonitor,
     /// The brokers that the operator has left out of the takeover. They are served, but not made to prove that they work
@@ -120,7 +120,7 @@ pub struct ServeOptions {
 
 /// How a controller acts as one of the brokers.
 #[derive(Debug, Clone)]
-pub struct BrokerPresenceOptions {
+pub struct RelayEndpoints {
     /// The brokers' `inter.broker.listener.name`, in upper case.
     pub inter_broker_listener: String,
     /// Listeners by the name of the brokers' listener, in upper case: the one between brokers, and those for clients at
@@ -148,7 +148,7 @@ pub struct RelayListener {
     pub uses_mtls: bool,
 }
 
-impl BrokerPresenceOptions {
+impl RelayEndpoints {
     /// The addresses, by the name of the listener.
     pub fn endpoints(&self) -> BTreeMap<String, ListenerEndpoint> {
         self.listeners.iter().map(|(name, listener)| (name.clone(), listener.endpoint.clone())).collect()
@@ -244,7 +244,7 @@ impl BrokerService {
     }
 
     async fn keep_listed(&self) {
-        let relays = self.options.among_brokers.as_ref().map(BrokerPresenceOptions::endpoints).unwrap_or_default();
+        let relays = self.options.relay_endpoints.as_ref().map(RelayEndpoints::endpoints).unwrap_or_default();
         let decide = |image: &_| list_controller(image, self.options.node_id, &relays);
         loop {
             tokio::time::sleep(LISTING_LOOK_EVERY).await;
@@ -259,7 +259,7 @@ impl BrokerService {
     }
 
     async fn trigger_discovery(&self) {
-        let Some(among) = &self.options.among_brokers else { return std::future::pending().await };
+        let Some(among) = &self.options.relay_endpoints else { return std::future::pending().await };
         let Self { log, writer, discoveries, .. } = self;
         let ServeOptions { node_id, deliveries, left_out, .. } = &self.options;
         DiscoveryTrigger { own: *node_id, log, writer, presence: among, deliveries, discoveries, left_out }
@@ -515,7 +515,7 @@ impl BrokerServer {
         listen: &str,
         options: ServeOptions,
     ) -> Result<(Self, impl Future<Output = ()> + Send + 'static), BindError> {
-        let (security, limits, among) = (options.security.clone(), options.limits, options.among_brokers.clone());
+        let (security, limits, among) = (options.security.clone(), options.limits, options.relay_endpoints.clone());
         let network = Arc::clone(&options.network);
         let service = Arc::new(BrokerService::new(log, migration, writer, options));
         let clone_service = || Arc::<BrokerService>::clone(&service);
@@ -542,7 +542,7 @@ impl BrokerServer {
             let handler: Arc<dyn RequestHandler> =
                 if *has_foreign_builder { Arc::new(LoginService(clone_service())) } else { clone_service() };
             let port =
-                wire::listen_among_brokers(&*network, &at, handler, limits, security.clone(), login, neighbours).await;
+                wire::listen_as_relay(&*network, &at, handler, limits, security.clone(), login, neighbours).await;
             ports.push(port.map_err(|reason| BindError {
                 address: at,
                 broker_listener: Some(name.clone()),
@@ -585,8 +585,8 @@ impl RequestHandler for BrokerService {
         self.admin.allows(caller, &AclAction::on_cluster(Operation::ClusterAction))
     }
 
-    async fn find_ban(&self, address: IpAddr, is_among_brokers: bool) -> Option<HostBan> {
-        self.banned_hosts.find_ban(&self.log.image(), address, is_among_brokers).await
+    async fn find_ban(&self, address: IpAddr, is_relay: bool) -> Option<HostBan> {
+        self.banned_hosts.find_ban(&self.log.image(), address, is_relay).await
     }
 
     fn note_refusal(&self, refusal: ListenerRefusal) {

@@ -25,9 +25,9 @@ impl ControlHandler for Echo {
         match request {
             ControlRequest::Status
             | ControlRequest::Health
-            | ControlRequest::CheckGo { .. }
+            | ControlRequest::CheckTakeover { .. }
             | ControlRequest::CheckFinalize { .. }
-            | ControlRequest::Go { .. }
+            | ControlRequest::TakeOver { .. }
             | ControlRequest::Roll(_)
             | ControlRequest::ReturnPermits { .. }
             | ControlRequest::ReserveRestart { .. }
@@ -43,7 +43,7 @@ impl ControlHandler for Echo {
             ControlRequest::Rollback { .. }
             | ControlRequest::HandOver { .. }
             | ControlRequest::CallOffHandOver
-            | ControlRequest::Mend => Ok(Value::Null),
+            | ControlRequest::Repair => Ok(Value::Null),
             ControlRequest::Verify { .. } => {
                 Err(Failure::blocked("can't verify").why("one").why("two").next("wait").field("n", 7))
             }

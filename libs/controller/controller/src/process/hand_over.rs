@@ -11,7 +11,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use control_protocol::{HandOverOptions, HandOverReport, SILENT_MS, explain_store_error};
-use data_directory::hand_over::{HandOverFacts, HandOverVerdict, assess_hand_over};
+use data_directory::hand_over::{HandOverAssessment, HandOverFacts, assess_hand_over};
 use decisions::ControllerResult;
 use diagnostics::{Failure, NextStep, OperatorAction};
 use kafka_config::kraft_mode::KafkaRelease;
@@ -76,7 +76,7 @@ impl Controller {
         }
         wait_until_leading(&*self.log).await?;
         let (image, quorum) = (self.log.image(), self.log.quorum());
-        let HandOverVerdict { mut blockers, mut notes } = assess_hand_over(&HandOverFacts {
+        let HandOverAssessment { mut blockers, mut notes } = assess_hand_over(&HandOverFacts {
             image: &image,
             voters: &quorum.members.iter().map(|member| member.id).collect(),
             release,

@@ -57,7 +57,7 @@ use crate::rollback::RollbackContext;
 use crate::rollback::next_migration::find_ended_logs;
 use crate::settings::SettingsCheck;
 use crate::startup::launch::{check_launch, check_options};
-use crate::takeover::TakeoverVerdict;
+use crate::takeover::TakeoverOutcome;
 
 /// Why a data directory was not opened. `of_several`: it belongs to one of several controllers.
 fn explain_open_failure(error: Error, path: &Path, of_several: bool) -> Failure {
@@ -127,7 +127,7 @@ pub struct Controller {
     /// Everything that a rollback needs.
     rollback_context: RollbackContext,
     /// How the takeover of brokers without migration settings ended; `None` if this controller can't take any over.
-    takeover: Option<Arc<watch::Sender<Option<TakeoverVerdict>>>>,
+    takeover: Option<Arc<watch::Sender<Option<TakeoverOutcome>>>>,
     /// `None` if this controller serves no brokers.
     observers: Option<RollObservers>,
     end_conditions: Arc<EndConditions>,

@@ -44,7 +44,7 @@ pub async fn read_status_on_disk(data_dir: DataDir) -> Result<StatusOnDisk, Fail
         driver_state: None,
         migration_state: image.zk_migration_state(),
         reason: Some(explain_silence(&path)),
-        zookeeper_may_go: image.zk_migration_state() == ZkMigrationState::PostMigration,
+        finalized: image.zk_migration_state() == ZkMigrationState::PostMigration,
         cluster_id,
         node_id: node_id.0,
         data_dir: path.display().to_string(),

@@ -7,7 +7,7 @@ use control_protocol::{
     BrokerModes, ChangeReport, FinalizeChecks, FinalizeReport, QuorumReport, SyncedReport, VerifyReport,
     explain_store_error,
 };
-use diagnostics::{AcceptedFindings, Code, Failure, NextStep, OperatorAction, list_mending_steps};
+use diagnostics::{AcceptedFindings, Code, Failure, NextStep, OperatorAction, list_repair_steps};
 use metadata_core::error::{Error, ErrorKind, WriteOutcome};
 use metadata_core::id::NodeId;
 use metadata_core::image::MetadataImage;
@@ -29,7 +29,7 @@ use crate::report::refusal::reasons_of;
 const SETTLE_MAX: Duration = Duration::from_secs(60);
 
 /// How long it may take to bring ZooKeeper in line with the log.
-const MEND_MAX: Duration = Duration::from_secs(1800);
+const REPAIR_MAX: Duration = Duration::from_secs(1800);
 
 impl Controller {
     /// Makes one change. Returns when it is committed; ZooKeeper follows. An administrative change waits while
@@ -167,7 +167,7 @@ impl Controller {
                 if restore_warning.is_some()
                     || blockers.iter().any(|it| matches!(it, FinalizationBlocker::Divergent { .. }))
                 {
-                    steps.extend(list_mending_steps());
+                    steps.extend(list_repair_steps());
                 }
                 if blockers.iter().any(|it| matches!(it, FinalizationBlocker::IgnoredRequests(_))) {
                     steps.push(NextStep::by(
@@ -219,14 +219,14 @@ impl Controller {
     ///
     /// # Errors
     /// Dual-write is not running, or ZooKeeper can't be accessed.
-    pub async fn mend(&self) -> Result<SyncedReport, Failure> {
+    pub async fn repair(&self) -> Result<SyncedReport, Failure> {
         wait_until_active(&*self.log).await?;
         self.store.request_repair_after_restore();
-        let mended = timeout(MEND_MAX, self.handle.mend()).await.unwrap_or_else(|_| {
-            let message = format!("it took longer than {} minutes", MEND_MAX.as_secs() / 60);
+        let repaired = timeout(REPAIR_MAX, self.handle.repair()).await.unwrap_or_else(|_| {
+            let message = format!("it took longer than {} minutes", REPAIR_MAX.as_secs() / 60);
             Err(Error::not_applied(ErrorKind::Unavailable, message))
         });
-        mended.map_err(|error| {
+        repaired.map_err(|error| {
             explain_store_error(error).while_doing("ZooKeeper is not in line with the log yet").next_by(
                 OperatorAction::ShowStatus,
                 "the controller corrects ZooKeeper as soon as it can; see what keeps it",

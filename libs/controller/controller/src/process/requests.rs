@@ -22,8 +22,8 @@ impl ControlHandler for Controller {
         match request {
             ControlRequest::Status => to_value(self.read_status().await),
             ControlRequest::Health => to_value(self.health()),
-            ControlRequest::Go { order } => to_value(self.take_over(order).await?),
-            ControlRequest::CheckGo { without } => to_value(self.check_go(&without).await?),
+            ControlRequest::TakeOver { order } => to_value(self.take_over(order).await?),
+            ControlRequest::CheckTakeover { without } => to_value(self.check_takeover(&without).await?),
             ControlRequest::CheckFinalize { accepted } => to_value(self.check_finalize(&accepted).await?),
             ControlRequest::Roll(question) => to_value(self.assess_roll(&question).await?),
             ControlRequest::AllowRestart { question, by, valid_for } => {
@@ -64,7 +64,7 @@ impl ControlHandler for Controller {
                     ComparisonDetail { differences_max: differences_max.min(DIFFERENCES_MAX), secrets: show_secrets };
                 to_value(self.verify(showing, reporter).await?)
             }
-            ControlRequest::Mend => to_value(self.mend().await?),
+            ControlRequest::Repair => to_value(self.repair().await?),
             ControlRequest::Rollback { dry_run, election_seconds, despite_brokers } => {
                 let election_max = Duration::from_secs(election_seconds);
                 let order = RollbackOrder { dry_run, election_max, despite_brokers };

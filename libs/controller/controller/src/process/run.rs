@@ -6,7 +6,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use checks::{CheckStage, ClusterFacts, FactSource, MigrationProcedure, check, check_part, refuse};
+use checks::{CheckOccasion, ClusterFacts, FactSource, MigrationProcedure, check, check_part, refuse};
 use control_protocol::{ControlRequest, StatusReport, ask};
 use data_directory::data_dir::DataDir;
 use data_directory::hand_over::HandOverRecord;
@@ -250,7 +250,10 @@ async fn check_file(
             .why("zookeeper.metadata.migration.enable is false, and nothing was copied into this directory's log")
             .next("set it to true on every controller and broker, or leave it out of this file"));
     }
-    refuse(&check_part(CheckStage::Launch, &[FactSource::ControllerFile], &facts), "the controller was not started")?;
+    refuse(
+        &check_part(CheckOccasion::Launch, &[FactSource::ControllerFile], &facts),
+        "the controller was not started",
+    )?;
     Ok(facts)
 }
 
@@ -352,7 +355,7 @@ async fn inspect_zookeeper(
     facts.zookeeper.alive = seen.alive;
     facts.zookeeper.ownerless = seen.ownerless;
     facts.gathered.extend([FactSource::ControllerFile, FactSource::Registrations]);
-    refuse(&check(CheckStage::Launch, &facts), &format!("the migration of cluster {} can't start", seen.cluster_id))
+    refuse(&check(CheckOccasion::Launch, &facts), &format!("the migration of cluster {} can't start", seen.cluster_id))
         .map_err(|failure| failure.field("cluster_id", &seen.cluster_id))?;
     Ok(ClusterIdentity { cluster_id: seen.cluster_id, place: seen.connect_string, topics: seen.topics })
 }

@@ -10,7 +10,7 @@ use control_protocol::{
     SyncedReport, UnreadyReport,
 };
 use data_directory::hand_over::HandOverRecord;
-use diagnostics::{NextStep, OperatorAction, list_mending_steps};
+use diagnostics::{NextStep, OperatorAction, list_repair_steps};
 use metadata_core::id::{NodeId, TimestampMs};
 use metadata_core::leadership::StoreFence;
 use metadata_core::message_code::MessageCode;
@@ -29,7 +29,7 @@ use crate::report::health::{IN_DOUBT, ServiceFacts};
 use crate::report::served_brokers::{lacks_if_known, report_served_brokers};
 use crate::report::{add_held_back, report_copy};
 use crate::settings::list_controller_differences;
-use crate::takeover::{StoredOrder, TakeoverVerdict};
+use crate::takeover::{StoredOrder, TakeoverOutcome};
 
 impl Controller {
     /// The age of the first record that ZooKeeper lacks, in milliseconds: 0 if it lacks none, `None` if that is not
@@ -78,7 +78,7 @@ impl Controller {
                     NextStep::by(OperatorAction::CallOffHandOver, "or call it off"),
                 ],
                 _ if status.awaits_takeover() => vec![NextStep::by(OperatorAction::TakeOver, "order the takeover")],
-                _ if restore_warning.is_some() => list_mending_steps().into(),
+                _ if restore_warning.is_some() => list_repair_steps().into(),
                 _ => Vec::new(),
             },
             decision: status.decision.map(|decision| decision.to_string()),
@@ -92,7 +92,7 @@ impl Controller {
                 .as_ref()
                 .and_then(|waiting| waiting.next_attempt)
                 .map(|at| millis(at.saturating_duration_since(Instant::now()))),
-            zookeeper_may_go: image.zk_migration_state() == ZkMigrationState::PostMigration,
+            finalized: image.zk_migration_state() == ZkMigrationState::PostMigration,
             finalized_in_ms: status.finalizes_at.map(|at| millis(at.saturating_duration_since(Instant::now()))),
             attempt: status.attempt,
             cluster_id: self.data_dir.cluster_id.clone(),
@@ -259,7 +259,7 @@ impl Controller {
         {
             codes.push(MessageCode::TopicCreationBlocked.about(broker));
         }
-        if let Some(TakeoverVerdict::RollbackFailed { codes: of_rollback, .. }) =
+        if let Some(TakeoverOutcome::RollbackFailed { codes: of_rollback, .. }) =
             self.takeover.as_ref().and_then(|it| it.borrow().clone())
         {
             codes.extend(of_rollback);
@@ -278,7 +278,7 @@ impl Controller {
         if self.log.quorum().leader == Some(self.data_dir.node_id) {
             let blocker = self.handle.deleted_topics().find_creation_blocker();
             warnings.extend(blocker.map(|blocker| format!("no topic can be created: {blocker}")));
-            if let Some(TakeoverVerdict::RollbackFailed { why, .. }) =
+            if let Some(TakeoverOutcome::RollbackFailed { why, .. }) =
                 self.takeover.as_ref().and_then(|it| it.borrow().clone())
             {
                 warnings

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use broker_registry::{ClaimReadiness, UnreadyReason};
-use checks::{CheckStage, ClusterFacts, FactSource, check_part, refuse};
-use control_protocol::{GoOrder, GoReport, describe_kept_topics, explain_store_error};
+use checks::{CheckOccasion, ClusterFacts, FactSource, check_part, refuse};
+use control_protocol::{TakeoverReport, TakeoverRequest, describe_kept_topics, explain_store_error};
 use diagnostics::{Failure, OperatorAction, describe_error_chain};
 use kafka_config::BrokerRelease;
 use metadata_core::id::NodeId;
@@ -18,8 +18,8 @@ use super::Controller;
 use crate::quorum::wait_until_active;
 use crate::report::refusal::reasons_of;
 use crate::takeover::deletions::find_stuck_deletions;
-use crate::takeover::one_restart::not_taken_over_by_go;
-use crate::takeover::{StoredOrder, TakeoverVerdict, proof};
+use crate::takeover::one_restart::refuse_needless_takeover;
+use crate::takeover::{StoredOrder, TakeoverOutcome, proof};
 
 /// How often the state is checked.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
@@ -55,13 +55,13 @@ impl Controller {
     /// This controller does not lead. Something else has kept it waiting for a minute: the failure lists every reason,
     /// and nothing happens until the next `takeover`. A broker has not shown in time that it works with this controller: then
     /// the brokers have their own one back, and this one exits.
-    pub async fn take_over(&self, order: GoOrder) -> Result<GoReport, Failure> {
+    pub async fn take_over(&self, order: TakeoverRequest) -> Result<TakeoverReport, Failure> {
         wait_until_active(&*self.log).await?;
-        let Some(verdict_sender) = &self.takeover else { return Err(not_taken_over_by_go(self.rules.serves)) };
+        let Some(verdict_sender) = &self.takeover else { return Err(refuse_needless_takeover(self.rules.serves)) };
         self.ledger.read()?.direction().require(control_protocol::roll::RollDirection::Forward)?;
         let mut verdict = verdict_sender.subscribe();
         match self.log.image().zk_migration_state() {
-            ZkMigrationState::Migration if self.is_proved() => return self.answer_repeated_go(&order).await,
+            ZkMigrationState::Migration if self.is_proved() => return self.answer_repeated_takeover(&order).await,
             ZkMigrationState::PostMigration => {
                 return Err(Failure::blocked("there are no brokers to take over: the migration is finalized")
                     .next_by(OperatorAction::ShowStatus, "see how the brokers are"));
@@ -73,7 +73,7 @@ impl Controller {
         // A takeover that is under way must come to its verdict.
         let mut standing = self.build_stored_order(order.clone());
         if self.is_proved() {
-            standing.old_release = self.check_settings_for_go().await?;
+            standing.old_release = self.check_settings_for_takeover().await?;
             self.check_deletions().await?;
         }
         let is_trial = order.trial_seconds.is_some();
@@ -88,7 +88,7 @@ impl Controller {
                 biased;
                 ended = verdict.wait_for(Option::is_some) => {
                     let ended = ended.ok().and_then(|ended| ended.clone()).ok_or_else(stopped)?;
-                    let earlier = taken_over.filter(|_| ended != TakeoverVerdict::Proved);
+                    let earlier = taken_over.filter(|_| ended != TakeoverOutcome::Proved);
                     let report = earlier.unwrap_or_else(|| self.report(&self.left_out()));
                     break report_verdict(ended, is_trial, report, &status.borrow())?;
                 }
@@ -119,10 +119,10 @@ impl Controller {
     ///
     /// # Errors
     /// This controller does not lead, the brokers were already taken over, or something is in the way.
-    pub(crate) async fn check_go(&self, without: &BTreeSet<NodeId>) -> Result<GoReport, Failure> {
+    pub(crate) async fn check_takeover(&self, without: &BTreeSet<NodeId>) -> Result<TakeoverReport, Failure> {
         wait_until_active(&*self.log).await?;
         if self.takeover.is_none() {
-            return Err(not_taken_over_by_go(self.rules.serves));
+            return Err(refuse_needless_takeover(self.rules.serves));
         }
         let state = self.log.image().zk_migration_state();
         if !self.is_proved() || matches!(state, ZkMigrationState::Migration | ZkMigrationState::PostMigration) {
@@ -141,7 +141,7 @@ impl Controller {
         let is_ready = |now: &MigrationStatus| obstacles(now, without).is_empty();
         let is_ready = timeout(CHECKED_WITHIN, status.wait_for(is_ready)).await.is_ok_and(|ready| ready.is_ok());
         // Only now, because a controller that has just started does not know the brokers yet.
-        let old_release = self.check_settings_for_go().await?;
+        let old_release = self.check_settings_for_takeover().await?;
         if !is_ready {
             let now = status.borrow();
             return Err(add_absence_advice(refused(obstacles(&now, without)), &now));
@@ -150,7 +150,11 @@ impl Controller {
         migration::copy::rehearse(self.store.as_ref()).await.map_err(|error| refused(describe_error_chain(&error)))?;
         let listeners =
             status.borrow().brokers.values().flat_map(|it| it.endpoints.keys().cloned()).collect::<BTreeSet<_>>();
-        Ok(GoReport { without_controller: &listeners - &self.relay_listeners, old_release, ..self.report(without) })
+        Ok(TakeoverReport {
+            without_controller: &listeners - &self.relay_listeners,
+            old_release,
+            ..self.report(without)
+        })
     }
 
     async fn check_deletions(&self) -> Result<(), Failure> {
@@ -159,19 +163,19 @@ impl Controller {
             facts.zookeeper.stuck_deletions = find_stuck_deletions(&self.store).await.map_err(explain_store_error)?;
         }
         refuse(
-            &check_part(CheckStage::Takeover, &[FactSource::Deletions], &facts),
+            &check_part(CheckOccasion::Takeover, &[FactSource::Deletions], &facts),
             "the brokers can't be taken over while topics are being deleted",
         )
     }
 
     /// Adds the topics that have come back. If they can't be read now, the status names them later.
-    async fn add_marked_topics(&self, report: GoReport) -> GoReport {
+    async fn add_marked_topics(&self, report: TakeoverReport) -> TakeoverReport {
         let marked_for_deletion = self.store.list_undeleted_topics(&self.log.image()).await.unwrap_or_default();
-        GoReport { marked_for_deletion, ..report }
+        TakeoverReport { marked_for_deletion, ..report }
     }
 
     /// An order that replaces the one in the log.
-    fn build_stored_order(&self, order: GoOrder) -> StoredOrder {
+    fn build_stored_order(&self, order: TakeoverRequest) -> StoredOrder {
         StoredOrder { old_release: self.old_release(), ..StoredOrder::new(order, &self.watch().borrow().brokers) }
     }
 
@@ -185,12 +189,12 @@ impl Controller {
         StoredOrder::of(&*self.log).map(|standing| standing.order.without).unwrap_or_default()
     }
 
-    fn report(&self, without: &BTreeSet<NodeId>) -> GoReport {
+    fn report(&self, without: &BTreeSet<NodeId>) -> TakeoverReport {
         let brokers = self.watch().borrow().brokers.keys().filter(|id| !without.contains(id)).map(|id| id.0).collect();
         let left_out = without.iter().map(|id| id.0).collect();
         let without_controller = listeners_without_controller(&self.log.image(), &self.relay_listeners);
         let silent_controllers = self.quorum().describe_silent_members();
-        GoReport {
+        TakeoverReport {
             brokers,
             left_out,
             without_controller,
@@ -203,7 +207,7 @@ impl Controller {
 
     /// Answers a repeated `takeover` after the takeover, by the present state of the brokers. From now on only the
     /// brokers that this order names are left out.
-    async fn answer_repeated_go(&self, order: &GoOrder) -> Result<GoReport, Failure> {
+    async fn answer_repeated_takeover(&self, order: &TakeoverRequest) -> Result<TakeoverReport, Failure> {
         if order.trial_seconds.is_some() {
             return Err(Failure::blocked("this can't be a trial: the brokers have already been taken over")
                 .next_by(OperatorAction::RollBack, "you can give them their own controller back"));
@@ -233,7 +237,7 @@ impl Controller {
         }
     }
 
-    fn describe_missing_proof(&self, order: &GoOrder) -> Vec<String> {
+    fn describe_missing_proof(&self, order: &TakeoverRequest) -> Vec<String> {
         let evidence = self.service().and_then(|service| service.evidence());
         let own = self.data_dir.node_id;
         proof::describe_missing_proof(
@@ -247,7 +251,7 @@ impl Controller {
     }
 
     /// Returns the oldest release among the brokers, if that needs the agent.
-    async fn check_settings_for_go(&self) -> Result<Option<BrokerRelease>, Failure> {
+    async fn check_settings_for_takeover(&self) -> Result<Option<BrokerRelease>, Failure> {
         let Some(settings) = &self.settings_check else { return Ok(None) };
         let brokers = self.watch().borrow().brokers.clone();
         settings.check_for_takeover(&brokers, &*self.log).await
@@ -290,13 +294,13 @@ fn stopped() -> Failure {
 
 /// Turns a verdict into the result of `takeover`.
 fn report_verdict(
-    verdict: TakeoverVerdict,
+    verdict: TakeoverOutcome,
     is_trial: bool,
-    report: GoReport,
+    report: TakeoverReport,
     status: &MigrationStatus,
-) -> Result<GoReport, Failure> {
+) -> Result<TakeoverReport, Failure> {
     match verdict {
-        TakeoverVerdict::Proved if is_trial => {
+        TakeoverOutcome::Proved if is_trial => {
             Err(Failure::blocked("the brokers did not get their own controller back")
                 .why("another order, which was no trial, has taken them over for good")
                 .next_by(
@@ -304,20 +308,20 @@ fn report_verdict(
                     "keep the controllers running, or give the brokers their own controller back",
                 ))
         }
-        TakeoverVerdict::Proved => Ok(report),
-        TakeoverVerdict::NotTakenOver { why } => Err(add_absence_advice(
+        TakeoverOutcome::Proved => Ok(report),
+        TakeoverOutcome::NotTakenOver { why } => Err(add_absence_advice(
             Failure::blocked("the brokers are not taken over")
                 .whys(why)
                 .next("fix these problems, then run the same command again; until then nothing happens"),
             status,
         )),
-        TakeoverVerdict::RolledBack { lacks, rolled_back }
+        TakeoverOutcome::RolledBack { lacks, rolled_back }
             if is_trial && lacks.is_empty() && rolled_back.troubles.is_empty() =>
         {
             let marked_for_deletion = rolled_back.marked_for_deletion.into_iter().collect();
-            Ok(GoReport { rolled_back_to: rolled_back.controller, marked_for_deletion, ..report })
+            Ok(TakeoverReport { rolled_back_to: rolled_back.controller, marked_for_deletion, ..report })
         }
-        TakeoverVerdict::RolledBack { lacks, rolled_back } => {
+        TakeoverOutcome::RolledBack { lacks, rolled_back } => {
             let what = match &lacks[..] {
                 [] => "the trial is over",
                 _ => "the brokers did not work with the new controllers",
@@ -338,7 +342,7 @@ fn report_verdict(
                     }
                 }))
         }
-        TakeoverVerdict::RollbackFailed { lacks, why, codes } => Err(failed_rollback(lacks, why).with_codes(codes)),
+        TakeoverOutcome::RollbackFailed { lacks, why, codes } => Err(failed_rollback(lacks, why).with_codes(codes)),
     }
 }
 

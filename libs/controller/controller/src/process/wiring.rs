@@ -6,7 +6,7 @@ use std::sync::atomic::AtomicBool;
 
 use broker_registry::{BrokerServiceKind, OperatorsSettings};
 use broker_service::channel::{DeliveryMonitor, TcpBrokerChannel};
-use broker_service::serve::{AdminOptions, BrokerPresenceOptions, BrokerServer, ServeOptions};
+use broker_service::serve::{AdminOptions, BrokerServer, RelayEndpoints, ServeOptions};
 use broker_service::write::{MetadataWriter, WriteLocks};
 use data_directory::data_dir::DataDir;
 use data_directory::hand_over::{HandOverRecord, reopen_log};
@@ -155,7 +155,7 @@ impl ControllerBuilder {
 
         Ok(Controller {
             rules: ChangeRules { admin: self.admin_settings(), serves: self.options.brokers.is_some() },
-            relay_listeners: self.among_brokers().iter().flat_map(|it| it.listeners.keys().cloned()).collect(),
+            relay_listeners: self.relay_endpoints().iter().flat_map(|it| it.listeners.keys().cloned()).collect(),
             takeover: verdict,
             rollback_context,
             serving: parking_lot::Mutex::new(serving),
@@ -185,13 +185,13 @@ impl ControllerBuilder {
         })
     }
 
-    fn among_brokers(&self) -> Option<&BrokerPresenceOptions> {
-        self.options.brokers.as_ref()?.among_brokers.as_ref()
+    fn relay_endpoints(&self) -> Option<&RelayEndpoints> {
+        self.options.brokers.as_ref()?.relay_endpoints.as_ref()
     }
 
     /// Whether brokers without migration settings are taken over.
     fn takes_over(&self) -> bool {
-        self.among_brokers().is_some()
+        self.relay_endpoints().is_some()
     }
 
     fn oldest_release(&self) -> OldestRelease {
@@ -211,7 +211,7 @@ impl ControllerBuilder {
         // A broker that is down would keep its replicas of a topic that the copy leaves out: see `takeover::deletions`.
         options.delete_topics &= self.options.brokers.is_none();
         options.registration = ControllerZnodeRegistration {
-            relays: self.among_brokers().map(BrokerPresenceOptions::endpoints).unwrap_or_default(),
+            relays: self.relay_endpoints().map(RelayEndpoints::endpoints).unwrap_or_default(),
             oldest_release: self.oldest_release(),
         };
         options.watermark = self.log.zookeeper_watermark();
@@ -269,7 +269,7 @@ impl ControllerBuilder {
         migration.overrule_zk_governed = options.overrule_zk_governed;
         migration.zookeeper_fingerprint = Some(options.settings.fingerprint());
         migration.inter_broker_listener = options.brokers.as_ref().map(|brokers| brokers.inter_broker_listener.clone());
-        migration.among_brokers = self.among_brokers().map(BrokerPresenceOptions::endpoints).unwrap_or_default();
+        migration.relay_endpoints = self.relay_endpoints().map(RelayEndpoints::endpoints).unwrap_or_default();
         migration.operator = OperatorsSettings {
             // The id in /cluster/id, which every broker compares with its own.
             cluster_id: Some(cluster_id.clone()),
@@ -364,7 +364,7 @@ impl ControllerBuilder {
             network: brokers.channel.network(),
             security: brokers.security.clone(),
             limits: self.options.serving.limits,
-            among_brokers: brokers.among_brokers.clone(),
+            relay_endpoints: brokers.relay_endpoints.clone(),
             deliveries,
             left_out: Arc::new(move || {
                 StoredOrder::of(&*ordered).map(|it| it.exempt_from_proof(&ordered.image())).unwrap_or_default()

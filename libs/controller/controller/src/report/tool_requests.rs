@@ -41,7 +41,7 @@ fn report_ignored_request(request: &ToolRequest) -> IgnoredRequestReport {
         ),
     };
     let (removal, action) = match request {
-        ToolRequest::AddPartitions { .. } => ("otherwise restore the znode", Some(OperatorAction::Mend)),
+        ToolRequest::AddPartitions { .. } => ("otherwise restore the znode", Some(OperatorAction::Repair)),
         ToolRequest::IgnoredDeletion(_) => ("in either case delete the znode", None),
         ToolRequest::DeleteTopic(_) => {
             ("in either case delete the znode, or a broker would carry it out after a rollback by hand", None)

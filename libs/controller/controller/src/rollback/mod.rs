@@ -17,14 +17,16 @@ use control_protocol::{RollbackOrder, RollbackReport, explain_store_error};
 use data_directory::data_dir::DataDir;
 use data_directory::rollback_seal::{RollbackSeal, SealKeeper};
 use decisions::trigger_alter_partition::proof_topic_names;
-use diagnostics::{Failure, NextStep, OperatorAction, list_mending_steps};
+use diagnostics::{Failure, NextStep, OperatorAction, list_repair_steps};
 use metadata_core::brokers::AssignedReplicas as _;
 use metadata_core::error::{Error, ErrorKind, WriteOutcome};
 use metadata_core::id::NodeId;
 use metadata_core::message_code::MessageCode;
 use metadata_core::metadata_version::MetadataVersion;
 use metadata_core::record::ZkMigrationState;
-use metadata_core::rollback::{ControllerRole as _, RollbackKeeper, RollbackPlan, RollbackProgress, RollbackStage};
+use metadata_core::rollback::{
+    ControllerRole as _, RollbackKeeper, RollbackPlan, RollbackProgress, RollbackStartState,
+};
 use migration::MigrationHandle;
 use migration::rollback::{
     RollbackObjections, RollbackOptions, RollbackPorts, check_rollback, find_objections, plan_rollback, roll_back,
@@ -138,8 +140,8 @@ impl RollbackJob {
         let leftover_topics = proof_topic_names(&image).map(ToString::to_string).collect();
         let mut report = RollbackReport { leftover_topics, ..report_outcome(self.target, state, &done, &brokers) };
         // Before the copy no broker has heard of a controller.
-        let was_among_brokers = state == ZkMigrationState::Migration && has_brokers_without_migration_settings(&image);
-        if was_among_brokers && done.other_kraft_controller.is_none() {
+        let was_relay = state == ZkMigrationState::Migration && has_brokers_without_migration_settings(&image);
+        if was_relay && done.other_kraft_controller.is_none() {
             match repair_late_topics(&self.store, &image, done.elected, self.order.election_max).await {
                 Ok(repair) => (report.repaired_topics, report.elected) = (repair.topics, repair.elected.map(|id| id.0)),
                 Err(trouble) => report.troubles.push(trouble.to_string()),
@@ -174,7 +176,7 @@ fn explain_rollback_error(error: Error) -> Failure {
                     OperatorAction::accept_for(diagnostics::Code::BrokerLeftBehind, brokers),
                     "only in the case that it names, go on",
                 )],
-                None if is_restored => list_mending_steps().into(),
+                None if is_restored => list_repair_steps().into(),
                 None => Vec::new(),
             };
             let reasons = objections.unwrap_or_else(|| [&[failure.what().to_owned()], failure.reasons()].concat());
@@ -239,7 +241,7 @@ impl RollbackContext {
     /// Whether ZooKeeper holds anything of this log, even if only the controller role.
     pub(crate) async fn has_claimed_zookeeper(&self) -> Result<bool, Failure> {
         let plan = RollbackOrder { dry_run: true, election_max: Duration::ZERO, despite_brokers: false };
-        Ok(self.run(plan).await?.stage != RollbackStage::NothingTaken)
+        Ok(self.run(plan).await?.stage != RollbackStartState::NothingTaken)
     }
 
     /// See [`crate::Controller::roll_back`].

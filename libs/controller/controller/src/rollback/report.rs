@@ -6,7 +6,7 @@ use control_protocol::{RollbackReport, RollbackStep};
 use data_directory::rollback_seal::ROLLBACK_FILE;
 use metadata_core::id::NodeId;
 use metadata_core::record::ZkMigrationState;
-use metadata_core::rollback::{ActiveZkController, RollbackPlan, RollbackStage};
+use metadata_core::rollback::{ActiveZkController, RollbackPlan, RollbackStartState};
 use migration::rollback::{LeftoverReplicas, RollbackObjections, RollbackOutcome};
 
 /// The cluster that is rolled back, and where its metadata is.
@@ -64,7 +64,7 @@ pub(crate) fn report_dry_run(
 ) -> RollbackReport {
     let report = RollbackReport {
         dry_run: true,
-        rolled_back: matches!(plan.stage, RollbackStage::RolledBack),
+        rolled_back: matches!(plan.stage, RollbackStartState::RolledBack),
         epoch: now.epoch.map(|epoch| epoch.0),
         elected: now.elected_broker().map(|id| id.0),
         ..report_plan(place, state, plan)
@@ -98,7 +98,7 @@ pub(crate) fn report_outcome(
 
 pub(crate) fn report_nothing_taken(place: RollbackTarget, now: &ActiveZkController) -> RollbackReport {
     let report = RollbackReport {
-        stage: RollbackStage::NothingTaken,
+        stage: RollbackStartState::NothingTaken,
         migration_state: ZkMigrationState::None,
         cluster_id: place.cluster_id,
         zookeeper: place.zookeeper,

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use checks::{CheckStage, ClusterFacts, FactSource, check_part, refuse};
+use checks::{CheckOccasion, ClusterFacts, FactSource, check_part, refuse};
 use control_protocol::zookeeper_read_failure;
 use diagnostics::Failure;
 use kafka_wire::client::BrokerSettings;
@@ -39,7 +39,7 @@ async fn check_lists(connector: &dyn ZkConnector, settings: &ZkSettings) -> Stor
     let mut facts = ClusterFacts::default();
     facts.controllers.file = BrokerSettings::of([(SET_ACL, settings.secure_acls.to_string().as_str())]);
     facts.zookeeper.access_lists = access;
-    refuse(&check_part(CheckStage::Takeover, &[FactSource::ZnodeAccess], &facts), NOT_FIT)
+    refuse(&check_part(CheckOccasion::Takeover, &[FactSource::ZnodeAccess], &facts), NOT_FIT)
         .map_err(|failure| Error::not_applied(ErrorKind::Invalid, with_steps(&failure)))
 }
 

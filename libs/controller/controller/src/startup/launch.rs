@@ -1,6 +1,6 @@
-//! Applies the rules of [`CheckStage::Launch`], whichever program starts the controller. Reads only.
+//! Applies the rules of [`CheckOccasion::Launch`], whichever program starts the controller. Reads only.
 
-use checks::{CheckStage, ClusterFacts, ControllerFacts, FactSource, MigrationProcedure, check, check_part, refuse};
+use checks::{CheckOccasion, ClusterFacts, ControllerFacts, FactSource, MigrationProcedure, check, check_part, refuse};
 use diagnostics::Failure;
 use metadata_core::id::NodeId;
 use metadata_core::image::MetadataImage;
@@ -30,7 +30,10 @@ fn describe_options(options: &ControllerOptions, id: NodeId) -> ClusterFacts {
 /// # Errors
 /// Blocked, with every reason.
 pub(crate) fn check_options(options: &ControllerOptions, id: NodeId) -> Result<(), Failure> {
-    refuse(&check_part(CheckStage::Launch, &[FactSource::ControllerFile], &describe_options(options, id)), NOT_STARTED)
+    refuse(
+        &check_part(CheckOccasion::Launch, &[FactSource::ControllerFile], &describe_options(options, id)),
+        NOT_STARTED,
+    )
 }
 
 /// Applies the rules to a controller whose log has this image. From the claim on the brokers have no other controllers,
@@ -66,7 +69,7 @@ async fn check_with_zookeeper(options: &ControllerOptions, id: NodeId) -> Result
     let (mut facts, seen) = (describe_options(options, id), inspect_cluster(options.connector.as_ref()).await?);
     (facts.zookeeper.alive, facts.zookeeper.ownerless) = (seen.alive, seen.ownerless);
     facts.gathered.insert(FactSource::Registrations);
-    refuse(&check(CheckStage::Launch, &facts), NOT_STARTED)
+    refuse(&check(CheckOccasion::Launch, &facts), NOT_STARTED)
 }
 
 /// Whether a KRaft controller has the role in ZooKeeper, or that can't be found out.

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use checks::{CheckStage, ClusterFacts, ControllerFacts, FactSource, check, refuse};
+use checks::{CheckOccasion, ClusterFacts, ControllerFacts, FactSource, check, refuse};
 use control_protocol::zookeeper_read_failure;
 use diagnostics::{Failure, run_blocking};
 use kafka_config::SecurityProtocol;
@@ -31,7 +31,7 @@ pub(super) fn is_first_start(image: &MetadataImage, settings: &ZkSettings) -> bo
     is_uncopied(image) && settings.migration_enable != Some(false)
 }
 
-/// The facts for [`CheckStage::FirstStart`] and [`CheckStage::Start`], for a controller with this log. They come from ZooKeeper until the copy, and
+/// The facts for [`CheckOccasion::FirstStart`] and [`CheckOccasion::Start`], for a controller with this log. They come from ZooKeeper until the copy, and
 /// then from the log, because ZooKeeper may be gone by then.
 ///
 /// # Errors
@@ -76,9 +76,9 @@ pub async fn gather_start_facts(
 /// Blocked, with every reason.
 #[doc(hidden)]
 pub fn refuse_start(facts: &ClusterFacts, image: &MetadataImage, settings: &ZkSettings) -> Result<(), Failure> {
-    let mut found = check(CheckStage::Start, facts);
+    let mut found = check(CheckOccasion::Start, facts);
     if is_first_start(image, settings) {
-        found.extend(check(CheckStage::FirstStart, facts));
+        found.extend(check(CheckOccasion::FirstStart, facts));
     }
     refuse(&found, NOT_FIT)
 }
@@ -273,7 +273,7 @@ mod tests {
                     },
                     ..ClusterFacts::default()
                 };
-                refuse(&checks::check_part(CheckStage::Start, &[FactSource::AccessControl], &facts), NOT_FIT)
+                refuse(&checks::check_part(CheckOccasion::Start, &[FactSource::AccessControl], &facts), NOT_FIT)
             };
             assert_eq!(checked.is_err(), refused, "case {at}");
             let Err(failure) = checked else { continue };

@@ -17,7 +17,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use broker_service::serve::BrokerService;
-use control_protocol::{GoOrder, RollbackOrder, RollbackReport};
+use control_protocol::{RollbackOrder, RollbackReport, TakeoverRequest};
 use diagnostics::Failure;
 use metadata_core::id::{KRaftLeaderEpoch, NodeId};
 use metadata_core::message_code::MessageCode;
@@ -45,7 +45,7 @@ const ELECTED_WITHIN: Duration = Duration::from_secs(30);
 
 /// How a takeover ended.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum TakeoverVerdict {
+pub(crate) enum TakeoverOutcome {
     /// Every broker works with this controller.
     Proved,
     /// Something kept the brokers waiting. Nothing was taken from them, and nothing will be until the next order.
@@ -77,17 +77,17 @@ pub(crate) struct TakeoverContext {
     pub(crate) service: Arc<BrokerService>,
     pub(crate) rollback_context: RollbackContext,
     /// How the last takeover under this leader ended; `None` while there is no verdict.
-    pub(crate) verdict: Arc<watch::Sender<Option<TakeoverVerdict>>>,
+    pub(crate) verdict: Arc<watch::Sender<Option<TakeoverOutcome>>>,
 }
 
 /// What one leader knows about one order.
 #[derive(Debug)]
 struct OrderProgress {
-    order: GoOrder,
+    order: TakeoverRequest,
     /// The epoch in which this controller leads.
     epoch: KRaftLeaderEpoch,
-    /// Whether the migration was told to go. Once is enough, because each time makes it retry at once.
-    go_sent: bool,
+    /// Whether the migration was ordered to take over. Once is enough, because each time makes it retry at once.
+    is_order_sent: bool,
     last_checked_at: Instant,
     spent: TimeSpent,
     /// All brokers that have been alive since the order. One that our requests brought down is no longer in
@@ -100,11 +100,11 @@ struct OrderProgress {
 }
 
 impl OrderProgress {
-    fn new(order: GoOrder, epoch: KRaftLeaderEpoch) -> Self {
+    fn new(order: TakeoverRequest, epoch: KRaftLeaderEpoch) -> Self {
         Self {
             order,
             epoch,
-            go_sent: false,
+            is_order_sent: false,
             last_checked_at: Instant::now(),
             spent: TimeSpent::default(),
             alive: BTreeSet::new(),
@@ -137,7 +137,7 @@ impl TakeoverContext {
                 Some((epoch, standing)) if !standing.proved => (epoch, standing.order),
                 done => {
                     if last.take().is_some()
-                        && let Err(error) = self.handle.withdraw_go().await
+                        && let Err(error) = self.handle.cancel_takeover().await
                     {
                         tracing::debug!(%error, "no migration is left that could claim");
                     }
@@ -177,10 +177,10 @@ impl TakeoverContext {
             return self.roll_back(known, lacks).await;
         }
         // The order may have been given to an earlier leader.
-        if !known.go_sent && self.handle.go(known.epoch, known.order.without.clone()).await.is_err() {
+        if !known.is_order_sent && self.handle.take_over(known.epoch, known.order.without.clone()).await.is_err() {
             return true;
         }
-        known.go_sent = true;
+        known.is_order_sent = true;
         let moment = self.read_state(known);
         match decide_next_step(&known.order, moment) {
             TakeoverStep::Wait => {}
@@ -233,7 +233,7 @@ impl TakeoverContext {
         };
         let standing = StoredOrder { proved: true, uncompared: self.still_uncompared(&standing), ..standing };
         match standing.write(&*self.log).await {
-            Ok(()) => drop(self.verdict.send_replace(Some(TakeoverVerdict::Proved))),
+            Ok(()) => drop(self.verdict.send_replace(Some(TakeoverOutcome::Proved))),
             Err(failure) => tracing::debug!(%failure, "the order stands until this is written"),
         }
     }
@@ -264,9 +264,9 @@ impl TakeoverContext {
             why.push(format!("the migration has been in state {} for too long", status.state));
         }
         // The migration is told of the order again, unless the order is taken back.
-        known.go_sent = false;
+        known.is_order_sent = false;
         // From here on nothing new is claimed.
-        let Ok(state) = self.handle.withdraw_go().await else { return true };
+        let Ok(state) = self.handle.cancel_takeover().await else { return true };
         if state != status.state {
             return false;
         }
@@ -274,7 +274,7 @@ impl TakeoverContext {
             Ok(true) if has_waited_for_zookeeper(&status) => known.spent.waiting = Duration::ZERO,
             Ok(true) => return self.roll_back(known, why).await,
             Ok(false) => match self.log.set_standing_order(None).await {
-                Ok(()) => drop(self.verdict.send_replace(Some(TakeoverVerdict::NotTakenOver { why }))),
+                Ok(()) => drop(self.verdict.send_replace(Some(TakeoverOutcome::NotTakenOver { why }))),
                 Err(error) => tracing::debug!(%error, "the order stands until it can be taken back"),
             },
             Err(failure) => self.note_failed_rollback(known, why, &failure),
@@ -292,7 +292,7 @@ impl TakeoverContext {
             Ok(report) => {
                 let RollbackReport { elected: controller, troubles, marked_for_deletion, .. } = report;
                 let rolled_back = TakeoverRollback { controller, troubles, marked_for_deletion };
-                self.verdict.send_replace(Some(TakeoverVerdict::RolledBack { lacks, rolled_back }));
+                self.verdict.send_replace(Some(TakeoverOutcome::RolledBack { lacks, rolled_back }));
                 true
             }
             Err(failure) => {
@@ -310,7 +310,7 @@ impl TakeoverContext {
         codes.push(MessageCode::RoleNotReturned.to_string());
         tracing::warn!(code = %codes.join(","), %failure, reasons = ?failure.reasons(), "the role can't be given back now; this is retried");
         let why = std::iter::once(failure.what().to_owned()).chain(failure.reasons().iter().cloned());
-        self.verdict.send_replace(Some(TakeoverVerdict::RollbackFailed { lacks, why: why.collect(), codes }));
+        self.verdict.send_replace(Some(TakeoverOutcome::RollbackFailed { lacks, why: why.collect(), codes }));
         known.failed_rollback = Some(Instant::now());
     }
 }

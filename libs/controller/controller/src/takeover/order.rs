@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use control_protocol::{GoOrder, explain_store_error};
+use control_protocol::{TakeoverRequest, explain_store_error};
 use diagnostics::Failure;
 use kafka_config::BrokerRelease;
 use metadata_core::brokers::{BrokerIncarnation, BrokerPresence};
@@ -17,7 +17,7 @@ use store_kraft::{QuorumLog, StandingOrder};
 #[serde(rename_all = "kebab-case")]
 pub(crate) struct StoredOrder {
     #[serde(flatten)]
-    pub(crate) order: GoOrder,
+    pub(crate) order: TakeoverRequest,
     /// Whether the brokers have shown that they work with the new controllers. The order is then kept only for the sake
     /// of those that were left out.
     pub(crate) proved: bool,
@@ -40,7 +40,7 @@ impl StoredOrder {
     }
 
     /// An order that is given while these brokers are in `/brokers/ids`.
-    pub(crate) fn new(order: GoOrder, alive: &BTreeMap<NodeId, BrokerPresence>) -> Self {
+    pub(crate) fn new(order: TakeoverRequest, alive: &BTreeMap<NodeId, BrokerPresence>) -> Self {
         let epochs = alive.values().filter_map(|broker| match broker.incarnation {
             BrokerIncarnation::Znode { czxid } => Some(czxid),
             BrokerIncarnation::Process(_) => None,
@@ -122,7 +122,10 @@ mod tests {
     #[test]
     fn a_broker_that_is_left_out_is_left_alone_until_it_is_restarted() {
         let alive = [(NodeId(1), BrokerPresence::in_zookeeper(40)), (NodeId(2), BrokerPresence::in_zookeeper(50))];
-        let standing = StoredOrder::new(GoOrder { without: [NodeId(2)].into(), ..GoOrder::default() }, &alive.into());
+        let standing = StoredOrder::new(
+            TakeoverRequest { without: [NodeId(2)].into(), ..TakeoverRequest::default() },
+            &alive.into(),
+        );
         let is_left_alone = |epoch| {
             let run =
                 RegisterBrokerRecord { broker_id: NodeId(2), broker_epoch: BrokerEpoch(epoch), ..Default::default() };
@@ -134,8 +137,10 @@ mod tests {
     #[test]
     fn an_order_that_cannot_be_read_leaves_every_broker_uncompared() {
         let image = image([partition(0, &[1, 2], &[1, 2])]);
-        let readable =
-            StoredOrder::new(GoOrder { without: [NodeId(2)].into(), ..GoOrder::default() }, &BTreeMap::new());
+        let readable = StoredOrder::new(
+            TakeoverRequest { without: [NodeId(2)].into(), ..TakeoverRequest::default() },
+            &BTreeMap::new(),
+        );
         assert_eq!(StoredOrder::uncompared_under(&readable.to_standing_order().unwrap(), &image), [NodeId(2)].into());
         let of_a_newer_version = StandingOrder::new("{}".to_owned()).unwrap();
         assert_eq!(StoredOrder::uncompared_under(&of_a_newer_version, &image), [1, 2].map(NodeId).into());
@@ -146,7 +151,8 @@ mod tests {
         use BrokerRelease::{V2_8, V3_3, V3_5};
         use ZkMigrationState::{Migration, PostMigration, PreMigration};
         let order = |old_release| {
-            StoredOrder { old_release, ..StoredOrder::new(GoOrder::default(), &BTreeMap::new()) }.to_standing_order()
+            StoredOrder { old_release, ..StoredOrder::new(TakeoverRequest::default(), &BTreeMap::new()) }
+                .to_standing_order()
         };
         for (what, order, state, expected) in [
             ("nothing is ordered yet", None, PreMigration, V2_8),
@@ -162,7 +168,11 @@ mod tests {
 
     #[test]
     fn an_order_is_kept_as_it_is_and_one_for_too_many_brokers_is_none() {
-        let order = GoOrder { trial_seconds: Some(5), without: [3, 11].map(NodeId).into(), ..GoOrder::default() };
+        let order = TakeoverRequest {
+            trial_seconds: Some(5),
+            without: [3, 11].map(NodeId).into(),
+            ..TakeoverRequest::default()
+        };
         let standing = StoredOrder::new(order, &BTreeMap::new());
         let kept = standing.to_standing_order().unwrap();
         assert_eq!(
@@ -173,7 +183,7 @@ mod tests {
             )
         );
         assert_eq!(StoredOrder::read(&kept), Some(standing));
-        let order = GoOrder { without: (0..1_000).map(NodeId).collect(), ..GoOrder::default() };
+        let order = TakeoverRequest { without: (0..1_000).map(NodeId).collect(), ..TakeoverRequest::default() };
         assert_eq!(StoredOrder::new(order, &BTreeMap::new()).to_standing_order(), None);
     }
 }

@@ -15,7 +15,7 @@
 
 use std::time::Duration;
 
-use control_protocol::GoOrder;
+use control_protocol::TakeoverRequest;
 use migration::{DriverDecision, DriverState, MigrationStatus};
 
 /// How long the migration may wait after the order. Whatever has not passed by then needs an operator.
@@ -118,7 +118,7 @@ pub(crate) enum TakeoverStep {
 }
 
 /// Decides the next step by the table above.
-pub(crate) fn decide_next_step(order: &GoOrder, moment: TakeoverState) -> TakeoverStep {
+pub(crate) fn decide_next_step(order: &TakeoverRequest, moment: TakeoverState) -> TakeoverStep {
     let TakeoverState { activity: does, spent, lacks, proved } = moment;
     match (does, proved, order.trial()) {
         (TakeoverActivity::Nothing, ..) => TakeoverStep::GiveUp,
@@ -158,15 +158,15 @@ mod tests {
             spent.add_time(does, Duration::from_secs(seconds));
             for lacks in [lacks(), vec![]] {
                 let moment = TakeoverState { activity: does, spent, lacks, proved: None };
-                assert_eq!(decide_next_step(&GoOrder::default(), moment), expected, "{what}");
+                assert_eq!(decide_next_step(&TakeoverRequest::default(), moment), expected, "{what}");
             }
         }
     }
 
     #[test]
     fn each_row_of_the_table_while_both_sides_are_written() {
-        let go = GoOrder::default();
-        let trial = GoOrder { trial_seconds: Some(30), ..GoOrder::default() };
+        let go = TakeoverRequest::default();
+        let trial = TakeoverRequest { trial_seconds: Some(30), ..TakeoverRequest::default() };
         let moment = |written: u64, lacks: &[String], proved: Option<u64>| TakeoverState {
             activity: TakeoverActivity::Writes,
             spent: TimeSpent { writing: Duration::from_secs(written), ..TimeSpent::default() },
@@ -207,7 +207,7 @@ mod tests {
         for _ in 0..299 {
             let moment = TakeoverState { activity: TakeoverActivity::Writes, spent, lacks: lacks(), proved: None };
             assert_eq!(
-                decide_next_step(&GoOrder::default(), moment),
+                decide_next_step(&TakeoverRequest::default(), moment),
                 TakeoverStep::Wait,
                 "each claim has its own time"
             );
@@ -215,6 +215,10 @@ mod tests {
             spent.add_time(TakeoverActivity::Writes, second);
         }
         let moment = TakeoverState { activity: TakeoverActivity::Writes, spent, lacks: lacks(), proved: None };
-        assert_eq!(decide_next_step(&GoOrder::default(), moment), TakeoverStep::RollBack(lacks()), "but not for ever");
+        assert_eq!(
+            decide_next_step(&TakeoverRequest::default(), moment),
+            TakeoverStep::RollBack(lacks()),
+            "but not for ever"
+        );
     }
 }

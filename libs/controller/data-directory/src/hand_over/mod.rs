@@ -23,7 +23,7 @@ pub use kafka_config::kraft_mode::KafkaRelease;
 pub use self::confirmation::confirm_hand_over;
 pub use self::directory::HandOverRecord;
 pub use self::left_behind::check_left_behind;
-pub use self::readiness::{HandOverFacts, HandOverVerdict, assess_hand_over};
+pub use self::readiness::{HandOverAssessment, HandOverFacts, assess_hand_over};
 pub use self::reopen::reopen_log;
 pub use self::successor::{KAFKA_PROPERTIES, OwnPrincipal, SuccessorConfig, find_own_principal, find_uncertified_host};
 pub use crate::set_aside::{SET_ASIDE_DIR, is_handed_over};

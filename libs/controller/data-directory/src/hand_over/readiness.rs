@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use checks::{CheckStage, ClusterFacts, FactSource, check_part};
+use checks::{CheckOccasion, ClusterFacts, FactSource, check_part};
 use decisions::authorize::AclAuthorizer;
 use diagnostics::Severity;
 use kafka_config::kraft_mode::KafkaRelease;
@@ -33,7 +33,7 @@ pub struct HandOverFacts<'a> {
 
 /// The blockers and notes for a hand-over.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub struct HandOverVerdict {
+pub struct HandOverAssessment {
     /// What stands in the way, each with what to do.
     pub blockers: Vec<String>,
     /// What an operator should know.
@@ -41,9 +41,9 @@ pub struct HandOverVerdict {
 }
 
 /// Finds all blockers and notes at once. Pure.
-pub fn assess_hand_over(hand_over_facts: &HandOverFacts<'_>) -> HandOverVerdict {
+pub fn assess_hand_over(hand_over_facts: &HandOverFacts<'_>) -> HandOverAssessment {
     let HandOverFacts { image, release, .. } = hand_over_facts;
-    let mut judgement = HandOverVerdict::default();
+    let mut judgement = HandOverAssessment::default();
     let state = image.zk_migration_state();
     if state != ZkMigrationState::PostMigration {
         judgement.blockers.push(format!("the migration is not finalized (its log is in state {state})"));
@@ -61,7 +61,7 @@ pub fn assess_hand_over(hand_over_facts: &HandOverFacts<'_>) -> HandOverVerdict 
     judgement
 }
 
-fn check_brokers(image: &MetadataImage, judgement: &mut HandOverVerdict) {
+fn check_brokers(image: &MetadataImage, judgement: &mut HandOverAssessment) {
     let (mut fenced, mut unfenced_count) = (Vec::new(), 0);
     for (id, broker) in image.cluster().brokers() {
         if broker.is_migrating_zk_broker {
@@ -99,10 +99,10 @@ fn list_with_verb(all: Vec<String>) -> Option<String> {
     (count > 0).then(|| format!("{} {verb}", abbreviate_list(all, NAMED_MAX, count)))
 }
 
-fn check_configs(image: &MetadataImage, release: KafkaRelease, judgement: &mut HandOverVerdict) {
+fn check_configs(image: &MetadataImage, release: KafkaRelease, judgement: &mut HandOverAssessment) {
     let mut facts = ClusterFacts { image: Some(image.clone()), ..ClusterFacts::default() };
     facts.controllers.target = release.target();
-    for finding in check_part(CheckStage::HandOver, &[FactSource::Metadata], &facts) {
+    for finding in check_part(CheckOccasion::HandOver, &[FactSource::Metadata], &facts) {
         let list = if finding.severity == Severity::Blocker { &mut judgement.blockers } else { &mut judgement.notes };
         list.push(format!("{}: {}", finding.subject, finding.sentence()));
     }
@@ -120,7 +120,7 @@ fn check_configs(image: &MetadataImage, release: KafkaRelease, judgement: &mut H
     }));
 }
 
-fn check_successor(standing: &HandOverFacts<'_>, judgement: &mut HandOverVerdict) {
+fn check_successor(standing: &HandOverFacts<'_>, judgement: &mut HandOverAssessment) {
     let Some(successor) = standing.successor else {
         judgement.blockers.push(
             "this controller serves no brokers, so it is unknown how Kafka's would be reached: set listeners \
@@ -153,7 +153,7 @@ fn check_successor(standing: &HandOverFacts<'_>, judgement: &mut HandOverVerdict
     facts.controllers.principal = Some(successor.principal.clone());
     facts.controllers.uncertified_host = successor.find_uncertified_host();
     facts.controllers.super_users = standing.authorizer.map(|authorizer| authorizer.super_users.clone());
-    let found = check_part(CheckStage::HandOver, &[FactSource::ControllerFile], &facts);
+    let found = check_part(CheckOccasion::HandOver, &[FactSource::ControllerFile], &facts);
     judgement
         .blockers
         .extend(found.iter().map(|it| format!("{}: {}, and restart them one by one", it.subject, it.sentence())));

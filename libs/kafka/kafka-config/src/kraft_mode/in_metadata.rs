@@ -36,7 +36,7 @@ pub fn check_for_kafka_4(kind: ConfigResourceType, name: &str, value: &str) -> R
 /// The settings of listeners are left alone, because they are copied into the broker's file without such entries.
 pub fn clean_broker_list_value(name: &str, value: &str) -> Option<String> {
     let is_copied = LISTS.contains(&name) || name.starts_with("listener.name.");
-    Some(remove_empty_and_duplicates(name, value)).filter(|mended| !is_copied && mended != value)
+    Some(remove_empty_and_duplicates(name, value)).filter(|repaired| !is_copied && repaired != value)
 }
 
 /// How a config was changed instead of being copied.

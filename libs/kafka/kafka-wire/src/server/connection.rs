@@ -51,9 +51,9 @@ pub trait RequestHandler: Send + Sync + 'static {
     /// full, and their requests don't wait for those of others. It is asked before each request, so it must be cheap.
     fn has_cluster_action(&self, caller: &RequestCaller) -> bool;
 
-    /// What a connection from this address may not do, because the brokers refuse the address. `is_among_brokers` is true at a
+    /// What a connection from this address may not do, because the brokers refuse the address. `is_relay` is true at a
     /// listener that stands in for one of theirs. By default no address is banned.
-    async fn find_ban(&self, _address: IpAddr, _is_among_brokers: bool) -> Option<HostBan> {
+    async fn find_ban(&self, _address: IpAddr, _is_relay: bool) -> Option<HostBan> {
         None
     }
 

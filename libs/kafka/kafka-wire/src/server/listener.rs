@@ -74,7 +74,7 @@ pub async fn listen(
 ///
 /// # Errors
 /// As [`listen`].
-pub async fn listen_among_brokers(
+pub async fn listen_as_relay(
     network: &dyn NetworkTransport,
     address: &str,
     service: Arc<dyn RequestHandler>,

@@ -26,7 +26,7 @@ pub use api::{APIS, BROKER_LOGGER_RESOURCE, Request, Response, ServedApi, advert
 pub use connection::{HostBan, RequestCaller, RequestHandler};
 pub use envelope::ForwardedRequest;
 pub use error_responses::error_response;
-pub use listener::{ClientLogin, ListenerLimits, ListenerPort, listen, listen_among_brokers};
+pub use listener::{ClientLogin, ListenerLimits, ListenerPort, listen, listen_as_relay};
 pub use login::{PLAIN, PlainUsers};
 pub use refusal::ListenerRefusal;
 pub use relay::{RelayTargets, UpstreamConnection};

@@ -11,7 +11,7 @@ use kafka_wire::error::ConnectionError;
 use kafka_wire::network::TcpTransport;
 use kafka_wire::server::{
     ClientCertificates, ClientLogin, ListenerFiles, ListenerLimits, ListenerSecurity, RelayTargets, Request,
-    RequestCaller, RequestHandler, Response, UpstreamConnection, listen_among_brokers,
+    RequestCaller, RequestHandler, Response, UpstreamConnection, listen_as_relay,
 };
 use metadata_core::id::NodeId;
 use metadata_core::image::ListenerEndpoint;
@@ -136,7 +136,7 @@ async fn what_others_ask_is_passed_on_over_tls_and_never_in_our_name() {
             principal_rules: None,
             policy: Default::default(),
         };
-        let port = listen_among_brokers(
+        let port = listen_as_relay(
             &TcpTransport,
             "127.0.0.1:0",
             Arc::new(NoHandler),
@@ -172,7 +172,7 @@ async fn where_certificates_count_only_a_controllers_business_is_answered() {
     };
     let security = ListenerSecurity::default().with_tls(&files).unwrap();
     let nowhere = ListenerEndpoint { host: "localhost".into(), port: 1, security_protocol: 1 };
-    let port = listen_among_brokers(
+    let port = listen_as_relay(
         &TcpTransport,
         "127.0.0.1:0",
         Arc::new(NoHandler),

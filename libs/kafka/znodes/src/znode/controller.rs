@@ -92,9 +92,9 @@ mod tests {
         assert_eq!(controller.encode(), json);
 
         let json = r#"{"version":2,"brokerid":3000,"timestamp":"5","kraftControllerEpoch":-1,"kraftEpoch":7}"#;
-        let among_brokers = ControllerZnode::decode(json.as_bytes()).unwrap();
-        assert_eq!((among_brokers.kraft_epoch, among_brokers.is_kraft()), (controller.kraft_epoch, true));
-        assert_eq!(among_brokers.encode(), json);
+        let relay_endpoints = ControllerZnode::decode(json.as_bytes()).unwrap();
+        assert_eq!((relay_endpoints.kraft_epoch, relay_endpoints.is_kraft()), (controller.kraft_epoch, true));
+        assert_eq!(relay_endpoints.encode(), json);
 
         let zk = ControllerZnode::decode(br#"{"version":1,"brokerid":1,"timestamp":"5"}"#).unwrap();
         assert_eq!((zk.id, zk.kraft_epoch, zk.is_kraft()), (NodeId(1), None, false));

@@ -241,7 +241,7 @@ fn a_leftover_config_node_is_taken_over() {
 }
 
 #[test]
-fn broken_data_is_mended() {
+fn broken_data_is_repaired() {
     let image = one_topic(1);
     let tree = tree(&image, &[("/brokers/topics/t", Some("{")), ("/config/topics/t", Some("[]"))]);
     let plan = sync(&image, &tree, &t());

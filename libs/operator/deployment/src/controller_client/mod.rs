@@ -5,7 +5,7 @@ mod port;
 
 use std::time::Duration;
 
-use control_protocol::{ControlRequest, GoReport, HealthReport, RequestProgress, StatusReport};
+use control_protocol::{ControlRequest, HealthReport, RequestProgress, StatusReport, TakeoverReport};
 use diagnostics::{ExitStatus, Failure};
 use futures::stream::{FuturesUnordered, StreamExt as _};
 use parking_lot::Mutex;
@@ -95,16 +95,16 @@ impl ControllerClient {
         ))
     }
 
-    /// Sends [`ControlRequest::Go`] or [`ControlRequest::CheckGo`], and returns the answer of whichever controller leads
+    /// Sends [`ControlRequest::TakeOver`] or [`ControlRequest::CheckTakeover`], and returns the answer of whichever controller leads
     /// by its end.
-    async fn send_takeover_request(&self, request: &ControlRequest) -> Result<GoReport, Failure> {
+    async fn send_takeover_request(&self, request: &ControlRequest) -> Result<TakeoverReport, Failure> {
         let mut leader = match self.find_leader().await {
             // An election may be under way.
             Err(none) if none.exit() == ExitStatus::Blocked => self.wait_for_next_leader(None).await.ok_or(none)?,
             leader => leader?,
         };
         loop {
-            let answer = leader.ask::<GoReport>(request).await;
+            let answer = leader.ask::<TakeoverReport>(request).await;
             // The next leader continues by itself, and has the result. A refusal is a result, too.
             let is_unanswered = matches!(&answer, Err(failure) if failure.exit() != ExitStatus::Blocked);
             if !is_unanswered {

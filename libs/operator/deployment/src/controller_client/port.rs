@@ -6,8 +6,8 @@ use std::time::Duration;
 use async_trait::async_trait;
 use control_protocol::roll::{RestartBaseline, RollDirection, RollQuestion, RollReport};
 use control_protocol::{
-    ControlRequest, FinalizeReport, GoOrder, GoReport, HandOverOptions, HandOverReport, QuorumReport, RollbackOrder,
-    RollbackReport, describe_rollback,
+    ControlRequest, FinalizeReport, HandOverOptions, HandOverReport, QuorumReport, RollbackOrder, RollbackReport,
+    TakeoverReport, TakeoverRequest, describe_rollback,
 };
 use diagnostics::{AcceptedFindings, Failure};
 use kafka_config::kraft_mode::KafkaRelease;
@@ -19,12 +19,12 @@ use crate::setup::QUORUM;
 
 #[async_trait(?Send)]
 impl ActiveController for ControllerClient {
-    async fn check_takeover(&self) -> Result<GoReport, Failure> {
-        self.send_takeover_request(&ControlRequest::CheckGo { without: BTreeSet::new() }).await
+    async fn check_takeover(&self) -> Result<TakeoverReport, Failure> {
+        self.send_takeover_request(&ControlRequest::CheckTakeover { without: BTreeSet::new() }).await
     }
 
-    async fn take_over(&self, order: GoOrder) -> Result<GoReport, Failure> {
-        self.send_takeover_request(&ControlRequest::Go { order }).await
+    async fn take_over(&self, order: TakeoverRequest) -> Result<TakeoverReport, Failure> {
+        self.send_takeover_request(&ControlRequest::TakeOver { order }).await
     }
 
     async fn assess_roll(&self, question: &RollQuestion) -> Result<RollReport, Failure> {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::SystemTime;
 
-use checks::{CheckStage, ClusterFacts, FactSource, MachineFacts, MachineFault, check_part, refuse};
+use checks::{CheckOccasion, ClusterFacts, FactSource, MachineFacts, MachineFault, check_part, refuse};
 use control_protocol::ControlRequest;
 use data_directory::hand_over::HandOverRecord;
 use data_directory::rollback_seal::RollbackSeal;
@@ -381,7 +381,7 @@ impl<'a> ControllerHost<'a> {
                 let fault = self.try_plugins(file, &java_home).await;
                 let machines = fault.into_iter().map(|it| MachineFacts::new(self.host(), None).with(it)).collect();
                 let mut found = check_part(
-                    CheckStage::Restart,
+                    CheckOccasion::Restart,
                     &[FactSource::Machines],
                     &ClusterFacts { machines, ..ClusterFacts::default() },
                 );

@@ -104,7 +104,7 @@ mod tests {
         let check = |users| {
             let facts =
                 describe_settings(NodeId(1), &broker, &BTreeMap::new(), &Properties::parse(&file(users)).unwrap());
-            checks::check_part(checks::CheckStage::Restart, &[FactSource::Settings], &facts)
+            checks::check_part(checks::CheckOccasion::Restart, &[FactSource::Settings], &facts)
         };
         assert_eq!(check("User:controller;User:admin"), []);
         assert!(check("User:controller")[0].remedy.contains("super.users=User:admin;User:controller"));

@@ -1,10 +1,10 @@
 //! The gate before a broker's restart into KRaft mode. It makes the new configuration, gathers what can be seen on the
-//! broker's machine, and applies the rules of [`CheckStage::Restart`] to it.
+//! broker's machine, and applies the rules of [`CheckOccasion::Restart`] to it.
 
 use std::time::Duration;
 
 use async_trait::async_trait;
-use checks::{CheckStage, ClusterFacts, FactSource, MachineFacts, check, refuse};
+use checks::{CheckOccasion, ClusterFacts, FactSource, MachineFacts, check, refuse};
 use control_protocol::roll::RestartBaseline;
 use diagnostics::{AcceptedFindings, Code, Failure, MissingFact, OperatorAction, Severity};
 use kafka_config::controller_config::keys;
@@ -21,7 +21,7 @@ use super::checks::{
 use crate::hosts::BrokerHost;
 use crate::setup::MigrationFile;
 
-/// The blockers that a change of the controllers' file may mend.
+/// The blockers that a change of the controllers' file may repair.
 const DIFFERENCE_CODES: [Code; 4] =
     [Code::SettingDiffers, Code::BrokersDisagree, Code::PluginNotLoaded, Code::ControllerListenerName];
 
@@ -199,7 +199,7 @@ impl<'a> RestartGate<'a> {
         let id = self.id;
         self.facts.accepted.clone_from(self.accepted);
         let (mut differences, mut blockers) = (Vec::new(), Vec::new());
-        for finding in check(CheckStage::Restart, &self.facts) {
+        for finding in check(CheckOccasion::Restart, &self.facts) {
             match finding.code {
                 code if DIFFERENCE_CODES.contains(&code) => differences.push(finding),
                 // If no counts were read at all, the finding has no broker.

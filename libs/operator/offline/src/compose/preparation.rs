@@ -6,7 +6,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
 use checks::{
-    CheckStage, ClusterFacts, FactSource, Finding, MachineFault, check_controller_login, check_part, group_findings,
+    CheckOccasion, ClusterFacts, FactSource, Finding, MachineFault, check_controller_login, check_part, group_findings,
     refuse,
 };
 use data_directory::data_dir::create_private_dir;
@@ -193,7 +193,7 @@ async fn require_usable_log_directories(
         let (machine, _) = compose_broker.broker.inspect(&describe_next_container(compose_broker), &[]).await;
         facts.machines.push(machine);
     }
-    let mut findings = check_part(CheckStage::Restart, &[FactSource::Machines], &facts);
+    let mut findings = check_part(CheckOccasion::Restart, &[FactSource::Machines], &facts);
     findings.retain(|it| it.code == Code::LogDirectory);
     show_and_refuse(&findings, on_progress)
 }
@@ -357,8 +357,11 @@ pub async fn prepare_conversion(
         if image.version.is_4() { "--release-version" } else { "--metadata" },
         image.version
     );
-    let mut findings =
-        check_part(CheckStage::Restart, &[FactSource::Machines, FactSource::NewRelease, FactSource::Requests], &facts);
+    let mut findings = check_part(
+        CheckOccasion::Restart,
+        &[FactSource::Machines, FactSource::NewRelease, FactSource::Requests],
+        &facts,
+    );
     // A single node logs in only at itself.
     if brokers.len() > 1 {
         facts.brokers.settings.insert(first.broker.id, BrokerSettings::of(first.broker.found.config.all()));

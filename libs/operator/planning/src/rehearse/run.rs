@@ -155,13 +155,13 @@ impl RehearsalRun<'_> {
         self.corrupt_znode()?;
         let (reporter, _reports) = ProgressReporter::new();
         let found = controller.verify(COMPARISON_DETAIL, &reporter).await?.total.divergent;
-        let mended = controller.mend().await?;
-        if found == 0 || mended.written == 0 {
+        let repaired = controller.repair().await?;
+        if found == 0 || repaired.written == 0 {
             return Err(Failure::damaged("a znode that was changed behind the controller's back was not found")
                 .next(REPORT_BUG));
         }
         self.compare_and_end_act(
-            "mend",
+            "repair",
             "a znode was changed behind the controller's back, found, and corrected".to_owned(),
             &controller,
         )
@@ -256,7 +256,7 @@ impl RehearsalRun<'_> {
             let made = controller.change(&change).await?;
             self.report.changes.extend(made.summary);
         }
-        if !controller.read_status().await.zookeeper_may_go {
+        if !controller.read_status().await.finalized {
             wait_until_in_step(controller).await?;
         }
         Ok(count)
@@ -372,7 +372,7 @@ mod on_files {
                 let acts: Vec<_> = report.acts.iter().map(|act| act.act).collect();
                 assert_eq!(
                     acts,
-                    ["copy", "dual write", "mend", "failover", "rollback", "second migration", "finalize"]
+                    ["copy", "dual write", "repair", "failover", "rollback", "second migration", "finalize"]
                 );
                 assert!(report.changes.len() > 20, "{:#?}", report.changes);
                 assert!(

@@ -25,7 +25,7 @@ const QUORUM_STATE: &str = "__cluster_metadata-0/quorum-state";
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct MigrationAccount {
     /// How far it is.
-    pub stage: ReportedStage,
+    pub stage: MigrationProgress,
     /// The migration state in the log, as Kafka spells it.
     pub migration_state: String,
     /// The events, in order.
@@ -53,7 +53,7 @@ pub struct MigrationAccount {
 /// How far a migration is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub enum ReportedStage {
+pub enum MigrationProgress {
     /// Nothing was copied yet.
     Prepared,
     /// Dual-write runs, and brokers are restarted.
@@ -66,7 +66,7 @@ pub enum ReportedStage {
     RolledBack,
 }
 
-impl ReportedStage {
+impl MigrationProgress {
     fn of(state: ZkMigrationState, seal: Option<&RollbackSeal>) -> Self {
         match (seal, state) {
             (Some(seal), _) if seal.is_done() => Self::RolledBack,
@@ -123,7 +123,7 @@ impl MigrationAccount {
         let fenced = list(|place| place == RollPlace::FencedInKraftMode);
         let remaining = list(RollPlace::is_remaining);
         let account = Self {
-            stage: ReportedStage::of(state, seal.as_ref()),
+            stage: MigrationProgress::of(state, seal.as_ref()),
             // A log that `export` has made has the same state, and no copy.
             is_compared: state == ZkMigrationState::PostMigration && copied_at.is_some() && !is_kafkas,
             migration_state: state.to_string(),

@@ -10,7 +10,7 @@ use diagnostics::{AcceptedFindings, Failure};
 use kafka_log::{DirectoryOccupancy, occupancy};
 use preflight::{CheckRequest, CheckResults, check_remaining_steps};
 
-use super::{MigrationAccount, MigrationReport, ReportedStage};
+use super::{MigrationAccount, MigrationProgress, MigrationReport};
 use crate::plan::{OperatorChoices, Runbook, RunbookFacts};
 
 /// What only the operator knows about the maintenance window.
@@ -66,15 +66,15 @@ impl MigrationReport {
         let (account, image) = MigrationAccount::read(data_dir)?;
         let mut report = Self::begin(properties.cluster_id);
         match account.stage {
-            ReportedStage::Prepared => {
+            MigrationProgress::Prepared => {
                 return Err(Failure::blocked("there is nothing to report yet")
                     .why(format!("no metadata was copied into {}", data_dir.display()))
                     .next("`zk2kraft check` writes the plan"));
             }
-            ReportedStage::UnderWay | ReportedStage::Finished => {
+            MigrationProgress::UnderWay | MigrationProgress::Finished => {
                 report.findings = check_remaining_steps(&image, accepted);
             }
-            ReportedStage::RollingBack | ReportedStage::RolledBack => {}
+            MigrationProgress::RollingBack | MigrationProgress::RolledBack => {}
         }
         let mut files = audit_logs.to_vec();
         let own = audit::audit_log_path(data_dir);
@@ -112,7 +112,10 @@ mod on_files {
             |name| MigrationReport::of_directory(&folder.path().join(name), &[], AcceptedFindings::default()).unwrap();
         let MigrationReport { migration, cluster_id, .. } = read("second");
         let told = migration.unwrap();
-        assert_eq!((told.stage, told.is_compared, cluster_id), (ReportedStage::Finished, true, rehearsal.cluster_id));
+        assert_eq!(
+            (told.stage, told.is_compared, cluster_id),
+            (MigrationProgress::Finished, true, rehearsal.cluster_id)
+        );
         assert_eq!(told.migration_state, "POST_MIGRATION");
         let events: Vec<_> = told.events.iter().map(|event| event.what.to_string()).collect();
         assert!(
@@ -123,7 +126,7 @@ mod on_files {
         let back = read("first").migration.unwrap();
         assert_eq!(
             (back.stage, back.events.last().map(|event| event.what)),
-            (ReportedStage::RolledBack, Some(TimelineEventKind::RolledBack))
+            (MigrationProgress::RolledBack, Some(TimelineEventKind::RolledBack))
         );
         // What was made after the finalization shows, and what was not touched does not.
         let family = |name| told.families.iter().find(|it| it.family == name).unwrap();

@@ -19,7 +19,7 @@ use serde::Serialize;
 use crate::plan::Runbook;
 use crate::rehearse::RehearsalReport;
 
-pub use self::account::{MigrationAccount, ReportedStage};
+pub use self::account::{MigrationAccount, MigrationProgress};
 pub use self::contents::PlanOptions;
 pub use self::page::page;
 pub use self::timeline::{TimelineEvent, TimelineEventKind};

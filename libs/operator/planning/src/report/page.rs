@@ -11,7 +11,7 @@ use super::clients::{render_inventory, render_roll_calls};
 use super::operators::render_audit_log;
 use super::runbook::steps;
 use super::timeline::{TimelineEventKind, spans};
-use super::{MigrationAccount, MigrationReport, ReportedStage};
+use super::{MigrationAccount, MigrationProgress, MigrationReport};
 use crate::digest::FamilyDigest;
 use crate::plan::{RETURN_BROKERS, ROLLBACK};
 use crate::rehearse::{ActReport, RehearsalReport};
@@ -28,7 +28,7 @@ pub fn page(report: &MigrationReport) -> String {
     let json = serde_json::to_string(report).unwrap_or_default().replace('<', "\\u003c");
     let title = format!("From ZooKeeper to KRaft: {}", name.as_ref().unwrap_or(cluster_id));
     // Before the copy everything is still ahead, whether the controllers run or not.
-    let begun = migration.as_ref().filter(|migration| migration.stage != ReportedStage::Prepared);
+    let begun = migration.as_ref().filter(|migration| migration.stage != MigrationProgress::Prepared);
     let body = html! {
         p.soft {
             "Cluster " code { (cluster_id) }
@@ -39,7 +39,7 @@ pub fn page(report: &MigrationReport) -> String {
         @if let Some(migration) = begun {
             (account(migration))
             (render_audit_log(report))
-            (render_roll_calls(&report.audit, migration.stage == ReportedStage::Finished))
+            (render_roll_calls(&report.audit, migration.stage == MigrationProgress::Finished))
             (render_new_state(migration))
             (render_remaining_work(migration, findings))
             h2 { "The way back" }
@@ -127,11 +127,11 @@ fn progress(migration: &MigrationAccount) -> String {
         .map(|(what, ids)| format!("; {what}: {}", brokers(ids)))
         .collect();
     match migration.stage {
-        ReportedStage::Prepared => "Prepared: nothing was copied yet.".to_owned(),
-        ReportedStage::UnderWay => {
+        MigrationProgress::Prepared => "Prepared: nothing was copied yet.".to_owned(),
+        MigrationProgress::UnderWay => {
             format!("▶ Under way since{}. {done}{left}.", at(|what| matches!(what, TimelineEventKind::Copied(_))))
         }
-        ReportedStage::Finished
+        MigrationProgress::Finished
             if migration.find_last_event_ms(|what| what == TimelineEventKind::FeaturesRaised).is_some() =>
         {
             format!(
@@ -139,17 +139,17 @@ fn progress(migration: &MigrationAccount) -> String {
                 at(|what| what == TimelineEventKind::FeaturesRaised)
             )
         }
-        ReportedStage::Finished => format!(
+        MigrationProgress::Finished => format!(
             "✔ Finalized at{}. ZooKeeper is no longer written to. {done}{left}.",
             at(|what| what == TimelineEventKind::Finalized)
         ),
-        ReportedStage::RollingBack => {
+        MigrationProgress::RollingBack => {
             format!(
                 "✖ A rollback was begun at{}, and may not be finished.",
                 at(|what| what == TimelineEventKind::RollbackBegun)
             )
         }
-        ReportedStage::RolledBack => format!(
+        MigrationProgress::RolledBack => format!(
             "↩ Rolled back at{}. The brokers have their controller in ZooKeeper again.",
             at(|what| what == TimelineEventKind::RolledBack)
         ),
@@ -159,12 +159,12 @@ fn progress(migration: &MigrationAccount) -> String {
 /// How to go back from where a migration is.
 fn way_back(migration: &MigrationAccount) -> String {
     match migration.stage {
-        ReportedStage::Prepared => "Stop the controllers: nothing was changed.".to_owned(),
-        ReportedStage::UnderWay if migration.in_kraft_mode.is_empty() => format!("To go back: {ROLLBACK}."),
-        ReportedStage::UnderWay => format!("To go back: {RETURN_BROKERS}."),
-        ReportedStage::Finished => "There is none since the migration was finalized.".to_owned(),
-        ReportedStage::RollingBack => "Run `zk2kraft rollback` again: it finishes what it began.".to_owned(),
-        ReportedStage::RolledBack => "This was done: the brokers are as they were before the migration.".to_owned(),
+        MigrationProgress::Prepared => "Stop the controllers: nothing was changed.".to_owned(),
+        MigrationProgress::UnderWay if migration.in_kraft_mode.is_empty() => format!("To go back: {ROLLBACK}."),
+        MigrationProgress::UnderWay => format!("To go back: {RETURN_BROKERS}."),
+        MigrationProgress::Finished => "There is none since the migration was finalized.".to_owned(),
+        MigrationProgress::RollingBack => "Run `zk2kraft rollback` again: it finishes what it began.".to_owned(),
+        MigrationProgress::RolledBack => "This was done: the brokers are as they were before the migration.".to_owned(),
     }
 }
 
@@ -202,7 +202,7 @@ const REMAINING_STEPS: [&str; 5] = [
 fn render_new_state(migration: &MigrationAccount) -> Markup {
     let features = Vec::from_iter(migration.features.iter().map(|(name, level)| [format!("`{name}`"), level.clone()]));
     html! {
-        @if migration.stage == ReportedStage::Finished {
+        @if migration.stage == MigrationProgress::Finished {
             h2 { "The features now" }
             (table(&["Feature", "Level"], &features))
             h2 { "What no longer counts" }
@@ -219,17 +219,17 @@ fn render_new_state(migration: &MigrationAccount) -> Markup {
 }
 
 fn render_remaining_work(migration: &MigrationAccount, findings: &[Finding]) -> Markup {
-    let is_to_hand_over = migration.stage == ReportedStage::Finished && !migration.is_kafkas;
+    let is_to_hand_over = migration.stage == MigrationProgress::Finished && !migration.is_kafkas;
     html! {
-        @if matches!(migration.stage, ReportedStage::UnderWay | ReportedStage::Finished) {
+        @if matches!(migration.stage, MigrationProgress::UnderWay | MigrationProgress::Finished) {
             h2 { "What remains" }
             @if is_to_hand_over {
                 p { "Hand the cluster over to Apache Kafka's own controllers, with " code { "zk2kraft migrate" } "." }
             }
-            @if migration.stage == ReportedStage::Finished {
+            @if migration.stage == MigrationProgress::Finished {
                 ul { @for step in REMAINING_STEPS { li { (render_inline_code(step)) } } }
             }
-            @if migration.stage == ReportedStage::UnderWay || !findings.is_empty() { (render_findings(findings)) }
+            @if migration.stage == MigrationProgress::UnderWay || !findings.is_empty() { (render_findings(findings)) }
         }
     }
 }
@@ -302,10 +302,10 @@ fn account(migration: &MigrationAccount) -> Markup {
         } }
         h2 { "What was compared" }
         @match migration.stage {
-            ReportedStage::Finished if migration.is_compared => p {
+            MigrationProgress::Finished if migration.is_compared => p {
                 "Right before the migration was finalized, every znode was compared with the log, and none differed."
             },
-            ReportedStage::UnderWay => p { code { "verify" } " compares every znode with the log at any time, and so does " code { "finalize" } "." },
+            MigrationProgress::UnderWay => p { code { "verify" } " compares every znode with the log at any time, and so does " code { "finalize" } "." },
             _ => {},
         }
         @if migration.families.is_empty() {

@@ -51,7 +51,7 @@ pub enum HealthObstacle {
 
 /// The result of all rules for the cluster and its machines.
 #[derive(Debug, Clone)]
-pub struct CheckVerdict {
+pub struct CheckOutcome {
     /// The blockers and the warnings.
     pub lines: Vec<String>,
     /// The last line, or the refusal if there is a blocker.
@@ -70,7 +70,7 @@ pub trait ClusterInspector {
     async fn read_health(&self) -> Result<ZooKeeperHealth, Failure>;
 
     /// Applies every rule.
-    async fn check(&self) -> Result<CheckVerdict, Failure>;
+    async fn check(&self) -> Result<CheckOutcome, Failure>;
 
     /// Saves ZooKeeper's metadata in the operator's folder, and returns the path within that.
     async fn save_backup(&self) -> Result<String, Failure>;

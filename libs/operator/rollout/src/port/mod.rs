@@ -21,7 +21,7 @@ pub use self::brokers::{
 };
 pub use self::clients::{ClientCounters, ClientReading, ErrorCount, FAILED_LOGIN, RefusalLog, RefusedClient};
 pub use self::cluster::{
-    BrokerHealth, CheckVerdict, ClusterInspector, HealthObstacle, ZooKeeperHealth, ZooKeeperState,
+    BrokerHealth, CheckOutcome, ClusterInspector, HealthObstacle, ZooKeeperHealth, ZooKeeperState,
 };
 pub use self::console::OperatorConsole;
 pub use self::controllers::{ControllerServers, ControllerState, DataDirState, OutdatedFiles, ReplacedFiles};

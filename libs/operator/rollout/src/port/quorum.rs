@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use control_protocol::roll::{RestartBaseline, RollDirection, RollQuestion, RollReport};
-use control_protocol::{FinalizeReport, GoOrder, GoReport, HandOverOptions, HandOverReport, RollbackOrder};
+use control_protocol::{
+    FinalizeReport, HandOverOptions, HandOverReport, RollbackOrder, TakeoverReport, TakeoverRequest,
+};
 use diagnostics::{AcceptedFindings, Failure};
 use kafka_config::kraft_mode::KafkaRelease;
 use metadata_core::id::NodeId;
@@ -22,10 +24,10 @@ pub struct RoleReturn {
 #[async_trait(?Send)]
 pub trait ActiveController {
     /// Checks a takeover, and writes nothing.
-    async fn check_takeover(&self) -> Result<GoReport, Failure>;
+    async fn check_takeover(&self) -> Result<TakeoverReport, Failure>;
 
     /// Takes the brokers over, and waits until they have shown that they work, or have their own controller again.
-    async fn take_over(&self, order: GoOrder) -> Result<GoReport, Failure>;
+    async fn take_over(&self, order: TakeoverRequest) -> Result<TakeoverReport, Failure>;
 
     /// How far the restarts are.
     async fn assess_roll(&self, question: &RollQuestion) -> Result<RollReport, Failure>;

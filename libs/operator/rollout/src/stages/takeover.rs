@@ -4,7 +4,7 @@ use std::ops::ControlFlow;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use control_protocol::{GoOrder, RollbackOrder, describe_kept_topics};
+use control_protocol::{RollbackOrder, TakeoverRequest, describe_kept_topics};
 use diagnostics::{AcceptedFindings, Code, Failure, NextStep, OperatorAction, counted};
 use metadata_core::message_code::MessageCode;
 use tokio::time::{Instant, sleep};
@@ -78,7 +78,9 @@ impl MigrationStage for TakeoverStage {
         let limit = BULK_WORK + Duration::from_secs(trial_seconds.unwrap_or_default());
         let taken = rollout
             .leader
-            .call("the takeover", limit, |it| it.take_over(GoOrder { trial_seconds, ..GoOrder::default() }))
+            .call("the takeover", limit, |it| {
+                it.take_over(TakeoverRequest { trial_seconds, ..TakeoverRequest::default() })
+            })
             .await;
         match &taken {
             Ok(_) if trial_seconds.is_none() => {

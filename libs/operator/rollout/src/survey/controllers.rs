@@ -36,7 +36,7 @@ pub struct ControllerSurvey {
 }
 
 fn is_copied(status: &StatusReport) -> bool {
-    status.zookeeper_may_go || status.migration_state == ZkMigrationState::Migration
+    status.finalized || status.migration_state == ZkMigrationState::Migration
 }
 
 impl ControllerSurvey {
@@ -130,7 +130,7 @@ impl ControllerSurvey {
 
     /// Whether there is still a way back; `None` if that is not known, because no controller leads that may have a log.
     pub fn can_be_undone(&self) -> Option<bool> {
-        if self.is_any_handed_over() || self.statuses().any(|it| it.zookeeper_may_go) {
+        if self.is_any_handed_over() || self.statuses().any(|it| it.finalized) {
             return Some(false);
         }
         let is_untouched = self.count_data_dirs(|it| it != DataDirState::Ours) == self.machines.len();

@@ -74,7 +74,7 @@ fn a_stage_is_done_only_if_the_machines_show_it() {
         copy(it, &[], &[1]);
         it.taking_over = true;
     };
-    let finalized: Change = |it| it.zookeeper_may_go = true;
+    let finalized: Change = |it| it.finalized = true;
     for (letters, change, stage, can_be_undone) in [
         ("---", waiting, Some(Controllers), Some(true)),
         ("--?", waiting, Some(Controllers), None),

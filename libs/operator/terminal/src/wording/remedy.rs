@@ -28,7 +28,7 @@ pub fn find_usage(action: &OperatorAction) -> ActionUsage {
         OperatorAction::CheckCluster => run("check"),
         OperatorAction::AwaitBroker => run("status --follow"),
         OperatorAction::Verify => run("tool verify"),
-        OperatorAction::Mend => run("tool verify --mend"),
+        OperatorAction::Repair => run("tool verify --repair"),
         OperatorAction::Finalize => run("migrate --until finalize"),
         OperatorAction::HandOver => run("migrate --until hand-over"),
         OperatorAction::CallOffHandOver => run("controller hand-over --undo --data-dir DIR"),

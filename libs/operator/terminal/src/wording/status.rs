@@ -37,7 +37,7 @@ pub fn describe_status(status: &StatusReport, now_ms: i64) -> Vec<String> {
     if let Some(ms) = status.finalized_in_ms {
         lines.push(format!("  the migration will be finalized in {}, which can't be undone", format_millis(ms)));
     }
-    if status.zookeeper_may_go {
+    if status.finalized {
         lines.push("the migration is finalized: ZooKeeper is no longer written to and can be shut down".to_owned());
     }
     lines.extend(describe_modes(&status.modes));
@@ -127,7 +127,7 @@ pub fn describe_status(status: &StatusReport, now_ms: i64) -> Vec<String> {
 
 /// The state to print: the driver's, or FINALIZED if nothing is left to do after the finalization.
 pub fn name_state(status: &StatusReport) -> &str {
-    let is_over = status.zookeeper_may_go && status.process.is_some();
+    let is_over = status.finalized && status.process.is_some();
     if is_over { "FINALIZED" } else { status.driver_state.map_or(NOT_RUNNING, DriverState::name) }
 }
 
@@ -232,7 +232,7 @@ mod tests {
             waiting_ms: Some(61_000),
             next_attempt_ms: Some(2_000),
             finalized_in_ms: Some(59_000),
-            zookeeper_may_go: false,
+            finalized: false,
             warning_codes: Vec::new(),
             since_ms: Some(0),
             attempt: 3,
@@ -321,8 +321,7 @@ mod tests {
         for (process, state) in [(Some(1), "FINALIZED (log: POST_MIGRATION)"), (None, "INACTIVE (log: POST_MIGRATION)")]
         {
             let (driver_state, migration_state) = (Some(DriverState::Inactive), ZkMigrationState::PostMigration);
-            let over =
-                StatusReport { driver_state, migration_state, zookeeper_may_go: true, process, ..status.clone() };
+            let over = StatusReport { driver_state, migration_state, finalized: true, process, ..status.clone() };
             assert_eq!(describe_status(&over, 0)[0], state);
         }
         let waits = StatusReport {

@@ -30,7 +30,7 @@ pub struct Finding {
     pub cause: String,
     /// What to do; empty if nothing must be done. The same holds for it.
     pub remedy: String,
-    /// What the operator has to accept to go on in spite of it; empty if it is not a blocker, or must be mended.
+    /// What the operator has to accept to go on in spite of it; empty if it is not a blocker, or must be repaired.
     pub accept: Vec<Acceptance>,
     /// Everything that the cause only counts, such as the partitions of a broker that is down.
     pub affected: Vec<String>,

@@ -171,7 +171,7 @@ fn describe_period(period: Duration) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{CheckStage, FactSource, MachineFacts, check_part};
+    use crate::{CheckOccasion, FactSource, MachineFacts, check_part};
 
     fn facts_with(requests: Result<(&str, i16, f64), &str>) -> ClusterFacts {
         let counts = requests.map_err(str::to_owned).map(|(request, version, rate)| RequestCounts {
@@ -204,7 +204,7 @@ mod tests {
         ] {
             let mut facts = facts_with(requests);
             let codes = |facts: &ClusterFacts| {
-                check_part(CheckStage::Restart, &[FactSource::Requests], facts)
+                check_part(CheckOccasion::Restart, &[FactSource::Requests], facts)
                     .iter()
                     .map(|it| it.code)
                     .collect::<Vec<_>>()
@@ -242,7 +242,7 @@ mod tests {
                 crate::ClientSoftware { listener: listener.into(), name: "librdkafka".into(), version: version.into() };
             facts.machines[0].requests.as_mut().unwrap().as_mut().unwrap().connections.insert(software, connections);
             let is_found = |facts: &ClusterFacts| {
-                check_part(CheckStage::Restart, &[FactSource::Requests], facts)
+                check_part(CheckOccasion::Restart, &[FactSource::Requests], facts)
                     .iter()
                     .any(|it| it.code == Code::ClientUnsupported)
             };

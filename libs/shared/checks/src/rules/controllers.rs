@@ -421,7 +421,7 @@ mod tests {
         let mut facts = ClusterFacts::default();
         facts.controllers.relays.insert("PLAINTEXT".into(), kafka_config::SecurityProtocol::PLAINTEXT);
         facts.brokers.add_answer(NodeId(1), Err(ChannelError::transient("no route")));
-        for stage in [crate::CheckStage::Takeover, crate::CheckStage::InCharge] {
+        for stage in [crate::CheckOccasion::Takeover, crate::CheckOccasion::InCharge] {
             assert_eq!(
                 crate::check_part(stage, &[crate::FactSource::Settings], &facts)
                     .iter()
@@ -469,10 +469,10 @@ mod tests {
             let mut facts = ClusterFacts { controllers, ..ClusterFacts::default() };
             facts.brokers.settings.insert(NodeId(1), BrokerSettings::of([("listeners", listeners)]));
             for stage in [
-                crate::CheckStage::Launch,
-                crate::CheckStage::Start,
-                crate::CheckStage::Takeover,
-                crate::CheckStage::InCharge,
+                crate::CheckOccasion::Launch,
+                crate::CheckOccasion::Start,
+                crate::CheckOccasion::Takeover,
+                crate::CheckOccasion::InCharge,
             ] {
                 let is_found = crate::check(stage, &facts).iter().any(|it| it.code == Code::AnonymousSuperUser);
                 assert_eq!(is_found, is_refused, "{relay}, {auth}, {listeners}, {stage:?}");

@@ -251,7 +251,7 @@ pub(super) fn logging_files(facts: &ClusterFacts) -> Vec<Finding> {
 mod tests {
     use super::*;
     use crate::FactSource::{Machines, NewRelease};
-    use crate::{CheckStage, check_all, check_part};
+    use crate::{CheckOccasion, check_all, check_part};
 
     #[test]
     fn what_stops_a_restart_is_named_before_and_a_sound_machine_has_no_finding() {
@@ -283,7 +283,7 @@ mod tests {
             let first = check_all(&facts).into_iter().next();
             assert_eq!(first.map(|it| it.code), named, "{:?}", facts.machines);
             assert_eq!(
-                !check_part(CheckStage::Restart, &[Machines, NewRelease], &facts).is_empty(),
+                !check_part(CheckOccasion::Restart, &[Machines, NewRelease], &facts).is_empty(),
                 refused,
                 "{:?}",
                 facts.machines

@@ -198,7 +198,7 @@ mod tests {
             for (target, expected) in [(TargetRelease::Kafka4, with_4), (TargetRelease::Kafka3_9, with_3_9)] {
                 facts.controllers.target = target;
                 assert_eq!(
-                    crate::check_part(crate::CheckStage::Permit, &[crate::FactSource::Metadata], &facts)
+                    crate::check_part(crate::CheckOccasion::Permit, &[crate::FactSource::Metadata], &facts)
                         .first()
                         .map(|it| it.code),
                     expected,

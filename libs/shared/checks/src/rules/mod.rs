@@ -25,7 +25,7 @@ use crate::{ClusterFacts, FactSource, Finding, FindingSubject};
 
 /// A moment at which a step checks the cluster again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum CheckStage {
+pub enum CheckOccasion {
     /// A controller is about to touch its data directory.
     Launch,
     /// A controller has opened a log into which nothing is copied yet. It checks [`Self::Start`] too.
@@ -51,8 +51,8 @@ type CheckRule = fn(&ClusterFacts) -> Vec<Finding>;
 
 /// A rule without a stage is only for [`check_all`]: the copy and the claim refuse the same by themselves, or it blocks
 /// nothing.
-const RULES: &[(CheckRule, FactSource, &[CheckStage])] = {
-    use CheckStage::{FirstStart, HandOver, InCharge, Launch, Permit, Report, Restart, Start, Takeover};
+const RULES: &[(CheckRule, FactSource, &[CheckOccasion])] = {
+    use CheckOccasion::{FirstStart, HandOver, InCharge, Launch, Permit, Report, Restart, Start, Takeover};
     use FactSource::{
         AccessControl, ControllerFile, Deletions, Machines, Metadata, NewRelease, Registrations, Requests, Settings,
         ZnodeAccess,
@@ -135,7 +135,7 @@ pub fn check_all(facts: &ClusterFacts) -> Vec<Finding> {
 
 /// Applies the rules of one stage. A rule whose source was not gathered reports that as a blocker. Every other finding
 /// is also one of [`check_all`] for the same facts.
-pub fn check(stage: CheckStage, facts: &ClusterFacts) -> Vec<Finding> {
+pub fn check(stage: CheckOccasion, facts: &ClusterFacts) -> Vec<Finding> {
     let missing = list_due_rules(stage).filter(|(_, source)| !facts.gathered.contains(source));
     let missing = missing.filter_map(|(_, source)| report_not_gathered(source, facts));
     order_findings(list_due_rules(stage).flat_map(|(rule, _)| rule(facts)).chain(missing).collect(), facts)
@@ -143,7 +143,7 @@ pub fn check(stage: CheckStage, facts: &ClusterFacts) -> Vec<Finding> {
 
 /// Applies only those rules of a stage that need these sources, which the caller has just read. It is for a step that
 /// reads its sources at different moments, and says nothing about the other rules.
-pub fn check_part(stage: CheckStage, sources: &[FactSource], facts: &ClusterFacts) -> Vec<Finding> {
+pub fn check_part(stage: CheckOccasion, sources: &[FactSource], facts: &ClusterFacts) -> Vec<Finding> {
     let rules = list_due_rules(stage).filter(|(_, source)| sources.contains(source));
     order_findings(rules.flat_map(|(rule, _)| rule(facts)).collect(), facts)
 }
@@ -154,7 +154,7 @@ pub fn check_controller_login(facts: &ClusterFacts) -> Vec<Finding> {
     order_findings(controllers::password_in_clear(facts), facts)
 }
 
-fn list_due_rules(stage: CheckStage) -> impl Iterator<Item = (CheckRule, FactSource)> {
+fn list_due_rules(stage: CheckOccasion) -> impl Iterator<Item = (CheckRule, FactSource)> {
     RULES.iter().filter(move |(.., stages)| stages.contains(&stage)).map(|(rule, source, _)| (*rule, *source))
 }
 
@@ -184,15 +184,15 @@ mod tests {
     fn a_stage_passes_only_with_each_of_its_sources() {
         use FactSource::*;
         for (stage, sources) in [
-            (CheckStage::Launch, &[ControllerFile, Registrations][..]),
-            (CheckStage::FirstStart, &[ControllerFile, ZnodeAccess]),
-            (CheckStage::Start, &[ControllerFile, Registrations, AccessControl, Settings]),
-            (CheckStage::Takeover, &[ControllerFile, ZnodeAccess, Deletions, Settings]),
-            (CheckStage::InCharge, &[ControllerFile, Settings]),
-            (CheckStage::Restart, &[Settings, Machines, NewRelease, Requests]),
-            (CheckStage::Permit, &[Metadata]),
-            (CheckStage::HandOver, &[ControllerFile, Metadata]),
-            (CheckStage::Report, &[Settings, Metadata]),
+            (CheckOccasion::Launch, &[ControllerFile, Registrations][..]),
+            (CheckOccasion::FirstStart, &[ControllerFile, ZnodeAccess]),
+            (CheckOccasion::Start, &[ControllerFile, Registrations, AccessControl, Settings]),
+            (CheckOccasion::Takeover, &[ControllerFile, ZnodeAccess, Deletions, Settings]),
+            (CheckOccasion::InCharge, &[ControllerFile, Settings]),
+            (CheckOccasion::Restart, &[Settings, Machines, NewRelease, Requests]),
+            (CheckOccasion::Permit, &[Metadata]),
+            (CheckOccasion::HandOver, &[ControllerFile, Metadata]),
+            (CheckOccasion::Report, &[Settings, Metadata]),
         ] {
             let check_without = |missing: Option<FactSource>| {
                 let gathered = sources.iter().copied().filter(|it| Some(*it) != missing).collect();

@@ -117,7 +117,7 @@ mod tests {
     use metadata_core::record::ConfigRecord;
 
     use super::*;
-    use crate::{BrokerFile, CheckStage, check, check_all};
+    use crate::{BrokerFile, CheckOccasion, check, check_all};
 
     fn facts_with(release: BrokerRelease) -> ClusterFacts {
         let mut facts = ClusterFacts::default();
@@ -140,7 +140,7 @@ mod tests {
             let found = [unsupported_releases(&facts), releases_to_follow(&facts)].concat();
             assert!(found.iter().map(|it| it.code).eq(expected.map(|it| it.0)), "{release}: {found:?}");
             assert!(found.iter().zip(expected).all(|(it, (_, words))| it.remedy.contains(words)), "{found:?}");
-            let is_refused = check(CheckStage::Takeover, &facts).iter().any(|it| found.contains(it));
+            let is_refused = check(CheckOccasion::Takeover, &facts).iter().any(|it| found.contains(it));
             assert_eq!(is_refused, release < V2_8, "{release}");
         }
         let mut with_migration_settings = facts_with(V3_4);

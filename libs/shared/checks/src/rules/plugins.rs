@@ -70,7 +70,7 @@ mod tests {
     use metadata_core::id::NodeId;
 
     use super::*;
-    use crate::{CheckStage, check};
+    use crate::{CheckOccasion, check};
 
     #[test]
     fn a_foreign_class_needs_the_operators_word_and_the_brokers_users() {
@@ -93,7 +93,7 @@ mod tests {
                 facts.controllers.procedure = procedure;
                 facts.controllers.relays.insert("OUT".into(), SecurityProtocol::PLAINTEXT);
                 let find = |facts: &ClusterFacts| {
-                    let found = check(CheckStage::Takeover, facts);
+                    let found = check(CheckOccasion::Takeover, facts);
                     [Code::NamedUsersOnly, Code::BrokerUsersMissing].map(|code| found.iter().any(|it| it.code == code))
                 };
                 assert_eq!(find(&facts), expected, "{settings:?}, {procedure:?}");

@@ -21,7 +21,7 @@ fn an_acceptance_holds_for_its_own_code_and_thing_alone() {
 }
 
 #[test]
-fn a_text_without_a_thing_or_with_a_code_that_must_be_mended_is_refused() {
+fn a_text_without_a_thing_or_with_a_code_that_must_be_repaired_is_refused() {
     for (text, words) in [("FILE_CHANGED", "FILE_CHANGED:BROKER"), ("BROKER_ABSENT:4", "can't be accepted")] {
         assert!(text.parse::<Acceptance>().unwrap_err().to_string().contains(words), "{text}");
     }

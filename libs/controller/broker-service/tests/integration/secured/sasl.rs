@@ -22,7 +22,7 @@ async fn a_broker_is_told_once_it_knows_who_tells() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_wrong_password_is_not_shown_again_at_once_and_a_right_one_mends_it() {
+async fn a_wrong_password_is_not_shown_again_at_once_and_a_right_one_repairs_it() {
     for mechanism in SaslMechanism::ALL {
         let login = Login { password: "another".into(), ..Login::by(mechanism) };
         let mut broker = Broker::start(Speaks::Plaintext, Some(login)).await;

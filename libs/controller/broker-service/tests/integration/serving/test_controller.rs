@@ -124,7 +124,7 @@ impl TestController {
             network: Arc::new(kafka_wire::network::TcpTransport),
             security,
             limits: ListenerLimits::default(),
-            among_brokers: None,
+            relay_endpoints: None,
             deliveries: DeliveryMonitor::default(),
             left_out: Arc::new(Default::default),
             uncompared: Arc::new(Default::default),

@@ -79,7 +79,7 @@ pub fn save_remedies(findings: &[Finding]) -> Vec<String> {
     files.into_iter().filter_map(|(path, text)| Some(format!("WARNING: {}", save(path, text).err()?))).collect()
 }
 
-/// What a verdict has to add if it does not hold for all brokers.
+/// What the summary has to add if it does not hold for all brokers.
 fn mention_unasked_brokers(BrokerFacts { query_failures: not_asked, running, .. }: &BrokerFacts) -> Option<String> {
     let (unasked, all) = (not_asked.len(), counted(running.len(), "broker"));
     (unasked > 0).then(|| format!("{unasked} of {all} could not be asked for their settings, which may hold blockers"))
