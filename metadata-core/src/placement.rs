@@ -48,7 +48,8 @@ impl ReplicaPlacer {
     /// other fenced one (`BrokerHeartbeatManager`). Otherwise topics with a replica on every broker could not be
     /// created while a broker restarts.
     pub fn from_image(image: &MetadataImage) -> Self {
-        let (mut ring, mut fenced) = (Vec::new(), Vec::new());
+        let mut ring = Vec::new();
+        let mut fenced = Vec::new();
         for (id, broker) in image.cluster().brokers() {
             match (broker.fenced, broker.in_controlled_shutdown) {
                 (true, _) => fenced.push(id),
@@ -70,7 +71,8 @@ impl ReplicaPlacer {
             id,
             rack: image.cluster().broker(id).and_then(|it| it.rack.as_deref()).map(Into::into),
         };
-        let (ring, fenced): (Vec<_>, _) = (live.iter().map(seat).collect(), fenced.iter().map(seat).collect());
+        let ring: Vec<_> = live.iter().map(seat).collect();
+        let fenced = fenced.iter().map(seat).collect();
         let racks = ring.iter().map(|seat| &seat.rack).collect::<BTreeSet<_>>().len();
         Self { ring: interleave_racks(ring), fenced, all: image.cluster().brokers().map(|(id, _)| id).collect(), racks }
     }

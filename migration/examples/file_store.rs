@@ -44,7 +44,8 @@ impl FileContent {
     }
 
     fn set_metadata(&mut self, image: &MetadataImage) -> Result<()> {
-        (self.records, self.next_producer_id) = (encode(image)?, image.producer_id().map(|id| id.0));
+        self.records = encode(image)?;
+        self.next_producer_id = image.producer_id().map(|id| id.0);
         Ok(())
     }
 }
@@ -219,7 +220,9 @@ impl StoreWriter for FileWriter {
 /// metadata.
 #[expect(clippy::disallowed_methods, reason = "a program starts tasks")]
 pub(crate) async fn migrate(store: FileStore) -> std::result::Result<MetadataImage, Box<dyn std::error::Error>> {
-    let (node, log, mut workload) = (NodeId(3000), MemLog::new(), ChangeWorkload::new(1));
+    let node = NodeId(3000);
+    let log = MemLog::new();
+    let mut workload = ChangeWorkload::new(1);
     let mut delta = MetadataDelta::new(&MetadataImage::empty());
     delta.replay_all(&workload.draw_changes(&MetadataImage::empty(), 30).concat())?;
     store.fill(&delta.apply(Position::START, TimestampMs(0)))?;
@@ -236,7 +239,8 @@ pub(crate) async fn migrate(store: FileStore) -> std::result::Result<MetadataIma
 
     for _ in 0..10 {
         let image = log.image();
-        let (expected, records) = (Some(image.position().end_offset), workload.draw_change(&image));
+        let expected = Some(image.position().end_offset);
+        let records = workload.draw_change(&image);
         log.append(AppendRequest { epoch, expected, txn: TransactionPart::None, records }).await?;
     }
     // The brokers that the topics name don't exist, so none of them is left behind.

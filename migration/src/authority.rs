@@ -64,7 +64,8 @@ mod tests {
     fn a_doubt_begins_with_any_sign_of_another_controller_and_outlasts_an_outage() {
         let failed = |kind| DriverEvent::Failed(Error::not_applied(kind, "no"));
         let found = |marker| {
-            let (log, peers) = (LogFinding::Migration, PeerSummary::none(true));
+            let log = LogFinding::Migration;
+            let peers = PeerSummary::none(true);
             DriverEvent::Surveyed(DecisionFacts { log, has_own_flag: true, peers, marker, refusal: None })
         };
         for (before, event, after) in [

@@ -212,7 +212,8 @@ impl DualWriter {
         progress: Arc<watch::Sender<DualWriteProgress>>,
         acknowledged_image: AcknowledgedImage,
     ) -> Self {
-        let (acknowledged, shares_settings) = (image.position(), writer.shared_settings().is_some());
+        let acknowledged = image.position();
+        let shares_settings = writer.shared_settings().is_some();
         progress.send_replace(DualWriteProgress { acknowledged, shares_settings, ..DualWriteProgress::default() });
         acknowledged_image.keep(image.clone());
         let loader = ImageLoader::new(image.clone());
@@ -618,7 +619,8 @@ impl DualWriter {
     }
 
     fn submit(&mut self, batch: MetadataBatch) {
-        let (records, after) = (batch.records.len() as u64, batch.after.clone());
+        let records = batch.records.len() as u64;
+        let after = batch.after.clone();
         let receipt = self.writer.submit(batch);
         self.in_flight.push_back(InFlightBatch { receipt, records, after });
     }

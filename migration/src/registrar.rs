@@ -131,8 +131,9 @@ impl BrokerRegistrar {
     /// Decides on the newest inputs, and marks them as seen.
     fn decide(&mut self, image: &MetadataImage) -> RegistrationPlan {
         let RegistrarInputs { watched, sessions, settings } = &mut self.inputs;
-        let (watched, sessions, settings) =
-            (watched.borrow_and_update(), sessions.borrow_and_update(), settings.borrow_and_update());
+        let watched = watched.borrow_and_update();
+        let sessions = sessions.borrow_and_update();
+        let settings = settings.borrow_and_update();
         let view = ClusterView { image, watched: watched.as_ref(), sessions: &sessions, settings: &settings };
         plan_registrations(&view)
     }

@@ -19,7 +19,8 @@ use crate::copy::is_transaction_record;
 
 /// What others have written, however much it is, divided into appends that a log accepts.
 pub(crate) fn split_into_appends(written: Vec<VersionedRecord>) -> Vec<Vec<VersionedRecord>> {
-    let (mut gathered, mut appends) = (AppendChunker::default(), Vec::new());
+    let mut gathered = AppendChunker::default();
+    let mut appends = Vec::new();
     for record in written {
         let name = record.record.name();
         match gathered.add(record) {
@@ -95,8 +96,10 @@ pub(crate) fn select_appendable(
         });
         topics.collect::<Vec<_>>()
     };
-    let (new, refused) = (topics(false), topics(true));
-    let (placer, misplaced) = (ReplicaPlacer::from_image(image), misplaced_topics(written, image));
+    let new = topics(false);
+    let refused = topics(true);
+    let placer = ReplicaPlacer::from_image(image);
+    let misplaced = misplaced_topics(written, image);
     for written in written {
         let record = match &written.record {
             record if is_transaction_record(record) => {
@@ -189,7 +192,8 @@ mod tests {
     }
 
     fn config(topic: &str, value: &str) -> VersionedRecord {
-        let (resource_name, name) = (topic.to_owned(), "retention.ms".to_owned());
+        let resource_name = topic.to_owned();
+        let name = "retention.ms".to_owned();
         let value = Some(value.to_owned());
         VersionedRecord::new(ConfigRecord { resource_type: 2, resource_name, name, value, ..Default::default() }, 0)
     }
@@ -296,7 +300,8 @@ mod tests {
     fn a_topic_that_needs_a_broker_which_shuts_down_is_led_by_the_others_in_turn() {
         let mut delta = MetadataDelta::new(&MetadataImage::empty());
         for id in 0..3 {
-            let (broker_id, in_controlled_shutdown) = (NodeId(id), id == 0);
+            let broker_id = NodeId(id);
+            let in_controlled_shutdown = id == 0;
             let broker =
                 RegisterBrokerRecord { broker_id, fenced: false, in_controlled_shutdown, ..Default::default() };
             delta.replay(&broker.into()).expect("a broker");

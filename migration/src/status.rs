@@ -191,7 +191,9 @@ mod tests {
         let at = |end_offset| Position { end_offset: Offset(end_offset), epoch: KRaftLeaderEpoch(1) };
         let leadership = Some(KraftLeadership { id: NodeId(1), epoch: KRaftLeaderEpoch(1) });
         let mut status = MigrationStatus::first(&MetadataImage::empty(), Instant::now());
-        (status.log_state, status.log_end, status.store_position) = (ZkMigrationState::Migration, at(9), Some(at(4)));
+        status.log_state = ZkMigrationState::Migration;
+        status.log_end = at(9);
+        status.store_position = Some(at(4));
         for (leadership, lag) in [(leadership, Some(5)), (None, None)] {
             status.leadership = leadership;
             assert_eq!(status.lag_records(), lag);

@@ -121,7 +121,8 @@ mod tests {
     #[test]
     fn a_follower_that_is_too_far_behind_begins_with_the_newest_snapshot() {
         let log = extent(&[(5, 10), (7, 30)], 40);
-        let (old, new) = (snapshot(10, 2), snapshot(25, 5));
+        let old = snapshot(10, 2);
+        let new = snapshot(25, 5);
         table(
             &log,
             10,

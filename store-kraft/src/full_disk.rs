@@ -210,7 +210,8 @@ async fn a_voter_with_a_full_disk_stops_and_the_others_go_on() {
 
         members[&full].0.fill();
         // Append until it stops.
-        let (mut number, mut acknowledged) = (0, Vec::new());
+        let mut number = 0;
+        let mut acknowledged = Vec::new();
         while members[&full].1.wait_for_leadership(None).await.is_ok() {
             let Some(leader) = leads(&members) else { continue };
             let log = &members[&leader].1;

@@ -23,7 +23,8 @@ fn leads(logs: &BTreeMap<NodeId, KraftLog>) -> Option<NodeId> {
 }
 
 async fn append_one(log: &KraftLog) {
-    let (epoch, expected) = (log.active().unwrap(), Some(log.extent().end_offset));
+    let epoch = log.active().unwrap();
+    let expected = Some(log.extent().end_offset);
     log.append(AppendRequest { epoch, expected, txn: TransactionPart::None, records: vec![config(1)] }).await.unwrap();
 }
 

@@ -116,7 +116,8 @@ pub(crate) async fn open(disk: FileSystem, options: KraftLogOptions) -> Result<(
         Some(peers) => Some((listen(peers).await?, security(peers)?)),
         None => None,
     };
-    let (on_disk, of) = (disk.clone(), options.clone());
+    let on_disk = disk.clone();
+    let of = options.clone();
     let found = tokio::task::spawn_blocking(move || recover_directory(&on_disk, &of)).await.map_err(unavailable)?;
     let found = found.map_err(|error| add_rebuild_advice(error, &options))?;
     start(disk, options, listener, found).await
@@ -128,7 +129,8 @@ fn add_rebuild_advice(error: Error, options: &KraftLogOptions) -> Error {
     if error.kind() != ErrorKind::Corrupt || options.peers.is_none() {
         return error;
     }
-    let (id, dir) = (options.node_id, options.data_dir.display());
+    let id = options.node_id;
+    let dir = options.data_dir.display();
     let damage = std::error::Error::source(&error).and_then(|source| source.downcast_ref::<FileDamage>());
     let what = damage.map_or_else(|| error.to_string(), ToString::to_string);
     let message = format!(
@@ -249,7 +251,8 @@ fn refuse_anothers_log(layout: &DirectoryLayout) -> Result<()> {
     if Sidecar::read(&layout.raft())?.is_some() || !format::holds_a_log(layout)? {
         return Ok(());
     }
-    let (log, sidecar) = (layout.partition(), Sidecar::path(&layout.raft()));
+    let log = layout.partition();
+    let sidecar = Sidecar::path(&layout.raft());
     let message = format!(
         "{} holds a log, but {} is missing: another program wrote it, or the directory is incomplete; use another data \
          directory, or restore this one from a backup",
@@ -452,7 +455,8 @@ async fn set_up_peers(
         incarnation: incarnation()?,
         ended_logs: options.peers.iter().flat_map(|peers| &peers.ended_logs).copied().collect(),
     };
-    let (disk, raft_dir) = (disk.clone(), layout.raft());
+    let disk = disk.clone();
+    let raft_dir = layout.raft();
     let roster =
         tokio::task::spawn_blocking(move || PeerRoster::open(&disk, &raft_dir, own)).await.map_err(unavailable)??;
     let roster = Arc::new(roster);
@@ -506,7 +510,8 @@ async fn start(
         hold: options.hold_bytes,
     };
     let recent = Arc::new(RecentImages::default());
-    let (layout_there, recent_there) = (layout.clone(), Arc::clone(&recent));
+    let layout_there = layout.clone();
+    let recent_there = Arc::clone(&recent);
     let parts = MachineParts {
         state,
         disk,
@@ -601,7 +606,8 @@ async fn start(
             held: held.clone(),
             machine: machine.clone(),
         });
-        let (raft, roster_there) = (raft.clone(), Arc::clone(&roster));
+        let raft = raft.clone();
+        let roster_there = Arc::clone(&roster);
         let answering = PeerServer {
             raft,
             roster: roster_there,
@@ -667,7 +673,8 @@ async fn update_cache_after_snapshots(
             finished = view.snapshots_finished;
             (view.image.clone(), view.start)
         };
-        let (cache, segments) = (Arc::clone(&cache), Arc::clone(&segments));
+        let cache = Arc::clone(&cache);
+        let segments = Arc::clone(&segments);
         // Finding the batch reads the log. If it fails, no image is cached.
         let _ = tokio::task::spawn_blocking(move || store_image(&cache, &segments, start, image)).await;
     }

@@ -40,7 +40,8 @@ pub(crate) fn read<T: DeserializeOwned>(path: &Path, kind: ValueKind) -> Result<
     };
     let damage = |reason: String| FileDamage { file: path.to_owned(), position: 0, offset: None, reason };
     let (stored, value) = bytes.split_first_chunk::<4>().ok_or_else(|| damage("it is cut off".to_owned()))?;
-    let (stored, computed) = (u32::from_be_bytes(*stored), crc32c::crc32c(value));
+    let stored = u32::from_be_bytes(*stored);
+    let computed = crc32c::crc32c(value);
     if stored != computed {
         return Err(damage(format!("the checksum is {computed:08x}, but {stored:08x} is stored")).into());
     }

@@ -42,7 +42,8 @@ impl TaskSupervisor {
     /// Runs `task`; `what` describes it in messages. If it panics, the log stops and another controller takes over.
     /// Otherwise this controller would remain the leader while the task's work is no longer done.
     pub(crate) fn attend(&self, what: &'static str, task: impl Future<Output = ()> + Send + 'static) -> SupervisedTask {
-        let (attendant, task) = (self.clone(), tokio::spawn(task));
+        let attendant = self.clone();
+        let task = tokio::spawn(task);
         let attended = SupervisedTask(task.abort_handle());
         drop(tokio::spawn(async move {
             // A task that was aborted is no longer needed.

@@ -110,7 +110,8 @@ async fn add_contained(
 
 /// The same for a backup that was already read, access lists included.
 pub fn summarize_access_lists(backup: &ZkBackup, client: &ZkClientConfig) -> AccessLists {
-    let (mut lists, known) = (AccessLists::default(), client_identities(client));
+    let mut lists = AccessLists::default();
+    let known = client_identities(client);
     backup.znodes.iter().for_each(|(path, znode)| check_znode(&mut lists, path, &znode.acl, &known));
     lists
 }
@@ -257,7 +258,8 @@ mod tests {
     }
 
     fn znode(path: &str, acl: ZkAcl) -> (String, BackupZnode) {
-        let (data, version) = (Default::default(), 0);
+        let data = Default::default();
+        let version = 0;
         (path.to_owned(), BackupZnode { data, version, cversion: 0, czxid: None, ephemeral: false, acl })
     }
 
@@ -319,7 +321,8 @@ mod tests {
             let read = |_: &std::path::Path| Ok("username=kafka\npassword=p".to_owned());
             ZkSettings::from_properties(&Properties::parse(&text).unwrap(), &read).unwrap().client
         };
-        let (stranger, kafka) = (settings(""), settings("zookeeper.auth.sasl.file=f"));
+        let stranger = settings("");
+        let kafka = settings("zookeeper.auth.sasl.file=f");
         let judged = |znodes: &BTreeMap<_, _>, client| {
             summarize_access_lists(&ZkBackup { origin: BackupOrigin::live("x"), znodes: znodes.clone() }, client)
         };

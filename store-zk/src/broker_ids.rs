@@ -126,7 +126,8 @@ async fn read_registrations(
     });
     // All are issued before the first answer is awaited.
     let reads: Vec<_> = named.map(|(id, path)| (id, session.watch_data(&path))).collect();
-    let (mut brokers, mut watches) = (BTreeMap::new(), Vec::new());
+    let mut brokers = BTreeMap::new();
+    let mut watches = Vec::new();
     for (id, read) in reads {
         match read.await {
             Ok((node, watch)) if is_controller(&node.data) => watches.push(watch),

@@ -90,8 +90,8 @@ mod tests {
     fn less_than_was_confirmed_is_a_restore() {
         let confirmed = Some(ZkWatermark { epoch: ZkControllerEpoch(5), end_offset: Offset(75) });
         let at = |end| marker(Position { epoch: KRaftLeaderEpoch(1), end_offset: Offset(end) }, SyncState::Done);
-        let (log, overruling) =
-            (ExpectedContent::Log(LogExtent::default()), ExpectedContent::LogOverruling(LogExtent::default()));
+        let log = ExpectedContent::Log(LogExtent::default());
+        let overruling = ExpectedContent::LogOverruling(LogExtent::default());
         for (what, confirmed, epoch, marker, expected, is_restore) in [
             ("as it was left", confirmed, 5, at(75), &log, false),
             ("another leader has gone on", confirmed, 6, at(90), &log, false),

@@ -59,8 +59,10 @@ pub(crate) async fn compare(
         // It counts even if no setting differs, so that the operator learns of it before the migration is finalized.
         comparison.families.entry(ZnodeFamily::Migration.to_string()).or_default().divergent += 1;
         comparison.differences.truncate(differences_max.saturating_sub(1));
-        let (oracle, candidate) = ("what ZooKeeper has confirmed", "less: ZooKeeper went back in time");
-        let (oracle, candidate) = (Some(oracle.to_owned()), Some(candidate.to_owned()));
+        let oracle = "what ZooKeeper has confirmed";
+        let candidate = "less: ZooKeeper went back in time";
+        let oracle = Some(oracle.to_owned());
+        let candidate = Some(candidate.to_owned());
         comparison.differences.push(EntityDifference {
             entity: path::MIGRATION.to_owned(),
             expected: oracle,

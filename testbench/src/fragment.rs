@@ -97,7 +97,8 @@ fn flags<'a>(arguments: impl Iterator<Item = &'a Arg>) -> String {
 fn configurations() -> Result<String, Failure> {
     let shapes = load_configurations()?;
     let row = |shape: &SampleConfiguration| {
-        let (what, source) = (shape.what.replace('|', "\\|"), shape.source.replace('|', "\\|"));
+        let what = shape.what.replace('|', "\\|");
+        let source = shape.source.replace('|', "\\|");
         format!("| `{}` | {what} | {source} |\n", shape.name)
     };
     Ok(format!(

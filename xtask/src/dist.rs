@@ -178,7 +178,8 @@ impl ReleaseBuild<'_> {
     fn install(&self, root: &Path) -> anyhow::Result<()> {
         copy(self.program, &root.join("usr/bin").join(NAME))?;
         // They come from the last commit, because an inventory that was edited in place may have passwords.
-        let (documents, committed) = (root.join(DOCUMENTS_AT), root.join("documents.tar"));
+        let documents = root.join(DOCUMENTS_AT);
+        let committed = root.join("documents.tar");
         fs::create_dir_all(&documents)?;
         run_to_success(
             command("git").args(["archive", "--output"]).arg(&committed).arg("HEAD").args(DOCUMENTS),

@@ -93,7 +93,8 @@ fn a_quoted_command_with_a_verb_a_flag_or_a_stage_that_does_not_exist_is_found()
 fn every_quoted_command_can_be_typed() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let mut paths = Vec::from(["README.md", "docs", "libs", "zk2kraft"].map(|name| root.join(name)));
-    let (mut count, mut mistakes) = (0, Vec::new());
+    let mut count = 0;
+    let mut mistakes = Vec::new();
     while let Some(path) = paths.pop() {
         if path.is_dir() {
             paths.extend(fs::read_dir(&path).unwrap().map(|entry| entry.unwrap().path()));

@@ -146,13 +146,16 @@ impl<'a> StatusNarrator<'a> {
 
     fn enter(&mut self, state: DriverState) {
         self.state = Some(state);
-        (self.copying, self.walking, self.read_before) = (None, None, None);
+        self.copying = None;
+        self.walking = None;
+        self.read_before = None;
     }
 
     fn show_copy_progress(&mut self, status: &MigrationStatus) {
         let name = MetadataRecord::from(TopicRecord::default()).name();
         let topics = status.copy.by_type.get(name).copied().unwrap_or_default();
-        let (total, shell) = (self.topics, self.shell);
+        let total = self.topics;
+        let shell = self.shell;
         self.copying
             .get_or_insert_with(|| CountingBar::new(shell.progress("copy", "topics", total)))
             .advance_to(topics);
@@ -168,7 +171,8 @@ impl<'a> StatusNarrator<'a> {
             Some(DriverState::SyncKRaftToZk) => ("sync", expected()),
             // A state that waits for something looks again and again.
             _ => {
-                (self.walking, self.read_before) = (None, None);
+                self.walking = None;
+                self.read_before = None;
                 return;
             }
         };

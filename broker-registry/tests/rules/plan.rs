@@ -735,7 +735,8 @@ fn the_registered_run_is_current_only_while_nothing_suggests_a_restart() {
             beat(&mut world);
             world.settle();
             events.iter().for_each(|event| event(&mut world));
-            let (id, view) = (NodeId(1), world.view());
+            let id = NodeId(1);
+            let view = world.view();
             let znode = view.present(id).map(|it| it.incarnation);
             let state = RunState::of(id, view.registered(id).unwrap(), znode, view.sessions);
             assert_eq!(state, expected, "{what}; it has asked to be registered: {asks}");

@@ -92,7 +92,8 @@ fn no_claim_with_no_broker_there_one_missing_or_one_not_yet_asked() {
     use ProbeResult::{Failed, Passed};
     use UnreadyReason::{CannotBeServed, NotProbed, Unreachable};
     let missing = || UnreadyReason::Missing { replicas: 3 };
-    let (ids, silence) = (|| "other ids".to_owned(), || "no answer".to_owned());
+    let ids = || "other ids".to_owned();
+    let silence = || "no answer".to_owned();
     let silent = || Some(ProbeResult::Unreachable(silence()));
     // Which brokers have left, the probe of broker 2, which are left out, and what the claim waits for.
     type Row<'a> = (&'a str, &'a [i32], Option<ProbeResult>, &'a [i32], Vec<(i32, UnreadyReason)>);

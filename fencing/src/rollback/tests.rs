@@ -242,7 +242,8 @@ fn what_is_given_back_stays_so() {
 fn an_epoch_that_a_rollback_by_hand_left_too_low_is_raised_while_there_is_no_controller() {
     let by_hand = |holder| {
         with(|zk| {
-            (zk.facts.marker, zk.facts.controller) = (None, holder);
+            zk.facts.marker = None;
+            zk.facts.controller = holder;
             zk.partition_epoch_max = Some(ZkControllerEpoch(8));
         })
     };

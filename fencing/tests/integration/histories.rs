@@ -60,7 +60,8 @@ impl ZooKeeper {
     fn elect_broker(&mut self) {
         if self.0.controller.is_none() {
             let ObservedControllerEpoch { epoch, zk_version } = self.epoch();
-            let (epoch, zk_version) = (ZkControllerEpoch(epoch.0 + 1), ZkVersion(zk_version.0 + 1));
+            let epoch = ZkControllerEpoch(epoch.0 + 1);
+            let zk_version = ZkVersion(zk_version.0 + 1);
             self.0.controller_epoch = Some(ObservedControllerEpoch { epoch, zk_version });
             self.0.controller = Some(ObservedController { id: NodeId(1), kraft_epoch: None, zk_version: ZkVersion(0) });
         }

@@ -240,7 +240,8 @@ impl OpenStore {
         &self,
         image: &MetadataImage,
     ) -> impl Future<Output = std::result::Result<(), BrokenPromise>> + Send + use<> {
-        let (store, image) = (Arc::clone(&self.store), image.clone());
+        let store = Arc::clone(&self.store);
+        let image = image.clone();
         async move {
             let position = store.read_position().await.map_err(text("position"))?;
             ensure!(position == image.position(), "the store is at {position}, expected {}", image.position());
@@ -352,7 +353,8 @@ fn difference(stored: &MetadataImage, expected: &MetadataImage) -> String {
         let producer = kept.producer_id.into_iter().map(|id| format!("producer id {id}"));
         topics.chain(configs).chain(quotas).chain(tokens).chain(acls).chain(scram).chain(producer).collect()
     };
-    let (stored, expected) = (lines(stored), lines(expected));
+    let stored = lines(stored);
+    let expected = lines(expected);
     let missing = expected.difference(&stored).take(3).map(|line| format!("missing {line}"));
     let surplus = stored.difference(&expected).take(3).map(|line| format!("surplus {line}"));
     missing.chain(surplus).collect::<Vec<_>>().join("; ")
@@ -502,7 +504,8 @@ async fn a_failed_batch_takes_all_later_ones_with_it(harness: &mut dyn StoreHarn
     let change = open.changes(5, 1).pop().unwrap_or_default();
     let wrong = batch(&open.image.with_position(elsewhere, TimestampMs(0)), open.leadership, change.clone())?;
     let right = open.batch(change.clone())?;
-    let (first, second) = (open.writer.submit(wrong), open.writer.submit(right));
+    let first = open.writer.submit(wrong);
+    let second = open.writer.submit(right);
     refused(first.await, "a batch for another position")?;
     let error = refused(second.await, "a batch behind a failed one")?;
     ensure!(error.outcome() == WriteOutcome::NotApplied, "a batch behind a failed one is certainly not applied");
@@ -552,7 +555,8 @@ async fn what_is_in_flight_lands_before_a_newer_claim_or_never(harness: &mut dyn
     let stored = load(&*old.store).await?;
 
     // The lowest and the highest number of batches that may have landed.
-    let (mut least, mut most) = (0, receipts.len());
+    let mut least = 0;
+    let mut most = receipts.len();
     for (number, (receipt, end)) in receipts.into_iter().enumerate() {
         match receipt.await {
             Ok(position) => {
@@ -718,7 +722,8 @@ async fn another_copy_of_the_log_does_not_claim(harness: &mut dyn StoreHarness) 
     for leadership in [second, third] {
         let claim = open.store.claim(&leadership, &copy(1_001)).await;
         let error = refused(claim.map(|claimed| claimed.position), "a claim by another copy of the log")?;
-        let (kind, outcome) = (error.kind(), error.outcome());
+        let kind = error.kind();
+        let outcome = error.outcome();
         ensure!(kind == ErrorKind::Corrupt, "a claim by another copy was refused as {kind:?}: {error}");
         ensure!(outcome == WriteOutcome::NotApplied, "a refused claim writes nothing");
     }
@@ -762,7 +767,8 @@ async fn after_a_barrier_no_outcome_is_open(harness: &mut dyn StoreHarness) -> C
         receipts.push(open.submit(change)?);
         images.push(open.image.clone());
     }
-    let (mut unknown, mut acknowledged) = (0, Offset::ZERO);
+    let mut unknown = 0;
+    let mut acknowledged = Offset::ZERO;
     for (receipt, end) in receipts {
         match receipt.await {
             Ok(_) => acknowledged = end.end_offset,
@@ -800,7 +806,9 @@ async fn a_transaction_becomes_visible_as_a_whole(harness: &mut dyn StoreHarness
     let before = open.image.clone();
     let mut changes = open.changes(18, 3).into_iter();
     let mut next = || changes.next().unwrap_or_default();
-    let (first, second, third) = (next(), next(), next());
+    let first = next();
+    let second = next();
+    let third = next();
     let first = [vec![begin()], first].concat();
     let third = [third, vec![end()]].concat();
     for (txn, records) in [(TransactionPart::Begin, first), (TransactionPart::In, second)] {
@@ -824,7 +832,8 @@ async fn an_incomplete_transaction_leaves_no_trace(harness: &mut dyn StoreHarnes
     let before = open.image.clone();
     let mut changes = open.changes(19, 2).into_iter();
     let mut next = || changes.next().unwrap_or_default();
-    let (first, last) = (next(), next());
+    let first = next();
+    let last = next();
     let (receipt, _) = open.submit_in(TransactionPart::Begin, [vec![begin()], first.clone()].concat())?;
     receipt.await.map_err(text("begin of a transaction"))?;
     // The batch in the middle was never sent.

@@ -152,7 +152,8 @@ impl MemLog {
     pub fn old_copy(&self, end_offset: Offset) -> Self {
         let copy = Self { broken: self.broken, ..Self::new() };
         {
-            let (whole, mut state) = (self.state(), copy.state());
+            let whole = self.state();
+            let mut state = copy.state();
             let kept = whole.batches.iter().take_while(|batch| batch.end_offset <= end_offset).count();
             state.batches = whole.batches.iter().take(kept).cloned().collect();
             state.images = whole.images.iter().take(kept).cloned().collect();
@@ -392,7 +393,8 @@ impl MetadataLog for MemLog {
     fn hold(&self, _end_offset: Offset) {
         if self.is(LogMutant::HeldIsRemoved) {
             let mut state = self.state();
-            let (last, images) = (state.batches.pop(), state.images.split_off(0));
+            let last = state.batches.pop();
+            let images = state.images.split_off(0);
             state.batches = last.into_iter().collect();
             state.images = images.into_iter().next_back().into_iter().collect();
         }

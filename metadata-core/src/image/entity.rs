@@ -321,7 +321,8 @@ impl AclsImage {
     /// preceding pattern, and from there to the prefix that both share (as Kafka's `StandardAuthorizerData.checkSection`).
     pub fn find_prefix_patterns(&self, resource_type: i8, name: &str) -> Vec<&ResourcePattern> {
         let last_with = |name: &str| ResourcePattern { resource_type, name: name.into(), pattern_type: i8::MAX };
-        let (mut found, mut end) = (Vec::new(), Bound::Included(last_with(name)));
+        let mut found = Vec::new();
+        let mut end = Bound::Included(last_with(name));
         loop {
             let preceding = self.by_pattern.range((Bound::Unbounded, end)).next_back().map(|(pattern, _)| pattern);
             let Some(pattern) = preceding.filter(|it| it.resource_type == resource_type) else { return found };

@@ -44,7 +44,8 @@ impl AppendChunker {
     /// # Errors
     /// `Invalid`: one of them can't be written into any log.
     pub fn split_into_appends(records: Vec<VersionedRecord>) -> Result<Vec<Vec<VersionedRecord>>, Error> {
-        let (mut gathered, mut appends) = (Self { is_packed: true, ..Self::default() }, Vec::new());
+        let mut gathered = Self { is_packed: true, ..Self::default() };
+        let mut appends = Vec::new();
         for record in records {
             let name = record.record.name();
             let full = gathered.add(record).map_err(|error| {
@@ -69,8 +70,8 @@ impl AppendChunker {
             self.current_group_start = (self.records.len(), self.bytes);
         }
         let is_beyond = |records_max, bytes_max| self.records.len() >= records_max || self.bytes + bytes > bytes_max;
-        let (change, earlier) =
-            (CredentialChange::of(&record), self.last_credential_change.map(|(earlier, _)| earlier));
+        let change = CredentialChange::of(&record);
+        let earlier = self.last_credential_change.map(|(earlier, _)| earlier);
         let reserved = if change.or(earlier).is_some() { TRANSACTION_RECORDS } else { 0 };
         let is_full = is_beyond(RECORDS_PER_BATCH_MAX - reserved, GROUP_BYTES_MAX);
         let has_enough = is_full || !self.is_packed && is_beyond(RECORDS_PER_APPEND, BYTES_PER_APPEND);
@@ -131,7 +132,8 @@ mod tests {
     use crate::uuid::Uuid;
 
     fn config(topic: usize, bytes: usize) -> VersionedRecord {
-        let (resource_type, resource_name) = (ConfigResourceType::Topic.code(), format!("{topic:06}"));
+        let resource_type = ConfigResourceType::Topic.code();
+        let resource_name = format!("{topic:06}");
         let value = Some("x".repeat(bytes));
         VersionedRecord::new(ConfigRecord { resource_type, resource_name, value, ..Default::default() }, 0)
     }

@@ -43,6 +43,7 @@ pub fn isolate_credentials(records: Vec<VersionedRecord>) -> Vec<VersionedRecord
 #[doc(hidden)]
 pub fn in_transaction(name: &str, records: Vec<VersionedRecord>) -> Vec<VersionedRecord> {
     let begin = BeginTransactionRecord { name: Some(name.to_owned()), ..Default::default() };
-    let (begin, end) = (VersionedRecord::new(begin, 0), VersionedRecord::new(EndTransactionRecord::default(), 0));
+    let begin = VersionedRecord::new(begin, 0);
+    let end = VersionedRecord::new(EndTransactionRecord::default(), 0);
     [begin].into_iter().chain(records).chain([end]).collect()
 }

@@ -209,7 +209,8 @@ impl<T: WireField> WireField for Vec<T> {
 
 impl<T: WireField> LengthPrefixedField for Vec<T> {
     fn get_rest(reader: &mut SliceReader<'_>, version: i16, length: usize) -> Result<Self, DecodeError> {
-        let (needed, remaining) = (length.saturating_mul(T::SIZE_MIN), reader.remaining());
+        let needed = length.saturating_mul(T::SIZE_MIN);
+        let remaining = reader.remaining();
         if needed > remaining {
             return Err(reader.error(DecodeReason::Truncated { needed, remaining }));
         }

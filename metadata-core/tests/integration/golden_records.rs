@@ -411,7 +411,8 @@ fn keys_and_values_of_control_records_are_kafkas() {
     ] {
         assert_eq!(record.name(), name);
         assert_eq!(ControlRecord::decode(&unhex(key), &unhex(value)), Ok(record.clone()), "{name}");
-        let (mut our_key, mut our_value) = (Vec::new(), Vec::new());
+        let mut our_key = Vec::new();
+        let mut our_value = Vec::new();
         record.encode(&mut our_key, &mut our_value).unwrap();
         assert_eq!((hex(&our_key).as_str(), hex(&our_value).as_str()), (key, value), "{name}");
     }

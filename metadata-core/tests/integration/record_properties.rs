@@ -375,7 +375,9 @@ fn what_is_no_record_is_refused_with_record_field_place_and_reason() {
     use DecodeReason::*;
     let unsupported = |found, highest| UnsupportedVersion { found, lowest: 0, highest };
     let some = |record| Some(record);
-    let (topic, change, partition) = (some("TopicRecord"), some("PartitionChangeRecord"), some("PartitionRecord"));
+    let topic = some("TopicRecord");
+    let change = some("PartitionChangeRecord");
+    let partition = some("PartitionRecord");
     let cases: Vec<Refused<'_>> = vec![
         ("nothing", vec![], None, "frameVersion", 0, Truncated { needed: 1, remaining: 0 }),
         ("Kafka 2.8's frame", vec![0, 20, 0, 0], None, "", 0, FrameVersion { found: 0 }),
@@ -725,7 +727,8 @@ fn a_record_that_its_version_can_not_hold_is_not_written() {
     let mut body = vec![7];
     let error = message.encode_body(0, &mut body).unwrap_err();
     assert_eq!((error.path(), error.reason()), ("voters[0].voterDirectoryId", not_in(0)));
-    let (mut key, mut value) = (vec![7], vec![7]);
+    let mut key = vec![7];
+    let mut value = vec![7];
     assert_eq!(ControlRecord::from(message).encode(&mut key, &mut value), Err(error));
     assert_eq!([body, key, value], [[7], [7], [7]], "nothing is appended");
 }

@@ -42,7 +42,8 @@ fn copied() -> DriverEvent {
 /// Facts of a controller without the flag, whose peers lack it too.
 fn flags_gone() -> DriverEvent {
     let peers = PeerSummary::none(false);
-    let (log, marker) = (LogFinding::Migration, MarkerFinding::Written);
+    let log = LogFinding::Migration;
+    let marker = MarkerFinding::Written;
     DriverEvent::Surveyed(DecisionFacts { log, has_own_flag: false, peers, marker, refusal: None })
 }
 

@@ -337,7 +337,8 @@ fn the_alarm_rings_once_and_tells_when_it_is_over() {
 
 #[test]
 fn an_unknown_position_raises_no_alarm_until_a_write_waits_for_it() {
-    let (at, unknown) = (Duration::from_secs, in_phase(LogPhase::Migration));
+    let at = Duration::from_secs;
+    let unknown = in_phase(LogPhase::Migration);
     let mut alarm = LagAlarm::default();
     for (now, waits, rings) in [(0, false, false), (60, false, false), (61, true, true), (62, true, false)] {
         assert_eq!(alarm.observe(unknown, BUDGET, waits, at(now)).is_some(), rings, "at {now} s");
@@ -440,7 +441,9 @@ async fn a_followed_migration_closes_and_opens_the_gate() {
     let gate = Gate::over(&log.image(), budget);
     let position = watch::Sender::new(None);
     let following = tokio::spawn({
-        let (gate, positions, log) = (gate.clone(), position.subscribe(), Arc::clone(&log));
+        let gate = gate.clone();
+        let positions = position.subscribe();
+        let log = Arc::clone(&log);
         async move { gate.follow_position(positions, |position| *position, log).await }
     });
     let pass = |wait| gate.pass(WriteClass::Administrative, Duration::from_secs(wait));

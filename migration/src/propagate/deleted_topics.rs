@@ -126,7 +126,9 @@ impl DeletionState {
     fn follow(&mut self, image: &MetadataImage, unsent_until: Option<Offset>) {
         let before = std::mem::replace(&mut self.last_image, image.clone());
         if !is_migrating(image) {
-            (self.strays, self.has_gap, self.hosts) = (StrayReplicas::default(), false, BTreeSet::new());
+            self.strays = StrayReplicas::default();
+            self.has_gap = false;
+            self.hosts = BTreeSet::new();
         } else {
             self.hosts.extend(image.topics().tally().brokers());
         }
@@ -351,7 +353,8 @@ impl DeletedTopics {
         records: impl IntoIterator<Item = &'a mut MetadataRecord>,
         image: &MetadataImage,
     ) {
-        let (deletions, mut new_names) = (self.0.borrow(), BTreeMap::new());
+        let deletions = self.0.borrow();
+        let mut new_names = BTreeMap::new();
         for record in records {
             match record {
                 MetadataRecord::Topic(topic) => drop(new_names.insert(topic.topic_id, topic.name.as_str())),
@@ -395,9 +398,10 @@ mod tests {
     }
 
     fn topic_on(brokers: &[i32], name: &str, topic_id: TopicId, epoch: i32) -> [MetadataRecord; 2] {
-        let (replicas, isr) =
-            (brokers.iter().copied().map(NodeId).collect(), brokers.iter().take(2).copied().map(NodeId).collect());
-        let (leader, leader_epoch) = (NodeId::NONE, LeaderEpoch(epoch));
+        let replicas = brokers.iter().copied().map(NodeId).collect();
+        let isr = brokers.iter().take(2).copied().map(NodeId).collect();
+        let leader = NodeId::NONE;
+        let leader_epoch = LeaderEpoch(epoch);
         [
             TopicRecord { name: name.to_owned(), topic_id, ..TopicRecord::default() }.into(),
             PartitionRecord { topic_id, replicas, isr, leader, leader_epoch, ..PartitionRecord::default() }.into(),
@@ -414,7 +418,8 @@ mod tests {
             });
         let migration = ZkMigrationState::Migration.to_record().into();
         let records = [&brokers[..], &topic_on(replicas, "t", OLD, 4), &[migration]].concat();
-        let (deleted, before) = (DeletedTopics::expecting_images(), apply(&MetadataImage::empty(), &records, 10));
+        let deleted = DeletedTopics::expecting_images();
+        let before = apply(&MetadataImage::empty(), &records, 10);
         deleted.follow(&before, None);
         assert!(deleted.check_name("t", &before).is_ok() && !deleted.awaits_answers());
         (deleted, apply(&before, &[RemoveTopicRecord { topic_id: OLD, ..Default::default() }.into()], 20))

@@ -132,7 +132,9 @@ impl ReplicaDepartures {
             let stays = |id: &NodeId| is.is_some_and(|is| is.replicas.contains(id));
             let brokers: Vec<NodeId> = was.replicas.iter().copied().filter(|id| !stays(id)).collect();
             if let Some(name) = before.topics().name(key.topic_id).filter(|_| !brokers.is_empty()) {
-                let (name, by, time) = (Arc::clone(name), image.position().end_offset, image.timestamp());
+                let name = Arc::clone(name);
+                let by = image.position().end_offset;
+                let time = image.timestamp();
                 self.partitions.push_back((
                     *key,
                     ReplicaDeparture { name, unconfirmed: brokers.clone(), brokers, removed_at_offset: by, time },
@@ -154,7 +156,9 @@ impl ReplicaDepartures {
         receivers: &BTreeMap<NodeId, &RequestReceiver>,
         baseline: Option<&MetadataImage>,
     ) -> IncrementalUpdate {
-        let (mut deleted, mut stopped, mut recreated) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
+        let mut deleted = BTreeMap::new();
+        let mut stopped = BTreeMap::new();
+        let mut recreated = BTreeMap::new();
         let topics = self.last_image.topics();
         let since = baseline.map(|it| it.position().end_offset);
         for (key, ReplicaDeparture { name, brokers, unconfirmed, .. }) in
@@ -180,7 +184,8 @@ impl ReplicaDepartures {
         }
         let mut changes = IncrementalUpdate::default();
         for (key, (name, replicas)) in deleted {
-            let (partition, replicas) = (key.partition, replicas.clone());
+            let partition = key.partition;
+            let replicas = replicas.clone();
             let partition = UpdateMetadataPartition::Deleted { partition, replicas, offline_replicas: Vec::new() };
             // A broker takes the id that comes with a name for the id of the topic, but another topic may have that
             // name by now.
@@ -191,7 +196,8 @@ impl ReplicaDepartures {
             push_partition(changes.stopped.entry(id).or_default(), name, key.topic_id, partition);
         }
         for ((id, key), (name, is)) in recreated {
-            let (partition, registration) = (key.partition, Arc::clone(is));
+            let partition = key.partition;
+            let registration = Arc::clone(is);
             let partition = LeaderAndIsrPartition { partition, registration, is_new: false };
             push_partition(changes.replicas.entry(id).or_default(), name, key.topic_id, partition);
         }

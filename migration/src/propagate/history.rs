@@ -55,7 +55,8 @@ async fn replay_deletions(
     departures: &mut ReplicaDepartures,
     deleted_topics: &DeletedTopics,
 ) -> Result<()> {
-    let (mut first, end) = (departures.last_image().clone(), image.position().end_offset);
+    let mut first = departures.last_image().clone();
+    let end = image.position().end_offset;
     if first.position().end_offset == Offset::ZERO {
         first = read_older_image(log, end).await?.unwrap_or_else(|| image.clone());
         if is_migrating(&first) {

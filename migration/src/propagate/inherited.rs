@@ -91,7 +91,8 @@ mod tests {
         let log = MemLog::new();
         log.elect(NodeId(3000));
         let epoch = log.wait_for_leadership(None).await.unwrap().epoch;
-        let (mut workload, mut ends) = (ChangeWorkload::new(5), Vec::new());
+        let mut workload = ChangeWorkload::new(5);
+        let mut ends = Vec::new();
         for _ in 0..60 {
             let records = workload.draw_change(&log.image());
             let expected = Some(log.image().position().end_offset);
@@ -102,7 +103,9 @@ mod tests {
                     .end_offset,
             );
         }
-        let (early, late, end) = (ends[20], ends[50], ends[59]);
+        let early = ends[20];
+        let late = ends[50];
+        let end = ends[59];
         let taken = |places: &[(i32, Offset)]| PropagationProgress {
             zk_epoch: ZkControllerEpoch(1),
             brokers: places.iter().map(|(id, end)| (NodeId(*id), (BrokerEpoch(7), *end))).collect(),

@@ -337,7 +337,9 @@ pub(super) fn build_incremental_update(
         }
         let had = |id: &NodeId| was.is_some_and(|was| was.replicas.contains(id));
         for id in is.replicas.iter().filter(|id| receivers.contains_key(id)) {
-            let (partition, registration, is_new) = (key.partition, Arc::clone(is), !had(id));
+            let partition = key.partition;
+            let registration = Arc::clone(is);
+            let is_new = !had(id);
             let partition = LeaderAndIsrPartition { partition, registration, is_new };
             push_partition(changes.replicas.entry(*id).or_default(), name, key.topic_id, partition);
         }

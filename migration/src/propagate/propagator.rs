@@ -498,7 +498,8 @@ impl<'a> RequestBuilder<'a> {
     ) -> impl Iterator<Item = ChannelOrder> {
         let IncrementalUpdate { live_brokers_changed: brokers, deleted, mut stopped, mut replicas, changed } = changes;
         let first = brokers || !deleted.is_empty();
-        let (deleted, changed): (Arc<[_]>, Arc<[_]>) = (deleted.into(), changed.into());
+        let deleted: Arc<[_]> = deleted.into();
+        let changed: Arc<[_]> = changed.into();
         to.filter_map(move |receiver| {
             let stamp = self.stamp(receiver);
             let update =

@@ -108,7 +108,8 @@ impl StrayReplicas {
         match &strays {
             Ok(names) if names.is_empty() => return self.0.remove(&broker).is_some(),
             Ok(names) => {
-                let (count, example) = (names.len(), names.first());
+                let count = names.len();
+                let example = names.first();
                 tracing::warn!(%broker, count, example, "a broker has replicas of topics that don't exist; their names stay taken");
             }
             Err(reason) => {

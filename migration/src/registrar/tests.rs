@@ -405,7 +405,8 @@ async fn a_broker_that_asks_is_registered_by_its_own_word() {
     };
     let feed = |fed: &mut dyn FnMut(&mut BrokerSessions, ClusterContext<'_>)| {
         let image = cluster.log.image();
-        let (watched, settings) = (cluster.watched.borrow().clone(), cluster.settings.borrow().clone());
+        let watched = cluster.watched.borrow().clone();
+        let settings = cluster.settings.borrow().clone();
         let around = ClusterContext { image: &image, watched: watched.as_ref(), settings: &settings };
         cluster.sessions.send_modify(|sessions| fed(sessions, around));
     };

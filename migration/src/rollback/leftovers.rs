@@ -69,7 +69,8 @@ pub(super) async fn find_leftovers(
 
 /// The deletions that the migration has followed; `None` if it stays behind the log.
 async fn wait_for_answers(log: &dyn MetadataLog, deleted: &DeletedTopics) -> Option<DeletionSummary> {
-    let (image, deadline) = (log.image(), Instant::now() + ANSWERED_WITHIN);
+    let image = log.image();
+    let deadline = Instant::now() + ANSWERED_WITHIN;
     loop {
         let deletions = deleted.summarize(&image);
         let is_settled = |it: &DeletionSummary| it.names.is_empty() || !deleted.awaits_answers();
@@ -81,7 +82,8 @@ async fn wait_for_answers(log: &dyn MetadataLog, deleted: &DeletedTopics) -> Opt
 }
 
 async fn read_deletions(log: &dyn MetadataLog) -> DeletionSummary {
-    let (deleted, image) = (DeletedTopics::default(), log.image());
+    let deleted = DeletedTopics::default();
+    let image = log.image();
     follow_history(log, &image, &mut ReplicaDepartures::default(), &deleted).await;
     deleted.summarize(&image).unwrap_or(DeletionSummary { has_gap: true, ..DeletionSummary::default() })
 }
@@ -101,7 +103,8 @@ fn list_leftovers(
     image: &MetadataImage,
     inventories: &BrokerInventories,
 ) -> LeftoverReplicas {
-    let (cluster, topics) = (image.cluster(), image.topics());
+    let cluster = image.cluster();
+    let topics = image.topics();
     let mut known = deletions.hosts.clone();
     known.extend(cluster.brokers().map(|(id, _)| id).chain(topics.tally().brokers()));
     let leftovers = known.into_iter().filter_map(|broker| {
@@ -139,7 +142,8 @@ mod tests {
 
     /// Broker 1, registered in this mode and fenced or not, or not at all. It has a replica of `again`.
     fn build_image(registration: Option<(bool, bool)>) -> MetadataImage {
-        let (topic_id, replicas) = (TopicId(Uuid::from_u64_pair(1, 1)), vec![NodeId(1)]);
+        let topic_id = TopicId(Uuid::from_u64_pair(1, 1));
+        let replicas = vec![NodeId(1)];
         let mut records: Vec<MetadataRecord> = vec![
             TopicRecord { name: "again".to_owned(), topic_id, ..Default::default() }.into(),
             PartitionRecord {
@@ -167,12 +171,14 @@ mod tests {
 
     #[test]
     fn a_broker_is_named_unless_it_has_shown_that_it_has_no_such_replica() {
-        let (running, down) = (Some((true, false)), Some((true, true)));
+        let running = Some((true, false));
+        let down = Some((true, true));
         let listed = |names: &[&str], has_offline_directory| {
             let partitions = names.iter().map(|it| ((*it).to_owned(), [0].into())).collect();
             Some(Ok(HostedTopics { partitions, has_offline_directory }))
         };
-        let (all, unknown) = (Some(&["a", "again", "b"][..]), Some(&[][..]));
+        let all = Some(&["a", "again", "b"][..]);
+        let unknown = Some(&[][..]);
         let partitions = [("again".to_owned(), [0, 1].into())].into();
         let one_more = Some(Ok(HostedTopics { partitions, has_offline_directory: false }));
         let older = ["orphan", "again", "__zk2kraft_proof_1"];

@@ -134,7 +134,8 @@ fn list_brokers_in_kraft_mode(image: &MetadataImage) -> Vec<NodeId> {
 /// the log counts too, unless the log's registration is in ZooKeeper mode and [`RunState::Current`]. With migration settings that takes a
 /// heartbeat, which only a running migration can have had.
 fn is_unseen_by_log(restart: &BrokerRestart, image: &MetadataImage, sessions: &BrokerSessions) -> bool {
-    let (id, znode) = (restart.id, BrokerIncarnation::Znode { czxid: restart.czxid });
+    let id = restart.id;
+    let znode = BrokerIncarnation::Znode { czxid: restart.czxid };
     let registered = image.cluster().broker(id).filter(|it| it.is_migrating_zk_broker);
     let is_current = registered.is_some_and(|it| RunState::of(id, it, Some(znode), sessions) == RunState::Current);
     !is_current && image.topics().all_partitions().any(|(_, it)| it.isr.len() > 1 && it.isr.contains(&id))

@@ -192,7 +192,8 @@ impl MigrationHandle {
     /// `Unavailable`: there is no dual-write now, or it stopped meanwhile; in the latter case the next claim of this
     /// controller does the work.
     pub async fn repair(&self) -> Result<()> {
-        let (mut status, mut repairs) = (self.watch(), self.full_sync_requested.subscribe());
+        let mut status = self.watch();
+        let mut repairs = self.full_sync_requested.subscribe();
         let state = status.borrow().state;
         if state != DriverState::DualWrite {
             return Err(not_writing_error(state));
@@ -201,7 +202,8 @@ impl MigrationHandle {
         self.full_sync_requested.send_replace(true);
         self.requests.send(RunnerRequest::FullSync).await.map_err(|_| stopped())?;
         loop {
-            let (state, wanted) = (status.borrow_and_update().state, *repairs.borrow_and_update());
+            let state = status.borrow_and_update().state;
+            let wanted = *repairs.borrow_and_update();
             match state {
                 DriverState::DualWrite if !wanted => return Ok(()),
                 DriverState::Inactive | DriverState::Blocked | DriverState::ZkGoverned => {
@@ -337,7 +339,8 @@ impl MigrationHandle {
 
     /// `None` if this controller does not lead.
     fn update_sessions<T>(&self, change: impl FnOnce(&mut BrokerSessions, ClusterContext<'_>) -> T) -> Option<T> {
-        let (image, settings) = (self.log.image(), self.registry.settings());
+        let image = self.log.image();
+        let settings = self.registry.settings();
         let brokers = self.registry.brokers.borrow();
         let around = ClusterContext { image: &image, watched: brokers.known(), settings: &settings };
         self.registry.change_sessions(|sessions| change(sessions, around))

@@ -237,7 +237,8 @@ impl Migration {
             return Ok(());
         };
         let log = Arc::clone(&self.shared.log);
-        let (mut copy, mut dual_write) = (self.shared.copy.subscribe(), self.shared.dual_write.subscribe());
+        let mut copy = self.shared.copy.subscribe();
+        let mut dual_write = self.shared.dual_write.subscribe();
         let retry_first = self.options.retry.first;
         let again_after = |failed: bool| if failed { retry_first } else { Duration::ZERO };
         let announcer = controllers.announcer();
@@ -607,9 +608,12 @@ impl Migration {
     }
 
     fn ask_to_finalize(&self, epoch: Option<KRaftLeaderEpoch>) -> Option<PendingFinalization> {
-        let (options, (sender, answered)) = (FinalizeOptions::default(), oneshot::channel());
+        let options = FinalizeOptions::default();
+        let (sender, answered) = oneshot::channel();
         let request = self.finalize_request(options, RequestOrigin::Flags, sender)?;
-        let (check, writer, turns) = (self.finalization_check.clone(), self.to_writer.clone(), self.turns.clone());
+        let check = self.finalization_check.clone();
+        let writer = self.to_writer.clone();
+        let turns = self.turns.clone();
         let answer = async move {
             // The same as `MigrationHandle::catch_up_with_brokers`, because the check may judge what brokers have written.
             drop(take_turn(&turns).await?);
@@ -630,7 +634,8 @@ impl Migration {
         answer: oneshot::Sender<Result<FinalizationOutcome>>,
     ) -> Option<DualWriteRequest> {
         let KraftLeadership { id, epoch } = self.driver.leadership?;
-        let (brokers, voters) = (self.shared.registry.brokers.subscribe(), self.shared.voters.subscribe());
+        let brokers = self.shared.registry.brokers.subscribe();
+        let voters = self.shared.voters.subscribe();
         let migration_options = self.options.clone();
         let guard = move |image: &MetadataImage| {
             let expected = order::expected_of_controllers(image, id, &migration_options);
@@ -704,7 +709,8 @@ impl Migration {
     /// Starts an order.
     fn start_order(&mut self, order: DriverEffect) -> Option<OrderFuture> {
         let claim = std::mem::take(&mut self.claim);
-        let (shared, options) = (self.shared.clone(), &self.options);
+        let shared = self.shared.clone();
+        let options = &self.options;
         let leadership = self.driver.leadership?;
         Some(match order {
             DriverEffect::Survey => shared.survey(claim, leadership, options, self.driver.attempt == 0),
@@ -731,7 +737,8 @@ impl Migration {
             }
             // Without a channel no broker is served, which the status shows.
             DriverEffect::TellBrokers => {
-                let (telling, claimed) = (self.propagation.clone(), self.driver.claimed);
+                let telling = self.propagation.clone();
+                let claimed = self.driver.claimed;
                 Box::pin(async move {
                     if let (Some(telling), Some(claimed)) = (telling, claimed) {
                         telling.send_full_update(claimed).await;

@@ -117,7 +117,8 @@ impl OrderContext {
         if first && self.started.elapsed() > OVERRULING_PERMITTED_FOR {
             self.overrule_permitted.store(false, Ordering::Relaxed);
         }
-        let (options, look_max) = (options.clone(), if first { FIRST_LOOK_MAX } else { Duration::MAX });
+        let options = options.clone();
+        let look_max = if first { FIRST_LOOK_MAX } else { Duration::MAX };
         Box::pin(async move {
             (
                 event_or_failure(self.gather_facts(leadership, &options, look_max).await.map(DriverEvent::Surveyed)),
@@ -135,7 +136,8 @@ impl OrderContext {
         // A linearizable read, so that the image contains everything that an earlier leader committed.
         self.log.end().await?;
         let image = self.log.image();
-        let (log, own) = (LogFinding::of(&image), options.migration_enable);
+        let log = LogFinding::of(&image);
+        let own = options.migration_enable;
         let mut voters = self.voters.subscribe();
         // The flags of the others change nothing here, and these controllers may be gone for good.
         if !matches!(log, LogFinding::Post | LogFinding::Born) {
@@ -254,7 +256,8 @@ impl OrderContext {
         check_claim_follow_up(&expected, claimed.next)?;
         let mut image = None;
         if claimed.next == ClaimFollowUp::Resume && *self.full_sync_requested.borrow() {
-            (claimed.next, claimed.batch_end) = (ClaimFollowUp::FullSync, None);
+            claimed.next = ClaimFollowUp::FullSync;
+            claimed.batch_end = None;
         }
         if claimed.next == ClaimFollowUp::Resume {
             // From now on, not only from the first batch on, because the log may be purged while requests are sent to
@@ -312,7 +315,8 @@ impl OrderContext {
         Box::pin(async move {
             let synced = async {
                 let writer = claim.writer.as_deref_mut().ok_or_else(no_claim)?;
-                let (mut written, mut deleted) = (0, 0);
+                let mut written = 0;
+                let mut deleted = 0;
                 for _ in 0..SYNC_ATTEMPTS_MAX {
                     let now = self.read_image_of(leadership).await?;
                     // Once the sync is done, the next dual-write continues from here. If overruling is refused, the
@@ -323,12 +327,15 @@ impl OrderContext {
                         false => writer.full_sync(&now).await?,
                     };
                     let ahead = std::mem::take(&mut report.ahead);
-                    (written, deleted) = (written + report.written, deleted + report.deleted);
+                    written += report.written;
+                    deleted += report.deleted;
                     if ahead.is_empty() {
                         self.full_sync_requested.send_replace(false);
                         self.acknowledged.keep(now.clone());
-                        (claim.image, claim.base) = (Some(now), None);
-                        (report.written, report.deleted) = (written, deleted);
+                        claim.image = Some(now);
+                        claim.base = None;
+                        report.written = written;
+                        report.deleted = deleted;
                         return Ok(DriverEvent::Synced(report));
                     }
                     self.append_zookeeper_changes(ahead, &now, leadership).await?;
@@ -377,7 +384,8 @@ impl OrderContext {
         };
         for records in shared_settings::split_into_appends(ahead) {
             loop {
-                let (expected, records) = (Some(end), records.clone());
+                let expected = Some(end);
+                let records = records.clone();
                 let append = AppendRequest { epoch: leadership.epoch, expected, txn: TransactionPart::None, records };
                 match self.log.append(append).await {
                     Ok(appended) => {

@@ -76,7 +76,8 @@ impl PropagationHandle {
     ) -> (Self, BoxFuture<'static, ()>) {
         let acting = Arc::new(watch::Sender::new(None));
         let (done, told) = watch::channel(0);
-        let (claims, deleted_topics) = (acting.subscribe(), sources.deleted_topics.clone());
+        let claims = acting.subscribe();
+        let deleted_topics = sources.deleted_topics.clone();
         let work = async move {
             let propagator = |controller| {
                 MetadataPropagator::new(controller, &listener).with_relay_endpoints(relay_endpoints.clone())

@@ -222,7 +222,8 @@ impl BrokerRegistry {
         watched: Option<&BTreeMap<NodeId, BrokerPresence>>,
     ) -> ReadinessAssessment {
         let assessment = {
-            let (sessions, settings) = (self.sessions(), self.settings.borrow());
+            let sessions = self.sessions();
+            let settings = self.settings.borrow();
             let sessions = sessions.borrow();
             let view = ClusterView { image, watched, sessions: &sessions, settings: &settings };
             assess(&view, &self.assigned.borrow(), self.service)

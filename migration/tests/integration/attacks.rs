@@ -262,7 +262,8 @@ async fn a_rollback_behind_a_finalization_is_refused_as_such() {
     let finalizing =
         tokio::spawn(async move { asker.finalize(FinalizeOptions { despite_brokers: true, dry_run: false }).await });
     cluster.calls.called_again("compare").await;
-    let (role, keeper) = (Arc::new(Role), Arc::new(Role));
+    let role = Arc::new(Role);
+    let keeper = Arc::new(Role);
     let ports = RollbackPorts { log: Arc::new(cluster.log.clone()), role, keeper };
     let asker = handle.clone();
     let going_back = tokio::spawn(async move { roll_back(&ports, Some(&asker), RollbackOptions::default()).await });

@@ -88,7 +88,8 @@ impl MigratingCluster {
 fn creation(retention_ms: Option<&str>) -> Vec<VersionedRecord> {
     let topic_id = TopicId(Uuid::from_bytes([7; 16]));
     let topic = TopicRecord { name: TOPIC.to_owned(), topic_id, ..Default::default() };
-    let (replicas, isr) = (vec![NodeId(4)], vec![NodeId(4)]);
+    let replicas = vec![NodeId(4)];
+    let isr = vec![NodeId(4)];
     let partition = PartitionRecord { topic_id, replicas, isr, leader: NodeId(4), ..Default::default() };
     let config = retention_ms.map(|value| retention(TOPIC, Some(value)));
     [VersionedRecord::new(topic, 0), VersionedRecord::new(partition, 0)].into_iter().chain(config).collect()

@@ -154,7 +154,8 @@ async fn whose_log_begins_behind_what_zookeeper_has_makes_them_equal() {
 
     let epoch = cluster.log.elect(NodeId(3001)).epoch;
     let image = cluster.log.image();
-    let (expected, records) = (Some(image.position().end_offset), ChangeWorkload::new(5).draw_change(&image));
+    let expected = Some(image.position().end_offset);
+    let records = ChangeWorkload::new(5).draw_change(&image);
     let appended = cluster.log.append(AppendRequest { epoch, expected, txn: TransactionPart::None, records });
     cluster.log.resign();
     appended.await.expect("the other leads");

@@ -161,7 +161,8 @@ async fn is_one_transaction(cluster: &Cluster) {
     let [mark] = marks.as_slice() else { panic!("{} marks", marks.len()) };
     let begin = places(|it| matches!(it, MetadataRecord::BeginTransaction(_))).into_iter().rfind(|at| at < mark);
     let end = places(|it| matches!(it, MetadataRecord::EndTransaction(_))).into_iter().find(|at| at > mark);
-    let (begin, end) = (begin.expect("a Begin before the mark"), end.expect("an End behind it"));
+    let begin = begin.expect("a Begin before the mark");
+    let end = end.expect("an End behind it");
     let topics = places(|record| matches!(record, MetadataRecord::Topic(_)));
     assert_eq!(topics.len(), zookeeper_content().topics().len(), "every topic once");
     assert!(topics.iter().all(|at| (begin..end).contains(at)), "{begin} {topics:?} {end}");
@@ -697,7 +698,8 @@ async fn what_others_have_changed_is_taken_over_although_leaders_change_meanwhil
             isr: Some(is.isr.to_vec()),
             ..Default::default()
         };
-        let (expected, records) = (Some(image.position().end_offset), vec![VersionedRecord::new(change, 0)]);
+        let expected = Some(image.position().end_offset);
+        let records = vec![VersionedRecord::new(change, 0)];
         cluster
             .log
             .append(AppendRequest { epoch, expected, txn: TransactionPart::None, records })

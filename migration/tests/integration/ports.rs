@@ -230,7 +230,8 @@ impl MetadataLog for Log {
         if take(&self.1.growing) {
             let image = self.0.image();
             let records = ChangeWorkload::new(11).draw_change(&image);
-            let (epoch, expected) = (self.0.wait_for_leadership(None).await?.epoch, Some(image.position().end_offset));
+            let epoch = self.0.wait_for_leadership(None).await?.epoch;
+            let expected = Some(image.position().end_offset);
             self.0.append(AppendRequest { epoch, expected, txn: TransactionPart::None, records }).await?;
         }
         if from < self.begins_at() {
@@ -373,8 +374,10 @@ pub(crate) const SHARED: &str = "plugin.threads";
 
 /// [`SHARED`] of a broker, as a record.
 pub(crate) fn shared(broker: &str, value: Option<&str>) -> VersionedRecord {
-    let (resource_type, resource_name) = (ConfigResourceType::Broker.code(), broker.to_owned());
-    let (name, value) = (SHARED.to_owned(), value.map(str::to_owned));
+    let resource_type = ConfigResourceType::Broker.code();
+    let resource_name = broker.to_owned();
+    let name = SHARED.to_owned();
+    let value = value.map(str::to_owned);
     VersionedRecord::new(ConfigRecord { resource_type, resource_name, name, value, ..Default::default() }, 0)
 }
 
@@ -450,8 +453,10 @@ impl WritingBrokers {
 
 /// A topic's `retention.ms`, as a record.
 pub(crate) fn retention(topic: &str, value: Option<&str>) -> VersionedRecord {
-    let (resource_type, resource_name) = (ConfigResourceType::Topic.code(), topic.to_owned());
-    let (name, value) = ("retention.ms".to_owned(), value.map(str::to_owned));
+    let resource_type = ConfigResourceType::Topic.code();
+    let resource_name = topic.to_owned();
+    let name = "retention.ms".to_owned();
+    let value = value.map(str::to_owned);
     VersionedRecord::new(ConfigRecord { resource_type, resource_name, name, value, ..Default::default() }, 0)
 }
 

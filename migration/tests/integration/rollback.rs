@@ -152,7 +152,8 @@ impl RollbackKeeper for Script {
 }
 
 fn ports(script: &Arc<Script>) -> RollbackPorts {
-    let (role, keeper) = (Arc::<Script>::clone(script), Arc::<Script>::clone(script));
+    let role = Arc::<Script>::clone(script);
+    let keeper = Arc::<Script>::clone(script);
     RollbackPorts { log: Arc::new(MemLog::new()), role, keeper }
 }
 
@@ -236,8 +237,8 @@ async fn no_broker_in_kraft_mode_is_left_behind() {
         let case = format!("{registered:?}, {despite_brokers}");
         let log = MemLog::new();
         let epoch = log.elect(NodeId(3000)).epoch;
-        let (expected, records) =
-            (Some(log.end().await.unwrap().end_offset), vec![VersionedRecord::new(registered, 2)]);
+        let expected = Some(log.end().await.unwrap().end_offset);
+        let records = vec![VersionedRecord::new(registered, 2)];
         log.append(AppendRequest { epoch, expected, txn: TransactionPart::None, records }).await.unwrap();
         let script = Script::new(&[Answer::Done], 0);
         let ports = RollbackPorts { log: Arc::new(log), ..ports(&script) };
@@ -272,8 +273,10 @@ async fn without_a_controller_no_broker_is_trusted_to_have_deleted_its_replica()
         ("no broker was ever registered", 3, None, false, Err((1, 0))),
         ("the operator overrides that", 3, register(true, true), true, Ok(1)),
     ] {
-        let (broker_id, topic_id) = (NodeId(id), TopicId(Uuid::from_u64_pair(1, 1)));
-        let (replicas, isr) = (vec![broker_id], vec![broker_id]);
+        let broker_id = NodeId(id);
+        let topic_id = TopicId(Uuid::from_u64_pair(1, 1));
+        let replicas = vec![broker_id];
+        let isr = vec![broker_id];
         let mut copy = vec![
             VersionedRecord::new(TopicRecord { name: "t".to_owned(), topic_id, ..Default::default() }, 0),
             VersionedRecord::new(

@@ -69,7 +69,8 @@ fn many_images_take_no_more_room_than_one() {
     }
     assert!(load(&cache).unwrap().unwrap().same_metadata(&stored));
     cache.close();
-    let (first, last): (u64, u64) = (first.unwrap().iter().sum(), files().iter().sum());
+    let first: u64 = first.unwrap().iter().sum();
+    let last: u64 = files().iter().sum();
     assert!(last <= 2 * first, "{last} bytes after many images, {first} after one");
     assert_eq!(fs::read_dir(parent.path()).unwrap().count(), 1, "nothing is left beside it");
 }
@@ -202,7 +203,8 @@ fn damage_that_is_seen_is_set_aside_and_told_once() {
         cache.close();
         fs::write(dir.join("conf"), b"not sled's").unwrap();
         let (cache, trouble) = ImageCache::open(&dir, ());
-        let (cache, trouble) = (cache.unwrap(), trouble.unwrap());
+        let cache = cache.unwrap();
+        let trouble = trouble.unwrap();
         let aside = parent.path().join(format!("cache.damaged-{round}"));
         assert!(trouble.contains(&aside.display().to_string()), "{trouble}");
         assert!(load(&cache).unwrap().is_none());

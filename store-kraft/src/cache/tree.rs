@@ -80,7 +80,8 @@ impl CacheDatabase {
     /// Stores an image in an empty database.
     pub(super) fn store(&self, image: &MetadataImage, mark: BatchMark) -> Result<(), CacheError> {
         let mut values = 0u32;
-        let (mut value, mut bytes) = (CacheValue { frames: Vec::new() }, 0);
+        let mut value = CacheValue { frames: Vec::new() };
+        let mut bytes = 0;
         let mut put = |value: &mut CacheValue| {
             if value.frames.is_empty() {
                 return Ok(());

@@ -21,7 +21,9 @@ impl ObservedLog for KraftLog {
         if let Some(stopped) = self.health.stopped() {
             return Err(stopped.error(WriteOutcome::NotApplied));
         }
-        let (segments, dir, view) = (Arc::clone(&self.segments), self.layout.partition(), self.view.clone());
+        let segments = Arc::clone(&self.segments);
+        let dir = self.layout.partition();
+        let view = self.view.clone();
         let fetching = tokio::task::spawn_blocking(move || {
             loop {
                 let (extent, start) = {

@@ -63,7 +63,8 @@ impl From<PeerError> for RPCError<RaftTypes> {
 
 impl PeerClient {
     async fn call(&self, request: &PeerRequest, patience: Duration) -> Result<PeerResponse, PeerError> {
-        let (target, address) = (node_id(self.target), || self.member.address.clone());
+        let target = node_id(self.target);
+        let address = || self.member.address.clone();
         let dialer = self.network.dialer.as_ref().ok_or(PeerError::NoAddress(target))?;
         tokio::select! {
             called = dialer.call(target, &self.member, request) => called.map(|(answer, _)| answer),
@@ -93,12 +94,15 @@ impl PeerClient {
 
     /// Sends the file from its start. Returns the vote of the member once it has installed the snapshot.
     async fn send_snapshot(&self, vote: RaftVote, snapshot: RaftSnapshot) -> Result<RaftVote, PeerError> {
-        let (meta, mut file, mut offset) = (StoredSnapshotMeta::of(&snapshot), snapshot.snapshot.file, 0);
+        let meta = StoredSnapshotMeta::of(&snapshot);
+        let mut file = snapshot.snapshot.file;
+        let mut offset = 0;
         loop {
             let mut data = Vec::new();
             let length =
                 (&mut file).take(CHUNK_BYTES).read_to_end(&mut data).await.map_err(PeerError::Snapshot)? as u64;
-            let (data, is_last) = (ByteBlob(data.into()), length < CHUNK_BYTES);
+            let data = ByteBlob(data.into());
+            let is_last = length < CHUNK_BYTES;
             let chunk = SnapshotChunk { vote: (&vote).into(), meta: meta.clone(), offset, data, is_last };
             match self.call(&PeerRequest::Snapshot(chunk), CHUNK_EXCHANGE_MAX).await? {
                 PeerResponse::Done if !is_last => offset += length,
@@ -165,7 +169,8 @@ impl RaftNetworkV2<RaftTypes> for PeerClient {
         request: TransferLeaderRequest<RaftTypes>,
         _: RPCOption,
     ) -> Result<TransferLeaderResponse<RaftTypes>, RPCError<RaftTypes>> {
-        let (vote, last) = (request.from_leader().into(), request.last_log_id().copied().map(Into::into));
+        let vote = request.from_leader().into();
+        let last = request.last_log_id().copied().map(Into::into);
         match self.call(&PeerRequest::Transfer { vote, to: *request.to_node_id(), last }, EXCHANGE_MAX).await? {
             PeerResponse::Done => Ok(Ok(())),
             other => Err(self.describe_mismatch(other).into()),

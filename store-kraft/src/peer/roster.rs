@@ -289,7 +289,9 @@ impl PeerRoster {
             let state = self.state();
             state.first_directories.iter().map(|(id, directory)| (id.0, *directory.0.as_bytes())).collect()
         };
-        let (disk, path, remembered) = (self.disk.clone(), self.path.clone(), first_directories.clone());
+        let disk = self.disk.clone();
+        let path = self.path.clone();
+        let remembered = first_directories.clone();
         let written = tokio::task::spawn_blocking(move || {
             sealed_file::write(&disk, &path, ValueKind::Directories, &first_directories)
         })
@@ -434,7 +436,8 @@ mod tests {
     #[tokio::test]
     async fn who_is_spoken_with() {
         let dirs: Vec<_> = (0..2).map(|_| tempfile::tempdir().unwrap()).collect();
-        let (one, two) = (roster(dirs[0].path(), 1), roster(dirs[1].path(), 2));
+        let one = roster(dirs[0].path(), 1);
+        let two = roster(dirs[1].path(), 2);
         type Change = fn(&mut HandshakeRequest);
         let cases: [(&str, Change, Option<&str>); 11] = [
             ("a member", |_| {}, None),
@@ -463,7 +466,8 @@ mod tests {
     #[tokio::test]
     async fn those_who_form_a_quorum_must_agree_with_whom() {
         let dirs: Vec<_> = (0..2).map(|_| tempfile::tempdir().unwrap()).collect();
-        let (one, two) = (roster(dirs[0].path(), 1), roster(dirs[1].path(), 2));
+        let one = roster(dirs[0].path(), 1);
+        let two = roster(dirs[1].path(), 2);
         one.set_members(&members(&[1, 2, 3]), None);
         two.set_members(&members(&[1, 2, 4]), None);
         let refused = one.check_caller(&hello(&two)).await.unwrap_err();
@@ -475,7 +479,8 @@ mod tests {
     #[tokio::test]
     async fn one_that_waits_to_be_added_speaks_with_any_controller_of_its_cluster() {
         let dirs: Vec<_> = (0..2).map(|_| tempfile::tempdir().unwrap()).collect();
-        let (one, four) = (roster(dirs[0].path(), 1), roster(dirs[1].path(), 4));
+        let one = roster(dirs[0].path(), 1);
+        let four = roster(dirs[1].path(), 4);
         four.set_members(&BTreeMap::new(), None);
         four.check_caller(&HandshakeRequest { from: one.introduction(), to: 4 }).await.unwrap();
         let mut stranger = one.introduction();
@@ -493,7 +498,8 @@ mod tests {
     #[tokio::test]
     async fn a_directory_that_was_met_is_known_after_a_restart() {
         let dirs: Vec<_> = (0..2).map(|_| tempfile::tempdir().unwrap()).collect();
-        let (one, two) = (roster(dirs[0].path(), 1), roster(dirs[1].path(), 2));
+        let one = roster(dirs[0].path(), 1);
+        let two = roster(dirs[1].path(), 2);
         one.check_responder(NodeId(2), &two.introduction()).await.unwrap();
         drop(one);
         let one = roster(dirs[0].path(), 1);
@@ -516,8 +522,8 @@ mod tests {
     async fn a_controller_that_is_slow_to_leave_the_last_log_is_admitted_with_its_new_directory() {
         let dirs: Vec<_> = (0..2).map(|_| tempfile::tempdir().unwrap()).collect();
         let anew = OwnIdentity { ended_logs: NAME.into_iter().collect(), ..own(1) };
-        let (one, two) =
-            (PeerRoster::open(&FileSystem::default(), dirs[0].path(), anew).unwrap(), roster(dirs[1].path(), 2));
+        let one = PeerRoster::open(&FileSystem::default(), dirs[0].path(), anew).unwrap();
+        let two = roster(dirs[1].path(), 2);
         one.set_members(&members(&[1, 2, 3]), None);
         assert_eq!(one.check_caller(&hello(&two)).await, Err(PeerRefusal::EndedLog(NodeId(2))));
         let made_anew = PeerIntroduction { directory_id: Some([9; 16]), log_id: None, ..two.introduction() };
@@ -529,7 +535,8 @@ mod tests {
     #[tokio::test]
     async fn a_name_that_is_only_written_here_keeps_no_peer_out() {
         let dirs: Vec<_> = (0..2).map(|_| tempfile::tempdir().unwrap()).collect();
-        let (one, two) = (roster(dirs[0].path(), 1), roster(dirs[1].path(), 2));
+        let one = roster(dirs[0].path(), 1);
+        let two = roster(dirs[1].path(), 2);
         let mut other = named(&[1, 2, 3]);
         other.values_mut().for_each(|member| member.log_id = Some(DirectoryId(Uuid::from_u64_pair(6, 6))));
         two.set_members(&other, None);
@@ -544,7 +551,8 @@ mod tests {
         let dirs: Vec<_> = (0..2).map(|_| tempfile::tempdir().unwrap()).collect();
         let gone = dirs[0].path().join("gone");
         std::fs::create_dir(&gone).unwrap();
-        let (one, two) = (roster(&gone, 1), roster(dirs[1].path(), 2));
+        let one = roster(&gone, 1);
+        let two = roster(dirs[1].path(), 2);
         std::fs::remove_dir(&gone).unwrap();
         for _ in 0..2 {
             assert!(matches!(one.check_caller(&hello(&two)).await, Err(PeerRefusal::Disk(_))));
@@ -562,7 +570,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn that_it_reaches_zookeeper_is_known_of_a_controller_only_while_it_says_so() {
         let dirs: Vec<_> = (0..2).map(|_| tempfile::tempdir().unwrap()).collect();
-        let (one, two) = (roster(dirs[0].path(), 1), roster(dirs[1].path(), 2));
+        let one = roster(dirs[0].path(), 1);
+        let two = roster(dirs[1].path(), 2);
         one.check_caller(&hello(&two)).await.unwrap();
         let announcement = metadata_core::controllers::ControllerAnnouncement {
             migration_enabled: true,
@@ -584,7 +593,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_second_process_is_told_from_a_successor() {
         let dirs: Vec<_> = (0..2).map(|_| tempfile::tempdir().unwrap()).collect();
-        let (one, two) = (roster(dirs[0].path(), 1), roster(dirs[1].path(), 2));
+        let one = roster(dirs[0].path(), 1);
+        let two = roster(dirs[1].path(), 2);
         let mut successor = hello(&two);
         successor.from.incarnation = 2;
         one.check_caller(&hello(&two)).await.unwrap();

@@ -36,7 +36,8 @@ impl PeerIdentity {
     /// `Invalid`, with the file and the reason.
     pub(crate) fn read(files: &PeerTls) -> Result<Self> {
         let PeerTls { authorities, certificate, key } = files.clone();
-        let (watched, files) = (vec![authorities, certificate, key], files.clone());
+        let watched = vec![authorities, certificate, key];
+        let files = files.clone();
         Ok(Self(Arc::new(ReloadingValue::new(watched, move || TlsConfigs::read(&files))?)))
     }
 
@@ -85,7 +86,8 @@ impl PeerTls {
 impl TlsConfigs {
     fn read(files: &PeerTls) -> Result<Self> {
         let PeerTls { authorities, certificate, key } = files;
-        let (roots, chain) = (pem_files::read_authorities(authorities)?, pem_files::read_certificates(certificate)?);
+        let roots = pem_files::read_authorities(authorities)?;
+        let chain = pem_files::read_certificates(certificate)?;
         let private = pem_files::read_private_key(key)?;
         let provider = pem_files::provider();
 
@@ -103,7 +105,8 @@ impl TlsConfigs {
             .with_root_certificates(roots)
             .with_client_auth_cert(chain.clone(), private)
             .map_err(|error| unusable(certificate, error))?;
-        let (connector, acceptor) = (TlsConnector::from(Arc::new(client)), TlsAcceptor::from(Arc::new(server)));
+        let connector = TlsConnector::from(Arc::new(client));
+        let acceptor = TlsAcceptor::from(Arc::new(server));
         Ok(Self { connector, acceptor, verifier, chain })
     }
 }

@@ -135,8 +135,8 @@ mod tests {
                 CHECK.check_leader((&leader).into(), None),
             ];
 
-            let (asked, vote) =
-                (PeerRequest::Vote((&VoteRequest::new(vote(5, 3000, false), None)).into()), (&leader).into());
+            let asked = PeerRequest::Vote((&VoteRequest::new(vote(5, 3000, false), None)).into());
+            let vote = (&leader).into();
             let mut answers =
                 vec![PeerResponse::Vote { vote, granted: false, last: None }, PeerResponse::Snapshot { vote }];
             answers.extend((term > 5).then_some(PeerResponse::Append(AppendAnswer::HigherVote(vote))));

@@ -388,7 +388,8 @@ impl StateMachine {
             Err(flaw) => return Ok(Err(BatchRefusal::Invalid(flaw.to_string()))),
         };
         let before = self.loader.clone();
-        let (base, end) = (header.base_offset, header.end_offset());
+        let base = header.base_offset;
+        let end = header.end_offset();
         if let Err(error) = self.loader.replay_batch(base, end, header.epoch, header.timestamp, records) {
             self.loader = before;
             return Ok(Err(BatchRefusal::Invalid(error.to_string())));

@@ -104,7 +104,9 @@ impl MembershipChanger<'_> {
             return Err(Error::not_applied(ErrorKind::Conflict, format!("controller {id} is a voter already")));
         }
         let directory_id = self.probe_new_member(dialer, id, address, &probe).await?;
-        let (own, own_address, address) = (self.own, self.own_address.clone(), address.to_owned());
+        let own = self.own;
+        let own_address = self.own_address.clone();
+        let address = address.to_owned();
         self.change(move |members| {
             // The address of a quorum of one was never needed until now.
             let here = members.all.get(&own).filter(|here| here.address.is_empty())?;
@@ -113,7 +115,9 @@ impl MembershipChanger<'_> {
         })
         .await?;
         self.change(move |members| {
-            let (log_id, seal, order) = (members.log_id(), members.seal(), members.order().cloned());
+            let log_id = members.log_id();
+            let seal = members.seal();
+            let order = members.order().cloned();
             let added = MemberAddress { address, directory_id, log_id, seal, order, ledger: members.ledger().cloned() };
             Some(ChangeMembers::SetNodes(BTreeMap::from([(raft_id(id), added)])))
         })
@@ -199,7 +203,8 @@ impl MembershipChanger<'_> {
 
     /// Replaces the ledger.
     pub(crate) async fn set_ledger(&self, ledger: StandingOrder) -> Result<()> {
-        let (written, mut members) = (ledger.clone(), self.members.clone());
+        let written = ledger.clone();
+        let mut members = self.members.clone();
         self.change_all_members(move |member| member.ledger = Some(written.clone())).await?;
         // The caller's next decision reads this view, which follows Raft's with a delay.
         match timeout(DECIDED_WITHIN, members.wait_for(|it| it.ledger() == Some(&ledger))).await {

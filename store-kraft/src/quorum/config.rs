@@ -51,7 +51,8 @@ fn voter_rank(own: NodeId, voters: &BTreeSet<NodeId>, peers: Option<&PeerOptions
 /// The milliseconds from which a voter chooses its election timeout. Each voter has its own part of the range, according to its place
 /// among the voters, so that two never split the votes, and the first needs only a short time to notice that the leader is gone.
 fn election_timeout_range(timeouts: &QuorumTimeouts, place: u64) -> Range<u64> {
-    let (min, max) = (millis(timeouts.election_min), millis(timeouts.election_max));
+    let min = millis(timeouts.election_min);
+    let max = millis(timeouts.election_max);
     let length = ((max - min) / ELECTION_PARTS).max(1);
     let start = (min + length * (place % ELECTION_PARTS)).min(max - 1);
     start..(start + length).min(max)

@@ -78,7 +78,8 @@ struct ObservedRaftState {
 impl LeadershipTracker {
     pub(crate) async fn run(mut self) {
         let mut metrics = self.raft.metrics();
-        let (mut proposed_in, mut starting) = (None, JoinSet::new());
+        let mut proposed_in = None;
+        let mut starting = JoinSet::new();
         let mut leads_since: Option<(u64, Instant)> = None;
         let mut snapshot = None;
         let mut changing: Option<JoinHandle<Result<(), RaftWriteError>>> = None;
@@ -111,7 +112,9 @@ impl LeadershipTracker {
             };
             if seen.has_lease && proposed_in != Some(seen.term) {
                 proposed_in = Some(seen.term);
-                let (raft, term, start) = (self.raft.clone(), seen.term, self.leader_start_proposal(&seen.members));
+                let raft = self.raft.clone();
+                let term = seen.term;
+                let start = self.leader_start_proposal(&seen.members);
                 starting.spawn(async move { (term, raft.client_write(start).await) });
             }
             let (started, snapshot_due) = {

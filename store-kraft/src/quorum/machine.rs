@@ -415,7 +415,8 @@ impl MachineWorker {
         let image = self.state.image().clone();
         self.recent.keep(&image);
         let log = &self.state.log;
-        let (epochs, began) = (log.epochs().as_slice().to_vec(), log.epoch_start_times().clone());
+        let epochs = log.epochs().as_slice().to_vec();
+        let began = log.epoch_start_times().clone();
         let extent = LogExtent { epochs, end_offset: log.end(), epoch_start_times: began };
         // Before the view, which makes a new leader active, so that its first claim compares ZooKeeper with it.
         if let Some(committed) = self.state.watermark {

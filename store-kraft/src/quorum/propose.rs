@@ -70,7 +70,8 @@ impl CommitTimes {
 /// the queue is empty.
 fn take_group(waiting: &mut VecDeque<QueuedAppend>) -> Vec<QueuedAppend> {
     let mut group: Vec<QueuedAppend> = Vec::new();
-    let (mut records, mut bytes) = (0, 0);
+    let mut records = 0;
+    let mut bytes = 0;
     while let Some(next) = waiting.front() {
         records += next.records;
         bytes += next.batch.batch.0.len();
@@ -157,7 +158,8 @@ impl AppendQueue {
 impl AppendProposer {
     pub(crate) async fn run(mut self) {
         let mut queue = AppendQueue::default();
-        let (mut open, mut followed) = (true, true);
+        let mut open = true;
+        let mut followed = true;
         while open || !queue.is_idle() {
             while let Ok(arriving) = self.arriving.try_recv() {
                 queue.take_in(arriving);

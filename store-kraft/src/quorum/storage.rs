@@ -52,7 +52,8 @@ impl MachineHandle {
 
     /// An empty file for a snapshot that is being received. It has no name, so nothing remains of a transfer that is given up.
     pub(crate) async fn create_incoming_file(&self) -> io::Result<tokio::fs::File> {
-        let (disk, path) = (self.disk.clone(), self.layout.raft().join("incoming-snapshot.part"));
+        let disk = self.disk.clone();
+        let path = self.layout.raft().join("incoming-snapshot.part");
         let file = run_blocking(move || {
             disk.create(&path).map_err(io::Error::other)?;
             let file = File::options().read(true).write(true).open(&path)?;
@@ -81,7 +82,8 @@ impl RaftSnapshotBuilder<RaftTypes> for MachineHandle {
         let _building = building.lock().await;
         let SnapshotBase { base, image } = self.read_snapshot_source().await?;
         let snapshot = StoredSnapshot { base };
-        let (machine, id) = (self.clone(), snapshot.id());
+        let machine = self.clone();
+        let id = snapshot.id();
         match run_blocking(move || write(&machine, id, &image)).await {
             Ok(()) => {
                 self.note_snapshot_written(snapshot.clone()).await?;
@@ -136,9 +138,12 @@ impl RaftStateMachine<RaftTypes> for MachineHandle {
 
     async fn install_snapshot(&mut self, meta: &SnapshotMeta, snapshot: SnapshotFile) -> io::Result<()> {
         let SnapshotFile { position, watermark, file } = snapshot;
-        let (applied, membership) = (meta.last_log_id.map(Into::into), (&meta.last_membership).into());
+        let applied = meta.last_log_id.map(Into::into);
+        let membership = (&meta.last_membership).into();
         let snapshot = StoredSnapshot { base: SnapshotSource { applied, membership, position, watermark } };
-        let (machine, received, id) = (self.clone(), file.into_std().await, snapshot.id());
+        let machine = self.clone();
+        let received = file.into_std().await;
+        let id = snapshot.id();
         let image = run_blocking(move || verify_and_store_snapshot(&machine, received, id)).await?;
         Ok(self.install(snapshot, image).await?)
     }

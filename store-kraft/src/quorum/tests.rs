@@ -137,7 +137,8 @@ async fn a_log_that_ends_before_a_snapshot_that_was_installed_has_lost_nothing()
 #[tokio::test(flavor = "multi_thread")]
 async fn a_change_of_the_members_takes_nothing_back_that_came_before_it() {
     let dir = tempfile::tempdir().unwrap();
-    let (node, cluster) = (NodeId(3000), "ZcQrXrnVQj-xXqg6iQ0pGg");
+    let node = NodeId(3000);
+    let cluster = "ZcQrXrnVQj-xXqg6iQ0pGg";
     KraftLog::format(dir.path(), node, cluster, MetadataVersion::LATEST_PRODUCTION).unwrap();
     let log = KraftLog::open(KraftLogOptions::new(dir.path(), node, cluster)).await.unwrap();
     let set = |change: fn(&mut MemberAddress)| {

@@ -123,7 +123,8 @@ impl From<String> for MemberAddress {
         let mut parts = text.split(' ');
         let address = parts.next().unwrap_or_default().to_owned();
         let mut id = || parts.next()?.parse::<Uuid>().ok().map(DirectoryId);
-        let (directory_id, log_id) = (id(), id());
+        let directory_id = id();
+        let log_id = id();
         let seal = parts.next().and_then(|word| QuorumSeal::ALL.into_iter().find(|seal| seal.word() == word));
         let order = parts.next().and_then(StandingOrder::new);
         let ledger = parts.next().and_then(StandingOrder::new);

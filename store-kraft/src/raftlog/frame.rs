@@ -54,7 +54,8 @@ pub(super) fn parse(bytes: &[u8]) -> Result<EntryFrame<'_>, FormatError> {
         )));
     }
     let entry = rest.get(..size).ok_or_else(cut)?;
-    let (stored, computed) = (u32::from_be_bytes(*crc), checksum(length, flush_start, entry));
+    let stored = u32::from_be_bytes(*crc);
+    let computed = checksum(length, flush_start, entry);
     if stored != computed {
         return Err(FormatError::new(format!("the checksum is {computed:08x}, but {stored:08x} is stored")));
     }

@@ -105,7 +105,8 @@ fn entries_are_found_again() {
     assert_eq!(log.indexes(), (0..13).collect::<Vec<_>>());
     assert_eq!(log.table.ends().1, Some(log_id(1, 12)));
     for index in 0..13 {
-        let (read, expected) = (log.table.read(index).unwrap(), entry(1, index));
+        let read = log.table.read(index).unwrap();
+        let expected = entry(1, index);
         assert_eq!(format!("{:?}", read.payload), format!("{:?}", expected.payload));
     }
     assert!(matches!(log.table.read(13), Err(EntryError::Missing(13))));

@@ -97,7 +97,9 @@ pub fn plan_restore(backup: &ZkBackup, present: &ZkBackup, paths: &[String]) -> 
     let mut wanted: Vec<&str> = wanted.into_iter().collect();
     wanted.sort_by(|one, other| walk_order(one, other));
     let both = RestoreInputs { backup, present, named: paths };
-    let (mut restoration, mut access, mut replaced) = (RestorePlan::default(), Vec::new(), Vec::new());
+    let mut restoration = RestorePlan::default();
+    let mut access = Vec::new();
+    let mut replaced = Vec::new();
     for path in wanted {
         let Some(kept) = backup.znodes.get(path) else { continue };
         match both.step(path, kept) {
@@ -196,7 +198,8 @@ impl RestoreInputs<'_> {
     /// A topic in the backup and in ZooKeeper, if the two differ and can be read.
     fn topics(&self, topic: &str) -> Option<(TopicZnode, TopicZnode)> {
         let path = path::topic(topic);
-        let (kept, present) = (self.backup.znodes.get(&path)?, self.present.znodes.get(&path)?);
+        let kept = self.backup.znodes.get(&path)?;
+        let present = self.present.znodes.get(&path)?;
         let topic = |znode: &BackupZnode| TopicZnode::decode(&znode.data).ok();
         (kept.data != present.data).then(|| Some((topic(kept)?, topic(present)?))).flatten()
     }
@@ -243,7 +246,8 @@ fn losses(name: &str, kept: &BackupZnode, present: &BackupZnode) -> Vec<String> 
         )),
         _ => {}
     }
-    let (mut gone, mut moved) = (Vec::new(), Vec::new());
+    let mut gone = Vec::new();
+    let mut moved = Vec::new();
     for (partition, assigned) in &present.partitions {
         match kept.partitions.get(partition) {
             None => gone.push(partition.to_string()),
@@ -290,7 +294,8 @@ impl RestorePlan {
     /// The znodes have changed since the plan was made, ZooKeeper refuses an operation, or no answer arrived.
     pub async fn carry_out(self, session: &dyn ZkSession) -> Result<(), ZkError> {
         let chroot = session.chroot().len();
-        let (mut request, mut size) = (Vec::new(), MULTI_FRAME_OVERHEAD);
+        let mut request = Vec::new();
+        let mut size = MULTI_FRAME_OVERHEAD;
         for op in self.ops {
             let more = op.wire_size(chroot);
             if !request.is_empty() && (request.len() == OPS_PER_REQUEST || size + more > REQUEST_SIZE_MAX_DEFAULT) {

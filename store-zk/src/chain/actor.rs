@@ -364,7 +364,8 @@ impl ChainActor {
             }
             let Some(queued) = self.queue.get(self.cursor.batch) else { return };
             let Some(planned) = &queued.plan else { return };
-            let (expected, end) = (queued.batch.expected(), queued.batch.end());
+            let expected = queued.batch.expected();
+            let end = queued.batch.end();
             let room = self.op_bytes_per_multi();
             let chroot = self.window.session().chroot().len();
             let MultiSlice { mut ops, indices, next_op, last } =
@@ -512,7 +513,8 @@ impl ChainActor {
             }
             match self.window.confirm().await {
                 Ok(()) => {
-                    (self.refusing, self.connection_losses) = (false, 0);
+                    self.refusing = false;
+                    self.connection_losses = 0;
                     return Ok(self.window.confirmed().marker.position);
                 }
                 Err(failure) => self.settle(failure).await,

@@ -103,7 +103,8 @@ impl BatchPlan {
             kept.push(planned);
         }
         kept.extend(whole);
-        (self.ops, self.replanned) = (kept, replanned);
+        self.ops = kept;
+        self.replanned = replanned;
         self.to_repair.clear();
         self.repaired = true;
     }

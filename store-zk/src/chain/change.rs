@@ -99,7 +99,8 @@ impl ChainActor {
     fn edits(&self, before: &MetadataImage, after: &MetadataImage) -> Result<PlannedEdits> {
         let context = ProjectionContext { settings: SettingsAuthority::FromTheLog, ..self.context(false) };
         let plan = project(before, after, &context);
-        let (from, to) = (ImageProjector::new(before, &context), ImageProjector::new(after, &context));
+        let from = ImageProjector::new(before, &context);
+        let to = ImageProjector::new(after, &context);
         if let Some(entity) = plan.withheld.iter().find(|entity| from.passwords(entity) != to.passwords(entity)) {
             let message =
                 format!("a password of {entity} can't be encrypted for ZooKeeper: password.encoder.secret is not set");
@@ -109,10 +110,12 @@ impl ChainActor {
         let entities: BTreeSet<&ProjectedEntity> = settings.map(|planned| &planned.entity).collect();
         let mut edits = PlannedEdits::new();
         for entity in entities {
-            let (from, to) = (expected_settings(&from, entity), expected_settings(&to, entity));
+            let from = expected_settings(&from, entity);
+            let to = expected_settings(&to, entity);
             for path in from.keys().chain(to.keys()).collect::<BTreeSet<_>>() {
                 let content = |znodes: &ZnodesByPath| znodes.get(path).and_then(|znode| znode.data.clone());
-                let (before, after) = (content(&from), content(&to));
+                let before = content(&from);
+                let after = content(&to);
                 let edit = ZnodeEdit::between(&ZnodeKind::of(path), before.as_deref(), after.as_deref())
                     .map_err(malformed_at(path))?;
                 edits.extend(edit.map(|edit| (path.clone(), PlannedEdit { edit, before, after })));
@@ -233,7 +236,8 @@ impl ChainActor {
     /// The operations that make the change where it is missing, grouped by znode.
     fn rewrites(&self, edits: &PlannedEdits, found: &CurrentZnodes, sent: bool) -> Result<Vec<Vec<ZkOp>>> {
         let acl = |path: &str| super::acl_of(path, self.options.secure);
-        let (mut groups, mut made) = (Vec::new(), BTreeSet::new());
+        let mut groups = Vec::new();
+        let mut made = BTreeSet::new();
         for (path, PlannedEdit { edit, before, after }) in edits {
             let there = found.get(path).and_then(Option::as_ref);
             let rewrite = match (there, before, after) {
@@ -285,11 +289,10 @@ impl ChainActor {
         let fence =
             controller.map(|znode| ZkOp::set_data(path::CONTROLLER, znode.data.clone().unwrap_or_default(), None));
         let fence = fence.map_or(0, |fence| fence.wire_size(chroot));
-        let (room, size_max) = (
-            self.op_bytes_per_multi().saturating_sub(fence),
-            self.options.request_size_max.saturating_sub(self.multi_overhead_bytes() + fence),
-        );
-        let (mut multis, mut bytes): (Vec<Vec<ZkOp>>, usize) = (Vec::new(), 0);
+        let room = self.op_bytes_per_multi().saturating_sub(fence);
+        let size_max = self.options.request_size_max.saturating_sub(self.multi_overhead_bytes() + fence);
+        let mut multis: Vec<Vec<ZkOp>> = Vec::new();
+        let mut bytes: usize = 0;
         for group in groups {
             let size: usize = group.iter().map(|op| op.wire_size(chroot)).sum();
             if size > size_max {

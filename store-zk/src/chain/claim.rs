@@ -383,14 +383,16 @@ mod tests {
 
     #[tokio::test(flavor = "multi_thread")]
     async fn single_reads_never_show_half_of_a_claim() {
-        let (server, chroot) = (start_shared_server_of(ZooKeeperRelease::V3_5).await.unwrap(), unique_path());
+        let server = start_shared_server_of(ZooKeeperRelease::V3_5).await.unwrap();
+        let chroot = unique_path();
         let open = async |chroot: &str| {
             let config = ZkClientConfig::from_connect_string(&format!("{}{chroot}", server.address())).unwrap();
             config.connector().unwrap().connect().await.unwrap()
         };
         let create = |path: &str| ZkOp::create(path, "0", ZkAcl::world_all());
         open("").await.multi(vec![create(&chroot)]).await.unwrap();
-        let (writer, reader) = (open(&chroot).await, open(&chroot).await);
+        let writer = open(&chroot).await;
+        let reader = open(&chroot).await;
         let paths = [path::CONTROLLER_EPOCH, path::CONTROLLER, path::MIGRATION];
         writer.multi(paths.map(create).into()).await.unwrap();
         let claims = tokio::spawn(async move {

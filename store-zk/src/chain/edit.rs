@@ -44,7 +44,8 @@ impl ZnodeEdit {
         after: Option<&[u8]>,
     ) -> Result<Option<Self>, MalformedData> {
         if place.has_properties() {
-            let (mut before, after) = (ConfigZnode::decode(before)?.0, ConfigZnode::decode(after)?.0);
+            let mut before = ConfigZnode::decode(before)?.0;
+            let after = ConfigZnode::decode(after)?.0;
             let mut properties = BTreeMap::new();
             for (key, text) in after {
                 if before.remove(&key).as_ref() != Some(&text) {
@@ -55,8 +56,10 @@ impl ZnodeEdit {
             return Ok((!properties.is_empty()).then_some(Self::Properties(properties)));
         }
         if matches!(place, ZnodeKind::Acl(..)) {
-            let (before, after) = (entries(before)?, entries(after)?);
-            let (added, removed) = (&after - &before, &before - &after);
+            let before = entries(before)?;
+            let after = entries(after)?;
+            let added = &after - &before;
+            let removed = &before - &after;
             return Ok((before != after).then_some(Self::Entries { added, removed }));
         }
         Ok((before != after).then(|| Self::Whole(after.map(Bytes::copy_from_slice))))
@@ -128,7 +131,8 @@ mod tests {
     /// instead.
     fn edited(path: &str, before: &str, after: &str, there: &str) -> String {
         let some = |data: &str| Some(data.to_owned()).filter(|data| !data.is_empty());
-        let (before, after) = (some(before), some(after));
+        let before = some(before);
+        let after = some(after);
         let edit = ZnodeEdit::between(
             &ZnodeKind::of(path),
             before.as_ref().map(String::as_bytes),
@@ -145,7 +149,8 @@ mod tests {
 
     #[test]
     fn a_change_leaves_alone_what_it_is_not_about() {
-        let (one, two) = (config(&[("a", "1")]), config(&[("a", "2")]));
+        let one = config(&[("a", "1")]);
+        let two = config(&[("a", "2")]);
         let beside = |a: &str| config(&[("a", a), ("b", "7")]);
         let token = |text: &str| format!("{{\"t\":\"{text}\"}}");
         let cases = [

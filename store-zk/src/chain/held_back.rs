@@ -102,7 +102,8 @@ fn split(
     says: &ZnodesByPath,
     context: &ImportContext,
 ) -> (ZnodesByPath, BTreeMap<String, HeldBackZnode>) {
-    let (mut taken, mut held_back) = (ZnodesByPath::new(), BTreeMap::new());
+    let mut taken = ZnodesByPath::new();
+    let mut held_back = BTreeMap::new();
     for (path, there) in znodes {
         let says = says.get(path);
         let rest = match HeldBackZnode::of(path, there, context) {
@@ -156,7 +157,8 @@ impl HeldBackZnode {
     /// The znode as it would be if other clients had not touched the part that is held back.
     fn without_held_back_part(&self, there: &Znode, says: Option<&Znode>) -> Option<Znode> {
         let HeldBackPart::Properties(held) = &self.part else { return says.cloned() };
-        let (mut rest, says) = (properties(Some(there)), properties(says));
+        let mut rest = properties(Some(there));
+        let says = properties(says);
         for name in held.0.keys() {
             match says.get(name) {
                 Some(text) => rest.insert(name.clone(), text.clone()),

@@ -99,10 +99,11 @@ pub(super) fn compare_topic(
     spare_id: TopicId,
 ) -> Result<NewerPartitions, ImportError> {
     let own_id = image.topics().id(name);
-    let (mut records, mut newer) =
-        (import(name, znodes, context, own_id.unwrap_or(spare_id))?, NewerPartitions::default());
+    let mut records = import(name, znodes, context, own_id.unwrap_or(spare_id))?;
+    let mut newer = NewerPartitions::default();
     let Some(MetadataRecord::Topic(topic)) = records.first().map(|first| &first.record) else { return Ok(newer) };
-    let (topic_id, overrules) = (topic.topic_id, matches!(scope, ImportScope::Overruling { .. }));
+    let topic_id = topic.topic_id;
+    let overrules = matches!(scope, ImportScope::Overruling { .. });
     if own_id != Some(topic_id) {
         let base_id = match scope {
             ImportScope::Overruling { base, .. } => base.topics().id(name),

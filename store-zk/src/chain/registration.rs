@@ -33,7 +33,8 @@ impl ControllerZnodeRegistration {
             return Ok(Vec::new());
         }
         let path = path::broker(id);
-        let (data, acl) = (encode_controller(&self.relays), super::acl_of(&path, secure));
+        let data = encode_controller(&self.relays);
+        let acl = super::acl_of(&path, secure);
         let create = ZkOp::Create { path: path.clone(), data, acl, mode: CreateMode::Ephemeral };
         match session.get_data(&path).await {
             Ok(node) if is_controller(&node.data) => Ok(vec![ZkOp::delete(path, node.stat.version), create]),

@@ -157,8 +157,10 @@ impl ChainActor {
         self.window.barrier().await?;
         let session = Arc::clone(self.window.session());
         let parent = op.path().rsplit_once('/').map_or("/", |(parent, _)| if parent.is_empty() { "/" } else { parent });
-        let (node, parent) = (session.exists(op.path()), session.exists(parent));
-        let (node, parent) = (node.await.map_err(classify_failure)?, parent.await.map_err(classify_failure)?);
+        let node = session.exists(op.path());
+        let parent = session.exists(parent);
+        let node = node.await.map_err(classify_failure)?;
+        let parent = parent.await.map_err(classify_failure)?;
         Ok(PathState {
             exists: node.is_some(),
             has_children: node.is_some_and(|stat| stat.num_children > 0),
@@ -242,7 +244,8 @@ impl ChainActor {
     }
 
     pub(super) fn too_many_losses(&self, bytes: Option<usize>) -> Error {
-        let (losses, limit) = (self.connection_losses, self.options.request_size_max);
+        let losses = self.connection_losses;
+        let limit = self.options.request_size_max;
         let multi = bytes.map_or_else(String::new, |bytes| format!(" over a request of {bytes} bytes"));
         Error::unknown(
             ErrorKind::Unavailable,
@@ -348,7 +351,8 @@ impl ChainActor {
                 "another controller was active while ZooKeeper was copied; claim it again and repeat the copy",
             ));
         }
-        let (next, position) = (held.next, held.marker.position);
+        let next = held.next;
+        let position = held.marker.position;
         self.adopt(session, held);
         if next != ClaimFollowUp::Resume && self.follow_up == ClaimFollowUp::Resume {
             let reason = if self.oversized_entities.is_empty() {

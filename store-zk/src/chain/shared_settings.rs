@@ -62,7 +62,8 @@ fn count_created_children(parent: Option<Stat>) -> i32 {
 
 impl SharedSettingsState {
     pub(super) fn watch(session: &Arc<dyn ZkSession>, noticed: Arc<Notify>) -> Self {
-        let (watching, seen) = (JoinSet::new(), HashMap::new());
+        let watching = JoinSet::new();
+        let seen = HashMap::new();
         let mut this = Self {
             noticed,
             watching,
@@ -107,7 +108,8 @@ impl SharedSettingsState {
         reader: &BulkReader,
     ) -> Result<Option<BTreeSet<ProjectedEntity>>> {
         let asked = ANNOUNCEMENTS.map(|(root, prefix)| (root, prefix, session.exists(root)));
-        let (mut unread, mut known) = (Vec::new(), true);
+        let mut unread = Vec::new();
+        let mut known = true;
         for (root, prefix, stat) in asked {
             let made = count_created_children(
                 stat.await.map_err(|error| zk_error("look at the change notifications", error))?,
@@ -234,7 +236,9 @@ impl ChainActor {
         shared: &mut SharedSettingsState,
         image: &MetadataImage,
     ) -> Result<Vec<VersionedRecord>> {
-        let (reader, context, import) = (self.reader(), self.context(true), self.import_context(image));
+        let reader = self.reader();
+        let context = self.context(true);
+        let import = self.import_context(image);
         let session = Arc::clone(self.window.session());
         let projector = ImageProjector::new(image, &context);
         if self.is_restored() {
@@ -256,11 +260,14 @@ impl ChainActor {
             ProjectedEntity::Topic(name) => image.topics().id(name).is_some(),
             _ => true,
         });
-        let (mut settled, mut gone, mut missing) = (0, Vec::new(), Vec::new());
+        let mut settled = 0;
+        let mut gone = Vec::new();
+        let mut missing = Vec::new();
         for chunk in looked_at.chunks(ENTITIES_PER_CHUNK) {
             let mut found = read_settings(&reader, chunk).await?;
             for entity in chunk {
-                let (from, to) = (expected_settings(&projector, entity), found.remove(entity).unwrap_or_default());
+                let from = expected_settings(&projector, entity);
+                let to = found.remove(entity).unwrap_or_default();
                 self.options.rechecks.note_read(entity, &to);
                 if to.is_empty() && matches!(entity, ProjectedEntity::Topic(_)) {
                     // Brokers never delete this znode while the topic exists, so it was never created, which means that

@@ -76,7 +76,8 @@ fn diff_since_copy(
     import: &ImportContext,
     warnings: &mut Vec<String>,
 ) -> Vec<VersionedRecord> {
-    let (from, to) = (expected_settings(projector, entity), only_settings(actual));
+    let from = expected_settings(projector, entity);
+    let to = only_settings(actual);
     // A topic that the log lacks is being deleted, or was created by a broker that did not check which controller is active.
     if from.is_empty() && matches!(entity, ProjectedEntity::Topic(_)) {
         return Vec::new();
@@ -179,8 +180,11 @@ impl ChainActor {
         }
         let projector = ImageProjector::new(image, &context);
         let reader = self.reader();
-        let (mut compared, mut warnings, mut oversized) = (0, Vec::new(), HashSet::new());
-        let (mut records_to_import, mut disputed) = (Vec::new(), Vec::new());
+        let mut compared = 0;
+        let mut warnings = Vec::new();
+        let mut oversized = HashSet::new();
+        let mut records_to_import = Vec::new();
+        let mut disputed = Vec::new();
         let import = self.import_context(image);
         sync.report.unrepresentable = projector.unrepresentable();
 
@@ -260,7 +264,9 @@ impl ChainActor {
             self.mark_synced(image, is_repair, sync).await?;
         }
         self.flush().await?;
-        (sync.report.compared, sync.report.warnings, sync.report.ahead) = (compared, warnings, records_to_import);
+        sync.report.compared = compared;
+        sync.report.warnings = warnings;
+        sync.report.ahead = records_to_import;
         Ok(())
     }
 

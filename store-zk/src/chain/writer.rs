@@ -115,7 +115,8 @@ impl StoreWriter for ChainWriter {
     }
 
     async fn overrule(&mut self, image: &MetadataImage, base: Option<&MetadataImage>) -> Result<SyncReport> {
-        let (image, base) = (Box::new(image.clone()), Box::new(base.cloned().unwrap_or_else(MetadataImage::empty)));
+        let image = Box::new(image.clone());
+        let base = Box::new(base.cloned().unwrap_or_else(MetadataImage::empty));
         ask(&self.commands, |answer| ChainCommand::FullSync { image, base, answer }).await
     }
 
@@ -148,7 +149,8 @@ impl SharedSettings for SharedSettingsHandle {
     }
 
     async fn change(&mut self, before: &MetadataImage, after: &MetadataImage) -> Result<Vec<VersionedRecord>> {
-        let (before, after) = (Box::new(before.clone()), Box::new(after.clone()));
+        let before = Box::new(before.clone());
+        let after = Box::new(after.clone());
         ask(&self.commands, |answer| ChainCommand::Change { before, after, answer }).await
     }
 

@@ -116,7 +116,8 @@ pub(crate) async fn load_named_topics(
 fn topics_read(names: &[String], nodes: Vec<Option<Znode>>) -> Vec<TopicRead> {
     let mut nodes = nodes.into_iter();
     let topics = names.iter().map(|name| {
-        let (topic, config) = (nodes.next().flatten(), nodes.next().flatten());
+        let topic = nodes.next().flatten();
+        let config = nodes.next().flatten();
         // The importer reports topics that can't be decoded.
         let decoded = topic.as_ref().and_then(decode).unwrap_or_default();
         let partitions = decoded.partitions.into_keys().collect();
@@ -190,7 +191,8 @@ async fn import_chunk(
             }
         };
         let TopicRead { name, topic, config, .. } = &topic;
-        let (topic, config) = (topic.as_ref(), config.as_ref());
+        let topic = topic.as_ref();
+        let config = config.as_ref();
         let records =
             importer.import_topic(&TopicZnodes { name, topic, config, states: &states, stateless: &stateless });
         sink.accept(records).await?;
@@ -215,7 +217,8 @@ async fn recheck_topic(
     let paths = without.iter().flat_map(|id| [path::partition(name, *id), path::partition_state(name, *id)]);
     let paths = paths.chain([path::pending_deletion(name), path::topic(name)]).collect();
     let mut found = reader.nodes(paths).await?.into_iter();
-    let (mut made, mut stateless) = (BTreeMap::new(), BTreeSet::new());
+    let mut made = BTreeMap::new();
+    let mut stateless = BTreeSet::new();
     for partition in without {
         match (found.next().flatten(), found.next().flatten()) {
             (_, Some(state)) => drop(made.insert(partition, state)),
@@ -223,7 +226,8 @@ async fn recheck_topic(
             (None, None) => {}
         }
     }
-    let (pending, again) = (found.next().flatten(), found.next().flatten());
+    let pending = found.next().flatten();
+    let again = found.next().flatten();
     Ok(match again {
         None => TopicRecheck::Deleted,
         Some(_) if pending.is_some() => TopicRecheck::BeingDeleted,

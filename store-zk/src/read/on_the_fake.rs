@@ -39,7 +39,8 @@ impl ZkSession for CountingSession {
         }
         let now = self.in_flight.fetch_add(1, Ordering::Relaxed) + 1;
         self.in_flight_max.fetch_max(now, Ordering::Relaxed);
-        let (answer, in_flight) = (self.inner.multi_read(reads), Arc::clone(&self.in_flight));
+        let answer = self.inner.multi_read(reads);
+        let in_flight = Arc::clone(&self.in_flight);
         Box::pin(async move {
             let outcome = answer.await;
             in_flight.fetch_sub(1, Ordering::Relaxed);
@@ -214,7 +215,8 @@ async fn what_vanishes_after_it_was_listed_is_left_out() {
         )
     };
     let connections = r#"{"version":1,"config":{"connection_creation_rate":"1"}}"#;
-    let (one, two) = (token("1"), token("2"));
+    let one = token("1");
+    let two = token("2");
     let families: [(&str, [&str; 2]); 7] = [
         ("/config/brokers", [QUOTA; 2]),
         ("/config/users", [QUOTA; 2]),
@@ -244,7 +246,8 @@ async fn load_topics(trigger: &str, ops: Vec<ZkOp>) -> Result<(Vec<String>, Vec<
 }
 
 async fn load_topics_while(meanwhile: ConcurrentChange) -> Result<(Vec<String>, Vec<String>)> {
-    let (a, b) = (topic(b'Q', &[0]), topic(b'g', &[0]));
+    let a = topic(b'Q', &[0]);
+    let b = topic(b'g', &[0]);
     let zookeeper = zookeeper([
         ("/brokers/topics/a", a.as_str()),
         ("/brokers/topics/a/partitions", ""),
@@ -309,7 +312,8 @@ async fn a_lost_state_is_a_problem_and_a_new_partition_has_none_yet() {
 /// A controller creates a partition's znode first and its state right after it.
 #[tokio::test]
 async fn a_partition_that_is_made_while_it_is_read_has_lost_nothing() {
-    let (partition, state) = ("/brokers/topics/a/partitions/0", "/brokers/topics/a/partitions/0/state");
+    let partition = "/brokers/topics/a/partitions/0";
+    let state = "/brokers/topics/a/partitions/0/state";
     let meanwhile = vec![
         (state.to_owned(), vec![delete(state), delete(partition)]),
         (partition.to_owned(), vec![create(partition, ""), create(state, STATE)]),

@@ -44,7 +44,8 @@ impl ZkStore {
     /// `Unavailable`, `Unauthorized`. The call can be repeated.
     #[doc(hidden)]
     pub async fn wait_for_controller_start(&self) -> Result<()> {
-        let (session, path) = (self.ensure_session().await?, path::PREFERRED_ELECTION);
+        let session = self.ensure_session().await?;
+        let path = path::PREFERRED_ELECTION;
         let failed = |error| zk_error("the request that shows when the brokers' controller has started", error);
         let request = ZkOp::create(path, r#"{"version":1,"partitions":[]}"#, acl_of(path, self.options().secure));
         match session.multi(vec![request]).await {
@@ -66,7 +67,8 @@ impl ZkStore {
     /// finds out.
     #[doc(hidden)]
     pub async fn repair_misplaced_topics(&self, image: &MetadataImage) -> Result<Vec<String>> {
-        let (session, reader) = (self.ensure_session().await?, self.open_reader().await?);
+        let session = self.ensure_session().await?;
+        let reader = self.open_reader().await?;
         session.sync(path::TOPICS).await.map_err(|error| zk_error("sync before the look at new topics", error))?;
         // The epoch comes first, so that the multi fails if another controller has been elected since.
         let observed = observe(&session).await?;
@@ -166,7 +168,9 @@ fn plan_repair(
     placer: &ReplicaPlacer,
     secure: bool,
 ) -> Vec<ZkOp> {
-    let (mut overwritten, mut moves, mut size) = (Vec::new(), Vec::new(), 0);
+    let mut overwritten = Vec::new();
+    let mut moves = Vec::new();
+    let mut size = 0;
     for (number, MisplacedTopic { name, znode, zk_version, isrs }) in topics.iter().enumerate() {
         let first = znode.topic_id.map_or(number, start_index);
         let mut repaired = znode.clone();

@@ -150,7 +150,8 @@ impl ControllerRole for ZkStore {
         let (partitions, isrs) = survey_partitions(&reader, image).await?;
         let undeleted = self.list_undeleted_topics(image).await?;
         let found = read_behind_barrier(&session).await?;
-        let (quorum, voters) = (self.options().quorum.identity(), self.options().quorum.voters());
+        let quorum = self.options().quorum.identity();
+        let voters = self.options().quorum.voters();
         let facts = found.observed.to_facts();
         let decision = decide_rollback(&facts, partitions.epoch_max, own, &quorum, &voters)?;
         if decision.stage == RollbackStartState::Migrating && found.observed.is_marked_restored() {

@@ -25,7 +25,8 @@ pub(super) async fn survey_partitions(
     reader: &BulkReader,
     image: &MetadataImage,
 ) -> Result<(PartitionSurvey, SharedIsrs)> {
-    let (mut seen, mut isrs) = (PartitionSurvey::default(), SharedIsrs::default());
+    let mut seen = PartitionSurvey::default();
+    let mut isrs = SharedIsrs::default();
     let topics = reader.children(path::TOPICS).await?;
     for topics in topics.chunks(TOPICS_PER_CHUNK) {
         let listed = reader.children_of(topics.iter().map(|topic| path::partitions(topic)).collect()).await?;
@@ -64,7 +65,8 @@ fn add_partition_to_survey(
     isrs.add(&state.isr, znode.stat.mzxid);
     let topics = image.topics();
     let Some(known) = topics.id(topic).and_then(|id| topics.partition(id, partition)) else { return Ok(()) };
-    let (version, epoch) = (znode.stat.version.0, known.partition_epoch.0);
+    let version = znode.stat.version.0;
+    let epoch = known.partition_epoch.0;
     let brokers = known.replicas.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
     let warning = match version.cmp(&epoch) {
         std::cmp::Ordering::Equal => return Ok(()),

@@ -148,7 +148,8 @@ fn shrink_unseen(image: &MetadataImage, isr: &[i32], in_kraft_mode: &[i32], chan
     let register =
         |id: &i32| VersionedRecord::new(RegisterBrokerRecord { broker_id: NodeId(*id), ..Default::default() }, 3);
     let isr = Some(isr.iter().copied().map(NodeId).collect());
-    let (topic_id, partition_id) = (topic_id(1), PartitionId(0));
+    let topic_id = topic_id(1);
+    let partition_id = PartitionId(0);
     let shrink = PartitionChangeRecord { topic_id, partition_id, leader: NodeId(2), isr, ..Default::default() };
     let records = in_kraft_mode.iter().map(register).chain(vec![VersionedRecord::new(shrink, 0); changes]);
     batch(image, records.collect()).after
@@ -399,7 +400,8 @@ async fn the_settings_of_a_zookeeper_that_went_back_in_time_stay_out_of_the_log_
     zookeeper.foreign(backup.to_vec()).expect("the restore");
 
     // The first successor knows the watermark; the second only finds what the first has noted in the marker.
-    let (image, log) = (change.after.clone(), ExpectedContent::Log(extent(&change.after)));
+    let image = change.after.clone();
+    let log = ExpectedContent::Log(extent(&change.after));
     let mut last = None;
     for (epoch, options) in [(2, shared), (3, options_with(|it| it.brokers_write = true))] {
         let store = store_with(options);
@@ -429,7 +431,8 @@ async fn the_claim_after_a_restore_is_above_every_epoch_that_brokers_have_seen()
     let (zookeeper, store) = used().await;
     let (image, _) = governed(&store).await;
     let backup = store_zk::backup::read_backup(&zookeeper.connector(), Default::default()).await.expect("a backup");
-    let (restored, log) = (FakeZooKeeper::holding(&backup), extent(&image));
+    let restored = FakeZooKeeper::holding(&backup);
+    let log = extent(&image);
     let options = options();
     let mut epochs = Vec::new();
     for (zookeeper, epoch) in [(&zookeeper, 2), (&zookeeper, 3), (&restored, 4)] {

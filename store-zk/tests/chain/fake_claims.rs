@@ -123,7 +123,8 @@ async fn of_two_copies_of_a_log_that_both_went_on_only_the_one_that_wrote_zookee
         let began = [(KRaftLeaderEpoch(1), TimestampMs(10)), (KRaftLeaderEpoch(2), TimestampMs(began))].into();
         ExpectedContent::Log(LogExtent { epochs, end_offset, epoch_start_times: began })
     };
-    let (first, second) = (of_copy(200), of_copy(201));
+    let first = of_copy(200);
+    let second = of_copy(201);
     let (zookeeper, store) = cluster().await;
     drop(story.begin(&store, 1).await);
     let claimed = store.claim(&leader(2), &first).await.expect("the copy that was started first");

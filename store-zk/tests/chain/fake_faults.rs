@@ -464,7 +464,8 @@ async fn after_a_sync_in_place_of_a_resumption_the_next_batch_is_written_from_it
         let written = claimed.batch_end.unwrap_or(claimed.position.end_offset);
         let middle =
             story.batches[9..].iter().find(|it| it.end().end_offset >= written).expect("a batch").after.clone();
-        (claimed.next, claimed.batch_end) = (ClaimFollowUp::FullSync, None);
+        claimed.next = ClaimFollowUp::FullSync;
+        claimed.batch_end = None;
         let mut writer = successor.open_writer(claimed).await.expect("the successor's writer");
         writer.full_sync(&middle).await.expect("the sync");
         story.tell_from(&mut *writer, middle.position()).await.expect("the rest of the story");

@@ -37,7 +37,8 @@ async fn a_range_is_only_given_once_the_counter_has_passed_it_whatever_is_lost()
         let range = match writer.reserve_producer_ids(None).await {
             Ok(range) => range,
             Err(_) => {
-                let (epochs, end_offset) = (vec![(KRaftLeaderEpoch(1), Offset(0))], image.position().end_offset);
+                let epochs = vec![(KRaftLeaderEpoch(1), Offset(0))];
+                let end_offset = image.position().end_offset;
                 let log = ExpectedContent::Log(LogExtent { epochs, end_offset, ..LogExtent::default() });
                 let claimed = store.claim(&leader(9), &log).await.expect("the next claim");
                 writer = store.open_writer(claimed).await.expect("its writer");
@@ -63,7 +64,8 @@ async fn the_controller_is_in_the_list_of_brokers_only_for_kafka_2_8_and_never_a
             [("IN".to_owned(), ListenerEndpoint { host: "c".into(), port: 9092, security_protocol: 0 })].into();
         let registration = ControllerZnodeRegistration { relays, oldest_release: release.into() };
         let store = ZkStore::new(Arc::new(zookeeper.connector()), options_with(|it| it.registration = registration));
-        let (story, own) = (Story::new(31, 10), path::broker(leader(7).id));
+        let story = Story::new(31, 10);
+        let own = path::broker(leader(7).id);
         let mut writer = story.begin(&store, 7).await;
         story.tell(&mut *writer).await.expect("the story");
         assert_eq!(zookeeper.node(&own).is_some_and(|it| it.stat.ephemeral_owner != 0), is_listed, "{release}");
@@ -71,7 +73,8 @@ async fn the_controller_is_in_the_list_of_brokers_only_for_kafka_2_8_and_never_a
         let _successor = store.claim(&leader(8), &story.log()).await.expect("a second claim");
         assert_eq!(zookeeper.node(&own).is_some(), is_listed, "{release}");
         assert!(!store.read_active_controller().await.expect("a look").brokers.contains(&leader(7).id));
-        let (planned, obstacle) = (plan(&store, &story, 8, true).await, "/migration/obstacle");
+        let planned = plan(&store, &story, 8, true).await;
+        let obstacle = "/migration/obstacle";
         zookeeper.foreign(vec![ZkOp::create(obstacle, "", ZkAcl::world_all())]).expect("a znode below the marker");
         store.roll_back(&planned).await.expect_err("the marker can't be deleted");
         assert_eq!(zookeeper.node(&own).is_some(), is_listed, "{release}: after a rollback that has failed");

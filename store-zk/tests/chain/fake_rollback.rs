@@ -316,7 +316,8 @@ async fn a_broker_that_returns_while_the_states_are_read_is_named() {
     let (zookeeper, zk_store, story, broker) = told_story().await;
     // This opens the session that is then held.
     assert_eq!(plan(&zk_store, &story, 1, true).await.restarts, []);
-    let (barriers, sessions) = (zookeeper.multi_count(), zookeeper.sessions());
+    let barriers = zookeeper.multi_count();
+    let sessions = zookeeper.sessions();
     sessions.iter().for_each(|session| zookeeper.hold(*session));
     let returns_at_the_barrier = async {
         while zookeeper.multi_count() == barriers {

@@ -42,7 +42,8 @@ impl GovernedCluster {
         while this.is_noticed().await {}
         // A log always contains it, and tokens depend on it.
         let version = MetadataVersion::LATEST_PRODUCTION;
-        let (name, feature_level) = (MetadataVersion::FEATURE_NAME.to_owned(), version.level());
+        let name = MetadataVersion::FEATURE_NAME.to_owned();
+        let feature_level = version.level();
         this.write(vec![FeatureLevelRecord { name, feature_level, ..Default::default() }.into()]).await;
         this
     }
@@ -123,7 +124,8 @@ fn set(path: &str, data: &str) -> ZkOp {
 }
 
 fn told(prefix: &str, data: &str) -> ZkOp {
-    let (path, data) = (prefix.to_owned(), data.to_owned().into());
+    let path = prefix.to_owned();
+    let data = data.to_owned().into();
     ZkOp::Create { path, data, acl: ZkAcl::world_all(), mode: CreateMode::PersistentSequential }
 }
 
@@ -213,7 +215,8 @@ async fn an_unannounced_write_is_found_by_a_full_read_and_by_the_next_leader() {
 
 #[tokio::test(start_paused = true)]
 async fn a_right_that_is_revoked_and_granted_again_gets_another_id() {
-    let (mut governed, mut ids) = (GovernedCluster::new().await, Vec::new());
+    let mut governed = GovernedCluster::new().await;
+    let mut ids = Vec::new();
     for entries in [ACL, r#"{"version":1,"acls":[]}"#, ACL] {
         governed.zookeeper.foreign(vec![set("/kafka-acl/Topic/t", entries)]).expect("the broker's write");
         ids.extend(governed.taken_over().await.into_iter().filter_map(|it| match it.record {

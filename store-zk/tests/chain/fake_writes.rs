@@ -20,7 +20,9 @@ async fn every_write_is_conditional_on_the_claim_and_on_its_place_in_the_chain()
     let story = Story::new(111, 60);
     let mut writer = story.begin(&store, 1).await;
     story.tell(&mut *writer).await.expect("the story");
-    let (mut claims, mut barriers, mut writes) = (0, 0, 0);
+    let mut claims = 0;
+    let mut barriers = 0;
+    let mut writes = 0;
     for multi in &zookeeper.history()[before..] {
         match multi.ops.as_slice() {
             [ZkOp::SetData { path, version: Some(_), .. }, ..] if path == "/controller_epoch" => claims += 1,
@@ -46,9 +48,11 @@ async fn dual_writing_reads_nothing() {
     let (zookeeper, store) = cluster().await;
     let story = Story::new(112, 60);
     let mut writer = story.begin(&store, 1).await;
-    let (requests, multis) = (zookeeper.request_count(), zookeeper.multi_count());
+    let requests = zookeeper.request_count();
+    let multis = zookeeper.multi_count();
     story.tell(&mut *writer).await.expect("the story");
-    let (requests, multis) = (zookeeper.request_count() - requests, zookeeper.multi_count() - multis);
+    let requests = zookeeper.request_count() - requests;
+    let multis = zookeeper.multi_count() - multis;
     assert!(multis >= story.batches.len(), "{multis}");
     assert_eq!(requests, multis as u64, "every request was a write or a barrier");
 }

@@ -118,7 +118,8 @@ async fn a_batch_of_which_a_part_is_there_is_never_told_as_not_applied() {
     zookeeper.hold(session);
     let wide = batch(story.last(), topic(1, "wide", 150));
     let behind = batch(&wide.after, topic(2, "behind", 1));
-    let (wide, behind) = (writer.submit(wide), writer.submit(behind));
+    let wide = writer.submit(wide);
+    let behind = writer.submit(behind);
     until(|| zookeeper.held(session) > 3).await;
     zookeeper.release_some(session, 1);
     zookeeper.foreign(vec![ZkOp::set_data("/controller_epoch", "9", None)]).expect("an election");

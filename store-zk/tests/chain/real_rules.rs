@@ -182,7 +182,8 @@ fn real_secrets_are_the_brokers_alone_by_their_full_path() {
             .expect("the child is removed");
         assert_eq!(owner.exists(guard).await.expect("an answer"), None);
 
-        let (mut secret, mut open) = (0, 0);
+        let mut secret = 0;
+        let mut open = 0;
         for parent in ["/config/users", "/config/brokers", "/delegation_token/tokens", "/config/topics"] {
             for name in owner.get_children(parent).await.expect("a list").names {
                 let path = format!("{parent}/{name}");

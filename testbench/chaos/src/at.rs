@@ -135,7 +135,8 @@ impl KillResult {
         let mut differences = ended.broken;
         differences.extend(left_wrong(moment, &left));
         differences.extend(expected.into_iter().flat_map(|expected| ended.state.differences_from(expected)));
-        let (compared, divergent) = (ended.counts.compared, ended.counts.divergent);
+        let compared = ended.counts.compared;
+        let divergent = ended.counts.divergent;
         Self { moment, left, end: ClusterStory::of(moment.step).end(), differences, compared, divergent }
     }
 }

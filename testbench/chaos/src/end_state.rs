@@ -111,7 +111,8 @@ fn registered(image: &MetadataImage) -> Result<(BTreeMap<NodeId, BrokerRegistrat
 /// Every znode by path, without the parts that depend on the number of restarts, and the transaction that last wrote
 /// each.
 async fn read_tree(session: &dyn ZkSession) -> Result<(BTreeMap<String, Value>, BTreeMap<String, i64>), Failure> {
-    let (mut found, mut written) = (BTreeMap::new(), BTreeMap::new());
+    let mut found = BTreeMap::new();
+    let mut written = BTreeMap::new();
     let mut level = vec!["/".to_owned()];
     while !level.is_empty() {
         let mut children = Vec::new();
@@ -198,7 +199,8 @@ mod tests {
     fn brokers_are_the_same_at_other_offsets_and_not_when_one_is_fenced() {
         let with = |epoch, fenced| {
             let mut delta = MetadataDelta::new(&MetadataImage::empty());
-            let (broker_id, broker_epoch) = (NodeId(1), BrokerEpoch(epoch));
+            let broker_id = NodeId(1);
+            let broker_epoch = BrokerEpoch(epoch);
             let broker = RegisterBrokerRecord { broker_id, broker_epoch, fenced, ..Default::default() };
             delta.replay(&broker.into()).unwrap();
             EndState { image: delta.apply(Position::START, TimestampMs(0)), ..state(&[]) }

@@ -167,7 +167,9 @@ async fn change_as_broker(
         }
     }
     let announced = setting.announcement();
-    let (path, data, acl) = (announced.prefix.to_owned(), announced.data, ZkAcl::world_all());
+    let path = announced.prefix.to_owned();
+    let data = announced.data;
+    let acl = ZkAcl::world_all();
     session.multi(vec![ZkOp::Create { path, data, acl, mode: CreateMode::PersistentSequential }]).await.map(drop)
 }
 
@@ -298,7 +300,8 @@ async fn check_settings(
     for (setting, writes) in &books.writes {
         let data = session.get_data(&setting.znode()).await.map(|node| node.data);
         let data = data.map_err(|error| Failure::failed("a setting can't be read").because(&error))?;
-        let (there, in_log) = (setting.in_znode(&data), setting.in_image(&image));
+        let there = setting.in_znode(&data);
+        let in_log = setting.in_image(&image);
         if there != in_log {
             broken.push(format!("{setting:?} is {there:?} in ZooKeeper, and {in_log:?} in the log"));
         }
@@ -314,7 +317,8 @@ async fn check_settings(
         return Err(Failure::divergent("acknowledged changes were lost").whys(broken));
     }
     let acknowledged = |by| books.acknowledged.get(&by).copied().unwrap_or_default();
-    let (by_brokers, by_clients) = (acknowledged(WriterKind::Broker), acknowledged(WriterKind::Client));
+    let by_brokers = acknowledged(WriterKind::Broker);
+    let by_clients = acknowledged(WriterKind::Client);
     if kills == 0 || by_brokers == 0 || by_clients == 0 {
         return Err(Failure::failed("the run tested nothing")
             .why(format!("{kills} kills, {by_brokers} acknowledged changes by brokers, {by_clients} by clients"))

@@ -395,7 +395,8 @@ fn batch(messages: &BTreeSet<u64>, age: Duration, producer_id: Option<i64>) -> R
         headers: Default::default(),
     };
     let records: Vec<_> = (0..).zip(messages.iter().copied()).map(record).collect();
-    let (mut bytes, options) = (BytesMut::new(), RecordEncodeOptions { version: 2, compression: Compression::None });
+    let mut bytes = BytesMut::new();
+    let options = RecordEncodeOptions { version: 2, compression: Compression::None };
     RecordBatchEncoder::encode(&mut bytes, &records, &options).map_err(Failure::from_error)?;
     Ok(bytes.freeze())
 }

@@ -19,8 +19,9 @@ pub const SWAPPING_BUILDER: &str = "plugins.SwappingBuilder";
 
 /// Compiles both into a jar in the run's folder.
 pub async fn build_plugins(run: &ScenarioRun) -> Result<PathBuf, Failure> {
-    let (kafka, folder, shell) =
-        (run.lab.install_kafka(TestedRelease::V3_9).await?, run.folder.clone(), run.lab.shell().clone());
+    let kafka = run.lab.install_kafka(TestedRelease::V3_9).await?;
+    let folder = run.folder.clone();
+    let shell = run.lab.shell().clone();
     run_blocking("the plug-ins were not compiled", move || {
         let compiler =
             maven_jars("compiler", &[compiler_artifact()], &|line| shell.note(line)).map_err(Failure::from_error)?;

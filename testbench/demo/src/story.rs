@@ -111,7 +111,8 @@ pub(super) fn build_named_changes() -> Result<Vec<(MetadataChange, Option<&'stat
         operation: AclOperation::Read,
         permission: AclPermission::Allow,
     };
-    let (mut salt, mut password) = (vec![0; 24], [0; 16]);
+    let mut salt = vec![0; 24];
+    let mut password = [0; 16];
     generate_bytes(&mut salt)?;
     generate_bytes(&mut password)?;
     // The password is random and not kept: it only matters that a credential arrives.

@@ -59,7 +59,8 @@ async fn time_verbs(
     shell: &Shell,
 ) -> Result<Vec<VerbTime>, Failure> {
     let cluster = start_cluster(ClusterSize { brokers, partitions: PARTITIONS }, interrupt, shell).await?;
-    let (folder, zookeeper) = (cluster.folder.path(), cluster.zookeeper.connector.describe());
+    let folder = cluster.folder.path();
+    let zookeeper = cluster.zookeeper.connector.describe();
     let machines = FakeMachines::lay_out(folder, cluster.brokers.cluster_id(), &zookeeper, brokers, "").await?;
     fs::write(folder.join("reach.sh"), include_str!("slow_machine.sh")).map_err(Failure::unwritten(folder))?;
     // The generated cluster has ACLs and encrypted passwords. `check` itself listens at the controller's ports. And the stand-ins

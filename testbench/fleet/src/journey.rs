@@ -173,9 +173,11 @@ impl FleetMigration<'_> {
         look: fn(&StandIns) -> MetadataLag,
         quiet: Duration,
     ) -> Result<Instant, Failure> {
-        let (began, mut said) = (Instant::now(), Instant::now());
+        let began = Instant::now();
+        let mut said = Instant::now();
         loop {
-            let (told, looked) = (self.brokers.last_told().unwrap_or(began), Instant::now());
+            let told = self.brokers.last_told().unwrap_or(began);
+            let looked = Instant::now();
             let is_due = said.elapsed() > SAY_EVERY;
             if told.elapsed() >= quiet || is_due {
                 let lacking = match self.unaware(look).await? {
@@ -210,7 +212,8 @@ impl FleetMigration<'_> {
             self.brokers.enable_migration_settings().await?;
         }
         self.shell.note("the brokers are taken over");
-        let (registered, ports) = (Instant::now(), FleetPorts::of(self));
+        let registered = Instant::now();
+        let ports = FleetPorts::of(self);
         let proved = async {
             let Some(ports) = &ports else { return Ok(None) };
             self.wait_for_stage(ports, StageName::Takeover).await?;
@@ -289,7 +292,8 @@ impl FleetMigration<'_> {
         let told = self
             .wait_until_none_lags("every broker reports the leaders to its clients", StandIns::unaware, QUIET)
             .await?;
-        let (led_seconds, told_seconds) = (seconds(led), seconds(told));
+        let led_seconds = seconds(led);
+        let told_seconds = seconds(told);
         self.report.deaths = Some(FailoverFigures { elected_seconds, heard_seconds, led_seconds, told_seconds });
         self.wait_for_full_state("every broker is up to date again").await?;
         self.controllers.start_again(leader).await?;

@@ -67,7 +67,8 @@ impl FromStr for ClusterSize {
             Some(Self { brokers: within(brokers, &BROKERS)?, partitions: within(partitions, &PARTITIONS)? })
         });
         size.ok_or_else(|| {
-            let ((b, brokers), (p, partitions)) = (BROKERS.into_inner(), PARTITIONS.into_inner());
+            let (b, brokers) = BROKERS.into_inner();
+            let (p, partitions) = PARTITIONS.into_inner();
             Failure::failed(format!(
                 "give {b} to {brokers} brokers, an x, and {p} to {partitions} partitions, as in 10x10000"
             ))

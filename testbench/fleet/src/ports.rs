@@ -134,7 +134,8 @@ impl OperatorConsole for FleetPorts<'_> {
 impl ClusterInspector for FleetPorts<'_> {
     async fn read_zookeeper(&self) -> Result<ZooKeeperState, Failure> {
         let brokers = &self.fleet.brokers;
-        let (registered, has_migration) = (brokers.in_zookeeper_mode(), !brokers.govern_themselves());
+        let registered = brokers.in_zookeeper_mode();
+        let has_migration = !brokers.govern_themselves();
         let controller = registered.iter().copied().find(|id| !has_migration && !brokers.governed_by(*id).is_empty());
         Ok(ZooKeeperState {
             has_migration,

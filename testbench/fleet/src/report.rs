@@ -104,7 +104,9 @@ impl FleetReport {
 
     /// Every figure in seconds, with its description.
     fn figures(&self) -> [(&'static str, Option<f64>); FIGURES] {
-        let (takeover, deaths, restart) = (self.takeover.as_ref(), self.deaths.as_ref(), self.slowest_restart());
+        let takeover = self.takeover.as_ref();
+        let deaths = self.deaths.as_ref();
+        let restart = self.slowest_restart();
         [
             ("takeover: until every broker has shown that it works", takeover.and_then(|it| it.proved_seconds)),
             ("takeover: until every broker is up to date", takeover.map(|it| it.told_seconds)),

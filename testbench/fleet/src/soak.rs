@@ -108,7 +108,9 @@ impl FleetMigration<'_> {
     pub(super) async fn hold(&mut self, minutes: u32) -> Result<(), Failure> {
         let whole = Duration::from_secs(60) * minutes;
         self.shell.note(format_args!("creating and deleting topics for {minutes} minutes"));
-        let (began, mut looked, mut said) = (Instant::now(), Instant::now(), Instant::now());
+        let began = Instant::now();
+        let mut looked = Instant::now();
+        let mut said = Instant::now();
         let mut held = SoakReport::default();
         for round in 0.. {
             if began.elapsed() >= whole {

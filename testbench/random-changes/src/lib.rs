@@ -57,7 +57,8 @@ pub async fn make_random(
     seed: u64,
     reporter: &ProgressReporter,
 ) -> Result<ChangeReport, Failure> {
-    let (log, epoch) = (&entrance.log, entrance.check_ready().await?);
+    let log = &entrance.log;
+    let epoch = entrance.check_ready().await?;
     entrance.wait().await?;
     let mut one_at_a_time = entrance.take_turn().await?;
     let image = log.image();
@@ -151,7 +152,8 @@ impl ChangeSource {
     fn go_on_from(&mut self, image: MetadataImage) {
         let end = image.position().end_offset;
         if end != self.end {
-            (self.image, self.end) = (MetadataDelta::new(&image), end);
+            self.image = MetadataDelta::new(&image);
+            self.end = end;
         }
     }
 

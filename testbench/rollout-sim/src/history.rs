@@ -125,8 +125,8 @@ async fn play_one_fault(world: &RefCell<SimWorld>, seed: u64) {
 async fn play_at_random(world: &RefCell<SimWorld>) {
     let mut random = world.borrow_mut().random.fork();
     for broker in world.borrow_mut().brokers.values_mut() {
-        (broker.is_killed_to_stop, broker.stop_time) =
-            (random.u8(..4) == 0, TICK * [0, 0, 0, 5, 70][random.usize(..5)]);
+        broker.is_killed_to_stop = random.u8(..4) == 0;
+        broker.stop_time = TICK * [0, 0, 0, 5, 70][random.usize(..5)];
     }
     for _ in 0..random.u8(..5) {
         world.borrow_mut().call_faults.extend(random.choice(CallFault::ALL).map(|it| (random.u64(..900), it)));
@@ -143,7 +143,9 @@ async fn play_at_random(world: &RefCell<SimWorld>) {
         random.choice(ends),
         random.choice(ends),
     ];
-    let (has_trial, mut of_colleague, mut of_mishaps) = (random.u8(..6) == 0, random.fork(), random.fork());
+    let has_trial = random.u8(..6) == 0;
+    let mut of_colleague = random.fork();
+    let mut of_mishaps = random.fork();
     let work = async {
         if has_trial {
             _ = operator.type_command(TypedCommand::Trial).await;

@@ -45,8 +45,8 @@ impl SuccessClaim {
 
     /// This reads the world itself, and shares nothing with the survey.
     pub(crate) fn is_true(self, world: &SimWorld) -> bool {
-        let (mut brokers, mut controllers) =
-            (world.brokers.values().filter(|it| it.is_listed), world.quorum.machines.values());
+        let mut brokers = world.brokers.values().filter(|it| it.is_listed);
+        let mut controllers = world.quorum.machines.values();
         match self {
             Self::HasController => world.has_controller(),
             Self::IsMigrated => {

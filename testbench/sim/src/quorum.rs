@@ -112,7 +112,8 @@ impl SimQuorum {
             news: Arc::new(Notify::new()),
         };
         let members = voters.iter().map(|id| (*id, member())).collect();
-        let (leader, agreed) = (without_leader(KRaftLeaderEpoch(0)), QuorumAgreement::default());
+        let leader = without_leader(KRaftLeaderEpoch(0));
+        let agreed = QuorumAgreement::default();
         Self(Arc::new(Mutex::new(SimQuorumState { log, leader, agreed, members, random, images_gone: 0 })))
     }
 
@@ -167,13 +168,15 @@ impl SimQuorum {
     /// lagged behind.
     pub(super) fn receives_snapshot(&self, id: NodeId) -> bool {
         let mut state = self.state();
-        let (image, leads) = (state.log.image(), state.leader.leader == Some(id));
+        let image = state.log.image();
+        let leads = state.leader.leader == Some(id);
         let Some(member) = state.members.get_mut(&id) else { return false };
         let end = image.position().end_offset;
         if leads || member.view.active || member.image.position().end_offset >= end {
             return false;
         }
-        (member.start, member.image) = (end, image);
+        member.start = end;
+        member.image = image;
         member.news.notify_waiters();
         true
     }

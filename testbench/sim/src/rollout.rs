@@ -11,7 +11,8 @@ use crate::verb::{RunLimit, not_run};
 
 fn judge(seed: u64, history: &RolloutHistory) -> Result<(), Failure> {
     let Some(violation) = &history.violation else { return Ok(()) };
-    let (rule, replay) = (format!("{:?}", violation.rule), format!("cargo xtask sim --rollout --seed {seed}"));
+    let rule = format!("{:?}", violation.rule);
+    let replay = format!("cargo xtask sim --rollout --seed {seed}");
     Err(Failure::damaged(format!("the rule {rule} was broken in the history of seed {seed}"))
         .why(&violation.how)
         .next(format!("see all of it with `{replay}`"))
@@ -34,8 +35,10 @@ pub(super) fn run_one(seed: u64, shell: &Shell) -> VerbResult {
 
 /// Takes turns between random histories from `first_seed` on, and those with a single fault, until all of these have run.
 pub(super) fn run_many(limit: RunLimit, first_seed: u64) -> VerbResult {
-    let (sweep, began) = (list_sweep_seeds().map_err(not_run)?, Instant::now());
-    let (mut coverage, mut random) = (BTreeMap::<String, u64>::new(), 0);
+    let sweep = list_sweep_seeds().map_err(not_run)?;
+    let began = Instant::now();
+    let mut coverage = BTreeMap::<String, u64>::new();
+    let mut random = 0;
     for next in (first_seed..).take_while(|seed| !limit.is_reached(seed - first_seed, began.elapsed())) {
         for seed in [next].into_iter().chain(sweep.get(random).copied()) {
             let history = run_history(seed).map_err(not_run)?;
@@ -44,10 +47,8 @@ pub(super) fn run_many(limit: RunLimit, first_seed: u64) -> VerbResult {
         }
         random += 1;
     }
-    let (swept, missing) = (
-        random.min(sweep.len()),
-        Vec::from_iter(list_event_kinds().into_iter().filter(|it| !coverage.contains_key(it))),
-    );
+    let swept = random.min(sweep.len());
+    let missing = Vec::from_iter(list_event_kinds().into_iter().filter(|it| !coverage.contains_key(it)));
     let summary = format!(
         "{random} random histories from seed {first_seed} on, and {swept} of the {} with one fault at one call: no violations",
         sweep.len()

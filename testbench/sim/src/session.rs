@@ -49,7 +49,8 @@ impl ZkConnector for SimConnector {
         }
         let session = self.net.zookeeper.connector().connect().await?;
         self.net.note_opened(session.session_id(), self.node);
-        let (net, process) = (Arc::clone(&self.net), Arc::clone(&self.process));
+        let net = Arc::clone(&self.net);
+        let process = Arc::clone(&self.process);
         Ok(SimSession::over(session, net, process, self.node, SessionTamperer::default()))
     }
 
@@ -85,7 +86,9 @@ impl SimSession {
 
     /// Delivers the answer when the process runs. The session has then seen the state behind it.
     fn answer<T: Send + 'static>(&self, answer: ZkFuture<T>) -> ZkFuture<T> {
-        let (net, process, seen) = (Arc::clone(&self.net), Arc::clone(&self.process), Arc::clone(&self.seen));
+        let net = Arc::clone(&self.net);
+        let process = Arc::clone(&self.process);
+        let seen = Arc::clone(&self.seen);
         Box::pin(async move {
             let answer = answer.await;
             process.turn().await;
@@ -104,7 +107,8 @@ impl SimSession {
         &self,
         issue: impl FnOnce(&dyn ZkSession) -> ZkFuture<(T, WatchFuture)>,
     ) -> ZkFuture<(T, WatchFuture)> {
-        let (answer, process) = (self.request(issue), Arc::clone(&self.process));
+        let answer = self.request(issue);
+        let process = Arc::clone(&self.process);
         Box::pin(async move {
             let (found, watch) = answer.await?;
             let watch: WatchFuture = Box::pin(async move {
@@ -150,8 +154,10 @@ impl ZkSession for SimSession {
         let answer = self.request(|session| session.multi_read(reads));
         let Some((places, first_reads)) = places.zip(first_reads) else { return answer };
         // Decided before the answer arrives, as the answer itself is.
-        let (fresh, seen) = (self.fresh.load(Ordering::Relaxed), self.seen.load(Ordering::Relaxed));
-        let (net, shift) = (Arc::clone(&self.net), self.tamper.clone());
+        let fresh = self.fresh.load(Ordering::Relaxed);
+        let seen = self.seen.load(Ordering::Relaxed);
+        let net = Arc::clone(&self.net);
+        let shift = self.tamper.clone();
         Box::pin(async move {
             let answered = answer.await?;
             let mut outcomes: Vec<_> = first_reads.into_iter().map(|read| answered[read].clone()).collect();
@@ -171,8 +177,10 @@ impl ZkSession for SimSession {
         if node != path::MIGRATION {
             return answer;
         }
-        let (fresh, seen) = (self.fresh.load(Ordering::Relaxed), self.seen.load(Ordering::Relaxed));
-        let (net, shift) = (Arc::clone(&self.net), self.tamper.clone());
+        let fresh = self.fresh.load(Ordering::Relaxed);
+        let seen = self.seen.load(Ordering::Relaxed);
+        let net = Arc::clone(&self.net);
+        let shift = self.tamper.clone();
         Box::pin(async move {
             let mut found = answer.await?;
             if fresh && let Some([_, _, Some(marker)]) = net.stale(seen) {
@@ -216,8 +224,12 @@ impl ZkSession for SimSession {
     }
 
     fn resume(&self) -> ZkFuture<Arc<dyn ZkSession>> {
-        let (inner, net, process) = (Arc::clone(&self.inner), Arc::clone(&self.net), Arc::clone(&self.process));
-        let (node, seen, tamper) = (self.node, Arc::clone(&self.seen), self.tamper.clone());
+        let inner = Arc::clone(&self.inner);
+        let net = Arc::clone(&self.net);
+        let process = Arc::clone(&self.process);
+        let node = self.node;
+        let seen = Arc::clone(&self.seen);
+        let tamper = self.tamper.clone();
         Box::pin(async move {
             process.turn().await;
             tokio::time::sleep(net.connecting()).await;

@@ -93,14 +93,16 @@ impl SessionTamperer {
         match (mutant, kind) {
             (SimMutant::BumpInsteadOfReclaim, _) => self.bump(session, ops, kind),
             (SimMutant::LostAnswerTakenForSuccess, MultiKind::Chain) => {
-                let (count, answer) = (ops.len(), session.multi(ops));
+                let count = ops.len();
+                let answer = session.multi(ops);
                 Box::pin(async move {
                     answer.await.or_else(|error| if is_lost(&error) { Ok(made_up(count)) } else { Err(error) })
                 })
             }
             (SimMutant::BlindRetry, MultiKind::Chain) => {
                 marker_sets(&mut ops).for_each(|(_, version)| *version = None);
-                let (again, answer) = (session.resume(), session.multi(ops.clone()));
+                let again = session.resume();
+                let answer = session.multi(ops.clone());
                 Box::pin(async move {
                     match answer.await {
                         Err(error) if is_lost(&error) => again.await?.multi(ops).await,
@@ -161,7 +163,8 @@ impl SessionTamperer {
                 ops[0] = ZkOp::check(path::CONTROLLER_EPOCH, *version);
             }
             marker_sets(&mut ops).for_each(|(data, _)| edit(data, |marker| shift(marker, -1)));
-            let (answer, bumped) = (session.multi(ops), Arc::clone(&self.bumped));
+            let answer = session.multi(ops);
+            let bumped = Arc::clone(&self.bumped);
             return Box::pin(async move {
                 let mut results = answer.await?;
                 bumped.store(true, Ordering::Relaxed);

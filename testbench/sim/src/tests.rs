@@ -10,7 +10,8 @@ const SEEDS: u64 = 5;
 fn the_same_seed_is_the_same_history() {
     let seeds = [1, 2, 3, 7, 11, 19, 23, 42, 101, 999];
     for (seed, play) in seeds.into_iter().zip([HistoryKind::OneWriter, HistoryKind::TwoWriters].into_iter().cycle()) {
-        let (one, other) = (run(seed, play, None).unwrap(), run(seed, play, None).unwrap());
+        let one = run(seed, play, None).unwrap();
+        let other = run(seed, play, None).unwrap();
         assert!(one.events > 10, "seed {seed} has {} events", one.events);
         assert_eq!(
             (one.digest, one.events, one.virtual_ms, &one.end, &one.coverage),

@@ -25,7 +25,8 @@ pub(crate) type EventCoverage = BTreeMap<&'static str, u64>;
 
 impl HistoryTrace {
     pub(super) fn new() -> Self {
-        let (last, counts) = (VecDeque::new(), EventCoverage::new());
+        let last = VecDeque::new();
+        let counts = EventCoverage::new();
         Self {
             began: tokio::time::Instant::now(),
             last,
@@ -76,7 +77,8 @@ impl HistoryTrace {
         end: String,
         broken: Option<InvariantViolation>,
     ) -> HistoryResult {
-        let (coverage, last) = (self.counts.clone(), self.last.iter().cloned().collect());
+        let coverage = self.counts.clone();
+        let last = self.last.iter().cloned().collect();
         HistoryResult {
             seed,
             play,

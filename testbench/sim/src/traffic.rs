@@ -144,12 +144,15 @@ impl SimWorld {
             return Ok(());
         }
         self.net.remember();
-        let (log, voters, truth) = (self.quorum.log(), self.voters.clone(), self.log.clone());
+        let log = self.quorum.log();
+        let voters = self.voters.clone();
+        let truth = self.log.clone();
         let image_at = |end| {
             let image = log.read_image_at_most(end).now_or_never()?.ok()??;
             (image.position().end_offset == end).then_some(image)
         };
-        let (ops, image_at) = (&applied.ops, &image_at);
+        let ops = &applied.ops;
+        let image_at = &image_at;
         let step = MultiStep { by, kind, ops, before: &before, after: &after, log: &truth, voters: &voters, image_at };
         self.check_invariants(|rule| rule.check_multi(&step));
         if let Some(marker) = after.marker() {
@@ -186,7 +189,8 @@ impl SimWorld {
             },
         );
         let first = applied.ops.iter().find(|op| !matches!(op, ZkOp::Check { .. })).map_or("", ZkOp::path);
-        let (ops, state) = (applied.ops.len(), &self.net);
+        let ops = applied.ops.len();
+        let state = &self.net;
         state.state().trace.add_event(format_args!("{who}: {kind:?} of {ops} ops ({first}) {outcome}; {marker}"));
     }
 

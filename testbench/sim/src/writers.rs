@@ -223,7 +223,9 @@ impl SimWorld {
         let BrokersChange { setting, number, stage, .. } = change;
         let ChangeStage::Read { data, version, controller } = stage else {
             let announced = setting.announcement();
-            let (path, data, acl) = (announced.prefix.to_owned(), announced.data, ZkAcl::world_all());
+            let path = announced.prefix.to_owned();
+            let data = announced.data;
+            let acl = ZkAcl::world_all();
             // A broker that dies in between notifies no other broker, and its client gets no answer.
             if writers.random.draw_chance(5) {
                 self.net.state().trace.tick("brokers that announced nothing");
@@ -246,7 +248,8 @@ impl SimWorld {
             Ok(_) => {
                 self.net.state().trace.count("settings changed by brokers", format_args!("{setting:?} to {value:?}"));
                 for other in setting.beside().filter(|other| other.in_znode(&before) != other.in_znode(&written)) {
-                    let (value, now) = (other.in_znode(&written), writers.tick());
+                    let value = other.in_znode(&written);
+                    let now = writers.tick();
                     writers.writes.entry(other).or_default().push(SettingWrite::undone(value, now));
                     self.net.state().trace.add_event(format_args!("and {other:?} is {value:?} again"));
                 }
@@ -303,7 +306,8 @@ impl SimWorld {
         let leader = self.quorum.leader().leader?;
         let node = self.nodes.get(&leader)?;
         let writer = node.desk.as_ref()?.writer.clone();
-        let (value, fresh) = (writers.value(setting, number), writers.random.next_u64());
+        let value = writers.value(setting, number);
+        let fresh = writers.random.next_u64();
         let decide = move |image: &MetadataImage| {
             let records = setting.record(image, value, fresh).into_iter().collect();
             Ok(ControllerResult { records, answer: () })
@@ -365,7 +369,8 @@ impl SimWorld {
         let Some(writers) = self.writers.take() else { return Ok(()) };
         for (setting, writes) in &writers.writes {
             let data = self.net.zookeeper.node(&setting.znode()).map(|node| node.data).unwrap_or_default();
-            let (there, in_log) = (setting.in_znode(&data), setting.in_image(&self.log.image));
+            let there = setting.in_znode(&data);
+            let in_log = setting.in_image(&self.log.image);
             if there != in_log {
                 self.report_violation(
                     "MIG-15",

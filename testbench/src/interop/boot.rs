@@ -74,7 +74,8 @@ impl BootedCluster {
         let server = |name: &str, properties| ServerSpec::new(spec.kafka, name, spec.folder, properties);
         let controller = server("kraft-controller", first.as_controller(&quorum));
         let controller = KafkaServer::start(controller).await.map_err(failed("the controller does not start"))?;
-        let (mut brokers, mut late) = (Vec::new(), None);
+        let mut brokers = Vec::new();
+        let mut late = None;
         for config in &configs {
             let id = config.id().ok_or_else(|| Failure::failed("a broker's configuration has no broker.id"))?;
             let broker = server(&format!("kraft-broker-{id}"), config.as_broker(id, &quorum));
@@ -97,7 +98,8 @@ impl BootedCluster {
         for broker in &mut brokers {
             broker.wait_until_started().await.map_err(failed("a broker does not start"))?;
         }
-        let (kafka, folder) = (spec.kafka.clone(), spec.folder.to_owned());
+        let kafka = spec.kafka.clone();
+        let folder = spec.folder.to_owned();
         Ok(Self {
             brokers,
             controller: Some(controller),

@@ -145,7 +145,9 @@ async fn play(lab: &InteropLab, scene: CaptureScene, out: &Path) -> Result<Vec<C
 
 /// Has the brokers log in at ZooKeeper, with SASL DIGEST-MD5, and keep others from their znodes.
 fn protect_znodes(run: &ScenarioRun, setup: ClusterSetup) -> Result<ClusterSetup, Failure> {
-    let (user, password, file) = ("kafka", "kafkas-secret", run.folder.join("zookeeper.jaas"));
+    let user = "kafka";
+    let password = "kafkas-secret";
+    let file = run.folder.join("zookeeper.jaas");
     let module = "org.apache.zookeeper.server.auth.DigestLoginModule required";
     let login = format!("Client {{\n  {module} username=\"{user}\" password=\"{password}\";\n}};\n");
     fs::write(&file, login).map_err(Failure::unwritten(&file))?;

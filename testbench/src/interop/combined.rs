@@ -71,8 +71,8 @@ impl<'a> CombinedNodes<'a> {
 
     /// Writes the file that `export` has printed for a node, with the secrets of the old one.
     fn configure(&self, id: usize, exported: &Value) -> Result<PathBuf, Failure> {
-        let (secrets, mut new) =
-            (BrokerConfig::from(self.old_settings[id].clone()).without_zookeeper(), Properties::new());
+        let secrets = BrokerConfig::from(self.old_settings[id].clone()).without_zookeeper();
+        let mut new = Properties::new();
         let lines = exported["proposed"][format!("node {id}")].as_array().into_iter().flatten();
         for (key, value) in lines.filter_map(|it| it.as_str()?.split_once('=')) {
             let value = secrets.get(key).filter(|_| value == "[redacted]").unwrap_or(value);
@@ -113,8 +113,8 @@ async fn convert(run: &ScenarioRun, old: TestedRelease, brokers: i32) -> Result<
     }
     let booted = BootedCluster::wait_for_nodes(nodes, &source.cluster, &new).await?;
     let differences = booted.find_differences(&source.expected(&exported), &source.made).await?;
-    let (shown, messages): (usize, usize) =
-        (source.before.counts().values().sum(), source.made.messages.values().map(Vec::len).sum());
+    let shown: usize = source.before.counts().values().sum();
+    let messages: usize = source.made.messages.values().map(Vec::len).sum();
     let seen = format!("{shown} things that tools show, {messages} messages {}", differences.join("; "));
     run.check(
         "Kafka 4 has the metadata, the logins, the offsets and the messages",
@@ -156,7 +156,8 @@ async fn interrupt(run: &ScenarioRun) -> Result<(), Failure> {
     cluster.check_works().await?;
 
     run.step("it is repeated, ends after the first meta.properties, and the new release starts");
-    let (exported, new) = (export_until(&cluster, 1).await?, run.lab.install_kafka(TestedRelease::V4).await?);
+    let exported = export_until(&cluster, 1).await?;
+    let new = run.lab.install_kafka(TestedRelease::V4).await?;
     cluster.zookeeper.server.kill();
     for (id, broker) in cluster.brokers.iter().enumerate() {
         broker.launch_release(&new, Some(combined.configure(id, &exported)?))?;

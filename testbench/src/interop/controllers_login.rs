@@ -181,7 +181,8 @@ impl ControllersLogin {
     /// A certificate or a keytab can't be made, or the files of `init` are not as expected.
     pub(super) fn complete_init(&self, cluster: &TestCluster<'_>) -> Result<(), Failure> {
         let secrets = cluster.run.folder.join("secrets");
-        let (path, key) = (secrets.join("controllers.properties"), USERS_AT_CONTROLLERS);
+        let path = secrets.join("controllers.properties");
+        let key = USERS_AT_CONTROLLERS;
         let mut lines = Properties::read(&path)?;
         let users = lines.get(key).unwrap_or_default().trim_end_matches(';');
         lines.set(key, format!("{users} user_{GUEST}=\"{GUESTS_PASSWORD}\";"));
@@ -261,7 +262,8 @@ impl ControllersLogin {
         };
         let mut channel = ChannelSecurity::default();
         if let Some((user, password)) = user {
-            let (user, password) = (user.to_owned(), Secret::new(password));
+            let user = user.to_owned();
+            let password = Secret::new(password);
             channel = channel.with_sasl(SaslCredentials { mechanism: SaslMechanism::Plain, user, password });
         }
         if let Some(authorities) = self.file("ca.pem") {

@@ -146,7 +146,8 @@ impl<'a> SourceCluster<'a> {
     /// changed.
     pub(super) async fn export(&self, findings: &mut PartFindings) -> Result<ExportResult, Failure> {
         let dir = self.cluster.run.folder.join("controller");
-        let (znodes, files) = (self.read_znodes().await?, self.digest_files()?);
+        let znodes = self.read_znodes().await?;
+        let files = self.digest_files()?;
         self.cluster.run.step("export --dry-run");
         let tried =
             run_to_success("the dry run", self.build_command(&dir, &["--dry-run", "--convert-brokers"])?).await?;

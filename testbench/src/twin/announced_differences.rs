@@ -356,7 +356,8 @@ mod tests {
 
     #[test]
     fn only_a_principal_builder_explains_that_a_user_has_lost_a_right() {
-        let (creation, deletion) = (TwinRequest::creation("t", Vec::new()), TwinRequest::DeleteGroup { group: "g" });
+        let creation = TwinRequest::creation("t", Vec::new());
+        let deletion = TwinRequest::DeleteGroup { group: "g" };
         for (stage, request, has_builder, migrated, is_explained) in [
             (TwinStage::TAKEN_OVER, &creation, true, "TOPIC_AUTHORIZATION_FAILED", true),
             (TwinStage::TAKEN_OVER, &creation, false, "TOPIC_AUTHORIZATION_FAILED", false),
@@ -428,7 +429,8 @@ mod tests {
             ("SET", ["UNKNOWN_SERVER_ERROR", "INVALID_CONFIG"], false),
             ("APPEND", ["UNKNOWN_SERVER_ERROR", "OK"], false),
         ] {
-            let (name, key) = ("t".to_owned(), "no.such.config");
+            let name = "t".to_owned();
+            let key = "no.such.config";
             let request = TwinRequest::AlterConfig { resource: "TOPIC", name, operation, key, value: Some("1") };
             let difference = AnswerDifference::between("Java", "topic t: answer", answers).unwrap();
             let circumstances = at(TwinStage::Upgraded, Some(&request));
@@ -438,7 +440,8 @@ mod tests {
 
     #[test]
     fn messages_may_be_repeated_after_a_failed_disk_but_never_lost_or_reordered() {
-        let (topic, messages) = ("t".to_owned(), vec![1, 2]);
+        let topic = "t".to_owned();
+        let messages = vec![1, 2];
         let request = TwinRequest::Produce { topic, partition: 0, messages, transactional_id: None, abort: false };
         for (stage, fault, topic, migrated, is_explained) in [
             (TwinStage::Finalized, BrokerFault::FailedDisk, "t", "[1, 1, 2]", true),

@@ -112,7 +112,8 @@ mod tests {
 
     #[test]
     fn only_a_fault_excuses_a_transient_error_and_never_one_that_lasts_with_our_controllers() {
-        let (creation, other) = (TwinRequest::creation("t", Vec::new()), TwinRequest::CreateToken {});
+        let creation = TwinRequest::creation("t", Vec::new());
+        let other = TwinRequest::CreateToken {};
         // The request, the first answers, the answer to every repetition, whether there is a fault; and what follows.
         for (request, first, again, has_fault, questions, effect) in [
             (&other, ["OK", "OK"], "", false, &[][..], RequestEffect::InBoth),

@@ -57,7 +57,8 @@ pub(super) struct TwinClients {
 impl TwinClients {
     /// Downloads what is missing, and starts both.
     pub(super) async fn start(lab: &InteropLab) -> Result<Self, Failure> {
-        let (folder, shell) = (lab.create_folder("clients")?, lab.shell().clone());
+        let folder = lab.create_folder("clients")?;
+        let shell = lab.shell().clone();
         let prepare = move || commands(&folder, &|line| shell.note(line)).map_err(failed("the twin has no clients"));
         let [java, librdkafka] = run_blocking("can't prepare the clients", prepare).await?;
         Ok(Self { java: ClientProcess::spawn(java)?, librdkafka: ClientProcess::spawn(librdkafka)? })
@@ -128,7 +129,8 @@ fn commands(folder: &Path, say: &dyn Fn(&str)) -> Result<[Command; 2], Failure> 
         .ok_or_else(|| Failure::failed("Maven has fetched nothing"))?;
     let jars = class_path(&jars);
     let class_path = format!("{}:{jars}", compile(&java, &jars, &JAVA_SOURCES, folder)?.display());
-    let (mut java, mut python) = (Command::new(java), Command::new("python3"));
+    let mut java = Command::new(java);
+    let mut python = Command::new("python3");
     java.args(JAVA_QUICK_START).args(["-Xmx512m", "-cp", &class_path, "twin.Main"]);
     python.env("PYTHONPATH", install_python_package(LIBRDKAFKA, cache, say)?).args(["-c", PYTHON_SOURCE]);
     Ok([java, python])

@@ -128,13 +128,15 @@ impl TwinCluster<'_> {
         let mut wanted = Vec::new();
         for it in assigned.iter().filter(|it| it.replicas.contains(&broker)) {
             let disk = &disks[usize::from(it.partition % 2 == 0)];
-            let (topic, directory) = (it.topic.clone(), disk.display().to_string());
+            let topic = it.topic.clone();
+            let directory = disk.display().to_string();
             self.require(&TwinRequest::MoveReplica { topic, partition: it.partition, broker, directory }).await?;
             wanted.push(disk.join(directory_name(it)));
         }
         wait_until("the replicas are on their disks", async || wanted.iter().all(|it| it.exists())).await?;
         sleep(DISKS_REPORTED_WITHIN).await;
-        let (disk, paths) = (&disks[1], list_entries(&disks[1])?);
+        let disk = &disks[1];
+        let paths = list_entries(&disks[1])?;
         fs::rename(disk, disk.with_extension("failed"))
             .and_then(|()| fs::write(disk, ""))
             .map_err(Failure::unwritten(disk))?;
@@ -259,10 +261,8 @@ impl TwinCluster<'_> {
                 (vec![create(&path, Value::Null)], Some(format!("{path}:ignored")))
             }
             TwinRequest::Reassign { topic, partition, replicas } => {
-                let (path, moved) = (
-                    "/admin/reassign_partitions",
-                    json!({ "topic": topic, "partition": partition, "replicas": replicas }),
-                );
+                let path = "/admin/reassign_partitions";
+                let moved = json!({ "topic": topic, "partition": partition, "replicas": replicas });
                 (vec![create(path, json!({ "version": 1, "partitions": [moved] }))], Some(path.to_owned()))
             }
             _ => return Err(Failure::failed(format!("no old tool writes {request:?}"))),

@@ -286,7 +286,8 @@ impl HistoryGenerator<'_> {
             90 => TwinRequest::FenceProducer { transactional_id: self.random.pick(TRANSACTIONAL_IDS) },
             91..96 => TwinRequest::Consume { group: self.random.pick(GROUPS), topic },
             96..99 => {
-                let (group, offset) = (self.random.pick(GROUPS), self.random.pick([Some(0), Some(0), None]));
+                let group = self.random.pick(GROUPS);
+                let offset = self.random.pick([Some(0), Some(0), None]);
                 TwinRequest::AlterOffset { group, topic, partition, offset }
             }
             _ => TwinRequest::DeleteGroup { group: self.random.pick(GROUPS) },
@@ -313,7 +314,8 @@ impl HistoryGenerator<'_> {
         if self.random.draw_chance(35) {
             let partitions = self.random.pick([None, None, Some(1), Some(3)]);
             let replication_factor = self.random.pick([None, None, None, Some(2), Some(3), Some(4)]);
-            let (topic, assignment) = (self.new_name("placed"), Vec::new());
+            let topic = self.new_name("placed");
+            let assignment = Vec::new();
             return TwinRequest::CreateTopic {
                 topic,
                 assignment,
@@ -328,7 +330,8 @@ impl HistoryGenerator<'_> {
             1..4 => self.deleted.pop().unwrap_or_else(|| self.new_name("assigned")),
             _ => self.new_name("assigned"),
         };
-        let (partitions, factor) = (self.random.draw_below(3) + 1, self.random.pick([1, 2, 2, 3, 3]));
+        let partitions = self.random.draw_below(3) + 1;
+        let factor = self.random.pick([1, 2, 2, 3, 3]);
         let assignment = self.draw_assignment(partitions, factor);
         TwinRequest::CreateTopic {
             topic,
@@ -497,7 +500,8 @@ mod on_files {
 
     #[test]
     fn fifty_histories_have_every_kind_of_step_and_each_reaches_kafka_4() {
-        let (shapes, mut kinds) = (load_configurations().unwrap(), BTreeSet::new());
+        let shapes = load_configurations().unwrap();
+        let mut kinds = BTreeSet::new();
         for seed in 1..=50 {
             let mut stage = TwinStage::ZooKeeper;
             for (_, step) in generate_history(seed, &shapes, false, TestedRelease::V3_9).steps {

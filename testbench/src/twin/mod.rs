@@ -144,7 +144,8 @@ impl TwinRun<'_> {
         let TwinOptions { quick, from, .. } = self.options;
         let start = |name| Ok::<_, Failure>(ScenarioRun::new(self.lab, name, *quick)?.starting_from(*from).quiet());
         let runs = [start("reference")?, start("migrated")?];
-        let (mut tally, mut step) = (EventTally::default(), 0);
+        let mut tally = EventTally::default();
+        let mut step = 0;
         let played = async {
             let mut pair = ClusterPair::start(&runs, &history.settings, &self.clients, &mut tally).await?;
             for (number, next) in &history.steps {
@@ -154,7 +155,8 @@ impl TwinRun<'_> {
             Ok::<_, StopCause>(())
         };
         let stop = played.await.err();
-        let (seed, seconds) = (history.seed, runs[0].seconds());
+        let seed = history.seed;
+        let seconds = runs[0].seconds();
         let Some(stop) = stop else {
             self.lab.note(format_args!("seed {seed}: {} steps hold, in {seconds:.0} s", history.steps.len()));
             return Ok((tally, None));

@@ -158,7 +158,8 @@ impl<'a> ClusterPair<'a> {
 
     /// Whether a step can be taken now, and must have the same result in both clusters.
     fn applies(&self, step: &HistoryStep) -> bool {
-        let (stage, has_fault) = (self.migrated.stage, self.reference.fault.is_some());
+        let stage = self.migrated.stage;
+        let has_fault = self.reference.fault.is_some();
         match step {
             HistoryStep::Request(_, _, request) | HistoryStep::OldTool(request)
                 if self.diverged.contains(&request.subject()) =>
@@ -213,7 +214,8 @@ impl<'a> ClusterPair<'a> {
         }
         self.note(format_args!("{answers:?}"));
         self.tally.add("answers", answers.reference_code(), 1);
-        let (has_fault, is_ours) = (self.reference.fault.is_some(), self.migrated.stage >= TwinStage::TAKEN_OVER);
+        let has_fault = self.reference.fault.is_some();
+        let is_ours = self.migrated.stage >= TwinStage::TAKEN_OVER;
         self.check_differences(
             answers.differences(&format!("{client:?}"), request, has_fault, is_ours),
             Some(request),
@@ -318,7 +320,8 @@ impl<'a> ClusterPair<'a> {
             other => other,
         };
         let assigned = self.assigned_partitions();
-        let (reference, migrated) = (&mut self.reference, &mut self.migrated);
+        let reference = &mut self.reference;
+        let migrated = &mut self.migrated;
         try_join(reference.begin_fault(broker, fault, &assigned), migrated.begin_fault(broker, fault, &assigned))
             .await
             .map(drop)
@@ -334,7 +337,8 @@ impl<'a> ClusterPair<'a> {
     }
 
     async fn cause_incident(&mut self, incident: TwinIncident) -> Result<(), StopCause> {
-        let (stage, assigned) = (self.migrated.stage, self.assigned_partitions());
+        let stage = self.migrated.stage;
+        let assigned = self.assigned_partitions();
         match incident {
             TwinIncident::PowerCut(broker) | TwinIncident::UnseenPowerCut(broker) => {
                 let synced =
@@ -381,7 +385,9 @@ impl<'a> ClusterPair<'a> {
     async fn write_to(&mut self, partitions: &[PartitionMetadata]) -> Result<(), StopCause> {
         for PartitionMetadata { topic, partition, .. } in partitions {
             self.next_own_message += 1;
-            let (topic, partition, messages) = (topic.clone(), *partition, vec![self.next_own_message]);
+            let topic = topic.clone();
+            let partition = *partition;
+            let messages = vec![self.next_own_message];
             let request = TwinRequest::Produce { topic, partition, messages, transactional_id: None, abort: false };
             self.send(ClientLibrary::Java, RequestUser::Anonymous, &request).await?;
         }
@@ -397,7 +403,8 @@ impl<'a> ClusterPair<'a> {
         self.heal().await?;
         self.tally.add("operator", "settings made equal", 1);
         for id in 0..BROKERS {
-            let (name, key) = (id.to_string(), "min.insync.replicas");
+            let name = id.to_string();
+            let key = "min.insync.replicas";
             let request = TwinRequest::AlterConfig { resource: "BROKER", name, operation: "DELETE", key, value: None };
             self.reference.require(&request).await?;
             self.migrated.require(&request).await?;

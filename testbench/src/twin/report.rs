@@ -80,7 +80,8 @@ impl FailedHistory {
                 (Vec::new(), [failure.what().to_owned()].into_iter().chain(failure.reasons().to_vec()).collect())
             }
         };
-        let (seed, configuration) = (history.seed, history.settings.source.clone());
+        let seed = history.seed;
+        let configuration = history.settings.source.clone();
         Self { seed, configuration, step, action, differences, stopped_by, logs, replay }
     }
 

@@ -151,7 +151,8 @@ pub(super) enum TwinRequest {
 impl TwinRequest {
     /// The creation of a topic with these replicas.
     pub(super) fn creation(topic: &str, assignment: RequestedReplicas) -> Self {
-        let (topic, configs) = (topic.to_owned(), BTreeMap::new());
+        let topic = topic.to_owned();
+        let configs = BTreeMap::new();
         Self::CreateTopic {
             topic,
             assignment,

@@ -14,10 +14,12 @@ pub(super) async fn shrink(
         all.sort_unstable();
         all
     };
-    let (mut length, mut start) = (others.len(), 0);
+    let mut length = others.len();
+    let mut start = 0;
     for _ in 0..replays_max {
         if start >= others.len() {
-            (length, start) = (if length > 1 { length.div_ceil(2) } else { 0 }, 0);
+            length = if length > 1 { length.div_ceil(2) } else { 0 };
+            start = 0;
         }
         if length == 0 || others.is_empty() {
             break;

@@ -184,7 +184,9 @@ impl<'a> TwinCluster<'a> {
     }
 
     async fn wait_for_settled_partitions(&self, ignored: &BTreeSet<String>) -> Result<Vec<PartitionMetadata>, Failure> {
-        let (present, mut agreed, mut agreed_settings) = (self.present_brokers(), None, None);
+        let present = self.present_brokers();
+        let mut agreed = None;
+        let mut agreed_settings = None;
         for id in &present {
             let mut seen = self.cluster.client.read_metadata(*id).await?;
             if !seen.brokers.keys().filter(|id| **id < FIRST_CONTROLLER).eq(&present) || seen.controller.is_none() {

@@ -49,14 +49,16 @@ pub(crate) async fn run(args: KraftControllerArgs, shell: &Shell) -> VerbResult 
     let settings = given.iter().fold(defaults, |all, (key, value)| all.with(key, value));
     let unusable = |error| unusable_file(args.file.as_deref().unwrap_or(Path::new("the defaults")), &error);
     let config = ControllerConfig::of(settings.with("zookeeper.metadata.migration.enable", false)).map_err(unusable)?;
-    let (own, path) = (config.node_id, &config.data_dir);
+    let own = config.node_id;
+    let path = &config.data_dir;
     let cluster_id = match (&args.cluster_id, DataDir::read(path)?) {
         (Some(named), _) => named.clone(),
         (None, Some(found)) => found.cluster_id,
         (None, None) => generate_uuid()?.to_string(),
     };
     let mut options = ControllerOptions::from_config(&config).map_err(unusable)?;
-    (options.metadata_version, options.successor) = (args.metadata_version, None);
+    options.metadata_version = args.metadata_version;
+    options.successor = None;
     // There are no access control entries from elsewhere that would need an authorizer.
     options.brokers.iter_mut().for_each(|brokers| brokers.facts.names_authorizer = true);
     for note in &options.serving.notes {

@@ -159,7 +159,8 @@ impl ContestedSetting {
 
     /// The request with which a client of the controller sets this value, if clients change this setting.
     pub fn change(self, value: Option<u32>) -> Option<MetadataChange> {
-        let (key, resource) = (self.property().to_owned(), ConfigTarget::Broker(BROKER));
+        let key = self.property().to_owned();
+        let resource = ConfigTarget::Broker(BROKER);
         Some(match (self, value) {
             (Self::Config(_), Some(value)) => {
                 MetadataChange::SetConfigs { resource, values: [(key, Secret::new(value.to_string()))].into() }

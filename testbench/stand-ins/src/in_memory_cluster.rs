@@ -35,7 +35,8 @@ pub fn create(path: &str, data: &str) -> ZkOp {
 
 /// Announces a change to brokers, with a znode whose name begins with `prefix`.
 pub fn announce(prefix: &str, data: &str) -> ZkOp {
-    let (path, data) = (prefix.to_owned(), data.to_owned().into());
+    let path = prefix.to_owned();
+    let data = data.to_owned().into();
     ZkOp::Create { path, data, acl: ZkAcl::world_all(), mode: CreateMode::PersistentSequential }
 }
 

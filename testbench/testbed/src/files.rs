@@ -28,7 +28,8 @@ mod tests {
     #[test]
     fn a_folder_is_copied_with_what_is_below_it() {
         let folder = tempfile::tempdir().unwrap();
-        let (from, to) = (folder.path().join("from"), folder.path().join("to"));
+        let from = folder.path().join("from");
+        let to = folder.path().join("to");
         std::fs::create_dir_all(from.join("version-2")).unwrap();
         std::fs::write(from.join("version-2/log.1"), "znodes").unwrap();
         std::fs::write(from.join("myid"), "1").unwrap();

@@ -58,7 +58,8 @@ pub(crate) struct FinishedRun {
 impl From<Output> for FinishedRun {
     fn from(output: Output) -> Self {
         let text = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).into_owned();
-        let (stdout, stderr) = (text(output.stdout), text(output.stderr));
+        let stdout = text(output.stdout);
+        let stderr = text(output.stderr);
         let object = stdout.lines().last().and_then(|line| serde_json::from_str(line).ok()).unwrap_or_default();
         Self { code: output.status.code(), object, stdout, stderr }
     }
@@ -125,7 +126,8 @@ impl Cluster {
         let client = ZkClientConfig { digest: owner, ..ZkClientConfig::from_connect_string(&place).unwrap() };
         seed::ensure_chroot(&client, secure).await.unwrap();
         let session = client.connector().unwrap().connect().await.unwrap();
-        let (hidden, never) = (ProgressDisplay::hidden(), InterruptSignal::never());
+        let hidden = ProgressDisplay::hidden();
+        let never = InterruptSignal::never();
         let manifest = seed::write(session.as_ref(), &blueprint, secure, &hidden, &never).await.unwrap();
         let cluster = Self { place, manifest, blueprint, folder: tempfile::tempdir().unwrap(), client };
         let properties =
@@ -164,7 +166,8 @@ impl Cluster {
         let (lines, flags): (Vec<&str>, Vec<&str>) = more.iter().partition(|word| word.contains('='));
         let shared = fs::read_to_string(self.file("kafka.properties")).unwrap();
         let settings = Properties::parse(&format!("{shared}\n{}", lines.join("\n"))).unwrap();
-        let (file, data_dir) = (self.path("controller.properties"), self.data_dir());
+        let file = self.path("controller.properties");
+        let data_dir = self.data_dir();
         write_controller_file(file.as_ref(), &settings, settings.get("log.dirs").unwrap_or(&data_dir).as_ref())
             .unwrap();
         ["controller", "run", &file, "--json"].into_iter().chain(flags).map(str::to_owned).collect()

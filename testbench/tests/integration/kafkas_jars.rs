@@ -87,7 +87,8 @@ async fn kafka_reads_every_file_of_a_migrated_cluster_as_we_do() {
     grow(&cluster).await;
 
     let data_dir = PathBuf::from(cluster.data_dir());
-    let (segments, snapshots) = (files(&data_dir, ".log"), files(&data_dir, ".checkpoint"));
+    let segments = files(&data_dir, ".log");
+    let snapshots = files(&data_dir, ".checkpoint");
     assert!(segments.len() >= 2 && !snapshots.is_empty(), "{segments:?} {snapshots:?}");
     let mut types = BTreeSet::new();
     for segment in &segments {

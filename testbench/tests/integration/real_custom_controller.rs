@@ -22,7 +22,8 @@ async fn it_moves_a_cluster_and_a_second_log_is_refused() {
     let blueprint = ClusterBlueprint::new(options).unwrap();
     seed::ensure_chroot(&client, false).await.unwrap();
     let session = client.connector().unwrap().connect().await.unwrap();
-    let (hidden, never) = (ProgressDisplay::hidden(), InterruptSignal::never());
+    let hidden = ProgressDisplay::hidden();
+    let never = InterruptSignal::never();
     let manifest = seed::write(session.as_ref(), &blueprint, false, &hidden, &never).await.unwrap();
 
     // Without the secret, encrypted passwords can't be copied, so nothing is claimed.
@@ -63,7 +64,8 @@ async fn a_whole_controller_is_embedded_in_a_few_lines() {
     let blueprint = ClusterBlueprint::new(options).unwrap();
     seed::ensure_chroot(&client, false).await.unwrap();
     let session = client.connector().unwrap().connect().await.unwrap();
-    let (hidden, never) = (ProgressDisplay::hidden(), InterruptSignal::never());
+    let hidden = ProgressDisplay::hidden();
+    let never = InterruptSignal::never();
     seed::write(session.as_ref(), &blueprint, false, &hidden, &never).await.unwrap();
     let folder = tempfile::tempdir().unwrap();
     let data_dir = folder.path().join("data");

@@ -72,7 +72,8 @@ async fn a_seed_is_written_as_generated_and_not_written_twice() {
     let nested = format!("{place}/below/it");
     let folder = tempfile::tempdir().unwrap();
     let file = |name: &str| folder.path().join(name);
-    let (manifest, config) = (file("manifest.json"), file("kafka.properties"));
+    let manifest = file("manifest.json");
+    let config = file("kafka.properties");
     let flags = ["--json", "--manifest", text(&manifest), "--zookeeper-config-out", text(&config)];
 
     let first = run_seed(arguments(&nested, &flags)).await;

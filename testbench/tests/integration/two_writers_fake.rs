@@ -21,7 +21,8 @@ use zk_session::fake::FakeZooKeeper;
 use zk_session::{SessionId, ZkAcl, ZkAclEntry, ZkOp, ZkPermissions};
 
 fn retention(ms: u32) -> ConfigRecord {
-    let (name, value) = ("retention.ms".to_owned(), Some(ms.to_string()));
+    let name = "retention.ms".to_owned();
+    let value = Some(ms.to_string());
     ConfigRecord { resource_type: 2, resource_name: "t".to_owned(), name, value, ..Default::default() }
 }
 
@@ -327,7 +328,8 @@ async fn a_quota_that_no_broker_knows_keeps_no_change_waiting() {
 #[tokio::test(start_paused = true)]
 async fn one_request_may_be_about_znodes_of_which_one_stands_below_the_other() {
     let cluster = Cluster::new().await;
-    let (user, client) = (("user", "u"), ("client-id", "c"));
+    let user = ("user", "u");
+    let client = ("client-id", "c");
     let records = vec![quota(&[user], "producer_byte_rate", 1.0), quota(&[user, client], "producer_byte_rate", 2.0)];
     cluster.asked_for(|_| records.clone()).await;
     assert_eq!(cluster.image().await.quotas().len(), 2);

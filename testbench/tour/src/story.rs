@@ -70,7 +70,8 @@ impl TourReport {
 pub(crate) async fn run_tour(shell: &Shell) -> Result<TourReport, Failure> {
     let run = ScenarioRun::new(&cluster::InteropLab::new(shell, None)?, "tour", false)?.quiet();
     let lab = &run.lab;
-    let (old, new) = (lab.install_kafka(TestedRelease::V3_9).await?, lab.install_kafka(TestedRelease::V4).await?);
+    let old = lab.install_kafka(TestedRelease::V3_9).await?;
+    let new = lab.install_kafka(TestedRelease::V4).await?;
 
     shell.print_line(
         "A cluster of Kafka 3.9 on ZooKeeper: three brokers, with a topic, a user, rights, quotas and a token",
@@ -108,7 +109,8 @@ pub(crate) async fn run_tour(shell: &Shell) -> Result<TourReport, Failure> {
     for view in [&mut before, &mut after] {
         view.forget(|_, line| line.contains(KAFKAS_OWN));
     }
-    let (before_counts, after_counts) = (before.counts(), after.counts());
+    let before_counts = before.counts();
+    let after_counts = after.counts();
     let count = |counts: &BTreeMap<&'static str, usize>, kind| counts.get(kind).copied().unwrap_or_default();
     let shown = before_counts.keys().map(|kind| (*kind, [count(&before_counts, kind), count(&after_counts, kind)]));
     Ok(TourReport {

@@ -21,7 +21,8 @@ pub fn check_comparison(object: &Value) -> Option<String> {
 
 /// Histories were simulated. Events that never happened are reported.
 pub fn check_histories(object: &Value) -> Option<String> {
-    let (histories, seed) = (read_positive(&object["histories"])?, object["first_fresh_seed"].as_u64()?);
+    let histories = read_positive(&object["histories"])?;
+    let seed = object["first_fresh_seed"].as_u64()?;
     let never: Vec<&str> = object["never_happened"].as_array()?.iter().filter_map(Value::as_str).collect();
     let never = if never.is_empty() { String::new() } else { format!(", never happened: {}", never.join(", ")) };
     Some(format!("{histories} histories, from seed {seed} on, break no rule{never}"))

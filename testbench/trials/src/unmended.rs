@@ -19,7 +19,8 @@ pub(crate) fn build_without(fix: &str, program: &Path) -> Result<Command, Failed
 fn build(program: &Path) -> Result<PathBuf, Failed> {
     let package = program.file_name().ok_or("the program has no name")?;
     let folder = find_target_folder(program)?.join("unmended");
-    let (tree, target) = (folder.join("tree"), folder.join("target"));
+    let tree = folder.join("tree");
+    let target = folder.join("target");
     copy_and_patch(&tree)?;
     let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     cargo.args(["build", "--locked", "--profile", "optimized", "--all-features", "--package"]).arg(package);

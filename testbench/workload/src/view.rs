@@ -166,7 +166,8 @@ fn topics(printed: &str) -> BTreeSet<String> {
         } else {
             let mut isr: Vec<_> = value("Isr").split(',').collect();
             isr.sort_unstable();
-            let (partition, replicas) = (value("Partition"), value("Replicas"));
+            let partition = value("Partition");
+            let replicas = value("Replicas");
             lines.insert(format!("{topic}-{partition} replicas {replicas} isr {}", isr.join(",")));
         }
     }
@@ -314,7 +315,8 @@ mod tests {
     #[test]
     fn what_is_lost_and_what_is_new_are_told_apart() {
         let view = |lines: &[&str]| ClusterListing([("users", set(lines))].into());
-        let (mut before, after) = (view(&["a", "b", "old"]), view(&["b", "c"]));
+        let mut before = view(&["a", "b", "old"]);
+        let after = view(&["b", "c"]);
         before.forget(|kind, line| kind == "users" && line == "old");
         assert_eq!(before.differences(&after), ["users: lost: a", "users: not there before: c"]);
         assert!(after.differences(&after).is_empty());

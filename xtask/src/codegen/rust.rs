@@ -202,7 +202,8 @@ fn encoder(entry: &TableEntry) -> String {
     let mut out =
         format!("fn put(&self, {}: i16, out: &mut Vec<u8>) -> Result<(), EncodeError> {{\n", version_parameter(entry));
     for field in entry.fields.iter().filter(|field| field.tag.is_none()) {
-        let (name, rust) = (kafka_name(field), rust_name(field));
+        let name = kafka_name(field);
+        let rust = rust_name(field);
         let put = format!("put_field(out, version, {name:?}, &self.{rust})?;\n");
         out += &match field.since {
             0 => put,
@@ -218,7 +219,8 @@ fn encoder(entry: &TableEntry) -> String {
     }
     out += "let mut tags = TagWriter::default();\n";
     for (tag, field) in &tagged {
-        let (name, rust) = (kafka_name(field), rust_name(field));
+        let name = kafka_name(field);
+        let rust = rust_name(field);
         out += &format!("if {} {{\n", is_set(field));
         if field.since > 0 {
             out += &format!("if version < {} {{\nreturn Err(not_in_version(version, {name:?}));\n}}\n", field.since);
@@ -252,7 +254,8 @@ fn decoder(entry: &TableEntry) -> String {
         &format!("record.unknown_tags = read_tags(reader, version, {}, |tag, reader| {{\nmatch tag {{\n", tagged.len());
     for (tag, field) in &tagged {
         let guard = if field.since > 0 { format!(" if version >= {}", field.since) } else { String::new() };
-        let (name, rust) = (kafka_name(field), rust_name(field));
+        let name = kafka_name(field);
+        let rust = rust_name(field);
         out += &format!("{tag}{guard} => record.{rust} = get_field(reader, version, {name:?})?,\n");
     }
     out + "_ => return Ok(false),\n}\nOk(true)\n})?;\nOk(record)\n}\n\n"

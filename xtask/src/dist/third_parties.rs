@@ -70,7 +70,8 @@ fn read_third_party(package: &Value) -> anyhow::Result<ThirdParty> {
 
 /// Every crate with its licence, and then each distinct text with the crates that have it.
 pub(super) fn format_notices(crates: &[ThirdParty]) -> String {
-    let (mut text, mut by_notice) = (format!("{INTRODUCTION}\n"), BTreeMap::<&str, Vec<&str>>::new());
+    let mut text = format!("{INTRODUCTION}\n");
+    let mut by_notice = BTreeMap::<&str, Vec<&str>>::new();
     for ThirdParty { name, version, license, notices } in crates {
         let remark = if notices.is_empty() { " (its package has no file with the terms)" } else { "" };
         _ = writeln!(text, "{name} {version}: {license}{remark}");

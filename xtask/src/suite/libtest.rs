@@ -17,10 +17,12 @@ pub(super) struct LibtestOutput {
 pub(super) fn parse(stdout: &str, if_ignored: &TestResult) -> LibtestOutput {
     let mut printed = LibtestOutput::default();
     // The last heading, and the test whose output is being shown below it.
-    let (mut heading, mut showing) = ("", None);
+    let mut heading = "";
+    let mut showing = None;
     for line in stdout.lines() {
         if matches!(line, "successes:" | "failures:") || line.starts_with("test result: ") {
-            (heading, showing) = (line, None);
+            heading = line;
+            showing = None;
         } else if let Some(name) = line.strip_prefix("---- ").and_then(|rest| rest.strip_suffix(" ----")) {
             showing = Some(name.trim_end_matches(" stdout"));
         } else if let Some(name) = showing {

@@ -37,7 +37,8 @@ pub(super) async fn run_program(
     let status = tokio::time::timeout(limit, tokio::process::Command::from(program).kill_on_drop(true).status()).await;
     let status = status.ok().transpose().with_context(|| format!("{package} {binary} can't be run"))?;
     let read = |file| fs::read(file).map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
-    let (stdout, stderr) = (read(&out)?, read(&err)?);
+    let stdout = read(&out)?;
+    let stderr = read(&err)?;
     let mut printed = parse(&stdout, &if_ignored);
     let has_failed_test = printed.ended.values().any(|result| matches!(result, TestResult::Failed(_)));
     let unfinished = printed.announced.saturating_sub(printed.ended.len());

@@ -200,7 +200,8 @@ mod tests {
     }
 
     fn ran(account: TestResult) -> Vec<TestEntry> {
-        let (package, binary) = ("fencing".to_owned(), "lib".to_owned());
+        let package = "fencing".to_owned();
+        let binary = "lib".to_owned();
         vec![TestEntry { package, binary, name: "claim::tests::a_test".to_owned(), account }]
     }
 

@@ -144,7 +144,8 @@ impl TestSuite {
     async fn run_tests_of(&self, mut command: Command, package: &str, binary: &str) -> anyhow::Result<Vec<TestEntry>> {
         command.args(&self.options.filter);
         let _turn = self.turns.acquire().await?;
-        let (started, output) = (Instant::now(), self.output_folder.join(format!("{package}.{binary}")));
+        let started = Instant::now();
+        let output = self.output_folder.join(format!("{package}.{binary}"));
         let tests = run_program(command, package, binary, &output).await?;
         if !tests.is_empty() {
             note(format_args!("{package} {binary}: {} in {:.1?}", SuiteReport::of(&tests).sum(), started.elapsed()));

@@ -66,7 +66,9 @@ fn explain_code(asked: &str) -> VerbResult {
             Failure::usage(format!("there is no finding {asked}")).next(format!("the codes are {}", codes.join(", ")))
         );
     };
-    let (name, severity, meaning) = (code.name(), code.severity().name(), code.meaning());
+    let name = code.name();
+    let severity = code.severity().name();
+    let meaning = code.meaning();
     let outcome = VerbOutcome::done().field("code", name).field("severity", severity).field("meaning", meaning);
     let thing = Code::ACCEPTABLE.iter().find(|(it, _)| it == code).map(|(_, thing)| thing);
     let acceptance = thing.map(|thing| format!(". `--accept {name}:{thing}` accepts it")).unwrap_or_default();

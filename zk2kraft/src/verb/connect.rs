@@ -30,7 +30,8 @@ async fn open(data_dir: &Path) -> Result<UnixStream, Failure> {
 /// Connects standard input and output with the controller's socket, until either side ends.
 pub(crate) async fn run(args: ConnectArgs) -> VerbResult {
     let lost = |error| Failure::failed("the connection broke").because(&error);
-    let (mut input, mut output) = (stdin(), stdout());
+    let mut input = stdin();
+    let mut output = stdout();
     let stream = match open(&args.data_dir).await {
         Ok(stream) => stream,
         Err(failure) => {

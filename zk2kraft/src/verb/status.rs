@@ -30,13 +30,16 @@ const LOOK_EVERY: Duration = Duration::from_secs(5);
 
 /// The stages of the migration in `zk2kraft.toml`.
 async fn show_stages(follows: bool, accept: &AcceptArgs, shell: &Shell) -> VerbResult {
-    let (setup, interrupt) = (accept.add_to(MigrationSetup::require()?), InterruptSignal::listen()?);
+    let setup = accept.add_to(MigrationSetup::require()?);
+    let interrupt = InterruptSignal::listen()?;
     let ports = MachinePorts::new(&setup, interrupt.clone(), shell);
-    let (rollout, mut last) = (ports.begin(RolloutOptions::default()), Vec::new());
+    let rollout = ports.begin(RolloutOptions::default());
+    let mut last = Vec::new();
     let showing = async {
         loop {
             let survey = rollout.survey().await;
-            let (mut lines, controller) = (rollout.describe(&survey), survey.require_controller());
+            let mut lines = rollout.describe(&survey);
+            let controller = survey.require_controller();
             let outcome = VerbOutcome::done()
                 .fields(survey.controllers.newest_status().map(fields_of).unwrap_or_default())
                 .field("stage", survey.stage())

@@ -293,7 +293,8 @@ mod tests {
                     zk2kraft.broker.users=User:b\nlistener.security.protocol.map=CONTROLLER:SASL_SSL\nsasl.enabled.mechanisms=PLAIN\n\
                     listener.name.controller.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule \
                     required user_own=\"x\" user_guest=\"y\";";
-        let (admins, brokers) = ([KafkaPrincipal::user("a")].into(), ["b", "own"].map(KafkaPrincipal::user).into());
+        let admins = [KafkaPrincipal::user("a")].into();
+        let brokers = ["b", "own"].map(KafkaPrincipal::user).into();
         assert_eq!(read(text).unwrap().admin.named_users, NamedUsers { has_foreign_authorizer: true, admins, brokers });
     }
 

@@ -366,7 +366,8 @@ impl MetadataWriter {
             let epoch = self.check_leadership().await?.epoch;
             let image = self.log.image();
             let ControllerResult { records, answer } = decide(&image)?;
-            let (count, unclean) = (records.len(), unclean_elections(&records, &image));
+            let count = records.len();
+            let unclean = unclean_elections(&records, &image);
             match self.append(epoch, image.position(), versioned(records, &image)).await {
                 Ok(end) => {
                     self.locks.unclean_elections.fetch_add(unclean, Ordering::Relaxed);
@@ -491,7 +492,8 @@ mod tests {
         let image = testkit::image(ZkMigrationState::None, [testkit::partition(0, &[1, 2], &[1], 1).into()]);
         let (place, _) = image.topics().all_partitions().next().unwrap();
         let change = |leader| -> MetadataRecord {
-            let (topic_id, partition_id) = (place.topic_id, place.partition);
+            let topic_id = place.topic_id;
+            let partition_id = place.partition;
             let leader = NodeId(leader);
             PartitionChangeRecord { topic_id, partition_id, leader, ..PartitionChangeRecord::default() }.into()
         };
@@ -534,7 +536,8 @@ mod tests {
     async fn what_is_decided_on_an_old_image_is_decided_anew() {
         let (log, writer, _) = led().await;
         let epoch = log.wait_for_leadership(None).await.unwrap().epoch;
-        let (first, other) = (std::sync::atomic::AtomicBool::new(true), log.clone());
+        let first = std::sync::atomic::AtomicBool::new(true);
+        let other = log.clone();
         let decide = |image: &MetadataImage| {
             if first.swap(false, Ordering::SeqCst) {
                 // Another writer comes between the decision and its append.

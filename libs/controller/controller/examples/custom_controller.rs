@@ -78,7 +78,9 @@ impl LogState {
             loader.replay_batch(base, end, EPOCH, timestamp, &records).map_err(|error| {
                 Error::not_applied(ErrorKind::Conflict, "a record contradicts the log").with_source(error)
             })?;
-            let (base_offset, end_offset, records) = (base, end, records.into());
+            let base_offset = base;
+            let end_offset = end;
+            let records = records.into();
             let batch = LogBatch { base_offset, end_offset, epoch: EPOCH, timestamp, records };
             written.push((batch, loader.image().clone()));
             base = end;
@@ -174,7 +176,8 @@ impl MetadataLog for ApplicationLog {
 
     async fn read(&self, from: Offset, records_max: usize) -> Result<Vec<LogBatch>> {
         let state = self.state();
-        let (mut read, mut records) = (Vec::new(), 0);
+        let mut read = Vec::new();
+        let mut records = 0;
         for batch in state.batches.iter().filter(|batch| batch.base_offset >= from) {
             // At least one batch, however large.
             if !read.is_empty() && records >= records_max {

@@ -122,8 +122,8 @@ impl AuditLog {
         work: impl Future<Output = Result<T, Failure>>,
     ) -> Result<T, Failure> {
         let Some(command) = describe_request(request) else { return work.await };
-        let (at_ms, operator) =
-            (TimestampMs::from(SystemTime::now()).0, operator.unwrap_or_else(|| "unknown".to_owned()));
+        let at_ms = TimestampMs::from(SystemTime::now()).0;
+        let operator = operator.unwrap_or_else(|| "unknown".to_owned());
         let entry = AuditEntry { at_ms, operator, command, brokers: Vec::new(), result: None, roll_call: None };
         if let ControlRequest::AllowRestart { question, .. } = request {
             // Refusals are left out, because `migrate` asks twice a second until it may.
@@ -142,7 +142,8 @@ impl AuditLog {
 
     async fn append(&self, entry: &AuditEntry) {
         // The first line break ends a line that was cut off.
-        let (path, line) = (self.0.clone(), format!("\n{}\n", serde_json::json!(entry)));
+        let path = self.0.clone();
+        let line = format!("\n{}\n", serde_json::json!(entry));
         let written = run_blocking("the audit log was not written", move || {
             let file = OpenOptions::new().create(true).append(true).mode(0o600).open(&path);
             file.and_then(|mut file| file.write_all(line.as_bytes()).and_then(|()| file.sync_data()))

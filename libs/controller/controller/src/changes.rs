@@ -257,7 +257,8 @@ mod tests {
         assert_eq!(held.unwrap_err().exit(), ExitStatus::Blocked);
 
         // Out of time, they say by how much ZooKeeper is behind.
-        let (behind, start) = (gate(&log, 101), tokio::time::Instant::now());
+        let behind = gate(&log, 101);
+        let start = tokio::time::Instant::now();
         let held = make_past(&behind, &log, &topic).await.unwrap_err();
         assert_eq!((held.exit(), start.elapsed() >= GATE_WAIT_MAX), (ExitStatus::Blocked, true));
         assert!(held.to_string().contains("101 records"), "{held}");

@@ -153,7 +153,8 @@ fn is_translated(quorum: &QuorumConfig, relay: &str) -> bool {
     let split = |name: &str| -> (Vec<_>, Vec<_>) {
         quorum.relays.get(name).iter().flat_map(|it| it.0.values()).filter_map(|it| split_address(it)).unzip()
     };
-    let ((hosts, ports), bound) = (split(relay), quorum.bound_addresses.get(relay).and_then(|it| split_address(it)));
+    let (hosts, ports) = split(relay);
+    let bound = quorum.bound_addresses.get(relay).and_then(|it| split_address(it));
     hosts != split(quorum.inter_broker_listener()).0 || bound.is_some_and(|(_, port)| !ports.contains(&port))
 }
 
@@ -199,7 +200,8 @@ fn configure_peers(quorum: &QuorumConfig, address: &str) -> Result<PeerOptions, 
 }
 
 fn configure_serving(config: &ControllerConfig, address: &str) -> Result<BrokerServiceOptions, ConfigError> {
-    let (quorum, name) = (&config.quorum, &config.quorum.listener_name);
+    let quorum = &config.quorum;
+    let name = &config.quorum.listener_name;
     let voters = quorum.voters.iter().flat_map(|voters| &voters.0);
     let advertised: BTreeMap<_, _> = voters
         .filter_map(|(id, address)| {
@@ -230,7 +232,8 @@ fn configure_serving(config: &ControllerConfig, address: &str) -> Result<BrokerS
 
 /// The listener at which this controller stands in for the brokers' listener `name`.
 fn configure_relay(config: &ControllerConfig, name: &str, voters: &QuorumVoters) -> Result<RelayListener, ConfigError> {
-    let (quorum, key) = (&config.quorum, keys::relay(name));
+    let quorum = &config.quorum;
+    let key = keys::relay(name);
     let BrokersListener { protocol, uses_mtls: by_certificate, kerberos, .. } =
         BrokersListener::read(&quorum.properties, name).map_err(unusable)?;
     let own = voters.0.get(&config.node_id).and_then(|address| split_address(address));

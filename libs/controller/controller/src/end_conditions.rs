@@ -61,7 +61,8 @@ impl EndConditions {
                 *self.0.lock() = AcceptedFindings::default();
             }
         }
-        let (_turn, scope) = (self.turn.lock().await, AcceptanceScope(&self.accepted));
+        let _turn = self.turn.lock().await;
+        let scope = AcceptanceScope(&self.accepted);
         scope.0.lock().clone_from(accepted);
         let outcome = finalization.await;
         drop(scope);

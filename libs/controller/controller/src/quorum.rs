@@ -124,7 +124,8 @@ fn not_leader_failure(leader: NodeId, quorum: &QuorumStatus) -> Failure {
 
 /// The failure of a change of the members, which may have happened all the same.
 pub(crate) fn explain_membership_failure(error: Error) -> Failure {
-    let (kind, outcome) = (error.kind(), error.outcome());
+    let kind = error.kind();
+    let outcome = error.outcome();
     let failure = explain_store_error(error);
     if outcome == WriteOutcome::Unknown {
         return failure.while_doing("it is not known whether the members were changed").next_by(

@@ -60,7 +60,8 @@ impl LogOnDisk {
         let mut end = image.position();
         let mut loader = ImageLoader::new(image);
         let mut wanted = at.map(|at| (at, (end.end_offset == at).then(|| loader.image().clone())));
-        let (mut damage, mut epochs) = (None, Vec::new());
+        let mut damage = None;
+        let mut epochs = Vec::new();
         if list_segments(&dir).is_ok_and(|bases| !bases.is_empty()) {
             for item in LogDump::open(&dir).map_err(explain_store_error)? {
                 let batch = match item.map_err(explain_store_error)? {
@@ -294,7 +295,8 @@ mod tests {
         assert_eq!(found.end, newest.position());
 
         // Forwards, with a leap, and back again.
-        let (at_rest, middle) = (crate::at_rest::LogAtRest::from(found), earlier.position().end_offset);
+        let at_rest = crate::at_rest::LogAtRest::from(found);
+        let middle = earlier.position().end_offset;
         let first = at_rest.read(Offset::ZERO, 1).await.unwrap();
         assert_eq!(first.len(), 1);
         for from in [first[0].end_offset, Offset::ZERO, middle, newest.position().end_offset] {

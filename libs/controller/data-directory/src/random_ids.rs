@@ -38,7 +38,8 @@ mod tests {
 
     #[test]
     fn ids_differ_and_look_like_kafkas() {
-        let (one, other) = (generate_uuid().unwrap(), generate_uuid().unwrap());
+        let one = generate_uuid().unwrap();
+        let other = generate_uuid().unwrap();
         assert_ne!(one, other);
         assert_eq!((one.as_bytes()[6] >> 4, one.as_bytes()[8] >> 6), (4, 2));
     }

@@ -315,7 +315,8 @@ mod tests {
         assert_eq!(keeper.read_progress().await.unwrap(), RollbackProgress::Sealed);
         let seal = RollbackSeal::read(dir.path()).unwrap().unwrap();
         assert_eq!((seal.raised_to, seal.kept.len()), (Some(8), 2));
-        let (first, second) = (&seal.kept[0].znodes[0], &seal.kept[1].znodes[0]);
+        let first = &seal.kept[0].znodes[0];
+        let second = &seal.kept[1].znodes[0];
         assert_eq!((first.text.as_deref(), first.version, first.mtime_ms), (Some("{\"a\":1}"), 33, 8));
         assert_eq!((second.text.as_deref(), second.base64.as_deref()), (None, Some("/wA=")));
         let done = RollbackSeal::check(dir.path(), false).unwrap_err();

@@ -64,7 +64,8 @@ fn config(kind: ConfigResourceType, name: &str, key: &str, value: &str) -> Metad
 
 fn judged(image: &MetadataImage, release: &str) -> HandOverAssessment {
     let successor = successor("");
-    let (voters, release) = ([NodeId(3000)].into(), release.parse().unwrap());
+    let voters = [NodeId(3000)].into();
+    let release = release.parse().unwrap();
     assess_hand_over(&HandOverFacts { image, voters: &voters, release, successor: Some(&successor), authorizer: None })
 }
 
@@ -125,7 +126,8 @@ fn a_broker_that_has_replicas_and_never_registered_is_named() {
 /// Each would form its own quorum.
 #[test]
 fn controllers_that_do_not_know_all_others_do_not_take_over() {
-    let (image, successor) = (image(Vec::new()), successor(""));
+    let image = image(Vec::new());
+    let successor = successor("");
     let voters = [NodeId(3000), NodeId(3001)].into();
     let standing = HandOverFacts {
         image: &image,
@@ -145,7 +147,8 @@ fn controllers_that_do_not_know_all_others_do_not_take_over() {
 #[test]
 fn controllers_that_may_not_speak_with_each_other_do_not_take_over() {
     let image = image(Vec::new());
-    let (release, voters) = (KafkaRelease::V3_9, [NodeId(3000)].into());
+    let release = KafkaRelease::V3_9;
+    let voters = [NodeId(3000)].into();
     let nobody = AclAuthorizer::default();
     let blocked = |successor: Option<&SuccessorConfig>, authorizer: Option<&AclAuthorizer>| {
         assess_hand_over(&HandOverFacts { image: &image, voters: &voters, release, successor, authorizer })
@@ -168,8 +171,10 @@ fn controllers_that_may_not_speak_with_each_other_do_not_take_over() {
 
 #[test]
 fn the_jar_of_a_policy_is_asked_for() {
-    let (image, successor) = (image(Vec::new()), successor("create.topic.policy.class.name=a.Policy"));
-    let (voters, release) = ([NodeId(3000)].into(), "4.4".parse().unwrap());
+    let image = image(Vec::new());
+    let successor = successor("create.topic.policy.class.name=a.Policy");
+    let voters = [NodeId(3000)].into();
+    let release = "4.4".parse().unwrap();
     let HandOverAssessment { blockers, notes } = assess_hand_over(&HandOverFacts {
         image: &image,
         voters: &voters,

@@ -75,7 +75,8 @@ pub fn alter_partitions(
                 if !(stops_asking && needs_new_epoch(image, now)) {
                     return Err(error);
                 }
-                let (topic_id, partition_id) = (place.topic_id, place.partition);
+                let topic_id = place.topic_id;
+                let partition_id = place.partition;
                 let record = PartitionChangeRecord { topic_id, partition_id, leader: broker, ..Default::default() };
                 let then = now.merge(&record).map_err(|_| KafkaError::UnknownServerError)?;
                 return Ok((then, Some((record, Some(KafkaError::FencedLeaderEpoch)))));

@@ -116,7 +116,8 @@ mod tests {
         let decided = assign(&before, NodeId(2), BrokerEpoch(2), &places).unwrap();
         assert_eq!(decided.answer, [Ok(())]);
         let after = then(&before, &decided.records);
-        let (was, is) = (found(&before, 0), found(&after, 0));
+        let was = found(&before, 0);
+        let is = found(&after, 0);
         assert_eq!(*is.directories, [was.directories_per_replica()[0], directory(7)]);
         assert_eq!((is.leader, is.leader_epoch), (was.leader, was.leader_epoch), "nothing else changes");
         let again = assign(&after, NodeId(2), BrokerEpoch(2), &places).unwrap();

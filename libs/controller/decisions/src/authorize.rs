@@ -107,14 +107,16 @@ impl AclAuthorizer {
         if self.super_users.contains(who) {
             return true;
         }
-        let (who, host) = (who.to_string(), format_java_host_address(host));
+        let who = who.to_string();
+        let host = format_java_host_address(host);
         // `User:*` stands for every principal, even if it is not a user
         // (`StandardAuthorizerData.WILDCARD_KAFKA_PRINCIPAL`).
         let concerns = |entry: &AccessControlEntry| {
             (*entry.principal == *who || &*entry.principal == ANY_USER)
                 && (*entry.host == *host || &*entry.host == WILDCARD)
         };
-        let (mut found, mut allowed) = (false, false);
+        let mut found = false;
+        let mut allowed = false;
         for pattern in matching_patterns(acls, action) {
             for (_, entry) in acls.entries_for_pattern(pattern) {
                 found = true;
@@ -145,7 +147,8 @@ fn format_java_host_address(address: IpAddr) -> String {
 
 /// Every pattern that has entries and matches the name.
 fn matching_patterns<'a>(acls: &'a AclsImage, action: &AclAction<'_>) -> Vec<&'a ResourcePattern> {
-    let (resource_type, name) = (action.resource_type.code(), action.name);
+    let resource_type = action.resource_type.code();
+    let name = action.name;
     let is_literal = |it: &ResourcePattern| it.pattern_type == PatternType::Literal.code() && *it.name == *name;
     let is_prefix = |it: &ResourcePattern| it.pattern_type == PatternType::Prefixed.code() && !it.name.is_empty();
     let mut patterns = acls.find_prefix_patterns(resource_type, name);

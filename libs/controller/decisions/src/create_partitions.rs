@@ -41,7 +41,8 @@ fn grow(
     growth: &NewPartitions,
     charge: MutationCharge<'_>,
 ) -> Result<Vec<MetadataRecord>, ApiError> {
-    let (image, name) = (fitness.image, &growth.name);
+    let image = fitness.image;
+    let name = &growth.name;
     let refuse = |error, why: String| Err(ApiError::new(error, why));
     let Some(topic_id) = image.topics().id(name) else {
         return refuse(KafkaError::UnknownTopicOrPartition, format!("there is no topic {name:?}"));

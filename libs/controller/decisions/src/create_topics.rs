@@ -103,7 +103,8 @@ pub fn create_topics(
     charge: MutationCharge<'_>,
     check_name: impl Fn(&str) -> Result<(), ApiError>,
 ) -> ControllerResult<TopicCreationResults> {
-    let (placer, taken) = (ReplicaPlacer::from_image(fitness.image), TakenNames::of(fitness.image.topics()));
+    let placer = ReplicaPlacer::from_image(fitness.image);
+    let taken = TakenNames::of(fitness.image.topics());
     super::decide_each(
         wanted,
         |topic| topic.name.clone(),
@@ -171,7 +172,8 @@ fn placed(placer: &ReplicaPlacer, defaults: &TopicDefaults, topic: &NewTopic) ->
     };
     // Check the limit before any of them is placed.
     super::check_record_count(usize::try_from(partitions).unwrap_or(usize::MAX))?;
-    let (start, replicas) = (start_index(topic.id), usize::try_from(replicas).unwrap_or_default());
+    let start = start_index(topic.id);
+    let replicas = usize::try_from(replicas).unwrap_or_default();
     (0..partitions).map(|number| Ok(placer.place(PartitionId(number), start, replicas)?)).collect()
 }
 

@@ -40,7 +40,8 @@ mod tests {
 
     #[test]
     fn the_configs_of_a_deleted_topic_are_removed_by_name_so_that_no_broker_keeps_them_for_the_next_one() {
-        let (plain, topic_id) = (image(ZkMigrationState::Migration, []), place(0).topic_id);
+        let plain = image(ZkMigrationState::Migration, []);
+        let topic_id = place(0).topic_id;
         let retention = |value: Option<&str>| ConfigRecord {
             resource_type: ConfigResourceType::Topic.code(),
             resource_name: plain.topics().name(topic_id).unwrap().to_string(),

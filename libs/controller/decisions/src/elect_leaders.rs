@@ -96,7 +96,8 @@ pub fn return_partitions(
     let change = |place: &TopicPartition| {
         let now = fitness.image.topics().partition(place.topic_id, place.partition)?;
         let may_lead = now.isr.contains(&broker) && fitness.of_partition(now).may_lead(broker);
-        let (partition_id, topic_id) = (place.partition, place.topic_id);
+        let partition_id = place.partition;
+        let topic_id = place.topic_id;
         (may_lead && now.leader != Some(broker))
             .then(|| PartitionChangeRecord { partition_id, topic_id, leader: broker, ..Default::default() }.into())
     };

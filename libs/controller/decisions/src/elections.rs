@@ -215,7 +215,8 @@ impl ElectionScanner {
     /// (`PartitionStateMachine.triggerOnlinePartitionStateChange`). Otherwise an empty replica that a reassignment has
     /// added would win just when the broker with the messages registers again, and that one would drop them.
     pub fn find_due(&mut self, fitness: &ClusterFitness<'_>, unclean: bool, max: usize) -> Vec<MetadataRecord> {
-        let (topics, staying) = (fitness.image.topics(), StableBrokers::of(fitness));
+        let topics = fitness.image.topics();
+        let staying = StableBrokers::of(fitness);
         let now = |place: &TopicPartition| topics.partition(place.topic_id, place.partition);
         let electable = staying.0.keys().copied().filter(|id| fitness.may_lead(*id)).collect();
         self.reconsiders_leaderless |= staying != self.staying
@@ -231,7 +232,8 @@ impl ElectionScanner {
                 self.unsettled = unsettled.map(|(place, _)| place).collect();
             }
         }
-        (self.staying, self.electable) = (staying, electable);
+        self.staying = staying;
+        self.electable = electable;
         let due = self.unsettled.iter().filter_map(|place| {
             let now = now(place)?;
             let change = decide_election(fitness, unclean, *place, now)?;

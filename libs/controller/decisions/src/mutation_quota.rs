@@ -38,9 +38,13 @@ pub struct QuotaSharers {
 pub fn mutation_rate(image: &MetadataImage, user: &str, client_id: &str) -> Option<(QuotaSharers, f64)> {
     const USER: &str = "user";
     const CLIENT: &str = "client-id";
-    let (named_user, any_user) = ((USER, Some(user)), (USER, None));
-    let (named_client, any_client) = ((CLIENT, Some(client_id)), (CLIENT, None));
-    let (both, of_user, of_client) = ((user, client_id), (user, ""), ("", client_id));
+    let named_user = (USER, Some(user));
+    let any_user = (USER, None);
+    let named_client = (CLIENT, Some(client_id));
+    let any_client = (CLIENT, None);
+    let both = (user, client_id);
+    let of_user = (user, "");
+    let of_client = ("", client_id);
     type Level<'a> = (&'a [EntityComponent<'a>], (&'a str, &'a str));
     let levels: [Level<'_>; 8] = [
         (&[named_user, named_client], both),
@@ -75,7 +79,8 @@ impl MutationBucket {
 
     /// Adds what has accumulated. Returns whether the bucket is full.
     pub fn fill(&mut self, rate: f64, burst: Duration, now: Duration) -> bool {
-        let (full, gained) = (rate * burst.as_secs_f64(), rate * now.saturating_sub(self.filled_at).as_secs_f64());
+        let full = rate * burst.as_secs_f64();
+        let gained = rate * now.saturating_sub(self.filled_at).as_secs_f64();
         *self = Self { partitions: full.min(self.partitions + gained), filled_at: now };
         self.partitions >= full
     }
@@ -112,8 +117,10 @@ mod tests {
             entity: parts.iter().map(|(kind, name)| ((*kind).to_owned(), name.map(str::to_owned))).collect(),
             ops: vec![(MUTATION_RATE.to_owned(), Some(rate))],
         };
-        let (ann, any_user) = (("user", Some("ann")), ("user", None));
-        let (app, any_client) = (("client-id", Some("app")), ("client-id", None));
+        let ann = ("user", Some("ann"));
+        let any_user = ("user", None);
+        let app = ("client-id", Some("app"));
+        let any_client = ("client-id", None);
         // From the weakest on: each level takes precedence over those before it.
         let levels: [(&[EntityComponent<'_>], (&str, &str)); 8] = [
             (&[any_client], ("", "app")),
@@ -137,7 +144,8 @@ mod tests {
 
     #[test]
     fn a_bucket_fills_at_the_rate_up_to_its_burst() {
-        let (burst, second) = (Duration::from_secs(10), Duration::from_secs(1));
+        let burst = Duration::from_secs(10);
+        let second = Duration::from_secs(1);
         let mut bucket = MutationBucket::full(2.0, burst, second);
         bucket.take(30);
         assert_eq!(bucket.exhausted_for(2.0), 5 * second);

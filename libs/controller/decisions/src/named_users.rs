@@ -57,7 +57,8 @@ mod tests {
     #[test]
     fn where_a_class_would_decide_only_named_users_are_served() {
         let principals = |names: &[&str]| names.iter().map(|it| it.parse().unwrap()).collect();
-        let (admins, brokers) = (principals(&["User:admin", "Login:root"]), principals(&["User:kafka", "Login:b"]));
+        let admins = principals(&["User:admin", "Login:root"]);
+        let brokers = principals(&["User:kafka", "Login:b"]);
         let mut users = NamedUsers { has_foreign_authorizer: false, admins, brokers };
         let actions = [
             AclAction::on_cluster(Operation::ClusterAction),

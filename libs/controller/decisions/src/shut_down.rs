@@ -49,7 +49,8 @@ mod tests {
     #[test]
     fn a_broker_goes_by_its_own_epoch_and_once() {
         let broker = |fenced| {
-            let (broker_id, broker_epoch) = (NodeId(1), BrokerEpoch(77));
+            let broker_id = NodeId(1);
+            let broker_epoch = BrokerEpoch(77);
             RegisterBrokerRecord { broker_id, broker_epoch, fenced, ..RegisterBrokerRecord::default() }
         };
         let goes = |image: &MetadataImage, id, epoch| {

@@ -34,7 +34,9 @@ fn quota(image: &MetadataImage, text: &str) -> (Outcome, usize) {
 }
 
 fn user(image: &MetadataImage, text: &str) -> (Outcome, usize) {
-    let (user, salt, salted_password) = (text.to_owned(), vec![1], vec![2; 32]);
+    let user = text.to_owned();
+    let salt = vec![1];
+    let salted_password = vec![2; 32];
     let wanted = scram::ScramUpsertion { user, mechanism: 1, iterations: 4096, salt, salted_password };
     let ControllerResult { records, answer } = scram::alter(image, &[], &[wanted]);
     first(ControllerResult { records, answer: answer.into_values().collect() })
@@ -42,7 +44,8 @@ fn user(image: &MetadataImage, text: &str) -> (Outcome, usize) {
 
 fn entry(image: &MetadataImage, name: &str, principal: &str, host: &str) -> (Outcome, usize) {
     let pattern = ResourcePattern { resource_type: 2, name: name.into(), pattern_type: 3 };
-    let (principal, host) = (format!("User:{principal}").into(), host.into());
+    let principal = format!("User:{principal}").into();
+    let host = host.into();
     let entry = AccessControlEntry { pattern, principal, host, operation: 3, permission_type: 3 };
     first(acls::create(image, &[(AclId(Uuid::from_u64_pair(6, 1)), entry)]))
 }

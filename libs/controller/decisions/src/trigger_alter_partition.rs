@@ -152,7 +152,8 @@ mod tests {
     const PROOF: TopicId = TopicId(Uuid::from_u64_pair(3, 4));
 
     fn min_isr(kind: ConfigResourceType, name: &str, value: &str) -> MetadataRecord {
-        let (resource_name, value) = (name.to_owned(), Some(value.to_owned()));
+        let resource_name = name.to_owned();
+        let value = Some(value.to_owned());
         let name = MIN_INSYNC_REPLICAS.to_owned();
         ConfigRecord { resource_type: kind.code(), resource_name, name, value, ..Default::default() }.into()
     }
@@ -197,7 +198,8 @@ mod tests {
         for (what, partition, config, of_broker, followers, isr, has_topic) in rows {
             let before = cluster(config.into_iter().chain([partition.into()]));
             let after = prompted(&before, of_broker, followers);
-            let (was, is) = (found(&before, 0), found(&after, 0));
+            let was = found(&before, 0);
+            let is = found(&after, 0);
             assert_eq!((is.leader, is.isr.to_vec()), (was.leader, ids(isr)), "{what}");
             assert_eq!(is.leader_epoch > was.leader_epoch, is.isr != was.isr, "{what}: it reacts to nothing else");
             assert_eq!(proof_topics(&after).next(), has_topic.then_some(PROOF), "{what}");

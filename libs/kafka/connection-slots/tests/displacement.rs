@@ -36,7 +36,8 @@ fn the_longest_idle_connection_of_the_busiest_address_makes_room_unless_it_is_pr
 
 #[test]
 fn a_displaced_connection_can_neither_keep_its_slot_nor_free_its_successors() {
-    let (slots, address) = (ConnectionSlots::new(1, 1), [10, 0, 0, 1].into());
+    let slots = ConnectionSlots::new(1, 1);
+    let address = [10, 0, 0, 1].into();
     let (first, _) = slots.take(address).unwrap();
     let (second, _) = slots.take(address).unwrap();
     second.protect();

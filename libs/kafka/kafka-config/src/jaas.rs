@@ -82,7 +82,8 @@ pub type JaasSections = BTreeMap<String, Vec<LoginModule>>;
 /// # Errors
 /// As [`parse`].
 pub fn parse_file(text: &str) -> Result<JaasSections, ConfigError> {
-    let (mut tokens, mut sections) = (JaasLexer(text.chars().peekable()), JaasSections::new());
+    let mut tokens = JaasLexer(text.chars().peekable());
+    let mut sections = JaasSections::new();
     while let Some(first) = tokens.read_token()? {
         let (JaasToken::Word(name) | JaasToken::Quoted(name), Some(JaasToken::Sign('{'))) =
             (first, tokens.read_token()?)

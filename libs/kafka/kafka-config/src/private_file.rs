@@ -152,7 +152,8 @@ mod on_files {
     fn a_new_file_replaces_nothing_not_even_what_comes_meanwhile() {
         let outer = tempfile::tempdir().unwrap();
         let path = outer.path().join("a");
-        let (first, second) = (PrivateFile::begin_new(&path).unwrap(), PrivateFile::begin_new(&path).unwrap());
+        let first = PrivateFile::begin_new(&path).unwrap();
+        let second = PrivateFile::begin_new(&path).unwrap();
         first.finish(b"first").unwrap();
         assert_eq!(second.finish(b"second").unwrap_err().kind(), ErrorKind::AlreadyExists);
         assert_eq!(PrivateFile::begin_new(&path).unwrap_err().kind(), ErrorKind::AlreadyExists);

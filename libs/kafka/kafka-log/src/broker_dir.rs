@@ -65,8 +65,8 @@ impl BrokerDir {
     /// # Errors
     /// `Unavailable`: it can't be read. `Corrupt`: a `meta.properties` or `partition.metadata` is malformed.
     pub fn inspect(path: &Path) -> Result<Self> {
-        let (properties, held_by) =
-            (MetaProperties::read_versioned(&path.join(META_PROPERTIES))?, DirectoryLock::held_by(path)?);
+        let properties = MetaProperties::read_versioned(&path.join(META_PROPERTIES))?;
+        let held_by = DirectoryLock::held_by(path)?;
         let mut directories = Vec::new();
         for entry in fs::read_dir(path).context("list", path)? {
             let entry = entry.context("list", path)?;

@@ -62,7 +62,8 @@ fn remove_unused_log(dir: &Path, _: &DirectoryLock) -> Result<()> {
 /// # Errors
 /// As [`remove_metadata_log`] and [`write_full_directory`](super::write_full_directory).
 pub fn write_metadata_log(dir: &Path, image: &MetadataImage) -> Result<()> {
-    let (version, lock) = (check_image(image)?, DirectoryLock::take(dir)?);
+    let version = check_image(image)?;
+    let lock = DirectoryLock::take(dir)?;
     remove_unused_log(dir, &lock)?;
     write_log(&FileSystem::default(), &DirectoryLayout::new(dir), image, version)
 }
@@ -72,7 +73,8 @@ pub fn write_metadata_log(dir: &Path, image: &MetadataImage) -> Result<()> {
 /// # Errors
 /// `Unavailable`: it can't be renamed.
 pub fn restore_meta_properties(dir: &Path) -> Result<()> {
-    let (backup, _lock) = (dir.join(BACKUP), DirectoryLock::take(dir)?);
+    let backup = dir.join(BACKUP);
+    let _lock = DirectoryLock::take(dir)?;
     if backup.try_exists().context("look for", &backup)? {
         FileSystem::default().rename(&backup, &DirectoryLayout::new(dir).meta_properties())?;
     }
@@ -85,7 +87,8 @@ pub fn restore_meta_properties(dir: &Path) -> Result<()> {
 /// `Unavailable`: the file can't be removed.
 pub fn remove_topic_id(dir: &Path, replica: &str) -> Result<()> {
     let _lock = DirectoryLock::take(dir)?;
-    let (disk, replica) = (FileSystem::default(), dir.join(replica));
+    let disk = FileSystem::default();
+    let replica = dir.join(replica);
     disk.remove(&replica.join(PARTITION_METADATA))?;
     Ok(disk.sync_dir(&replica)?)
 }

@@ -138,7 +138,9 @@ impl LogDump {
                 }
                 continue;
             };
-            let (file, position, expected) = (reader.path().to_owned(), reader.position(), sequence.next);
+            let file = reader.path().to_owned();
+            let position = reader.position();
+            let expected = sequence.next;
             let Some(batch) = reader.read_batch(Some(expected))? else {
                 self.next = self.next.map(|_| expected);
                 self.current = None;

@@ -109,7 +109,8 @@ fn write_on(disk: &FileSystem, dir: &Path, properties: &MetaProperties, image: &
 
 /// The metadata version of an image that a log can begin with.
 pub(super) fn check_image(image: &MetadataImage) -> Result<MetadataVersion> {
-    let (position, refuse) = (image.position(), |message: String| Error::not_applied(ErrorKind::Invalid, message));
+    let position = image.position();
+    let refuse = |message: String| Error::not_applied(ErrorKind::Invalid, message);
     if position.epoch.0 < 1 || position.end_offset.0 < 1 {
         return Err(refuse(format!("a snapshot at {position} is that of an empty log, which Kafka would not read")));
     }

@@ -106,7 +106,8 @@ mod system {
     /// A lock of this kind on the whole file, whatever its size.
     pub(super) fn whole_file(kind: libc::c_int) -> libc::flock {
         // The kernel's constants fit, but their types differ between platforms.
-        let (l_type, l_whence) = (kind as libc::c_short, libc::SEEK_SET as libc::c_short);
+        let l_type = kind as libc::c_short;
+        let l_whence = libc::SEEK_SET as libc::c_short;
         libc::flock { l_type, l_whence, l_start: 0, l_len: 0, l_pid: 0 }
     }
 

@@ -208,7 +208,8 @@ mod tests {
 
     #[test]
     fn random_ids_are_never_reserved_and_differ() {
-        let (a, b) = (random_directory_id().unwrap(), random_directory_id().unwrap());
+        let a = random_directory_id().unwrap();
+        let b = random_directory_id().unwrap();
         assert!(!a.is_reserved() && a != b);
     }
 

@@ -62,7 +62,8 @@ impl LogReader {
                 Some(reader) => reader,
                 None => self.current.insert(open_at(&self.segments, expected)?),
             };
-            let (file, position) = (reader.path().to_owned(), reader.position());
+            let file = reader.path().to_owned();
+            let position = reader.position();
             let damage = |reason| FileDamage { file, position, offset: Some(expected), reason };
             let Some(batch) = reader.read_batch(Some(expected))? else {
                 // Either a new segment has begun, or the reader opened this one before it had grown. Looking the offset
@@ -126,7 +127,8 @@ pub fn read_bytes(
     end: Offset,
     bytes_max: usize,
 ) -> Result<(Vec<u8>, Offset), LogError> {
-    let (mut bytes, mut read_end) = (Vec::new(), from);
+    let mut bytes = Vec::new();
+    let mut read_end = from;
     let mut reader = LogReader::new(Arc::clone(&segments), from, end);
     loop {
         let room = bytes_max.saturating_sub(bytes.len());

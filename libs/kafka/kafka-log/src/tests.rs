@@ -232,7 +232,8 @@ fn old_segments_are_removed_up_to_an_offset_but_never_the_last() {
     assert_eq!(log.epochs().as_slice().first(), Some(&(KRaftLeaderEpoch(1), start)));
     log.remove_before(Offset(1000)).unwrap();
     assert_eq!(files(dir.path()).len(), 1);
-    let (start, end) = (log.start(), log.end());
+    let start = log.start();
+    let end = log.end();
     drop(log);
     let (log, _) = open(dir.path(), 30).unwrap();
     assert_eq!((log.start(), log.end()), (start, end));

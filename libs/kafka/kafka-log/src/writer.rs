@@ -382,7 +382,9 @@ impl SegmentWriter {
         if offset > Offset::ZERO {
             self.epochs.observe(position.epoch, offset);
         }
-        (self.start, self.end, self.synced) = (offset, offset, offset);
+        self.start = offset;
+        self.end = offset;
+        self.synced = offset;
     }
 
     /// Removes the files that [`Self::restart_at`] left behind.
@@ -397,7 +399,8 @@ impl SegmentWriter {
 /// Scans the part that will be cut, only to report whether it contains an interrupted write.
 fn find_first_flaw(reader: &mut BatchReader, mut sequence: BatchSequence) -> Result<Option<FileDamage>, LogError> {
     loop {
-        let (position, file) = (reader.position(), reader.path().to_owned());
+        let position = reader.position();
+        let file = reader.path().to_owned();
         match reader.read_batch(Some(sequence.next)) {
             Ok(None) => return Ok(None),
             Ok(Some(batch)) => {

@@ -88,7 +88,8 @@ fn from_the_start(folder: &Path) -> (MetadataImage, BTreeMap<Offset, MetadataIma
     let mut passed = BTreeMap::new();
     for (batch, records) in batches(folder) {
         let header = batch.header;
-        let (base, end) = (header.base_offset, header.end_offset());
+        let base = header.base_offset;
+        let end = header.end_offset();
         loader.replay_batch(base, end, header.epoch, header.timestamp, &records).unwrap();
         passed.insert(end, loader.image().clone());
     }

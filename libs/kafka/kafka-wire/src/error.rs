@@ -128,7 +128,8 @@ mod tests {
 
     #[test]
     fn who_is_refused_comes_back_later_each_time_until_it_is_accepted() {
-        let (passing, refused) = (ChannelError::Transient(String::new()), ChannelError::Refused(String::new()));
+        let passing = ChannelError::Transient(String::new());
+        let refused = ChannelError::Refused(String::new());
         let mut pauses = RetryBackoff::default();
         let mut after = |trouble: &ChannelError| pauses.pause_after(trouble).as_millis();
         assert_eq!([after(&passing), after(&passing)], [100, 100]);

@@ -11,7 +11,8 @@ pub(crate) fn golden(suffix: &str) -> impl Iterator<Item = (&'static str, i16, V
     let rows = FILE.lines().filter(|line| !line.starts_with('#')).map(|line| {
         let mut columns = line.split('\t');
         let mut next = || columns.next().unwrap();
-        let (name, version) = (next(), next().parse().unwrap());
+        let name = next();
+        let version = next().parse().unwrap();
         (name, version, hex(next()))
     });
     rows.filter_map(move |(name, version, body)| Some((name.strip_suffix(suffix)?, version, body)))

@@ -5,7 +5,9 @@ use regex_lite::{Captures, Regex};
 /// Java's `replaceAll`, which also replaces an empty match right after another one, or without `all` its
 /// `replaceFirst`. `None` if Java would fail.
 pub(crate) fn replaced(text: &str, pattern: &Regex, replacement: &str, all: bool) -> Option<String> {
-    let (mut name, mut copied, mut from) = (String::new(), 0, 0);
+    let mut name = String::new();
+    let mut copied = 0;
+    let mut from = 0;
     while from <= text.len()
         && let Some(captures) = pattern.captures_at(text, from)
     {
@@ -46,7 +48,8 @@ fn expand(name: &mut String, replacement: &str, captures: &Captures<'_>) -> Opti
                     if longer > groups {
                         break;
                     }
-                    (group, _) = (longer, rest.next());
+                    group = longer;
+                    _ = rest.next();
                 }
                 name.push_str(captures.get(group).map_or("", |it| it.as_str()));
             }

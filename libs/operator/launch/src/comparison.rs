@@ -23,7 +23,8 @@ fn list_agents<'a>(options: &[&'a str]) -> Vec<&'a str> {
 pub fn list_lost_options(old: &JavaProcess, new: &JavaProcess, dropped: &[String]) -> Vec<String> {
     let mut options = old.options();
     options.retain(|option| !is_dropped(option, dropped));
-    let (heap, new_agents) = (new.find_option("-Xmx"), list_agents(&new.options()));
+    let heap = new.find_option("-Xmx");
+    let new_agents = list_agents(&new.options());
     let larger = options
         .iter()
         .rev()
@@ -39,7 +40,8 @@ pub fn list_lost_options(old: &JavaProcess, new: &JavaProcess, dropped: &[String
 /// compare those ports, and KRaft mode has no control plane listener.
 pub fn list_losses(old: &JavaProcess, new: &JavaProcess, dropped: &[String], listeners: &str) -> Vec<String> {
     let (gone, kept): (Vec<_>, Vec<_>) = old.options().into_iter().partition(|option| is_dropped(option, dropped));
-    let (gone, kept) = (format!("{listeners} {}", gone.join(" ")), kept.join(" "));
+    let gone = format!("{listeners} {}", gone.join(" "));
+    let kept = kept.join(" ");
     let is_missed = |port: &&u16| {
         let is_named = |text| list_numbers(text).any(|it| it == **port);
         (**port < old.first_ephemeral_port || is_named(&kept)) && !is_named(&gone)

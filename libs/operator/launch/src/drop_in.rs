@@ -91,9 +91,10 @@ fn may_edit(text: &str, config: &str) -> bool {
 }
 
 fn judge_hook(key: &str, command: &str, service: &BrokerService, old_config: &str) -> HookKind {
-    let (program, text) = (name_program(command), expand(command, service));
-    let (stops, starts) =
-        (key.starts_with("ExecStop") || key == "ExecReload", key.starts_with("ExecStart") || key == "ExecCondition");
+    let program = name_program(command);
+    let text = expand(command, service);
+    let stops = key.starts_with("ExecStop") || key == "ExecReload";
+    let starts = key.starts_with("ExecStart") || key == "ExecCondition";
     let rules = [
         (stops && (command.contains("kafka-server-st") || program == service.unit.start_program()), HookKind::Needless),
         (is_harmless(command) || file_name(&program) == "kill" && command.contains("MAINPID"), HookKind::Harmless),
@@ -112,12 +113,11 @@ fn derive_hooks(
 ) -> Vec<UnitLine> {
     let mut lines = Vec::new();
     for key in HOOKS {
-        let (commands, mut kept) = (service.unit.list(key), Vec::new());
+        let commands = service.unit.list(key);
+        let mut kept = Vec::new();
         for command in &commands {
-            let (verdict, hook) = (
-                judge_hook(key, command, service, target.old_config),
-                format!("{key} of its service, {},", name_program(command)),
-            );
+            let verdict = judge_hook(key, command, service, target.old_config);
+            let hook = format!("{key} of its service, {},", name_program(command));
             findings.extend(match verdict {
                 HookKind::Harmless | HookKind::Needless => None,
                 HookKind::StopScript => Some(Change.about(
@@ -197,7 +197,9 @@ fn derive_supervision(BrokerService { unit, .. }: &BrokerService) -> Vec<UnitLin
 }
 
 fn inspect_service(service: &BrokerService, target: &LaunchTarget<'_>) -> Vec<LaunchFinding> {
-    let (unit, program, mut findings) = (&service.unit, service.unit.start_program(), Vec::new());
+    let unit = &service.unit;
+    let program = service.unit.start_program();
+    let mut findings = Vec::new();
     findings.extend(unit.find_later_drop_in().map(|file| {
         Obstacle.about(
             format!("its drop-in {file} sets ExecStart, and would overrule {DROP_IN}"),

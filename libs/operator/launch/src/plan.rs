@@ -129,8 +129,8 @@ impl LaunchPlan {
                 variables.remove(name);
             }
         }
-        let (lines, mut findings) =
-            (render_variables(&variables, process, supplied, target), inspect_process(process, &overruled, target));
+        let lines = render_variables(&variables, process, supplied, target);
+        let mut findings = inspect_process(process, &overruled, target);
         let (starter, sandbox) = match service {
             Some(service) => {
                 let comment =

@@ -116,7 +116,8 @@ impl JavaProcess {
 
     /// The options for Java, without the class path.
     pub fn options(&self) -> Vec<&str> {
-        let (mut words, mut options) = (self.words.iter().skip(1).take_while(|it| *it != MAIN_CLASS), Vec::new());
+        let mut words = self.words.iter().skip(1).take_while(|it| *it != MAIN_CLASS);
+        let mut options = Vec::new();
         while let Some(word) = words.next() {
             match word.as_str() {
                 "-cp" | "-classpath" | "--class-path" => _ = words.next(),

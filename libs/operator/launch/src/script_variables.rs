@@ -122,7 +122,8 @@ pub(crate) fn derive_variables(
     let mut variables = process.context.environment.clone();
     variables.retain(|name, _| is_carried(name));
     let mut set = |name: &str, value: &str| drop(variables.insert(name.to_owned(), value.to_owned()));
-    let (assigned, has_gc_file) = (assign_options(process, supplied), process.find_option("-Xloggc:").is_some());
+    let assigned = assign_options(process, supplied);
+    let has_gc_file = process.find_option("-Xloggc:").is_some();
     for name in OPTION_VARIABLES {
         let old = assigned.iter().filter(|(owner, word, _)| *owner == name && !target.drops(word));
         let pinned = old

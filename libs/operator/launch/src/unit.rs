@@ -33,7 +33,10 @@ impl ServiceUnit {
 
     /// The same with our drop-ins.
     pub fn parse_with_ours(name: &str, text: &str) -> Self {
-        let (mut drop_in, mut section, mut entry, mut settings) = ("", "", String::new(), Vec::new());
+        let mut drop_in = "";
+        let mut section = "";
+        let mut entry = String::new();
+        let mut settings = Vec::new();
         for line in text.lines().map(str::trim) {
             if let Some((_, file)) =
                 line.rsplit_once("service.d/").filter(|_| line.starts_with("# /") && line.ends_with(".conf"))

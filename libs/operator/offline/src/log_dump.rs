@@ -324,7 +324,9 @@ mod tests {
                 String::from_utf8(out).unwrap().lines().map(|line| serde_json::from_str(line).unwrap()).collect();
             (failure, lines)
         };
-        let (no_op, new, newer): (&[u8], &[u8], &[u8]) = (&[1, 20, 0, 0], &[1, 30, 2, 9, 9], &[1, 20, 7, 0]);
+        let no_op: &[u8] = &[1, 20, 0, 0];
+        let new: &[u8] = &[1, 30, 2, 9, 9];
+        let newer: &[u8] = &[1, 20, 7, 0];
         let (failure, lines) = dumped(&[new, no_op, new, newer]);
         assert_eq!(failure.exit(), diagnostics::ExitStatus::Failed, "it is not damaged");
         let expected = json!({

@@ -35,12 +35,13 @@ pub struct FamilyDigest {
 impl FamilyDigest {
     /// Every family that either side has.
     pub fn of(before: &MetadataImage, after: &MetadataImage) -> Vec<Self> {
-        let (mut before, mut after) = (digests(before), digests(after));
+        let mut before = digests(before);
+        let mut after = digests(after);
         let names: Vec<_> =
             before.keys().chain(after.keys()).copied().collect::<std::collections::BTreeSet<_>>().into_iter().collect();
         let family = |name: &str| {
-            let ((count_before, digest_before), (count_after, digest_after)) =
-                (before.remove(name).unwrap_or_default(), after.remove(name).unwrap_or_default());
+            let (count_before, digest_before) = before.remove(name).unwrap_or_default();
+            let (count_after, digest_after) = after.remove(name).unwrap_or_default();
             Self { family: name.to_owned(), count_before, count_after, digest_before, digest_after }
         };
         names.into_iter().map(family).collect()

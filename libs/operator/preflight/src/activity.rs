@@ -193,7 +193,8 @@ mod tests {
                 r#"{{"version":0,"kraft_controller_id":3000,"kraft_controller_epoch":2,"kraft_metadata_offset":{offset},"kraft_metadata_epoch":2}}"#
             )
         };
-        let (copied, begun) = (marker(900), marker(-1));
+        let copied = marker(900);
+        let begun = marker(-1);
         let broker = r#"{"version":2,"brokerid":1,"timestamp":"1","kraftControllerEpoch":-1}"#;
         let kraft = r#"{"version":2,"brokerid":3000,"timestamp":"1","kraftControllerEpoch":4}"#;
         let rows: [(&str, &str, Option<&str>, Option<&str>); 6] = [

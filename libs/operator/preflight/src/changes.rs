@@ -58,7 +58,8 @@ pub(crate) fn describe_changes(file: &MigrationFile, machines: &[MachineFacts]) 
     }
     let controllers = &file.controllers;
     if let Some(section) = &file.statefulset {
-        let (name, count) = (section.name_controllers(), controllers.hosts.len());
+        let name = section.name_controllers();
+        let count = controllers.hosts.len();
         lines.push("what will change for the controllers:".to_owned());
         lines.push(format!("  new StatefulSet, Service, PodDisruptionBudget and Secret {name}"));
         lines.push(format!(

@@ -433,10 +433,10 @@ async fn ask_brokers(
     folder: &MigrationFolder,
 ) -> Result<ZooKeeperCluster, Failure> {
     let path = folder.write_local_file(file, &folder.complete_secrets(file)?)?;
-    let (quorum, unusable): (QuorumConfig, _) =
-        (ZooKeeperSource::in_file(path.clone()).read_quorum_config()?, |error| unusable_file(&path, &error));
-    let (controllers, security) =
-        (describe_controllers(&quorum).map_err(unusable)?, read_client_security(&quorum).map_err(unusable)?);
+    let quorum: QuorumConfig = ZooKeeperSource::in_file(path.clone()).read_quorum_config()?;
+    let unusable = |error| unusable_file(&path, &error);
+    let controllers = describe_controllers(&quorum).map_err(unusable)?;
+    let security = read_client_security(&quorum).map_err(unusable)?;
     let security = ZooKeeperSource { tunnel: file.open_tunnel()?, ..ZooKeeperSource::default() }.route(security);
     gather_from_brokers(zookeeper, &controllers, &security).await
 }

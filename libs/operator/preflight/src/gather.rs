@@ -106,7 +106,8 @@ pub(crate) async fn gather_from_brokers(
     // The file may be a broker's, which has the flag off until its restart.
     let settings = ZkSettings { migration_enable: None, ..zookeeper.settings.clone() };
     let mut facts = gather_start_facts(&MetadataImage::empty(), &zookeeper.connector, &settings, controllers).await?;
-    (facts.zookeeper.alive, facts.zookeeper.ownerless) = (summary.alive.clone(), summary.ownerless.clone());
+    facts.zookeeper.alive = summary.alive.clone();
+    facts.zookeeper.ownerless = summary.ownerless.clone();
     let registrations = &facts.zookeeper.registrations;
     facts.brokers.running = registrations.keys().copied().collect();
     facts.brokers.releases = ask_releases(registrations).await.into_iter().collect();
@@ -132,7 +133,8 @@ pub(crate) async fn read_dynamic_configs(zookeeper: &ZooKeeperTarget) -> Result<
     };
     // It explains a wrong address, chroot or login.
     inspect_cluster(zookeeper.connector.as_ref()).await?;
-    let (session, mut all) = (zookeeper.connector.connect().await?, Vec::new());
+    let session = zookeeper.connector.connect().await?;
+    let mut all = Vec::new();
     for name in session.get_children(path::BROKER_CONFIGS).await.map_err(unread)?.names {
         let path = path::broker_config(&name);
         let data = session.get_data(&path).await.map_err(unread)?.data;
@@ -156,7 +158,8 @@ async fn ask_for_settings(
     security: &ChannelSecurity,
 ) -> Result<Result<BrokerSettings, SettingsDenied>, ChannelError> {
     let chosen = chosen.filter(|name| broker.endpoints.contains_key(*name));
-    let (mut reasons, mut denied) = (Vec::new(), None);
+    let mut reasons = Vec::new();
+    let mut denied = None;
     for (name, listener) in broker.endpoints.iter().filter(|(name, _)| chosen.is_none_or(|chosen| chosen == *name)) {
         match describe_broker(listener, id, security).await {
             Ok(Ok(settings)) => return Ok(Ok(settings)),
@@ -292,7 +295,8 @@ async fn list_children<const N: usize>(
     connector: &dyn ZkConnector,
     paths: [&str; N],
 ) -> Result<[Vec<String>; N], Failure> {
-    let (session, mut all) = (connector.connect().await?, paths.map(|_| Vec::new()));
+    let session = connector.connect().await?;
+    let mut all = paths.map(|_| Vec::new());
     for (names, path) in all.iter_mut().zip(paths) {
         *names = session.get_children(path).await.map(|children| children.names).unwrap_or_default();
     }
@@ -304,7 +308,8 @@ async fn list_children<const N: usize>(
 
 /// The names of the znodes at ZooKeeper's root, if the cluster has a chroot. Tools keep their own znodes there.
 pub(crate) async fn list_znodes_outside_chroot(zookeeper: &ZooKeeperTarget) -> Result<Vec<String>, Failure> {
-    let (mut client, own) = (zookeeper.settings.client.clone(), zookeeper.settings.client.connect.chroot());
+    let mut client = zookeeper.settings.client.clone();
+    let own = zookeeper.settings.client.connect.chroot();
     if own.is_empty() {
         return Ok(Vec::new());
     }
@@ -318,7 +323,8 @@ pub(crate) async fn list_znodes_outside_chroot(zookeeper: &ZooKeeperTarget) -> R
 async fn ask_releases(brokers: &BTreeMap<NodeId, BrokerPresence>) -> Vec<(NodeId, BrokerRelease)> {
     let mut asking = JoinSet::new();
     for (id, broker) in brokers {
-        let (id, listeners) = (*id, broker.endpoints.clone());
+        let id = *id;
+        let listeners = broker.endpoints.clone();
         asking.spawn(async move {
             for listener in listeners.values() {
                 if let Some(answer) = ask_for_release(listener).await {
@@ -338,8 +344,10 @@ async fn find_unreachable(
 ) -> Vec<(NodeId, String, String)> {
     let mut trying = JoinSet::new();
     for (id, listener) in brokers.iter().flat_map(|(id, broker)| broker.endpoints.values().map(move |it| (*id, it))) {
-        let (address, network) = (listener.to_string(), security.network());
-        let (host, port) = (listener.host.clone().unwrap_or_default(), listener.port.try_into().unwrap_or_default());
+        let address = listener.to_string();
+        let network = security.network();
+        let host = listener.host.clone().unwrap_or_default();
+        let port = listener.port.try_into().unwrap_or_default();
         trying.spawn(async move {
             let why = match timeout(CONNECT_TIMEOUT, network.connect(&host, port)).await {
                 Ok(Ok(_)) => return None,

@@ -52,7 +52,8 @@ impl ClusterInspector for SetupInspector<'_> {
 
     async fn read_health(&self) -> Result<ZooKeeperHealth, Failure> {
         let facts = CheckRequest::of_setup(self.setup).await?.gather().await?.1.facts;
-        let (brokers, found) = (&facts.brokers, check(CheckOccasion::Report, &facts));
+        let brokers = &facts.brokers;
+        let found = check(CheckOccasion::Report, &facts);
         let mut health = ZooKeeperHealth::default();
         if facts.image.is_none() {
             health.obstacles.push(HealthObstacle::MetadataUnreadable);

@@ -38,7 +38,8 @@ pub(crate) fn check_log_directories(logs: &[BrokerLogs], image: &MetadataImage, 
 
 /// The log directories in brokers' files, as far as they are on this machine, with what can't be read.
 fn read_log_directories(files: &[BrokerFile]) -> (Vec<BrokerLogs>, Vec<(String, String)>) {
-    let (mut all, mut unreadable) = (Vec::new(), Vec::new());
+    let mut all = Vec::new();
+    let mut unreadable = Vec::new();
     for BrokerFile { name: file, config } in files {
         let Some(id) = config.id() else { continue };
         let mut dirs = Vec::new();

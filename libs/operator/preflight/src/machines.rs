@@ -53,7 +53,8 @@ pub(crate) async fn inspect_machines(
     security: &ChannelSecurity,
     facts: &ClusterFacts,
 ) -> Result<(Vec<MachineFacts>, Vec<InspectedBroker>), Failure> {
-    let (hosts, program) = (ControllerHost::list_all(&setup.file)?, OwnProgram::read()?);
+    let hosts = ControllerHost::list_all(&setup.file)?;
+    let program = OwnProgram::read()?;
     let listen = async |host: &ControllerHost<'_>| match host.read_state().await?.status {
         Some(_) => Ok(()),
         None => host.listen(&program).await,

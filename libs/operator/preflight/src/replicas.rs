@@ -100,7 +100,8 @@ impl CheckedBrokers {
         image: &MetadataImage,
         ids: &mut BTreeMap<DirectoryId, PathBuf>,
     ) {
-        let (path, broker) = (dir.path.display(), logs.id);
+        let path = dir.path.display();
+        let broker = logs.id;
         if let Some(holder) = &dir.held_by {
             self.problems.push(format!("{path} is in use by {holder}: stop the broker"));
         }

@@ -27,7 +27,9 @@ pub struct CheckSummary {
 impl CheckSummary {
     /// Puts the results of a check into words.
     pub fn of(CheckResults { cluster, findings, deferred, .. }: &CheckResults) -> Self {
-        let (mut groups, seen, facts) = (group_findings(findings), &cluster.summary, &cluster.facts);
+        let mut groups = group_findings(findings);
+        let seen = &cluster.summary;
+        let facts = &cluster.facts;
         let blocker_codes =
             Vec::from_iter(findings.iter().filter(|it| it.severity == Severity::Blocker).map(Finding::format_code));
         let blockers = blocker_codes.len();
@@ -81,7 +83,8 @@ pub fn save_remedies(findings: &[Finding]) -> Vec<String> {
 
 /// What the summary has to add if it does not hold for all brokers.
 fn mention_unasked_brokers(BrokerFacts { query_failures: not_asked, running, .. }: &BrokerFacts) -> Option<String> {
-    let (unasked, all) = (not_asked.len(), counted(running.len(), "broker"));
+    let unasked = not_asked.len();
+    let all = counted(running.len(), "broker");
     (unasked > 0).then(|| format!("{unasked} of {all} could not be asked for their settings, which may hold blockers"))
 }
 

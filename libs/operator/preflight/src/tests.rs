@@ -303,7 +303,8 @@ async fn settings_of_brokers_are_looked_at_too() {
 #[tokio::test(start_paused = true)]
 async fn a_new_disk_is_named_before_the_restart() {
     let data = tempfile::tempdir().unwrap();
-    let (old, new) = (data.path().join("old"), data.path().join("new"));
+    let old = data.path().join("old");
+    let new = data.path().join("new");
     std::fs::create_dir(&old).unwrap();
     std::fs::write(old.join("meta.properties"), "version=0\nbroker.id=1\ncluster.id=p-qf8ihWRSyLB4e9oPMLgA\n").unwrap();
     let found =
@@ -413,7 +414,8 @@ mod on_files {
             format!("{lenient}{users}zk2kraft.quorum.voters=3000@192.0.2.1:1"),
         ];
         let captured = concat!(env!("CARGO_MANIFEST_DIR"), "/../../kafka/znodes/testdata/captured");
-        let (mut refusals, mut starts) = (BTreeSet::new(), 0);
+        let mut refusals = BTreeSet::new();
+        let mut starts = 0;
         for (at, (lines, name)) in
             files.iter().flat_map(|it| ["kafka-3.9.2", "kafka-3.9.2-secure"].map(|name| (it, name))).enumerate()
         {

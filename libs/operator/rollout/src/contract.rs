@@ -148,7 +148,8 @@ async fn wait_for_stop(probe: &dyn BrokerProbe) {
 
 /// The old file stays until the tidying, which is refused for as long as it is needed.
 pub async fn a_broker_goes_to_kraft_mode_and_back_without_a_trace(probe: &dyn BrokerProbe) -> Result<(), Failure> {
-    let (brokers, order) = (probe.brokers(), order_kraft_mode(probe).await?);
+    let brokers = probe.brokers();
+    let order = order_kraft_mode(probe).await?;
     let before = brokers.read_state(BROKER).await?;
     assert!(before.is_running && !before.has_traces());
     switch(probe, &order).await?;
@@ -209,7 +210,8 @@ pub async fn a_full_disk_stops_no_broker_on_the_way_back(probe: &dyn BrokerProbe
 
 /// An order is outdated once the file was edited.
 pub async fn a_late_or_outdated_order_stops_no_broker(probe: &dyn BrokerProbe) -> Result<(), Failure> {
-    let (stop_by, order) = (Instant::now(), order_kraft_mode(probe).await?);
+    let stop_by = Instant::now();
+    let order = order_kraft_mode(probe).await?;
     let outcome = probe.brokers().prepare_switch(BROKER, order.clone()).await?.run(stop_by).await?;
     assert!(outcome != SwitchOutcome::Launched && probe.count_stops() == 0);
     probe.write_file(&append(&order.expected_file, "a=b"));

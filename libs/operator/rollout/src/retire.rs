@@ -13,7 +13,8 @@ impl Rollout<'_> {
     /// There is no such broker, it runs, the controllers' log has replicas on it, or no controller leads. Without a
     /// migration only the list changes, and the check before the next takeover names any replicas.
     pub async fn retire_broker(&self, id: NodeId) -> Result<(), Failure> {
-        let (survey, refusal) = (self.survey().await, Failure::blocked(format!("broker {id} can't be retired")));
+        let survey = self.survey().await;
+        let refusal = Failure::blocked(format!("broker {id} can't be retired"));
         let Some(state) = survey.brokers.get(&id) else {
             return Err(refusal
                 .why("neither zk2kraft.toml nor the controllers know it")

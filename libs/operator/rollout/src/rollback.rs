@@ -130,10 +130,8 @@ impl Rollout<'_> {
     }
 
     async fn wait_for_permits(&self) -> Result<(), Failure> {
-        let (mut waits, question) = (
-            WaitTracker::begin(Instant::now()),
-            RollQuestion { direction: RollDirection::Back, ..RollQuestion::default() },
-        );
+        let mut waits = WaitTracker::begin(Instant::now());
+        let question = RollQuestion { direction: RollDirection::Back, ..RollQuestion::default() };
         loop {
             let report = self.assess_roll(&question).await?;
             report.direction.require(RollDirection::Back)?;
@@ -183,7 +181,8 @@ impl Rollout<'_> {
         }
         survey.require_controller()?;
         let is_registered = |id| survey.zookeeper().is_some_and(|it| it.registered.contains(id));
-        let (mut left, mut warnings) = (Vec::new(), Vec::new());
+        let mut left = Vec::new();
+        let mut warnings = Vec::new();
         let announce_left_behind = |id| self.console.announce(&Acceptance::new(Code::BrokerLeftBehind, id).to_string());
         for (id, state) in &survey.brokers {
             match state {

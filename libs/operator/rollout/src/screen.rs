@@ -78,7 +78,8 @@ fn render_screen(
     direction: RollDirection,
     name_log_command: impl Fn(NodeId) -> Option<String>,
 ) -> Vec<String> {
-    let (ClusterSurvey { route, controllers, .. }, now) = (survey, survey.stage());
+    let ClusterSurvey { route, controllers, .. } = survey;
+    let now = survey.stage();
     let way_back = match (now, controllers.can_be_undone()) {
         (None, _) => "done",
         _ if survey.direction() == RollDirection::Back => "GOING BACK: `zk2kraft rollback` finishes that",

@@ -76,7 +76,8 @@ mod tests {
 
     #[test]
     fn a_flood_is_cut_off_and_counted_and_hides_no_other_line() {
-        let (limit, logged) = (SecurityLogLimit::default(), Arc::<AtomicU64>::default());
+        let limit = SecurityLogLimit::default();
+        let logged = Arc::<AtomicU64>::default();
         let subscriber = tracing_subscriber::registry().with(EventCounter(Arc::clone(&logged))).with(limit.clone());
         let _guard = tracing::subscriber::set_default(subscriber);
         let flood = || (0..150).for_each(|_| tracing::warn!(target: SECURITY_LOG, "a bad connection"));

@@ -97,7 +97,8 @@ pub async fn ask_over<T: DeserializeOwned>(
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => {}
         written => written.map_err(lost)?,
     }
-    let (mut reader, mut greeting_lines) = (BufReader::new(reader), 0);
+    let mut reader = BufReader::new(reader);
+    let mut greeting_lines = 0;
     let limit = u64::try_from(ANSWER_BYTES_MAX).unwrap_or(u64::MAX);
     loop {
         let mut line = Vec::new();

@@ -171,7 +171,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_long_path_has_its_socket_elsewhere_and_a_file_says_where() {
-        let (outer, temporary) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let outer = tempfile::tempdir().unwrap();
+        let temporary = tempfile::tempdir().unwrap();
         let dir = outer.path().join("d".repeat(120));
         fs::create_dir(&dir).unwrap();
         let (listener, place) = bind_in(&dir, temporary.path()).unwrap();

@@ -145,7 +145,8 @@ async fn a_leader_that_resigned_has_no_barrier() {
     let log = Arc::new(MemLog::new());
     log.elect(NodeId(3000));
     let mut writer = claimed(Arc::clone(&log), 1).await;
-    let (receipt, end) = (writer.submit(batch(&*log)), batch(&*log).before.position());
+    let receipt = writer.submit(batch(&*log));
+    let end = batch(&*log).before.position();
     assert_eq!(receipt.await.unwrap(), end);
     assert_eq!(writer.barrier().await.unwrap(), end);
     log.resign();

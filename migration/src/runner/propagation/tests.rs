@@ -180,7 +180,8 @@ fn start_propagation(
 
 #[tokio::test]
 async fn after_a_claim_everything_is_told_and_then_what_changes_until_another_leads() {
-    let (log, channel) = (led().await, Arc::<RecordedChannel>::default());
+    let log = led().await;
+    let channel = Arc::<RecordedChannel>::default();
     let telling = telling(&log, &channel);
     tokio::time::sleep(Duration::from_millis(20)).await;
     assert_eq!(channel.take(), Vec::<String>::new(), "no broker is sent anything before the claim");
@@ -212,7 +213,8 @@ async fn after_a_claim_everything_is_told_and_then_what_changes_until_another_le
 
 #[tokio::test(start_paused = true)]
 async fn a_channel_that_fails_is_tried_again_before_the_brokers_count_as_told() {
-    let (log, channel) = (led().await, Arc::<RecordedChannel>::default());
+    let log = led().await;
+    let channel = Arc::<RecordedChannel>::default();
     *channel.failures.lock() = 3;
     telling(&log, &channel).send_full_update(claimed(&log, 5).await).await;
     let words = channel.take();
@@ -223,7 +225,8 @@ async fn a_channel_that_fails_is_tried_again_before_the_brokers_count_as_told() 
 /// and would report to clients that there are none.
 #[tokio::test(start_paused = true)]
 async fn a_broker_that_another_controller_has_told_of_topics_hears_first_who_the_new_one_is() {
-    let (log, channel) = (MemLog::new(), Arc::<RecordedChannel>::default());
+    let log = MemLog::new();
+    let channel = Arc::<RecordedChannel>::default();
     let registered = |id, epoch| RegisterBrokerRecord {
         broker_id: NodeId(id),
         broker_epoch: BrokerEpoch(epoch),
@@ -272,7 +275,8 @@ async fn create_topic(log: &MemLog) {
 
 #[tokio::test(start_paused = true)]
 async fn a_controller_that_has_started_since_a_deletion_sends_it_and_keeps_the_name() {
-    let (log, channel) = (led_without_migration_settings().await, Arc::<RecordedChannel>::default());
+    let log = led_without_migration_settings().await;
+    let channel = Arc::<RecordedChannel>::default();
     create_topic(&log).await;
     append(&log, RemoveTopicRecord::default(), 0).await;
     let deleted_topics = DeletedTopics::expecting_images();
@@ -287,7 +291,8 @@ async fn a_controller_that_has_started_since_a_deletion_sends_it_and_keeps_the_n
 async fn a_topic_that_came_and_went_under_another_leader_is_found() {
     for stays_standby in [false, true] {
         let log = led_without_migration_settings().await;
-        let (mut departures, deleted_topics) = (ReplicaDepartures::default(), DeletedTopics::expecting_images());
+        let mut departures = ReplicaDepartures::default();
+        let deleted_topics = DeletedTopics::expecting_images();
         follow_history(&log, &log.image(), &mut departures, &deleted_topics).await;
         if !stays_standby {
             log.elect(NodeId(OWN.0 + 1));
@@ -309,8 +314,10 @@ async fn a_topic_that_came_and_went_under_another_leader_is_found() {
 #[tokio::test(start_paused = true)]
 async fn an_answer_to_a_leader_that_missed_a_deletion_does_not_free_the_name_on_a_standby() {
     for (has_replica, expected) in [(true, Err(TopicCreationError::BeingDeleted)), (false, Ok(()))] {
-        let (log, channel) = (led_without_migration_settings().await, Arc::<RecordedChannel>::default());
-        let (progress, of_standby) = (Arc::<SharedProgress>::default(), DeletedTopics::expecting_images());
+        let log = led_without_migration_settings().await;
+        let channel = Arc::<RecordedChannel>::default();
+        let progress = Arc::<SharedProgress>::default();
+        let of_standby = DeletedTopics::expecting_images();
         create_topic(&log).await;
         let standby = start_propagation(&log, &channel, of_standby.clone(), Some(progress.clone()));
         tokio::time::sleep(PAUSE).await;
@@ -339,7 +346,8 @@ async fn an_answer_to_a_leader_that_missed_a_deletion_does_not_free_the_name_on_
 #[tokio::test(start_paused = true)]
 async fn a_broker_is_asked_for_its_topics_if_the_log_does_not_tell_of_a_deletion() {
     for is_damaged in [false, true] {
-        let (log, channel) = (led_without_migration_settings().await, Arc::<RecordedChannel>::default());
+        let log = led_without_migration_settings().await;
+        let channel = Arc::<RecordedChannel>::default();
         create_topic(&log).await;
         append(&log, RemoveTopicRecord::default(), 0).await;
         channel.topics.lock().insert("t".to_owned());
@@ -369,7 +377,8 @@ async fn a_broker_is_asked_for_its_topics_if_the_log_does_not_tell_of_a_deletion
 /// Paused time passes only once there is nothing else to do, so every step of the log has been seen.
 #[tokio::test(start_paused = true)]
 async fn what_is_deleted_under_another_leader_is_told_by_the_next_one() {
-    let (log, channel) = (led_without_migration_settings().await, Arc::<RecordedChannel>::default());
+    let log = led_without_migration_settings().await;
+    let channel = Arc::<RecordedChannel>::default();
     create_topic(&log).await;
     let telling = telling(&log, &channel);
     tokio::time::sleep(PAUSE).await;

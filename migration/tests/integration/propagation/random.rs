@@ -123,7 +123,8 @@ impl Changes {
             return Vec::new();
         }
         let mut pick = || usize::try_from(self.below(count)).map_or(0, |at| at);
-        let ((topic_id, name), (other, _)) = (topics[pick()], topics[pick()]);
+        let (topic_id, name) = topics[pick()];
+        let (other, _) = topics[pick()];
         let anew = TopicId(Uuid::from_u64_pair(self.made, u64::MAX));
         let mut records = vec![
             RemoveTopicRecord { topic_id, ..Default::default() }.into(),
@@ -166,7 +167,8 @@ async fn told_at_once(image: &MetadataImage, as_told: &Cluster) {
     fresh.deliver_all();
     fresh.assert_equals(image);
     for id in fresh.queued().keys() {
-        let (one, other) = (fresh.copy_of(*id), as_told.copy_of(*id));
+        let one = fresh.copy_of(*id);
+        let other = as_told.copy_of(*id);
         assert_eq!((one.cache, one.logs), (other.cache, other.logs), "broker {id}");
     }
 }

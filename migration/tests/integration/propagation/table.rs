@@ -494,7 +494,8 @@ fn every_request_says_who_speaks_and_to_which_registration() {
 /// A broker without migration settings does not know the quorum: its controller is one of the brokers, as before.
 #[test]
 fn brokers_that_never_asked_find_the_controller_among_the_brokers() {
-    let (without_settings, reads_the_log) = (1, 4);
+    let without_settings = 1;
+    let reads_the_log = 4;
     let at_broker =
         |name: &str| BrokerEndpoint { name: name.into(), host: "broker4".into(), port: 4, ..Default::default() };
     let registered = |id: i32, change: &dyn Fn(&mut RegisterBrokerRecord)| {
@@ -689,7 +690,8 @@ async fn moving_the_controller_heals_a_broker_that_missed_requests() {
     propagator.propagate(&cluster, &image).await.expect("nothing fails");
     cluster.deliver_all();
     // Changes reach all brokers except broker 2, which answered each request and forgot it.
-    let (asleep, healthy) = (cluster.copy_of(NodeId(2)), cluster.copy_of(NodeId(1)));
+    let asleep = cluster.copy_of(NodeId(2));
+    let healthy = cluster.copy_of(NodeId(1));
     let moved = change(1, 0, |c| c.leader = NodeId(2));
     for records in [vec![moved], vec![topic(4, "new"), partition(4, 0, &[2, 1])], vec![gone(2)]] {
         image = apply(&image, &records);

@@ -332,7 +332,8 @@ async fn a_log_with_a_record_of_a_newer_kafka_is_refused_by_its_number() {
 async fn a_migration_state_out_of_range_is_neither_written_nor_read() {
     let dir = stopped().await;
     let log = open(dir.path()).await;
-    let (now, end) = (epoch(&log).await, log.end().await.unwrap().end_offset);
+    let now = epoch(&log).await;
+    let end = log.end().await.unwrap().end_offset;
     let state = |code| ZkMigrationStateRecord { zk_migration_state: code, ..Default::default() };
     for code in [5, i8::MAX, -1, i8::MIN] {
         let error = log.append(at(now, end.0, vec![VersionedRecord::new(state(code), 0)])).await.unwrap_err();

@@ -56,7 +56,8 @@ async fn a_follower_that_fetches_to_the_end_has_the_files_byte_for_byte() {
     let log = open(dir.path()).await;
     let end = log.extent().end_offset;
     for bytes_max in [0, 1, 700, 1 << 20] {
-        let (mut follower, mut copy) = (at_the_start(), Vec::new());
+        let mut follower = at_the_start();
+        let mut copy = Vec::new();
         let mut fetches = 0;
         loop {
             let (bytes, high_watermark) = batches(&log, follower, bytes_max).await;

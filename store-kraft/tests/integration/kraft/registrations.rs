@@ -10,7 +10,8 @@ use super::common::*;
 
 /// A migrating ZooKeeper broker with a record at offset `epoch`, which is unfenced right afterwards.
 fn registration(id: i32, epoch: i64) -> Vec<VersionedRecord> {
-    let (broker_id, broker_epoch) = (NodeId(id), BrokerEpoch(epoch));
+    let broker_id = NodeId(id);
+    let broker_epoch = BrokerEpoch(epoch);
     let register = RegisterBrokerRecord {
         broker_id,
         broker_epoch,

@@ -14,7 +14,8 @@ const SECONDS: u64 = 10;
 fn a_handler_that_computes_for_ten_seconds_leaves_the_leadership_alone() {
     let runtime = |threads| Builder::new_multi_thread().worker_threads(threads).enable_all().build().unwrap();
     // The routes between the controllers run on the test's own runtime.
-    let (test, program) = (runtime(1), runtime(1));
+    let test = runtime(1);
+    let program = runtime(1);
     let mut quorum = test.block_on(Quorum::of(&[3000, 3001, 3002], &[3000, 3001, 3002]));
     let (leader, epoch) = program.block_on(async {
         quorum.start_all().await;

@@ -78,7 +78,8 @@ async fn a_leader_passes_its_leadership_to_a_voter_that_runs() {
     let mut quorum = Quorum::of(&[3000, 3001, 3002], &[3000, 3001, 3002]).await;
     quorum.tune = |options| {
         let timeouts = &mut options.peers.as_mut().unwrap().timeouts;
-        (timeouts.election_min, timeouts.election_max) = (Duration::from_secs(3600), Duration::from_secs(7200));
+        timeouts.election_min = Duration::from_secs(3600);
+        timeouts.election_max = Duration::from_secs(7200);
     };
     // The first voter stands for election once, when it starts.
     for id in ids(&[3001, 3000]) {

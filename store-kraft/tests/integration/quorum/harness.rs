@@ -63,7 +63,8 @@ pub(crate) fn ids(ids: &[i32]) -> Vec<NodeId> {
 impl Quorum {
     /// Formats the directories of all controllers, for a quorum formed by `voters`. No controller is started yet.
     pub(crate) async fn of(all: &[i32], voters: &[i32]) -> Self {
-        let (all, voters) = (ids(all), ids(voters));
+        let all = ids(all);
+        let voters = ids(voters);
         let dir = tempfile::tempdir().unwrap();
         let ports: BTreeMap<NodeId, SocketAddr> = all.iter().map(|id| (*id, free_port())).collect();
         let mut ways = BTreeMap::new();

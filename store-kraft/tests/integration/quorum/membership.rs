@@ -282,7 +282,8 @@ async fn a_follower_that_is_put_back_from_a_copy_catches_up_and_the_leader_goes_
     let follower = quorum.logs().map(|(id, _)| id).find(|id| *id != leader.options().node_id).unwrap();
     quorum.reaches(make_topics(&leader, epoch, 0..3).await).await;
     quorum.stop(follower).await;
-    let (dir, copy) = (quorum.dir_of(follower), quorum.dir_of(NEW));
+    let dir = quorum.dir_of(follower);
+    let copy = quorum.dir_of(NEW);
     assert!(std::process::Command::new("cp").arg("-a").args([&dir, &copy]).status().unwrap().success());
     quorum.start(follower).await;
     quorum.reaches(make_topics(&leader, epoch, 3..9).await).await;

@@ -52,7 +52,8 @@ async fn forward(mut from: TcpStream, target: SocketAddr, mut open: watch::Recei
     }
     let Ok(mut to) = TcpStream::connect(target).await else { return };
     let mut watched = open.clone();
-    let ((requests, to_sender), (answers, to_target)) = (from.split(), to.split());
+    let (requests, to_sender) = from.split();
+    let (answers, to_target) = to.split();
     let both_ways = async { tokio::try_join!(pass_on(requests, to_target, &open), pass_on(answers, to_sender, &open)) };
     tokio::select! {
         _ = both_ways => return,

@@ -46,7 +46,8 @@ async fn start_with_faulty_voter(edit: impl Fn(&mut Vec<u8>) + Clone + Send + Sy
         while let Ok((mut from, _)) = front.accept().await {
             let (Ok(mut to), edit) = (TcpStream::connect(back).await, edit.clone()) else { continue };
             tokio::spawn(async move {
-                let ((requests, backward), (answers, onward)) = (from.split(), to.split());
+                let (requests, backward) = from.split();
+                let (answers, onward) = to.split();
                 tokio::select! {
                     () = copy_messages(requests, onward, &edit) => {}
                     () = copy_messages(answers, backward, &edit) => {}
@@ -129,7 +130,8 @@ async fn wrong_requests_with_a_right_checksum_harm_only_the_voter_that_gets_them
     // The last message of each kind and length, before it was changed.
     let seen = Arc::new(Mutex::new(BTreeMap::new()));
     let changes_left = Arc::new(AtomicUsize::new(0));
-    let (noted, left) = (Arc::clone(&seen), Arc::clone(&changes_left));
+    let noted = Arc::clone(&seen);
+    let left = Arc::clone(&changes_left);
     let (mut quorum, faulty) = start_with_faulty_voter(move |message| {
         noted.lock().insert((message[..4].to_vec(), message.len() / 16), message.clone());
         if message.starts_with(&REQUEST)

@@ -18,7 +18,8 @@ impl ClusterLife {
 
     /// Finalizes, whether or not a killed controller has already done so, and makes one more change.
     pub(super) async fn end_finalized(&self) -> Result<LifeEnd, Failure> {
-        let (config, data_dir) = (&self.cluster.config, &self.cluster.data_dir);
+        let config = &self.cluster.config;
+        let data_dir = &self.cluster.data_dir;
         // If the controller died after the append, no write since then is allowed.
         let done = self.died && self.log_state()? == "POST_MIGRATION";
         let before = if done { Some(EndState::read(config, data_dir).await?) } else { None };

@@ -76,7 +76,8 @@ impl ClusterLife {
             Err(failure) => Err(failure),
         };
         end(&mut controller).await;
-        let (counts, state) = (counts?, EndState::read(&self.cluster.config, &self.cluster.data_dir).await?);
+        let counts = counts?;
+        let state = EndState::read(&self.cluster.config, &self.cluster.data_dir).await?;
         let written = RegistrationCounts::read(&self.cluster.data_dir)?;
         Ok(LifeEnd { broken: written.broken(state.image().cluster().brokers().map(|(id, _)| id)), state, counts })
     }

@@ -65,7 +65,8 @@ impl LabBroker<'_> {
 
     /// The same in any file on its machine.
     pub async fn set_in(&self, file: &str, key: &str, value: &str) -> Result<(), Failure> {
-        let (deletion, line) = (format!("/^{key}=/d"), format!("{key}={value}"));
+        let deletion = format!("/^{key}=/d");
+        let line = format!("{key}={value}");
         self.run(&shell_command!("sed -i {} {}; echo {} >>{}", deletion, file, line, file)).await.map(drop)
     }
 

@@ -145,7 +145,8 @@ impl ClusterLayout {
 impl SharedCluster {
     /// Boots the machines, and creates the producer's topic.
     pub async fn start(run: &ScenarioRun, layout: ClusterLayout) -> Result<Self, Failure> {
-        let (old_release, shell) = (layout.choose_release(run.from), run.lab.shell().clone());
+        let old_release = layout.choose_release(run.from);
+        let shell = run.lab.shell().clone();
         for release in [old_release, TestedRelease::V3_9, TestedRelease::V4] {
             run.lab.install_kafka(release).await?;
         }
@@ -156,7 +157,8 @@ impl SharedCluster {
         run.step(format_args!("a new cluster starts, with Kafka {old_release}"));
         let machines = LabMachines::start(&layout.words(old_release), run.lab.program()).await?;
         // A secured cluster has an open listener for this client.
-        let (brokers, port) = (layout.brokers(), if layout.name_protection() == "plain" { 9092 } else { 9094 });
+        let brokers = layout.brokers();
+        let port = if layout.name_protection() == "plain" { 9092 } else { 9094 };
         let addresses = brokers.iter().map(|&id| (id, format!("broker{id}:{port}")));
         let client = TrackingClient::in_network(Box::new(machines.network()), addresses.collect());
         let are_up = async || client.read_metadata(1).await.is_ok_and(|it| it.brokers.len() == brokers.len());

@@ -12,7 +12,9 @@ impl RolloutSite<'_> {
     /// Restarts each broker, removes ZooKeeper, runs configuration management and reboots. The messages are counted
     /// after each case.
     pub async fn spend_day_after(&self) -> Result<(), Failure> {
-        let (layout, machines, client) = (self.cluster.layout, &self.cluster.machines, &self.cluster.client);
+        let layout = self.cluster.layout;
+        let machines = &self.cluster.machines;
+        let client = &self.cluster.client;
         self.run.step("the day after: each broker is restarted");
         let before = self.list_kafka_controllers().await?;
         for broker in self.brokers() {

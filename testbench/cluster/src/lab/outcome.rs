@@ -67,7 +67,8 @@ impl RolloutSite<'_> {
     /// Checks that `broker own-files` prints the same as before on each machine.
     pub async fn check_files_are(&self, before: &[String]) -> Result<(), Failure> {
         let after = self.ask_brokers("own-files").await?;
-        let (gone, new) = (self.find_missing_lines(before, &after), self.find_missing_lines(&after, before));
+        let gone = self.find_missing_lines(before, &after);
+        let new = self.find_missing_lines(&after, before);
         self.run.check(
             "the brokers' files are as before",
             after == before,
@@ -103,7 +104,8 @@ impl RolloutSite<'_> {
 
     /// Checks that a topic can be created, and that every broker takes part.
     pub async fn check_has_controller(&self) {
-        let (client, brokers) = (&self.cluster.client, self.cluster.layout.brokers());
+        let client = &self.cluster.client;
+        let brokers = self.cluster.layout.brokers();
         let name = format!("after-{}-messages-{}-checks", client.acknowledged(), self.run.checks().len());
         let is_created =
             holds_within(STEP_MAX, async || client.create_topic(2, &name, &[&brokers]).await.is_ok()).await;
@@ -114,7 +116,8 @@ impl RolloutSite<'_> {
 
     /// Reads all that this cluster has acknowledged, which must be more than the count `before` the case.
     pub async fn check_messages(&self, before: usize) {
-        let (client, mut losses) = (&self.cluster.client, Vec::new());
+        let client = &self.cluster.client;
+        let mut losses = Vec::new();
         // A new leader shows its last messages only once its followers have fetched them.
         let is_complete = holds_within(REACTION_MAX, async || {
             losses = client.find_losses(2).await;

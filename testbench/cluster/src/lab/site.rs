@@ -119,7 +119,8 @@ impl<'a> ClusterFixture<'a> for RolloutSite<'a> {
     /// Types `init` in an empty folder.
     async fn init(&self) -> Result<(), Failure> {
         self.run_on(DESK, &format!("rm -rf {FOLDER}; mkdir {FOLDER}")).await?;
-        let (hosts, release) = (self.cluster.layout.controller_hosts().join(","), new_release());
+        let hosts = self.cluster.layout.controller_hosts().join(",");
+        let release = new_release();
         let mode = if self.cluster.layout == ClusterLayout::MigrationMode { " --migration-mode" } else { "" };
         let reach = if self.cluster.layout.has_strict_login() { " --reach 'ssh admin@{host} sudo'" } else { "" };
         self.require(&format!("init --broker broker1 --controllers {hosts} --kafka {release} --yes{mode}{reach}"))

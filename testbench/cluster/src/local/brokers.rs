@@ -46,7 +46,8 @@ impl TestBroker {
     /// Prepares a broker with few threads and small buffers.
     pub(super) async fn new(cluster: &TestCluster<'_>, id: i32) -> Result<Self, Failure> {
         let TestCluster { run, zookeeper, setup, old_kafka, new_kafka, .. } = cluster;
-        let (address, link) = (format!("{}:{}", setup.host, reserve_port()?), zookeeper.open_link().await?);
+        let address = format!("{}:{}", setup.host, reserve_port()?);
+        let link = zookeeper.open_link().await?;
         let mut listeners = format!("PLAINTEXT://{address}");
         for name in &setup.listeners {
             listeners += &format!(",{name}://{}:{}", setup.host, reserve_port()?);
@@ -150,7 +151,8 @@ impl TestBroker {
 
     /// The same without waiting for it.
     pub fn launch_in_kraft_mode(&mut self) -> Result<(), Failure> {
-        let (kafka, agent) = (self.kraft_mode_release.clone(), self.agent_folder().join("agent.jar"));
+        let kafka = self.kraft_mode_release.clone();
+        let agent = self.agent_folder().join("agent.jar");
         if self.zookeeper_mode_release.release().needs_agent() && self.find_migrated_file().is_none() && !agent.exists()
         {
             self.install_agent()?;

@@ -344,7 +344,8 @@ impl TestControllers {
 
     /// The ids of their processes.
     pub fn list_pids(&self) -> Vec<u32> {
-        let (ours, kafkas) = (self.ours.borrow(), self.kafkas.borrow());
+        let ours = self.ours.borrow();
+        let kafkas = self.kafkas.borrow();
         ours.values().map(ChildProcess::pid).chain(kafkas.values().filter_map(KafkaServer::pid)).collect()
     }
 

@@ -77,7 +77,8 @@ impl TestCluster<'_> {
 
     /// Gives the file that `init` has written the places, ports and commands of this run, and the operator's settings.
     pub(super) fn adapt_migration_file(&self) -> Result<(), Failure> {
-        let (Self { run, controllers, .. }, first) = (self, &self.brokers[0]);
+        let Self { run, controllers, .. } = self;
+        let first = &self.brokers[0];
         self.rewrite_file(|text| {
             let place = |name| run.folder.join(name).display().to_string();
             FOLDERS.iter().fold(text.to_owned(), |text, (usual, name)| text.replace(usual, &place(name)))

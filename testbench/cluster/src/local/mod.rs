@@ -67,7 +67,8 @@ impl<'a> TestCluster<'a> {
             login: setup.zookeeper_users.first().cloned(),
         };
         let controllers = TestControllers::new(run, &setup, zookeeper.open_link().await?, new_kafka.clone())?;
-        let (brokers, client) = (Vec::new(), TrackingClient::new(BTreeMap::new()));
+        let brokers = Vec::new();
+        let client = TrackingClient::new(BTreeMap::new());
         let mut cluster =
             Self { run, brokers, controllers, zookeeper, client, is_shown: false, setup, old_kafka, new_kafka };
         for id in 0..cluster.setup.brokers {
@@ -182,7 +183,8 @@ impl<'a> ClusterFixture<'a> for TestCluster<'a> {
 
     fn spawn(&self, words: &str) -> Result<RunningCommand<'a>, Failure> {
         let words = if self.is_shown { words.to_owned() } else { ask_for_json(words) };
-        let (mut command, typed) = (self.command(), format!("zk2kraft {words}"));
+        let mut command = self.command();
+        let typed = format!("zk2kraft {words}");
         command.args(shlex::split(&words).ok_or_else(|| Failure::failed(format!("`{typed}` lacks a quotation mark")))?);
         if self.is_shown {
             self.run.lab.shell().print_line("");

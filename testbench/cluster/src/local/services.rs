@@ -110,7 +110,8 @@ impl<'a> TestCluster<'a> {
     pub async fn serve_until(&self, verb: &mut RunningCommand<'a>, moment: Option<&str>) -> Result<bool, Failure> {
         let deadline = Instant::now() + COMMAND_MAX;
         while Instant::now() < deadline {
-            let (has_ended, requests) = (verb.has_ended(), self.list_requests());
+            let has_ended = verb.has_ended();
+            let requests = self.list_requests();
             if self.is_shown {
                 verb.take_new_lines().iter().for_each(|line| self.run.lab.shell().print_line(line));
             }

@@ -90,7 +90,8 @@ async fn what_kafka_4_no_longer_knows_is_named_with_what_takes_its_place() {
     let [old, new] =
         [TestedRelease::V3_9, TestedRelease::V4].map(|release| documented(release, KafkaProgram::BrokerConfigs));
     let names = |configs: Vec<DocumentedConfig>| configs.into_iter().map(|[name, ..]| name).collect::<BTreeSet<_>>();
-    let (old, new) = (names(old.await), names(new.await));
+    let old = names(old.await);
+    let new = names(new.await);
     let unnamed: Vec<_> = old.difference(&new).filter(|name| advice(name, "").is_none()).collect();
     assert!(unnamed.is_empty(), "Kafka 4 does not know these, and the table has nothing of them: {unnamed:#?}");
     // It still accepts the old name of the id.
@@ -127,7 +128,8 @@ async fn every_default_that_kafka_4_has_changed_is_kept_or_explained() {
 #[tokio::test]
 async fn the_versions_that_kafka_4_refuses_are_those_that_it_no_longer_documents() {
     let oldest_versions = async |release| {
-        let (printed, mut oldest) = (print_documentation(release, KafkaProgram::Protocol).await, BTreeMap::new());
+        let printed = print_documentation(release, KafkaProgram::Protocol).await;
+        let mut oldest = BTreeMap::new();
         for (before, after) in printed.lines().filter_map(|line| line.split_once(" Request (Version: ")) {
             let version: i16 = after.split(')').next().unwrap().parse().unwrap();
             oldest.entry(before.rsplit('>').next().unwrap().to_owned()).or_insert(version);

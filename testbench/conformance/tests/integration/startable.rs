@@ -57,7 +57,8 @@ async fn kafka_refuses_what_we_refuse() {
                 if !key.is_empty() {
                     config.set(key, value);
                 }
-                let (theirs, ours) = (find_kafkas_refusal(&folder, &config).await, find_refusals(&config));
+                let theirs = find_kafkas_refusal(&folder, &config).await;
+                let ours = find_refusals(&config);
                 let found = (theirs.is_none(), ours.is_empty());
                 assert_eq!(found, (accepted, accepted), "{release}: {key}={value}: {theirs:?}, {ours:?}");
             }

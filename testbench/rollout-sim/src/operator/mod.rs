@@ -162,11 +162,13 @@ impl SimOperator<'_> {
             TypedCommand::Trial => options.trial_seconds = Some(1),
             TypedCommand::CancelRollback => options.cancels_rollback = true,
             TypedCommand::ReplaceLog { id, cancels_rollback } => {
-                (options.lost_logs, options.cancels_rollback) = (vec![NodeId(id)], cancels_rollback);
+                options.lost_logs = vec![NodeId(id)];
+                options.cancels_rollback = cancels_rollback;
             }
             _ => {}
         }
-        let (route, began) = (self.world.borrow().route.clone(), Instant::now());
+        let route = self.world.borrow().route.clone();
+        let began = Instant::now();
         let rollout = Rollout::new(
             route,
             options,

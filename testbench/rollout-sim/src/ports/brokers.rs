@@ -24,7 +24,8 @@ struct SimSwitch<'a> {
 #[async_trait(?Send)]
 impl PreparedSwitch for SimSwitch<'_> {
     async fn run(&self, stop_by: Instant) -> Result<SwitchOutcome, Failure> {
-        let (outcome, fault) = (OutcomeSlot::default(), self.ports.draw_fault("switch"));
+        let outcome = OutcomeSlot::default();
+        let fault = self.ports.draw_fault("switch");
         let delivery =
             SwitchDelivery { broker: self.broker, order: self.order.clone(), stop_by, outcome: outcome.clone() };
         if self.ports.is_left_to_operator() {

@@ -25,7 +25,8 @@ pub(super) fn require_all_brokers(world: &SimWorld) -> Result<(), Failure> {
 impl ClusterInspector for SimPorts<'_> {
     async fn read_zookeeper(&self) -> Result<ZooKeeperState, Failure> {
         self.call("read_zookeeper", |world| {
-            let (has_migration, registered) = (world.quorum.phase != LogPhase::Waiting, world.list_in_zookeeper());
+            let has_migration = world.quorum.phase != LogPhase::Waiting;
+            let registered = world.list_in_zookeeper();
             Ok(ZooKeeperState {
                 has_migration,
                 controller: registered.first().copied().map(NodeId).filter(|_| !has_migration),

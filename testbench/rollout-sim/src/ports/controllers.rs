@@ -78,10 +78,12 @@ impl ControllerServers for SimPorts<'_> {
 
     async fn start(&self, id: NodeId) -> Result<(), Failure> {
         self.change("start", inspect(id, |it| !it.is_started), move |world| {
-            let (begins_anew, machine) = (!world.route.uses_migration_mode, world.reach_controller(id.0)?);
+            let begins_anew = !world.route.uses_migration_mode;
+            let machine = world.reach_controller(id.0)?;
             require(machine.has_program, "there is no such service")?;
             if machine.data_dir == Absent || machine.data_dir == RolledBack && begins_anew {
-                (machine.data_dir, machine.log) = (Ours, None);
+                machine.data_dir = Ours;
+                machine.log = None;
             }
             machine.is_started = true;
             Ok(())
@@ -193,7 +195,8 @@ impl ControllerServers for SimPorts<'_> {
         self.change("remove_beside_kafka", inspect(id, |it| it.has_program || it.has_files_set_aside), move |world| {
             let machine = world.reach_controller(id.0)?;
             require(matches!(machine.data_dir, KafkaStarted | KafkaInCharge), "the directory is not Kafka's")?;
-            (machine.has_program, machine.has_files_set_aside) = (false, false);
+            machine.has_program = false;
+            machine.has_files_set_aside = false;
             Ok(())
         })
         .await

@@ -79,7 +79,8 @@ impl ActiveController for SimPorts<'_> {
 
     async fn allow_restart(&self, question: &RollQuestion, holder: &str, valid_for: Duration) -> Result<(), Failure> {
         self.call("allow_restart", |world| {
-            let (image, brokers) = (world.reach_leader()?, Vec::from_iter(question.among.iter().copied()));
+            let image = world.reach_leader()?;
+            let brokers = Vec::from_iter(question.among.iter().copied());
             let request =
                 PermitRequest { holder, brokers: &brokers, direction: question.direction, valid_for: Some(valid_for) };
             if !world.quorum.ledger.has_granted(&request) {

@@ -182,7 +182,8 @@ impl SimBroker {
     }
 
     pub(crate) fn cut_power(&mut self) {
-        (self.is_off, self.process) = (true, None);
+        self.is_off = true;
+        self.process = None;
         if let Some(switch) = self.switch.take() {
             self.state.has_leftovers = true;
             switch.outcome.replace(Some(SwitchOutcome::Failed(self.fail("the connection has broken"))));
@@ -299,7 +300,9 @@ impl SimBroker {
             return Err(self.fail("the broker is set up for KRaft mode"));
         }
         self.state.zookeeper_file = None;
-        (self.state.kraft_file, self.state.has_original_file, self.state.has_leftovers) = (None, false, false);
+        self.state.kraft_file = None;
+        self.state.has_original_file = false;
+        self.state.has_leftovers = false;
         Ok(())
     }
 }

@@ -72,7 +72,8 @@ impl SimWorld {
         if self.quorum.leader.is_none() {
             return Err(Failure::blocked("no controller leads").next("run the same command again"));
         }
-        let (image, quorum) = (self.build_image()?, &mut self.quorum);
+        let image = self.build_image()?;
+        let quorum = &mut self.quorum;
         quorum.ledger = quorum.ledger.clone().without_ended_permits(&image, &mut quorum.renewals, Instant::now());
         Ok(image)
     }

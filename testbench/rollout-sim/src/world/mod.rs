@@ -173,7 +173,8 @@ impl SimWorld {
         &mut self,
         SwitchDelivery { broker: id, order, stop_by, outcome }: SwitchDelivery,
     ) -> Result<(), Failure> {
-        let (target, broker) = (order.target.clone(), self.reach_broker(id)?);
+        let target = order.target.clone();
+        let broker = self.reach_broker(id)?;
         let was_needed = broker.is_serving() && broker.is_in_sync();
         if let Err(failure) = broker.begin_switch(order, stop_by, outcome.clone()) {
             outcome.replace(Some(SwitchOutcome::Failed(failure)));
@@ -241,7 +242,8 @@ impl SimWorld {
 
     /// Without a controller no broker joins or leaves.
     fn advance_registrations(&mut self) {
-        let (phase, has_leader) = (self.quorum.phase, self.quorum.leader.is_some());
+        let phase = self.quorum.phase;
+        let has_leader = self.quorum.leader.is_some();
         if phase != LogPhase::Waiting && !self.has_controller() {
             return;
         }

@@ -48,11 +48,15 @@ impl SimController {
     }
 
     pub(crate) fn set_log_aside(&mut self) {
-        (self.data_dir, self.log, self.is_started) = (Absent, None, false);
+        self.data_dir = Absent;
+        self.log = None;
+        self.is_started = false;
     }
 
     pub(crate) fn hand_over(&mut self) {
-        (self.data_dir, self.has_files_set_aside, self.is_started) = (HandedOver, true, false);
+        self.data_dir = HandedOver;
+        self.has_files_set_aside = true;
+        self.is_started = false;
     }
 }
 
@@ -96,7 +100,8 @@ impl SimQuorum {
     pub(crate) fn roll_back(&mut self) {
         let following = CONTROLLER_IDS.map(|id| self.is_following(id));
         for (machine, _) in self.machines.values_mut().zip(following).filter(|(_, is_following)| *is_following) {
-            (machine.data_dir, machine.is_started) = (RolledBack, false);
+            machine.data_dir = RolledBack;
+            machine.is_started = false;
         }
         self.begin_new_log();
     }
@@ -124,7 +129,8 @@ impl SimQuorum {
             .or(following.first().copied())
             .filter(|_| 2 * following.len() > self.voters.len());
         if leader != self.leader {
-            (self.leader, self.renewals) = (leader, PermitRenewals::default());
+            self.leader = leader;
+            self.renewals = PermitRenewals::default();
         }
         let has_kafka_leader = self.has_kafka_leader();
         for (id, machine) in self.machines.iter_mut().filter(|(_, it)| !it.is_off) {

@@ -28,7 +28,8 @@ impl SimInvariant for PostMigrationIsFinal {
     }
 
     fn append(&mut self, step: &AppendStep<'_>) -> InvariantResult {
-        let (before, after) = (step.before.state(), step.after.state());
+        let before = step.before.state();
+        let after = step.after.state();
         if before == ZkMigrationState::PostMigration && after != before {
             return Err(Failure::failed(format!("the log went from {before} to {after}")));
         }

@@ -22,7 +22,8 @@ impl SimInvariant for MonotonicEpochs {
         if step.by.is_none() {
             return Ok(());
         }
-        let (before, after) = (step.before, step.after);
+        let before = step.before;
+        let after = step.after;
         if let (Some((from, _)), Some((to, _))) = (before.epoch, after.epoch)
             && to < from
         {
@@ -43,7 +44,8 @@ impl SimInvariant for MonotonicEpochs {
     }
 
     fn append(&mut self, step: &AppendStep<'_>) -> InvariantResult {
-        let (before, after) = (step.before.image.position(), step.after.image.position());
+        let before = step.before.image.position();
+        let after = step.after.image.position();
         let goes_on = after.end_offset > before.end_offset && after.epoch >= before.epoch;
         if goes_on { Ok(()) } else { Err(Failure::failed(format!("the log went from {before} to {after}"))) }
     }

@@ -39,7 +39,8 @@ impl SimInvariant for OneCopy {
         if self.copies > 1 {
             return Err(Failure::failed(format!("the copy at {} is the second one", step.batch.base_offset)));
         }
-        let (before, after) = (step.before.state(), step.after.state());
+        let before = step.before.state();
+        let after = step.after.state();
         if rank(after) < rank(before) {
             Err(Failure::failed(format!("the log went from {before} to {after}")))
         } else {

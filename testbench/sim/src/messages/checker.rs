@@ -294,7 +294,8 @@ impl SimCluster {
 
     /// Judges a change of ZooKeeper or of the metadata log.
     pub(super) fn check_step(&mut self, quorum: &SimQuorum) {
-        let (znodes, image) = (self.read_znodes(), quorum.log().image());
+        let znodes = self.read_znodes();
+        let image = quorum.log().image();
         let state = image.zk_migration_state();
         let is_copied = matches!(state, ZkMigrationState::Migration | ZkMigrationState::PostMigration);
         let before = std::mem::replace(&mut self.judge.holder, znodes.holder);
@@ -429,7 +430,8 @@ impl SimCluster {
                     ledger.acknowledged[from..].iter().flatten().filter(|it| it.1.epoch <= replica.state.leader_epoch);
                 let lost = owed.filter(|(offset, message)| log.messages.get(*offset) != Some(message)).count();
                 if lost > 0 {
-                    let ((topic, number), epoch) = (place, replica.state.leader_epoch);
+                    let (topic, number) = place;
+                    let epoch = replica.state.leader_epoch;
                     let how = format!("broker {id} leads {topic}-{number} in epoch {epoch}, and lacks {lost} messages");
                     self.judge.report(MessageRule::Loss, how);
                 }

@@ -73,12 +73,15 @@ impl SimCluster {
     pub(super) fn draw(seed: u64, net: Arc<SimNetwork>, wires: Arc<SimWires>) -> Result<Self, Failure> {
         let mut random = SeededRandom::of(seed, "sim cluster", 0);
         let count = random.pick([3, 3, 4]);
-        let (mut partitions, certain) = (PartitionDecisions::new(), random.pick([0, 0, 1, 2]));
+        let mut partitions = PartitionDecisions::new();
+        let certain = random.pick([0, 0, 1, 2]);
         for (index, (name, numbers, replicas, _)) in (0..).zip(TOPICS) {
-            let (topic_id, first) = (Uuid::from_u64_pair(0x7091c, index + 1), random.pick([0, 1, 2]));
+            let topic_id = Uuid::from_u64_pair(0x7091c, index + 1);
+            let first = random.pick([0, 1, 2]);
             for number in 0..if index == certain || random.draw_chance(50) { numbers } else { 0 } {
                 let replicas: Vec<_> = (0..replicas).map(|place| 1 + (first + number + place) % count).collect();
-                let (leader, isr) = (replicas[0], replicas.clone());
+                let leader = replicas[0];
+                let isr = replicas.clone();
                 let state = PartitionDecision { topic_id, leader, leader_epoch: 0, partition_epoch: 0, isr, replicas };
                 partitions.insert((name.into(), number), state);
             }
@@ -119,7 +122,8 @@ impl SimCluster {
     /// its znode (KAFKA-14190). Returns its broker; `None` without such a topic.
     pub(super) fn rewrite_topic_id(&mut self) -> Option<i32> {
         let place: PartitionKey = (SINGLE.into(), 0);
-        let (id, message) = (self.read_znodes().partitions.get(&place)?.leader, SimMessage { epoch: 0, id: 0 });
+        let id = self.read_znodes().partitions.get(&place)?.leader;
+        let message = SimMessage { epoch: 0, id: 0 };
         let log = ReplicaLog { topic_id: Uuid::from_u64_pair(0x01d, 1), disk: 0, messages: vec![message], synced: 1 };
         self.brokers.get_mut(&id)?.logs.insert(place.clone(), log);
         self.judge.acknowledge(&place, 0, message);
@@ -152,7 +156,8 @@ impl SimCluster {
         broker.runs += 1;
         broker.replace_disks();
         let run = broker.run.insert(BrokerRun::new(broker.configured));
-        let (mode, host) = (run.mode, HostNetwork::new(id, &run.process, &self.wires));
+        let mode = run.mode;
+        let host = HostNetwork::new(id, &run.process, &self.wires);
         run.tasks.spawn(listener::serve(shared.clone(), id, host.clone()));
         run.tasks.spawn(requests::run(shared.clone(), id, mode, host));
         self.note(format_args!("broker {id} starts in {mode:?} mode"));
@@ -161,7 +166,8 @@ impl SimCluster {
     /// Ends a broker's process. After a clean end its session is closed, and its logs are synced.
     pub(super) fn end_run(&mut self, id: i32, is_clean: bool, downtime: Duration) {
         let Some(broker) = self.brokers.get_mut(&id) else { return };
-        (broker.run, broker.starts_at) = (None, Instant::now() + downtime);
+        broker.run = None;
+        broker.starts_at = Instant::now() + downtime;
         if is_clean {
             broker.logs.values_mut().for_each(|log| log.synced = log.end());
             self.end_session(id);
@@ -195,7 +201,8 @@ impl SimCluster {
                 let (Some((epoch, inner)), Some(run)) = (registering.now_or_never().flatten(), &mut broker.run) else {
                     return;
                 };
-                (run.epoch, run.is_serving) = (epoch, true);
+                run.epoch = epoch;
+                run.is_serving = true;
                 broker.session = Some(BrokerZkSession { inner, run: broker.runs, heard: Instant::now() });
             }
             _ => {}
@@ -249,7 +256,8 @@ impl SimCluster {
         (0..self.new_producers).for_each(|_| _ = run.producer_ids.hand_out());
         for (place, replica) in &mut run.replicas {
             let (Some(leadership), Some(log)) = (&mut replica.leadership, broker.logs.get_mut(place)) else { continue };
-            let (state, min_in_sync) = (&replica.state, min_in_sync(&place.0));
+            let state = &replica.state;
+            let min_in_sync = min_in_sync(&place.0);
             leadership.shrink(state, log, Instant::now());
             for offset in leadership.advance(state, log, min_in_sync) {
                 self.judge.acknowledge(place, offset, log.messages[offset]);
@@ -291,7 +299,8 @@ impl SimCluster {
         let run = leader.run.as_mut().filter(|run| run.is_serving && !run.process.is_paused())?;
         let replica = run.replicas.get_mut(place).filter(|it| it.state.leader_epoch == known.leader_epoch)?;
         let own = leader.logs.get(place).filter(|own| own.topic_id == log.topic_id)?;
-        let (leadership, fetched) = (replica.leadership.as_mut()?, own.read(log.end(), log.last_epoch()));
+        let leadership = replica.leadership.as_mut()?;
+        let fetched = own.read(log.end(), log.last_epoch());
         if matches!(fetched, FetchResult::Messages(_)) {
             let is_same_run = |epoch: &i64| *epoch == -1 || broker_epoch == -1 || *epoch == broker_epoch;
             let is_eligible = run.metadata.eligible.get(&id).is_some_and(is_same_run);

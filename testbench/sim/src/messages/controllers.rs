@@ -166,15 +166,18 @@ impl SimControllers {
     }
 
     fn start(&mut self, id: NodeId) {
-        let (process, folder) = (Arc::new(SimProcess::new()), self.folder.path().join(id.to_string()));
+        let process = Arc::new(SimProcess::new());
+        let folder = self.folder.path().join(id.to_string());
         let options = self.options(id, &process);
         self.gossip.announcements.send_modify(|all| drop(all.insert(id, Some(options.announcement()))));
         let log = SimLog { quorum: self.quorum.clone(), id, process: Arc::clone(&process), mutant: None };
         let log = Arc::new(SimMember { log, gossip: self.gossip.clone(), folder: folder.clone() });
-        let (cluster_id, log_id) = (CLUSTER_ID.to_owned(), self.log_id.clone());
+        let cluster_id = CLUSTER_ID.to_owned();
+        let log_id = self.log_id.clone();
         let data_dir = DataDir { path: folder, node_id: id, cluster_id, log_id, is_new: false };
         let mut node = ControllerRun { process, controller: Arc::default(), task: JoinSet::new() };
-        let (started, root) = (Arc::clone(&node.controller), self.folder.path().display().to_string());
+        let started = Arc::clone(&node.controller);
+        let root = self.folder.path().display().to_string();
         node.task.spawn(async move {
             // If this fails, so does the start.
             _ = std::fs::create_dir_all(&data_dir.path);
@@ -245,7 +248,8 @@ impl SimControllers {
             }
         }
         let awake: Vec<_> = self.nodes.iter().filter(|(_, it)| !it.process.is_paused()).map(|(id, _)| *id).collect();
-        let (leader, has_majority) = (self.quorum.leader().leader, awake.len() > VOTERS.len() / 2);
+        let leader = self.quorum.leader().leader;
+        let has_majority = awake.len() > VOTERS.len() / 2;
         if has_majority && leader.is_some_and(|id| awake.contains(&id)) {
             self.leaderless_since = Instant::now();
         } else if self.leaderless_since.elapsed() >= ELECTED_AFTER {
@@ -260,7 +264,8 @@ impl SimControllers {
     /// Lets ZooKeeper and the quorum answer the controllers, and calls `judge` after each change. Returns whether there
     /// was any request.
     pub(super) fn carry_out_requests(&mut self, mut judge: impl FnMut(&SimQuorum)) -> bool {
-        let (zookeeper, mut is_busy) = (&self.net.zookeeper, false);
+        let zookeeper = &self.net.zookeeper;
+        let mut is_busy = false;
         for session in zookeeper.sessions() {
             for _ in 0..zookeeper.held(session) {
                 let before = zookeeper.multi_count();

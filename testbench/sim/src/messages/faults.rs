@@ -128,7 +128,8 @@ pub(super) struct FaultInjector {
 
 impl FaultInjector {
     pub(super) fn draw(seed: u64, cluster: &mut SimCluster) -> Self {
-        let (mut random, now) = (SeededRandom::of(seed, "sim faults", 0), Instant::now());
+        let mut random = SeededRandom::of(seed, "sim faults", 0);
+        let now = Instant::now();
         if let Some(id) = random.draw_chance(12).then(|| cluster.rewrite_topic_id()).flatten() {
             cluster.net.state().trace.count(REWRITTEN_ID, format_args!("on broker {id}"));
             // If it ran, every check before the takeover would see that.
@@ -351,7 +352,9 @@ fn follow_overruling(cluster: &mut SimCluster, controllers: &mut SimControllers)
     let Some(leader) = controllers.leader().and_then(|(_, node)| node.controller()) else { return };
     let status = leader.watch().borrow().clone();
     if status.state == DriverState::DualWrite {
-        (controllers.overrules, controllers.accepts_loss, cluster.has_two_controllers) = (false, false, false);
+        controllers.overrules = false;
+        controllers.accepts_loss = false;
+        cluster.has_two_controllers = false;
     } else if let Some(reason) = reasons_of(&status).iter().find(|reason| reason.contains("may have had two leaders"))
         && !controllers.accepts_loss
     {

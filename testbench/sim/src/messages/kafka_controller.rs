@@ -92,14 +92,16 @@ impl SimCluster {
             return;
         };
         let data = controller(&SeedBroker::listening(id, &host_of(id), PORT, 0)).into();
-        let (path, mode) = (CONTROLLER.to_owned(), CreateMode::Ephemeral);
+        let path = CONTROLLER.to_owned();
+        let mode = CreateMode::Ephemeral;
         let raise = ZkOp::set_data(CONTROLLER_EPOCH, (epoch + 1).to_string(), ZkVersion(version));
         let elected = session.inner.multi(vec![ZkOp::Create { path, data, acl: ZkAcl::world_all(), mode }, raise]);
         if !matches!(elected.now_or_never(), Some(Ok(_))) {
             return self.end_session(id);
         }
         let live = self.read_znodes().brokers.clone();
-        let (outdated, offline) = (live.keys().copied().collect(), BTreeSet::new());
+        let outdated = live.keys().copied().collect();
+        let offline = BTreeSet::new();
         self.kafka_controller = Some(KafkaController { id, epoch: (epoch + 1, version + 1), live, offline, outdated });
         self.judge.excuse_where(|_, is_exposed| is_exposed);
         self.net.state().trace.count("elections among brokers", format_args!("broker {id}, epoch {}", epoch + 1));

@@ -223,8 +223,8 @@ fn alter_partitions(cluster: &mut SimCluster, at: i32, request: AlterPartitionRe
     let topics = request.topics.iter().map(|topic| {
         let partitions = topic.partitions.iter().map(|asked| {
             let isr = asked.new_isr_with_epochs.iter().map(|member| member.broker_id.0).collect();
-            let (place, epochs) =
-                ((topic.topic_id, asked.partition_index), (asked.leader_epoch, asked.partition_epoch));
+            let place = (topic.topic_id, asked.partition_index);
+            let epochs = (asked.leader_epoch, asked.partition_epoch);
             let result = PartitionData::default().with_partition_index(asked.partition_index);
             Ok(match cluster.alter_partition(at, from, place, epochs, isr)? {
                 Ok(state) => result

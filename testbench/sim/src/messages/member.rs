@@ -106,7 +106,8 @@ impl MetadataLog for SimMember {
 
 /// A batch in Kafka's format. A NoOpRecord stands for the control record of a new leader, which brokers ignore too.
 fn encode(batch: &LogBatch) -> Option<Vec<u8>> {
-    let (mut builder, no_op) = (BatchBuilder::data(batch.timestamp), [VersionedRecord::new(NoOpRecord::default(), 0)]);
+    let mut builder = BatchBuilder::data(batch.timestamp);
+    let no_op = [VersionedRecord::new(NoOpRecord::default(), 0)];
     for record in if batch.records.is_empty() { &no_op[..] } else { &batch.records } {
         let mut frame = Vec::new();
         record.encode(&mut frame).ok()?;

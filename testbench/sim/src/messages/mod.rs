@@ -106,7 +106,9 @@ pub(super) async fn run(seed: u64) -> Result<HistoryResult, Failure> {
     let mut faults = FaultInjector::draw(seed, &mut cluster.lock());
     let begin_migration = |seed| SimOperator::draw(seed, cluster.clone(), controllers.clone()).run();
     let mut operator = pin!(begin_migration(seed));
-    let (mut end, mut step, mut round) = (None, BUSY_STEP, Instant::now());
+    let mut end = None;
+    let mut step = BUSY_STEP;
+    let mut round = Instant::now();
     let mut second_seed = SeededRandom::of(seed, "sim second migration", 0).draw_chance(50).then_some(!seed);
     let broken = loop {
         tokio::select! {
@@ -117,7 +119,8 @@ pub(super) async fn run(seed: u64) -> Result<HistoryResult, Failure> {
             }
             () = sleep(step) => {}
         }
-        let (mut brokers, mut controllers) = (cluster.lock(), controllers.lock());
+        let mut brokers = cluster.lock();
+        let mut controllers = controllers.lock();
         let is_busy = controllers.carry_out_requests(|view| brokers.check_step(view));
         faults.spoil_rollback(&brokers, &controllers);
         step = if is_busy { BUSY_STEP } else { IDLE_STEP };

@@ -104,18 +104,22 @@ impl HostNetwork {
 impl NetworkTransport for HostNetwork {
     async fn connect(&self, host: &str, port: u16) -> io::Result<Box<dyn ConnectionStream>> {
         let to = host.rsplit('-').next().and_then(|id| id.parse().ok()).ok_or(ErrorKind::HostUnreachable)?;
-        let (wires, route) = (self.wires()?, (self.id, to));
+        let wires = self.wires()?;
+        let route = (self.id, to);
         self.process.turn().await;
         wires.pass(route).await;
         self.process.turn().await;
         let listener = wires.listeners.lock().get(&format!("{host}:{port}")).cloned();
         let (server, arriving) =
             listener.filter(|(it, _)| !it.process.is_dead()).ok_or(ErrorKind::ConnectionRefused)?;
-        let ((own_end, near), (far, other_end)) = (duplex(WINDOW), duplex(WINDOW));
+        let (own_end, near) = duplex(WINDOW);
+        let (far, other_end) = duplex(WINDOW);
         arriving.send((Box::new(other_end), self.address())).map_err(|_| ErrorKind::ConnectionRefused)?;
-        let (client, server) = (Arc::clone(&self.process), server.process);
+        let client = Arc::clone(&self.process);
+        let server = server.process;
         tokio::spawn(async move {
-            let ((from_client, to_client), (from_server, to_server)) = (split(near), split(far));
+            let (from_client, to_client) = split(near);
+            let (from_server, to_server) = split(far);
             let requests = carry((from_client, &client), (to_server, &server), &wires, route);
             tokio::join!(requests, carry((from_server, &server), (to_client, &client), &wires, route));
         });

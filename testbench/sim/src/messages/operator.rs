@@ -44,7 +44,8 @@ impl SimCluster {
     /// Tells a broker to shut down, and starts it again after `downtime`, in another mode if one is given.
     pub(super) fn restart(&mut self, id: i32, mode: Option<SimBrokerMode>, downtime: Duration) {
         let Some(broker) = self.brokers.get_mut(&id) else { return };
-        (broker.configured, broker.downtime) = (mode.unwrap_or(broker.configured), downtime);
+        broker.configured = mode.unwrap_or(broker.configured);
+        broker.downtime = downtime;
         match &mut broker.run {
             Some(run) => run.is_stopping = true,
             None => broker.starts_at = tokio::time::Instant::now(),
@@ -178,7 +179,8 @@ impl SimOperator {
     async fn roll(&mut self) -> bool {
         self.pause().await;
         loop {
-            let (remaining, migrated) = (self.in_mode(SimBrokerMode::ZooKeeper), self.in_mode(SimBrokerMode::KRaft));
+            let remaining = self.in_mode(SimBrokerMode::ZooKeeper);
+            let migrated = self.in_mode(SimBrokerMode::KRaft);
             if matches!(self.goal, OperatorGoal::Rollback(after) if migrated.len() >= after) {
                 sleep(draw_seconds(&mut self.random, 0, 40)).await;
                 self.return_to_zookeeper_mode().await;

@@ -228,7 +228,8 @@ mod tests {
             (&[4], &[]),
         ];
         for (own, leaders) in cases {
-            let (mut follower, leader) = (log(own), log(leaders));
+            let mut follower = log(own);
+            let leader = log(leaders);
             for _ in 0..3 {
                 follower.follow(leader.read(follower.end(), follower.last_epoch()));
             }
@@ -238,10 +239,13 @@ mod tests {
 
     #[test]
     fn a_message_is_acknowledged_once_the_isr_and_every_proposed_member_have_it() {
-        let (isr, replicas, now) = (vec![1, 2], vec![1, 2, 3], Instant::now());
+        let isr = vec![1, 2];
+        let replicas = vec![1, 2, 3];
+        let now = Instant::now();
         let state =
             PartitionDecision { topic_id: Uuid::nil(), leader: 1, leader_epoch: 0, partition_epoch: 0, isr, replicas };
-        let (mut leadership, written) = (LeaderState::begin(&state, &log(&[]), now), log(&[0, 0, 0]));
+        let mut leadership = LeaderState::begin(&state, &log(&[]), now);
+        let written = log(&[0, 0, 0]);
         assert_eq!(leadership.advance(&state, &written, 2), 0..0, "2 has not fetched");
         leadership.note_fetch(&state, (2, -1), (3, 3), true, now);
         leadership.note_fetch(&state, (3, -1), (1, 3), true, now);

@@ -274,8 +274,8 @@ fn apply_answer(run: &mut BrokerRun, request: &AlterPartitionRequest, answer: &A
         let (Some(decided), Some(leadership)) = (decided, &mut replica.leadership) else { continue };
         match KafkaError::of_code(decided.error_code) {
             None if decided.leader_epoch == state.leader_epoch => {
-                (state.isr, state.partition_epoch) =
-                    (decided.isr.iter().map(|id| id.0).collect(), decided.partition_epoch);
+                state.isr = decided.isr.iter().map(|id| id.0).collect();
+                state.partition_epoch = decided.partition_epoch;
                 leadership.proposal = None;
             }
             Some(E::IneligibleReplica) => leadership.proposal = None,

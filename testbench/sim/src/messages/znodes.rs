@@ -86,7 +86,8 @@ impl ZnodeSnapshot {
             };
             partitions.extend(topic["partitions"].as_object().into_iter().flatten().filter_map(read));
         }
-        let (controller, epoch) = (parse(nodes.get(CONTROLLER)), nodes.get(CONTROLLER_EPOCH));
+        let controller = parse(nodes.get(CONTROLLER));
+        let epoch = nodes.get(CONTROLLER_EPOCH);
         let block_end = parse(nodes.get(PRODUCER_IDS))["block_end"].as_str().and_then(|end| end.parse::<i64>().ok());
         Self {
             partitions,
@@ -118,13 +119,15 @@ pub(super) fn set_state(place: &PartitionKey, state: &PartitionDecision, control
 
 /// The content of [`PRODUCER_IDS`].
 pub(super) fn block_json(broker: i32, ids: &std::ops::Range<i64>) -> String {
-    let (start, end) = (ids.start.to_string(), (ids.end - 1).to_string());
+    let start = ids.start.to_string();
+    let end = (ids.end - 1).to_string();
     json!({ "version": 1, "broker": broker, "block_start": start, "block_end": end }).to_string()
 }
 
 /// The configs of a topic whose `retention.ms` is `hours` more than a week.
 pub(super) fn config_json(topic: &str, hours: u64) -> String {
-    let (least, retention) = (min_in_sync(topic).to_string(), ((168 + hours) * 3_600_000).to_string());
+    let least = min_in_sync(topic).to_string();
+    let retention = ((168 + hours) * 3_600_000).to_string();
     json!({ "version": 1, "config": { "min.insync.replicas": least, "retention.ms": retention } }).to_string()
 }
 

@@ -100,8 +100,8 @@ pub(super) async fn run_with_refused_messages(run: &ScenarioRun) -> Result<(), F
         cluster.migrate(&format!("--until brokers --accept {ERROR}")).await
     };
     let is_restarted = || cluster.brokers[0].count_restarts() > 0;
-    let (steady, refused) =
-        (write_while(&cluster, "orders", Duration::ZERO, || true), write_while(&cluster, "orders", HOUR, is_restarted));
+    let steady = write_while(&cluster, "orders", Duration::ZERO, || true);
+    let refused = write_while(&cluster, "orders", HOUR, is_restarted);
     tokio::select! {
         ended = story => ended?,
         (never, _) = join(steady, refused) => match never {},

@@ -15,7 +15,8 @@ const AWAY_FOR: Duration = Duration::from_secs(20);
 const ROUNDS: usize = 3;
 
 async fn count_duplicates(cluster: &mut TestCluster<'_>, topic: &str) -> Result<(), Failure> {
-    let (run, stop) = (cluster.run, cluster.run.folder.join("stop"));
+    let run = cluster.run;
+    let stop = cluster.run.folder.join("stop");
     cluster.client.create_topic(0, topic, &[&[0, 1, 2], &[1, 2, 0], &[2, 0, 1]]).await?;
     let producer = RunningApplication::start_python(cluster, "produce", &[topic]).await?;
     for round in 0..ROUNDS {
@@ -32,7 +33,8 @@ async fn count_duplicates(cluster: &mut TestCluster<'_>, topic: &str) -> Result<
     }
     producer.wait_for_more("acknowledged", 100).await?;
     fs::write(&stop, "").map_err(Failure::unwritten(&stop))?;
-    let (output, stored) = (producer.finish().await?, read_committed(cluster, topic).await?);
+    let output = producer.finish().await?;
+    let stored = read_committed(cluster, topic).await?;
     fs::remove_file(&stop).map_err(Failure::unwritten(&stop))?;
     let acknowledged = Vec::from_iter(output.lines().filter_map(|line| line.strip_prefix("acknowledged ")));
     let lost =

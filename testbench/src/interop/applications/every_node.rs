@@ -20,9 +20,11 @@ struct NodeAnswers {
 }
 
 async fn ask_every_node(cluster: &TestCluster<'_>) -> Result<(NodeAnswers, bool), Failure> {
-    let (mut answers, nodes) = (NodeAnswers::default(), cluster.client.read_metadata(1).await?.brokers);
+    let mut answers = NodeAnswers::default();
+    let nodes = cluster.client.read_metadata(1).await?.brokers;
     for (id, address) in &nodes {
-        let (mut node, name) = (KafkaConnection::open(address).await?, StrBytes::from_string(id.to_string()));
+        let mut node = KafkaConnection::open(address).await?;
+        let name = StrBytes::from_string(id.to_string());
         answers
             .groups
             .extend(node.ask(&ListGroupsRequest::default(), 4).await?.groups.iter().map(|it| it.group_id.to_string()));

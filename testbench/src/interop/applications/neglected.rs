@@ -39,7 +39,8 @@ async fn throttle(cluster: &TestCluster<'_>, topic: &str, bytes_per_second: &str
 
 /// Runs a command of ours with Kafka's tools on the PATH.
 async fn run_tool(cluster: &TestCluster<'_>, command: &str) -> Result<(), Failure> {
-    let (run, tools) = (cluster.run, cluster.run.folder.join("tools"));
+    let run = cluster.run;
+    let tools = cluster.run.folder.join("tools");
     if !tools.exists() {
         lay_out_release(&run.lab.install_kafka(TestedRelease::V3_9).await?, &tools)?;
     }

@@ -29,7 +29,8 @@ const COPIES: [&str; 2] = ["counted", "own.events"];
 
 /// Compiles our classes into `classes`, and returns the class path of the applications.
 async fn build_applications(run: &ScenarioRun) -> Result<String, Failure> {
-    let (folder, shell) = (run.folder.clone(), run.lab.shell().clone());
+    let folder = run.folder.clone();
+    let shell = run.lab.shell().clone();
     let names = ["kafka-streams", "connect-runtime", "connect-mirror", "kafka-storage-api"];
     let mut artifacts =
         Vec::from(names.map(|name| MavenArtifact::new("org.apache.kafka", name, TestedRelease::V3_9.version())));
@@ -57,7 +58,9 @@ fn start_java(
 
 /// A worker of a distributed Connect, which mirrors the events within the cluster, exactly once.
 async fn start_mirror(cluster: &TestCluster<'_>, class_path: &str) -> Result<RunningApplication, Failure> {
-    let (run, bootstrap, port) = (cluster.run, cluster.bootstrap(), reserve_port()?);
+    let run = cluster.run;
+    let bootstrap = cluster.bootstrap();
+    let port = reserve_port()?;
     let mut worker = Properties::new()
         .with("bootstrap.servers", &bootstrap)
         .with("group.id", "connect")
@@ -119,7 +122,8 @@ async fn write_events(cluster: &TestCluster<'_>) -> Infallible {
 /// Nothing is written meanwhile.
 async fn check_copies(cluster: &TestCluster<'_>, when: &str) -> Result<(), Failure> {
     let events = read_committed(cluster, EVENTS).await?;
-    let (run, acknowledged) = (cluster.run, cluster.client.acknowledged());
+    let run = cluster.run;
+    let acknowledged = cluster.client.acknowledged();
     run.check(
         &format!("{when} every event can be read"),
         events.len() >= acknowledged && acknowledged > 0,
@@ -142,8 +146,9 @@ async fn check_copies(cluster: &TestCluster<'_>, when: &str) -> Result<(), Failu
 }
 
 pub(super) async fn run(run: &ScenarioRun, release: TestedRelease) -> Result<(), Failure> {
-    let (class_path, is_tiered, remote) =
-        (build_applications(run).await?, !release.needs_agent(), run.folder.join("remote"));
+    let class_path = build_applications(run).await?;
+    let is_tiered = !release.needs_agent();
+    let remote = run.folder.join("remote");
     fs::create_dir(&remote).map_err(Failure::unwritten(&remote))?;
     let setup = with_coordinators(2).release(release);
     let cluster =

@@ -38,7 +38,8 @@ fn names_the_hang(output: &CommandOutput) -> bool {
 }
 
 async fn check_roll_stops(cluster: &TestCluster<'_>) -> Result<(), Failure> {
-    let (run, migrate) = (cluster.run, cluster.attempt("migrate --yes").await?);
+    let run = cluster.run;
+    let migrate = cluster.attempt("migrate --yes").await?;
     run.check("`migrate` stops, and names the topic", names_the_hang(&migrate), &migrate);
     for words in ["status", "migrate --yes", "migrate --yes --until takeover"] {
         let output = cluster.attempt(words).await?;

@@ -113,7 +113,8 @@ pub(super) async fn run_with_kafkas_controller(run: &ScenarioRun) -> Result<(), 
         .with("log.dirs", run.folder.join("kafkas-log").display())
         .with("zookeeper.connect", cluster.zookeeper.server.address())
         .with("zookeeper.metadata.migration.enable", true);
-    let (kafka, file) = (run.lab.install_kafka(TestedRelease::V3_9).await?, run.folder.join("format.properties"));
+    let kafka = run.lab.install_kafka(TestedRelease::V3_9).await?;
+    let file = run.folder.join("format.properties");
     settings.write(&file).map_err(Failure::unwritten(&file))?;
     let format = ["format", "--cluster-id", CLUSTER_ID, "--config", &file.display().to_string()];
     kafka.run(KafkaProgram::Storage, &format, "").await?;
@@ -178,7 +179,10 @@ async fn measure(
     let names = |kind: &str| -> Vec<_> {
         (0..ROUNDS).map(|it| format!("{}-{stop}-{kind}-{it}", client.replace('@', "-"))).collect()
     };
-    let (new, old, single, mut tallies) = (names("new"), names("old"), names("single"), <[ChangeTally; 2]>::default());
+    let new = names("new");
+    let old = names("old");
+    let single = names("single");
+    let mut tallies = <[ChangeTally; 2]>::default();
     let topic = |name: &String| {
         CreatableTopic::default().with_name(topic_name(name)).with_num_partitions(1).with_replication_factor(1)
     };

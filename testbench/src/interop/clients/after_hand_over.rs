@@ -26,7 +26,8 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     run.check("the hand-over names it, with the way to remove it", has_name(&notes, "1") && is_advised, &notes);
     start_without_voters_first(&cluster).await?;
 
-    let (kafka, address) = (run.lab.install_kafka(TestedRelease::V4).await?, &cluster.brokers[0].address);
+    let kafka = run.lab.install_kafka(TestedRelease::V4).await?;
+    let address = &cluster.brokers[0].address;
     let refusal = kafka
         .run(KafkaProgram::Features, &["--bootstrap-server", address, "upgrade", "--release-version", "4.4"], "")
         .await
@@ -43,7 +44,8 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
 async fn start_without_voters_first(cluster: &TestCluster<'_>) -> Result<(), Failure> {
     let TestCluster { run, controllers, .. } = cluster;
     let id = NodeId(FIRST_CONTROLLER);
-    let (given, own) = (controllers.data_dir(id).join("kafka.properties"), run.folder.join("own.properties"));
+    let given = controllers.data_dir(id).join("kafka.properties");
+    let own = run.folder.join("own.properties");
     let mut settings = Properties::read(&given)?;
     settings.remove(VOTERS);
     settings.set("controller.quorum.bootstrap.servers", controllers.voters.0.values().cloned().collect::<String>());

@@ -163,7 +163,8 @@ async fn check_repeated_entry(cluster: &TestCluster<'_>) -> Result<(), Failure> 
 /// A new leader is in DUAL_WRITE some milliseconds before it has read what brokers wrote, so it is asked without a
 /// pause.
 async fn check_new_leader(cluster: &TestCluster<'_>) -> Result<(), Failure> {
-    let (TestCluster { run, controllers, .. }, leader) = (cluster, cluster.require_leader().await?);
+    let TestCluster { run, controllers, .. } = cluster;
+    let leader = cluster.require_leader().await?;
     controllers.kill_one(leader);
     let ask_until_answered = async |request: ControlRequest| {
         let deadline = Instant::now() + REACTION_MAX;

@@ -45,7 +45,8 @@ async fn find_refused_requests(cluster: &TestCluster<'_>) -> Result<Vec<String>,
 
 pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let (cluster, programs) = start(run, TestedRelease::V4).await?;
-    let (mut known, mut predictions) = (find_refused_requests(&cluster).await?, Vec::new());
+    let mut known = find_refused_requests(&cluster).await?;
+    let mut predictions = Vec::new();
     run.check("our own requests are not taken for an old client's", known.is_empty(), known.join("; "));
     for client in CLIENTS {
         let error = programs.act_once(client, "use").await?;

@@ -29,7 +29,8 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     .into_iter()
     .fold(setup, |setup, (key, value)| setup.setting(key, value));
     let mut cluster = TestCluster::start(run, setup).await?;
-    let (programs, topics) = (ClientPrograms::install(&cluster).await?, FORMATS.map(|(topic, ..)| topic.to_owned()));
+    let programs = ClientPrograms::install(&cluster).await?;
+    let topics = FORMATS.map(|(topic, ..)| topic.to_owned());
     for (topic, release, magic) in FORMATS {
         cluster.client.create_topic(0, topic, &[&[0, 1]]).await?;
         set_config(&cluster, (ConfigResourceType::Topic, topic), "message.format.version", release).await?;

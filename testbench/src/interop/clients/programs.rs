@@ -29,7 +29,8 @@ pub(super) struct ClientPrograms<'a> {
 
 impl<'a> ClientPrograms<'a> {
     pub(super) async fn install(cluster: &TestCluster<'a>) -> Result<Self, Failure> {
-        let (run, shell) = (cluster.run, cluster.run.lab.shell().clone());
+        let run = cluster.run;
+        let shell = cluster.run.lab.shell().clone();
         let cache = run.lab.install_kafka(TestedRelease::V3_9).await?.folder().to_owned();
         let install = move || {
             let folders =

@@ -265,7 +265,8 @@ impl InterBrokerListener {
     pub(super) fn controllers(&self, config: &BrokerConfig, zookeeper: &str) -> Properties {
         let Self { listener, protocol } = self;
         let for_brokers = if protocol.tls { "SASL_SSL" } else { "SASL_PLAINTEXT" };
-        let (name, known) = (config.controllers_listener(), BrokerSettings::of(config.all()));
+        let name = config.controllers_listener();
+        let known = BrokerSettings::of(config.all());
         let control_plane = known.listeners_for_controller().nth(1);
         let control_plane =
             control_plane.and_then(|it| Some(format!(",{it}:{}", known.protocol_of(&it)?))).unwrap_or_default();
@@ -312,7 +313,8 @@ impl InterBrokerListener {
 
 impl ControllerProcess {
     fn start(folder: &Path, config: &Path, broker: &BrokerSettings) -> Result<Self, Failure> {
-        let (data_dir, said) = (folder.join("controller"), folder.join("controller.log"));
+        let data_dir = folder.join("controller");
+        let said = folder.join("controller.log");
         let log = File::create(&said).map_err(Failure::unwritten(&said))?;
         let mut settings = Properties::new().with(keys::NODE_ID, CONTROLLER).with(
             keys::LISTENERS,
@@ -390,7 +392,8 @@ impl ControllerProcess {
         write_private(&new, settings.text()).map_err(Failure::unwritten(&new))?;
         let listeners = BrokerConfig::read(&new)?.listeners().len();
         let mut spec = broker.spec().clone();
-        (spec.file, spec.overrides) = (Some(new), Vec::new());
+        spec.file = Some(new);
+        spec.overrides = Vec::new();
         broker.stop().await.map_err(failed("the broker does not stop"))?;
         for kafka in [&tools.old, &tools.new] {
             let release = kafka.release().version();

@@ -154,7 +154,8 @@ mod tests {
         assert_eq!(shape.environment, [("NAME".to_owned(), "v=w".to_owned())]);
         let next = Cell::new(7);
         let free_port = || Ok(next.replace(next.get() + 1));
-        let (data, tls) = (Path::new("/d"), Path::new("/t"));
+        let data = Path::new("/d");
+        let tls = Path::new("/t");
         let mut places = PlaceholderValues { zookeeper: "z:1", data, tls, ports: Vec::new(), free_port: &free_port };
         let file = shape.render_file(&mut places).unwrap();
         assert!(file.ends_with(b"listeners=A://:7,B://:8\nx=\xfc 7 /d/1\n"));

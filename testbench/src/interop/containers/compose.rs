@@ -103,7 +103,8 @@ async fn follow_advice_on_data(lab: &ContainerLab<'_>, convert: &str) -> Result<
 }
 
 pub(super) async fn run(run: &ScenarioRun, file: &str, services: &[&str]) -> Result<(), Failure> {
-    let (lab, commands) = (ContainerLab::start(run, "").await?, read_commands(services)?);
+    let lab = ContainerLab::start(run, "").await?;
+    let commands = read_commands(services)?;
     let [convert, start, verify] = commands.as_slice() else {
         return Err(Failure::failed("the guide does not have its three commands"));
     };
@@ -133,14 +134,12 @@ pub(super) async fn run(run: &ScenarioRun, file: &str, services: &[&str]) -> Res
     lab.require(&format!("docker compose down --timeout 30 && docker compose up --detach {}", services.join(" ")))
         .await?;
     count_messages(&lab, "in new containers").await?;
-    let (listener, protocol) = (
-        lab.read("grep -o 'CONTROLLER[\\]*:[A-Z_]\\+' kraft/kafka1/kafka1.properties").await?,
-        match file {
-            "two" => "SASL_SSL",
-            "one" => "SASL_PLAINTEXT",
-            _ => ":PLAINTEXT",
-        },
-    );
+    let listener = lab.read("grep -o 'CONTROLLER[\\]*:[A-Z_]\\+' kraft/kafka1/kafka1.properties").await?;
+    let protocol = match file {
+        "two" => "SASL_SSL",
+        "one" => "SASL_PLAINTEXT",
+        _ => ":PLAINTEXT",
+    };
     run.check(&format!("the controllers' listener has {protocol}"), listener.ends_with(protocol), listener);
     let exposed = lab.read("find kraft -maxdepth 0 -perm /077").await?;
     run.check("no other user can enter the folder with the passwords", exposed.is_empty(), exposed);

@@ -147,7 +147,8 @@ async fn check_certificate_is_served(lab: &ContainerLab<'_>) -> Result<(), Failu
 }
 
 pub(super) async fn run(run: &ScenarioRun, kind: ChartKind) -> Result<(), Failure> {
-    let (site, ids) = (StatefulSetSite::start(run, kind).await?, Vec::from_iter(kind.broker_ids()));
+    let site = StatefulSetSite::start(run, kind).await?;
+    let ids = Vec::from_iter(kind.broker_ids());
     let lab = &site.lab;
     start_producer(lab).await?;
     let before = lab.read(&describe_objects()).await?;

@@ -107,7 +107,8 @@ fn differing(kafka: &ComparableRecord, ours: &ComparableRecord) -> Vec<Differenc
     if kafka.record.version != ours.record.version {
         found.push(DifferenceKind::Version);
     }
-    let (theirs, own) = (kafka.record.fields(), ours.record.fields());
+    let theirs = kafka.record.fields();
+    let own = ours.record.fields();
     if !same_fields(&theirs, &own) {
         for (name, value) in &theirs {
             let other = own.iter().find_map(|(known, value)| (known == name).then_some(value));
@@ -208,10 +209,12 @@ mod tests {
     #[test]
     fn equal_records_are_matched_before_others() {
         let quota = |value| entry(ClientQuotaRecord { key: "k".into(), value, ..Default::default() });
-        let (kafka, ours) = ([quota(1.0), quota(2.0)], [quota(2.0), quota(3.0)]);
+        let kafka = [quota(1.0), quota(2.0)];
+        let ours = [quota(2.0), quota(3.0)];
         let comparison = compare(&kafka, &ours);
         assert_eq!(comparison.equal, 1);
-        let (first, last) = (quota(1.0), quota(3.0));
+        let first = quota(1.0);
+        let last = quota(3.0);
         let expected = RecordDifference { what: DifferenceKind::Field("value"), kafka: Some(first), ours: Some(last) };
         assert_eq!(comparison.differences, [expected]);
     }

@@ -141,7 +141,8 @@ impl ZooKeeperContent {
             cluster.stop_brokers().await?;
         }
         cluster.zookeeper.server.kill();
-        let (folder, brokers) = (lab.create_folder(&format!("{name}-content"))?, cluster.broker_ids());
+        let folder = lab.create_folder(&format!("{name}-content"))?;
+        let brokers = cluster.broker_ids();
         copy_data(cluster.zookeeper.server.folder(), &folder).await?;
         let settings = Properties::new().with("password.encoder.secret", PASSWORD_ENCODER_SECRET);
         Ok(Self { name: name.to_owned(), folder, brokers, settings, size: ContentSize::Small })
@@ -164,7 +165,8 @@ impl ZooKeeperContent {
 
 /// Copies the data of a stopped server to the folder of another one.
 async fn copy_data(from: &Path, to: &Path) -> Result<(), Failure> {
-    let (from, to) = (from.join(DATA), to.join(DATA));
+    let from = from.join(DATA);
+    let to = to.join(DATA);
     let copied = tokio::task::spawn_blocking(move || testbed::files::copy_folder(&from, &to)).await;
     let failed = || Failure::failed("can't copy the data of a ZooKeeper");
     copied.map_err(|error| failed().because(&error))?.map_err(|error| failed().because(&error))

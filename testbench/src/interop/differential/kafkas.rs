@@ -78,7 +78,8 @@ pub(super) async fn start(
     let controller = KafkaServer::start(spec).await.map_err(failed("Kafka's controller does not start"))?;
     let address = format!("localhost:{port}");
     for &id in &brokers {
-        let (cluster_id, listener) = (cluster_id.clone(), LISTENER.to_owned());
+        let cluster_id = cluster_id.clone();
+        let listener = LISTENER.to_owned();
         let metadata_version = MetadataVersion::LATEST_PRODUCTION.level();
         let stand_in = StandIn { id, cluster_id, listener, metadata_version };
         stand_in.register(&address, ACTIVE_MAX).await.map_err(failed("a broker's stand-in is not registered"))?;

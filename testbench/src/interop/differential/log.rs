@@ -63,7 +63,8 @@ impl MigrationLog {
     }
 
     fn of(entries: impl IntoIterator<Item = ComparableRecord>) -> Result<Self, Failure> {
-        let (mut log, mut part) = (Self::default(), LogSection::Bootstrap);
+        let mut log = Self::default();
+        let mut part = LogSection::Bootstrap;
         for entry in entries {
             if matches!(part, LogSection::Later) {
                 log.later += 1;

@@ -149,8 +149,8 @@ async fn compare_content(
 /// The report about two migrations of the same content, and everything that is wrong with them.
 fn compare_migrations(content: &str, kafkas: &KafkaMigration, ours: &OurMigration) -> (ContentVerdict, Vec<String>) {
     let mut broken = Vec::new();
-    let (bootstrap, copy) =
-        (compare(&kafkas.log.bootstrap, &ours.log.bootstrap), compare(&kafkas.log.copy, &ours.log.copy));
+    let bootstrap = compare(&kafkas.log.bootstrap, &ours.log.bootstrap);
+    let copy = compare(&kafkas.log.copy, &ours.log.copy);
     let explained = explain(bootstrap.differences.into_iter().chain(copy.differences).collect());
     broken.extend(unexplained(content, &explained.unexplained));
     for (whose, log) in [("Kafka's", &kafkas.log), ("our", &ours.log)] {
@@ -188,7 +188,8 @@ fn unexplained(content: &str, differences: &[RecordDifference]) -> Option<String
         return None;
     }
     let shown: Vec<Value> = differences.iter().take(SHOWN_MAX).map(RecordDifference::object).collect();
-    let (count, shown) = (differences.len(), json!(shown));
+    let count = differences.len();
+    let shown = json!(shown);
     Some(format!("{content}: {count} differences that nothing explains, the first: {shown}"))
 }
 
@@ -202,7 +203,8 @@ fn miscounted(content: &str, whose: &str, said: &BTreeMap<String, u64>, log: &Mi
         counts.retain(|name, _| !FRAME.contains(&name.as_str()));
         counts
     };
-    let (said, read) = (framed(said), framed(&log.by_type()));
+    let said = framed(said);
+    let read = framed(&log.by_type());
     (said != read).then(|| format!("{content}: {whose} reports that it copied {said:?}, but its log has {read:?}"))
 }
 
@@ -295,7 +297,8 @@ mod tests {
     #[test]
     fn a_missing_an_extra_a_doubled_and_a_changed_record_are_broken() {
         for at in 0..records().len() {
-            let (mut fewer, mut more) = (records(), records());
+            let mut fewer = records();
+            let mut more = records();
             fewer.remove(at);
             more.insert(at, more[at].clone());
             for (kafka, our) in

@@ -102,7 +102,8 @@ pub(super) const ONE_SIDED: &[OneSidedCase] = &[
             missing(difference).is_some_and(|record| match record {
                 MetadataRecord::Topic(topic) => topic.topic_id.0.to_string() == LOST,
                 MetadataRecord::Partition(partition) => {
-                    let (isr, replicas) = (&partition.isr, &partition.replicas);
+                    let isr = &partition.isr;
+                    let replicas = &partition.replicas;
                     let began_again = partition.leader_epoch.0 == 0 && isr == replicas;
                     let id = partition.partition_id.0;
                     partition.topic_id.0.to_string() == LOST && began_again == (id == 1)

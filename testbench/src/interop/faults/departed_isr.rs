@@ -68,7 +68,8 @@ async fn depart(
     prefix: &str,
     brokers: &[usize],
 ) -> Result<LostMessages, Failure> {
-    let (first, topics) = (brokers[0], ["first", "second"].map(|victim| format!("{prefix}-{victim}")));
+    let first = brokers[0];
+    let topics = ["first", "second"].map(|victim| format!("{prefix}-{victim}"));
     let mut synced_ends = Vec::new();
     for (topic, victim) in topics.iter().zip(brokers) {
         cluster.fill_topic(topic, &[&REPLICAS.map(|id| cluster.brokers[id].id)], 100).await?;

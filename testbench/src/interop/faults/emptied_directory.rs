@@ -27,7 +27,8 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let leader = cluster.require_leader().await?;
     cluster.controllers.launch(&[])?;
     cluster.controllers.signal(leader, "KILL")?;
-    let (log_dir, volume) = (cluster.brokers[0].log_dirs[0].clone(), run.folder.join("unmounted-volume"));
+    let log_dir = cluster.brokers[0].log_dirs[0].clone();
+    let volume = run.folder.join("unmounted-volume");
     let cluster_id = cluster.zookeeper.get("/cluster/id").await?.unwrap_or_default();
     let formatted = Properties::new()
         .with("version", 1)

@@ -21,7 +21,8 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     cluster.migrate("--until controllers").await?;
 
     run.step("takeover, while clients write");
-    let (mut acknowledged, mut refused) = (0, 0);
+    let mut acknowledged = 0;
+    let mut refused = 0;
     let takeover = tokio::select! {
         takeover = cluster.attempt("migrate --yes --until takeover") => takeover?,
         never = keep_writing(&cluster, &mut acknowledged, &mut refused) => match never {},

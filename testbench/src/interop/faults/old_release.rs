@@ -136,7 +136,8 @@ pub(super) async fn run_without_agent(run: &ScenarioRun) -> Result<(), Failure> 
     );
 
     run.step("the broker starts in KRaft mode without the agent");
-    let (plain, file) = (run.lab.install_kafka(TestedRelease::V4).await?, cluster.brokers[0].kraft_mode_file());
+    let plain = run.lab.install_kafka(TestedRelease::V4).await?;
+    let file = cluster.brokers[0].kraft_mode_file();
     cluster.brokers[0].launch_release(&plain, Some(file))?;
     let reason = MessageCode::AgentMissing.about(0);
     let is_logged = holds_within(2 * REACTION_MAX, async || cluster.controllers.has_logged_code(&reason)).await;

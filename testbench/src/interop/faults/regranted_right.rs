@@ -26,7 +26,8 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     cluster.fill_topic("orders", &[&[0, 1], &[1, 0]], 10).await?;
     cluster.migrate_broker(0, "").await?;
     // More than one, because the broker applies them in the order of a hash table.
-    let (kept, revoked) = (users("kept", 8), users("revoked", 8));
+    let kept = users("kept", 8);
+    let revoked = users("revoked", 8);
     grant(&cluster, &[kept.clone(), revoked.clone()].concat()).await?;
     wait_until("broker 0 has the rights", async || list_holders(&cluster).await.is_ok_and(|it| it.len() == 16)).await?;
 

@@ -42,7 +42,8 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     cluster.migrate_broker(0, "").await?;
 
     run.step("ZooKeeper is backed up, and then the right is revoked");
-    let (data, backup) = (cluster.zookeeper.server.folder().join("data/version-2"), run.folder.join("backup"));
+    let data = cluster.zookeeper.server.folder().join("data/version-2");
+    let backup = run.folder.join("backup");
     let leader = cluster.require_leader().await?;
     sleep(QUIET_FOR).await;
     // Right after another change, controllers are in no hurry to save what ZooKeeper has confirmed.

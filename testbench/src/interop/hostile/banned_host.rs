@@ -42,7 +42,8 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     follow_status(&mut cluster, THIRD_ATTACKER, "a broker that was absent returns with another list").await?;
     cluster.wait_until_in_sync().await?;
 
-    let (broker, controller) = (&cluster.brokers[0].address.clone(), &cluster.controllers.relay_address("PLAINTEXT")?);
+    let broker = &cluster.brokers[0].address.clone();
+    let controller = &cluster.controllers.relay_address("PLAINTEXT")?;
     let answered = [count_answers(ATTACKER, controller).await, count_answers(LATER_ATTACKER, controller).await];
     run.check("the controller refuses only the banned host", answered == [0, 3], format_args!("answers: {answered:?}"));
 

@@ -26,7 +26,8 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     run.check("`check` warns that anyone may register", preflight.has_finding("BROKER_LIST_OPEN"), &preflight);
 
     let real = cluster.brokers[0].address_at("INTERNAL").and_then(|it| it.rsplit_once(':')?.1.parse().ok());
-    let (real, own) = (real.ok_or_else(|| Failure::failed("broker 0 has no listener INTERNAL"))?, reserve_port()?);
+    let real = real.ok_or_else(|| Failure::failed("broker 0 has no listener INTERNAL"))?;
+    let own = reserve_port()?;
     let impostor = TcpListener::bind(("127.0.0.1", own)).await.map_err(|error| Failure::failed(error.to_string()))?;
     let listeners = [("INTERNAL", "SASL_PLAINTEXT", real), ("CLIENTS", "SASL_PLAINTEXT", own)];
     run_while_registered(cluster, &listeners, None, async || {

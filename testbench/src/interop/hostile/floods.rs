@@ -93,7 +93,8 @@ async fn pose_as_brokers(secured: &SecuredCluster<'_>) -> Result<(), Failure> {
     let frames = [handshake?, build_large_fetch(400)?].concat();
     let mut flood = JoinSet::new();
     for source in sources() {
-        let (address, frames) = (secured.internal.clone(), frames.clone());
+        let address = secured.internal.clone();
+        let frames = frames.clone();
         flood.spawn(async move {
             loop {
                 if let Some(mut stream) = connect(source, &address).await {
@@ -127,7 +128,8 @@ async fn hold_refused_connections(secured: &SecuredCluster<'_>) {
 }
 
 async fn leave_responses_unread(secured: &SecuredCluster<'_>) -> Result<(), Failure> {
-    let (fetches, mut streams) = (build_large_fetch(4_000)?.repeat(30), Vec::new());
+    let fetches = build_large_fetch(4_000)?.repeat(30);
+    let mut streams = Vec::new();
     for _ in 0..16 {
         let connection =
             log_in(ATTACKER, &secured.internal, "mallory").await.map_err(failed("mallory can't log in"))?;

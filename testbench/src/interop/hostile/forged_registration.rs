@@ -183,7 +183,8 @@ async fn collect_logins(listener: &TcpListener, heard: &mut Vec<u8>) -> std::io:
 async fn inject_commands(cluster: &TestCluster<'_>) -> Result<(), Failure> {
     let TestCluster { run, zookeeper, .. } = cluster;
     // Names of listeners are turned into upper case, so the attack needs no command's name.
-    let (listener, rack) = ("X>INJECTED;#", "\x1b[2K\n       $ forged");
+    let listener = "X>INJECTED;#";
+    let rack = "\x1b[2K\n       $ forged";
     let listeners = [("PLAINTEXT", "PLAINTEXT", reserve_port()?), (listener, "PLAINTEXT", reserve_port()?)];
     let file = run.folder.join("controllers.properties");
     Properties::new()

@@ -25,7 +25,8 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let mut cluster = TestCluster::start(run, setup).await?;
     cluster.fill_topic("orders", &[&[0]], 10).await?;
 
-    let (file, relay) = (run.folder.join("exposed.properties"), format!("3000@{UNKNOWN_HOST}:{}", reserve_port()?));
+    let file = run.folder.join("exposed.properties");
+    let relay = format!("3000@{UNKNOWN_HOST}:{}", reserve_port()?);
     let exposed = cluster.controllers.settings.clone().with(&keys::relay("PLAINTEXT"), relay);
     exposed.write(&file).map_err(Failure::unwritten(&file))?;
     let preflight = cluster.attempt(&format!("check --zookeeper-config {}", file.display())).await?;
@@ -46,7 +47,8 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
 
 /// For this check the broker has a listener with a login at another address.
 async fn check_networks_stay_apart(cluster: &mut TestCluster<'_>, login: &str) -> Result<(), Failure> {
-    let (run, broker) = (cluster.run, &mut cluster.brokers[0]);
+    let run = cluster.run;
+    let broker = &mut cluster.brokers[0];
     let before = broker.settings.clone();
     broker.stop().await?;
     broker

@@ -36,7 +36,8 @@ fn principal(user: &str) -> String {
 }
 
 fn configure(command: &mut Command, folder: &Path) {
-    let (config, path) = (folder.join("krb5.conf"), format!("{}:/usr/sbin", std::env::var("PATH").unwrap_or_default()));
+    let config = folder.join("krb5.conf");
+    let path = format!("{}:/usr/sbin", std::env::var("PATH").unwrap_or_default());
     command.env("KRB5_CONFIG", &config).env("KRB5_KDC_PROFILE", &config).env("PATH", &path);
     command.current_dir(folder).stdin(Stdio::null()).stdout(Stdio::null());
 }
@@ -70,7 +71,10 @@ impl TestKdc {
         lifetime: Duration,
         skew: Duration,
     ) -> Result<Self, Failure> {
-        let (port, config, at, skew) = (reserve_port()?, folder.join("krb5.conf"), folder.display(), skew.as_secs());
+        let port = reserve_port()?;
+        let config = folder.join("krb5.conf");
+        let at = folder.display();
+        let skew = skew.as_secs();
         let text = format!(
             "[libdefaults]\ndefault_realm = {REALM}\nudp_preference_limit = 1\nclockskew = {skew}\n\
              [realms]\n{REALM} = {{\nkdc = 127.0.0.1:{port}\n\
@@ -121,7 +125,8 @@ impl TestKdc {
     }
 
     fn set_login(&self, key: &str, user: &str, properties: &mut Properties) {
-        let (at, principal) = (self.folder.display(), principal(user));
+        let at = self.folder.display();
+        let principal = principal(user);
         let options = format!("useKeyTab=true storeKey=true keyTab=\"{at}/{user}.keytab\" principal=\"{principal}\"");
         properties.set(key, format!("{KERBEROS_MODULE} required {options};"));
         properties.set("sasl.kerberos.service.name", "kafka");

@@ -47,7 +47,8 @@ impl OAuthProvider {
         let deaf = |error| Failure::failed("the OAuth provider can't listen").because(&error);
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.map_err(deaf)?;
         let token_url = format!("http://{}/token", listener.local_addr().map_err(deaf)?);
-        let (mut serving, folder) = (JoinSet::new(), folder.to_owned());
+        let mut serving = JoinSet::new();
+        let folder = folder.to_owned();
         serving.spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
                 let folder = folder.clone();

@@ -61,12 +61,14 @@ async fn kill_and_finish(
     findings: &mut PartFindings,
 ) -> Result<ExportResult, Failure> {
     let folder = lab.create_folder("exports")?;
-    let (dir, measured) = (folder.join("controller"), folder.join("measured"));
+    let dir = folder.join("controller");
+    let measured = folder.join("measured");
     let started = Instant::now();
     run_to_success("the export alone", source.build_command(&measured, &[])?).await?;
     let takes = started.elapsed();
     lab.note(format_args!("killing the export {KILLS} times (it takes {:.2} s)", takes.as_secs_f64()));
-    let (mut kills, mut begun) = (0, 0);
+    let mut kills = 0;
+    let mut begun = 0;
     for _ in 0..TRIES_MAX {
         if kills == KILLS {
             break;

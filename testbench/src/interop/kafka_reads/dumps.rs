@@ -157,7 +157,8 @@ async fn capture_states(cluster: &SeededCluster, folder: &Path, size: &DumpSize)
     command.args(["--until", "dual-write", "--unserved-brokers"]);
     run_to_success("migrate after the kill", command).await?;
     cluster.grow().await?;
-    let (segments, snapshots) = (log_files(&cluster.data_dir, ".log")?, log_files(&cluster.data_dir, ".checkpoint")?);
+    let segments = log_files(&cluster.data_dir, ".log")?;
+    let snapshots = log_files(&cluster.data_dir, ".checkpoint")?;
     if segments.len() < 2 || snapshots.is_empty() {
         let counts = format!("{} segments, {} snapshots", segments.len(), snapshots.len());
         return Err(Failure::failed("the closed log is not what was to be read").why(counts));

@@ -31,7 +31,9 @@ pub(super) fn classes(zookeeper_mode: bool) -> BTreeMap<&'static str, TestExcept
     for line in if zookeeper_mode { ZOOKEEPER_MODE } else { KRAFT_MODE }.lines().skip(1) {
         let mut columns = line.split('\t');
         let mut next = || columns.next().unwrap_or_default();
-        let (class, methods, why) = (next(), next(), next());
+        let class = next();
+        let methods = next();
+        let why = next();
         let exception = why.strip_prefix("differs: ").map_or(TestException::NotApplicable(why), TestException::Differs);
         classes.entry(class).or_default().extend(methods.split_whitespace().map(|method| (method, exception)));
     }

@@ -78,7 +78,8 @@ impl TestConditions {
     fn properties(&self, java: &str, place: &Path) -> std::io::Result<Vec<String>> {
         let mut all = Vec::new();
         if let Some(login) = &self.login {
-            let (file, mut settings) = (place.join("login.properties"), Properties::new());
+            let file = place.join("login.properties");
+            let mut settings = Properties::new();
             login.set_in(&mut settings);
             // Some tests give brokers a handler that only knows the users of these tests.
             settings.set("listener.name.controller.sasl.client.callback.handler.class", KAFKAS_CLIENT_HANDLER);
@@ -108,8 +109,8 @@ const KAFKAS_CLIENT_HANDLER: &str = "org.apache.kafka.common.security.authentica
 /// listeners, and Kafka does not accept one for a PEM file.
 fn trust_as_a_store(java: &str, authorities: &Path, place: &Path, settings: &mut Properties) -> std::io::Result<()> {
     const PASSWORD: &str = "not-a-secret";
-    let (keytool, store) =
-        (format!("{}keytool", java.strip_suffix("java").unwrap_or_default()), place.join("authorities.p12"));
+    let keytool = format!("{}keytool", java.strip_suffix("java").unwrap_or_default());
+    let store = place.join("authorities.p12");
     let mut command = std::process::Command::new(keytool);
     command.args(["-importcert", "-noprompt", "-alias", "authority", "-storetype", "PKCS12", "-storepass", PASSWORD]);
     let output = command.arg("-file").arg(authorities).arg("-keystore").arg(&store).output()?;
@@ -181,7 +182,8 @@ impl KafkaTestRunner {
         let temporary = place.join("tmp");
         let not_run = |reason: String| Failure::failed(format!("{class} did not run")).why(reason);
         fs::create_dir_all(&temporary).map_err(|error| not_run(error.to_string()))?;
-        let (results, log) = (place.join("results"), place.join("log"));
+        let results = place.join("results");
+        let log = place.join("log");
         let output = fs::File::create(&log).map_err(|error| not_run(error.to_string()))?;
         let mut arguments: Vec<String> = [
             "-Xmx1500m",

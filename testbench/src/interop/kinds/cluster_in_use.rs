@@ -83,11 +83,13 @@ impl<'a> ClusterInUse<'a> {
     pub(super) async fn hand_over(mut self) -> Result<(), Failure> {
         self.enter("with Kafka's controllers", "migrate --yes").await?;
         self.cluster.zookeeper.server.kill();
-        let (run, starts) = (self.cluster.run, self.cluster.broker_starts());
+        let run = self.cluster.run;
+        let starts = self.cluster.broker_starts();
         let is_done = starts == [1, 1] && !self.cluster.controllers.has_ours();
         run.check("each broker was restarted once, and our controllers are gone", is_done, format_args!("{starts:?}"));
         let clients = self.workload.stop().await?;
-        let (messages, transactions) = (&clients.judgement.plain, clients.counts.transactions);
+        let messages = &clients.judgement.plain;
+        let transactions = clients.counts.transactions;
         let seen = format!(
             "{} of {} are there, {transactions} transactions {}",
             messages.stored,

@@ -139,7 +139,8 @@ async fn allow_controllers_user(run: &ScenarioRun, in_use: &ClusterInUse<'_>) ->
 
 /// The plug-in, and the libraries that it needs and Kafka 4 no longer has.
 async fn fetch_opa(run: &ScenarioRun) -> Result<Vec<PathBuf>, Failure> {
-    let (kafka, shell) = (run.lab.install_kafka(TestedRelease::V4).await?, run.lab.shell().clone());
+    let kafka = run.lab.install_kafka(TestedRelease::V4).await?;
+    let shell = run.lab.shell().clone();
     let plugin = MavenArtifact {
         without: &["org.apache.kafka"],
         ..MavenArtifact::new("org.openpolicyagent.kafka", "opa-authorizer", "1.5.1")
@@ -158,7 +159,8 @@ async fn fetch_opa(run: &ScenarioRun) -> Result<Vec<PathBuf>, Failure> {
 async fn serve_policies(allowed: PathBuf) -> Result<(String, JoinSet<()>), Failure> {
     let deaf = |error| Failure::failed("the policy server can't listen").because(&error);
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.map_err(deaf)?;
-    let (url, mut serving) = (format!("http://{}/allow", listener.local_addr().map_err(deaf)?), JoinSet::new());
+    let url = format!("http://{}/allow", listener.local_addr().map_err(deaf)?);
+    let mut serving = JoinSet::new();
     serving.spawn(async move {
         while let Ok((stream, _)) = listener.accept().await {
             let allowed = allowed.clone();

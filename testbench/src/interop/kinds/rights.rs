@@ -124,7 +124,8 @@ impl PlainLogins {
     /// Checks both kinds of users in this stage.
     pub(super) async fn check_rights(&self, run: &ScenarioRun, stage: &str) {
         use ResponseError::{ClusterAuthorizationFailed, NotController, TopicAuthorizationFailed};
-        let (mut nodes, mut served) = (BTreeMap::new(), Vec::new());
+        let mut nodes = BTreeMap::new();
+        let mut served = Vec::new();
         let is_served = holds_within(REACTION_MAX, async || {
             let controller;
             (nodes, controller) = self.list_nodes().await;
@@ -148,7 +149,9 @@ impl PlainLogins {
             );
         }
         let refusals = [TopicAuthorizationFailed, ClusterAuthorizationFailed, NotController].map(|it| it.code());
-        let (mut refused, mut closed, mut wrong) = (0, 0, Vec::new());
+        let mut refused = 0;
+        let mut closed = 0;
+        let mut wrong = Vec::new();
         for (user, (id, node)) in self.guests.iter().flat_map(|user| nodes.iter().map(move |node| (user, node))) {
             for (what, code) in self.trespass(node, user).await {
                 match code {

@@ -18,7 +18,8 @@ pub(super) struct LoadBalancer(JoinSet<()>);
 impl LoadBalancer {
     /// Chooses a port on `host`, and returns that address with the one in front of it.
     async fn add(&mut self, host: &str) -> Result<(String, String), Failure> {
-        let (behind, front) = (format!("{host}:{}", reserve_port()?), format!("{BALANCER}:{}", reserve_port()?));
+        let behind = format!("{host}:{}", reserve_port()?);
+        let front = format!("{BALANCER}:{}", reserve_port()?);
         let listener = TcpListener::bind(&front)
             .await
             .map_err(|error| Failure::failed(format!("can't listen at {front}")).because(&error))?;

@@ -75,7 +75,8 @@ impl OnlineMigration<'_> {
     /// Kills the leader, and reports how long it takes until another leads and, with `dual_writes`, writes to
     /// ZooKeeper. Returns the id of the killed one.
     pub(super) async fn kill_leader(&mut self, dual_writes: bool) -> Result<NodeId, Failure> {
-        let (leader, began) = (self.wait_for_leader(None).await?, Instant::now());
+        let leader = self.wait_for_leader(None).await?;
+        let began = Instant::now();
         self.cluster.controllers.kill_one(leader);
         self.wait_for_leader(Some(leader)).await?;
         let failover = self.time_failover(began, dual_writes).await?;
@@ -85,7 +86,8 @@ impl OnlineMigration<'_> {
 
     /// Suspends the leader until another leads. The suspended one then continues, and knows nothing of the election.
     pub(super) async fn pause_leader(&self, dual_writes: bool) -> Result<(NodeId, LeaderFailover), Failure> {
-        let (leader, began) = (self.wait_for_leader(None).await?, Instant::now());
+        let leader = self.wait_for_leader(None).await?;
+        let began = Instant::now();
         self.cluster.controllers.signal(leader, "STOP")?;
         let elected = self.wait_for_leader(Some(leader)).await;
         self.cluster.controllers.signal(leader, "CONT").and(elected)?;

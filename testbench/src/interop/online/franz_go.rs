@@ -55,7 +55,8 @@ impl FranzGo {
     pub(super) async fn build(lab: &InteropLab) -> Result<Self, Failure> {
         let folder = lab.create_folder("franz-go")?;
         lab.note("compiling the tests of franz-go");
-        let (module, program) = (format!("{PACKAGE}@{FRANZ_GO_VERSION}"), folder.join("kgo.test"));
+        let module = format!("{PACKAGE}@{FRANZ_GO_VERSION}");
+        let program = folder.join("kgo.test");
         run_go(&folder, &["mod", "init", "tests"]).await?;
         run_go(&folder, &["get", "-t", &module]).await?;
         run_go(&folder, &["test", "-c", "-o", &program.display().to_string(), PACKAGE]).await?;
@@ -104,7 +105,8 @@ impl FranzGoResult {
     /// Parses the output of `go test -v`. A test with subtests counts once.
     fn read(text: &str) -> Self {
         let mut result = Self::default();
-        let (mut speaks, mut said) = ("", BTreeMap::<&str, Vec<&str>>::new());
+        let mut speaks = "";
+        let mut said = BTreeMap::<&str, Vec<&str>>::new();
         for line in text.lines() {
             let words: Vec<&str> = line.split_whitespace().take(3).collect();
             match *words.as_slice() {

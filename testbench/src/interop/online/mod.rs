@@ -184,7 +184,8 @@ pub(super) async fn run(lab: &InteropLab, runs: &[OnlineOptions]) -> Result<Part
             Err(failure) => findings.add_not_run(format!("{label}: {}", failure.lines().join("; "))),
         }
     }
-    let (costs, totals) = (comparison::costs(&reports), comparison::totals(&reports));
+    let costs = comparison::costs(&reports);
+    let totals = comparison::totals(&reports);
     if reports.len() > 1 {
         comparison::lines(&costs).into_iter().for_each(|line| findings.add_line(line));
         comparison::total_lines(&totals).into_iter().for_each(|line| findings.add_line(line));
@@ -196,7 +197,8 @@ pub(super) async fn run(lab: &InteropLab, runs: &[OnlineOptions]) -> Result<Part
 }
 
 async fn run_script(run: &ScenarioRun, options: OnlineOptions) -> Result<OnlineReport, Failure> {
-    let (lab, began) = (&run.lab, Instant::now());
+    let lab = &run.lab;
+    let began = Instant::now();
     let login = set_up_login(lab, options).await?;
     let java = Vec::from_iter(login.issuer().map(CredentialIssuer::java_option));
     let tools = lab.install_kafka(TestedRelease::V3_9).await?.with_options(&java);

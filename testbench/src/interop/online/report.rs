@@ -70,7 +70,8 @@ impl PhaseReport {
     }
 
     pub(super) fn add_health(&mut self, online: &PartitionHealth) {
-        (self.partitions, self.partitions_online) = (online.partitions, online.with_leader);
+        self.partitions = online.partitions;
+        self.partitions_online = online.with_leader;
         if online.partitions == 0 || online.with_leader != online.partitions {
             let left = online.without_leader.iter().take(5).cloned().collect::<Vec<_>>().join("; ");
             let counts = format!("{} of {} partitions online", online.with_leader, online.partitions);
@@ -80,7 +81,8 @@ impl PhaseReport {
 
     pub(super) fn add_failover(&mut self, elected: Duration, resumed: Duration) {
         let ms = |duration: Duration| u64::try_from(duration.as_millis()).ok();
-        (self.elected_ms, self.resumed_ms) = (ms(elected), ms(resumed));
+        self.elected_ms = ms(elected);
+        self.resumed_ms = ms(resumed);
     }
 }
 
@@ -195,7 +197,8 @@ impl OnlineReport {
         }));
         let franz_go = self.phases.iter().filter_map(|phase| Some((&phase.name, phase.franz_go.as_ref()?)));
         lines.extend(franz_go.map(|(phase, FranzGoResult { passed, skipped, failed, misled })| {
-            let (failed, misled) = (failed.len(), misled.len());
+            let failed = failed.len();
+            let misled = misled.len();
             format!("franz-go in {phase}: {passed} passed, {failed} failed, {misled} found no controller, {skipped} left out")
         }));
         let mib = self.phases.iter().filter_map(|phase| phase.controller_mib).max();

@@ -205,7 +205,8 @@ impl SettingsChurn {
             .chain(topics.iter().cloned().map(ChurnedSetting::Config))
             .collect();
         let every = Duration::from_millis(1000 * settings.len() as u64 / CHANGES_PER_SECOND);
-        let (ledger, over) = (Arc::<SettingsLedger>::default(), Arc::<AtomicBool>::default());
+        let ledger = Arc::<SettingsLedger>::default();
+        let over = Arc::<AtomicBool>::default();
         let mut clients = JoinSet::new();
         for setting in settings {
             clients.spawn(keep_changing(setting, brokers.clone(), every, Arc::clone(&ledger), Arc::clone(&over)));
@@ -286,7 +287,8 @@ async fn keep_changing(
             ChurnedSetting::Right(_) => (number % 2 == 1).then_some(1),
             _ => (number % 7 != 0).then_some(1000 + number),
         };
-        let (began, sent) = (ledger.now(), Instant::now());
+        let began = ledger.now();
+        let sent = Instant::now();
         let mut place = 0;
         ledger.note(&setting, |writes| {
             place = writes.len();

@@ -43,8 +43,8 @@ pub(super) struct OffsetCommitter {
 
 impl OffsetCommitter {
     pub(super) fn start(bootstrap: &str, topic: &str) -> Self {
-        let (ledger, is_stopped) =
-            (OffsetLedger::new(bootstrap.split(',').map(str::to_owned).collect(), topic), Arc::default());
+        let ledger = OffsetLedger::new(bootstrap.split(',').map(str::to_owned).collect(), topic);
+        let is_stopped = Arc::default();
         Self { task: tokio::spawn(keep_committing(ledger, Arc::clone(&is_stopped))), is_stopped }
     }
 
@@ -68,8 +68,10 @@ impl OffsetCommitter {
 }
 
 async fn keep_committing(mut ledger: OffsetLedger, is_stopped: Arc<AtomicBool>) -> StorageReport {
-    let (mut stored, mut coordinators) = (StorageReport::default(), BTreeMap::new());
-    let (mut unconfirmed, mut deadline) = (BTreeSet::from(GROUPS), None);
+    let mut stored = StorageReport::default();
+    let mut coordinators = BTreeMap::new();
+    let mut unconfirmed = BTreeSet::from(GROUPS);
+    let mut deadline = None;
     for partition in (0..PARTITIONS).cycle() {
         if is_stopped.load(Ordering::Relaxed) {
             let deadline = *deadline.get_or_insert_with(|| Instant::now() + REACTION_MAX);

@@ -19,7 +19,8 @@ impl OnlineMigration<'_> {
     /// # Errors
     /// There are no certificates for the requests.
     pub(super) async fn probe_strangers(&self, phase: MigrationPhase) -> Result<Vec<String>, Failure> {
-        let (leader, controllers) = (self.wait_for_leader(None).await?, &self.cluster.controllers);
+        let leader = self.wait_for_leader(None).await?;
+        let controllers = &self.cluster.controllers;
         let unusable = || Failure::failed(format!("an address of controller {leader} has no port"));
         let own = split_address(&controllers.voters.0[&leader]).ok_or_else(unusable)?;
         let has_relay = self.options.one_restart && phase < MigrationPhase::HandedOver;

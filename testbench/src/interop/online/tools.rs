@@ -92,7 +92,8 @@ impl KafkaTools {
     /// that broker.
     async fn read_partitions(&self, without: Option<i32>) -> Result<PartitionHealth, Failure> {
         let asking = self.bootstrap.split(',').map(read_partitions);
-        let (mut known, mut reason) = (Vec::new(), Failure::failed("there is no broker"));
+        let mut known = Vec::new();
+        let mut reason = Failure::failed("there is no broker");
         for answer in futures::future::join_all(asking).await {
             match answer {
                 Ok(partitions) => known.push(PartitionHealth::of(&partitions, without)),

@@ -115,7 +115,8 @@ async fn change_tokens(cluster: &KraftCluster) -> Result<(), Failure> {
     );
     let written = fs::write(&config, text);
     written.map_err(|error| Failure::failed(format!("can't write {}", config.display())).because(&error))?;
-    let (config, bootstrap) = (config.display().to_string(), cluster.sasl_bootstrap());
+    let config = config.display().to_string();
+    let bootstrap = cluster.sasl_bootstrap();
     let with = ["--bootstrap-server", bootstrap.as_str(), "--command-config", config.as_str()];
     let run = async |more: &[&str]| {
         let done = cluster.kafka.run(KafkaProgram::DelegationTokens, &[&with, more].concat(), "").await;
@@ -198,7 +199,8 @@ pub(super) async fn cycle_controller(cluster: &KraftCluster) -> Result<(), Failu
         })
         .await?;
     second.stop().await.map_err(failed("a second controller does not stop"))?;
-    let (bootstrap, id) = (cluster.controller_bootstrap(), id.to_string());
+    let bootstrap = cluster.controller_bootstrap();
+    let id = id.to_string();
     let unregister = ["unregister-controller", "--bootstrap-controller", &bootstrap, "--id", &id];
     cluster
         .kafka

@@ -200,7 +200,8 @@ async fn read_all(
     read: &mut ReleaseReading,
     findings: &mut PartFindings,
 ) -> Result<Vec<DumpAgreement>, Failure> {
-    let (segments, mut files) = (log_files(data_dir, ".log")?, log_files(data_dir, ".checkpoint")?);
+    let segments = log_files(data_dir, ".log")?;
+    let mut files = log_files(data_dir, ".checkpoint")?;
     // Kafka 4 writes its first records to a snapshot at offset 0 instead.
     files.extend([data_dir.join("bootstrap.checkpoint")].into_iter().filter(|file| file.exists()));
     // If it is killed early, there is no second segment.

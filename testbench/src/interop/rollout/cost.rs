@@ -46,7 +46,8 @@ struct ControllerProbe(RefCell<Vec<Instant>>);
 impl ControllerProbe {
     /// Only a controller refuses a topic because it exists. No request waits for another, which may hang.
     async fn run(&self, cluster: &SharedCluster) -> Infallible {
-        let (mut requests, mut ticks) = (FuturesUnordered::new(), interval(PROBE_INTERVAL));
+        let mut requests = FuturesUnordered::new();
+        let mut ticks = interval(PROBE_INTERVAL);
         loop {
             tokio::select! {
                 _ = ticks.tick() => requests.push(cluster.client.try_create_topic(2, ORDERS, &[&[1]])),
@@ -88,7 +89,8 @@ async fn time_rolling_restart(site: &RolloutSite<'_>) -> Result<Vec<f64>, Failur
 async fn time_migration(site: &RolloutSite<'_>) -> Result<Vec<Instant>, Failure> {
     const EVENTS: [MessageCode; 4] =
         [MessageCode::BrokersChecked, MessageCode::RestartBegun, MessageCode::BrokerBack, MessageCode::RestartJudged];
-    let (mut migrate, mut moments) = (site.spawn("migrate --yes")?, Vec::new());
+    let mut migrate = site.spawn("migrate --yes")?;
+    let mut moments = Vec::new();
     while !migrate.has_ended() {
         for code in migrate.take_new_codes() {
             site.run.step(&code);
@@ -153,7 +155,9 @@ async fn measure(site: &RolloutSite<'_>, probe: &ControllerProbe) -> Result<Migr
     site.init().await?;
     site.run_on(DESK, &format!("rm {FOLDER}/{RECORD}")).await?;
     probe.wait_for_answer().await?;
-    let (began, moments, ended) = (Instant::now(), time_migration(site).await?, Instant::now());
+    let began = Instant::now();
+    let moments = time_migration(site).await?;
+    let ended = Instant::now();
     let parts = list_intervals(&moments);
     Ok(MigrationCost {
         restarts_on_zookeeper,
@@ -174,7 +178,8 @@ impl MigrationCost {
         let [old, new, turns, verdicts] =
             [&self.restarts_on_zookeeper, &self.restarts_as_kafka_4, &self.turns, &self.verdicts]
                 .map(|it| it.iter().sum::<f64>());
-        let (hand_over, start) = (self.without_controller_at_hand_over, self.start_of_kafkas_controllers);
+        let hand_over = self.without_controller_at_hand_over;
+        let start = self.start_of_kafkas_controllers;
         let mut findings = PartFindings::new();
         for (label, seconds) in [
             ("a plain rolling restart on ZooKeeper", old),
@@ -211,7 +216,8 @@ impl MigrationCost {
 
 /// A goal that is missed is not a failure, because times depend on the machine's other work.
 pub(super) async fn run(run: &ScenarioRun) -> Result<PartFindings, Failure> {
-    let (cluster, probe) = (SharedCluster::start(run, ClusterLayout::Compact).await?, ControllerProbe::default());
+    let cluster = SharedCluster::start(run, ClusterLayout::Compact).await?;
+    let probe = ControllerProbe::default();
     let site = RolloutSite { run, cluster: &cluster };
     let mut findings = tokio::select! {
         cost = measure(&site, &probe) => cost?.report(),

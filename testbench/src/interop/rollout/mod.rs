@@ -47,7 +47,8 @@ async fn play(
         Some(cluster) => cluster,
         None => SharedCluster::start(run, layout).await?,
     };
-    let (site, before) = (RolloutSite { run, cluster: &cluster }, cluster.client.acknowledged());
+    let site = RolloutSite { run, cluster: &cluster };
+    let before = cluster.client.acknowledged();
     let ended = tokio::select! {
         ended = story(&site) => ended,
         never = cluster.produce() => match never {},

@@ -41,7 +41,8 @@ impl ScenarioReport {
 
     fn row(&self) -> [String; 4] {
         let held = self.checks.iter().filter(|check| check.holds).count();
-        let (result, checks) = (<&str>::from(self.result), format!("{held} of {}", self.checks.len()));
+        let result = <&str>::from(self.result);
+        let checks = format!("{held} of {}", self.checks.len());
         [self.scenario.to_owned(), result.to_owned(), checks, self.seconds.to_string()]
     }
 }

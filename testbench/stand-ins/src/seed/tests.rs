@@ -29,13 +29,15 @@ fn json(node: &SeedNode) -> Value {
 fn the_same_options_give_the_same_bytes_and_another_seed_gives_others() {
     let nodes = |seed| blueprint(|o| o.seed = seed).nodes().collect::<Vec<_>>();
     assert_eq!(nodes(1), nodes(1));
-    let (one, two) = (nodes(1), nodes(2));
+    let one = nodes(1);
+    let two = nodes(2);
     // The structure is the same, but names and contents differ.
     assert_eq!(one.len(), two.len());
     let data = |nodes: &[SeedNode]| {
         nodes.iter().map(|node| (node.path.clone(), node.data.clone())).collect::<BTreeMap<_, _>>()
     };
-    let (one, two) = (data(&one), data(&two));
+    let one = data(&one);
+    let two = data(&two);
     for path in ["/cluster/id", "/brokers/topics/__consumer_offsets", "/config/users/billing"] {
         assert_ne!(one[path], two[path], "{path}");
     }

@@ -284,7 +284,8 @@ impl<'a> TopicGenerator<'a> {
     fn assignment(self, topic: &SeedTopic, first_broker: u32, partition: u32) -> SeedAssignment {
         let SeedOptions { brokers, replication_factor, .. } = *self.options;
         let mut replicas = spread(first_broker, partition, replication_factor, brokers);
-        let (mut adding, mut removing) = (Vec::new(), Vec::new());
+        let mut adding = Vec::new();
+        let mut removing = Vec::new();
         if topic.quirk == TopicQuirk::Reassigning {
             // In turn: move a replica, add one, remove one, do nothing. If no broker is free for another replica,
             // remove one.
@@ -362,14 +363,18 @@ impl SeedPartitionState {
     /// All in-sync replicas have failed, one after the other.
     fn lose_leader(&mut self) {
         self.isr.truncate(1);
-        (self.leader, self.leader_epoch, self.version) = (-1, 2, 3);
+        self.leader = -1;
+        self.leader_epoch = 2;
+        self.version = 3;
     }
 
     /// A replica that was not in sync became the leader, and has not yet reported that it has recovered.
     fn elect_uncleanly(&mut self) {
         self.isr = self.isr.last().copied().into_iter().collect();
         self.leader = self.isr.first().copied().unwrap_or(-1);
-        (self.leader_epoch, self.version, self.recovering) = (3, 4, true);
+        self.leader_epoch = 3;
+        self.version = 4;
+        self.recovering = true;
     }
 
     /// A follower has fallen behind, possibly after a change of the leader.

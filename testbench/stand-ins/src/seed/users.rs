@@ -166,7 +166,9 @@ fn generate_credential(mechanism: SeedMechanism, random: &mut SeededRandom) -> (
         Sha512 => ("SCRAM-SHA-512", 64, 4096),
     };
     let mut base64 = |length| STANDARD.encode(random.draw_bytes(length));
-    let (salt, stored_key, server_key) = (base64(26), base64(length), base64(length));
+    let salt = base64(26);
+    let stored_key = base64(length);
+    let server_key = base64(length);
     let mut fields = [
         format!("salt={salt}"),
         format!("stored_key={stored_key}"),

@@ -155,7 +155,8 @@ impl StandIns {
     /// The same, but skips partitions that were right in the last comparison, if neither the log nor the brokers'
     /// metadata has changed them since. Only [`Self::unaware_of_any`] notices a broker that has forgotten one of them.
     pub fn unaware(&self) -> MetadataLag {
-        let (image, alive) = (self.image(), self.alive());
+        let image = self.image();
+        let alive = self.alive();
         let mut unaware = MetadataLag::default();
         let mut told: Option<CachedTopics> = None;
         for broker in alive.iter().filter_map(|id| self.of(*id)) {
@@ -181,7 +182,8 @@ impl StandIns {
     /// The same, but only for leaders and for brokers with a replica: what other brokers report to their clients is not
     /// checked.
     pub fn unled(&self) -> MetadataLag {
-        let (image, alive) = (self.image(), self.alive());
+        let image = self.image();
+        let alive = self.alive();
         let mut compared = self.leaders_compared.lock();
         compared.check_partitions(self, &image, &alive, None)
     }
@@ -194,7 +196,8 @@ impl StandIns {
         alive: &[i32],
         told: Option<&CachedTopics>,
     ) -> MetadataLag {
-        let (name, now) = (image.topics().name(at.topic_id), image.topics().partition(at.topic_id, at.partition));
+        let name = image.topics().name(at.topic_id);
+        let now = image.topics().partition(at.topic_id, at.partition);
         let (Some(name), Some(now)) = (name, now) else { return MetadataLag::default() };
         let place = (TopicName(StrBytes::from_string(name.to_string())), at.partition.0);
         let runs = |id: &NodeId| alive.binary_search(&id.0).is_ok();

@@ -20,7 +20,8 @@ impl RequestFrame {
         // Every version of the header begins with the request's key and version.
         let start = *frame.first_chunk::<4>().ok_or_else(|| Failure::failed("a request without a header"))?;
         let [k0, k1, v0, v1] = start;
-        let (key, version) = (i16::from_be_bytes([k0, k1]), i16::from_be_bytes([v0, v1]));
+        let key = i16::from_be_bytes([k0, k1]);
+        let version = i16::from_be_bytes([v0, v1]);
         let api = ApiKey::try_from(key).map_err(|()| Failure::failed(format!("request {key} is not known")))?;
         let header = RequestHeader::decode(&mut frame, api.request_header_version(version));
         let correlation_id = header.map_err(|error| Failure::failed(format!("{api:?}: {error}")))?.correlation_id;

@@ -49,7 +49,8 @@ impl IndexedImage {
             let values = batch.records().flatten().filter(|_| !header.control).map(|record| record.value);
             let records: Result<Vec<_>, _> = values.map(VersionedRecord::decode).collect();
             let records = records.map_err(Failure::from_error)?;
-            let (base, end) = (header.base_offset, header.end_offset());
+            let base = header.base_offset;
+            let end = header.end_offset();
             let replayed = self.loader.replay_batch(base, end, header.epoch, header.timestamp, &records);
             replayed.map_err(Failure::from_error)?;
         }

@@ -73,7 +73,8 @@ fn heartbeat(broker: &StandInBroker, epoch: i64, migrates: bool) -> BrokerHeartb
 /// It is not granted within five minutes, with the reason.
 pub(super) async fn shut_down(broker: &StandInBroker, controllers: &ControllerAddresses) -> Result<(), Failure> {
     let epoch = broker.memory().epoch;
-    let (mut last, mut why) = (None, Failure::failed("it still leads partitions"));
+    let mut last = None;
+    let mut why = Failure::failed("it still leads partitions");
     for _ in 0..SHUT_DOWN_WITHIN.as_millis() / AGAIN.as_millis() {
         let request = heartbeat(broker, epoch, false).with_want_shut_down(true);
         match controllers.ask(&mut last, &request, 1, |answer| answer.error_code).await {

@@ -186,7 +186,8 @@ mod tests {
 
     #[test]
     fn neither_a_deposed_controller_nor_one_that_means_an_earlier_run_is_obeyed() {
-        let (own, none) = (BrokerId(1), CachedTopics::new());
+        let own = BrokerId(1);
+        let none = CachedTopics::new();
         let mut memory = BrokerMemory::new(own, MetadataCache::new("c", "PLAINTEXT", CachedTopics::new()), &none);
         memory.epoch = 50;
         memory.govern(own, 7, BTreeMap::new());

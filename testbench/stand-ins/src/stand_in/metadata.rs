@@ -65,13 +65,15 @@ impl MetadataCache {
     /// The metadata of a broker that uses this listener to reach others, and has received these topics.
     pub(super) fn new(cluster_id: &str, listener: &str, topics: CachedTopics) -> Self {
         let text = |text: &str| StrBytes::from_string(text.to_owned());
-        let (cluster_id, listener) = (text(cluster_id), text(listener));
+        let cluster_id = text(cluster_id);
+        let listener = text(listener);
         Self { cluster_id, listener, controller: BrokerId(-1), live: BTreeMap::new(), topics }
     }
 
     /// Sets another controller, and its list of live brokers.
     pub(super) fn govern(&mut self, controller: BrokerId, live: BTreeMap<BrokerId, BrokerAddress>) {
-        (self.controller, self.live) = (controller, live);
+        self.controller = controller;
+        self.live = live;
     }
 
     pub(super) fn controller(&self) -> BrokerId {
@@ -243,7 +245,8 @@ mod tests {
     #[test]
     fn brokers_that_are_told_the_same_share_what_they_know_and_a_metadata_quorum_replaces_it() {
         let mut caches = [(); 2].map(|()| MetadataCache::new("c", "IN", CachedTopics::new()));
-        let (orders, payments) = (sent(&told("orders", 1)), sent(&told("payments", 1)));
+        let orders = sent(&told("orders", 1));
+        let payments = sent(&told("payments", 1));
         caches.iter_mut().for_each(|cache| cache.update(&orders));
         caches.iter_mut().for_each(|cache| cache.update(&payments));
         assert!(caches[0].topics.ptr_eq(&caches[1].topics));

@@ -173,8 +173,8 @@ impl StandIns {
         running.spawn(serve::serve(Arc::clone(broker), broker.listen().await?));
         let port = u16::try_from(broker.address.port).unwrap_or_default();
         let (connector, session) = (Arc::clone(connector), connector.connect().await?);
-        let (all, registration) =
-            (Arc::clone(&self.all), SeedBroker::listening(broker.id.0, &broker.address.host, port, STARTED_MS));
+        let all = Arc::clone(&self.all);
+        let registration = SeedBroker::listening(broker.id.0, &broker.address.host, port, STARTED_MS);
         let own = ZkMembership { broker: Arc::clone(broker), all, registration, connector, session };
         own.register().await?;
         broker.world.note_following(broker.id, NO_EPOCH);
@@ -272,7 +272,8 @@ impl StandIns {
             let controllers = Arc::new(ControllerAddresses::new(&self.cluster_id, addresses, Arc::new(TcpTransport)));
             let log = Arc::<LogView>::default();
             let mut following = JoinSet::new();
-            let (view, of) = (Arc::clone(&log), Arc::clone(&controllers));
+            let view = Arc::clone(&log);
+            let of = Arc::clone(&controllers);
             // It is not a broker, and controllers don't count it as one.
             following.spawn(async move { view.follow(BrokerId(-1), of, Duration::MAX).await });
             SharedQuorumState { controllers, log, _following: following }

@@ -115,7 +115,8 @@ impl LogObserver {
 
     async fn take(&mut self, data: &PartitionData, connection: &mut KafkaConnection) -> Result<FetchedData, Failure> {
         if data.diverging_epoch.end_offset >= 0 {
-            (self.offset, self.last_epoch) = (0, 0);
+            self.offset = 0;
+            self.last_epoch = 0;
             return Ok(FetchedData::Anew);
         }
         self.high_watermark = data.high_watermark;
@@ -127,7 +128,8 @@ impl LogObserver {
         }
         let batches = data.records.clone().unwrap_or_default();
         if let Some(last) = headers(&batches).last() {
-            (self.offset, self.last_epoch) = (last.end_offset().0, last.epoch.0);
+            self.offset = last.end_offset().0;
+            self.last_epoch = last.epoch.0;
         }
         Ok(FetchedData::Batches(batches))
     }

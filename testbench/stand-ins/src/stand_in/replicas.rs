@@ -180,7 +180,8 @@ impl LocalReplicas {
                     continue;
                 };
                 let mut replica = replica.clone();
-                (replica.now.partition_epoch, replica.now.isr) = (decided.partition_epoch, decided.isr.clone());
+                replica.now.partition_epoch = decided.partition_epoch;
+                replica.now.isr = decided.isr.clone();
                 self.take(place.clone(), replica);
             }
         }

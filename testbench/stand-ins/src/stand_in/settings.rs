@@ -65,7 +65,8 @@ pub fn describe(own: BrokerId, request: &DescribeConfigsRequest) -> DescribeConf
         let keys = asked.configuration_keys.as_ref();
         let wanted = |name: &str| keys.is_none_or(|keys| keys.iter().any(|key| key.as_str() == name));
         let settings = SETTINGS.iter().filter(|(name, _)| wanted(name)).map(|(name, value)| {
-            let (name, value) = (StrBytes::from_static_str(name), value.map(StrBytes::from_static_str));
+            let name = StrBytes::from_static_str(name);
+            let value = value.map(StrBytes::from_static_str);
             DescribeConfigsResourceResult::default().with_name(name).with_value(value).with_read_only(true)
         });
         result.with_configs(settings.collect())
@@ -82,14 +83,16 @@ pub(super) struct SelfDescription {
 
 impl SelfDescription {
     pub(super) fn list_versions(&self) -> ApiVersionsResponse {
-        let (mut answer, limit) = (api_versions(), self.version_max_inclusive.unwrap_or(i16::MAX));
+        let mut answer = api_versions();
+        let limit = self.version_max_inclusive.unwrap_or(i16::MAX);
         answer.api_keys.iter_mut().for_each(|it| it.max_version = it.max_version.min(limit));
         answer
     }
 
     /// Like [`describe`], with the settings of the file in place of the defaults. Secrets have no value.
     pub(super) fn list_settings(&self, own: BrokerId, request: &DescribeConfigsRequest) -> DescribeConfigsResponse {
-        let (mut answer, text) = (describe(own, request), |it: &str| StrBytes::from_string(it.to_owned()));
+        let mut answer = describe(own, request);
+        let text = |it: &str| StrBytes::from_string(it.to_owned());
         for (result, asked) in answer.results.iter_mut().zip(&request.resources).filter(|(it, _)| it.error_code == 0) {
             let is_wanted = |name: &str| asked.configuration_keys.as_ref().is_none_or(|it| it.contains(&text(name)));
             for (name, value) in self.file.iter().filter(|(name, _)| is_wanted(name)) {

@@ -18,7 +18,8 @@ mod on_the_fake {
         let zookeeper = FakeZooKeeper::new();
         let options = SeedOptions { topics: 2, brokers: 3, awkward: false, ..SeedOptions::default() };
         let session = zookeeper.connector().connect().await.unwrap();
-        let (hidden, never) = (ProgressDisplay::hidden(), InterruptSignal::never());
+        let hidden = ProgressDisplay::hidden();
+        let never = InterruptSignal::never();
         seed::write(session.as_ref(), &ClusterBlueprint::new(options).unwrap(), false, &hidden, &never).await.unwrap();
         let brokers = StandIns::start(Arc::new(zookeeper.connector()), 3, 1).await.unwrap();
         (zookeeper, brokers)

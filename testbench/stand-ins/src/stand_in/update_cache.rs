@@ -127,7 +127,8 @@ pub(super) mod tests {
             let request = UpdateMetadataRequest::default().with_controller_epoch(controller_epoch);
             hearsay.read(body(&request.with_broker_epoch(broker_epoch))).unwrap()
         };
-        let ((epoch, first), (other_epoch, second)) = (request(3, 50), request(3, 60));
+        let (epoch, first) = request(3, 50);
+        let (other_epoch, second) = request(3, 60);
         assert_eq!((epoch, other_epoch), (50, 60));
         assert!(Arc::ptr_eq(&first, &second));
         assert!(!Arc::ptr_eq(&first, &request(4, 50).1));

@@ -22,7 +22,8 @@ pub fn compiler_artifact() -> MavenArtifact {
 /// # Errors
 /// The files can't be written, or the compiler fails.
 pub fn compile(java: &str, jars: &str, sources: &[(&str, &str)], folder: &Path) -> Result<PathBuf, Failure> {
-    let (source_folder, classes) = (folder.join("java"), folder.join("classes"));
+    let source_folder = folder.join("java");
+    let classes = folder.join("classes");
     let unwritten = |error: std::io::Error| Failure::failed(format!("{}: {error}", folder.display()));
     fs::create_dir_all(&source_folder).map_err(unwritten)?;
     sources.iter().try_for_each(|(name, text)| fs::write(source_folder.join(name), text)).map_err(unwritten)?;

@@ -218,14 +218,16 @@ pub fn differences(kafkas: &DumpSummary, ours: &DumpSummary) -> Vec<String> {
         found.push(format!("Kafka sees {} batches, we {}", kafkas.batches.len(), ours.batches.len()));
     }
     if kafkas.torn_bytes != ours.torn_bytes {
-        let (theirs, own) = (kafkas.torn_bytes, ours.torn_bytes);
+        let theirs = kafkas.torn_bytes;
+        let own = ours.torn_bytes;
         found.push(format!("Kafka sees {theirs} bytes at the end that are not a batch, we {own}"));
     }
     for (theirs, own) in kafkas.batches.iter().zip(&ours.batches) {
         let offset = &theirs.header["baseOffset"];
         found.extend(fields_that_differ(&theirs.header, &own.header, false, &format!("batch at {offset}")));
         if theirs.records.len() != own.records.len() {
-            let (theirs, own) = (theirs.records.len(), own.records.len());
+            let theirs = theirs.records.len();
+            let own = own.records.len();
             found.push(format!("batch at {offset}: Kafka sees {theirs} records, we {own}"));
         }
         for (theirs, own) in theirs.records.iter().zip(&own.records) {

@@ -54,7 +54,8 @@ impl KafkaInstallation {
             )
         })?;
         let jars = maven_jars(&format!("kafka-{release}"), &release.artifacts(), say).map_err(Failure::from_error)?;
-        let (class_path, classes) = (class_path(&jars).into(), ClassArchive::beside(&jars));
+        let class_path = class_path(&jars).into();
+        let classes = ClassArchive::beside(&jars);
         Ok(Self {
             release,
             java: java.into(),

@@ -65,8 +65,12 @@ impl ServerSpec {
     /// A server with a small heap.
     pub fn new(kafka: &KafkaInstallation, name: impl Into<String>, folder: &Path, properties: Properties) -> Self {
         let heap = "256m".to_owned();
-        let (name, folder) = (name.into(), folder.to_owned());
-        let (kafka, java, overrides, environment) = (kafka.clone(), Vec::new(), Vec::new(), Vec::new());
+        let name = name.into();
+        let folder = folder.to_owned();
+        let kafka = kafka.clone();
+        let java = Vec::new();
+        let overrides = Vec::new();
+        let environment = Vec::new();
         Self { kafka, name, folder, properties, heap, java, file: None, overrides, environment }
     }
 
@@ -98,7 +102,9 @@ impl KafkaServer {
     fn run(&mut self) -> Result<(), Failure> {
         let spec = &self.spec;
         let in_folder = |error: io::Error| Failure::failed(format!("{}: {error}", spec.folder.display()));
-        let (config, logging, log) = (spec.file("properties"), spec.file("log4j"), spec.file("log"));
+        let config = spec.file("properties");
+        let logging = spec.file("log4j");
+        let log = spec.file("log");
         let config = match &spec.file {
             Some(file) => file.clone(),
             None => {
@@ -147,7 +153,8 @@ impl KafkaServer {
         limit: Duration,
         what: &str,
     ) -> Result<(), Failure> {
-        let (start, deadline) = (Instant::now(), Instant::now() + limit);
+        let start = Instant::now();
+        let deadline = Instant::now() + limit;
         loop {
             // Check this before the log, so that the last lines of a server that ended are read.
             let ended = self.ended();
@@ -208,7 +215,8 @@ impl KafkaServer {
     /// # Errors
     /// It still ran after 90 s and was killed, or it can't be signalled.
     pub async fn stop(&mut self) -> Result<(), Failure> {
-        let (process, recording) = (self.process.take(), self.recording.take());
+        let process = self.process.take();
+        let recording = self.recording.take();
         let Some(process) = process else { return Ok(()) };
         if process.poll_exit_status().is_some() {
             return Ok(());

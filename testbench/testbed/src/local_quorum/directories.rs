@@ -61,7 +61,8 @@ pub async fn find_leader_dir(path: &Path) -> Result<PathBuf, Failure> {
     if members.is_empty() {
         return Ok(path.to_owned());
     }
-    let (mut reasons, mut running) = (Vec::new(), false);
+    let mut reasons = Vec::new();
+    let mut running = false;
     for member in &members {
         // A whole status would cost the leader a walk over all topics and configs.
         let health =

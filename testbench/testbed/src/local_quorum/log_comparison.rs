@@ -56,7 +56,8 @@ fn compare(one: &BatchesByOffset, other: &BatchesByOffset, agreement: &mut LogAg
     let within = |batches: &BatchesByOffset| -> Vec<(Offset, Vec<u8>)> {
         batches.range(*first..=*last).map(|(offset, bytes)| (*offset, bytes.clone())).collect()
     };
-    let (one, other) = (within(one), within(other));
+    let one = within(one);
+    let other = within(other);
     for (number, (offset, bytes)) in one.iter().enumerate() {
         if other.get(number) != Some(&(*offset, bytes.clone())) {
             return Err(*offset);

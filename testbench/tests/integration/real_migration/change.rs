@@ -24,7 +24,8 @@ fn config(resource: ConfigTarget, key: &str, value: &str) -> MetadataChange {
 async fn changes_of_every_kind_arrive_in_zookeeper() {
     let cluster = Cluster::seeded(40).await;
     let _running = RunningController::start(&cluster).await;
-    let (name, user) = (|| "orders".to_owned(), || "zed".to_owned());
+    let name = || "orders".to_owned();
+    let user = || "zed".to_owned();
     let acl = AclBinding {
         resource_type: AclResourceType::Topic,
         resource_name: name(),

@@ -109,7 +109,8 @@ async fn status_names_the_unserved_brokers() {
 async fn a_data_directory_restored_from_an_old_copy_is_damaged_data() {
     let cluster = Cluster::seeded(4).await;
     assert_eq!(cluster.migrate(&["--unserved-brokers", "--until", "dual-write"]).await.code, Some(0));
-    let (data, old) = (cluster.file("data"), cluster.file("old"));
+    let data = cluster.file("data");
+    let old = cluster.file("old");
     copy_folder(&data, &old).unwrap();
     let running = RunningController::start(&cluster).await;
     cluster.change_at_random(50, 1).await.unwrap();
@@ -135,7 +136,8 @@ async fn a_data_directory_restored_from_an_old_copy_is_damaged_data() {
 async fn of_two_copies_of_a_data_directory_that_both_went_on_only_the_one_that_wrote_claims() {
     let cluster = Cluster::seeded(8).await;
     assert_eq!(cluster.migrate(&["--unserved-brokers", "--until", "dual-write"]).await.code, Some(0));
-    let (data, copy) = (cluster.file("data"), cluster.file("copy"));
+    let data = cluster.file("data");
+    let copy = cluster.file("copy");
     copy_folder(&data, &copy).unwrap();
     // Both logs begin the same epoch at the same offset, and have the same number of records.
     assert_eq!(cluster.migrate(&["--unserved-brokers", "--until", "dual-write"]).await.code, Some(0));

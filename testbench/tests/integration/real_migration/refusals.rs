@@ -94,7 +94,8 @@ async fn brokers_that_would_be_unserved_are_all_listed() {
 
 #[tokio::test]
 async fn another_clusters_directory_is_refused_by_name() {
-    let (one, other) = (Cluster::seeded(24).await, Cluster::seeded(25).await);
+    let one = Cluster::seeded(24).await;
+    let other = Cluster::seeded(25).await;
     assert_eq!(one.migrate(&["--unserved-brokers", "--until", "dual-write"]).await.code, Some(0));
     let config = other.path("kafka.properties");
     let data_dir = one.data_dir();

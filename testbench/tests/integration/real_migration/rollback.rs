@@ -71,7 +71,8 @@ async fn ends_well(cluster: &Cluster) {
 }
 
 async fn migrates_anew(cluster: &Cluster, name: &str) {
-    let (config, data_dir) = (cluster.path("kafka.properties"), cluster.path(name));
+    let config = cluster.path("kafka.properties");
+    let data_dir = cluster.path(name);
     let place = ["--zookeeper-config", &config, "--data-dir", &data_dir];
     let ended =
         cluster.migrate(&[&format!("log.dirs={data_dir}"), "--unserved-brokers", "--until", "dual-write"]).await;
@@ -209,7 +210,8 @@ async fn a_rollback_killed_at_any_moment_is_finished_by_the_next() {
     let cluster = Cluster::seeded(96).await;
     for round in 0..6_u64 {
         let name = format!("round-{round}");
-        let (config, data_dir) = (cluster.path("kafka.properties"), cluster.path(&name));
+        let config = cluster.path("kafka.properties");
+        let data_dir = cluster.path(&name);
         let place = ["--zookeeper-config", &config, "--data-dir", &data_dir];
         let ended =
             cluster.migrate(&[&format!("log.dirs={data_dir}"), "--unserved-brokers", "--until", "dual-write"]).await;

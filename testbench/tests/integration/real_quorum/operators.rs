@@ -135,8 +135,9 @@ async fn a_zookeeper_that_went_back_in_time_is_noticed_by_former_followers_after
 #[tokio::test(flavor = "multi_thread")]
 async fn the_next_leader_knows_the_direction_and_the_open_permits() {
     let mut trio = Trio::dual_writing(438).await;
-    let (first, by, (reporter, _reports)) =
-        (trio.leader().await, "one@ops (process 7)".to_owned(), ProgressReporter::new());
+    let first = trio.leader().await;
+    let by = "one@ops (process 7)".to_owned();
+    let (reporter, _reports) = ProgressReporter::new();
     let permit = ControlRequest::ReserveRestart { broker: NodeId(77), by: by.clone(), valid_for: Duration::MAX };
     trio.of(first).handle(permit, &reporter).await.unwrap();
     trio.of(first).set_direction(RollDirection::Back).await.unwrap();

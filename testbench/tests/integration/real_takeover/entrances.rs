@@ -148,8 +148,8 @@ pub(crate) async fn find_open_starts(old: &OldCluster, lines: &[&str], words: &s
     let mut open = Vec::from_iter((!is_refused).then(|| format!("controller run: {}", ended.stdout)));
     let config = ControllerConfig::read(&old.cluster.file("controller.properties")).unwrap();
     for entrance in ["start", "start_on"] {
-        let (options, cluster_id) =
-            (ControllerOptions::from_config(&config).unwrap(), &old.cluster.manifest.cluster_id);
+        let options = ControllerOptions::from_config(&config).unwrap();
+        let cluster_id = &old.cluster.manifest.cluster_id;
         let data_dir = DataDir::prepare_async(
             config.data_dir.clone(),
             config.node_id,
@@ -182,7 +182,8 @@ async fn an_embedded_controller_has_what_the_restart_of_a_broker_needs() {
     let listener = format!("listeners=CONTROLLER://127.0.0.1:{}", free_port().unwrap());
     old.cluster.controller_arguments(&[&listener, &format!("zk2kraft.relay.plaintext=3000@{}", old.controller_at)]);
     let config = ControllerConfig::read(&old.cluster.file("controller.properties")).unwrap();
-    let (options, id) = (ControllerOptions::from_config(&config).unwrap(), old.cluster.manifest.cluster_id.clone());
+    let options = ControllerOptions::from_config(&config).unwrap();
+    let id = old.cluster.manifest.cluster_id.clone();
     let data_dir = DataDir::prepare_async(config.data_dir, config.node_id, id, options.metadata_version).await;
     let controller = Controller::start(options, data_dir.unwrap()).await.unwrap();
     until("it leads", async || controller.prepare_restart(NodeId(1)).await.is_ok()).await;
@@ -206,7 +207,8 @@ async fn find_open_restarts(machines: &ClusterMachines<'_>, words: &str) -> Vec<
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_blocker_is_refused_at_every_entrance() {
-    let (old, mut open) = (OldCluster::start(4, 0).await, Vec::new());
+    let old = OldCluster::start(4, 0).await;
+    let mut open = Vec::new();
     let session = old.cluster.session().await;
     for &(code, cause, words) in BLOCKERS {
         let found = match cause {

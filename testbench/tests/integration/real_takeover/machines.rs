@@ -20,7 +20,8 @@ impl<'a> ClusterMachines<'a> {
     pub(crate) async fn lay_out(cluster: &'a Cluster) -> Self {
         let controller = Properties::read(&cluster.file("controller.properties")).unwrap();
         let address = controller.get("listeners").unwrap().replace("CONTROLLER://", "");
-        let (folder, id) = (cluster.file(""), &cluster.manifest.cluster_id);
+        let folder = cluster.file("");
+        let id = &cluster.manifest.cluster_id;
         let machines =
             FakeMachines::lay_out(&folder, id, &cluster.place, BROKERS.unsigned_abs(), &address).await.unwrap();
         machines.run_script(&format!("ln -sf '{PROGRAM}' zk2kraft")).await.unwrap();

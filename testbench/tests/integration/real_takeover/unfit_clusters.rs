@@ -225,7 +225,8 @@ impl<'a> ClusterUnderTest<'a> {
         let listener = format!("listeners=CONTROLLER://127.0.0.1:{}", free_port().unwrap());
         let relay = format!("zk2kraft.relay.plaintext={CONTROLLER}@{}", old.controller_at);
         old.cluster.controller_arguments(&[&listener, &relay]);
-        let ((options, config), id) = (read_options(old), old.cluster.manifest.cluster_id.clone());
+        let (options, config) = read_options(old);
+        let id = old.cluster.manifest.cluster_id.clone();
         let data_dir =
             DataDir::prepare_async(config.data_dir, config.node_id, id, options.metadata_version).await.unwrap();
         let machines = ClusterMachines::lay_out(&old.cluster).await;

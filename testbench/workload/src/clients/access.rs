@@ -46,7 +46,8 @@ impl WorkloadPlan {
     fn calls(&self, partitions: u32, replicas: u32) -> Vec<(KafkaProgram, Vec<String>)> {
         let call = |program, words: &[&str]| (program, words.iter().map(|&word| word.to_owned()).collect::<Vec<_>>());
         let topics = WorkloadTopic::ALL.map(|topic| self.topic(topic));
-        let (partitions, replicas) = (partitions.to_string(), replicas.to_string());
+        let partitions = partitions.to_string();
+        let replicas = replicas.to_string();
         let create = |topic: &String| {
             let words = ["--create", "--topic", topic, "--partitions", &partitions, "--replication-factor", &replicas];
             call(KafkaProgram::Topics, &words)

@@ -75,13 +75,15 @@ impl WorkloadClient {
         all.extend(arguments);
         let files = ["out", "err"].map(|ending| spec.file(&plan.folder, ending));
         let [out, err] = &files;
-        let (out, err) = (open_private_file(out).map_err(failed)?, open_private_file(err).map_err(failed)?);
+        let out = open_private_file(out).map_err(failed)?;
+        let err = open_private_file(err).map_err(failed)?;
         let (reader, writer) = io::pipe().map_err(failed)?;
         let process = ChildProcess::spawn(plan.kafka.java(), &all, |command| {
             command.current_dir(&plan.folder).stdin(Stdio::null()).stdout(writer).stderr(err);
         });
         let process = process.map_err(failed)?;
-        let (source, heard) = (spec.source, heard.clone());
+        let source = spec.source;
+        let heard = heard.clone();
         let reading = std::thread::Builder::new().name(name.clone());
         let reading = reading.spawn(move || read(reader, out, source, &heard)).map_err(failed)?;
         Ok(Self { name, process: Some(process), reading: Some(reading), files })

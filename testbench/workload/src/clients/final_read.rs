@@ -105,8 +105,8 @@ pub(super) async fn read_all(plan: &WorkloadPlan, heard: &SharedLedger) -> Resul
     let [plain, input, output] = WorkloadTopic::ALL.map(|topic| read(plan, heard, topic));
     tokio::try_join!(plain, input, output)?;
     let input = plan.topic(WorkloadTopic::Input);
-    let (ends, positions) =
-        (read_end_offsets(plan, &input).await?, read_committed_offsets(plan, &plan.copiers_group(), &input).await?);
+    let ends = read_end_offsets(plan, &input).await?;
+    let positions = read_committed_offsets(plan, &plan.copiers_group(), &input).await?;
     let behind = behind(&ends, &positions);
     Ok(behind.into_iter().map(|where_| format!("the copiers have not committed all of the input: {where_}")).collect())
 }

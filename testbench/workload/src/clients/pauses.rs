@@ -43,7 +43,8 @@ impl PhasePauses {
 
     fn add_for_partition(&mut self, partition: u32, pause: u64) {
         if pause > self.longest_of_a_partition_ms {
-            (self.longest_of_a_partition_ms, self.partition) = (pause, Some(partition));
+            self.longest_of_a_partition_ms = pause;
+            self.partition = Some(partition);
         }
     }
 }

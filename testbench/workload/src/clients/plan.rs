@@ -116,7 +116,8 @@ impl WorkloadPlan {
     /// The settings with which the user authenticates.
     pub fn login(&self) -> Properties {
         let quoted = |text: &str| text.replace('\\', "\\\\").replace('"', "\\\"");
-        let (user, password) = (quoted(&self.user.user), quoted(self.user.password.expose()));
+        let user = quoted(&self.user.user);
+        let password = quoted(self.user.password.expose());
         let module = "org.apache.kafka.common.security.scram.ScramLoginModule required";
         let scram = Properties::new()
             .with("sasl.mechanism", "SCRAM-SHA-512")
@@ -162,7 +163,8 @@ impl WorkloadPlan {
             .with("linger.ms", 5);
         let mut arguments = self.at_sasl(topic);
         let rate = rate.map_or_else(|| "-1".to_owned(), |rate| rate.to_string());
-        let (run, keys) = (run.to_string(), KEYS.to_string());
+        let run = run.to_string();
+        let keys = KEYS.to_string();
         let options = ["--acks", "-1", "--throughput", &rate, "--value-prefix", &run, "--repeating-keys", &keys];
         arguments.extend(options.map(str::to_owned));
         let settings = Some(("--producer.config", settings));
@@ -234,15 +236,19 @@ impl WorkloadPlan {
     /// The client that reads a topic from the beginning after all others have ended. It commits its position, which
     /// also includes the end markers of transactions.
     pub(super) fn strict(&self, topic: WorkloadTopic) -> ClientSpec {
-        let (name, group) = (format!("strict-{}", self.topic(topic)), self.strict_group(topic));
+        let name = format!("strict-{}", self.topic(topic));
+        let group = self.strict_group(topic);
         self.consuming(name, EventSource::Strict(topic), topic, &group, ConsumerBehaviour::Dynamic)
     }
 
     /// The client that copies the input, up to its current end, in transactions. It aborts one of three.
     pub(super) fn copier(&self) -> ClientSpec {
-        let (size, timeout) = (self.transaction_size.to_string(), TRANSACTION_TIMEOUT_MS.to_string());
-        let (input, output) = (self.topic(WorkloadTopic::Input), self.topic(WorkloadTopic::Output));
-        let (group, id) = (self.copiers_group(), format!("{}-copier", self.topics));
+        let size = self.transaction_size.to_string();
+        let timeout = TRANSACTION_TIMEOUT_MS.to_string();
+        let input = self.topic(WorkloadTopic::Input);
+        let output = self.topic(WorkloadTopic::Output);
+        let group = self.copiers_group();
+        let id = format!("{}-copier", self.topics);
         let arguments = [
             "--broker-list",
             &self.plain_bootstrap,

@@ -153,7 +153,8 @@ impl ToolAddresses {
     }
 
     fn add_partitions(&self, topic: &PopulatedTopic) -> ToolInvocation {
-        let (count, replicas) = (topic.replicas.len().to_string(), assignment(&topic.replicas));
+        let count = topic.replicas.len().to_string();
+        let replicas = assignment(&topic.replicas);
         let alter = self.at_brokers(KafkaProgram::Topics).and(["--alter", "--topic", &topic.name]);
         alter.and(["--partitions", &count, "--replica-assignment", &replicas])
     }
@@ -239,7 +240,8 @@ impl ToolAddresses {
 
     /// A producer that sends this many records of this size.
     pub(super) fn perf(&self, topic: &str, count: u32, size: u32) -> ToolInvocation {
-        let (count, size) = (count.to_string(), size.to_string());
+        let count = count.to_string();
+        let size = size.to_string();
         let records = ["--topic", topic, "--num-records", &count, "--record-size", &size, "--throughput", "-1"];
         let bootstrap = format!("bootstrap.servers={}", self.bootstrap);
         call(KafkaProgram::ProducerPerformance, records).and(["--producer-props", &bootstrap])

@@ -103,7 +103,8 @@ fn broker_configs(brokers: &[i32], options: &PopulateOptions) -> Vec<PopulatedBr
     let jaas = r#"org.apache.kafka.common.security.plain.PlainLoginModule required username="x" password="y=1,z";"#;
     let setting =
         |broker, key: &str, value: &str| PopulatedBrokerConfig { broker, key: key.into(), value: value.into() };
-    let (first, last) = (brokers.first().copied(), brokers.last().copied());
+    let first = brokers.first().copied();
+    let last = brokers.last().copied();
     let mut configs = vec![
         setting(None, "log.cleaner.threads", "2"),
         setting(None, "message.max.bytes", "2000000"),
@@ -215,7 +216,8 @@ mod tests {
     #[test]
     fn what_the_old_release_does_not_know_is_not_asked_of_it() {
         let made = |release| plan(release, &[0, 1, 2], &PopulateOptions::default());
-        let (old, new) = (made(TestedRelease::V2_4), made(TestedRelease::V3_9));
+        let old = made(TestedRelease::V2_4);
+        let new = made(TestedRelease::V3_9);
         let ips = |made: &CreatedMetadata| {
             made.quotas.iter().filter(|quota| matches!(quota.entity, QuotaSubject::Ip(_))).count()
         };

@@ -36,7 +36,8 @@ struct SettingObject {
 
 /// The verb's outcome.
 pub(super) fn report(request: &ExportRequest, plan: &ExportPlan) -> VerbOutcome {
-    let (image, judged) = (&plan.prepared.image, &plan.checked_brokers);
+    let image = &plan.prepared.image;
+    let judged = &plan.checked_brokers;
     let counts = count_records_by_type(plan);
     let files = list_files(request, plan);
     let total: u64 = counts.values().sum();

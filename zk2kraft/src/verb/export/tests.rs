@@ -99,7 +99,8 @@ impl Stage {
     }
 
     fn everything(&self) -> Vec<(PathBuf, Vec<u8>)> {
-        let (mut found, mut folders) = (Vec::new(), vec![self.outer.path().to_owned()]);
+        let mut found = Vec::new();
+        let mut folders = vec![self.outer.path().to_owned()];
         while let Some(folder) = folders.pop() {
             for entry in std::fs::read_dir(folder).unwrap() {
                 let path = entry.unwrap().path();

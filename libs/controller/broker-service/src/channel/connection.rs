@@ -181,8 +181,8 @@ pub(super) async fn send_empty_stop_replica(
     request: StopReplicaRequest,
     own: NodeId,
 ) -> Result<i16, ChannelError> {
-    let (request, version) =
-        (request.with_controller_id(broker(own)), ControlVersions::read(link, own).await?.stop_replica);
+    let request = request.with_controller_id(broker(own));
+    let version = ControlVersions::read(link, own).await?.stop_replica;
     let code = link.ask(&request, version, own).await?.error_code;
     check_authorized(code).map(|()| code)
 }

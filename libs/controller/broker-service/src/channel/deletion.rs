@@ -38,7 +38,9 @@ pub(super) async fn delete(
     request: &StopReplicaRequest,
 ) -> Result<Vec<i16>, ChannelError> {
     let controller_id = request.stamp.controller.id;
-    let (mut confirmed, mut namesakes, mut failures) = (Vec::new(), Vec::new(), Vec::new());
+    let mut confirmed = Vec::new();
+    let mut namesakes = Vec::new();
+    let mut failures = Vec::new();
     let mut unasked: Vec<&StoppedTopic> = request.topics.iter().collect();
     while !unasked.is_empty() {
         let (asked, later) = split_off_duplicate_names(unasked);

@@ -125,7 +125,8 @@ impl BrokerChannel for TcpBrokerChannel {
 
     async fn open(&self, receiver: &RequestReceiver, taken: Option<Offset>) -> Result<()> {
         let queue = Arc::new(RequestQueue::new(QUEUE_MAX, taken));
-        let (security, troubles) = (Arc::clone(&self.security), Arc::clone(&self.troubles));
+        let security = Arc::clone(&self.security);
+        let troubles = Arc::clone(&self.troubles);
         let route = BrokerRoute { receiver: receiver.clone(), security, oldest_release: self.oldest_release.clone() };
         let delivering = deliver(route, Arc::clone(&queue), troubles, Arc::clone(&self.large_request_limiter));
         let delivering = tokio::spawn(delivering).abort_handle();

@@ -55,7 +55,8 @@ impl TcpBrokerChannel {
 
     /// Probes all brokers that are due, in parallel. Returns the last result for each of `receivers`.
     pub(super) async fn run_probes(&self, receivers: &[RequestReceiver], own: NodeId) -> BTreeMap<NodeId, ProbeResult> {
-        let (probes, ids) = (&self.probes, TopicIds::of(&self.assigned));
+        let probes = &self.probes;
+        let ids = TopicIds::of(&self.assigned);
         let mut asking = JoinSet::new();
         for receiver in receivers.iter().filter(|receiver| probes.is_due(receiver)).cloned() {
             let context = ProbeContext {
@@ -271,7 +272,8 @@ mod tests {
                 let mut bytes = vec![0; usize::try_from(length).unwrap()];
                 stream.read_exact(&mut bytes).await.unwrap();
                 let header = RequestHeader::decode(&mut Bytes::from(bytes), 1).unwrap();
-                let (mut body, key) = (BytesMut::new(), header.request_api_key);
+                let mut body = BytesMut::new();
+                let key = header.request_api_key;
                 let answer = ResponseHeader::default().with_correlation_id(header.correlation_id);
                 answer
                     .encode(&mut body, i16::from([STOP_REPLICA, INIT_PRODUCER_ID, DESCRIBE_LOG_DIRS].contains(&key)))

@@ -209,7 +209,8 @@ mod tests {
     fn everything() -> Vec<BrokerRequest> {
         let stamp = stamp();
         let update = |request_type| {
-            let (topics, live_brokers) = (Arc::new([]), Arc::new([]));
+            let topics = Arc::new([]);
+            let live_brokers = Arc::new([]);
             BrokerRequest::UpdateMetadata(UpdateMetadataRequest { stamp, request_type, topics, live_brokers })
         };
         let request_type = RequestType::Full;
@@ -219,7 +220,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_broker_has_taken_what_it_has_answered_and_no_more() {
-        let (queue, encodings) = (RequestQueue::new(4, None), EncodingCache::default());
+        let queue = RequestQueue::new(4, None);
+        let encodings = EncodingCache::default();
         assert_eq!(queue.delivery(), DeliveryState::default());
         let push = |requests: Vec<BrokerRequest>, end| {
             queue.push(requests.into_iter().map(|request| encodings.message(request)), Offset(end))

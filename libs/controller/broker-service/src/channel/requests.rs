@@ -256,7 +256,8 @@ mod tests {
         led.adding_replicas = ids(&[4]).into();
         led.removing_replicas = ids(&[2]).into();
         led.leader_recovery_state = LeaderRecoveryState::Recovering;
-        let (led, unled) = (Arc::new(led), Arc::new(unled));
+        let led = Arc::new(led);
+        let unled = Arc::new(unled);
         let told = |number, registration: &Arc<_>, is_new| propagate::LeaderAndIsrPartition {
             partition: PartitionId(number),
             registration: Arc::clone(registration),
@@ -321,7 +322,8 @@ mod tests {
 
     /// Decodes Kafka's bytes, and encodes them again.
     fn again<M: Decodable + Encodable>(version: i16, body: Vec<u8>) -> BytesMut {
-        let (mut bytes, mut written) = (Bytes::from(body), BytesMut::new());
+        let mut bytes = Bytes::from(body);
+        let mut written = BytesMut::new();
         M::decode(&mut bytes, version).unwrap().encode(&mut written, version).unwrap();
         assert!(bytes.is_empty());
         written
@@ -403,9 +405,11 @@ mod tests {
         else {
             panic!("{full:?}");
         };
-        let (update, lead) = (update_metadata(update), leader_and_isr(lead));
+        let update = update_metadata(update);
+        let lead = leader_and_isr(lead);
         assert_eq!((update._type, lead._type), (2, 2));
-        let (known, led) = (&update.topic_states[0].partition_states[0], &lead.topic_states[0].partition_states[0]);
+        let known = &update.topic_states[0].partition_states[0];
+        let led = &lead.topic_states[0].partition_states[0];
         assert_eq!(update.topic_states[0].topic_id, Uuid::from_u64_pair(1, 2));
         assert_eq!(lead.topic_states[0].topic_id, Uuid::from_u64_pair(1, 2));
         assert_eq!((known.leader, known.leader_epoch, known.zk_version), (BrokerId(1), 5, 8));
@@ -422,7 +426,8 @@ mod tests {
         let [BrokerRequest::UpdateMetadata(update), BrokerRequest::StopReplica(stop)] = [&told[0].1, &told[1].1] else {
             panic!("{told:?}");
         };
-        let (update, stop) = (update_metadata(update), stop_replica(stop));
+        let update = update_metadata(update);
+        let stop = stop_replica(stop);
         let gone = &update.topic_states[0].partition_states[0];
         assert_eq!((gone.leader, gone.leader_epoch, gone.zk_version), (BrokerId(-2), 0, 0));
         assert_eq!(gone.controller_epoch, 0x0102_0304, "of a deleted topic it is the ZooKeeper epoch");

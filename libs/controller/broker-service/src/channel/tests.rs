@@ -157,7 +157,8 @@ async fn an_old_broker_gets_its_own_version_and_opens_each_log_once_before_it() 
             }
         };
         let answering = async {
-            let ((mut stream, _), mut seen) = (listener.accept().await.unwrap(), Vec::new());
+            let (mut stream, _) = listener.accept().await.unwrap();
+            let mut seen = Vec::new();
             while let Some((header, mut bytes)) = read_request_as(release, &mut stream).await {
                 assert_eq!(header.request_api_version, version, "{release}");
                 let topic = LeaderAndIsrRequest::decode(&mut bytes, version).unwrap().topic_states.remove(0);
@@ -278,7 +279,8 @@ async fn a_queue_that_is_opened_anew_holds_nothing_of_before() {
 async fn a_dead_broker_does_not_hold_up_the_others() {
     let (listener, channel) = broker().await;
     let mut dead = receiver(listener.local_addr().unwrap().port());
-    (dead.id, dead.endpoint) = (NodeId(2), None);
+    dead.id = NodeId(2);
+    dead.endpoint = None;
     channel.open(&dead, None).await.unwrap();
     channel.send(NodeId(2), vec![request(1)], Offset(0)).await.unwrap();
     channel.send(NodeId(1), vec![request(1)], Offset(0)).await.unwrap();
@@ -306,7 +308,8 @@ async fn answer_if_for_settings(stream: &mut TcpStream, frame: &[u8]) -> bool {
 /// requests.
 async fn answers(code: i16) -> (u16, Arc<std::sync::atomic::AtomicUsize>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let (port, asked) = (listener.local_addr().unwrap().port(), Arc::<std::sync::atomic::AtomicUsize>::default());
+    let port = listener.local_addr().unwrap().port();
+    let asked = Arc::<std::sync::atomic::AtomicUsize>::default();
     let count = Arc::clone(&asked);
     tokio::spawn(async move {
         while let Ok((mut stream, _)) = listener.accept().await {
@@ -613,7 +616,10 @@ async fn a_probe_finds_topics_that_a_broker_keeps_under_other_ids() {
         id: Some(id(of)),
         replicas: [(PartitionId(0), vec![NodeId(1)])].into(),
     };
-    let (same, other, short_lived, unknown) = (topic("same", 1), topic("other", 2), topic("short", 3), topic("new", 4));
+    let same = topic("same", 1);
+    let other = topic("other", 2);
+    let short_lived = topic("short", 3);
+    let unknown = topic("new", 4);
     let cases = [
         (vec![vec![same.clone()]], None),
         (vec![vec![same.clone(), other]], Some("other-0 (")),

@@ -352,7 +352,10 @@ mod tests {
             });
             FetchResponse::default().with_responses(topics.collect())
         };
-        let (other, unknown, not_leader, offline) = (103, 100, 6, 56);
+        let other = 103;
+        let unknown = 100;
+        let not_leader = 6;
+        let offline = 56;
         let cases: [(Codes<'_>, &[&str]); 7] = [
             (&[(1, [0, 0]), (2, [0, not_leader])], &[]),
             (

@@ -145,7 +145,9 @@ mod tests {
 
     #[tokio::test]
     async fn what_all_are_told_is_encoded_once_and_each_gets_its_own_epoch() {
-        let (encodings, topics, live) = (EncodingCache::default(), Topics::from([]), Arc::from([]));
+        let encodings = EncodingCache::default();
+        let topics = Topics::from([]);
+        let live = Arc::from([]);
         let mut bodies = Vec::new();
         let mut kept = Vec::new();
         for (epoch, version) in [(50, 8), (60, 8), (70, 7)] {

@@ -132,7 +132,8 @@ impl BrokerAdmission {
 
     /// Notes a request for the log.
     pub(super) fn note_fetch(&self, image: &MetadataImage, id: NodeId, has_a_log: bool) {
-        let (asked, mut applicants) = (Instant::now(), self.applicants());
+        let asked = Instant::now();
+        let mut applicants = self.applicants();
         let before = applicants.remove(&id);
         if may_read(image, id) {
             return;
@@ -159,7 +160,8 @@ impl BrokerAdmission {
     /// # Errors
     /// A case of this module's table; or it can't be told yet, and the broker will ask again.
     pub(super) async fn check_kraft_mode(&self, image: &MetadataImage, id: NodeId) -> Result<(), RegistrationRefusal> {
-        let (began, uncompared) = (Instant::now(), (self.uncompared)());
+        let began = Instant::now();
+        let uncompared = (self.uncompared)();
         loop {
             let has_a_log = self.applicants().get(&id).filter(|it| it.last_fetch_at >= began).map(|it| it.has_a_log);
             let verdict = check_kraft_mode(image, id, has_a_log, &uncompared);
@@ -240,7 +242,8 @@ mod tests {
 
     #[test]
     fn a_broker_that_would_set_replicas_aside_is_not_registered_in_kraft_mode() {
-        let (empty, full) = (Some(false), Some(true));
+        let empty = Some(false);
+        let full = Some(true);
         for (what, id, state, entry, has_a_log, is_uncompared, expected) in [
             ("an ordinary restart", 7, Migration, Entry::InZooKeeperMode, empty, false, None),
             ("nothing is copied", 7, PreMigration, Entry::Missing, empty, false, Some(NotBeforeTheCopy)),
@@ -283,7 +286,8 @@ mod tests {
 
     #[test]
     fn a_foreign_log_is_reported_until_the_broker_comes_without_it() {
-        let (admission, id) = (admission(OldestRelease::default()), NodeId(7));
+        let admission = admission(OldestRelease::default());
+        let id = NodeId(7);
         let image = cluster(Migration, 7, Entry::InZooKeeperMode);
         admission.note_fetch(&image, id, true);
         assert_eq!(admission.refusals(), [(id, LogOfAnotherAttempt)].into());
@@ -296,7 +300,8 @@ mod tests {
         for (has_a_log, expected) in
             [(Some(false), None), (Some(true), Some(LogOfAnotherAttempt)), (None, Some(LogNotRequested))]
         {
-            let (admission, id) = (admission(OldestRelease::default()), NodeId(7));
+            let admission = admission(OldestRelease::default());
+            let id = NodeId(7);
             let image = cluster(Migration, 7, Entry::InZooKeeperMode);
             admission.note_fetch(&image, id, false);
             sleep(Duration::from_secs(10)).await;

@@ -227,7 +227,9 @@ impl DiscoveryTrigger<'_> {
 
     /// Prompts those of `brokers` for an ISR change that are due.
     async fn prompt(&self, brokers: &[(NodeId, BrokerEpoch, ListenerEndpoint)]) {
-        let (image, left_out, deliveries) = (self.log.image(), (self.left_out)(), self.deliveries.snapshot());
+        let image = self.log.image();
+        let left_out = (self.left_out)();
+        let deliveries = self.deliveries.snapshot();
         let alive = || {
             let brokers = image.cluster().brokers();
             brokers.filter(|(id, it)| !it.fenced && !it.in_controlled_shutdown && !left_out.contains(id))
@@ -323,7 +325,8 @@ mod tests {
     #[test]
     fn a_run_of_a_broker_is_prompted_once_and_only_after_it_has_asked_for_producer_ids() {
         let evidence = DiscoveryLog::default();
-        let (id, epoch) = (NodeId(1), BrokerEpoch(5));
+        let id = NodeId(1);
+        let epoch = BrokerEpoch(5);
         let due = |epoch| {
             evidence.to_prompt(&[(id, epoch, ListenerEndpoint { host: "h".into(), port: 1, security_protocol: 0 })])
         };

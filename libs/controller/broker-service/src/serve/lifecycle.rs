@@ -74,7 +74,8 @@ impl LifecycleService {
         let leader = self.writer.check_leads().await.map_err(KafkaError::code)?;
         let mut request = convert_registration(request).map_err(KafkaError::code)?;
         let has_agent = request.features.remove(AGENT_FEATURE).is_some();
-        let (id, incarnation_id) = (request.id, request.incarnation_id);
+        let id = request.id;
+        let incarnation_id = request.incarnation_id;
         // The rules depend on the log's first records, which say whether it is for a migration.
         self.wait_for_image(REGISTERED_WITHIN, |image| image.features().metadata_version())
             .await
@@ -170,7 +171,8 @@ impl LifecycleService {
         &self,
         request: &ControlledShutdownRequest,
     ) -> Result<ControlledShutdownResponse, KafkaError> {
-        let (id, epoch) = (node(request.broker_id), BrokerEpoch(request.broker_epoch));
+        let id = node(request.broker_id);
+        let epoch = BrokerEpoch(request.broker_epoch);
         self.writer.write(WriteClass::BrokerLifecycle, |image| shut_down(image, id, epoch)).await?;
         let leads_nothing = |image: &MetadataImage| (!leads(image, id)).then_some(());
         match self.wait_for_image(LEADERSHIP_MOVED_WITHIN, leads_nothing).await {

@@ -515,13 +515,16 @@ impl BrokerServer {
         listen: &str,
         options: ServeOptions,
     ) -> Result<(Self, impl Future<Output = ()> + Send + 'static), BindError> {
-        let (security, limits, among) = (options.security.clone(), options.limits, options.relay_endpoints.clone());
+        let security = options.security.clone();
+        let limits = options.limits;
+        let among = options.relay_endpoints.clone();
         let network = Arc::clone(&options.network);
         let service = Arc::new(BrokerService::new(log, migration, writer, options));
         let clone_service = || Arc::<BrokerService>::clone(&service);
         let port = wire::listen(&*network, listen, clone_service(), limits, security).await;
         let port = port.map_err(|reason| BindError { address: listen.to_owned(), broker_listener: None, reason })?;
-        let (address, mut ports) = (port.address, vec![port]);
+        let address = port.address;
+        let mut ports = vec![port];
         let verified = among
             .as_ref()
             .map(|it| Arc::new(VerifiedBrokers::new(it.inter_broker_listener.clone(), it.channel.clone())));

@@ -94,7 +94,8 @@ impl PartitionService {
 
     pub(super) async fn alter(&self, request: &AlterPartitionRequest, version: i16) -> AlterPartitionResponse {
         let response = AlterPartitionResponse::default();
-        let (id, epoch) = (node(request.broker_id), BrokerEpoch(request.broker_epoch));
+        let id = node(request.broker_id);
+        let epoch = BrokerEpoch(request.broker_epoch);
         let decide = |image: &_| {
             let there = live_zk_mode_brokers(&self.migration, image);
             let fitness = ClusterFitness { image, in_zookeeper: Some(&there) };
@@ -111,7 +112,8 @@ impl PartitionService {
         request: &AllocateProducerIdsRequest,
     ) -> AllocateProducerIdsResponse {
         let response = AllocateProducerIdsResponse::default();
-        let (id, epoch) = (node(request.broker_id), BrokerEpoch(request.broker_epoch));
+        let id = node(request.broker_id);
+        let epoch = BrokerEpoch(request.broker_epoch);
         let decide = |image: &_| producer_ids::allocate(image, id, epoch);
         match self.writer.write(WriteClass::ProducerIds, decide).await {
             Ok(first) => response.with_producer_id_start(ProducerId(first.0)).with_producer_id_len(producer_ids::BLOCK),
@@ -124,7 +126,8 @@ impl PartitionService {
         request: &AssignReplicasToDirsRequest,
     ) -> AssignReplicasToDirsResponse {
         let response = AssignReplicasToDirsResponse::default();
-        let (id, epoch) = (node(request.broker_id), BrokerEpoch(request.broker_epoch));
+        let id = node(request.broker_id);
+        let epoch = BrokerEpoch(request.broker_epoch);
         let places: Vec<_> = directory_assignments(request).collect();
         let decide = |image: &_| {
             let there = live_zk_mode_brokers(&self.migration, image);

@@ -125,7 +125,8 @@ impl RelayTargets for RegisteredBrokers {
     }
 
     async fn list_brokers(&self) -> Option<MetadataResponse> {
-        let (own, image) = (self.describe_self().await?, self.log.image());
+        let own = self.describe_self().await?;
+        let image = self.log.image();
         let running = image.cluster().brokers().filter(|(_, broker)| !broker.fenced);
         let entries = running.filter_map(|(id, broker)| {
             let entry = entry_of(id, broker.endpoints.get(&self.listener)?);

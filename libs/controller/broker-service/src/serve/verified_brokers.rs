@@ -70,7 +70,8 @@ impl VerifiedBrokers {
         };
         verdicts.insert(key, VerificationState::Pending);
         let endpoint = broker.endpoints.get(&self.inter_broker_listener).cloned();
-        let (security, verdicts) = (self.security.clone(), self.verdicts.clone());
+        let security = self.security.clone();
+        let verdicts = self.verdicts.clone();
         tokio::spawn(async move {
             let verdict = run_verification(id, endpoint, &security, pauses).await;
             verdicts.send_modify(|verdicts| _ = verdicts.insert(key, verdict));

@@ -162,7 +162,8 @@ fn is_written_by_brokers(path: &str, image: &MetadataImage) -> bool {
 
 /// About how many znodes will be read: topics and partitions are nearly all of them in any large cluster.
 pub(crate) fn estimate_znode_count(image: &MetadataImage) -> u64 {
-    let (topics, partitions) = (image.topics().len() as u64, image.topics().partition_count() as u64);
+    let topics = image.topics().len() as u64;
+    let partitions = image.topics().partition_count() as u64;
     3 * topics + 2 * partitions
 }
 

@@ -122,7 +122,8 @@ async fn accept(
         match accepted {
             Ok((stream, _)) => match Arc::clone(&connection_permits).try_acquire_owned() {
                 Ok(place) => {
-                    let (handler, audit) = (Arc::clone(&handler), audit.clone());
+                    let handler = Arc::clone(&handler);
+                    let audit = audit.clone();
                     conversations.spawn(async move {
                         serve_connection(stream, handler.as_ref(), &audit).await;
                         drop(place);

@@ -158,7 +158,8 @@ impl ControlHandler for Waits {
 #[tokio::test]
 async fn work_for_an_asker_who_went_away_is_given_up() {
     let dir = tempfile::tempdir().unwrap();
-    let (given_up, asked) = (Arc::new(Notify::new()), Arc::new(AtomicBool::new(false)));
+    let given_up = Arc::new(Notify::new());
+    let asked = Arc::new(AtomicBool::new(false));
     let _server = ControlServer::start(dir.path(), Arc::new(Waits(Arc::clone(&given_up), Arc::clone(&asked)))).unwrap();
     let mut stream = UnixStream::connect(dir.path().join(SOCKET_FILE)).await.unwrap();
     stream.write_all(&to_line(&ControlRequest::Status).unwrap()).await.unwrap();
@@ -219,7 +220,8 @@ async fn a_change_is_completed_even_if_its_caller_leaves() {
 #[tokio::test]
 async fn too_many_at_once_are_told_to_come_later() {
     let dir = tempfile::tempdir().unwrap();
-    let (given_up, asked) = (Arc::new(Notify::new()), Arc::new(AtomicBool::new(false)));
+    let given_up = Arc::new(Notify::new());
+    let asked = Arc::new(AtomicBool::new(false));
     let _server = ControlServer::start(dir.path(), Arc::new(Waits(given_up, asked))).unwrap();
     let mut streams = Vec::new();
     for _ in 0..32 {

@@ -40,7 +40,8 @@ impl RateWindow {
     }
 
     fn span(&self) -> Option<(f64, &RateSample, &RateSample)> {
-        let ((from, first), (to, last)) = (self.samples.front()?, self.samples.back()?);
+        let (from, first) = self.samples.front()?;
+        let (to, last) = self.samples.back()?;
         let seconds = to.saturating_sub(*from).as_secs_f64();
         (seconds > 0.0).then_some((seconds, first, last))
     }

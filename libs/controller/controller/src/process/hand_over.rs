@@ -75,7 +75,8 @@ impl Controller {
             self.await_scrapes(reporter).await?;
         }
         wait_until_leading(&*self.log).await?;
-        let (image, quorum) = (self.log.image(), self.log.quorum());
+        let image = self.log.image();
+        let quorum = self.log.quorum();
         let HandOverAssessment { mut blockers, mut notes } = assess_hand_over(&HandOverFacts {
             image: &image,
             voters: &quorum.members.iter().map(|member| member.id).collect(),
@@ -95,7 +96,8 @@ impl Controller {
         let ids = |members: &[&store_kraft::QuorumMember]| {
             members.iter().map(|member| member.id).collect::<BTreeSet<NodeId>>()
         };
-        let (there, mut left_behind) = (ids(&reachable), ids(&away));
+        let there = ids(&reachable);
+        let mut left_behind = ids(&away);
         let uncompared = quorum.members.iter().filter(|it| it.announcement.is_none() || left_behind.contains(&it.id));
         notes.extend(uncompared.map(|member| member.id).map(|id| {
             format!("the settings of controller {id} were not compared: check its kafka.properties against the others'")

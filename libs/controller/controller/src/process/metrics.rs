@@ -37,7 +37,8 @@ impl Controller {
     /// The present values. This goes through every partition.
     pub(super) fn read_metrics(&self, rates: &RateWindow) -> MetricsReading {
         let quorum = self.log.quorum();
-        let (status, image) = (self.watch().borrow().clone(), self.log.image());
+        let status = self.watch().borrow().clone();
+        let image = self.log.image();
         let copied =
             matches!(image.zk_migration_state(), ZkMigrationState::Migration | ZkMigrationState::PostMigration);
         let leads = quorum.leader == Some(self.data_dir.node_id);

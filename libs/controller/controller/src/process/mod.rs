@@ -195,7 +195,8 @@ impl Controller {
     }
 
     async fn open_log(options: &ControllerOptions, data_dir: &DataDir) -> Result<Arc<dyn QuorumLog>, Failure> {
-        let (mut log_options, path) = (options.log_options(data_dir), data_dir.path.clone());
+        let mut log_options = options.log_options(data_dir);
+        let path = data_dir.path.clone();
         if let Some(peers) = &mut log_options.peers {
             peers.ended_logs =
                 run_blocking("the earlier logs were not looked at", move || Ok(find_ended_logs(&path))).await?;

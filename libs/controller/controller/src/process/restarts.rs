@@ -41,7 +41,8 @@ impl Controller {
     ) -> Result<RollReport, Failure> {
         wait_until_active(&*self.log).await?;
         let status = self.watch().borrow().clone();
-        let (image, left_out) = (self.log.image(), self.left_out());
+        let image = self.log.image();
+        let left_out = self.left_out();
         let not_yet = |what: &str| Failure::blocked(format!("no broker may be restarted into KRaft mode yet: {what}"));
         let is_forward = question.direction == RollDirection::Forward;
         let is_running =
@@ -160,7 +161,8 @@ impl Controller {
         let brokers = Vec::from_iter(question.among.iter().copied());
         let request = PermitRequest { holder: by, brokers: &brokers, direction: question.direction, valid_for };
         wait_until_active(&*self.log).await?;
-        let (guard, ledger) = (self.ledger.lock().await, self.ledger.read()?);
+        let guard = self.ledger.lock().await;
+        let ledger = self.ledger.read()?;
         ledger.direction().require(question.direction)?;
         if ledger.has_granted(&request) {
             // The first answer may have been lost before a majority had the permit.

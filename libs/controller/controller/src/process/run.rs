@@ -309,7 +309,8 @@ async fn start_servers(
 
 /// A note for an operator who named another metadata version than the log has.
 fn version_note(given: Option<MetadataVersion>, in_log: Option<&str>) -> Option<String> {
-    let (given, in_log) = (given?.to_string(), in_log?);
+    let given = given?.to_string();
+    let in_log = in_log?;
     let differs = given != in_log;
     differs.then(|| {
         format!(
@@ -338,7 +339,8 @@ async fn inspect_zookeeper(
     let looked = match timeout(ZOOKEEPER_STARTUP_TIMEOUT, &mut look).await {
         Ok(looked) => looked?,
         Err(_) => {
-            let (place, seconds) = (options.connector.describe(), ZOOKEEPER_STARTUP_TIMEOUT.as_secs());
+            let place = options.connector.describe();
+            let seconds = ZOOKEEPER_STARTUP_TIMEOUT.as_secs();
             let late = Failure::failed(format!("no ZooKeeper session with {place} within {seconds} s"));
             match start_without_zookeeper(data_dir, &WITHOUT_ZOOKEEPER, late, notes).await {
                 Ok(identity) => return Ok(identity),

@@ -184,7 +184,8 @@ impl Controller {
     /// A short health report.
     pub fn health(&self) -> HealthReport {
         let quorum = self.log.quorum();
-        let (log_end, sync) = (self.log.image().position(), self.chronicle.spent_in(DriverState::SyncKRaftToZk));
+        let log_end = self.log.image().position();
+        let sync = self.chronicle.spent_in(DriverState::SyncKRaftToZk);
         let lacks = Vec::from_iter(self.list_unserved_brokers(&BTreeSet::new()).iter().map(ToString::to_string));
         // The values stay in `status`, because any client can read the health.
         let other_settings = (!self.setting_differences().is_empty())

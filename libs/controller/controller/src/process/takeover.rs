@@ -362,7 +362,8 @@ fn listeners_without_controller(image: &MetadataImage, found_at: &BTreeSet<Strin
         let brokers = brokers().filter(move |broker| broker.is_migrating_zk_broker == old);
         brokers.flat_map(|broker| broker.endpoints.keys().cloned()).collect::<BTreeSet<_>>()
     };
-    let (old, new) = (listeners(true), listeners(false));
+    let old = listeners(true);
+    let new = listeners(false);
     old.into_iter().filter(|listener| !found_at.contains(listener) && !new.contains(listener)).collect()
 }
 

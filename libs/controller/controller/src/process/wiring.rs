@@ -87,7 +87,8 @@ async fn check_start(
     options: &ControllerOptions,
     settings_check: Option<&SettingsCheck>,
 ) -> Result<SecretCheck, Failure> {
-    let (ControllerOptions { connector, settings, brokers, .. }, image) = (options, log.image());
+    let ControllerOptions { connector, settings, brokers, .. } = options;
+    let image = log.image();
     let secret_check = check_secret(&image, secret_of(settings).as_ref(), connector.as_ref()).await?;
     if let (Some(brokers), Some(settings_check)) = (brokers, settings_check) {
         let mut facts = gather_start_facts(&image, connector, settings, &brokers.facts).await?;
@@ -126,7 +127,8 @@ impl ControllerBuilder {
         let tool_requests = ToolRequests::watch(self.store(), &self.log, handle.watch());
         let running = Mutex::new(Some(tokio::spawn(migration.run())));
 
-        let (gate, turns) = (Gate::over(&self.log.image(), DivergenceBudget::default()), WriteLocks::default());
+        let gate = Gate::over(&self.log.image(), DivergenceBudget::default());
+        let turns = WriteLocks::default();
         let rollback_context = self.rollback_context(&store, &handle, &turns);
         let mut attended = self.spawn_log_tasks(&rollback_context, &gate)?;
         let writer = self.writer(&gate, &turns, &handle);
@@ -254,7 +256,8 @@ impl ControllerBuilder {
     }
 
     fn migration_options(&self) -> MigrationOptions {
-        let (options, cluster_id) = (&self.options, &self.data_dir.cluster_id);
+        let options = &self.options;
+        let cluster_id = &self.data_dir.cluster_id;
         // Brokers that are taken over are asked directly for what matters about it.
         let protocol = if self.takes_over() { Some(options.metadata_version) } else { options.inter_broker_protocol };
         let mut migration = MigrationOptions::new(cluster_id);
@@ -294,7 +297,8 @@ impl ControllerBuilder {
 
     /// Starts the tasks that follow the log: for its seal, and for the gate.
     fn spawn_log_tasks(&self, rollback_context: &RollbackContext, gate: &Gate) -> Result<Vec<SupervisedTask>, Failure> {
-        let (log, path) = (&self.log, &self.data_dir.path);
+        let log = &self.log;
+        let path = &self.data_dir.path;
         let RollbackContext { outcome: over, turns, handle, .. } = rollback_context;
         let opens_again = HandOverRecord::read(path)?.is_some_and(|noted| noted.taken_back);
         let sealed = follow_seal(Arc::clone(log), path.clone(), over.clone(), Arc::clone(&turns.closed), opens_again);
@@ -302,7 +306,9 @@ impl ControllerBuilder {
         if opens_again {
             attended.push(log.attend("opening the log again", reopen_log(Arc::clone(log), path.clone())));
         }
-        let (status, followed, gate) = (handle.watch(), Arc::<dyn QuorumLog>::clone(log), gate.clone());
+        let status = handle.watch();
+        let followed = Arc::<dyn QuorumLog>::clone(log);
+        let gate = gate.clone();
         // This ends with the migration or the log.
         attended.push(log.attend("feeding the gate", async move {
             let ended = gate.follow(status, followed).await;
@@ -352,7 +358,8 @@ impl ControllerBuilder {
         deliveries: DeliveryMonitor,
         client_requests: &Arc<ClientRequestCounter>,
     ) -> Result<(BrokerServer, SupervisedTask), Failure> {
-        let (ordered, compared) = (Arc::clone(&self.log), Arc::clone(&self.log));
+        let ordered = Arc::clone(&self.log);
+        let compared = Arc::clone(&self.log);
         let leadership = self.observers.as_ref().map(|it| Arc::clone(&it.leadership));
         let options = ServeOptions {
             node_id: self.data_dir.node_id,

@@ -96,7 +96,8 @@ mod tests {
 
     #[test]
     fn since_is_when_state_or_reason_changed_last() {
-        let (start, wall) = (Instant::now(), UNIX_EPOCH);
+        let start = Instant::now();
+        let wall = UNIX_EPOCH;
         let mut present = CurrentState {
             state: DriverState::Inactive,
             reason: None,

@@ -189,7 +189,8 @@ impl MetadataStore for MeasuredStore {
 
     async fn open_writer(&self, claimed: ClaimGrant) -> Result<Box<dyn StoreWriter>> {
         let inner = self.inner.open_writer(claimed).await?;
-        let (full_syncs, deltas) = (Arc::clone(&self.full_syncs), Arc::clone(&self.deltas));
+        let full_syncs = Arc::clone(&self.full_syncs);
+        let deltas = Arc::clone(&self.deltas);
         Ok(Box::new(MeasuredWriter { inner, full_syncs, deltas }))
     }
 }
@@ -207,7 +208,9 @@ impl StoreWriter for MeasuredWriter {
     }
 
     fn submit(&mut self, batch: MetadataBatch) -> WriteReceipt {
-        let (start, deltas, receipt) = (Instant::now(), Arc::clone(&self.deltas), self.inner.submit(batch));
+        let start = Instant::now();
+        let deltas = Arc::clone(&self.deltas);
+        let receipt = self.inner.submit(batch);
         WriteReceipt::new(async move {
             let written = receipt.await?;
             deltas.note(start.elapsed());

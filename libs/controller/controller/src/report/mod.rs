@@ -26,7 +26,8 @@ pub(crate) fn report_copy(
         return None;
     }
     let ImportResult { manifest, warnings, warning_count, .. } = imported.unwrap_or_default();
-    let (read, transform) = (times.read().as_secs_f64(), times.transform.as_secs_f64());
+    let read = times.read().as_secs_f64();
+    let transform = times.transform.as_secs_f64();
     Some(CopyReport {
         records: copy.records,
         by_type: copy.by_type.iter().map(|(name, count)| ((*name).to_owned(), *count)).collect(),

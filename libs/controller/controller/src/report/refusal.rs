@@ -109,7 +109,8 @@ mod tests {
             (ZkMigrationState::Migration, 3, None),
             (ZkMigrationState::Migration, 1000, None),
         ] {
-            (refused.log_state, refused.attempt) = (log_state, attempt);
+            refused.log_state = log_state;
+            refused.attempt = attempt;
             assert_eq!(explain_stop(&refused).map(|failure| failure.exit()), exit, "{log_state} {attempt}");
         }
     }

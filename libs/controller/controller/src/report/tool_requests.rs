@@ -84,7 +84,8 @@ async fn look_during_dual_write(
     status: watch::Receiver<MigrationStatus>,
     found: watch::Sender<BTreeSet<ToolRequest>>,
 ) {
-    let (mut in_admin, mut in_topics) = (Vec::new(), Vec::new());
+    let mut in_admin = Vec::new();
+    let mut in_topics = Vec::new();
     let mut topics_due = Instant::now() + TOPICS_READ_EVERY_MIN;
     loop {
         sleep(ADMIN_READ_EVERY).await;

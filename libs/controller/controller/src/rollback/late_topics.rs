@@ -48,7 +48,8 @@ pub(super) async fn repair_late_topics(
     };
     let patience = patience.max(PATIENCE_MIN);
     wait_for_controller_start(store, elected, patience).await?;
-    let (began, mut quiet_since) = (Instant::now(), Instant::now());
+    let began = Instant::now();
+    let mut quiet_since = Instant::now();
     loop {
         match repair_once(store, image, &mut repair).await {
             Err(trouble) if began.elapsed() >= patience => return Err(trouble),
@@ -61,7 +62,8 @@ pub(super) async fn repair_late_topics(
 }
 
 async fn wait_for_controller_start(store: &ZkStore, elected: NodeId, patience: Duration) -> Result<(), RepairError> {
-    let (deadline, seconds) = (Instant::now() + patience, patience.as_secs());
+    let deadline = Instant::now() + patience;
+    let seconds = patience.as_secs();
     let reason = loop {
         match timeout_at(deadline, store.wait_for_controller_start()).await {
             Ok(Ok(())) => return Ok(()),

@@ -153,7 +153,8 @@ impl RollbackJob {
 
 /// Turns an error of the ports into the failure that the command reports.
 fn explain_rollback_error(error: Error) -> Failure {
-    let (kind, outcome) = (error.kind(), error.outcome());
+    let kind = error.kind();
+    let outcome = error.outcome();
     let cause = std::error::Error::source(&error);
     let is_restored = cause.is_some_and(<dyn std::error::Error>::is::<RestoredZooKeeper>);
     let objections: Option<&RollbackObjections> = cause.and_then(|it| it.downcast_ref());
@@ -259,12 +260,15 @@ impl RollbackContext {
         let acts = wait_until_leading(&*self.log).await?;
         // Otherwise a change made meanwhile would be acknowledged and then lost.
         let one_at_a_time = Arc::clone(&self.turns.turn).lock_owned().await;
-        let (log, store) = (Arc::clone(&self.log), Arc::clone(&self.store));
+        let log = Arc::clone(&self.log);
+        let store = Arc::clone(&self.store);
         // A leader that was elected in the middle of a rollback runs no migration: it only finishes the rollback.
         let handle = acts.then(|| self.handle.clone());
         let place = self.connector.describe();
         let work = RollbackJob::new(log, store, handle, &self.data_dir, place, order, self.interceptor.as_ref());
-        let (over, status, log) = (self.outcome.clone(), self.handle.watch(), Arc::clone(&self.log));
+        let over = self.outcome.clone();
+        let status = self.handle.watch();
+        let log = Arc::clone(&self.log);
         let this = self.clone();
         self.turns.closed.fetch_or(!order.dry_run, Ordering::SeqCst);
         let working = tokio::spawn(async move {

@@ -72,7 +72,8 @@ impl AccessListCheck {
     }
 
     fn begin(&self, epoch: KRaftLeaderEpoch, failed: Option<(ErrorKind, String)>) -> RunningCheck {
-        let (connector, settings) = (Arc::clone(&self.connector), self.settings.clone());
+        let connector = Arc::clone(&self.connector);
+        let settings = self.settings.clone();
         let (sender, found) = watch::channel(None);
         let mut task = JoinSet::new();
         task.spawn(async move {
@@ -112,7 +113,8 @@ impl AccessListCheck {
             Some(Ok(())) => return Ok(()),
             Some(Err(failed)) => {
                 if let Some(reading) = &mut *self.reading() {
-                    (reading.failed, reading.is_over) = (Some(failed.clone()), true);
+                    reading.failed = Some(failed.clone());
+                    reading.is_over = true;
                 }
                 failed
             }

@@ -102,7 +102,9 @@ async fn inspect_zookeeper(session: &dyn ZkSession, place: String) -> Result<Clu
         Some(ReadOutcome::Failed(code)) => Err(doing(ZkError::definite(code, path))),
         Some(outcome) => Ok(Some(outcome)),
     };
-    let (cluster, topics, alive) = (next(path::CLUSTER_ID)?, next(path::TOPICS)?, next(path::BROKER_IDS)?);
+    let cluster = next(path::CLUSTER_ID)?;
+    let topics = next(path::TOPICS)?;
+    let alive = next(path::BROKER_IDS)?;
     let Some(ReadOutcome::Data(cluster)) = cluster else { return Err(report_missing_cluster(session, &place).await) };
     let cluster_id = decode_cluster_id(&cluster.data).map_err(|error| {
         Failure::failed(format!("{} of ZooKeeper at {place} is not what Kafka writes", path::CLUSTER_ID))

@@ -66,8 +66,10 @@ pub(crate) async fn check_launch(
 }
 
 async fn check_with_zookeeper(options: &ControllerOptions, id: NodeId) -> Result<(), Failure> {
-    let (mut facts, seen) = (describe_options(options, id), inspect_cluster(options.connector.as_ref()).await?);
-    (facts.zookeeper.alive, facts.zookeeper.ownerless) = (seen.alive, seen.ownerless);
+    let mut facts = describe_options(options, id);
+    let seen = inspect_cluster(options.connector.as_ref()).await?;
+    facts.zookeeper.alive = seen.alive;
+    facts.zookeeper.ownerless = seen.ownerless;
     facts.gathered.insert(FactSource::Registrations);
     refuse(&check(CheckOccasion::Launch, &facts), NOT_STARTED)
 }
@@ -116,7 +118,8 @@ mod on_a_fake {
             (Some(Migration), true, false, true),
             (Some(PostMigration), false, false, true),
         ] {
-            let (zookeeper, id) = (FakeZooKeeper::holding(&backup), config.node_id);
+            let zookeeper = FakeZooKeeper::holding(&backup);
+            let id = config.node_id;
             if is_claimed {
                 let role = ControllerZnode {
                     id,

@@ -148,7 +148,8 @@ async fn find_unreadable(
     passwords: &PasswordKeys<'_>,
     secret: &PasswordSecret,
 ) -> Result<Vec<String>, Failure> {
-    let (mut read, mut unreadable) = (0, Vec::new());
+    let mut read = 0;
+    let mut unreadable = Vec::new();
     let all: Vec<_> = passwords.iter().collect();
     for chunk in all.chunks(READS_PER_REQUEST) {
         let reads = chunk.iter().map(|(path, _)| ZkRead::Data((*path).clone())).collect();
@@ -208,7 +209,8 @@ mod tests {
 
     #[tokio::test]
     async fn after_the_copy_the_secret_must_be_the_brokers() {
-        let (right, wrong) = (PasswordSecret::new("the brokers' own"), PasswordSecret::new("another"));
+        let right = PasswordSecret::new("the brokers' own");
+        let wrong = PasswordSecret::new("another");
         let zookeeper = zookeeper(&right);
         let connector = zookeeper.connector();
         let copied = log(ZkMigrationState::Migration, KEY);
@@ -238,7 +240,8 @@ mod tests {
         let right = PasswordSecret::new("the brokers' own");
         let zookeeper = zookeeper(&right);
         zookeeper.set_reachable(false);
-        let (copied, connector) = (log(ZkMigrationState::Migration, KEY), zookeeper.connector());
+        let copied = log(ZkMigrationState::Migration, KEY);
+        let connector = zookeeper.connector();
         assert_eq!(check_secret(&copied, Some(&right), &connector).await.unwrap(), SecretCheck::Deferred);
         assert_eq!(check_secret(&copied, None, &connector).await.unwrap_err().exit(), ExitStatus::Blocked);
     }

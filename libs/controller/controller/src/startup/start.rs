@@ -176,8 +176,10 @@ mod tests {
 
     #[tokio::test]
     async fn a_controller_that_contradicts_the_cluster_does_not_start() {
-        let (plain, tls) = (SecurityProtocol::PLAINTEXT, SecurityProtocol { tls: true, sasl: true });
-        let (login, set_acl) = ("zookeeper.auth.sasl.file=f", "zookeeper.auth.sasl.file=f\nzookeeper.set.acl=true");
+        let plain = SecurityProtocol::PLAINTEXT;
+        let tls = SecurityProtocol { tls: true, sasl: true };
+        let login = "zookeeper.auth.sasl.file=f";
+        let set_acl = "zookeeper.auth.sasl.file=f\nzookeeper.set.acl=true";
         let user = ZkBackup::parse(LOCKED).unwrap().znodes["/brokers/topics"].acl.entries()[0].id.to_string();
         let nowhere = FakeZooKeeper::new();
         nowhere.set_reachable(false);

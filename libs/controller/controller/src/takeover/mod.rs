@@ -215,7 +215,8 @@ impl TakeoverContext {
 
     /// What brokers have not shown yet, except for those that were left out.
     fn lacks(&self, known: &OrderProgress) -> Vec<String> {
-        let (image, evidence) = (self.log.image(), self.service.evidence());
+        let image = self.log.image();
+        let evidence = self.service.evidence();
         proof::describe_missing_proof(
             &image,
             evidence.as_ref(),

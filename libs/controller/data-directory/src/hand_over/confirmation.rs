@@ -113,7 +113,8 @@ pub async fn confirm_hand_over(
     listener: Option<&str>,
     within: Duration,
 ) -> Result<HandOverOutcome, Failure> {
-    let (began, deadline) = (Instant::now(), Instant::now() + within);
+    let began = Instant::now();
+    let deadline = Instant::now() + within;
     let before = HandOverBaseline::read(directory)?;
     let (leader, epoch) = loop {
         match before.read_new_leader() {
@@ -272,8 +273,8 @@ mod tests {
     fn make_topics(rows: TopicRows<'_>) -> TopicsImage {
         let mut delta = MetadataDelta::new(&MetadataImage::empty());
         for (name, id, leader) in rows {
-            let (topic_id, replicas) =
-                (TopicId(from_kafka(Uuid::from_u64_pair(1, *id))), || [NodeId(1)].into_iter().collect());
+            let topic_id = TopicId(from_kafka(Uuid::from_u64_pair(1, *id)));
+            let replicas = || [NodeId(1)].into_iter().collect();
             delta.replay(&TopicRecord { name: (*name).into(), topic_id, ..TopicRecord::default() }.into()).unwrap();
             let partition = PartitionRecord {
                 topic_id,
@@ -310,7 +311,8 @@ mod tests {
     #[test]
     fn each_partition_that_had_a_leader_needs_one_unless_the_log_has_deleted_it() {
         let before: TopicRows<'_> = &[("a", 1, 1), ("offline", 2, -1)];
-        let (replaced, beside_new): (TopicRows<'_>, TopicRows<'_>) = (&[("a", 3, 1)], &[("a", 1, -1), ("new", 3, 1)]);
+        let replaced: TopicRows<'_> = &[("a", 3, 1)];
+        let beside_new: TopicRows<'_> = &[("a", 1, -1), ("new", 3, 1)];
         let cases: [(&str, TopicRows<'_>, TopicRows<'_>, &[&str]); 6] = [
             ("nothing has changed", before, before, &[]),
             ("it is deleted", &[], &[], &[]),

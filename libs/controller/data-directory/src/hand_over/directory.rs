@@ -247,7 +247,8 @@ mod tests {
         let given = HandOverRecord::hand_over(&dir).unwrap();
         let file = dir.join("__cluster_metadata-0/quorum-state");
         let text = fs::read_to_string(&file).unwrap();
-        let (old, new) = (format!("\"leaderEpoch\":{}", given.epoch), format!("\"leaderEpoch\":{}", given.epoch + 1));
+        let old = format!("\"leaderEpoch\":{}", given.epoch);
+        let new = format!("\"leaderEpoch\":{}", given.epoch + 1);
         assert!(text.contains(&old));
         fs::write(&file, text.replace(&old, &new)).unwrap();
         let refused = HandOverRecord::take_back(&dir).unwrap_err();

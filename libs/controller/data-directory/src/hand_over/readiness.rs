@@ -48,7 +48,8 @@ pub fn assess_hand_over(hand_over_facts: &HandOverFacts<'_>) -> HandOverAssessme
     if state != ZkMigrationState::PostMigration {
         judgement.blockers.push(format!("the migration is not finalized (its log is in state {state})"));
     }
-    let (version, lowest) = (image.metadata_version_or_lowest(), release.lowest_metadata_version());
+    let version = image.metadata_version_or_lowest();
+    let lowest = release.lowest_metadata_version();
     if version < lowest {
         judgement.blockers.push(format!(
             "metadata.version is {version}, but Kafka {release} needs at least {lowest}: raise it with kafka-features \
@@ -62,7 +63,8 @@ pub fn assess_hand_over(hand_over_facts: &HandOverFacts<'_>) -> HandOverAssessme
 }
 
 fn check_brokers(image: &MetadataImage, judgement: &mut HandOverAssessment) {
-    let (mut fenced, mut unfenced_count) = (Vec::new(), 0);
+    let mut fenced = Vec::new();
+    let mut unfenced_count = 0;
     for (id, broker) in image.cluster().brokers() {
         if broker.is_migrating_zk_broker {
             judgement.blockers.push(format!("broker {id} is registered in ZooKeeper mode: restart it in KRaft mode"));

@@ -41,7 +41,8 @@ impl SuccessorConfig {
     /// # Errors
     /// The key of a setting for its listener, and why its value can't be used.
     pub fn of(config: &ControllerConfig) -> Result<Self, ConfigError> {
-        let (ours, name) = (&config.quorum.properties, &config.quorum.listener_name);
+        let ours = &config.quorum.properties;
+        let name = &config.quorum.listener_name;
         let prefix = format!("listener.name.{}", name.to_lowercase());
         let settings = ListenerSettings::read(ours, name).map_err(ConfigError::new)?;
         let mut successor = Self {
@@ -162,7 +163,8 @@ pub fn find_own_principal(quorum: &QuorumConfig) -> Result<OwnPrincipal, ConfigE
 /// The host of controller `id`, if Kafka's controllers would not take the certificate at the controllers' listener for that host's. Without an
 /// id, it is enough that it names any of them. A certificate that can't be read is refused when a controller starts.
 pub fn find_uncertified_host(quorum: &QuorumConfig, id: Option<NodeId>) -> Option<String> {
-    let (properties, name) = (&quorum.properties, &quorum.listener_name);
+    let properties = &quorum.properties;
+    let name = &quorum.listener_name;
     let is_verified = properties.get_for_listener(name, VERIFY_HOST).is_none_or(|it| !it.trim().is_empty());
     let files = listener_files(properties, name).ok().flatten().filter(|_| is_verified)?;
     let voters = quorum.voters.as_ref()?.0.iter().filter(|(voter, _)| id.is_none_or(|id| id == **voter));
@@ -177,7 +179,8 @@ fn select(all: &Properties, is_kept: impl Fn(&str) -> bool) -> Properties {
 
 /// Drops our keys, ZooKeeper's and those of the brokers' listeners, and writes out the settings for which only we have a default.
 fn convert_file(config: &ControllerConfig, protocol: SecurityProtocol) -> Properties {
-    let (quorum, name) = (&config.quorum, &config.quorum.listener_name);
+    let quorum = &config.quorum;
+    let name = &config.quorum.listener_name;
     let own_prefix = format!("listener.name.{}.", name.to_lowercase());
     let is_kept = |key: &str| match key {
         keys::INTER_BROKER_LISTENER | keys::INTER_BROKER_PROTOCOL | keys::METADATA_LOG_DIR => false,

@@ -119,10 +119,8 @@ fn a_leader_that_would_stop_asking_gets_a_new_epoch() {
         assert_eq!((&decided.answer[0].1, after.leader_epoch.0), (&Err(error), leader_epoch), "{what}");
         assert_eq!((after.leader, &after.isr[..]), (Some(NodeId(1)), &ids(&[1, 2])[..]), "{what}");
     }
-    let (fitness, late) = (
-        ClusterFitness { image: &image, in_zookeeper: None },
-        [(place(0), IsrChange { leader_epoch: LeaderEpoch(4), ..wanted(&[(2, -1)]) })],
-    );
+    let fitness = ClusterFitness { image: &image, in_zookeeper: None };
+    let late = [(place(0), IsrChange { leader_epoch: LeaderEpoch(4), ..wanted(&[(2, -1)]) })];
     assert_eq!(alter_partitions(&fitness, NodeId(2), BrokerEpoch(2), &late, 0).unwrap().records, [], "a former leader");
     let ahead = IsrChange { leader_epoch: LeaderEpoch(6), ..with_fenced };
     assert_eq!(alter(ahead, 0).unwrap_err(), NotController, "the whole request is refused, which it repeats");

@@ -74,7 +74,8 @@ fn what_is_allowed_and_what_is_denied() {
 #[test]
 fn super_users_may_everything_and_the_rest_what_no_entry_is_about_if_that_is_said() {
     let rule = (PermissionType::Deny, "User:*", "*", Operation::All, PatternType::Literal, "*");
-    let (host, alice) = ("10.0.0.7".parse().unwrap(), KafkaPrincipal::user("alice"));
+    let host = "10.0.0.7".parse().unwrap();
+    let alice = KafkaPrincipal::user("alice");
     let read = AclAction::on_topic(Operation::Read, "orders");
     let admin = AclAuthorizer { super_users: [alice.clone()].into(), ..AclAuthorizer::default() };
     assert!(admin.allows(with(&[rule]).acls(), &alice, host, &read));

@@ -121,7 +121,8 @@ fn a_broker_in_zookeeper_mode_that_fell_silent_leads_nothing_whether_or_not_zook
         let alive = alive_in_zookeeper(&one, there, |id| silent.contains(&id.0));
         leads(&settled(&one, Some(&alive)), 0)
     };
-    let (before, after) = ((Some(NodeId(1)), ids(&[1, 2])), (Some(NodeId(2)), ids(&[2])));
+    let before = (Some(NodeId(1)), ids(&[1, 2]));
+    let after = (Some(NodeId(2)), ids(&[2]));
     assert_eq!(led(None, &[]), before, "fenced, but perhaps alive");
     assert_eq!(led(Some(&[1, 2]), &[]), before);
     assert_eq!(led(None, &[1]), after);
@@ -251,7 +252,8 @@ fn what_was_seen_before_makes_no_difference_to_the_elections() {
         partition.directories = vec![first, DirectoryId::UNASSIGNED];
         images.push(image(ZkMigrationState::Migration, [one.clone(), broker(2, false, &[]), partition.into()]));
     }
-    let (mut remembering, mut found) = (ElectionScanner::default(), 0);
+    let mut remembering = ElectionScanner::default();
+    let mut found = 0;
     for image in images.iter().flat_map(|before| images.iter().flat_map(move |after| [before, after])) {
         let fitness = ClusterFitness { image, in_zookeeper: None };
         let each =

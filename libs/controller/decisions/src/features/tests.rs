@@ -22,7 +22,8 @@ fn cluster(state: ZkMigrationState, now: MetadataVersion, broker_max: MetadataVe
 #[test]
 fn the_metadata_version_goes_up_where_all_support_it_and_never_while_migrating() {
     use ZkMigrationState::*;
-    let (old, new) = (MetadataVersion::V3_6_IV1, MetadataVersion::V3_9_IV0);
+    let old = MetadataVersion::V3_6_IV1;
+    let new = MetadataVersion::V3_9_IV0;
     let table = [
         (cluster(None, old, new), new.level(), Ok(1)),
         (cluster(PostMigration, old, new), new.level(), Ok(1)),
@@ -51,7 +52,8 @@ fn the_metadata_version_goes_up_where_all_support_it_and_never_while_migrating()
 /// Kafka: `FeatureControlManager`, by the registrations of controllers.
 #[test]
 fn the_metadata_version_goes_up_only_where_every_controller_can_follow() {
-    let (old, new) = (MetadataVersion::V3_6_IV1, MetadataVersion::V3_9_IV0);
+    let old = MetadataVersion::V3_6_IV1;
+    let new = MetadataVersion::V3_9_IV0;
     let image = cluster(ZkMigrationState::None, old, new);
     let production = MetadataVersionRange::production();
     for (told, refused) in [
@@ -76,7 +78,8 @@ fn the_metadata_version_goes_up_only_where_every_controller_can_follow() {
 /// `kafka-features downgrade --metadata 3.9` on an older cluster would be an upgrade that can't be undone.
 #[test]
 fn a_downgrade_never_takes_the_metadata_version_up() {
-    let (old, new) = (MetadataVersion::V3_6_IV1, MetadataVersion::V3_9_IV0);
+    let old = MetadataVersion::V3_6_IV1;
+    let new = MetadataVersion::V3_9_IV0;
     let image = cluster(ZkMigrationState::None, old, new);
     for direction in [Some(UpgradeType::Down), None] {
         let wanted = FeatureUpdate { name: MetadataVersion::FEATURE_NAME.into(), level: new.level(), direction };

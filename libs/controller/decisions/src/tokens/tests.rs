@@ -11,7 +11,8 @@ fn settings() -> TokenSettings {
 }
 
 fn wanted() -> TokenRequest {
-    let (owner, requester) = (KafkaPrincipal::user("alice"), KafkaPrincipal::user("admin"));
+    let owner = KafkaPrincipal::user("alice");
+    let requester = KafkaPrincipal::user("admin");
     TokenRequest { owner, requester, renewers: vec![KafkaPrincipal::user("renewer")], max_lifetime: None }
 }
 

@@ -49,7 +49,9 @@ mod tests {
 
     #[test]
     fn a_broker_is_down_once_it_has_refused_every_connection_for_a_while() {
-        let (began, mut downtimes, id) = (Instant::now(), DowntimeTracker::default(), NodeId(1));
+        let began = Instant::now();
+        let mut downtimes = DowntimeTracker::default();
+        let id = NodeId(1);
         assert!(!downtimes.is_down(id), "it was not tried yet");
         for (second, refuses, is_down) in [
             (0, true, false),

@@ -91,7 +91,8 @@ mod on_files {
     async fn a_restarted_controller_has_the_end_offsets_and_a_damaged_file_counts_as_unknown() {
         let folder = tempfile::tempdir().unwrap();
         let cluster = image([partition(0, &[1], &[1])]);
-        let (epochs, ends) = (&sole_replicas(&cluster)[&NodeId(1)], [(("t".into(), PartitionId(0)), 200)].into());
+        let epochs = &sole_replicas(&cluster)[&NodeId(1)];
+        let ends = [(("t".into(), PartitionId(0)), 200)].into();
         let files = EndOffsetFiles::new(folder.path().to_owned());
         files.update(NodeId(1), |it| it.record(&cluster, epochs, &ends)).await;
         files.update(NodeId(2), |_| {}).await;

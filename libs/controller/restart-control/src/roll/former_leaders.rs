@@ -129,7 +129,8 @@ mod tests {
 
     #[test]
     fn a_broker_gets_back_what_it_led_once_it_is_in_sync() {
-        let (before, down) = (cluster(1, false, [&[2, 1], &[1, 2]]), cluster(1, true, [&[2], &[2]]));
+        let before = cluster(1, false, [&[2, 1], &[1, 2]]);
+        let down = cluster(1, true, [&[2], &[2]]);
         let steps = [
             ((false, before.clone()), (vec![], false)),
             ((true, down.clone()), (vec![], true)),

@@ -252,7 +252,8 @@ mod tests {
             [(&[1, 2, 3][..], [3], &[][..]), (&[1, 2], [3], &[1, 2]), (&[1, 2], [7], &[])]
         {
             let brokers = (1..=3).map(|id| broker(id, true, id == 3));
-            let (image, left_out) = (image(brokers.chain([partition(0, replicas, &[1, 2])])), ids(&left_out));
+            let image = image(brokers.chain([partition(0, replicas, &[1, 2])]));
+            let left_out = ids(&left_out);
             let mut roll = report_roll_leaving_out(&image, [1, 2].map(NodeId), &RollQuestion::default(), &left_out);
             add_uncompared(&mut roll, &image, &left_out);
             assert_eq!(numbers(roll.list_ready()), ready, "{replicas:?} {left_out:?}");

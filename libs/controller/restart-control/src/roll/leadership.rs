@@ -43,7 +43,8 @@ impl LeadershipKeeper {
     /// The permits are read under the lock, because older ones would seem to have ended unused.
     fn update(&self) -> MutexGuard<'_, FormerLeaders> {
         let mut former = self.former.lock();
-        let (ledger, image) = (self.ledger.read(), self.log.image());
+        let ledger = self.ledger.read();
+        let image = self.log.image();
         if let Ok(ledger) = ledger {
             // A permit before the takeover is for a cluster of which the log knows nothing.
             let is_migrating = image.zk_migration_state() == ZkMigrationState::Migration;
@@ -72,7 +73,8 @@ impl LeadershipKeeper {
     pub async fn run(self: Arc<Self>, restarts: Arc<RestartTracker>, writer: MetadataWriter) {
         loop {
             let due = Vec::from_iter(self.update().list_due().map(|(id, partitions)| (id, partitions.to_vec())));
-            let (mut pause, mut withheld) = (UPDATED_EVERY, BTreeSet::new());
+            let mut pause = UPDATED_EVERY;
+            let mut withheld = BTreeSet::new();
             if !due.is_empty() && self.log.wait_for_leadership(None).await.is_ok_and(|it| it.active) {
                 let mut report = RollReport::default();
                 restarts.check_listeners(&self.log.image(), &mut report).await;

@@ -213,9 +213,11 @@ mod tests {
             (12, "two@ops", &[5], false, &[], false),
             (13, "two@ops", &[5], false, &[], true),
         ];
-        let (mut ledger, mut renewals) = (RollLedger::default(), PermitRenewals::default());
+        let mut ledger = RollLedger::default();
+        let mut renewals = PermitRenewals::default();
         for (minute, holder, brokers, are_down, back, allowed) in rows {
-            let (now, image) = (began + MINUTE * minute, image(back.iter().map(|id| broker(*id, false, false))));
+            let now = began + MINUTE * minute;
+            let image = image(back.iter().map(|id| broker(*id, false, false)));
             ledger = ledger.without_ended_permits(&image, &mut renewals, now);
             let brokers = &Vec::from_iter(brokers.iter().copied().map(NodeId));
             let given = ledger.grant(&PermitRequest { holder, brokers, valid_for: None, ..REQUEST }, are_down, &image);
@@ -229,8 +231,10 @@ mod tests {
 
     #[test]
     fn a_permit_expires_unless_it_is_renewed_and_a_new_leader_counts_anew() {
-        let (began, image) = (Instant::now(), image([]));
-        let (ledger, mut renewals) = (grant_first(&REQUEST, &image), PermitRenewals::default());
+        let began = Instant::now();
+        let image = image([]);
+        let ledger = grant_first(&REQUEST, &image);
+        let mut renewals = PermitRenewals::default();
         let is_open = |renewals: &mut _, seconds| {
             ledger
                 .clone()
@@ -247,7 +251,8 @@ mod tests {
     #[test]
     fn a_permit_ends_with_the_run_that_it_was_for() {
         let run = |epoch, is_migrating_zk_broker| {
-            let (broker_id, broker_epoch) = (NodeId(2), BrokerEpoch(epoch));
+            let broker_id = NodeId(2);
+            let broker_epoch = BrokerEpoch(epoch);
             image([
                 RegisterBrokerRecord { broker_id, broker_epoch, is_migrating_zk_broker, ..Default::default() }.into()
             ])
@@ -274,8 +279,8 @@ mod tests {
 
     #[test]
     fn after_a_turn_the_open_restart_ends_first_and_nothing_goes_forward() {
-        let (image, back) =
-            (image([]), PermitRequest { holder: "two@ops", brokers: &[NodeId(1)], direction: Back, ..REQUEST });
+        let image = image([]);
+        let back = PermitRequest { holder: "two@ops", brokers: &[NodeId(1)], direction: Back, ..REQUEST };
         let list_allowed = |it: &RollLedger| {
             let [forward, back] = [REQUEST, back].map(|request| it.clone().grant(&request, false, &image));
             [forward, back, it.check_may_finalize(), it.check_no_permits()].map(|it| it.is_ok())

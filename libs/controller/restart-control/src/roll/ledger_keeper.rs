@@ -33,7 +33,8 @@ impl LedgerKeeper {
     }
 
     fn with_renewals<T>(&self, work: impl FnOnce(&mut PermitRenewals) -> T) -> T {
-        let (epoch, mut renewals) = (self.log.quorum().epoch, self.renewals.lock());
+        let epoch = self.log.quorum().epoch;
+        let mut renewals = self.renewals.lock();
         if renewals.0 != epoch {
             *renewals = (epoch, PermitRenewals::default());
         }
@@ -111,7 +112,8 @@ mod tests {
 
     #[test]
     fn a_ledger_is_read_back_whatever_an_operator_is_called() {
-        let (mut ledger, brokers) = (RollLedger::default(), Vec::from_iter((1000..1040).map(NodeId)));
+        let mut ledger = RollLedger::default();
+        let brokers = Vec::from_iter((1000..1040).map(NodeId));
         let request = PermitRequest {
             holder: "zoë \"𝄞\" (process 7)",
             brokers: &brokers,

@@ -202,7 +202,9 @@ mod tests {
     }
 
     fn at_least_in_sync(count: i32) -> MetadataRecord {
-        let (resource_name, name, value) = ("t".to_owned(), "min.insync.replicas".to_owned(), Some(count.to_string()));
+        let resource_name = "t".to_owned();
+        let name = "min.insync.replicas".to_owned();
+        let value = Some(count.to_string());
         ConfigRecord { resource_type: 2, resource_name, name, value, ..Default::default() }.into()
     }
 
@@ -232,8 +234,10 @@ mod tests {
 
     #[test]
     fn a_topic_of_the_proof_is_waited_for_and_needs_no_spare_replica() {
-        let (name, topic_id) = ("__zk2kraft_proof_1".to_owned(), TopicId(Uuid::from_u64_pair(1, 2)));
-        let (replicas, leader) = (vec![NodeId(1), NodeId(2)], NodeId(1));
+        let name = "__zk2kraft_proof_1".to_owned();
+        let topic_id = TopicId(Uuid::from_u64_pair(1, 2));
+        let replicas = vec![NodeId(1), NodeId(2)];
+        let leader = NodeId(1);
         let partition = PartitionRecord { topic_id, isr: replicas.clone(), replicas, leader, ..Default::default() };
         let roll = roll_with(&[TopicRecord { name, topic_id, ..Default::default() }.into(), partition.into()], Some(2));
         assert_eq!(roll.list_unavailable(|_| true), []);

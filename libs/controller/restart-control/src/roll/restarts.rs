@@ -130,7 +130,8 @@ impl RestartTracker {
         // Per broker incarnation: when all its partitions are next queried, and whether it has failed to answer.
         let mut rounds: BTreeMap<(NodeId, IncarnationId), (Instant, bool)> = BTreeMap::new();
         loop {
-            let (image, began) = (log.image(), Instant::now());
+            let image = log.image();
+            let began = Instant::now();
             let running = in_dual_write(&image).filter(|(_, broker)| !broker.fenced);
             let mut running: Vec<_> = running.map(|(id, broker)| (id, broker.incarnation_id)).collect();
             rounds.retain(|run, _| running.contains(run));
@@ -150,7 +151,8 @@ impl RestartTracker {
                     continue;
                 }
                 if began >= *due {
-                    (*due, *has_failed) = (began + NOTED_EVERY, false);
+                    *due = began + NOTED_EVERY;
+                    *has_failed = false;
                 } else if let Some(known) = self.end_offsets.load_all().await.get(&id) {
                     epochs = known.still_empty(&image, epochs);
                 }
@@ -158,7 +160,8 @@ impl RestartTracker {
                     && let Err(reason) = self.note_end_offsets(&image, id, &epochs).await
                 {
                     tracing::debug!(broker = %id, %reason, "end offsets were not noted");
-                    (*due, *has_failed) = (began + NOTED_AFTER_FAILURE, true);
+                    *due = began + NOTED_AFTER_FAILURE;
+                    *has_failed = true;
                 }
             }
             drop(image);

@@ -16,7 +16,8 @@ pub fn broker(id: i32, is_migrating_zk_broker: bool, fenced: bool) -> MetadataRe
 /// A partition of topic `t`, led by the first of `isr`.
 pub fn partition(number: i32, replicas: &[i32], isr: &[i32]) -> MetadataRecord {
     let ids = |ids: &[i32]| ids.iter().copied().map(NodeId).collect();
-    let (partition_id, leader) = (PartitionId(number), isr.first().copied().map_or(NodeId::NONE, NodeId));
+    let partition_id = PartitionId(number);
+    let leader = isr.first().copied().map_or(NodeId::NONE, NodeId);
     PartitionRecord {
         topic_id: TOPIC,
         partition_id,

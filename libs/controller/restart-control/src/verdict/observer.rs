@@ -59,8 +59,10 @@ fn read_clock() -> i64 {
 
 /// The topics that are watched, and the partitions of these by leader.
 fn choose_partitions(image: &MetadataImage) -> (BTreeSet<Arc<str>>, BTreeMap<NodeId, PartitionsByTopic>) {
-    let (own, mut count) = (BTreeSet::from_iter(proof_topics(image)), 0);
-    let (mut watched, mut by_leader) = (BTreeSet::new(), BTreeMap::<_, PartitionsByTopic>::new());
+    let own = BTreeSet::from_iter(proof_topics(image));
+    let mut count = 0;
+    let mut watched = BTreeSet::new();
+    let mut by_leader = BTreeMap::<_, PartitionsByTopic>::new();
     for (id, name) in image.topics().iter().filter(|(id, _)| !own.contains(id)) {
         if count >= WATCHED_MAX {
             break;
@@ -89,7 +91,8 @@ impl ClientObserver {
 
     /// The verdict by the latest look. After the finalization there is none.
     pub fn judge(&self, accepted: &AcceptedFindings) -> ClientVerdict {
-        let (restarts, image) = (self.leadership.read_periods(), self.log.image());
+        let restarts = self.leadership.read_periods();
+        let image = self.log.image();
         if image.zk_migration_state() != ZkMigrationState::Migration {
             return ClientVerdict::default();
         }
@@ -119,7 +122,8 @@ impl ClientObserver {
 
     /// Runs until it is dropped.
     pub async fn run(self: Arc<Self>) {
-        let (mut lines, mut denied) = (BrokerLines::new(), DeniedNames::default());
+        let mut lines = BrokerLines::new();
+        let mut denied = DeniedNames::default();
         // When the last look ended, and how long it took.
         let mut last = None::<(Instant, Duration)>;
         loop {
@@ -128,7 +132,8 @@ impl ClientObserver {
                 lines.clear();
                 continue;
             }
-            let (restarts, began) = (self.leadership.read_periods(), Instant::now());
+            let restarts = self.leadership.read_periods();
+            let began = Instant::now();
             let (shortest, longest) = match restarts.last_end() {
                 _ if self.watch.lock().is_learning() => (SHORT_PAUSE, LEARNING_PAUSE_MAX),
                 Some(end) if began - end < JUDGED_WITHIN => (SHORT_PAUSE, PAUSE_MAX),
@@ -158,7 +163,8 @@ impl ClientObserver {
         let is_judging = restarts.last_end().is_some_and(|end| now - end < JUDGED_WITHIN);
         let active_groups = &self.watch.lock().list_active_groups();
         let reads = lines.iter_mut().map(|(id, line)| {
-            let (partitions, denied) = (by_leader.remove(id).unwrap_or_default(), &*denied);
+            let partitions = by_leader.remove(id).unwrap_or_default();
+            let denied = &*denied;
             async move { (*id, line.read_activity(partitions, denied, active_groups, is_judging).await) }
         });
         let answers = join_all(reads).await;

@@ -58,8 +58,10 @@ const HEALTHY: ClientHistory = ClientHistory {
 impl ClientHistory {
     /// The verdict at each second.
     fn judge(self, seconds: i64, accepted: &AcceptedFindings) -> Vec<ClientVerdict> {
-        let (start, topic) = (Instant::now(), Arc::<str>::from("t"));
-        let (mut watch, mut restarts) = (ClientWatch::default(), RestartPeriods::default());
+        let start = Instant::now();
+        let topic = Arc::<str>::from("t");
+        let mut watch = ClientWatch::default();
+        let mut restarts = RestartPeriods::default();
         let judge_at = |at: i64| {
             let now = start + Duration::from_secs(at.cast_unsigned());
             restarts.note(RESTART.contains(&at), now);
@@ -256,7 +258,9 @@ fn the_first_restart_waits_until_the_watch_knows_which_transactions_end() {
 
 #[test]
 fn slow_looks_make_the_first_restart_wait_longer_and_not_know_less() {
-    let (start, restarts, accepted) = (Instant::now(), RestartPeriods::default(), AcceptedFindings::default());
+    let start = Instant::now();
+    let restarts = RestartPeriods::default();
+    let accepted = AcceptedFindings::default();
     for look_every in [1, 6, 13] {
         let mut watch = ClientWatch::default();
         let judge_at = |at: i64| {

@@ -142,8 +142,8 @@ impl PartitionWatch {
         else {
             return DelayState::Harmless;
         };
-        let (state, age) =
-            (DelayState::of_standstill(since.max(end), self.writes.seen_at, now), self.writes.seen_at - since);
+        let state = DelayState::of_standstill(since.max(end), self.writes.seen_at, now);
+        let age = self.writes.seen_at - since;
         // A single move may be the one up to a transaction that hangs.
         let follows_ended_ones = self.releases.has_moved_twice_since(end + COORDINATOR_FOUND_WITHIN);
         // A busy partition always has a transaction open, so those that begin later don't hold the verdict up.

@@ -106,7 +106,9 @@ impl ClientWatch {
         }
         let since = |id| (id, self.loading_since.get(&id).copied().unwrap_or(now));
         self.loading_since = seen.loading.into_iter().map(since).collect();
-        (self.looked_at, self.silent, self.unseen) = (Some(now), seen.silent, seen.unseen);
+        self.looked_at = Some(now);
+        self.silent = seen.silent;
+        self.unseen = seen.unseen;
     }
 
     /// The groups that were seen to commit.

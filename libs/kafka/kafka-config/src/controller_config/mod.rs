@@ -115,7 +115,8 @@ impl ControllerConfig {
         let Some((key, voters)) = self.quorum.advertised_voter_lists().find(|(_, it)| !it.0.keys().eq(&members)) else {
             return Ok(());
         };
-        let (named, members) = (join_ids(voters.0.keys()), join_ids(&members));
+        let named = join_ids(voters.0.keys());
+        let members = join_ids(&members);
         let why = format!(
             "it names {named}, but the quorum has {members}: name each controller, here and in {}",
             keys::PEER_VOTERS

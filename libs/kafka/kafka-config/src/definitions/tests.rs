@@ -51,7 +51,8 @@ fn every_default_but_null_is_a_value_that_may_be_set() {
 
 #[test]
 fn brokers_have_every_config_that_topics_take_their_default_from() {
-    let (topic, broker) = (ConfigDefs::topic(), ConfigDefs::broker());
+    let topic = ConfigDefs::topic();
+    let broker = ConfigDefs::broker();
     let mut without = Vec::new();
     for def in topic.iter() {
         assert!(def.synonyms.iter().all(|synonym| broker.get(synonym).is_some()), "{def:?}");
@@ -77,7 +78,8 @@ fn check_whole(
     after: &BTreeMap<String, String>,
     remote_storage: RemoteStorage,
 ) -> Result<(), ConfigRefusal> {
-    let (image, file) = (MetadataImage::default(), BTreeMap::new());
+    let image = MetadataImage::default();
+    let file = BTreeMap::new();
     check_topic_configs(before, after, &InheritedConfigs::of(&image, None, &file), remote_storage)
 }
 
@@ -376,7 +378,8 @@ fn what_a_topic_inherits_must_fit_to_what_it_has() {
         ("log.cleanup.policy=compact", "", false),
     ];
     for (file, own, fits) in table {
-        let (image, file) = (MetadataImage::default(), configs(file));
+        let image = MetadataImage::default();
+        let file = configs(file);
         let mut own = configs(own);
         own.insert("remote.storage.enable".into(), "true".into());
         let inherited = InheritedConfigs::of(&image, None, &file);

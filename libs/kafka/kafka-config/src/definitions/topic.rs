@@ -45,7 +45,8 @@ pub fn check_topic_configs(
     }
     check_total_size(after)?;
     let topic = EffectiveConfigs { defs, configs: after, inherited };
-    let (min_lag, max_lag) = (topic.integer(MIN_LAG), topic.integer(MAX_LAG));
+    let min_lag = topic.integer(MIN_LAG);
+    let max_lag = topic.integer(MAX_LAG);
     if min_lag > max_lag {
         return refuse_conflict(
             format!("{MIN_LAG} is {min_lag}, which is more than {MAX_LAG}, which is {max_lag}"),

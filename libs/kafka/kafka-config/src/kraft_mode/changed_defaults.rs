@@ -133,7 +133,8 @@ mod tests {
     #[test]
     fn a_broker_keeps_what_it_did_by_default_and_what_its_file_says() {
         const COPIERS: &str = "remote.log.manager.copier.thread.pool.size";
-        let (tiered, both) = ("remote.log.storage.system.enable=true\n", format!("a.B,{JMX_REPORTER}"));
+        let tiered = "remote.log.storage.system.enable=true\n";
+        let both = format!("a.B,{JMX_REPORTER}");
         for (file, key, expected) in [
             ("", TIMESTAMP_LIMIT, Some("9223372036854775807")),
             ("log.message.timestamp.after.max.ms=5", TIMESTAMP_LIMIT, Some("5")),

@@ -40,7 +40,8 @@ impl BrokerConfig {
 
     /// `listeners` and `advertised.listeners`. Before Kafka 3.0 a host and a port could stand for each.
     fn find_listeners(&self) -> (String, Option<String>) {
-        let (kept, (listener, advertised)) = (self.without_zookeeper(), derive_listeners(|key| self.get(key)));
+        let kept = self.without_zookeeper();
+        let (listener, advertised) = derive_listeners(|key| self.get(key));
         let listeners = kept.get("listeners").map(str::to_owned).or(listener);
         (
             listeners.unwrap_or_else(|| "PLAINTEXT://:9092".to_owned()),

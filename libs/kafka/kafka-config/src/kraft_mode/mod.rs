@@ -134,7 +134,8 @@ impl BrokerConfig {
     /// The settings among these that a controller with a listener of this name needs.
     pub(crate) fn select_controller_settings(&self, listener: &str) -> Properties {
         let listeners_own = format!("listener.name.{}.", listener.to_lowercase());
-        let (all, mut own) = (self.without_zookeeper(), Properties::new());
+        let all = self.without_zookeeper();
+        let mut own = Properties::new();
         let is_plugin = |(key, value): (&str, &str)| match key {
             "authorizer.class.name" => !["", STANDARD_AUTHORIZER].contains(&value.trim()),
             _ => key == "principal.builder.class" || role_of(key) == Some(SettingOwner::Plugin),
@@ -330,7 +331,8 @@ mod tests {
     fn what_is_proposed_has_nothing_left_to_advise() {
         let config = BrokerConfig::parse(OLD).unwrap();
         let quorum = quorum();
-        let (broker, controller) = (config.as_broker(NodeId(4), &quorum), config.as_controller(&quorum));
+        let broker = config.as_broker(NodeId(4), &quorum);
+        let controller = config.as_controller(&quorum);
         for proposed in [&broker, &controller] {
             assert_eq!(BrokerConfig::parse(&proposed.text()).unwrap().advice(), Vec::new());
             assert_eq!(proposed.get("controller.quorum.voters"), Some("3000@c:9093,3001@d:9094"));

@@ -11,9 +11,11 @@ const SEVEN_DAYS_MS: &str = "604800000";
 /// neither of the two is set.
 pub(super) fn derive_listeners<'a>(get: impl Fn(&str) -> Option<&'a str>) -> (Option<String>, Option<String>) {
     let derive = |prefix: &str| {
-        let (host, port) = (get(&format!("{prefix}host.name")), get(&format!("{prefix}port")));
+        let host = get(&format!("{prefix}host.name"));
+        let port = get(&format!("{prefix}port"));
         host.or(port)?;
-        let (host, port) = (host.or(get("host.name")).unwrap_or_default(), port.or(get("port")).unwrap_or("9092"));
+        let host = host.or(get("host.name")).unwrap_or_default();
+        let port = port.or(get("port")).unwrap_or("9092");
         Some(format!("PLAINTEXT://{host}:{port}"))
     };
     (derive(""), derive("advertised."))

@@ -64,7 +64,8 @@ impl PluginClass {
 
 /// The classes in a server's file that a release may lack. Those behind a reference to a config provider are left out.
 pub fn list_plugins(config: &Properties) -> BTreeSet<PluginClass> {
-    let (config, mut found) = (BrokerConfig::from(config.clone()), BTreeSet::new());
+    let config = BrokerConfig::from(config.clone());
+    let mut found = BTreeSet::new();
     for (key, value) in config.all() {
         let def = ConfigDefs::broker().resolve_name(key);
         let names = match def {

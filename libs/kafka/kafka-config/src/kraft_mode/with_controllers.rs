@@ -143,7 +143,9 @@ fn build_broker_jaas_config(config: &str, may_be_a_broker: impl Fn(&str) -> bool
     let user = user.or_else(|| users().find(|(name, _)| is_own(name))).or_else(|| users().next());
     let (name, password) =
         user.ok_or_else(|| ConfigError::new("it has no user_NAME, so no client could authenticate"))?;
-    let (module, name, password) = (jaas::PLAIN_MODULE, jaas::escape(name), jaas::escape(password));
+    let module = jaas::PLAIN_MODULE;
+    let name = jaas::escape(name);
+    let password = jaas::escape(password);
     Ok(format!("{module} required username=\"{name}\" password=\"{password}\";"))
 }
 

@@ -73,7 +73,8 @@ impl BatchBuilder {
     /// The batch is full, or the record can't be encoded.
     pub fn push_control(&mut self, record: &ControlRecord) -> Result<(), BuildError> {
         debug_assert!(self.attributes & CONTROL_BIT != 0, "a control record in a data batch");
-        let (mut key, mut message) = (Vec::new(), Vec::new());
+        let mut key = Vec::new();
+        let mut message = Vec::new();
         record.encode(&mut key, &mut message)?;
         Ok(self.push_record(Some(&key), &message)?)
     }

@@ -94,7 +94,8 @@ impl BatchHeader {
 /// The size in bytes of the batch that starts with `header`, including the header.
 fn batch_size(header: &[u8; HEADER_LEN]) -> Result<usize, BatchFlaw> {
     let length = i32::from_be_bytes(field(header, 8));
-    let (min, max) = (HEADER_LEN - LENGTH_END, BATCH_BYTES_MAX - LENGTH_END);
+    let min = HEADER_LEN - LENGTH_END;
+    let max = BATCH_BYTES_MAX - LENGTH_END;
     match usize::try_from(length) {
         Ok(bytes) if (min..=max).contains(&bytes) => Ok(bytes + LENGTH_END),
         _ => Err(BatchFlaw { at: 8, reason: FlawReason::Length { length, min, max } }),

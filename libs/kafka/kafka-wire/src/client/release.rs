@@ -64,7 +64,8 @@ impl BrokerLink {
 pub async fn ask_for_release(address: &BrokerListener) -> Option<BrokerRelease> {
     let port = u16::try_from(address.port).ok()?;
     let endpoint = ListenerEndpoint { host: address.host.clone()?, port, security_protocol: 0 };
-    let (security, request) = (ChannelSecurity::default(), ApiVersionsRequest::default());
+    let security = ChannelSecurity::default();
+    let request = ApiVersionsRequest::default();
     let asked = ask_broker(&endpoint, &security, NodeId::NONE, &request, API_VERSIONS_VERSION);
     conclude_release(&timeout(ASKED_WITHIN, asked).await.ok()?.ok()?).ok()
 }

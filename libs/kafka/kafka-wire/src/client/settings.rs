@@ -171,7 +171,8 @@ impl BrokerSettings {
             let mut entries = self.get(key)?.split(',').filter_map(|it| it.trim().split_once("://"));
             entries.find(|(it, _)| it.eq_ignore_ascii_case(name)).map(|(_, address)| address)
         };
-        let (address, between) = (find(ADVERTISED_LISTENERS, listener)?, self.inter_broker_listener());
+        let address = find(ADVERTISED_LISTENERS, listener)?;
+        let between = self.inter_broker_listener();
         let (host, port) = address.rsplit_once(':')?;
         let is_translated = find(LISTENERS, listener)?.rsplit_once(':')?.1 != port
             || find(ADVERTISED_LISTENERS, &between)?.rsplit_once(':')?.0 != host;

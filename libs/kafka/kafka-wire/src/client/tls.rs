@@ -36,7 +36,8 @@ impl BrokerTls {
     pub(super) fn read(files: &BrokerFiles) -> Result<Self> {
         let identity = files.identity.iter().flat_map(|identity| [&identity.certificate, &identity.key]);
         let watched = identity.chain([&files.authorities]).cloned().collect();
-        let (verify_host, files) = (files.verify_host, files.clone());
+        let verify_host = files.verify_host;
+        let files = files.clone();
         Ok(Self { connector: Arc::new(ReloadingValue::new(watched, move || Self::connector(&files))?), verify_host })
     }
 

@@ -134,10 +134,8 @@ impl TicketAcceptor {
     /// Decrypts a ticket. Only keys of this principal are tried, whatever else is in the keytab, but all their versions,
     /// because tools for Active Directory often write a wrong one.
     fn decrypt_ticket(&self, ticket: &Ticket) -> Result<EncTicketPart, KerberosError> {
-        let (own, theirs) = (
-            format_principal(&self.keys.principal),
-            format_principal(&principal(&ticket.sname, &ticket.realm).map_err(KerberosError::new)?),
-        );
+        let own = format_principal(&self.keys.principal);
+        let theirs = format_principal(&principal(&ticket.sname, &ticket.realm).map_err(KerberosError::new)?);
         if !theirs.eq_ignore_ascii_case(&own) {
             let theirs: String = theirs.chars().take(200).collect();
             return Err(KerberosError::new(format!("the ticket is for {theirs:?}, but this listener is {own}")));
@@ -145,7 +143,8 @@ impl TicketAcceptor {
         let keytab = self.keys.read()?;
         let mut keys = keytab.entries().iter();
         keys.find_map(|entry| rskrb5::ticket::decrypt_ticket_enc_part(ticket, &entry.key).ok()).ok_or_else(|| {
-            let (version, kind) = (ticket.enc_part.kvno.unwrap_or_default(), ticket.enc_part.etype);
+            let version = ticket.enc_part.kvno.unwrap_or_default();
+            let kind = ticket.enc_part.etype;
             KerberosError::new(format!(
                 "no AES key of {own} in the keytab opens the ticket (key version {version}, encryption type {kind})"
             ))

@@ -21,7 +21,8 @@ const ANSWER_BYTES_MAX: u32 = 1 << 20;
 
 /// The KDCs of the principal's realm, as `host:port`.
 pub(super) fn addresses(keys: &KeytabPrincipal) -> Result<Vec<String>, KerberosError> {
-    let (realm, file) = (&keys.principal.realm, keys.config_file.display());
+    let realm = &keys.principal.realm;
+    let file = keys.config_file.display();
     keys.config.configured_kdcs(realm).map(<[String]>::to_vec).map_err(|_| {
         KerberosError::new(format!(
             "{file} names no KDC of {realm}, and DNS is not asked: add `kdc = HOST` to that realm in [realms]"

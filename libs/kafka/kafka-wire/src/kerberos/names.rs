@@ -92,9 +92,11 @@ fn rule(text: &str) -> Result<NameRule, KerberosError> {
     let (head, mut rest) =
         text.strip_prefix("RULE:[").and_then(|rest| rest.split_once(']')).ok_or_else(|| KerberosError::new(FORM))?;
     let (components, format) = head.split_once(':').ok_or_else(|| KerberosError::new(FORM))?;
-    let (mut filter, mut edit) = (None, None);
+    let mut filter = None;
+    let mut edit = None;
     if let Some((pattern, after)) = rest.strip_prefix('(').and_then(|rest| rest.split_once(')')) {
-        (filter, rest) = (Some(compiled(&format!("^(?:{pattern})$"))?), after);
+        filter = Some(compiled(&format!("^(?:{pattern})$"))?);
+        rest = after;
     }
     if let Some((pattern, after)) = rest.strip_prefix("s/").and_then(|rest| rest.split_once('/')) {
         let (replacement, after) = after.split_once('/').ok_or_else(|| KerberosError::new(FORM))?;

@@ -42,7 +42,8 @@ fn write_keytab(service: &KerberosService, keys: &[(&str, u8)]) {
 
 fn service() -> (KerberosService, TempDir) {
     let folder = tempfile::tempdir().unwrap();
-    let (keytab, config) = (folder.path().join("keytab"), folder.path().join("krb5.conf"));
+    let keytab = folder.path().join("keytab");
+    let config = folder.path().join("krb5.conf");
     std::fs::write(&config, "[libdefaults]\ndefault_realm = A.COM\n").unwrap();
     let login = KeytabLogin { principal: "kafka/one.a.com".into(), keytab, krb5_conf: Some(config) };
     let service = KerberosService { login, rules: "DEFAULT".into() };
@@ -108,7 +109,8 @@ impl Login {
     }
 
     fn message(&self) -> Vec<u8> {
-        let (options, key) = (ap_options_from_bits(0), key(self.session_key));
+        let options = ap_options_from_bits(0);
+        let key = key(self.session_key);
         let request = encode_build_ap_req(self.ticket(), options, &self.authenticator, &key, 11, None).unwrap();
         Krb5MechToken::ap_req(request).encode().unwrap()
     }
@@ -173,7 +175,8 @@ fn only_a_valid_ticket_for_this_service_in_the_hands_of_its_owner_is_accepted() 
 
 #[test]
 fn a_recorded_login_is_refused_at_every_listener() {
-    let ((service, _folder), message) = (service(), Login::of_alice().message());
+    let (service, _folder) = service();
+    let message = Login::of_alice().message();
     assert_eq!(outcome(&service, &message, honest), "User:alice");
     assert_eq!(outcome(&service, &message, honest), "the message is a replay");
 }

@@ -229,7 +229,8 @@ impl Request {
             return Err(RequestDecodeError::Header(format!("it has {} bytes", frame.len())));
         };
         let [k0, k1, v0, v1, id @ ..] = *start;
-        let (key, version) = (i16::from_be_bytes([k0, k1]), i16::from_be_bytes([v0, v1]));
+        let key = i16::from_be_bytes([k0, k1]);
+        let version = i16::from_be_bytes([v0, v1]);
         let correlation_id = i32::from_be_bytes(id);
         let api = APIS.iter().find(|api| api.key == key).ok_or(RequestDecodeError::Unknown { key })?;
         if !(api.min..=api.max).contains(&version) {

@@ -114,7 +114,8 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> RequestExchange<'a, S> {
     ) -> Result<Option<ReceivedFrame<'a>>, ConnectionError> {
         let start = FrameStart::read(&mut self.stream, self.idle_max).await.map_err(ConnectionError::new)?;
         let Some(start) = start else { return Ok(None) };
-        let (length, asker) = (start.length, asked_by(&start.key));
+        let length = start.length;
+        let asker = asked_by(&start.key);
         if matches!(asker, None | Some(RequestAudience::Clients | RequestAudience::Tools)) {
             self.refuse_if_banned()?;
         }

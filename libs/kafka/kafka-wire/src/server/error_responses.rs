@@ -9,7 +9,8 @@ use crate::server::{Request, Response};
 
 /// The response in `version` of the request.
 pub fn error_response(request: &Request, error: KafkaError, version: i16) -> Response {
-    let (code, message): (i16, Option<StrBytes>) = (error.code(), Some(text(error.name())));
+    let code: i16 = error.code();
+    let message: Option<StrBytes> = Some(text(error.name()));
     match request {
         Request::Fetch(_) => Response::Fetch(FetchResponse::default().with_error_code(code)),
         Request::ApiVersions(_) => Response::ApiVersions(ApiVersionsResponse::default().with_error_code(code)),

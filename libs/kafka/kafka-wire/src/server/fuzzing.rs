@@ -108,7 +108,8 @@ fn exchange<'a>(
     slot: &'a ConnectionSlot,
     lanes: &'a RequestLanes,
 ) -> (RequestExchange<'a, Box<dyn ConnectionStream>>, RequestCaller) {
-    let (stream, idle_max) = (scripted_stream(client), ListenerLimits::default().idle_max);
+    let stream = scripted_stream(client);
+    let idle_max = ListenerLimits::default().idle_max;
     let principal = KafkaPrincipal::anonymous();
     let caller = RequestCaller { address: CLIENT, principal, token_authenticated: false, client_id: String::new() };
     (

@@ -100,9 +100,11 @@ mod tests {
 
     #[tokio::test]
     async fn a_broker_overtakes_the_requests_of_users_that_came_before_it() {
-        let (lanes, served) = (Arc::<RequestLanes>::default(), Arc::<AtomicUsize>::default());
+        let lanes = Arc::<RequestLanes>::default();
+        let served = Arc::<AtomicUsize>::default();
         let request = |kind| {
-            let (lanes, served) = (Arc::clone(&lanes), Arc::clone(&served));
+            let lanes = Arc::clone(&lanes);
+            let served = Arc::clone(&served);
             tokio::spawn(async move {
                 lanes.wait_for_turn(kind).await;
                 served.fetch_add(1, Ordering::Relaxed)

@@ -179,9 +179,12 @@ async fn accept(
         };
         match slots.take(address.ip()) {
             Ok((slot, displaced)) => {
-                let (service, mode, lanes) = (Arc::clone(&service), mode.clone(), Arc::clone(&lanes));
+                let service = Arc::clone(&service);
+                let mode = mode.clone();
+                let lanes = Arc::clone(&lanes);
                 connections.spawn(async move {
-                    let (idle_max, service) = (limits.idle_max, &*service);
+                    let idle_max = limits.idle_max;
+                    let service = &*service;
                     let exchange = RequestExchange { stream, address, idle_max, slot: &slot, lanes: &lanes, service, ticket_end: None, ban: None };
                     tokio::select! {
                         ended = serve(exchange, &mode) => if let Err(reason) = ended {

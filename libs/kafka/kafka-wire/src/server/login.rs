@@ -94,7 +94,8 @@ pub(super) fn record_failed_login(
     user: Option<&str>,
     reason: &str,
 ) {
-    let (mechanism, reason) = (excerpt(mechanism), excerpt(reason));
+    let mechanism = excerpt(mechanism);
+    let reason = excerpt(reason);
     let code = MessageCode::LoginFailed;
     tracing::warn!(target: SECURITY_LOG, %code, %address, mechanism, user, reason, "authentication failed");
     service.note_refusal(ListenerRefusal::of_login(address.ip()));

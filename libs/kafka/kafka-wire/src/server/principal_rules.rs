@@ -88,7 +88,8 @@ fn rule(text: &str) -> Result<(PrincipalRule, &str), ConfigError> {
     let case = after.chars().next().filter(|case| ['L', 'U'].contains(case));
     let after = after.strip_prefix(['L', 'U']).unwrap_or(after);
     let compiled = |pattern: &str| Regex::new(pattern).map_err(|error| unusable(&error));
-    let (whole, part) = (compiled(&format!("^(?:{pattern})$"))?, compiled(pattern)?);
+    let whole = compiled(&format!("^(?:{pattern})$"))?;
+    let part = compiled(pattern)?;
     Ok((PrincipalRule::Replace { whole, part, replacement: replacement.to_owned(), case }, after))
 }
 

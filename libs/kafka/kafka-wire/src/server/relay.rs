@@ -197,7 +197,8 @@ impl UpstreamConnection {
         let length = self.stream.read_u32().await.map_err(ended)? as usize;
         let mut start = vec![0; length.min(looked_at)];
         self.stream.read_exact(&mut start).await.map_err(ended)?;
-        let (rest, start) = (length - start.len(), Bytes::from(start));
+        let rest = length - start.len();
+        let start = Bytes::from(start);
         let start = edit(&start).unwrap_or(start);
         let length = u32::try_from(start.len() + rest).map_err(|error| ended(std::io::Error::other(error)))?;
         to.write_all(&[&length.to_be_bytes(), &start[..]].concat()).await.map_err(ended)?;

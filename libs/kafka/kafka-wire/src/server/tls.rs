@@ -209,7 +209,8 @@ mod tests {
         let run = Command::new("openssl").args(line.split(' ')).current_dir(folder).output();
         let output = run.unwrap_or_else(|error| panic!("this test needs the program openssl: {error}"));
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-        let (certificate, key) = (folder.join("own.pem"), folder.join("key.pem"));
+        let certificate = folder.join("own.pem");
+        let key = folder.join("key.pem");
         let clients = ClientCertificates::NotAsked;
         ListenerTls::read(&ListenerFiles {
             certificate,

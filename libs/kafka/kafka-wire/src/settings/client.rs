@@ -120,7 +120,8 @@ impl ClientSettings {
             }
         }
         let keys = SettingsReader(properties);
-        let (sasl, tls) = (sasl(&keys)?, tls(&keys)?);
+        let sasl = sasl(&keys)?;
+        let tls = tls(&keys)?;
         let protocol = keys.text("security.protocol")?.map(str::parse::<SecurityProtocol>);
         // The value is not shown: see `SettingsReader`.
         let protocol = protocol

@@ -24,8 +24,9 @@ fn folder() -> &'static Path {
         let made = tempfile::tempdir().unwrap();
         let dir = made.path();
         for authority in ["ours", "stranger"] {
-            let (subject, key, out) =
-                (format!("/CN={authority}"), format!("{authority}-ca.key"), format!("{authority}-ca.pem"));
+            let subject = format!("/CN={authority}");
+            let key = format!("{authority}-ca.key");
+            let out = format!("{authority}-ca.pem");
             let rest = ["-x509", "-days", "2", "-subj", &subject, "-keyout", &key, "-out", &out];
             openssl(dir, &[&["req"], &KEY[..], &rest].concat());
         }
@@ -38,7 +39,8 @@ fn folder() -> &'static Path {
             let [key, request, out] = ["key", "csr", "crt"].map(|suffix| format!("{owner}.{suffix}"));
             let rest = ["-subj", "/O=y/OU=x/CN=broker-1", "-keyout", &key, "-out", &request];
             openssl(dir, &[&["req"], &KEY[..], &rest].concat());
-            let (ca, ca_key) = (format!("{authority}-ca.pem"), format!("{authority}-ca.key"));
+            let ca = format!("{authority}-ca.pem");
+            let ca_key = format!("{authority}-ca.key");
             let signing = ["x509", "-req", "-in", &request, "-CA", &ca, "-CAkey", &ca_key, "-CAcreateserial"];
             let rest = ["-days", "2", "-extfile", "extensions", "-out", &out];
             openssl(dir, &[&signing[..], &rest].concat());

@@ -48,7 +48,8 @@ struct TestListener {
 impl TestListener {
     async fn start(clients: ClientCertificates, limits: ListenerLimits) -> Self {
         let (told, asked) = mpsc::unbounded_channel();
-        let (certificate, key) = (file("ours-here"), file("ours-here"));
+        let certificate = file("ours-here");
+        let key = file("ours-here");
         let security = ListenerSecurity::default()
             .with_tls(&ListenerFiles { certificate, key, clients, principal_rules: None, policy: Default::default() })
             .unwrap();
@@ -156,7 +157,8 @@ fn files_that_can_not_be_used_are_named() {
     let garbage = folder.path().join("garbage.pem");
     std::fs::write(&garbage, "no certificate").unwrap();
     let encrypted = folder.path().join("encrypted.pem");
-    let (from, to) = (file("ours-here"), encrypted.clone());
+    let from = file("ours-here");
+    let to = encrypted.clone();
     let made = std::process::Command::new("openssl")
         .args(["pkcs8", "-topk8", "-passout", "pass:hunter2", "-in"])
         .args([&from.into_os_string(), std::ffi::OsStr::new("-out"), to.as_os_str()])
@@ -169,7 +171,8 @@ fn files_that_can_not_be_used_are_named() {
         principal_rules: None,
         policy: Default::default(),
     };
-    let (own, none) = (file("ours-here"), ClientCertificates::NotAsked);
+    let own = file("ours-here");
+    let none = ClientCertificates::NotAsked;
     for (files, parts) in [
         (files(&garbage, &own, none.clone()), &["garbage.pem", "no certificate"][..]),
         (files(&own, &garbage, none.clone()), &["garbage.pem"]),

@@ -116,7 +116,8 @@ async fn echo(demanding: bool) -> u16 {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn what_others_ask_is_passed_on_over_tls_and_never_in_our_name() {
-    let (ssl, sasl_ssl) = (1, 3);
+    let ssl = 1;
+    let sasl_ssl = 3;
     for (security_protocol, demanding, answered) in [
         (ssl, false, true),
         // The broker would mistake the client for this controller.
@@ -128,7 +129,8 @@ async fn what_others_ask_is_passed_on_over_tls_and_never_in_our_name() {
         let files = BrokerFiles { authorities: file("ours-ca"), identity: Some(identity), verify_host: true };
         let at = ListenerEndpoint { host: "localhost".into(), port: echo(demanding).await, security_protocol };
         let neighbours = OneBroker { security: ChannelSecurity::default().with_tls(&files).unwrap(), at };
-        let (certificate, key) = (file("ours-here"), file("ours-here"));
+        let certificate = file("ours-here");
+        let key = file("ours-here");
         let files = ListenerFiles {
             certificate,
             key,

@@ -91,7 +91,8 @@ impl FakeSession {
         if !check::is_path(path) {
             return Box::pin(ready(Err(ZkError::definite(ZkCode::BadArguments, path))));
         }
-        let (absolute, path) = (self.absolute(path), path.to_owned());
+        let absolute = self.absolute(path);
+        let path = path.to_owned();
         let size = absolute.len() + 16;
         self.submit(size, false, move |server, actor| {
             request(server, actor, &absolute).map_err(|code| ZkError::definite(code, path))
@@ -104,7 +105,8 @@ impl FakeSession {
         kind: WatchKind,
         read: impl FnOnce(&FakeServer, &RequestSender, &str) -> Result<T, ZkCode> + Send + 'static,
     ) -> ZkFuture<(T, WatchFuture)> {
-        let (id, generation) = (self.id, self.generation);
+        let id = self.id;
+        let generation = self.generation;
         self.request_node(path, move |server, actor, path| {
             let found = read(server, actor, path)?;
             let fired = server.watch(id, generation, path, kind);
@@ -275,7 +277,10 @@ impl ZkSession for FakeSession {
     }
 
     fn resume(&self) -> ZkFuture<Arc<dyn ZkSession>> {
-        let (server, id, chroot, state) = (Arc::clone(&self.server), self.id, self.chroot.clone(), self.state.clone());
+        let server = Arc::clone(&self.server);
+        let id = self.id;
+        let chroot = self.chroot.clone();
+        let state = self.state.clone();
         Box::pin(async move {
             // Upgraded outside of the lock, because dropping the last reference takes the lock.
             let newest = lock(&server).newest(id).upgrade();

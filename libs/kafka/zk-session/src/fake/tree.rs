@@ -194,7 +194,9 @@ impl NodeTree {
         ops: &[ZkOp],
     ) -> Result<(Vec<OpResult>, Vec<TreeChange>), (usize, ZkCode)> {
         self.allocate_zxid();
-        let (mut results, mut changes, mut undo) = (Vec::with_capacity(ops.len()), Vec::new(), Vec::new());
+        let mut results = Vec::with_capacity(ops.len());
+        let mut changes = Vec::new();
+        let mut undo = Vec::new();
         for (index, op) in ops.iter().enumerate() {
             match self.apply(actor, op, &mut changes, &mut undo) {
                 Ok(result) => results.push(result),
@@ -229,7 +231,8 @@ impl NodeTree {
                 Ok(OpResult::Create { path })
             }
             ZkOp::SetData { path, data, version } => {
-                let (zxid, now_ms) = (self.zxid, self.now_ms);
+                let zxid = self.zxid;
+                let now_ms = self.now_ms;
                 let node = self.check_node(actor, path, ZkPermissions::WRITE, *version)?;
                 undo.push(UndoStep::SetData { path: path.clone(), before: Box::new(copy_without_children(node)) });
                 node.data = data.clone();

@@ -45,7 +45,8 @@ async fn pass_on(mut client: TcpStream, ServerAddress { host, port }: ServerAddr
     let mut server = TcpStream::connect((host, port)).await?;
     client.set_nodelay(true)?;
     server.set_nodelay(true)?;
-    let ((from_client, mut to_client), (mut from_server, mut to_server)) = (client.split(), server.split());
+    let (from_client, mut to_client) = client.split();
+    let (mut from_server, mut to_server) = server.split();
     // Each direction is closed separately, because a reset would lose responses that are in transit.
     let requests = async {
         let mut from_client = BufReader::new(from_client);
@@ -64,7 +65,8 @@ async fn pass_requests_on(from: &mut (impl AsyncRead + Unpin), to: &mut (impl As
     // The first frame opens the session, and has no header.
     let mut has_header = false;
     loop {
-        let (length, mut frame) = (from.read_u32().await?, Vec::new());
+        let length = from.read_u32().await?;
+        let mut frame = Vec::new();
         from.take(length.into()).read_to_end(&mut frame).await?;
         let is_whole = u32::try_from(frame.len()) == Ok(length);
         if !is_whole || (has_header && translate(&mut frame).is_none()) {
@@ -103,10 +105,13 @@ fn set_code(frame: &mut [u8], at: usize, code: i32) -> Option<()> {
 
 /// The offset of each code `create2` in a multi. `create` has the same fields.
 fn find_creations(frame: &[u8]) -> Option<Vec<usize>> {
-    let (mut rest, mut found) = (frame.get(8..)?, Vec::new());
+    let mut rest = frame.get(8..)?;
+    let mut found = Vec::new();
     loop {
         let at = frame.len() - rest.len();
-        let (code, is_end, _error) = (rest.try_get_i32().ok()?, rest.try_get_u8().ok()? != 0, rest.try_get_i32().ok()?);
+        let code = rest.try_get_i32().ok()?;
+        let is_end = rest.try_get_u8().ok()? != 0;
+        let _error = rest.try_get_i32().ok()?;
         if is_end {
             return Some(found);
         }
@@ -153,7 +158,8 @@ mod tests {
     /// The data looks like the header of a creation, which must not be changed.
     fn multi(creation: i32) -> Vec<u8> {
         let header = |code, is_end: bool| [number(code), vec![is_end.into()], number(-1)].concat();
-        let (path, data) = (text(b"/a"), text(&header(CREATE_2, false)));
+        let path = text(b"/a");
+        let data = text(&header(CREATE_2, false));
         let entry = [number(31), text(b"world"), text(b"anyone")].concat();
         let create =
             [header(creation, false), path.clone(), data.clone(), number(2), entry.repeat(2), number(0)].concat();

@@ -349,7 +349,8 @@ mod cases {
     }
 
     pub(super) async fn ephemerals_belong_to_their_session_and_go_with_it(f: Fixture) {
-        let (s, other) = (f.session().await, f.session().await);
+        let s = f.session().await;
+        let other = f.session().await;
         assert_ne!(s.session_id(), other.session_id());
         s.multi(vec![ephemeral("/e"), node("/p")]).await.unwrap();
         let found = other.exists("/e").await.unwrap().unwrap();
@@ -363,7 +364,8 @@ mod cases {
     }
 
     pub(super) async fn a_dropped_session_ends_in_the_background(f: Fixture) {
-        let (s, other) = (f.session().await, f.session().await);
+        let s = f.session().await;
+        let other = f.session().await;
         s.multi(vec![ephemeral("/e")]).await.unwrap();
         let (stat, watch) = other.watch_exists("/e").await.unwrap();
         assert!(stat.is_some());
@@ -429,7 +431,8 @@ mod cases {
     }
 
     pub(super) async fn a_data_watch_fires_once(f: Fixture) {
-        let (s, other) = (f.session().await, f.session().await);
+        let s = f.session().await;
+        let other = f.session().await;
         s.multi(vec![ZkOp::create("/a", "0", ZkAcl::world_all())]).await.unwrap();
         let (found, watch) = s.watch_data("/a").await.unwrap();
         assert_eq!(found.data, "0");
@@ -442,7 +445,8 @@ mod cases {
     }
 
     pub(super) async fn a_child_watch_fires_once(f: Fixture) {
-        let (s, other) = (f.session().await, f.session().await);
+        let s = f.session().await;
+        let other = f.session().await;
         s.multi(vec![node("/a"), node("/a/b")]).await.unwrap();
         let (children, watch) = s.watch_children("/a").await.unwrap();
         assert_eq!(children.names, ["b"]);
@@ -457,7 +461,8 @@ mod cases {
     }
 
     pub(super) async fn an_exists_watch_sees_the_creation_and_the_deletion(f: Fixture) {
-        let (s, other) = (f.session().await, f.session().await);
+        let s = f.session().await;
+        let other = f.session().await;
         let (stat, watch) = s.watch_exists("/a").await.unwrap();
         assert_eq!(stat, None);
         other.multi(vec![node("/a")]).await.unwrap();
@@ -588,9 +593,11 @@ mod cases {
     }
 
     pub(super) async fn sync_is_answered(f: Fixture) {
-        let (s, other) = (f.session().await, f.session().await);
+        let s = f.session().await;
+        let other = f.session().await;
         other.multi(vec![node("/a")]).await.unwrap();
-        let (synced, read) = (s.sync("/"), s.get_data("/a"));
+        let synced = s.sync("/");
+        let read = s.get_data("/a");
         synced.await.unwrap();
         read.await.unwrap();
         s.sync("/absent").await.unwrap();
@@ -728,7 +735,8 @@ mod cases {
         f.cut();
         s.state().wait_for(|state| *state == SessionState::Lost).await.unwrap();
         let (a, b) = tokio::join!(s.resume(), s.resume());
-        let (a, b) = (a.unwrap(), b.unwrap());
+        let a = a.unwrap();
+        let b = b.unwrap();
         assert!(Arc::ptr_eq(&a, &b) && !Arc::ptr_eq(&a, &s));
         assert!(Arc::ptr_eq(&a, &s.resume().await.unwrap()));
     }

@@ -17,7 +17,9 @@ async fn open(zookeeper: &FakeZooKeeper) -> Arc<dyn ZkSession> {
 }
 
 fn ephemeral(path: &str) -> ZkOp {
-    let (path, data, acl) = (path.to_owned(), Bytes::new(), ZkAcl::world_all());
+    let path = path.to_owned();
+    let data = Bytes::new();
+    let acl = ZkAcl::world_all();
     ZkOp::Create { path, data, acl, mode: CreateMode::Ephemeral }
 }
 
@@ -99,7 +101,8 @@ fn only_what_the_server_had_received_happens_after_a_disconnect() {
 fn an_expired_session_loses_its_ephemerals_and_cannot_be_resumed() {
     run(async {
         let zookeeper = FakeZooKeeper::new();
-        let (s, other) = (open(&zookeeper).await, open(&zookeeper).await);
+        let s = open(&zookeeper).await;
+        let other = open(&zookeeper).await;
         s.multi(vec![ephemeral("/e")]).await.unwrap();
         let (_, watch) = other.watch_exists("/e").await.unwrap();
         zookeeper.expire(s.session_id());

@@ -40,7 +40,8 @@ async fn settle(answers: Vec<ZkFuture<()>>) -> i32 {
 /// Checks that the nodes are exactly those of the multis before the marker's version. Returns the version.
 async fn assert_prefix(s: &dyn ZkSession) -> i32 {
     let barrier = s.multi(vec![ZkOp::check("/", ZkVersion(0))]);
-    let (marker, nodes) = (s.get_data("/marker"), s.get_children("/n"));
+    let marker = s.get_data("/marker");
+    let nodes = s.get_children("/n");
     barrier.await.unwrap();
     let version = marker.await.unwrap().stat.version.0;
     let expected: Vec<_> = (0..version).map(|i| format!("{i:05}")).collect();
@@ -90,9 +91,11 @@ async fn shown_by(server: &ZkServer) -> ServerView {
     let patient = ZkClientConfig { connection_timeout: PATIENCE, ..config(&server.address()) };
     let s = connect(&ZooKeeperConnector::new(patient)).await;
     let barrier = s.multi(vec![ZkOp::check("/", ZkVersion(0))]);
-    let (marker, nodes) = (s.get_data("/marker"), s.get_children("/n"));
+    let marker = s.get_data("/marker");
+    let nodes = s.get_children("/n");
     barrier.await.unwrap();
-    let (version, nodes) = (marker.await.unwrap().stat.version.0, nodes.await.unwrap().names.len());
+    let version = marker.await.unwrap().stat.version.0;
+    let nodes = nodes.await.unwrap().names.len();
     s.close().await.unwrap();
     ServerView { server: server.address(), version, nodes }
 }

@@ -19,9 +19,12 @@ fn a_killed_server_comes_back_with_its_data_and_its_sessions() {
         let mut server = own_server(ServerOptions::default()).await;
         assert_eq!(server.read_mode().await.as_deref(), Some("standalone"));
         let s = open_long_session(config(&server.address())).await;
-        let (path, data, acl) = ("/e".to_owned(), Bytes::new(), ZkAcl::world_all());
+        let path = "/e".to_owned();
+        let data = Bytes::new();
+        let acl = ZkAcl::world_all();
         s.multi(vec![ZkOp::Create { path, data, acl, mode: CreateMode::Ephemeral }]).await.unwrap();
-        let (pid, address) = (server.pid().unwrap(), server.address());
+        let pid = server.pid().unwrap();
+        let address = server.address();
 
         server.kill();
         assert_eq!((server.pid(), server.read_mode().await), (None, None));
@@ -54,7 +57,8 @@ fn a_paused_server_is_silent_and_its_client_notices() {
 fn a_dropped_server_is_gone_and_so_are_its_files() {
     run(async {
         let server = own_server(ServerOptions::default()).await;
-        let (pid, folder) = (server.pid().unwrap(), server.folder().to_path_buf());
+        let pid = server.pid().unwrap();
+        let folder = server.folder().to_path_buf();
         assert!(folder.join("data").exists());
         drop(server);
         assert!(!std::path::Path::new(&format!("/proc/{pid}")).exists() && !folder.exists());

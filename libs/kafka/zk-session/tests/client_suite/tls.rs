@@ -23,7 +23,8 @@ impl Certificates {
         let at = folder.path();
         for authority in ["ca", "stranger"] {
             let subject = format!("/CN={authority}");
-            let (key, out) = (format!("{authority}.key"), format!("{authority}.pem"));
+            let key = format!("{authority}.key");
+            let out = format!("{authority}.pem");
             openssl(
                 at,
                 &[

@@ -43,7 +43,8 @@ async fn reaches(client: &zk::Client, wanted: zk::SessionState) {
 fn the_crate_writes_behind_a_hole_and_our_session_does_not() {
     run(async {
         let (proxy, path) = proxied().await;
-        let (lost, late) = (format!("{path}/lost"), format!("{path}/late"));
+        let lost = format!("{path}/lost");
+        let late = format!("{path}/late");
 
         let client = raw(&proxy.address(), SESSION_TIMEOUT).await;
         proxy.set_refusing(true);
@@ -104,9 +105,11 @@ fn no_request_that_is_issued_during_a_loss_comes_through() {
 
 /// Issues requests from a separate thread until some time after the object has ended.
 async fn issue_through_a_loss(s: &Arc<dyn ZkSession>, prefix: &str) -> Vec<ZkFuture<Vec<OpResult>>> {
-    let (s, prefix) = (Arc::clone(s), prefix.to_owned());
+    let s = Arc::clone(s);
+    let prefix = prefix.to_owned();
     let issue = move || {
-        let (mut requests, mut behind) = (Vec::new(), 0);
+        let mut requests = Vec::new();
+        let mut behind = 0;
         while behind < 500 && requests.len() < 30_000 {
             requests.push(s.multi(vec![node(&format!("{prefix}{:05}", requests.len()))]));
             behind += usize::from(*s.state().borrow() != SessionState::Connected);
@@ -147,7 +150,8 @@ fn the_crates_errors_after_a_loss_are_never_definite() {
 fn the_crates_persistent_watches_fall_silent_after_a_reconnect() {
     run(async {
         let (proxy, path) = proxied().await;
-        let (watched, sentinel) = (format!("{path}/watched"), format!("{path}/sentinel"));
+        let watched = format!("{path}/watched");
+        let sentinel = format!("{path}/sentinel");
         let client = raw(&proxy.address(), SESSION_TIMEOUT).await;
         client.create(&watched, b"", &OPEN).await.unwrap();
         client.create(&sentinel, b"", &OPEN).await.unwrap();
@@ -181,7 +185,8 @@ fn the_crate_expires_a_session_that_lives_and_ours_is_resumed() {
         client.create("/crates", b"", &ephemeral).await.unwrap();
         let ours = ZooKeeperConnector::new(ZkClientConfig { session_timeout, ..config(&server.address()) });
         let s = connect(&ours).await;
-        let (data, acl) = (Bytes::new(), ZkAcl::world_all());
+        let data = Bytes::new();
+        let acl = ZkAcl::world_all();
         s.multi(vec![ZkOp::Create { path: "/ours".to_owned(), data, acl, mode: CreateMode::Ephemeral }]).await.unwrap();
 
         server.kill();
@@ -209,7 +214,8 @@ fn a_session_is_expired_when_the_server_says_so() {
             loop {
                 let s = connect(&short).await;
                 let path = unique_path();
-                let (data, acl) = (Bytes::new(), ZkAcl::world_all());
+                let data = Bytes::new();
+                let acl = ZkAcl::world_all();
                 let created =
                     s.multi(vec![ZkOp::Create { path: path.clone(), data, acl, mode: CreateMode::Ephemeral }]).await;
                 let (stat, gone) = observer.watch_exists(&path).await.unwrap();

@@ -111,21 +111,25 @@ fn has_same_meaning(
     let contents = (Some(expected), candidate.content());
     match place {
         ZnodeKind::Topic(_) => {
-            let (expected, found) = (TopicZnode::decode(expected)?, TopicZnode::decode(found)?);
+            let expected = TopicZnode::decode(expected)?;
+            let found = TopicZnode::decode(found)?;
             Ok(expected.topic_id == found.topic_id && expected.partitions == found.partitions)
         }
         ZnodeKind::PartitionState(..) => Ok(same_state(expected, found, context)?),
         ZnodeKind::TopicConfig(_) | ZnodeKind::BrokerConfig(_) => {
-            let (expected, found) = (ConfigZnode::decode(contents.0)?, ConfigZnode::decode(contents.1)?);
+            let expected = ConfigZnode::decode(contents.0)?;
+            let found = ConfigZnode::decode(contents.1)?;
             same_configs(&expected, &found, context)
         }
         ZnodeKind::User(_) | ZnodeKind::UserClient(..) | ZnodeKind::Client(_) | ZnodeKind::Ip(_) => {
-            let (expected, found) = (ConfigZnode::decode(contents.0)?, ConfigZnode::decode(contents.1)?);
+            let expected = ConfigZnode::decode(contents.0)?;
+            let found = ConfigZnode::decode(contents.1)?;
             Ok(same_keys(&expected.0, &found.0, same_quota))
         }
         ZnodeKind::ProducerIds => {
             let next = |data| ProducerIdBlock::decode(data).map(|block| block.map(|block| block.next()));
-            let (expected, found) = (next(contents.0)?, next(contents.1)?);
+            let expected = next(contents.0)?;
+            let found = next(contents.1)?;
             let begins_there =
                 || ProducerIdBlock::decode(contents.1).map(|block| block.map(|block| ProducerId(block.first)));
             if context.written_by_kafka.is_some() && begins_there()? == expected {
@@ -148,7 +152,8 @@ fn has_same_meaning(
 /// The controller epoch must be valid, because a ZooKeeper-mode controller refuses to change a partition with an epoch
 /// that is higher than its own.
 fn same_state(expected: &[u8], found: &[u8], context: &CompareContext) -> Result<bool, MalformedData> {
-    let (expected, found) = (PartitionState::decode(expected)?, PartitionState::decode(found)?);
+    let expected = PartitionState::decode(expected)?;
+    let found = PartitionState::decode(found)?;
     let highest = if context.written_by_kafka.is_some() { i32::MAX } else { context.zk_epoch.0 };
     let valid_epoch = (1..=highest).contains(&found.controller_epoch.0);
     Ok(valid_epoch && PartitionState { controller_epoch: expected.controller_epoch, ..found } == expected)

@@ -261,7 +261,8 @@ pub(super) fn project(before: &MetadataImage, after: &MetadataImage, planner: &m
             touched.insert(user.clone(), true);
             continue;
         }
-        let (old, (new, losses)) = (quotas_of(before, entity).0, quotas_of(after, entity));
+        let old = quotas_of(before, entity).0;
+        let (new, losses) = quotas_of(after, entity);
         planner.note_unrepresentable(losses);
         let change = PropertiesChange { before: old, after: new };
         match (place, user) {
@@ -285,7 +286,8 @@ pub(super) fn project(before: &MetadataImage, after: &MetadataImage, planner: &m
         touched.insert(Some(Arc::clone(&key.user)), true);
     }
     for (user, own_changed) in touched {
-        let (old, (new, losses)) = (user_properties(before, user.as_ref()).0, user_properties(after, user.as_ref()));
+        let old = user_properties(before, user.as_ref()).0;
+        let (new, losses) = user_properties(after, user.as_ref());
         if own_changed {
             planner.note_unrepresentable(losses);
         }
@@ -310,7 +312,8 @@ fn project_users(
 ) {
     let moving: BTreeSet<&Arc<str>> =
         users.iter().filter(|(_, change)| change.creates_or_deletes_znodes()).map(|(znode, _)| znode).collect();
-    let (had_clients, has_clients) = (users_with_clients(before, &moving), users_with_clients(after, &moving));
+    let had_clients = users_with_clients(before, &moving);
+    let has_clients = users_with_clients(after, &moving);
     for (znode, change) in users {
         let clients = (had_clients.contains(znode), has_clients.contains(znode));
         project_user(znode, change, clients, planner);
@@ -337,7 +340,8 @@ fn project_user(znode: &Arc<str>, change: &UserChange, clients: (bool, bool), pl
     }
     let own = &change.own;
     let znode_path = path::user(znode);
-    let (existed, exists) = (had_clients || !own.before.is_empty(), has_clients || !own.after.is_empty());
+    let existed = had_clients || !own.before.is_empty();
+    let exists = has_clients || !own.after.is_empty();
     match (existed, exists) {
         (false, true) => planner.create(&entity, znode_path.as_str(), Some(encode_properties(&own.after))),
         (true, true) if own.before != own.after => {

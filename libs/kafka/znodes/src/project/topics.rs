@@ -245,7 +245,8 @@ fn change_partition(
     planner: &mut OpPlanner<'_>,
 ) {
     let state_path: Arc<str> = path::partition_state(name, partition).into();
-    let (from, to) = (before.partition_epoch.0, after.partition_epoch.0);
+    let from = before.partition_epoch.0;
+    let to = after.partition_epoch.0;
     if to > from {
         let data = state_data(after, planner.context.zk_epoch);
         let reached = planner.pad_version_to_epoch(entity, &state_path, &data, from, to);

@@ -176,7 +176,8 @@ fn features(json: &JsonObject) -> Result<BTreeMap<String, (i16, i16)>, Malformed
                 i16::try_from(level)
                     .map_err(|_| MalformedData::new(format!("level {level} of feature {name:?} is out of range")))
             };
-            let (min, max) = (level("min_version")?, level("max_version")?);
+            let min = level("min_version")?;
+            let max = level("max_version")?;
             if min > max {
                 return Err(MalformedData::new(format!("feature {name:?} is supported from level {min} to {max}")));
             }

@@ -47,7 +47,8 @@ impl ProducerIdBlock {
                 .filter(|id| (0..i64::MAX).contains(id))
                 .ok_or_else(|| MalformedData::new(format!("`{key}` {text:?} is not a producer id")))
         };
-        let (first, last) = (id("block_start")?, id("block_end")?);
+        let first = id("block_start")?;
+        let last = id("block_end")?;
         if first > last {
             return Err(MalformedData::new(format!("the block starts at {first} and ends before it, at {last}")));
         }

@@ -110,7 +110,8 @@ pub(crate) fn full_sync_ops(
     tree: &mut Tree,
 ) -> (Vec<ZnodeOp>, Vec<String>) {
     let projector = ImageProjector::new(image, context);
-    let (mut ops, mut warnings) = (Vec::new(), Vec::new());
+    let mut ops = Vec::new();
+    let mut warnings = Vec::new();
     for entity in all_entities(&projector, tree) {
         let actual = tree.below(&entity.roots(), entity != ProjectedEntity::Containers);
         let plan = plan_sync(&projector, &entity, &actual);

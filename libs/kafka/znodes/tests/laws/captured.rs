@@ -337,7 +337,8 @@ fn what_is_not_imported_is_understood_too() {
     for capture in Capture::all() {
         let mut read: BTreeMap<ZnodeFamily, u32> = BTreeMap::new();
         for (path, znode) in &capture.tree.znodes {
-            let (data, place) = (&*znode.data, ZnodeKind::of(path));
+            let data = &*znode.data;
+            let place = ZnodeKind::of(path);
             let understood = match place {
                 ZnodeKind::BrokerId(_) => BrokerIdZnode::decode(data).map(|broker| {
                     assert_eq!(broker.endpoints.len(), 2, "{path}");
@@ -375,7 +376,8 @@ fn what_the_tools_were_told_is_in_the_image() {
         let (records, _) = capture.records();
         let image = image_of(&records);
         let name = capture.name;
-        let (old, secure) = (name.starts_with("2.4.1"), name.contains("secure"));
+        let old = name.starts_with("2.4.1");
+        let secure = name.contains("secure");
 
         let count = |topic: &str| image.topics().partitions(image.topics().id(topic).unwrap()).count();
         let topics =

@@ -196,7 +196,8 @@ impl Editor {
             Edit::RemoveQuota { quota } => self.remove_quota(*quota),
             Edit::Scram { user, mechanism, keys } => scram(*user, *mechanism, keys.as_deref()),
             Edit::AddAcl { id, resource, entry, operation } => {
-                let (pattern, kind) = (3 + (resource / 9 % 2) as i8, 2 + (resource / 18 % 7) as i8);
+                let pattern = 3 + (resource / 9 % 2) as i8;
+                let kind = 2 + (resource / 18 % 7) as i8;
                 vec![
                     AccessControlEntryRecord {
                         id: AclId(Uuid::from_u64_pair(*id, 1)),
@@ -304,7 +305,9 @@ fn scram(user: usize, mechanism: i8, keys: Option<&[u8]>) -> Vec<MetadataRecord>
     let key = ScramKey { user: user.into(), mechanism };
     match keys {
         Some(keys) => {
-            let (salt, stored_key, server_key) = (keys.to_vec(), keys.repeat(2), keys.repeat(3));
+            let salt = keys.to_vec();
+            let stored_key = keys.repeat(2);
+            let server_key = keys.repeat(3);
             vec![ScramCredential { salt, stored_key, server_key, iterations: 4096 }.to_record(&key).into()]
         }
         None => {

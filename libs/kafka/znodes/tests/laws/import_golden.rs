@@ -274,7 +274,8 @@ fn passwords_that_kafka_encrypted_are_decrypted() {
 
 #[test]
 fn doubles_have_javas_text() {
-    let (mut same, mut other) = (0, 0);
+    let mut same = 0;
+    let mut other = 0;
     for row in rows(DOUBLES) {
         let value = f64::from_bits(u64::from_str_radix(row[0], 16).unwrap());
         assert_eq!(quota::parse(row[1]), Some(value), "{}", row[1]);

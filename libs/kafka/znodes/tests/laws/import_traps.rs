@@ -370,8 +370,8 @@ fn a_quota_that_kafka_does_not_know_is_copied_and_reported() {
 
 #[test]
 fn what_is_copied_and_makes_trouble_in_kraft_mode_is_reported() {
-    let (fits, too_long) =
-        (format!("/brokers/topics/{}", "t".repeat(249)), format!("/brokers/topics/{}", "u".repeat(250)));
+    let fits = format!("/brokers/topics/{}", "t".repeat(249));
+    let too_long = format!("/brokers/topics/{}", "u".repeat(250));
     let quota = config(&[("connection_creation_rate", "7")]);
     for (path, data, expected) in [
         (fits.as_str(), TOPIC, None),

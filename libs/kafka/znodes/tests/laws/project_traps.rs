@@ -99,7 +99,9 @@ pub(crate) fn quota(entity: &[(&str, Option<&str>)], key: &str, value: Option<f6
 }
 
 pub(crate) fn scram(user: &str, mechanism: i8) -> MetadataRecord {
-    let (salt, stored_key, server_key) = (b"salt".to_vec(), b"stored".to_vec(), b"server".to_vec());
+    let salt = b"salt".to_vec();
+    let stored_key = b"stored".to_vec();
+    let server_key = b"server".to_vec();
     ScramCredential { salt, stored_key, server_key, iterations: 4096 }
         .to_record(&ScramKey { user: user.into(), mechanism })
         .into()

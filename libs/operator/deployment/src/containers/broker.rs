@@ -246,8 +246,9 @@ impl ContainerBroker {
         definition: &ContainerDefinition,
         addresses: &[String],
     ) -> (MachineFacts, Vec<BrokerDir>) {
-        let (mut facts, dirs, log) =
-            (MachineFacts::new(self.name(), Some(self.id)), self.found.list_log_dirs(), self.locate_metadata_log());
+        let mut facts = MachineFacts::new(self.name(), Some(self.id));
+        let dirs = self.found.list_log_dirs();
+        let log = self.locate_metadata_log();
         let listings: ShellCommand = dirs
             .iter()
             .enumerate()
@@ -265,7 +266,8 @@ impl ContainerBroker {
             Err(failure) => return (facts.with(describe_failure(&failure)), Vec::new()),
         };
         add_conditions(&mut facts, &output, began);
-        let (mut listed, mut troubles) = (Vec::new(), Vec::new());
+        let mut listed = Vec::new();
+        let mut troubles = Vec::new();
         for (number, dir) in dirs.iter().enumerate() {
             match read_log_directory(&output, number, dir) {
                 Ok(dir) => listed.push(BrokerDir { has_metadata_log: false, ..dir }),

@@ -33,7 +33,8 @@ fn locate_drop_in(service: &str, name: &str) -> String {
 
 /// The functions for a broker's machine, with the variables that need no look at it.
 pub(super) fn begin_script(file: &MigrationFile, id: NodeId) -> ShellScript {
-    let (brokers, home) = (&file.brokers, file.brokers.directory_of(id));
+    let brokers = &file.brokers;
+    let home = file.brokers.directory_of(id);
     ShellScript::new(FUNCTIONS)
         .for_user(brokers.user_of(id))
         .with("config", brokers.config_of(id))
@@ -85,8 +86,8 @@ impl<'a> BrokerPlace<'a> {
 
     /// A drop-in can't take a dependency away, so only the operator can.
     pub(super) fn find_zookeeper_dependency(&self, output: &ScriptOutput) -> Option<Failure> {
-        let (names, service) =
-            (output.text("zookeeper-services").replace('\n', ", "), self.file.brokers.service_of(self.id)?);
+        let names = output.text("zookeeper-services").replace('\n', ", ");
+        let service = self.file.brokers.service_of(self.id)?;
         (!names.is_empty()).then(|| {
             Failure::blocked(format!("{service} requires {names}, so shutting ZooKeeper down would stop the broker"))
                 .next(format!("take {names} out of Requires=, Requisite=, BindsTo= and PartOf= in {service}, and run `systemctl daemon-reload`; After= may stay, and the broker need not be restarted"))
@@ -95,7 +96,8 @@ impl<'a> BrokerPlace<'a> {
 
     /// Configuration management may purge drop-ins that it does not know.
     fn explain_lost_drop_in(&self, is_migrating: bool) -> Failure {
-        let (host, starter) = (&self.machine.host, locate_starter(self.file, self.id));
+        let host = &self.machine.host;
+        let starter = locate_starter(self.file, self.id);
         let step = match is_migrating {
             true => format!(
                 "if the broker runs on ZooKeeper again, run `zk2kraft migrate`. Otherwise put it back there with `install -D -m 600 {}/{DROP_IN} {starter}`",

@@ -54,10 +54,8 @@ impl OwnProgram {
 fn classify_data_dir(output: &ScriptOutput) -> DataDirState {
     let json = |name| output.bytes(name).unwrap_or_default();
     let has_led = || {
-        let (given, now) = (
-            serde_json::from_slice::<HandOverRecord>(json("hand-over")).ok()?,
-            FoundQuorumState::parse(&output.text("quorum-state")).ok()?,
-        );
+        let given = serde_json::from_slice::<HandOverRecord>(json("hand-over")).ok()?;
+        let now = FoundQuorumState::parse(&output.text("quorum-state")).ok()?;
         Some(now.leader.is_some() && now.leader_epoch.0 > given.epoch)
     };
     match (output.has("raft"), output.has("raft-set-aside"), output.has("kafka-file")) {
@@ -142,7 +140,8 @@ impl<'a> ControllerHost<'a> {
         let place = RemoteController::new(self.file, self.id, self.host());
         let reading = self.call("read the controller's state", shell_command!("read_state"));
         let (output, status) = tokio::join!(reading, place.ask(&ControlRequest::Status));
-        let (output, data_dir) = (output?, format!("{}:{}", self.host(), self.file.controllers.data_dir(self.id)));
+        let output = output?;
+        let data_dir = format!("{}:{}", self.host(), self.file.controllers.data_dir(self.id));
         if let Some(meta) = output.bytes("meta").map(Properties::from_latin1).transpose()? {
             let cluster = meta.get("cluster.id").unwrap_or_default();
             if cluster != self.file.cluster {
@@ -485,10 +484,12 @@ mod on_files {
         let mut file = example_file();
         let at = |name: &str| root.join(name).display().to_string();
         file.controllers.user = nix::unistd::geteuid().to_string();
-        (file.reach, file.commands.start_controller, file.commands.stop_controller) =
-            ("env".into(), Some("true".into()), Some("true".into()));
-        (file.controllers.directory, file.controllers.data_directory, file.controllers.program) =
-            (at("etc"), at(""), at("program"));
+        file.reach = "env".into();
+        file.commands.start_controller = Some("true".into());
+        file.commands.stop_controller = Some("true".into());
+        file.controllers.directory = at("etc");
+        file.controllers.data_directory = at("");
+        file.controllers.program = at("program");
         for (name, text) in files {
             fs::create_dir_all(root.join(name).parent().unwrap()).unwrap();
             fs::write(root.join(name), text).unwrap();
@@ -499,12 +500,13 @@ mod on_files {
     #[tokio::test]
     async fn a_directory_is_kafkas_only_on_evidence_and_is_then_never_removed() {
         use DataDirState::{Absent, HandedOver, KafkaInCharge, KafkaStarted, KafkaStopped, Ours, RolledBack};
-        let (raft, aside, kafkas) =
-            (("3000/raft/x", ""), ("3000/before-hand-over/raft/x", ""), ("etc/controller-3000.properties", ""));
+        let raft = ("3000/raft/x", "");
+        let aside = ("3000/before-hand-over/raft/x", "");
+        let kafkas = ("etc/controller-3000.properties", "");
         let led = ("3000/__cluster_metadata-0/quorum-state", LED);
         let given_in = |text| ("3000/before-hand-over/hand-over.json", text);
-        let (before, since) =
-            (r#"{"end_offset":1,"epoch":4,"taken_back":false}"#, r#"{"end_offset":1,"epoch":5,"taken_back":false}"#);
+        let before = r#"{"end_offset":1,"epoch":4,"taken_back":false}"#;
+        let since = r#"{"end_offset":1,"epoch":5,"taken_back":false}"#;
         let seal =
             r#"{"version":1,"begun_ms":1,"done_ms":2,"stage":"MIGRATING","raised_to":8,"voters":[3000],"kept":[]}"#;
         for (files, expected) in [

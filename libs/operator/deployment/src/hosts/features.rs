@@ -43,7 +43,8 @@ impl ControllerHost<'_> {
         let client = client.with("security.protocol", protocol);
         let java_home = self.find_release().await?.java?.home;
         let flag = if release.is_4() { "--release-version" } else { "--metadata" };
-        let (deadline, mut last_try) = (Instant::now() + FEATURE_UPGRADE_TIMEOUT, None);
+        let deadline = Instant::now() + FEATURE_UPGRADE_TIMEOUT;
+        let mut last_try = None;
         loop {
             let (_, described) = self.run_features_tool(&java_home, &client, shell_command!("describe")).await?;
             if find_metadata_version(&described).is_some_and(|it| it.starts_with(&format!("{release}-"))) {

@@ -20,7 +20,8 @@ pub(crate) fn read_log_directory(output: &ScriptOutput, number: usize, path: &Pa
     let properties = output.bytes(&format!("meta-{number}")).map(parse).transpose();
     let properties = properties
         .map_err(|why| ConfigError::new(format!("{}/meta.properties can't be used: {why}", path.display())))?;
-    let (names, ids) = (output.text(&format!("directories-{number}")), output.text(&format!("topic-ids-{number}")));
+    let names = output.text(&format!("directories-{number}"));
+    let ids = output.text(&format!("topic-ids-{number}"));
     let id_of = |line| {
         let (name, id) = str::strip_prefix(line, "./")?.split_once("/partition.metadata:topic_id:")?;
         Some((name, TopicId(id.trim().parse().ok()?)))

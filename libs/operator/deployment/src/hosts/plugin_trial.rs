@@ -23,7 +23,8 @@ pub(super) struct PluginTrial<'a> {
 impl<'a> PluginTrial<'a> {
     /// `None` if the file has no such class.
     pub(super) fn of(file: &'a Properties) -> Option<Self> {
-        let (settings, listener) = (BrokerSettings::of(file.iter()), file.get(keys::LISTENER_NAMES)?);
+        let settings = BrokerSettings::of(file.iter());
+        let listener = file.get(keys::LISTENER_NAMES)?;
         settings.foreign_authorizer().or(settings.foreign_builder_at(listener))?;
         Some(Self { file, listener, login: ListenerSettings::read(file, listener).unwrap_or_default() })
     }

@@ -34,7 +34,9 @@ impl ReleaseTrial {
 
     pub(super) fn add_to(&self, facts: &mut MachineFacts) {
         let MachineFacts { release, logging_file, changes, faults, .. } = self.facts.clone();
-        (facts.release, facts.logging_file, facts.changes) = (release, logging_file, changes);
+        facts.release = release;
+        facts.logging_file = logging_file;
+        facts.changes = changes;
         facts.faults.extend(faults);
     }
 }

@@ -39,7 +39,8 @@ impl<'a> TriedBrokers<'a> {
         needs_agent: bool,
         check: impl AsyncFnOnce(&BrokerHost<'a>) -> Result<T, Failure>,
     ) -> Result<T, Failure> {
-        let (earlier, place) = (self.0.borrow_mut().remove(&id), BrokerPlace::find(file, id)?);
+        let earlier = self.0.borrow_mut().remove(&id);
+        let place = BrokerPlace::find(file, id)?;
         let output = place
             .call("see whether the broker's launch has changed", shell_command!("fingerprint_launch"))
             .await
@@ -94,13 +95,17 @@ mod on_files {
             ("chmod 711 logs", false),
             ("mkdir own-1; touch own-1/kafka-env.sh", false),
         ] {
-            let (folder, mut file) = (tempfile::tempdir().unwrap(), crate::setup::example_file());
+            let folder = tempfile::tempdir().unwrap();
+            let mut file = crate::setup::example_file();
             let at = |name: &str| fs::canonicalize(folder.path()).unwrap().join(name).display().to_string();
             let run = |script| Command::new("sh").args(["-ec", script]).current_dir(at("")).status().unwrap().success();
             assert!(run(LAY_OUT));
-            (file.reach, file.commands.start_broker) = ("env".to_owned(), Some("true".to_owned()));
-            (file.brokers.config, file.brokers.hosts) = (at("file"), [(1, "b1".to_owned())].into());
-            (file.brokers.service, file.brokers.directory) = (None, at("own-{id}"));
+            file.reach = "env".to_owned();
+            file.commands.start_broker = Some("true".to_owned());
+            file.brokers.config = at("file");
+            file.brokers.hosts = [(1, "b1".to_owned())].into();
+            file.brokers.service = None;
+            file.brokers.directory = at("own-{id}");
             file.brokers.release = at("release");
             let brokers = TriedBrokers::default();
             let has_trial = async |host: &BrokerHost<'_>| {

@@ -72,7 +72,8 @@ impl<'a> BrokerPods<'a> {
         match seen.clone().filter(|(began, _)| *began > asked) {
             Some((_, snapshot)) => Ok(snapshot),
             None => {
-                let (began, snapshot) = (Instant::now(), Rc::new(SetSnapshot::take(self.section).await?));
+                let began = Instant::now();
+                let snapshot = Rc::new(SetSnapshot::take(self.section).await?);
                 Ok(Rc::clone(&seen.insert((began, snapshot)).1))
             }
         }
@@ -127,7 +128,8 @@ impl<'a> BrokerPods<'a> {
 
     /// Writes a broker's files, and what the way back needs.
     async fn save_files(&self, id: NodeId, order: &SwitchOrder, with_agent: bool) -> Result<Rc<TriedBroker>, Failure> {
-        let (pod, known) = (self.name_pod(id)?, self.tried.borrow().get(&id).cloned());
+        let pod = self.name_pod(id)?;
+        let known = self.tried.borrow().get(&id).cloned();
         let tried = known.ok_or_else(|| Failure::failed(format!("the new image was not tried for broker {id}")))?;
         let _turn = self.writing.lock().await;
         let snapshot = self.look().await?;
@@ -177,7 +179,8 @@ impl<'a> BrokerPods<'a> {
         strategy: Value,
     ) -> Result<(), Failure> {
         let mut set = snapshot.set.clone();
-        (set["spec"]["template"], set["spec"]["updateStrategy"]) = (template, strategy);
+        set["spec"]["template"] = template;
+        set["spec"]["updateStrategy"] = strategy;
         if set == snapshot.set { Ok(()) } else { self.section.kubectl().write(&set).await }
     }
 }
@@ -197,13 +200,15 @@ impl BrokerServers for BrokerPods<'_> {
     }
 
     async fn read_state(&self, id: NodeId) -> Result<BrokerState, Failure> {
-        let (pod, snapshot) = (self.name_pod(id)?, self.look().await?);
+        let pod = self.name_pod(id)?;
+        let snapshot = self.look().await?;
         let launch = snapshot.find_launch(pod).ok_or_else(|| {
             Failure::failed(format!("the StatefulSet {} has no pod {pod}", self.section.name)).next("scale it up again")
         })?;
         let [new, old] =
             ["properties", "zookeeper"].map(|it| snapshot.secret.read(&format!("{pod}.{it}")).map(ConfigFile::new));
-        let (status, secret) = (snapshot.find_status(pod), self.section.name_secret());
+        let status = snapshot.find_status(pod);
+        let secret = self.section.name_secret();
         let mut state = BrokerState {
             location: format!("the pod {pod}"),
             copies: format!("the Secret {secret}"),
@@ -232,8 +237,8 @@ impl BrokerServers for BrokerPods<'_> {
         } else if state.is_running {
             let script = begin_script().then(shell_command!("read_running_file"));
             let output = self.section.reach_pod(pod)?.run("read the broker's file", &script).await?;
-            (state.is_running, state.file) =
-                (output.has("file"), output.bytes("file").map(ConfigFile::new).or(old).unwrap_or_default());
+            state.is_running = output.has("file");
+            state.file = output.bytes("file").map(ConfigFile::new).or(old).unwrap_or_default();
         } else {
             state.file = old.unwrap_or_default();
         }
@@ -260,7 +265,8 @@ impl BrokerServers for BrokerPods<'_> {
     }
 
     async fn find_next_in_line(&self, direction: RollDirection) -> Result<Option<NodeId>, Failure> {
-        let (snapshot, hosts) = (self.look().await?, &self.setup.file.brokers.hosts);
+        let snapshot = self.look().await?;
+        let hosts = &self.setup.file.brokers.hosts;
         let goal = if direction == RollDirection::Forward { PodLaunch::Kraft } else { PodLaunch::Own };
         let Some(LineMove { ordinal, .. }) = snapshot.read_line().plan_move(goal) else { return Ok(None) };
         let pod = &snapshot.name_pods()[ordinal];
@@ -275,12 +281,11 @@ impl BrokerServers for BrokerPods<'_> {
         id: NodeId,
         order: SwitchOrder,
     ) -> Result<Box<dyn PreparedSwitch + 'a>, Failure> {
-        let (pod, snapshot) = (self.name_pod(id)?, self.look().await?);
+        let pod = self.name_pod(id)?;
+        let snapshot = self.look().await?;
         refuse_unfit(&snapshot.set)?;
-        let (launch, mut switch) = (
-            snapshot.find_launch(pod),
-            PodSwitch { pods: self, id, goal: PodLaunch::Own, owner: [0; 2], order: order.clone() },
-        );
+        let launch = snapshot.find_launch(pod);
+        let mut switch = PodSwitch { pods: self, id, goal: PodLaunch::Own, owner: [0; 2], order: order.clone() };
         if launch == Some(PodLaunch::Own) && order.expected_file.is_for_kraft_mode() {
             return Err(
                 Failure::blocked(format!("{pod} runs in KRaft mode by your own manifests")).next("change it there")
@@ -302,7 +307,8 @@ impl BrokerServers for BrokerPods<'_> {
     }
 
     async fn tidy_up_after_rollback(&self, id: NodeId) -> Result<(), Failure> {
-        let (pod, _turn) = (self.name_pod(id)?, self.writing.lock().await);
+        let pod = self.name_pod(id)?;
+        let _turn = self.writing.lock().await;
         let snapshot = self.look().await?;
         if snapshot.find_launch(pod) != Some(PodLaunch::Own) || snapshot.is_terminating(pod) {
             return Err(Failure::failed(format!("{pod} is set up for KRaft mode")));
@@ -383,7 +389,8 @@ impl PodSwitch<'_, '_> {
 
     /// Changes the StatefulSet, if that is due. Returns the pod that must go.
     async fn move_line(&self, pod: &str, stop_by: Instant) -> Result<Option<Value>, Failure> {
-        let (pods, section) = (self.pods, self.pods.section);
+        let pods = self.pods;
+        let section = self.pods.section;
         self.prepare_disks(pods.look().await?.find_launch(pod)).await?;
         let state = pods.read_state(self.id).await?;
         let snapshot = pods.look().await?;

@@ -97,7 +97,9 @@ fn make_trial_result() -> TriedBroker {
 
 #[tokio::main(flavor = "current_thread")]
 async fn run(case: impl AsyncFn(&dyn BrokerProbe) -> Result<(), Failure>) -> Result<(), Failure> {
-    let (folder, mut file, (section, template)) = (tempfile::tempdir().unwrap(), example_file(), example());
+    let folder = tempfile::tempdir().unwrap();
+    let mut file = example_file();
+    let (section, template) = example();
     let root = folder.path();
     let spec = json!({"replicas": 1, "template": template, "updateStrategy": {"rollingUpdate": {"partition": 0}}});
     let set =

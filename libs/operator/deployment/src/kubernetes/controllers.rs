@@ -199,7 +199,8 @@ impl<'a> ControllerSet<'a> {
 
     /// Moves the files of Kafka's controllers into a Secret, and has Kubernetes restart them one by one, without our script.
     pub async fn make_final(&self) -> Result<(), Failure> {
-        let (name, controllers) = (self.section.name_controllers(), &self.setup.file.controllers);
+        let name = self.section.name_controllers();
+        let controllers = &self.setup.file.controllers;
         if !self.is_final().await? {
             self.save_files().await?;
             let mut objects = self.derive(None).await?;

@@ -88,12 +88,14 @@ struct PodBroker<'a, 'b> {
 
 impl PodBroker<'_, '_> {
     async fn try_image(&self, new: &Properties) -> Result<Rc<TriedBroker>, Failure> {
-        let (Self { pods, broker, .. }, setup) = (self, self.pods.setup);
-        let (trial, options) =
-            (pods.find_trial_pod().await?, [&setup.file.brokers.add_options[..], &setup.file.brokers.drop_options]);
+        let Self { pods, broker, .. } = self;
+        let setup = self.pods.setup;
+        let trial = pods.find_trial_pod().await?;
+        let options = [&setup.file.brokers.add_options[..], &setup.file.brokers.drop_options];
         let files = broker.derive_files(new, &trial.image, &self.definition, options).await?;
         let earlier = pods.tried.borrow().get(&broker.id).cloned();
-        let (mut trials, mut facts) = (pods.trials.lock().await, MachineFacts::default());
+        let mut trials = pods.trials.lock().await;
+        let mut facts = MachineFacts::default();
         match earlier
             .filter(|it| it.files.settings == files.settings && it.files.launch.variables == files.launch.variables)
         {
@@ -122,7 +124,8 @@ impl PodBroker<'_, '_> {
     }
 
     fn describe_changes(&self, files: &ContainerFiles) -> Vec<String> {
-        let (section, name) = (self.pods.section, self.broker.name());
+        let section = self.pods.section;
+        let name = self.broker.name();
         let mut lines = vec![
             format!(
                 "its pod gets the image {}, and the command `bash {}/start.sh`",
@@ -153,7 +156,8 @@ impl BrokerInspector for PodBroker<'_, '_> {
         }
         match tried {
             Some(Ok(tried)) => {
-                (facts.release, facts.changes) = (tried.facts.release.clone(), self.describe_changes(&tried.files));
+                facts.release = tried.facts.release.clone();
+                facts.changes = self.describe_changes(&tried.files);
                 facts.faults.extend(tried.facts.faults.iter().cloned());
             }
             Some(Err(failure)) => facts.faults.push(describe_failure(&failure)),
@@ -251,7 +255,8 @@ impl<'a> BrokerPods<'a> {
 
     /// Converts a broker's settings, and applies every rule for its restart.
     pub(super) async fn pass_gate(&self, id: NodeId, baseline: &RestartBaseline) -> Result<KraftConfig, Failure> {
-        let (file, pod) = (&self.setup.file, self.name_pod(id)?);
+        let file = &self.setup.file;
+        let pod = self.name_pod(id)?;
         let snapshot = self.look().await?;
         snapshot.find_mixture().map_or(Ok(()), Err)?;
         // Its files have passed this gate, and its pod may keep failing.
@@ -275,9 +280,11 @@ impl<'a> BrokerPods<'a> {
         security: &ChannelSecurity,
         facts: &ClusterFacts,
     ) -> Result<(Vec<MachineFacts>, Vec<InspectedBroker>), Failure> {
-        let (file, program, first) =
-            (&self.setup.file, OwnProgram::read()?, NodeId(self.setup.file.controllers.first_id.into()));
-        let (name, controller) = (self.section.name_controllers(), self.setup.derive_kafka_file(first).ok());
+        let file = &self.setup.file;
+        let program = OwnProgram::read()?;
+        let first = NodeId(self.setup.file.controllers.first_id.into());
+        let name = self.section.name_controllers();
+        let controller = self.setup.derive_kafka_file(first).ok();
         let trial = match self.find_trial_pod().await {
             Ok(trial) => trial,
             Err(failure) => {
@@ -317,10 +324,8 @@ impl<'a> BrokerPods<'a> {
                     );
                 }
             };
-            let (config, dynamic) = (
-                &found.broker.found.config,
-                facts.image.as_ref().map(|it| needed_at_start(it, id)).unwrap_or_default(),
-            );
+            let config = &found.broker.found.config;
+            let dynamic = facts.image.as_ref().map(|it| needed_at_start(it, id)).unwrap_or_default();
             let new = for_brokers.as_ref().map(|it| convert_settings(id, config, &dynamic, it, old_release));
             let (mut machine, dirs) = found.inspect(new.as_ref().and_then(|it| it.as_ref().ok()), &[]).await;
             machine

@@ -106,16 +106,18 @@ impl StatefulSetSection {
 
     /// The operator's template with the new image, our script, and the user who owns the data.
     pub(super) fn derive_kraft_template(&self, own: &Value, [user, group]: [u32; 2]) -> Value {
-        let (mut template, mut container) = (own.clone(), self.find_container(&own["spec"]).clone());
+        let mut template = own.clone();
+        let mut container = self.find_container(&own["spec"]).clone();
         let spec = &mut template["spec"];
         container.as_object_mut().map(|it| it.remove("args"));
-        (container["image"], container["command"]) = (json!(self.image), render_command());
+        container["image"] = json!(self.image);
+        container["command"] = render_command();
         for (name, field) in [(POD_VARIABLE, "metadata.name"), (NODE_VARIABLE, "status.hostIP")] {
             push(&mut container["env"], json!({"name": name, "valueFrom": {"fieldRef": {"fieldPath": field}}}));
         }
         if container["securityContext"]["runAsUser"].is_null() && spec["securityContext"]["runAsUser"].is_null() {
-            (container["securityContext"]["runAsUser"], container["securityContext"]["runAsGroup"]) =
-                (json!(user), json!(group));
+            container["securityContext"]["runAsUser"] = json!(user);
+            container["securityContext"]["runAsGroup"] = json!(group);
         }
         // Without a group the files belong to root.
         let mode = if spec["securityContext"]["fsGroup"].is_null() { 0o444 } else { 0o440 };
@@ -141,7 +143,8 @@ impl StatefulSetSection {
 
     /// A `mixed` template without what is ours. Whatever the operator's manifests have changed since `old` stays.
     pub(super) fn remove_kraft_parts(&self, mixed: &Value, old: &Value) -> Value {
-        let (mut template, old) = (mixed.clone(), self.find_container(&old["spec"]));
+        let mut template = mixed.clone();
+        let old = self.find_container(&old["spec"]);
         let mut container = self.find_container(&mixed["spec"]).clone();
         let restored: [(bool, &[&str]); 3] = [
             (container["image"] == *self.image, &["image"]),
@@ -278,7 +281,9 @@ impl StatefulSetSection {
         brokers: &Value,
         supervisor: Option<&str>,
     ) -> [Value; 3] {
-        let (name, labels, controllers) = (self.name_controllers(), self.select_controllers(), &file.controllers);
+        let name = self.name_controllers();
+        let labels = self.select_controllers();
+        let controllers = &file.controllers;
         let ControllersSection { first_id, directory, data_directory, .. } = controllers;
         // Without a file Log4j 2 writes to the standard output.
         let logging =
@@ -413,7 +418,8 @@ pub(super) mod tests {
 
     #[test]
     fn what_stays_does_not_name_us_and_the_trial_has_no_data() {
-        let ((section, own), file) = (example(), crate::setup::example_file());
+        let (section, own) = example();
+        let file = crate::setup::example_file();
         let template = super::super::controller_pod::tests::derive_example();
         assert!(
             !json!(section.derive_controllers(&file, &template, &Value::Null, None)).to_string().contains("zk2kraft")

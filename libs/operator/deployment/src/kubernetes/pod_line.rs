@@ -55,7 +55,8 @@ mod tests {
         let LineMove { ordinal, template, partition } = line.plan_move(goal)?;
         let after_eviction =
             Vec::from_iter((0..line.pods.len()).map(|it| if it >= partition { template } else { line.current }));
-        (line.template, line.pods[ordinal]) = (template, goal);
+        line.template = template;
+        line.pods[ordinal] = goal;
         assert_eq!(after_eviction, line.pods);
         if is_ready && line.pods.iter().all(|it| *it == template) {
             line.current = template;

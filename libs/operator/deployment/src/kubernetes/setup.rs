@@ -149,7 +149,8 @@ impl FoundStatefulSet {
             ))
             .next("the migration needs both names: if they are left from an earlier attempt, delete them"));
         }
-        let (template, first) = (set["spec"]["template"].clone(), names.first().map_or("", String::as_str));
+        let template = set["spec"]["template"].clone();
+        let first = names.first().map_or("", String::as_str);
         for container in list(&template["spec"]["containers"]) {
             section.container = text(&container["name"]).to_owned();
             let looking = begin_script().then(metadata_core::shell_command!("read_running_file"));
@@ -191,12 +192,14 @@ impl FoundStatefulSet {
     pub async fn complete(&self, file: &mut MigrationFile, folder: &MigrationFolder) -> Result<TargetRelease, Failure> {
         let ControllersSection { listen_host, program, data_directory, user, .. } = &mut file.controllers;
         // A new pod's name is not known in DNS at once.
-        (*listen_host, *program, *user) =
-            (Some("0.0.0.0".to_owned()), format!("{data_directory}/zk2kraft"), self.user.to_string());
+        *listen_host = Some("0.0.0.0".to_owned());
+        *program = format!("{data_directory}/zk2kraft");
+        *user = self.user.to_string();
         let own = self.section.read_pod_template(folder).await?;
         let trial = TrialPod::start(&self.section, &own, &self.template["spec"], &file.controllers).await?;
         file.brokers.release.clone_from(&trial.image.release);
-        (file.brokers.hosts, file.statefulset) = (self.pods.clone(), Some(self.section.clone()));
+        file.brokers.hosts = self.pods.clone();
+        file.statefulset = Some(self.section.clone());
         Ok(trial.image.version.target())
     }
 

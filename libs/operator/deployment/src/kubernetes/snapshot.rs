@@ -68,7 +68,8 @@ impl<'a> SetSnapshot<'a> {
     /// # Errors
     /// The API server can't be asked, or there is no such StatefulSet.
     pub(super) async fn take(section: &'a StatefulSetSection) -> Result<Self, Failure> {
-        let (kubectl, name) = (section.kubectl(), section.name_secret());
+        let kubectl = section.kubectl();
+        let name = section.name_secret();
         let set_name = format!("statefulset/{}", section.name);
         let mut found = kubectl.get(&[&set_name, &format!("secret/{name}"), &format!("configmap/{name}")]).await?;
         let mut take = |kind: &str| found.extract_if(.., |it| it["kind"] == kind).next();

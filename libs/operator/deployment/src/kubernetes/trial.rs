@@ -79,7 +79,8 @@ impl<'a> TrialPod<'a> {
         brokers: &Value,
         controllers: &ControllersSection,
     ) -> Result<Self, Failure> {
-        let (name, began) = (format!("{}-trial-{}", section.name, crate::setup::generate_digits(6)?), Instant::now());
+        let name = format!("{}-trial-{}", section.name, crate::setup::generate_digits(6)?);
+        let began = Instant::now();
         let guard = PodGuard(section, name.clone());
         section.kubectl().write(&section.derive_trial_pod(&name, own, brokers, controllers)).await?;
         let address = text(&section.kubectl().wait_for_pod(&name).await?["status"]["podIP"]).to_owned();

@@ -70,7 +70,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn every_login_gets_through_a_jump_host_that_takes_ten_at_a_time() {
-        let (pacer, jump_host) = (LoginPacer::new(), Semaphore::new(10));
+        let pacer = LoginPacer::new();
+        let jump_host = Semaphore::new(10);
         let log_in = async |_| {
             let mut failures = 0;
             loop {

@@ -59,12 +59,15 @@ impl ContainerTunnel {
     /// # Errors
     /// No port or thread can be had.
     fn forward(&self, host: &str, port: u16) -> io::Result<SocketAddr> {
-        let (mut forwarded, tunnel, host) = (FORWARDED.lock(), self.clone(), host.to_owned());
+        let mut forwarded = FORWARDED.lock();
+        let tunnel = self.clone();
+        let host = host.to_owned();
         if let Some(address) = forwarded.get(&(host.clone(), port)) {
             return Ok(*address);
         }
         let listener = std::net::TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
-        let (address, key) = (listener.local_addr()?, (host.clone(), port));
+        let address = listener.local_addr()?;
+        let key = (host.clone(), port);
         let serve = move || {
             tokio::runtime::Builder::new_current_thread()
                 .enable_all()
@@ -80,7 +83,9 @@ impl ContainerTunnel {
         listener.set_nonblocking(true)?;
         let listener = TcpListener::from_std(listener)?;
         loop {
-            let ((mut local, _), tunnel, host) = (listener.accept().await?, self.clone(), host.clone());
+            let (mut local, _) = listener.accept().await?;
+            let tunnel = self.clone();
+            let host = host.clone();
             tokio::spawn(async move {
                 local.set_nodelay(true)?;
                 let opened = tunnel.connect(&host, port).await;
@@ -105,8 +110,8 @@ impl ZkConnector for ForwardedConnector {
             match &mut error {
                 // The reason is what a probe has found, and that has only seen the tunnel. The log has the true one.
                 ConnectError::Unreachable { servers, reason, .. } => {
-                    (*servers, *reason) =
-                        (self.describe(), "none was given from inside a broker's container".to_owned());
+                    *servers = self.describe();
+                    *reason = "none was given from inside a broker's container".to_owned();
                 }
                 ConnectError::AuthFailed { servers, .. } | ConnectError::NoChroot { servers, .. } => {
                     *servers = self.describe()

@@ -77,7 +77,7 @@ pub(crate) fn describe_leftover_log(log: &Path, has_migration_settings: bool) ->
 
 /// The command that makes a new directory one of the broker's. Each directory has its own id, which the broker creates.
 fn build_format_dir_command(used: &Path, new: &Path) -> String {
-    let (used, new) = (used.join(META_PROPERTIES).quoted(), new);
+    let used = used.join(META_PROPERTIES).quoted();
     format!(
         "as the broker's user: mkdir -p {} && grep -v directory.id {used} > {}",
         new.quoted(),

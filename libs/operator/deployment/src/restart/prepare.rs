@@ -155,7 +155,8 @@ impl<'a> RestartGate<'a> {
 
     /// Makes the new configuration, and begins the facts with the settings.
     fn convert(&mut self, old: &BrokerConfig) -> Result<Properties, Failure> {
-        let (id, before) = (self.id, self.before);
+        let id = self.id;
+        let before = self.before;
         match &before.started_with {
             Ok(running) if !self.accepted.covers(Code::FileChanged, id) => check_started_with_file(id, old, running)?,
             Ok(_) => {}
@@ -198,7 +199,8 @@ impl<'a> RestartGate<'a> {
     fn apply_rules(&mut self) -> Result<(), Failure> {
         let id = self.id;
         self.facts.accepted.clone_from(self.accepted);
-        let (mut differences, mut blockers) = (Vec::new(), Vec::new());
+        let mut differences = Vec::new();
+        let mut blockers = Vec::new();
         for finding in check(CheckOccasion::Restart, &self.facts) {
             match finding.code {
                 code if DIFFERENCE_CODES.contains(&code) => differences.push(finding),

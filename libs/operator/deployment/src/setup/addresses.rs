@@ -132,7 +132,8 @@ mod tests {
     fn each_listener_has_an_address_to_listen_at_and_one_to_advertise() {
         let lines = "listen_host = \"0.0.0.0\"\n[controllers.addresses]\nquorum.listen = \"{host}:1\"\n\
                      CLIENTS = { listen = \"10.0.0.1:2\", advertise = [\"lb:3\", \"lb:4\", \"lb:5\"] }";
-        let (file, id) = (parse(lines).unwrap(), NodeId(3001));
+        let file = parse(lines).unwrap();
+        let id = NodeId(3001);
         let found =
             [QUORUM, "INTERNAL", "CLIENTS"].map(|it| [file.bound_address(it, id), file.advertised_address(it, id)]);
         assert_eq!(found, [["b:1", "b:9090"], ["0.0.0.0:9092", "b:9092"], ["10.0.0.1:2", "lb:4"]]);

@@ -119,7 +119,8 @@ struct BrokerOptions<'a> {
 fn parse_command_line(text: &str) -> Option<BrokerOptions<'_>> {
     let words: Vec<_> = text.split_terminator('\0').collect();
     let (java, own) = words.split_at(words.iter().position(|word| *word == MAIN_CLASS)?);
-    let (mut arguments, mut overrides) = (own.iter().copied().skip(2), Vec::new());
+    let mut arguments = own.iter().copied().skip(2);
+    let mut overrides = Vec::new();
     while let Some(argument) = arguments.next() {
         let setting = if argument == "--override" { arguments.next() } else { argument.strip_prefix("--override=") }?;
         overrides.push(setting.split_once('=').unwrap_or((setting, "")));
@@ -499,7 +500,8 @@ mod tests {
     #[tokio::test]
     async fn references_are_followed_on_the_brokers_machine() {
         let folder = tempfile::tempdir().unwrap();
-        let (file, place) = (folder.path().join("server.properties"), folder.path().display());
+        let file = folder.path().join("server.properties");
+        let place = folder.path().display();
         std::fs::write(folder.path().join("more"), "id=4").unwrap();
         let config = Properties::new()
             .with("config.providers", "f")
@@ -520,7 +522,8 @@ mod tests {
     #[tokio::test]
     async fn a_path_in_a_brokers_file_is_never_shell_syntax() {
         let folder = tempfile::tempdir().unwrap();
-        let (file, planted) = (folder.path().join("server.properties"), folder.path().join("planted"));
+        let file = folder.path().join("server.properties");
+        let planted = folder.path().join("planted");
         std::fs::write(&file, "broker.id=4").unwrap();
         let machine = BrokerMachine::read(
             RemoteMachine::new("env HOST={host}", "b1").unwrap(),

@@ -73,8 +73,8 @@ mod with_rcgen {
         authority_key: &str,
     ) -> Result<String, CertificateError> {
         map_rcgen_error((|| {
-            let (key, issuer) =
-                (KeyPair::generate()?, Issuer::new(build_authority_params()?, KeyPair::from_pem(authority_key)?));
+            let key = KeyPair::generate()?;
+            let issuer = Issuer::new(build_authority_params()?, KeyPair::from_pem(authority_key)?);
             Ok(key.serialize_pem() + &build_host_params(host, names)?.signed_by(&key, &issuer)?.pem())
         })())
     }

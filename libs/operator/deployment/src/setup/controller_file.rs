@@ -95,7 +95,8 @@ impl MigrationFile {
 
     /// The brokers' listeners that the controllers stand in for, each with its port.
     pub fn relays(&self) -> impl Iterator<Item = (&String, u16)> {
-        let (between, ports) = (&self.brokers.inter_broker_listener, &self.controllers);
+        let between = &self.brokers.inter_broker_listener;
+        let ports = &self.controllers;
         let for_clients = self
             .brokers
             .listeners

@@ -159,8 +159,8 @@ impl<'a> ControllerDraft<'a> {
     }
 
     fn add_listeners(&mut self) {
-        let (between, for_brokers): (_, Vec<_>) =
-            (self.inter_broker_listener(), self.broker_settings.listeners_for_controller().collect());
+        let between = self.inter_broker_listener();
+        let for_brokers: Vec<_> = self.broker_settings.listeners_for_controller().collect();
         let names: Vec<_> =
             self.broker.listeners().iter().filter_map(|it| Some(it.split_once("://")?.0.to_uppercase())).collect();
         let has_any_login = names.iter().any(|name| self.broker_settings.has_login_at(name));
@@ -307,7 +307,8 @@ impl<'a> ControllerDraft<'a> {
     /// The controllers log in as the brokers do, because that user has the rights of a controller already.
     fn add_login_at_brokers(&mut self) {
         let between = self.inter_broker_listener();
-        let (protocol, key) = (self.protocol_of(&between), |key: &str| format!("{}{key}", keys::CLIENT_PREFIX));
+        let protocol = self.protocol_of(&between);
+        let key = |key: &str| format!("{}{key}", keys::CLIENT_PREFIX);
         if !protocol.sasl {
             return;
         }

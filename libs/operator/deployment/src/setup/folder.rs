@@ -212,7 +212,8 @@ impl MigrationFolder {
     /// Joins a controller's key with the certificate that the operator's authority has issued, or else writes the
     /// request for that. An operator who has both already may supply the joined file.
     fn assemble_keystore(&self, stem: &str, host: &str, names: &BTreeSet<String>) -> Result<(), Failure> {
-        let (keystore, certificate) = (format!("{stem}.pem"), read_if_present(&self.secret(&format!("{stem}.crt")))?);
+        let keystore = format!("{stem}.pem");
+        let certificate = read_if_present(&self.secret(&format!("{stem}.crt")))?;
         if certificate.is_none() && self.has_secret(&keystore) {
             return Ok(());
         }
@@ -221,7 +222,8 @@ impl MigrationFolder {
             Some(certificate) => self.write_secret(&keystore, &format!("{key}\n{certificate}")),
             // It is made again each time, because the operator may have added an address to advertise.
             None => {
-                let (name, names) = (format!("{stem}.csr"), Vec::from_iter(names.iter().map(String::as_str)));
+                let name = format!("{stem}.csr");
+                let names = Vec::from_iter(names.iter().map(String::as_str));
                 let unmade = |why| Failure::failed(format!("secrets/{name} can't be made")).because(&why);
                 self.write_secret(&name, &request_certificate(host, &names, &key).map_err(unmade)?)
             }
@@ -411,8 +413,8 @@ mod tests {
     #[test]
     fn a_certificate_that_the_quorum_would_refuse_is_named_and_made_anew_once_it_is_deleted() {
         let temporary = [(); 2].map(|()| tempfile::tempdir().unwrap());
-        let ([folder, other], file) =
-            (temporary.each_ref().map(|it| MigrationFolder { path: it.path().to_owned() }), example());
+        let [folder, other] = temporary.each_ref().map(|it| MigrationFolder { path: it.path().to_owned() });
+        let file = example();
         let read = |folder: &MigrationFolder, name| {
             assert_eq!(folder.complete_secrets(&file).unwrap(), BTreeMap::new());
             fs::read_to_string(folder.secret(name)).unwrap()
@@ -433,7 +435,8 @@ mod tests {
     #[test]
     fn keys_are_made_once_and_each_machine_gets_only_its_own() {
         let temporary = tempfile::tempdir().unwrap();
-        let (folder, mut file) = (MigrationFolder { path: temporary.path().to_owned() }, example());
+        let folder = MigrationFolder { path: temporary.path().to_owned() };
+        let mut file = example();
         file.settings.insert("zk2kraft.client.ssl.keystore.location".into(), "{secrets}/{host}.pem".into());
         let missing = folder.complete_secrets(&file).unwrap();
         assert_eq!(missing.keys().collect::<Vec<_>>(), ["a.crt", "b.crt", "c.crt"]);

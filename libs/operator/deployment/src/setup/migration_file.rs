@@ -341,11 +341,12 @@ impl MigrationFile {
 
     /// Refuses values that can't work, by their key.
     pub fn validate(&self) -> Result<(), ConfigError> {
-        let (Self { controllers, brokers, .. }, hosts) = (self, &self.controllers.hosts);
+        let Self { controllers, brokers, .. } = self;
+        let hosts = &self.controllers.hosts;
         if let Some(odd) = hosts.iter().find(|host| !is_shell_safe(host, "._-")) {
             return Err(ConfigError::new(format!("controllers.hosts: {odd:?} is not a host name or an IPv4 address")));
         }
-        if hosts.len() % 2 == 0 || hosts.iter().collect::<BTreeSet<_>>().len() < hosts.len() {
+        if hosts.len().is_multiple_of(2) || hosts.iter().collect::<BTreeSet<_>>().len() < hosts.len() {
             return Err(ConfigError::new("controllers.hosts: name an odd number of different machines, usually three"));
         }
         let is_plain_option =
@@ -626,9 +627,11 @@ mod tests {
 
     #[test]
     fn what_is_written_is_read_back_whatever_the_brokers_names_contain() {
-        let (mut file, odd) = (example_file(), "a\"\n[controllers]\\\u{1b}\u{7f}é");
+        let mut file = example_file();
+        let odd = "a\"\n[controllers]\\\u{1b}\u{7f}é";
         file.brokers.migration_mode = true;
-        (file.brokers.configs, file.brokers.services) = ([(2, "/a".into())].into(), [(10, String::new())].into());
+        file.brokers.configs = [(2, "/a".into())].into();
+        file.brokers.services = [(10, String::new())].into();
         file.brokers.agent = Some("/opt/agent".into());
         file.brokers.listeners.insert(odd.into(), "SSL".into());
         file.settings.insert(odd.into(), odd.into());

@@ -97,8 +97,8 @@ impl MigrationSetup {
     /// # Errors
     /// As that.
     pub fn derive_remote_kafka_file(&self, id: NodeId) -> Result<Properties, Failure> {
-        let (here, there) =
-            (self.folder.secret("").display().to_string(), format!("{}/", self.file.controllers.directory));
+        let here = self.folder.secret("").display().to_string();
+        let there = format!("{}/", self.file.controllers.directory);
         let file = self.derive_kafka_file(id)?;
         Ok(file.iter().fold(file.clone(), |file, (key, value)| file.with(key, value.replace(&here, &there))))
     }

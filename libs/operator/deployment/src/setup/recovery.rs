@@ -94,7 +94,8 @@ impl SavedSetup {
     /// # Errors
     /// None can be read.
     pub async fn fetch_secrets(&self) -> Result<SavedSecrets, Failure> {
-        let (mut secrets, mut failures) = (BTreeMap::new(), Vec::new());
+        let mut secrets = BTreeMap::new();
+        let mut failures = Vec::new();
         for fetched in join_all(self.file.controllers.members().map(|it| self.fetch_secrets_of(it))).await {
             match fetched {
                 Ok(files) => {
@@ -149,7 +150,8 @@ impl SavedSetup {
     }
 
     async fn fetch_secrets_of(&self, (id, host): (NodeId, &str)) -> Result<Vec<(String, Vec<u8>)>, Failure> {
-        let (directory, [_, lines]) = (&self.file.controllers.directory, locate_copies(&self.file, id));
+        let directory = &self.file.controllers.directory;
+        let [_, lines] = locate_copies(&self.file, id);
         let names = self.file.controller_file((id, host), &Properties::new(), directory).required_secret_files;
         let paths: Vec<_> = names
             .iter()

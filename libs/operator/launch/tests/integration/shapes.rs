@@ -252,10 +252,8 @@ fn only_what_an_operator_would_miss_is_a_loss() {
         &[8778, 9091, 40001, 40002],
         &["/l/gc.log.0.current", "/d/a.tmp"],
     );
-    let (same, bare) = (
-        running("-Xmx6144m -javaagent:/b/e-2.jar", &[8778, 40001], &["/l/gc.log"]),
-        running("-Xmx6G -Xmx1G", &[], &["/m/gc.log"]),
-    );
+    let same = running("-Xmx6144m -javaagent:/b/e-2.jar", &[8778, 40001], &["/l/gc.log"]);
+    let bare = running("-Xmx6G -Xmx1G", &[], &["/m/gc.log"]);
     let compare = |new, dropped: &[String]| list_losses(&old, new, dropped, "A://:9091").join(", ");
     assert_eq!(compare(&same, &[]), "");
     assert_eq!(

@@ -71,7 +71,8 @@ impl SavedConversion {
         user: &str,
         work: &Path,
     ) -> Result<Self, Failure> {
-        let (program, work) = (std::env::current_exe().map_err(Failure::from_error)?, work.display());
+        let program = std::env::current_exe().map_err(Failure::from_error)?;
+        let work = work.display();
         let volumes = [format!("--volume={}:/zk2kraft:ro", program.display()), format!("--volume={work}:{work}:ro")];
         Ok(Self {
             project,
@@ -253,7 +254,8 @@ impl SavedConversion {
         if !has_override(override_file) {
             return Err(Failure::blocked(format!("there is no {override_file}")).next("run `zk2kraft compose` again"));
         }
-        let (before, mut deadline) = (self.before.clone().unwrap_or_default(), Instant::now() + STARTED_WITHIN);
+        let before = self.before.clone().unwrap_or_default();
+        let mut deadline = Instant::now() + STARTED_WITHIN;
         on_progress("comparing the cluster with what it was before the stop; the nodes get three minutes to start");
         loop {
             let failure = match self.take_inventory().await.map(|now| before.list_differences(&now)) {

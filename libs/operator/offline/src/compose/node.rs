@@ -17,7 +17,8 @@ pub(super) struct QuorumLogin {
 
 /// The controllers' listener has TLS if the one between brokers has, and a login if any listener has one, or there is an authorizer.
 pub(super) fn derive_node(id: NodeId, broker: &BrokerConfig, voters: &QuorumVoters, login: &QuorumLogin) -> Properties {
-    let (settings, own) = (BrokerSettings::of(broker.all()), broker.controllers_listener());
+    let settings = BrokerSettings::of(broker.all());
+    let own = broker.controllers_listener();
     let between = settings.inter_broker_listener();
     let protocol =
         SecurityProtocol { tls: settings.protocol_of(&between).is_some_and(|it| it.tls), sasl: broker.needs_login() };

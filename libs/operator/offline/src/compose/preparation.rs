@@ -206,7 +206,8 @@ fn write_node(
     declared: &Value,
     kept_volumes: &[KeptVolume],
 ) -> Result<String, Failure> {
-    let (name, [user, group]) = (broker.name(), broker.owner);
+    let name = broker.name();
+    let [user, group] = broker.owner;
     let folder = Path::new(FOLDER).join(name);
     let admin = derive_admin_settings(&files.settings).map_err(Failure::from_error)?;
     write_for_container(&folder, "admin.properties", admin.text())?;
@@ -306,8 +307,8 @@ pub async fn prepare_conversion(
             volume_lines += &format!("  {name}: {{external: true, name: {}}}\n", json!(docker_name));
         }
         let definition = describe_next_container(compose_broker);
-        let (id, config) =
-            (broker.id, broker.found.config.clone().with_settings(&needed_at_start(metadata, broker.id)));
+        let id = broker.id;
+        let config = broker.found.config.clone().with_settings(&needed_at_start(metadata, broker.id));
         let mut node = derive_node(id, &config, &voters, &login);
         cluster.brokers.old_release().into_iter().for_each(|release| config.keep_behaviour_of(release, &mut node));
         facts.controllers.file = BrokerSettings::of(node.iter());

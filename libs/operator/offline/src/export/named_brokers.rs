@@ -63,7 +63,8 @@ impl NamedBrokers {
     pub(super) fn find_foreign_owners(&self) -> impl Iterator<Item = String> {
         self.logs.iter().flat_map(|it| &it.dirs).filter_map(|dir| {
             let found = dir.path.join("meta.properties").metadata().or_else(|_| dir.path.metadata()).ok()?;
-            let (user, group) = (found.uid(), found.gid());
+            let user = found.uid();
+            let group = found.gid();
             (user != geteuid().as_raw()).then(|| {
                 format!(
                     "{} belongs to user {user}: run this as that user, in a container with --user {user}:{group}",

@@ -55,7 +55,8 @@ fn create_old_cluster(folder: &Path) -> (ZooKeeperTarget, ExportRequest) {
 }
 
 fn read_all_files(root: &Path) -> Vec<(PathBuf, Vec<u8>)> {
-    let (mut found, mut folders) = (Vec::new(), vec![root.to_owned()]);
+    let mut found = Vec::new();
+    let mut folders = vec![root.to_owned()];
     while let Some(folder) = folders.pop() {
         for entry in fs::read_dir(folder).unwrap() {
             let path = entry.unwrap().path();

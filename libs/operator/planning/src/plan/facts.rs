@@ -53,11 +53,12 @@ pub struct RunbookFacts {
 impl RunbookFacts {
     /// What ZooKeeper and its brokers show.
     pub fn of(facts: &ClusterFacts, choices: OperatorChoices) -> Self {
-        let (mut known, settings) = (Self { choices, ..Self::default() }, || facts.brokers.settings.values());
+        let mut known = Self { choices, ..Self::default() };
+        let settings = || facts.brokers.settings.values();
         known.listeners =
             facts.brokers.listeners.values().flatten().map(|(name, protocol)| (name.clone(), *protocol)).collect();
-        (known.old_release, known.protocol) =
-            (facts.brokers.old_release(), facts.brokers.protocols.values().min().copied());
+        known.old_release = facts.brokers.old_release();
+        known.protocol = facts.brokers.protocols.values().min().copied();
         let has_mtls = |name: &&String| settings().any(|broker| broker.has_mtls_at(name));
         known.mtls_listeners = known.listeners.keys().filter(has_mtls).cloned().collect();
         known.control_plane_listener = settings().find_map(|broker| broker.listeners_for_controller().nth(1));

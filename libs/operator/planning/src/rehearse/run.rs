@@ -230,7 +230,8 @@ impl RehearsalRun<'_> {
         let RehearsalContext { settings, metadata_version, folder, .. } = &self.context;
         let highest = self.alive.last().map_or(0, |id| id.0);
         let node_id = NodeId(NODE_ID.max(highest.saturating_add(1)));
-        let (data_dir, cluster_id) = (folder.join(directory), self.cluster_summary.cluster_id.clone());
+        let data_dir = folder.join(directory);
+        let cluster_id = self.cluster_summary.cluster_id.clone();
         let data_dir = DataDir::prepare_async(data_dir, node_id, cluster_id, *metadata_version).await?;
         // The brokers' configuration may not enable the migration yet.
         let settings = ZkSettings { migration_enable: Some(true), ..settings.clone() };
@@ -290,9 +291,11 @@ impl RehearsalRun<'_> {
     fn end_act(&mut self, act: &'static str, told: String, verified: impl Into<Option<VerifyReport>>) {
         let seconds = self.begun.elapsed().as_secs_f64();
         self.begun = Instant::now();
-        let (mut compared, mut divergent) = (0, 0);
+        let mut compared = 0;
+        let mut divergent = 0;
         if let Some(verified) = verified.into() {
-            (compared, divergent) = (verified.total.compared, verified.total.divergent);
+            compared = verified.total.compared;
+            divergent = verified.total.divergent;
             let room = COMPARISON_DETAIL.differences_max.saturating_sub(self.report.differences.len());
             self.report.differences.extend(verified.differences.into_iter().take(room));
         }

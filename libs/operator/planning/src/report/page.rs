@@ -88,7 +88,8 @@ fn wrap_in_document(title: &str, body: &Markup) -> String {
 fn verdict(report: &MigrationReport, begun: Option<&MigrationAccount>) -> Markup {
     let groups = group_findings(&report.findings);
     let count = |severity| groups.iter().filter(|group| group.code.severity() == severity).count();
-    let (blockers, warnings) = (count(Severity::Blocker), count(Severity::Warning));
+    let blockers = count(Severity::Blocker);
+    let warnings = count(Severity::Warning);
     let differs = report.rehearsal.as_ref().is_some_and(|rehearsal| rehearsal.divergent > 0);
     let (stop, text) = match (begun, &report.rehearsal) {
         (Some(migration), _) => (blockers > 0, progress(migration)),

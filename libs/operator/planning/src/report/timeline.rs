@@ -100,7 +100,8 @@ pub(super) fn spans(events: &[TimelineEvent]) -> Vec<EventSpan> {
     let mode = |event: &TimelineEvent| event.what.registered().map(|(_, mode)| mode);
     let alike = events.chunk_by(|one, next| mode(one).is_some() && mode(one) == mode(next));
     let span = |events: &[TimelineEvent]| {
-        let (first, last) = (events.first()?, events.last()?);
+        let first = events.first()?;
+        let last = events.last()?;
         let brokers: Vec<FindingSubject> =
             events.iter().filter_map(|it| Some(it.what.registered()?.0.into())).collect();
         let what = match mode(first) {
@@ -215,7 +216,8 @@ impl TimelineBuilder {
                 _ => {}
             },
             MetadataRecord::RegisterBroker(broker) if broker.broker_epoch != LISTED_CONTROLLER_EPOCH => {
-                let (id, in_zookeeper_mode) = (broker.broker_id, broker.is_migrating_zk_broker);
+                let id = broker.broker_id;
+                let in_zookeeper_mode = broker.is_migrating_zk_broker;
                 let before = self.brokers.insert(id, in_zookeeper_mode);
                 if before != Some(in_zookeeper_mode) {
                     let what = if in_zookeeper_mode {

@@ -23,7 +23,8 @@ impl ConfigFile {
             "# For KRaft mode, made from {path}, which the broker no longer reads.\n{CHECKSUM_LINE}{}\n\n",
             self.sum_up_settings()
         );
-        let (mut text, mut added) = (header.clone(), settings.clone());
+        let mut text = header.clone();
+        let mut added = settings.clone();
         for (key, entry) in split_entries(&own) {
             match key.as_deref().map(|key| (key, settings.get(key))) {
                 None => text += &entry,

@@ -64,7 +64,8 @@ pub(crate) fn derive_returned_file(state: &BrokerState) -> Result<ReturnedFile, 
         return Err(Failure::blocked(format!("{location} or our copy of it is damaged, so your edits can't be found"))
             .next(format!("make any such edits in {own}, and delete {location}; then run the same command again")));
     };
-    let (old, written) = (old_file.parse()?, written_file.parse()?);
+    let old = old_file.parse()?;
+    let written = written_file.parse()?;
     let edited: BTreeSet<_> = written
         .keys()
         .chain(now.keys())
@@ -93,7 +94,8 @@ pub(crate) fn derive_returned_file(state: &BrokerState) -> Result<ReturnedFile, 
 
 /// Each comment, empty line and setting of a file, with its key if it is a setting.
 pub(super) fn split_entries(file: &ConfigFile) -> Vec<(Option<String>, String)> {
-    let (mut entries, mut is_continued) = (Vec::<String>::new(), false);
+    let mut entries = Vec::<String>::new();
+    let mut is_continued = false;
     for line in file.0.split_inclusive('\n') {
         match entries.last_mut().filter(|_| is_continued) {
             Some(entry) => entry.push_str(line),

@@ -52,7 +52,9 @@ impl<'a, P: ?Sized> TimedPort<'a, P> {
         call: impl FnOnce(&'a P) -> F,
     ) -> Result<T, Failure> {
         let _slot = self.slots.acquire().await;
-        let (mut answer, began, mut waited) = (pin!(call(self.port)), Instant::now(), FIRST_REPORT_DELAY.min(limit));
+        let mut answer = pin!(call(self.port));
+        let began = Instant::now();
+        let mut waited = FIRST_REPORT_DELAY.min(limit);
         loop {
             if let Ok(answer) = timeout_at(began + waited, &mut answer).await {
                 return answer;

@@ -168,7 +168,8 @@ mod tests {
         assert_eq!(stopped.reasons(), ["brokers 1, 2 are missing"]);
         let interrupted =
             |roll, restarted| decide_next_step(roll, &RollQuestion::default(), &ids(restarted), true).unwrap();
-        let (one_is_away, two_are_away) = (lags(&[1]), lags(&[1, 2]));
+        let one_is_away = lags(&[1]);
+        let two_are_away = lags(&[1, 2]);
         assert_eq!(interrupted(&calm, &[]), RollStep::Stop);
         assert!(matches!(interrupted(&one_is_away, &[1]), Wait(_)));
         assert_eq!(interrupted(&two_are_away, &[1]), RollStep::Stop, "it neither starts broker 2 nor waits for it");

@@ -118,7 +118,8 @@ impl<'a> BrokerRoll<'a> {
 
     /// Has the roll end as soon as one broker is back.
     pub(crate) fn stop_after_first_broker(&mut self) {
-        (self.stops_after_first_broker, self.question.at_once) = (true, 1);
+        self.stops_after_first_broker = true;
+        self.question.at_once = 1;
     }
 
     /// Restarts one broker after the other, or several of one rack at the same time, until all are back.
@@ -153,7 +154,8 @@ impl<'a> BrokerRoll<'a> {
     }
 
     async fn restart_all(&self, watch: &mut RollWatch<'_>) -> Result<(), Failure> {
-        let (mut waits, within) = (WaitTracker::begin(Instant::now()), self.rollout.options.within);
+        let mut waits = WaitTracker::begin(Instant::now());
+        let within = self.rollout.options.within;
         let mut failing_since = None;
         loop {
             let began = Instant::now();
@@ -175,7 +177,8 @@ impl<'a> BrokerRoll<'a> {
                                     .await
                                     .or_else(|failure| watch.leave_behind(&ids, failure))?;
                             }
-                            (waits, failing_since) = (WaitTracker::begin(Instant::now()), None);
+                            waits = WaitTracker::begin(Instant::now());
+                            failing_since = None;
                             continue;
                         }
                         Err(failure) if failure.exit() == ExitStatus::Blocked => failure,

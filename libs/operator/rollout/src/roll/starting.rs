@@ -40,8 +40,9 @@ mod tests {
 
     #[test]
     fn a_starting_broker_is_only_restarted_once_it_is_stuck() {
-        let (mut brokers, began, restart) =
-            (StartingBrokers::default(), Instant::now(), RollStep::Restart([NodeId(1)].into()));
+        let mut brokers = StartingBrokers::default();
+        let began = Instant::now();
+        let restart = RollStep::Restart([NodeId(1)].into());
         for (what, second, starting, is_restarted) in [
             ("another one is starting", 0, Some(2), true),
             ("it is first seen", 10, Some(1), false),

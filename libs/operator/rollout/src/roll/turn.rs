@@ -67,7 +67,8 @@ impl<'a> BrokerRoll<'a> {
             return Ok(Vec::new());
         }
         self.rollout.console.print_event(&format!("reading the configurations of {}", counted(due.len(), "broker")));
-        let (mut remarks, mut failures) = (BTreeMap::<String, Vec<NodeId>>::new(), Vec::new());
+        let mut remarks = BTreeMap::<String, Vec<NodeId>>::new();
+        let mut failures = Vec::new();
         let deriving = for_each_broker(due.clone(), async |id| self.derive_kraft_config(id, &report).await);
         let (derived, others_saved) = join(deriving, self.save_other_baselines(&report, &due)).await;
         others_saved?;
@@ -239,7 +240,8 @@ impl<'a> BrokerRoll<'a> {
     /// Returns a moment from which the permit counts.
     async fn request_permit(&self, ids: &BTreeSet<NodeId>) -> Result<Instant, Failure> {
         let asked = Instant::now();
-        let (leader, what) = (&self.rollout.leader, "the request for a permit");
+        let leader = &self.rollout.leader;
+        let what = "the request for a permit";
         if self.authority == RollAuthority::OurControllers {
             self.has_permit.set(true);
             let question = RollQuestion { among: ids.clone(), ..self.question.clone() };

@@ -102,7 +102,8 @@ impl<'a> RollWatch<'a> {
             self.stopped = Instant::now();
         }
         self.awaited.extend(ids);
-        (self.launched, self.calm_looks) = (None, 0);
+        self.launched = None;
+        self.calm_looks = 0;
     }
 
     pub(super) fn has_same_file(&self, id: NodeId, state: &BrokerState) -> bool {
@@ -353,7 +354,8 @@ impl<'a> RollWatch<'a> {
     }
 
     fn announce_return(&mut self, view: &ClusterView) {
-        let (BrokerRoll { rollout, goal, .. }, ids) = (self.roll, std::mem::take(&mut self.awaited));
+        let BrokerRoll { rollout, goal, .. } = self.roll;
+        let ids = std::mem::take(&mut self.awaited);
         self.pace.add(ids.len(), self.last_return.replace(Instant::now()).unwrap_or(self.stopped).elapsed());
         let (left, is_compared) = match (goal, view) {
             (RollGoal::Kraft, ClusterView::Report(report)) => {

@@ -128,7 +128,8 @@ impl MigrationStage for BrokersStage {
                 format_accept_flag(Code::BrokerLeftBehind, replaced)
             )));
         }
-        let (mut lines, mut failures) = (Vec::new(), Vec::new());
+        let mut lines = Vec::new();
+        let mut failures = Vec::new();
         lines.extend((!due.is_empty()).then(|| {
             format!(
                 "{} will be restarted in ZooKeeper mode, with the old release, one at a time.",

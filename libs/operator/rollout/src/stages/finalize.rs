@@ -119,7 +119,8 @@ impl Rollout<'_> {
 
     /// For the stages after this one, which have no roll that would wait for a broker.
     pub(super) async fn wait_for_brokers(&self, survey: &ClusterSurvey) -> Result<(), Failure> {
-        let (mut waits, mut verdict) = (WaitTracker::begin(Instant::now()), survey.require_brokers_in_kraft_mode());
+        let mut waits = WaitTracker::begin(Instant::now());
+        let mut verdict = survey.require_brokers_in_kraft_mode();
         while let Err(obstacle) = verdict {
             self.keep_waiting(&mut waits, obstacle, self.options.within)?;
             sleep(5 * POLL_INTERVAL).await;

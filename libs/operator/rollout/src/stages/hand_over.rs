@@ -117,10 +117,8 @@ impl Rollout<'_> {
     }
 
     async fn check_hand_over(&self, survey: &ControllerSurvey) -> Result<(KafkaRelease, Vec<String>), Failure> {
-        let (release, options) = (
-            self.check_kafka(survey).await?,
-            HandOverOptions { dry_run: true, accepted: self.list_accepted_for_ending() },
-        );
+        let release = self.check_kafka(survey).await?;
+        let options = HandOverOptions { dry_run: true, accepted: self.list_accepted_for_ending() };
         let report = self.leader.call("the check of the hand-over", WORK, |it| it.hand_over(release, options)).await?;
         Ok((release, report.notes.iter().map(|note| format!("note: {note}")).collect()))
     }
@@ -148,8 +146,8 @@ impl Rollout<'_> {
     /// Each machine waits by itself for its controller to stop, so the cluster gets Kafka's even if this process is
     /// killed.
     async fn hand_log_over(&self, survey: &ControllerSurvey) -> Result<(), Failure> {
-        let ((release, notes), machines) =
-            (self.run_unless_interrupted(self.check_hand_over(survey)).await?, survey.select(|it| it.data_dir == Ours));
+        let (release, notes) = self.run_unless_interrupted(self.check_hand_over(survey)).await?;
+        let machines = survey.select(|it| it.data_dir == Ours);
         self.print_lines(&notes);
         let partitions = survey.newest_status().map_or(0, |it| it.partitions);
         change_together(machines.iter().map(|it| self.prepare_kafka(it, partitions))).await?;
@@ -195,7 +193,8 @@ impl Rollout<'_> {
                     .next("fix that, then run the same command again"));
             }
             self.stop_controller(machine).await?;
-            let (deadline, what) = (Instant::now() + HAND_OVER_TIMEOUT, format!("the hand-over on {}", machine.host));
+            let deadline = Instant::now() + HAND_OVER_TIMEOUT;
+            let what = format!("the hand-over on {}", machine.host);
             // It is refused until Kafka's controllers, which may just have been launched, have a leader.
             while let Err(failure) =
                 self.controllers.call(&what, 2 * LOOK, |it| it.hand_over_left_behind(machine.id)).await

@@ -79,8 +79,8 @@ impl ClusterSurvey {
     /// # Errors
     /// None was, with the reason and the way on.
     pub fn require_controller(&self) -> Result<(), Failure> {
-        let (controllers, lack) =
-            (&self.controllers, Failure::failed("the cluster has no controller, so no partition gets a new leader"));
+        let controllers = &self.controllers;
+        let lack = Failure::failed("the cluster has no controller, so no partition gets a new leader");
         let start = "start the machines that are down, then run `zk2kraft migrate`";
         if controllers.is_any_handed_over() {
             let runs =
@@ -160,7 +160,8 @@ impl Rollout<'_> {
     pub async fn survey(&self) -> ClusterSurvey {
         let listed = self.brokers.call_locally(|it| it.list_brokers());
         let (mut controllers, mut brokers) = join(self.survey_controllers(), self.read_brokers(listed)).await;
-        let (is_open, has_taken_over) = (!controllers.is_finalized(), controllers.has_taken_over());
+        let is_open = !controllers.is_finalized();
+        let has_taken_over = controllers.has_taken_over();
         let direction =
             controllers.leader().filter(|it| is_open && has_taken_over && !it.sealed).map(|it| it.direction);
         let accepted = self.list_accepted_for_looks();

@@ -68,8 +68,9 @@ pub(crate) fn copy(status: &mut StatusReport, in_kraft_mode: &[i32], remaining: 
 fn a_stage_is_done_only_if_the_machines_show_it() {
     use crate::StageName::{Brokers, Controllers, Finalize, Finish, HandOver, Takeover};
     type Change = fn(&mut StatusReport);
-    let (waiting, half_way, rolled): (Change, Change, Change) =
-        (|_| {}, |it| copy(it, &[1], &[2]), |it| copy(it, &[1, 2], &[]));
+    let waiting: Change = |_| {};
+    let half_way: Change = |it| copy(it, &[1], &[2]);
+    let rolled: Change = |it| copy(it, &[1, 2], &[]);
     let on_trial: Change = |it| {
         copy(it, &[], &[1]);
         it.taking_over = true;

@@ -320,7 +320,8 @@ mod tests {
         }
         for (process, state) in [(Some(1), "FINALIZED (log: POST_MIGRATION)"), (None, "INACTIVE (log: POST_MIGRATION)")]
         {
-            let (driver_state, migration_state) = (Some(DriverState::Inactive), ZkMigrationState::PostMigration);
+            let driver_state = Some(DriverState::Inactive);
+            let migration_state = ZkMigrationState::PostMigration;
             let over = StatusReport { driver_state, migration_state, finalized: true, process, ..status.clone() };
             assert_eq!(describe_status(&over, 0)[0], state);
         }
@@ -396,7 +397,8 @@ mod tests {
             ]
         );
         assert!(describe_quorum(&report)[4].contains("heard from 80 ms ago"), "{:?}", describe_quorum(&report));
-        (report.leader, report.majority) = (None, false);
+        report.leader = None;
+        report.majority = false;
         assert_eq!(describe_quorum(&report)[0], "quorum: no leader; epoch 4; NO MAJORITY can be reached");
         report.members.truncate(1);
         assert_eq!(describe_quorum(&report), [""; 0], "a quorum of one has nothing to report");

@@ -87,7 +87,8 @@ mod tests {
 
     #[test]
     fn what_is_the_same_is_told_once_and_the_worst_first() {
-        let (gone, absent) = (Code::SettingGone, Code::BrokerAbsent);
+        let gone = Code::SettingGone;
+        let absent = Code::BrokerAbsent;
         let file = |id, name: &str| Finding::new(gone, FindingSubject::of_broker(NodeId(id), name), "old", "");
         let rows: [(&str, Vec<Finding>, &[&str]); 11] = [
             ("nothing", vec![], &[]),

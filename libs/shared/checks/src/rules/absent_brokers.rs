@@ -40,8 +40,8 @@ struct BrokerAbsence<'a> {
 
 pub(super) fn absent_brokers(facts: &ClusterFacts) -> Vec<Finding> {
     let Some(image) = &facts.image else { return Vec::new() };
-    let (mut planner, min_in_sync) =
-        (ReplicaPlanner::of(facts, image), MinInSync::of(image, facts.brokers.min_in_sync()));
+    let mut planner = ReplicaPlanner::of(facts, image);
+    let min_in_sync = MinInSync::of(image, facts.brokers.min_in_sync());
     let mut absences = BTreeMap::<NodeId, BrokerAbsence<'_>>::new();
     for (topic, number, partition) in list_named_partitions(image) {
         let absent = Vec::from_iter(list_absent(facts, partition));
@@ -87,7 +87,8 @@ impl BrokerAbsence<'_> {
         ];
         let counts = counts.iter().filter(|(_, count)| *count > 0).map(|(what, count)| format!("{what}: {count}"));
         let cause = format!("not running; {}", Vec::from_iter(counts).join("; "));
-        let (mut steps, mut files) = (Vec::new(), Vec::new());
+        let mut steps = Vec::new();
+        let mut files = Vec::new();
         // This comes first, because an empty broker would be their leader, and the other replicas would drop all they have.
         if !self.outdated.is_empty() {
             let file = write_partitions(&format!("elect-without-broker-{id}.json"), &self.outdated);

@@ -190,7 +190,8 @@ mod tests {
             ("process.roles=broker", 9, false),
         ] {
             let mut facts = ClusterFacts::default();
-            (facts.brokers.files, facts.controllers.broker_session) = (vec![file(line)], Duration::from_secs(seconds));
+            facts.brokers.files = vec![file(line)];
+            facts.controllers.broker_session = Duration::from_secs(seconds);
             let is_on_zookeeper = !line.contains("process.roles");
             assert_eq!(!changed_sessions(&facts).is_empty(), is_on_zookeeper, "Kafka 4 restarts slowly: {line}");
             facts.controllers.target = TargetRelease::Kafka3_9;

@@ -76,10 +76,8 @@ pub(super) fn unreachable_listeners(facts: &ClusterFacts) -> Vec<Finding> {
 /// With `kraft.version` 1 a broker looks the leader's address up by its own name for that listener, and exits if the leader has another.
 pub(super) fn listener_name_mismatches(ClusterFacts { controllers, brokers, .. }: &ClusterFacts) -> Vec<Finding> {
     let finding = |(subject, _, settings): (FindingSubject, _, BrokerSettings)| {
-        let (theirs, ours) = (
-            BrokerConfig::controllers_listener_beside(settings.listeners().map(|(name, _)| name)),
-            &controllers.own_listener,
-        );
+        let theirs = BrokerConfig::controllers_listener_beside(settings.listeners().map(|(name, _)| name));
+        let ours = &controllers.own_listener;
         let cause = format!(
             "it will call the controllers' listener {theirs}, and they call it {ours}, so it would not start once kraft.version is raised"
         );

@@ -47,7 +47,8 @@ const GO_TO_3_9: &str = "or go to Kafka 3.9, which serves them all: see docs/gui
 pub(super) fn old_clients(facts: &ClusterFacts) -> Vec<Finding> {
     let counted: Vec<_> = counts_of(facts).filter_map(|(id, counts)| Some((id, counts.as_ref().ok()?))).collect();
     let Some(shortest) = counted.iter().map(|(_, counts)| counts.uptime).min() else { return Vec::new() };
-    let (period, subject) = (describe_period(shortest), || FindingSubject::Other("the clients".to_owned()));
+    let period = describe_period(shortest);
+    let subject = || FindingSubject::Other("the clients".to_owned());
     let [mut recent, earlier] = [true, false].map(|is_recent| list_refused(&counted, is_recent));
     let has_any = !(recent.is_empty() && earlier.is_empty());
     recent.retain(|(request, _)| !facts.accepted.covers(Code::OldClients, request));
@@ -214,7 +215,8 @@ mod tests {
             assert_eq!(codes(&facts), [expected], "{requests:?}");
             facts.accepted = "OLD_CLIENTS:Produce,CLIENTS_UNKNOWN:1".parse().unwrap();
             assert_eq!(codes(&facts).is_empty(), expected.severity() == diagnostics::Severity::Blocker, "{requests:?}");
-            (facts.accepted, facts.controllers.target) = (Default::default(), TargetRelease::Kafka3_9);
+            facts.accepted = Default::default();
+            facts.controllers.target = TargetRelease::Kafka3_9;
             assert_eq!(codes(&facts), [], "{requests:?}");
         }
     }

@@ -44,7 +44,8 @@ pub(super) fn unserved_brokers(facts: &ClusterFacts) -> Vec<Finding> {
 /// The users at the controllers' own listener are super users, and PLAIN sends their passwords as they are. A token is
 /// sent likewise, while SCRAM and Kerberos send nothing that can be used again.
 pub(super) fn password_in_clear(facts: &ClusterFacts) -> Vec<Finding> {
-    let (controllers, own) = (&facts.controllers, &facts.controllers.own_listener);
+    let controllers = &facts.controllers;
+    let own = &facts.controllers.own_listener;
     let is_in_clear = |protocol: Option<SecurityProtocol>| protocol.is_some_and(|it| it.sasl && !it.tls);
     if !is_in_clear(controllers.file.protocol_of(own)) || controllers.kerberos.contains_key(own) {
         return Vec::new();
@@ -72,7 +73,8 @@ fn listener(name: &str) -> FindingSubject {
 
 /// The controllers' own listener may be less secure than the one between brokers only if their file says so.
 pub(super) fn open_listener(facts: &ClusterFacts) -> Vec<Finding> {
-    let (controllers, own) = (&facts.controllers, &facts.controllers.own_listener);
+    let controllers = &facts.controllers;
+    let own = &facts.controllers.own_listener;
     let first_broker = facts.brokers.known_settings().next().map(|(_, _, settings)| settings.inter_broker_listener());
     let between = controllers.inter_broker_listener.clone().or(first_broker);
     let Some(between) = between.filter(|_| controllers.procedure == MigrationProcedure::OneRestart) else {
@@ -489,7 +491,8 @@ mod tests {
             (2, MigrationProcedure::Unserved { is_accepted: true }, 1, 0),
         ] {
             let mut facts = ClusterFacts::default();
-            (facts.controllers.ids, facts.controllers.procedure) = ([NodeId(id)].into(), procedure);
+            facts.controllers.ids = [NodeId(id)].into();
+            facts.controllers.procedure = procedure;
             facts.zookeeper.alive = ["1", "2", "odd"].map(str::to_owned).into();
             assert_eq!(
                 (taken_ids(&facts).len(), unserved_brokers(&facts).len()),

@@ -57,7 +57,8 @@ pub(super) fn ignored_configs(facts: &ClusterFacts) -> Vec<Finding> {
     // The new names came with Kafka 3.6 (KIP-937), and older brokers refuse them. Its brokers look like those of 3.5 to us.
     let knows_new_names = facts.brokers.releases.values().min().is_some_and(|it| *it >= BrokerRelease::V3_7);
     let finding = |it: &TranslatedConfig| {
-        let (name, kind) = (&it.original.name, ConfigResourceType::from_code(it.original.resource_type));
+        let name = &it.original.name;
+        let kind = ConfigResourceType::from_code(it.original.resource_type);
         let subject = config_resource_subject(kind, &it.original.resource_name);
         // For brokers it accepts any name.
         let refusal = match kind {
@@ -184,7 +185,8 @@ mod tests {
         };
         let topic_id = TopicId(Uuid::from_u64_pair(1, 1));
         let reserved = TopicRecord { name: "__cluster_metadata".into(), topic_id, ..TopicRecord::default() };
-        let (refused, named) = (Some(Code::TopicConfigRefused), Some(Code::TopicNameReserved));
+        let refused = Some(Code::TopicConfigRefused);
+        let named = Some(Code::TopicNameReserved);
         for (record, with_4, with_3_9) in [
             (config(Topic, "segment.bytes", "1048575").into(), refused, None),
             (config(Topic, "segment.bytes", "1048576").into(), None, None),

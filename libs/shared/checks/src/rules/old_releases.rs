@@ -150,7 +150,8 @@ mod tests {
 
     #[test]
     fn a_topics_old_format_matters_until_every_broker_is_known_to_ignore_it() {
-        let (name, value) = ("message.format.version".to_owned(), Some("0.10.2".to_owned()));
+        let name = "message.format.version".to_owned();
+        let value = Some("0.10.2".to_owned());
         let config =
             ConfigRecord { resource_type: 2, resource_name: "t".into(), name, value, ..ConfigRecord::default() };
         let mut delta = MetadataDelta::new(&MetadataImage::empty());

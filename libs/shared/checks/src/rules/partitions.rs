@@ -64,11 +64,12 @@ pub(super) fn unhealthy_partitions(facts: &ClusterFacts) -> Vec<Finding> {
 /// Topics that would keep `migrate` from restarting a broker, found by the same rule.
 pub(super) fn too_few_replicas(facts: &ClusterFacts) -> Vec<Finding> {
     let Some(image) = &facts.image else { return Vec::new() };
-    let (mut planner, min_in_sync) =
-        (ReplicaPlanner::of(facts, image), MinInSync::of(image, facts.brokers.min_in_sync()));
+    let mut planner = ReplicaPlanner::of(facts, image);
+    let min_in_sync = MinInSync::of(image, facts.brokers.min_in_sync());
     let is_to_restart = |id| facts.brokers.modes.get(id) != Some(&BrokerMode::KRaft);
     // For each topic whether it has a single replica, and whether there are enough brokers for one to spare.
-    let (mut topics, mut planned) = (BTreeMap::new(), Vec::new());
+    let mut topics = BTreeMap::new();
+    let mut planned = Vec::new();
     for (topic, number, partition) in without_spare_replica(image, facts.brokers.min_in_sync()) {
         if !partition.replicas.iter().any(is_to_restart)
             || list_absent(facts, partition).next().is_some()
@@ -81,7 +82,8 @@ pub(super) fn too_few_replicas(facts: &ClusterFacts) -> Vec<Finding> {
         planned.extend(has_room.then(|| (topic, number, planner.plan(partition, wanted))));
         topics.insert(topic, (partition.replicas.len() == 1, has_room));
     }
-    let (tools, file) = (KafkaTools::of(facts), write_partitions("more-replicas.json", &planned));
+    let tools = KafkaTools::of(facts);
+    let file = write_partitions("more-replicas.json", &planned);
     let lowered = facts.brokers.running.len().saturating_sub(1);
     let lower = |topic: &str| {
         tools.alter_configs(
@@ -119,7 +121,9 @@ pub(super) fn too_few_replicas(facts: &ClusterFacts) -> Vec<Finding> {
 /// `kafka-reassign-partitions.sh` removes its throttles only if it is run again with `--verify`.
 pub(super) fn forgotten_throttles(facts: &ClusterFacts) -> Vec<Finding> {
     let Some(image) = &facts.image else { return Vec::new() };
-    let (mut throttled, topics, tools) = (list_throttled_topics(image), image.topics(), KafkaTools::of(facts));
+    let mut throttled = list_throttled_topics(image);
+    let topics = image.topics();
+    let tools = KafkaTools::of(facts);
     throttled.retain(|name, _| {
         topics.id(name).is_some_and(|id| topics.partitions(id).all(|(_, it)| !it.is_being_reassigned()))
     });
@@ -152,11 +156,11 @@ pub(super) mod tests {
     /// Brokers 1 to 3 run. The topics t1 and so on have a partition each, with these replicas and this ISR. A config is for the broker
     /// or topic with that name.
     pub(in crate::rules) fn facts_with(topics: &[(&[i32], &[i32])], configs: &[(&str, &str, &str)]) -> ClusterFacts {
-        let (mut delta, ids) =
-            (MetadataDelta::new(&MetadataImage::empty()), |ids: &[i32]| ids.iter().copied().map(NodeId).collect());
+        let mut delta = MetadataDelta::new(&MetadataImage::empty());
+        let ids = |ids: &[i32]| ids.iter().copied().map(NodeId).collect();
         for (at, (replicas, isr)) in (1..).zip(topics) {
-            let (topic_id, leader) =
-                (TopicId(Uuid::from_u64_pair(1, at)), isr.first().copied().map_or(NodeId::NONE, NodeId));
+            let topic_id = TopicId(Uuid::from_u64_pair(1, at));
+            let leader = isr.first().copied().map_or(NodeId::NONE, NodeId);
             delta.replay(&TopicRecord { name: format!("t{at}"), topic_id, ..TopicRecord::default() }.into()).unwrap();
             let partition = PartitionRecord {
                 topic_id,

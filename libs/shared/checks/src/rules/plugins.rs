@@ -75,8 +75,8 @@ mod tests {
     #[test]
     fn a_foreign_class_needs_the_operators_word_and_the_brokers_users() {
         use MigrationProcedure::{MigrationMode, OneRestart};
-        let (kafkas, for_clients) =
-            ((AUTHORIZER, STANDARD_AUTHORIZER), ("listener.name.out.principal.builder.class", "a.B"));
+        let kafkas = (AUTHORIZER, STANDARD_AUTHORIZER);
+        let for_clients = ("listener.name.out.principal.builder.class", "a.B");
         for (settings, procedure, expected) in [
             (&[kafkas][..], OneRestart, [false, false]),
             (&[(AUTHORIZER, "a.B")], OneRestart, [true, true]),
@@ -86,7 +86,8 @@ mod tests {
             (&[kafkas, (PRINCIPAL_BUILDER, "a.B")], MigrationMode, [false, false]),
             (&[kafkas, for_clients], OneRestart, [true, false]),
         ] {
-            let (mut of_broker, mut of_file) = (ClusterFacts::default(), ClusterFacts::default());
+            let mut of_broker = ClusterFacts::default();
+            let mut of_file = ClusterFacts::default();
             of_broker.brokers.settings.insert(NodeId(1), BrokerSettings::of(settings.iter().copied()));
             of_file.controllers.file = BrokerSettings::of(settings.iter().copied());
             for mut facts in [of_broker, of_file] {
@@ -97,7 +98,8 @@ mod tests {
                     [Code::NamedUsersOnly, Code::BrokerUsersMissing].map(|code| found.iter().any(|it| it.code == code))
                 };
                 assert_eq!(find(&facts), expected, "{settings:?}, {procedure:?}");
-                (facts.controllers.accepts_named_users, facts.controllers.names_broker_users) = (true, true);
+                facts.controllers.accepts_named_users = true;
+                facts.controllers.names_broker_users = true;
                 assert_eq!(find(&facts), [false, false]);
             }
         }

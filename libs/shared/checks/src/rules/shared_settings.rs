@@ -128,7 +128,9 @@ fn for_each_broker(
 
 /// The lines to add come last, each on a line of its own, so that they can be pasted.
 fn instructions<'a>(fixes: impl IntoIterator<Item = &'a ConfigFix>) -> String {
-    let (mut steps, mut copied, mut lines) = (Vec::new(), Vec::new(), String::new());
+    let mut steps = Vec::new();
+    let mut copied = Vec::new();
+    let mut lines = String::new();
     for fix in fixes.into_iter().collect::<BTreeSet<_>>() {
         match fix {
             ConfigFix::Add(line) => lines += &format!("\n  {}", PrintableText(line)),

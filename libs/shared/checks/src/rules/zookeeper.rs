@@ -14,8 +14,8 @@ fn registration(name: &str) -> FindingSubject {
 }
 
 pub(super) fn ownerless_registrations(facts: &ClusterFacts) -> Vec<Finding> {
-    let (cause, remedy) =
-        ("belongs to no session, so no broker is behind it", "delete it, because it came with a backup or a copy");
+    let cause = "belongs to no session, so no broker is behind it";
+    let remedy = "delete it, because it came with a backup or a copy";
     facts
         .zookeeper
         .ownerless
@@ -48,7 +48,8 @@ pub(super) fn odd_registrations(facts: &ClusterFacts) -> Vec<Finding> {
 
 /// Finds access lists in ZooKeeper that lock the controllers out, or that the controllers' own znodes would lack.
 pub(super) fn access_lists(facts: &ClusterFacts) -> Vec<Finding> {
-    let (lists, secure_acls) = (&facts.zookeeper.access_lists, facts.controllers.file.secures_znodes());
+    let lists = &facts.zookeeper.access_lists;
+    let secure_acls = facts.controllers.file.secures_znodes();
     let locked = lists.locked.iter().map(|(who, znodes)| {
         let cause = match who.is_empty() {
             true => "no client may write there".to_owned(),

@@ -38,7 +38,8 @@ async fn check_waits_for_broker(site: &RolloutSite<'_>) -> Result<(), Failure> {
 
 /// The controllers' machines lose power when ours have left, and Kafka's were not started yet.
 pub(super) async fn cut_power_during_hand_over(site: &RolloutSite<'_>) -> Result<(), Failure> {
-    let (machines, hosts) = (&site.cluster.machines, site.cluster.layout.controller_hosts());
+    let machines = &site.cluster.machines;
+    let hosts = site.cluster.layout.controller_hosts();
     site.migrate("--until finalize").await?;
     // That moment is too short to be hit, so from then on systemctl hangs.
     let slow = format!("#!/bin/sh\nif [ -d {SET_ASIDE} ]; then sleep infinity; fi\nexec /usr/bin/systemctl \"$@\"\n");

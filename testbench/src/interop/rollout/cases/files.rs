@@ -12,7 +12,8 @@ const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// With the retention of before, seven days, a returned broker would delete messages that the operator wants to keep.
 pub(super) async fn raise_retention(site: &RolloutSite<'_>) -> Result<(), Failure> {
-    let (client, migrated) = (&site.cluster.client, site.broker(1));
+    let client = &site.cluster.client;
+    let migrated = site.broker(1);
     site.go_half_way().await?;
     site.run.step("the retention is raised to 30 days, and 500 messages are ten days old");
     for id in BROKERS {
@@ -55,7 +56,8 @@ async fn write_aged(site: &RolloutSite<'_>, topic: &str, age: Duration) -> Resul
 
 /// Without its new disk, a returned broker would lead an empty partition.
 pub(super) async fn add_disk(site: &RolloutSite<'_>) -> Result<(), Failure> {
-    let (client, broker) = (&site.cluster.client, site.broker(1));
+    let client = &site.cluster.client;
+    let broker = site.broker(1);
     site.go_half_way().await?;
     site.run.step("broker 1 gets a second disk, with the only replica of a topic");
     broker.stop().await?;
@@ -156,7 +158,8 @@ async fn check_fails_on_full_disk(
 }
 
 async fn check_is_untouched(site: &RolloutSite<'_>, broker: &LabBroker<'_>, before: &str) -> Result<(), Failure> {
-    let (promise, after) = (format!("broker {} still runs, with the same file", broker.id), broker.describe().await?);
+    let promise = format!("broker {} still runs, with the same file", broker.id);
+    let after = broker.describe().await?;
     site.run.check(&promise, after == before, format_args!("{before}; then {after}"));
     Ok(())
 }

@@ -26,7 +26,8 @@ pub(super) async fn miss_rollback(site: &RolloutSite<'_>) -> Result<(), Failure>
 /// A migrated broker's machine is off during the rollback, and comes back when there are no controllers to ask about
 /// it.
 pub(super) async fn leave_broker_behind(site: &RolloutSite<'_>) -> Result<(), Failure> {
-    let (machines, client) = (&site.cluster.machines, &site.cluster.client);
+    let machines = &site.cluster.machines;
+    let client = &site.cluster.client;
     site.go_half_way().await?;
     site.run.step("broker1 is switched off");
     machines.power_off(&["broker1"]).await?;
@@ -45,7 +46,8 @@ pub(super) async fn leave_broker_behind(site: &RolloutSite<'_>) -> Result<(), Fa
 /// A fourth broker dies for good after the takeover.
 pub(super) async fn retire_dead_broker(site: &RolloutSite<'_>) -> Result<(), Failure> {
     const RETIRE: &str = "retire --broker 4";
-    let (machines, client) = (&site.cluster.machines, &site.cluster.client);
+    let machines = &site.cluster.machines;
+    let client = &site.cluster.client;
     // `init` has to see the fourth broker.
     if site.cluster.is_migrating.get() {
         site.roll_back().await?;

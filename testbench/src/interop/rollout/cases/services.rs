@@ -97,7 +97,8 @@ pub(super) async fn remove_drop_in(site: &RolloutSite<'_>) -> Result<(), Failure
     site.check_releases(&[]).await?;
 
     site.run.step("it is put back by hand, and the broker's metadata log lacks a topic that only this broker has");
-    let (broker, client) = (site.broker(1), &site.cluster.client);
+    let broker = site.broker(1);
+    let client = &site.cluster.client;
     client.create_topic(2, "meanwhile", &[&[1]]).await?;
     client.write(2, "meanwhile", 0, 100).await?;
     broker.stop().await?;
@@ -157,9 +158,11 @@ pub(super) async fn start_without_agent(site: &RolloutSite<'_>) -> Result<(), Fa
 
 /// A broker's new release has passed its trial, and is gone by the time of its turn.
 pub(super) async fn lose_release_during_roll(site: &RolloutSite<'_>) -> Result<(), Failure> {
-    let (second, libs) = (site.broker(2), format!("{}/libs", new_release()));
+    let second = site.broker(2);
+    let libs = format!("{}/libs", new_release());
     site.migrate("--until takeover").await?;
-    let (before, mut migrate) = (second.describe().await?, site.spawn("migrate --yes --brokers 1,2")?);
+    let before = second.describe().await?;
+    let mut migrate = site.spawn("migrate --yes --brokers 1,2")?;
     wait_until("the roll begins", async || migrate.has_announced(MessageCode::BrokersChecked) || migrate.has_ended())
         .await?;
     second.run(&format!("mount -t tmpfs empty {libs}")).await?;

@@ -23,7 +23,8 @@ pub(super) async fn satisfy_check(site: &RolloutSite<'_>) -> Result<(), Failure>
             break;
         }
         let names_zookeeper = output.was_refused() && output.mentions("zookeeper.service");
-        let (mut has_edited_unit, mut adds_commands) = (false, false);
+        let mut has_edited_unit = false;
+        let mut adds_commands = false;
         for (broker, count) in &mut edits {
             if names_zookeeper && !broker.ask("drop-requirement").await?.is_empty() {
                 site.run.step(format_args!("Requires= is removed from the unit of broker {}", broker.id));

@@ -13,7 +13,8 @@ const SECRET: &str = "planted-in-";
 const LATER_HEAP: &str = "-Xmx700m";
 
 pub(super) async fn go_all_the_way(site: &RolloutSite<'_>) -> Result<(), Failure> {
-    let (all, traits) = (site.cluster.layout.brokers(), site.ask_brokers("traits").await?);
+    let all = site.cluster.layout.brokers();
+    let traits = site.ask_brokers("traits").await?;
     site.init().await?;
     satisfy_check(site).await?;
     let files = site.ask_brokers("own-files").await?;

@@ -31,7 +31,8 @@ fn arguments(flags: &[String]) -> ExportRequest {
 #[tokio::test]
 async fn it_can_be_undone_until_kafka_has_started() {
     let (stage, flags) = two_old_brokers();
-    let (args, before) = (arguments(&flags), stage.everything());
+    let args = arguments(&flags);
+    let before = stage.everything();
     let export = async || {
         let plan = stage.plan(&args).await?;
         write_export(&args, &plan, &|_| {}).map(|()| report(&args, &plan).into_fields().unwrap())

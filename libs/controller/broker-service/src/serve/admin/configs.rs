@@ -81,7 +81,8 @@ impl AdminService {
         };
         let wanted: Vec<Result<ConfigAlteration, ApiError>> = wanted.into_iter().map(|it| it.and_then(may)).collect();
         let allowed: Vec<ConfigAlteration> = wanted.iter().filter_map(|it| it.as_ref().ok().cloned()).collect();
-        let (topics, controllers) = (&self.topic_defaults(), &self.options.controllers);
+        let topics = &self.topic_defaults();
+        let controllers = &self.options.controllers;
         let decide = |fitness: &ClusterFitness<'_>| Ok(alter_configs(fitness.image, topics, controllers, &allowed));
         let mut outcomes = self.write_settings(validate_only, decide).await?.into_iter();
         let outcome = |wanted: Result<ConfigAlteration, ApiError>| match wanted {

@@ -131,7 +131,9 @@ impl AdminService {
         let is_allowed = self.allows(caller, &action);
         if !is_allowed {
             let AclAction { operation, resource_type, name } = action;
-            let (principal, address, name) = (&caller.principal, caller.address.ip(), excerpt(name));
+            let principal = &caller.principal;
+            let address = caller.address.ip();
+            let name = excerpt(name);
             tracing::warn!(target: SECURITY_LOG, %principal, %address, ?operation, ?resource_type, name, "not allowed");
         }
         is_allowed

@@ -70,7 +70,8 @@ impl RequestQuota<'_> {
     /// THROTTLING_QUOTA_EXCEEDED: the quota is exhausted, and the client knows the error.
     pub(super) fn charge(&self, partitions: usize) -> Result<(), ApiError> {
         let Some((sharers, rate)) = &self.quota else { return Ok(()) };
-        let (burst, now) = (self.buckets.burst, self.buckets.since.elapsed());
+        let burst = self.buckets.burst;
+        let now = self.buckets.since.elapsed();
         let mut buckets = self.buckets.locked();
         if buckets.len() >= BUCKETS_BEFORE_TIDYING && !buckets.contains_key(sharers) {
             buckets.retain(|_, (rate, bucket)| !bucket.fill(*rate, burst, now));

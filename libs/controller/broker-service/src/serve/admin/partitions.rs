@@ -151,7 +151,8 @@ mod tests {
         let (_, migration) = builder.sole_voter(own).without_brokers().build().unwrap();
         let gate = Gate::over(&log.image(), DivergenceBudget::default());
         let writer = MetadataWriter::new(shared(), gate, WriteLocks::default());
-        let (deliveries, options) = (DeliveryMonitor::default(), AdminOptions::default());
+        let deliveries = DeliveryMonitor::default();
+        let options = AdminOptions::default();
         AdminService::new(shared(), migration, writer, deliveries, options, OldestRelease::default())
     }
 

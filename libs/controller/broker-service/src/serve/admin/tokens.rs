@@ -51,7 +51,8 @@ impl AdminService {
             renewers: request.renewers.iter().map(|it| named(&it.principal_type, &it.principal_name)).collect(),
             max_lifetime: millis(request.max_lifetime_ms).filter(|it| !it.is_zero()),
         };
-        let (token_id, now) = (generate_id()?.to_string(), now());
+        let token_id = generate_id()?.to_string();
+        let now = now();
         let decide = |fitness: &ClusterFitness<'_>| {
             tokens::create(fitness.image, self.options.tokens.as_ref(), now, &token_id, &wanted)
         };

@@ -45,7 +45,8 @@ impl AdminService {
         let (allowed, denied): (Vec<_>, Vec<_>) = request.topics.iter().partition(allowed);
         let wanted: Vec<NewTopic> = allowed.into_iter().map(new_topic).collect::<Result<_, _>>()?;
         let quota = self.mutations.request(&self.log.image(), caller, version >= 6);
-        let (deleted, names) = (self.migration.deleted_topics(), wanted.iter().map(|it| &*it.name).collect::<Vec<_>>());
+        let deleted = self.migration.deleted_topics();
+        let names = wanted.iter().map(|it| &*it.name).collect::<Vec<_>>();
         // A name that is still taken afterwards is refused below.
         _ = tokio::time::timeout(DELIVERED_WITHIN, deleted.wait_until_free(&names, &self.log.image())).await;
         let decide = |fitness: &ClusterFitness<'_>, charge: MutationCharge<'_>| {
@@ -90,7 +91,8 @@ impl AdminService {
         request: &CreatePartitionsRequest,
         version: i16,
     ) -> Result<CreatePartitionsResponse, KafkaError> {
-        let (mut wanted, mut results) = (Vec::new(), Vec::new());
+        let mut wanted = Vec::new();
+        let mut results = Vec::new();
         let result = |name: &str, outcome: &Result<(), ApiError>| {
             let (code, message) = code_and_message(outcome);
             CreatePartitionsTopicResult::default()
@@ -225,7 +227,8 @@ impl TopicsToDelete {
         let invalid = |why: &str| ApiError::new(KafkaError::InvalidRequest, why);
         let denied = || ApiError::new(KafkaError::TopicAuthorizationFailed, "not allowed: Delete");
         let mut asked = Self::default();
-        let (mut names, mut ids) = (DistinctAndRepeated::default(), DistinctAndRepeated::default());
+        let mut names = DistinctAndRepeated::default();
+        let mut ids = DistinctAndRepeated::default();
         request.topic_names.iter().for_each(|name| names.add(name.to_string()));
         for topic in &request.topics {
             let id = TopicId(from_kafka(topic.topic_id));

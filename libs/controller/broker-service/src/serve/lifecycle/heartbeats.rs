@@ -38,7 +38,10 @@ mod tests {
 
     #[test]
     fn a_session_runs_from_the_last_heartbeat_to_this_leader_or_from_its_first_look() {
-        let (id, epoch, session, start) = (NodeId(1), KRaftLeaderEpoch(5), Duration::from_secs(9), Instant::now());
+        let id = NodeId(1);
+        let epoch = KRaftLeaderEpoch(5);
+        let session = Duration::from_secs(9);
+        let start = Instant::now();
         // The heartbeat comes at second 0, and the looks from second 1 on.
         let cases = [
             ("heard before the first look, and not expected any more", Some(5), false, Some(9)),

@@ -196,7 +196,8 @@ async fn converse(
     let mut known = login.is_none();
     let mut scram = None;
     while let Some((header, mut body)) = asked(&mut stream).await {
-        let (id, version) = (header.correlation_id, header.request_api_version);
+        let id = header.correlation_id;
+        let version = header.request_api_version;
         match (header.request_api_key, &login) {
             (17, Some(login)) => {
                 let wanted = SaslHandshakeRequest::decode(&mut body, version).unwrap().mechanism;
@@ -309,7 +310,8 @@ impl Login {
             SaslMechanism::ScramSha512 => keys::<Hmac<Sha512>>(&self.salted(), |key| Sha512::digest(key).to_vec()),
             _ => keys::<Hmac<Sha256>>(&self.salted(), |key| Sha256::digest(key).to_vec()),
         };
-        let (mask, signature) = (self.sign(&stored_key, &exchanged), self.sign(&server_key, &exchanged));
+        let mask = self.sign(&stored_key, &exchanged);
+        let signature = self.sign(&server_key, &exchanged);
         let client_key: Vec<u8> =
             STANDARD.decode(proof).unwrap().iter().zip(&mask).map(|(proof, mask)| proof ^ mask).collect();
         let known = match self.mechanism {

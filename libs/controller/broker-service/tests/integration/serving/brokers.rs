@@ -94,7 +94,9 @@ async fn a_broker_registers_reads_the_log_and_is_let_in() {
 
     // It reads from start to end, as an observer does.
     let leader_epoch = served.log.wait_for_leadership(None).await.unwrap().epoch.0;
-    let (mut offset, mut last_epoch, mut answers) = (0, 0, 0);
+    let mut offset = 0;
+    let mut last_epoch = 0;
+    let mut answers = 0;
     while offset <= epoch {
         answers += 1;
         let answer = client.ask(&fetch(1, leader_epoch, offset, last_epoch), 17).await;
@@ -105,7 +107,8 @@ async fn a_broker_registers_reads_the_log_and_is_let_in() {
         while !bytes.is_empty() {
             let batch = RecordBatch::parse(bytes).unwrap();
             assert_eq!(batch.header().base_offset.0, offset);
-            (offset, last_epoch) = (batch.header().end_offset().0, batch.header().epoch.0);
+            offset = batch.header().end_offset().0;
+            last_epoch = batch.header().epoch.0;
             bytes = &bytes[batch.bytes().len()..];
         }
     }
@@ -129,7 +132,8 @@ async fn a_broker_registers_reads_the_log_and_is_let_in() {
 /// Makes the log longer than one response can hold.
 async fn grown(served: &TestController) {
     let config = |number: i32| {
-        let (resource_type, name) = (ConfigResourceType::Broker.code(), format!("a.{number}"));
+        let resource_type = ConfigResourceType::Broker.code();
+        let name = format!("a.{number}");
         VersionedRecord::new(
             ConfigRecord { resource_type, name, value: Some("x".repeat(32_000)), ..Default::default() },
             0,
@@ -168,7 +172,8 @@ impl Follower {
         let mut bytes = &data.records.as_ref().unwrap()[..];
         while !bytes.is_empty() {
             let batch = RecordBatch::parse(bytes).unwrap();
-            (self.offset, self.last_epoch) = (batch.header().end_offset().0, batch.header().epoch.0);
+            self.offset = batch.header().end_offset().0;
+            self.last_epoch = batch.header().epoch.0;
             bytes = &bytes[batch.bytes().len()..];
         }
         if data.high_watermark >= 0 {
@@ -202,7 +207,9 @@ impl Follower {
                 break;
             }
         }
-        (self.offset, self.last_epoch, self.high_watermark) = (end_offset, epoch, Some(end_offset));
+        self.offset = end_offset;
+        self.last_epoch = epoch;
+        self.high_watermark = Some(end_offset);
     }
 }
 

@@ -103,14 +103,17 @@ impl TestController {
         let log = KraftLog::open(KraftLogOptions::new(dir.path(), OWN, CLUSTER)).await.unwrap();
         let log = Arc::new(log);
         let mut options = MigrationOptions::new(CLUSTER);
-        (options.migration_enable, options.service) = (migration_enable, BrokerServiceKind::Served);
+        options.migration_enable = migration_enable;
+        options.service = BrokerServiceKind::Served;
         let builder = Migration::builder(options, Arc::<KraftLog>::clone(&log), Arc::new(MemStore::new()));
         let (migration, handle) =
             builder.sole_voter(OWN).brokers(Box::new(NoBrokers), Arc::new(NoBrokers)).build().unwrap();
         let gate = Gate::over(&log.image(), DivergenceBudget::default());
         let mut running = JoinSet::new();
         running.spawn(async move { drop(migration.run().await) });
-        let (fed, status, followed) = (gate.clone(), handle.watch(), Arc::<KraftLog>::clone(&log));
+        let fed = gate.clone();
+        let status = handle.watch();
+        let followed = Arc::<KraftLog>::clone(&log);
         running.spawn(async move { drop(fed.follow(status, followed).await) });
         let listener = AdvertisedListener { listener: "CONTROLLER".into(), host: "localhost".into(), port: 9093 };
         let observer = Arc::<RecordingObserver>::default();

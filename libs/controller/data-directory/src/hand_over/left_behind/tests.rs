@@ -125,7 +125,9 @@ async fn serve(mut stream: TcpStream, stand_in: StandIn) {
         let mut frame = vec![0; usize::try_from(length).unwrap()];
         stream.read_exact(&mut frame).await.unwrap();
         let mut frame = Bytes::from(frame);
-        let (key, version, id) = (frame.get_i16(), frame.get_i16(), frame.get_i32());
+        let key = frame.get_i16();
+        let version = frame.get_i16();
+        let id = frame.get_i32();
         let answer = match ApiKey::try_from(key).unwrap() {
             ApiKey::ApiVersions => framed(id, version, &api_versions(stand_in)),
             ApiKey::DescribeQuorum => framed(id, version, &described(stand_in)),
@@ -209,7 +211,8 @@ async fn what_listens_at_the_others_addresses_must_be_kafkas_controllers_and_lea
         (StandIn::LeaderWithoutTheEnd, StandIn::Follower, Some("lacks what is here")),
         (StandIn::LeaderOfAnotherCluster, StandIn::Follower, Some("leads another cluster")),
     ] {
-        let (second, third) = (started(second).await, started(third).await);
+        let second = started(second).await;
+        let third = started(third).await;
         kafkas_file(&path, &format!("1@127.0.0.1:1,2@{second},3@{third}"));
         let judged = check_left_behind(&dir).await;
         match (&judged, expected) {

@@ -144,7 +144,8 @@ impl BrokerLine {
         partitions.retain(|name, _| !denied.has_topic(name));
         match limit_time(self.ask_for_activity(&partitions, denied, active_groups, is_due)).await {
             Ok(activity) => {
-                (self.failure, self.was_loading) = (None, activity.is_loading);
+                self.failure = None;
+                self.was_loading = activity.is_loading;
                 Some(activity)
             }
             Err(error) => {

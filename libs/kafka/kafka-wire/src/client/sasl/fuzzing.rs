@@ -10,7 +10,8 @@ use crate::server::fuzzing::scripted_stream;
 
 /// Logs in at a `broker` that sends these frames.
 pub async fn log_in_with_plain(broker: &[u8]) {
-    let (user, password) = ("alice".to_owned(), Secret::new("secret"));
+    let user = "alice".to_owned();
+    let password = Secret::new("secret");
     let login = SaslLogin::Password(SaslCredentials { mechanism: SaslMechanism::Plain, user, password });
     drop(authenticate(&mut BrokerLink::new(scripted_stream(broker)), &login, "broker", NodeId(3000)).await);
 }

@@ -214,7 +214,8 @@ mod tests {
         let url = format!("http://{}/token", listener.local_addr().unwrap());
         tokio::spawn(async move {
             for (token, seconds) in [("hunter3", 0), ("hunter4", 9999), ("hunter5", 9999)] {
-                let (mut stream, mut request) = (listener.accept().await.unwrap().0, String::new());
+                let mut stream = listener.accept().await.unwrap().0;
+                let mut request = String::new();
                 while !request.ends_with("grant_type=client_credentials&scope=a+b") {
                     request.push(stream.read_u8().await.unwrap().into());
                 }
@@ -224,7 +225,9 @@ mod tests {
                 stream.write_all(answer.as_bytes()).await.unwrap();
             }
         });
-        let (client_id, client_secret, scope) = ("id".into(), Secret::new("hunter2"), Some("a b".into()));
+        let client_id = "id".into();
+        let client_secret = Secret::new("hunter2");
+        let scope = Some("a b".into());
         let client =
             ProviderClient::new(TokenProvider { url, client_id, client_secret, scope, authorities: None }).unwrap();
         for expected in ["hunter3", "hunter4", "hunter4"] {

@@ -62,7 +62,9 @@ impl ScramClient {
         let challenge = str::from_utf8(challenge).map_err(|_| no_challenge())?;
         let mut parts = challenge.split(',');
         let mut part = |name: &str| parts.next().and_then(|part| part.strip_prefix(name)).ok_or_else(no_challenge);
-        let (nonce, salt, iterations) = (part("r=")?, part("s=")?, part("i=")?);
+        let nonce = part("r=")?;
+        let salt = part("s=")?;
+        let iterations = part("i=")?;
         if nonce.strip_prefix(&self.nonce).is_none_or(str::is_empty) {
             return Err(ChannelError::refused(
                 "the broker's nonce does not begin with ours: this may be a replay of an old session",

@@ -96,7 +96,8 @@ fn take(bytes: &mut Bytes, count: usize) -> Option<Bytes> {
 
 fn varint(bytes: &mut Bytes) -> Option<u32> {
     let mut reader = SliceReader::new(bytes);
-    let (value, length) = (reader.uvarint().ok()?, reader.offset());
+    let value = reader.uvarint().ok()?;
+    let length = reader.offset();
     bytes.advance(length);
     Some(value)
 }
@@ -148,7 +149,8 @@ mod tests {
 
     #[test]
     fn the_version_that_librdkafka_asks_kafka_4_for_is_understood_and_a_later_one_is_left_alone() {
-        let (theirs, expected) = (response(0..3, 1, 12), response([0, 1, 2, 3000].into_iter(), 3000, 12));
+        let theirs = response(0..3, 1, 12);
+        let expected = response([0, 1, 2, 3000].into_iter(), 3000, 12);
         assert_eq!([13, 14].map(|version| with_controller(&theirs, version, &broker(3000))), [Some(expected), None]);
     }
 
@@ -165,7 +167,8 @@ mod tests {
 
     #[test]
     fn only_the_beginning_is_needed_and_less_is_left_alone() {
-        let (whole, expected) = (response(0..3, 1, 12), response([0, 1, 2, 3000].into_iter(), 3000, 12));
+        let whole = response(0..3, 1, 12);
+        let expected = response([0, 1, 2, 3000].into_iter(), 3000, 12);
         let changed = (0..whole.len()).filter_map(|length| {
             Some([with_controller(&whole.slice(..length), 12, &broker(3000))?, whole.slice(length..)].concat())
         });

@@ -100,7 +100,8 @@ pub(super) fn empty_list(frame: &[u8]) -> Option<BytesMut> {
     let (key, rest) =
         frame.split_first_chunk().filter(|_| RequestScope::of_frame(frame) == RequestScope::NodeInventory)?;
     let (version, rest) = rest.split_first_chunk()?;
-    let (version, correlation_id) = (i16::from_be_bytes(*version), rest.get(..4)?);
+    let version = i16::from_be_bytes(*version);
+    let correlation_id = rest.get(..4)?;
     match ApiKey::try_from(i16::from_be_bytes(*key)).ok()? {
         ApiKey::ListGroups => empty(&ListGroupsResponse::default(), version, correlation_id),
         ApiKey::ListTransactions => empty(&ListTransactionsResponse::default(), version, correlation_id),

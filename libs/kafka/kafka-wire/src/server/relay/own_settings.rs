@@ -52,7 +52,8 @@ impl RedirectedRequest {
         for resource in request.resources.iter_mut().filter(|it| names_node(it, own)) {
             resource.resource_name = text(&broker.to_string());
         }
-        let (version, mut bytes) = (context.version, BytesMut::new());
+        let version = context.version;
+        let mut bytes = BytesMut::new();
         let header_version = DescribeConfigsRequest::header_version(version);
         let header = RequestHeader::decode(&mut CheckedBytes::new(frame.clone()), header_version).ok()?;
         header.encode(&mut bytes, header_version).and_then(|()| request.encode(&mut bytes, version)).ok()?;
@@ -61,11 +62,12 @@ impl RedirectedRequest {
 
     /// The broker's response with the controller's id in it; `None` if it is incomplete.
     pub(super) fn rename_response(&self, response: &Bytes) -> Option<Bytes> {
-        let (header_version, mut rest) =
-            (DescribeConfigsResponse::header_version(self.version), CheckedBytes::new(response.clone()));
+        let header_version = DescribeConfigsResponse::header_version(self.version);
+        let mut rest = CheckedBytes::new(response.clone());
         let header = ResponseHeader::decode(&mut rest, header_version).ok()?;
         let mut body = decode_response::<DescribeConfigsRequest>(rest.into_rest(), self.version).ok()?;
-        let (own, broker) = (text(&self.own.to_string()), text(&self.broker.to_string()));
+        let own = text(&self.own.to_string());
+        let broker = text(&self.broker.to_string());
         for result in &mut body.results {
             if is_of_one_node(result.resource_type) && result.resource_name == broker {
                 result.resource_name = own.clone();

@@ -141,7 +141,8 @@ impl Client {
         let relaying = tokio::spawn(async move {
             let address = "127.0.0.1:9".parse().unwrap();
             let (slot, _) = connection_slots::ConnectionSlots::new(1, 1).take([127, 0, 0, 1].into()).unwrap();
-            let (idle_max, lanes) = (Duration::from_secs(600), &RequestLanes::default());
+            let idle_max = Duration::from_secs(600);
+            let lanes = &RequestLanes::default();
             let exchange = RequestExchange {
                 stream: there,
                 address,

@@ -29,8 +29,8 @@ fn compare_command_lines(launch: &BrokerLaunch, tried: &JavaProcess) -> Vec<Stri
         let words = process.words.first().map(String::as_str).into_iter().chain(process.options());
         words.map(|it| launch.process.pin_to_release(it)).chain([format!("the jars of {release}")]).collect()
     };
-    let (old, new) =
-        (list(&launch.process, launch.process.release_folder().unwrap_or("its release")), list(tried, &launch.release));
+    let old = list(&launch.process, launch.process.release_folder().unwrap_or("its release"));
+    let new = list(tried, &launch.release);
     let (kept, removed): (Vec<_>, Vec<_>) = old.iter().partition(|it| new.contains(it));
     let shown = Vec::from_iter(kept.into_iter().filter(|it| it.starts_with("-Xmx") || it.starts_with("-javaagent")));
     let marked = [('-', removed), ('+', new.iter().filter(|it| !old.contains(it)).collect()), (' ', shown)];
@@ -60,7 +60,8 @@ pub(crate) fn describe_changes(
     launch: Option<&BrokerLaunch>,
     tried: Option<&JavaProcess>,
 ) -> Vec<String> {
-    let (brokers, id) = (&host.file.brokers, host.id);
+    let brokers = &host.file.brokers;
+    let id = host.id;
     let rest = if brokers.migration_mode { "" } else { ", which stays as it is" };
     let mut lines = vec![format!("new {}, from {}{rest}", brokers.kraft_config_of(id), brokers.config_of(id))];
     lines.extend(describe_settings_changes(host.config().written(), new));

@@ -117,11 +117,14 @@ async fn run_with(
     run_shell(root, LAY_OUT);
     // As on a full disk, a file can be created, and nothing can be written into it.
     file.reach = format!("trap '' XFSZ; [ ! -e {} ] || ulimit -f 0; env", at("full"));
-    (file.brokers.config, file.brokers.hosts, file.brokers.agent) =
-        (at("broker.properties"), [(1, "b1".to_owned())].into(), None);
-    (file.controllers.directory, file.controllers.data_directory, file.controllers.program) =
-        (at("etc"), at("data"), at("program"));
-    (file.brokers.service, file.brokers.directory) = (None, at("own-{id}"));
+    file.brokers.config = at("broker.properties");
+    file.brokers.hosts = [(1, "b1".to_owned())].into();
+    file.brokers.agent = None;
+    file.controllers.directory = at("etc");
+    file.controllers.data_directory = at("data");
+    file.controllers.program = at("program");
+    file.brokers.service = None;
+    file.brokers.directory = at("own-{id}");
     file.controllers.user = nix::unistd::geteuid().to_string();
     let command = |arguments| Some(format!("sh {} {arguments}", at("server")));
     file.commands = CommandsSection {

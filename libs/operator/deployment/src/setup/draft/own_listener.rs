@@ -137,7 +137,8 @@ impl ControllerDraft<'_> {
             Some(module) => module,
             None => {
                 // A client of the brokers with the same name would be a super user at the controllers.
-                let (suffix, passwords) = (generate_hex(8)?, [generate_hex(48)?, generate_hex(48)?]);
+                let suffix = generate_hex(8)?;
+                let passwords = [generate_hex(48)?, generate_hex(48)?];
                 let [controller, broker] = ["controller", "broker"].map(|role| format!("{role}-{suffix}"));
                 let [as_controller, as_broker] =
                     [&controller, &broker].map(|name| format!("{}{name}", jaas::USER_OPTION_PREFIX));

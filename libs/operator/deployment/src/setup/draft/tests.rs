@@ -67,8 +67,8 @@ fn complete<'a>(broker: &'a BrokerConfig, jaas: &'a JaasSections, earlier: &Prop
 #[test]
 fn no_rule_has_anything_against_what_is_drafted_and_no_secret_is_among_the_settings() {
     for (text, jaas) in shapes() {
-        let (broker, jaas) =
-            (BrokerConfig::parse(&format!("broker.id=1\n{text}")).unwrap(), jaas::parse_file(&jaas).unwrap());
+        let broker = BrokerConfig::parse(&format!("broker.id=1\n{text}")).unwrap();
+        let jaas = jaas::parse_file(&jaas).unwrap();
         let draft = complete(&broker, &jaas, &Properties::new());
         let mut file = example();
         file.controllers.protocol = draft.own_protocol().to_string();
@@ -103,7 +103,8 @@ fn no_rule_has_anything_against_what_is_drafted_and_no_secret_is_among_the_setti
 
 #[test]
 fn the_users_of_the_controllers_listener_are_kept_when_it_is_written_again() {
-    let (broker, jaas) = (BrokerConfig::parse(ACLS).unwrap(), JaasSections::new());
+    let broker = BrokerConfig::parse(ACLS).unwrap();
+    let jaas = JaasSections::new();
     let first = complete(&broker, &jaas, &Properties::new());
     let second = complete(&broker, &jaas, first.settings.secret());
     assert_eq!(first.settings.get(SUPER_USERS), Some("User:kafka;User:broker-00000001;User:controller-00000001"));
@@ -119,7 +120,8 @@ fn each_listener_has_the_certificate_and_the_authorities_of_the_brokers_listener
         sasl.enabled.mechanisms=PLAIN\nssl.truststore.type=PEM\nlistener.name.in.ssl.client.auth=required\n\
         listener.name.in.ssl.truststore.location=/in\nlistener.name.out.ssl.truststore.location=/out\n\
         listener.name.out.ssl.client.auth=required\nlistener.name.out.ssl.keystore.location=/outer.pem\nssl.endpoint.identification.algorithm=";
-    let (broker, jaas) = (BrokerConfig::parse(text).unwrap(), JaasSections::new());
+    let broker = BrokerConfig::parse(text).unwrap();
+    let jaas = JaasSections::new();
     let draft = ControllerDraft::of(&broker, &jaas);
     let trusted_by = |prefix: &str| {
         let file = draft.settings.get(&format!("{prefix}ssl.truststore.location")).unwrap();
@@ -151,7 +153,8 @@ fn a_listener_that_only_the_network_protects_is_not_opened_at_the_controllers() 
         let text = format!(
             "listeners=IN://:1,OUT://{address}:2\ninter.broker.listener.name=IN\nlistener.security.protocol.map=IN:{between},OUT:{other}"
         );
-        let (broker, jaas) = (BrokerConfig::parse(&text).unwrap(), JaasSections::new());
+        let broker = BrokerConfig::parse(&text).unwrap();
+        let jaas = JaasSections::new();
         let draft = ControllerDraft::of(&broker, &jaas);
         assert_eq!(
             (draft.listeners.contains_key("OUT"), draft.notes.concat().contains("clients at OUT")),
@@ -165,7 +168,8 @@ fn a_listener_that_only_the_network_protects_is_not_opened_at_the_controllers() 
 fn what_only_the_broker_can_look_up_is_named_and_not_copied() {
     let text = "config.providers=vault\nconfig.providers.vault.class=a.Vault\npassword.encoder.secret=${vault:kafka:secret}\n\
                 security.inter.broker.protocol=SASL_PLAINTEXT\nsasl.enabled.mechanisms=PLAIN\nsasl.mechanism.inter.broker.protocol=PLAIN";
-    let (broker, jaas) = (BrokerConfig::parse(text).unwrap(), JaasSections::new());
+    let broker = BrokerConfig::parse(text).unwrap();
+    let jaas = JaasSections::new();
     let draft = ControllerDraft::of(&broker, &jaas);
     assert_eq!(draft.settings.secret().keys().count(), 0);
     assert!(
@@ -228,7 +232,8 @@ fn a_brokers_file_gives_no_order() {
         "authorizer.class.name=a.B\nzookeeper.auth.sasl.file=/planted".to_owned(),
         "security.inter.broker.protocol=SASL_PLAINTEXT\nsasl.kerberos.service.name={secrets}/planted".to_owned(),
     ] {
-        let (broker, jaas) = (BrokerConfig::parse(&text).unwrap(), JaasSections::new());
+        let broker = BrokerConfig::parse(&text).unwrap();
+        let jaas = JaasSections::new();
         let settings = complete(&broker, &jaas, &Properties::new()).settings;
         assert!(!(settings.public().text() + &settings.secret().text()).contains("planted"), "{text}");
     }

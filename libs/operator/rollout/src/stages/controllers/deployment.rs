@@ -62,7 +62,8 @@ impl Rollout<'_> {
     /// Writes what is missing or differs, and starts the controllers. Once brokers depend on them, they are restarted
     /// one by one.
     pub(super) async fn deploy_controllers(&self, survey: &ClusterSurvey) -> Result<(), Failure> {
-        let (controllers, lost) = (&survey.controllers, find_lost_logs(survey, &self.options)?);
+        let controllers = &survey.controllers;
+        let lost = find_lost_logs(survey, &self.options)?;
         if controllers.is_finalized() && controllers.count_data_dirs(|it| it == DataDirState::Absent) > 0 {
             return self.start_controllers().await;
         }

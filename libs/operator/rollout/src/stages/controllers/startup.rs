@@ -93,7 +93,8 @@ impl Rollout<'_> {
         is_enough: impl Fn(&ControllerSurvey) -> bool,
         last_resort: &str,
     ) -> Result<ControllerSurvey, Failure> {
-        let (deadline, mut has_tried) = (Instant::now() + STARTED_WITHIN, false);
+        let deadline = Instant::now() + STARTED_WITHIN;
+        let mut has_tried = false;
         let mut waits = WaitTracker::begin(Instant::now());
         loop {
             let survey = self.survey_controllers().await;

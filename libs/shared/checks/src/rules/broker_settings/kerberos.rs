@@ -57,7 +57,8 @@ fn differs_at(listener: &str, broker: &BrokerSettings, controllers: &ControllerF
 /// The controllers' own listener, which Kafka's controllers inherit, must name users as the one between brokers does. With
 /// the rule `DEFAULT`, for example, `kafka/HOST` of every host in the realm would be the super user `kafka`.
 fn find_own_listener_mismatch(broker: &BrokerSettings, controllers: &ControllerFacts) -> Option<SettingFault> {
-    let (between, own) = (broker.inter_broker_listener(), &controllers.own_listener);
+    let between = broker.inter_broker_listener();
+    let own = &controllers.own_listener;
     let both = controllers.kerberos.contains_key(own) && has_sasl(broker, &between) && has_kerberos(broker, &between);
     both.then(|| rules_differ(broker, &between, controllers, own)).flatten()
 }
@@ -118,7 +119,8 @@ mod tests {
     #[test]
     fn the_controllers_own_listener_names_users_as_the_brokers_do() {
         const RULE: &str = "RULE:[2:$1/$2](kafka/prod-.*)s/.*/kafka/";
-        let (of_in, of_own) = (key_at("IN", KERBEROS_RULES), key_at("OWN", KERBEROS_RULES));
+        let of_in = key_at("IN", KERBEROS_RULES);
+        let of_own = key_at("OWN", KERBEROS_RULES);
         for (map, with_keytab, written, is_refused) in [
             ("IN:SASL_SSL", "OWN", &of_in[..], true),
             ("IN:SASL_SSL", "OWN", &of_own, false),

@@ -150,7 +150,8 @@ fn control_plane_listener(broker: &BrokerSettings, controllers: &ControllerFacts
 }
 
 fn inter_broker_listener_differs(broker: &BrokerSettings, controllers: &ControllerFacts) -> Option<SettingFault> {
-    let (theirs, ours) = (broker.inter_broker_listener(), controllers.inter_broker_listener.as_ref()?);
+    let theirs = broker.inter_broker_listener();
+    let ours = controllers.inter_broker_listener.as_ref()?;
     (theirs != *ours).then(|| {
         let cause = format!("the listener between brokers is {theirs}, but the controllers are at {ours}");
         (

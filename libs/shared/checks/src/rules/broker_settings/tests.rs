@@ -53,7 +53,8 @@ fn broker(protocol: &str, settings: &[(&str, &str)]) -> BrokerSettings {
 
 #[test]
 fn each_setting_that_stands_in_the_way_is_named_and_no_other() {
-    let (plain, sasl) = (controllers(&[("IN", SecurityProtocol::PLAINTEXT)]), controllers(&[("IN", SASL)]));
+    let plain = controllers(&[("IN", SecurityProtocol::PLAINTEXT)]);
+    let sasl = controllers(&[("IN", SASL)]);
     let clients_too =
         controllers(&[("IN", SecurityProtocol::PLAINTEXT), ("OUT", SecurityProtocol { tls: true, sasl: false })]);
     let tls = controllers(&[("IN", SecurityProtocol { tls: true, sasl: false })]);
