@@ -22,7 +22,7 @@ jobs:
         with:
           persist-credentials: false
       - name: Install Rust
-        run: rustup toolchain install 1.95 --profile minimal --component clippy,rustfmt && rustup default 1.95
+        run: rustup toolchain install
       # The stage `rollout` boots containers with Debian, which needs its keys, and root.
       - name: Install Debian's keys
         run: sudo apt-get update && sudo apt-get install --yes debian-archive-keyring

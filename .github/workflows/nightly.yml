@@ -36,7 +36,7 @@ jobs:
         with:
           persist-credentials: false
       - name: Install Rust
-        run: rustup toolchain install 1.95 --profile minimal && rustup default 1.95
+        run: rustup toolchain install
       - name: Install cargo-nextest
         if: startsWith(matrix.command, 'prove')
         run: cargo install --locked cargo-nextest --version 0.9.132

@@ -76,16 +76,16 @@ pub(crate) fn run() -> anyhow::Result<TaskOutcome> {
     let target = here.target();
     let time = source_date()?;
     let program = build_shipped_program()?;
-    let version = run_for_output(command(&program).arg("--version"), "the program")?;
-    let version =
-        version.trim().strip_prefix(NAME).context("the program does not print its version")?.trim().to_owned();
+    // For example "zk2kraft 0.1.0 (1a2b3c4d)".
+    let version_line = run_for_output(command(&program).arg("--version"), "the program")?;
+    let version = version_line.split_whitespace().nth(1).context("the program does not print its version")?;
 
     let folder = target_folder().join("dist");
     if folder.exists() {
         fs::remove_dir_all(&folder).context("the previous one can't be removed")?;
     }
     let third_parties = &list_third_parties(&target)?;
-    let release = ReleaseBuild { program: &program, version: &version, architecture: here, time, third_parties };
+    let release = ReleaseBuild { program: &program, version, architecture: here, time, third_parties };
     let [archive, package, sbom] = release.pack(&folder)?;
     let size = fs::metadata(&program).context("the program is gone")?.len();
     Ok(TaskOutcome::default()
@@ -131,10 +131,16 @@ fn source_date() -> anyhow::Result<u64> {
     seconds.trim().parse().context("SOURCE_DATE_EPOCH must be a number of seconds since 1970")
 }
 
+fn find_cargo_home() -> anyhow::Result<PathBuf> {
+    if let Some(home) = std::env::var_os("CARGO_HOME") {
+        return Ok(home.into());
+    }
+    Ok(std::env::home_dir().context("cargo's home is unknown")?.join(".cargo"))
+}
+
 /// Builds the program, and returns its path.
 fn build(target: &str) -> anyhow::Result<PathBuf> {
-    let home = std::env::var_os("CARGO_HOME").map(PathBuf::from);
-    let home = home.or_else(|| Some(std::env::home_dir()?.join(".cargo"))).context("cargo's home is unknown")?;
+    let home = find_cargo_home()?;
     // Messages of panics and of the log contain the paths of source files.
     let renamed = [format!("{}=/cargo", home.display()), format!("{}=/target", target_folder().display())];
     let flags = |flag: &str, separator: &str| renamed.each_ref().map(|paths| format!("{flag}={paths}")).join(separator);
@@ -167,7 +173,7 @@ impl ReleaseBuild<'_> {
         fs::set_permissions(image.join("tmp"), fs::Permissions::from_mode(0o1777))?;
         copy(&repository_root().join("zk2kraft/package/Dockerfile"), &folder.join("Dockerfile"))?;
         let sbom = format!("{NAME}-{}-{}.cdx.json", self.version, self.architecture.target());
-        fs::write(folder.join(&sbom), format_sbom(self.version, self.third_parties))?;
+        fs::write(folder.join(&sbom), format_sbom(self.version, &hash_file(self.program)?, self.third_parties))?;
         let names = [self.archive(folder)?, self.package(folder)?, sbom];
         let sums = run_for_output(command("sha256sum").args(&names).current_dir(folder), "sha256sum")?;
         fs::write(folder.join("SHA256SUMS"), sums).context("the checksums can't be written")?;
@@ -236,6 +242,13 @@ impl ReleaseBuild<'_> {
         fs::remove_dir_all(root)?;
         Ok(name)
     }
+}
+
+/// Returns the SHA-256 of a file, in hexadecimal.
+fn hash_file(file: &Path) -> anyhow::Result<String> {
+    let line = run_for_output(command("sha256sum").stdin(fs::File::open(file)?), "sha256sum")?;
+    let hash = line.split(' ').next().context("sha256sum has printed nothing")?;
+    Ok(hash.to_owned())
 }
 
 /// Creates the folder of a file.

@@ -58,7 +58,7 @@ pub fn command_line<V: VerbSet>(name: &'static str) -> Command {
     GlobalFlags::augment_args(V::with_help(V::augment_subcommands(Command::new(name))))
         .bin_name(name)
         .about(V::ABOUT)
-        .version(env!("CARGO_PKG_VERSION"))
+        .version(env!("ZK2KRAFT_VERSION"))
         .after_help(
             "Exit codes: 0 done, 1 failed, 2 wrong usage, 3 blocked, 4 divergence found, 5 damaged data or a broken invariant, 6 the operator has steps to do.",
         )
