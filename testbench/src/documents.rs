@@ -142,10 +142,10 @@ fn no_link_leaves_the_book() {
 #[test]
 fn every_page_is_in_the_table_of_contents() {
     let docs = repository_root().join("docs");
-    let contents = fs::read_to_string(docs.join("README.md")).unwrap();
+    let contents = fs::read_to_string(docs.join("SUMMARY.md")).unwrap();
     let listed: BTreeSet<_> = links(&contents).chain(["SUMMARY.md"]).map(|link| docs.join(link)).collect();
     for (document, _) in documents().iter().filter(|(document, _)| Path::new(document).starts_with(&docs)) {
-        assert!(listed.contains(Path::new(document)), "docs/README.md lacks {document}");
+        assert!(listed.contains(Path::new(document)), "docs/SUMMARY.md lacks {document}");
     }
 }
 
