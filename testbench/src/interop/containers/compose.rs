@@ -166,13 +166,26 @@ pub(super) async fn run_with_named_file(run: &ScenarioRun) -> Result<(), Failure
     run.check("it converts at the first try", converted.succeeded(), &converted);
     let services = lab.read("docker compose config --services").await?;
     run.check("the other project is as it was", services == "other", services);
-    lab.require(converted.object()["start"].as_str().unwrap_or("false")).await?;
+    let start = converted.object()["start"].as_str().unwrap_or("false").to_owned();
+    forget_override_file(&lab).await?;
+    lab.require(&start).await?;
     let verified = lab.attempt("zk2kraft compose --verify --json").await?;
     run.check("the cluster is as before", verified.succeeded(), &verified);
     lab.wait_for(verified.object()["upgrade"].as_str().unwrap_or("false")).await?;
 
+    forget_override_file(&lab).await?;
+    lab.require(&start).await?;
     lab.require("mv saved .env").await?;
     count_messages(&lab, "afterwards").await
+}
+
+/// A broker that ran would serve from ZooKeeper's old metadata, or with an empty volume.
+async fn forget_override_file(lab: &ContainerLab<'_>) -> Result<(), Failure> {
+    let compose = "docker compose --file stack.yml";
+    lab.require(&format!("{compose} up --detach")).await?;
+    let ended = lab.attempt(&format!("timeout 120 docker wait $({compose} ps --all --quiet kafka1)")).await?;
+    lab.run.check("without the override file the old broker refuses to start", ended.succeeded(), ended);
+    Ok(())
 }
 
 /// The image of `cargo xtask dist` has only the static program, so that must find names in DNS by itself.
