@@ -22,11 +22,12 @@ pub enum BrokerSource {
 
 impl fmt::Display for BrokerSource {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
+        let text = match self {
             Self::ZooKeeper => "/brokers/ids",
             Self::Registration => "its registration",
             Self::OperatorsSettings => "the operator's settings",
-        })
+        };
+        f.write_str(text)
     }
 }
 

@@ -16,7 +16,7 @@ const EXCERPT_BYTES_MAX: usize = 300;
 
 /// The first `named_max` items of a list that has `count` in all: "a, b and 7 more".
 pub fn abbreviate_list(items: impl IntoIterator<Item: Display>, named_max: usize, count: usize) -> String {
-    let named: Vec<_> = items.into_iter().take(named_max).map(|it| it.to_string()).collect();
+    let named: Vec<_> = items.into_iter().take(named_max).map(|item| item.to_string()).collect();
     match count.saturating_sub(named.len()) {
         0 => named.join(", "),
         more => format!("{} and {more} more", named.join(", ")),
@@ -43,7 +43,7 @@ struct EscapingWriter<'a, 'f>(&'a mut fmt::Formatter<'f>);
 
 impl fmt::Write for EscapingWriter<'_, '_> {
     fn write_str(&mut self, mut text: &str) -> fmt::Result {
-        while let Some((at, character)) = text.char_indices().find(|(_, it)| is_unprintable(*it)) {
+        while let Some((at, character)) = text.char_indices().find(|(_, character)| is_unprintable(*character)) {
             let (plain, rest) = text.split_at(at);
             match character {
                 '\n' => write!(self.0, "{plain}\\n")?,
@@ -123,13 +123,17 @@ pub trait ShellArgument {
 
 impl ShellArgument for str {
     fn quoted(&self) -> String {
-        let is_plain = |it: char| it.is_ascii_alphanumeric() || "/._-+=:,@%".contains(it);
+        let is_plain = |character: char| character.is_ascii_alphanumeric() || "/._-+=:,@%".contains(character);
         if !self.is_empty() && self.chars().all(is_plain) {
             return self.to_owned();
         }
         // A command must stay on one line to be copied, so control characters are escaped, although that changes the name.
         // That also removes NUL, the only character that can't be quoted.
-        shlex::try_quote(&PrintableText(self).to_string()).map_or_else(|_| "''".to_owned(), Into::into)
+        let printable = PrintableText(self).to_string();
+        match shlex::try_quote(&printable) {
+            Ok(quoted) => quoted.into_owned(),
+            Err(_) => "''".to_owned(),
+        }
     }
 }
 
@@ -158,8 +162,8 @@ macro_rules! quote_as_text {
 
 quote_as_text!(
     String => Clone::clone,
-    Path => |it| it.display().to_string(),
-    PathBuf => |it| it.display().to_string(),
+    Path => |path| path.display().to_string(),
+    PathBuf => |path| path.display().to_string(),
     i32 => ToString::to_string,
     u16 => ToString::to_string,
     usize => ToString::to_string

@@ -116,7 +116,7 @@ impl NodeId {
 
     /// The id as an option: `None` for Kafka's -1 and any other negative number.
     pub fn known(self) -> Option<Self> {
-        (self.0 >= 0).then_some(self)
+        if self.0 >= 0 { Some(self) } else { None }
     }
 }
 
@@ -186,7 +186,7 @@ impl Position {
 
     /// The last record's offset (inclusive), if there is a record.
     pub fn last(self) -> Option<Offset> {
-        (self.end_offset.0 > 0).then(|| Offset(self.end_offset.0 - 1))
+        if self.end_offset.0 > 0 { Some(Offset(self.end_offset.0 - 1)) } else { None }
     }
 }
 

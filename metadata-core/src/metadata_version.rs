@@ -83,7 +83,8 @@ impl MetadataVersion {
 
     /// The metadata version with this level, or `None` outside 1 to 33.
     pub fn from_level(level: i16) -> Option<Self> {
-        (Self::LOWEST.0..=Self::HIGHEST.0).contains(&level).then_some(Self(level))
+        let known = Self::LOWEST.0..=Self::HIGHEST.0;
+        if known.contains(&level) { Some(Self(level)) } else { None }
     }
 
     /// The level, as in a [`FeatureLevelRecord`](crate::record::FeatureLevelRecord).
@@ -103,7 +104,10 @@ impl MetadataVersion {
 
     /// The release that introduced it, for example `3.9` for `3.9-IV0`.
     pub fn release(self) -> &'static str {
-        self.name().split_once('-').map_or("unknown", |(release, _)| release)
+        match self.name().split_once('-') {
+            Some((release, _)) => release,
+            None => "unknown",
+        }
     }
 
     /// Whether brokers are fenced and unfenced by `BrokerRegistrationChangeRecord`, and not by the older pair of

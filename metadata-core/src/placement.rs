@@ -67,13 +67,13 @@ impl ReplicaPlacer {
     }
 
     fn of(image: &MetadataImage, live: &[NodeId], fenced: &[NodeId]) -> Self {
-        let seat = |&id| PlacementCandidate {
+        let candidate = |&id| PlacementCandidate {
             id,
-            rack: image.cluster().broker(id).and_then(|it| it.rack.as_deref()).map(Into::into),
+            rack: image.cluster().broker(id).and_then(|broker| broker.rack.as_deref()).map(Into::into),
         };
-        let ring: Vec<_> = live.iter().map(seat).collect();
-        let fenced = fenced.iter().map(seat).collect();
-        let racks = ring.iter().map(|seat| &seat.rack).collect::<BTreeSet<_>>().len();
+        let ring: Vec<_> = live.iter().map(candidate).collect();
+        let fenced = fenced.iter().map(candidate).collect();
+        let racks = ring.iter().map(|candidate| &candidate.rack).collect::<BTreeSet<_>>().len();
         Self { ring: interleave_racks(ring), fenced, all: image.cluster().brokers().map(|(id, _)| id).collect(), racks }
     }
 
@@ -90,6 +90,7 @@ impl ReplicaPlacer {
         if alive == 0 {
             return Err(PlacementError::AllFenced);
         }
+
         let number = usize::try_from(partition.0).unwrap_or_default();
         let first = start.wrapping_add(number) % alive;
         // The distance between leader and followers grows with each round. Otherwise all followers of one broker's
@@ -97,21 +98,25 @@ impl ReplicaPlacer {
         let shift = if alive > 1 { (start / alive).wrapping_add(number / alive) % (alive - 1) } else { 0 };
         let mut rest: VecDeque<&PlacementCandidate> =
             (1..alive).filter_map(|step| self.ring.get((first + step) % alive)).collect();
-        rest.rotate_left(if rest.is_empty() { 0 } else { shift % rest.len() });
+        if !rest.is_empty() {
+            rest.rotate_left(shift % rest.len());
+        }
+
         let mut chosen: Vec<&PlacementCandidate> = self.ring.get(first).into_iter().collect();
-        let mut racks: BTreeSet<&Option<Arc<str>>> = chosen.iter().map(|seat| &seat.rack).collect();
+        let mut racks: BTreeSet<&Option<Arc<str>>> = chosen.iter().map(|candidate| &candidate.rack).collect();
         while chosen.len() < replicas {
-            let elsewhere = rest.iter().position(|seat| racks.len() < self.racks && !racks.contains(&seat.rack));
+            let elsewhere =
+                rest.iter().position(|candidate| racks.len() < self.racks && !racks.contains(&candidate.rack));
             let next = rest.remove(elsewhere.unwrap_or(0));
-            let Some(seat) = next.or_else(|| self.fenced.get(chosen.len().saturating_sub(alive))) else { break };
-            racks.insert(&seat.rack);
+            let Some(candidate) = next.or_else(|| self.fenced.get(chosen.len().saturating_sub(alive))) else { break };
+            racks.insert(&candidate.rack);
             if racks.len() >= self.racks {
                 // Every rack was used once, so the next round begins.
                 racks.clear();
             }
-            chosen.push(seat);
+            chosen.push(candidate);
         }
-        Ok(chosen.into_iter().map(|seat| seat.id).collect())
+        Ok(chosen.into_iter().map(|candidate| candidate.id).collect())
     }
 
     /// [`Self::place`] for a topic that can't be refused any more. Missing replicas are never added later, so if that fails
@@ -134,8 +139,8 @@ pub fn start_index(topic_id: TopicId) -> usize {
 fn interleave_racks(brokers: Vec<PlacementCandidate>) -> Vec<PlacementCandidate> {
     let count = brokers.len();
     let mut racks: BTreeMap<Option<Arc<str>>, VecDeque<PlacementCandidate>> = BTreeMap::new();
-    for seat in brokers {
-        racks.entry(seat.rack.clone()).or_default().push_back(seat);
+    for candidate in brokers {
+        racks.entry(candidate.rack.clone()).or_default().push_back(candidate);
     }
     let mut ring = Vec::with_capacity(count);
     while ring.len() < count {
@@ -157,7 +162,9 @@ mod tests {
 
     fn placer(brokers: impl IntoIterator<Item = RegisterBrokerRecord>) -> ReplicaPlacer {
         let mut delta = MetadataDelta::new(&MetadataImage::empty());
-        brokers.into_iter().for_each(|broker| delta.replay(&broker.into()).unwrap());
+        for broker in brokers {
+            delta.replay(&broker.into()).unwrap();
+        }
         ReplicaPlacer::from_image(
             &delta.apply(Position { epoch: KRaftLeaderEpoch(1), end_offset: Offset(1) }, TimestampMs(0)),
         )

@@ -26,14 +26,19 @@ pub struct ReservedRange {
 impl ReservedRange {
     /// The range of a log whose next id is `next`; `None` if it has none.
     pub fn containing(next: Option<ProducerId>) -> Option<Self> {
-        Some(Self { number: next?.0.div_euclid(RANGE_SIZE) }).filter(|it| it.number % 2 == 1)
+        let number = next?.0.div_euclid(RANGE_SIZE);
+        if number % 2 == 1 { Some(Self { number }) } else { None }
     }
 
     /// The lowest range above ZooKeeper's `counter` and above the log's `next` id. The counter may have gone back with a restore,
     /// so the ids that brokers may have taken after the log's range are skipped too. `None` if no ids are left.
     pub fn above(counter: Option<ProducerId>, next: Option<ProducerId>) -> Option<Self> {
-        let highest = counter.max(next).map_or(0, |id| id.0.max(0) / RANGE_SIZE);
-        Some(Self { number: (highest + 1) | 1 }).filter(|it| it.number < i64::MAX / RANGE_SIZE)
+        let highest = match counter.max(next) {
+            Some(id) => id.0.max(0) / RANGE_SIZE,
+            None => 0,
+        };
+        let number = (highest + 1) | 1;
+        if number < i64::MAX / RANGE_SIZE { Some(Self { number }) } else { None }
     }
 
     /// Its first id, inclusive.

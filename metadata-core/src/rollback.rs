@@ -203,7 +203,10 @@ pub struct ActiveZkController {
 impl ActiveZkController {
     /// The broker in ZooKeeper mode that is the controller.
     pub fn elected_broker(&self) -> Option<NodeId> {
-        self.controller.and_then(|(id, kraft)| kraft.is_none().then_some(id))
+        match self.controller {
+            Some((id, None)) => Some(id),
+            _ => None,
+        }
     }
 }
 

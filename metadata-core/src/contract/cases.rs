@@ -155,7 +155,9 @@ fn some_image(seed: u64, position: Position, lossless: bool) -> std::result::Res
     let features = features(lossless);
     delta.replay_all(&features).map_err(BrokenPromise::from_error)?;
     let changes = workload(seed, lossless).draw_changes(delta.image(), 60);
-    changes.iter().try_for_each(|change| delta.replay_all(change)).map_err(BrokenPromise::from_error)?;
+    for change in &changes {
+        delta.replay_all(change).map_err(BrokenPromise::from_error)?;
+    }
     Ok(delta.apply(position, TimestampMs(1_700_000_000_000)))
 }
 
@@ -386,7 +388,9 @@ async fn the_first_claim_asks_for_the_copy(harness: &mut dyn StoreHarness) -> Ca
 async fn a_whole_migration_loses_nothing(harness: &mut dyn StoreHarness) -> CaseResult {
     let mut original = MetadataDelta::new(&MetadataImage::empty());
     let changes = ChangeWorkload::new(31).draw_changes(original.image(), 60);
-    changes.iter().try_for_each(|change| original.replay_all(change)).map_err(BrokenPromise::from_error)?;
+    for change in &changes {
+        original.replay_all(change).map_err(BrokenPromise::from_error)?;
+    }
     let original = original.apply(Position::START, TimestampMs(0));
     let Some(projection) = harness.fill(&original).await else {
         return Ok(CaseOutcome::Skipped("no migration begins with this store"));
@@ -548,6 +552,7 @@ async fn what_is_in_flight_lands_before_a_newer_claim_or_never(harness: &mut dyn
         receipts.push(old.submit(change)?);
         images.push(old.image.clone());
     }
+
     // Their receipts are not awaited.
     let leadership = harness.elect_next_leader().await;
     let expected = log_with(old.image.position());
@@ -573,11 +578,13 @@ async fn what_is_in_flight_lands_before_a_newer_claim_or_never(harness: &mut dyn
             Err(_) => {}
         }
     }
+
     ensure!(old.writer.barrier().await.is_err(), "a deposed writer's barrier must fail");
     let position = old.store.read_position().await.map_err(text("position"))?;
     ensure!(position == claimed.position, "the claim said {}, and the store is at {position}", claimed.position);
     let lossless = old.store.capability().lossless;
     ensure!(same(&load(&*old.store).await?, &stored, lossless), "the store changed behind the claim");
+
     // A batch may be half written, in which case only the next writer can finish it.
     if claimed.batch_end.is_none() {
         let landed = images.iter().enumerate().filter(|(_, image)| same(&stored, image, lossless));
@@ -643,6 +650,7 @@ async fn a_store_ahead_of_the_log_is_not_claimed(harness: &mut dyn StoreHarness)
     if open.claimed.leadership.fence == StoreFence::KraftEpoch {
         return Ok(CaseOutcome::Skipped("a log is never ahead of itself"));
     }
+
     let position = open.image.position();
     let shorter = LogExtent {
         epochs: vec![(position.epoch, Offset::ZERO)],
@@ -654,6 +662,7 @@ async fn a_store_ahead_of_the_log_is_not_claimed(harness: &mut dyn StoreHarness)
         end_offset: position.end_offset.plus(100),
         ..LogExtent::default()
     };
+
     let leadership = harness.elect_next_leader().await;
     for (expected, what) in [
         (ExpectedContent::Nothing, "by a log that has copied nothing"),
@@ -669,6 +678,7 @@ async fn a_store_ahead_of_the_log_is_not_claimed(harness: &mut dyn StoreHarness)
         );
         ensure!(error.outcome() == WriteOutcome::NotApplied, "a refused claim writes nothing");
     }
+
     // The attempts must not have fenced the writer.
     let change = open.changes(10, 1).pop().unwrap_or_default();
     open.write(change).await?;
@@ -707,6 +717,7 @@ async fn another_copy_of_the_log_does_not_claim(harness: &mut dyn StoreHarness) 
     if open.claimed.leadership.fence == StoreFence::KraftEpoch {
         return Ok(CaseOutcome::Skipped("only a log itself can claim it"));
     }
+
     let position = open.image.position();
     let second = harness.elect_next_leader().await;
     // Both copies continued in an epoch of the same number, at the same offset.
@@ -718,6 +729,7 @@ async fn another_copy_of_the_log_does_not_claim(harness: &mut dyn StoreHarness) 
         })
     };
     open.store.claim(&second, &copy(1_000)).await.map_err(text("the claim of one copy"))?;
+
     let third = harness.elect_next_leader().await;
     for leadership in [second, third] {
         let claim = open.store.claim(&leadership, &copy(1_001)).await;
@@ -761,12 +773,14 @@ async fn after_a_barrier_no_outcome_is_open(harness: &mut dyn StoreHarness) -> C
     if !harness.lose_answers(1).await {
         return Ok(CaseOutcome::Skipped("the harness can't lose answers"));
     }
+
     let mut images = vec![open.image.clone()];
     let mut receipts = Vec::new();
     for change in open.changes(16, 3) {
         receipts.push(open.submit(change)?);
         images.push(open.image.clone());
     }
+
     let mut unknown = 0;
     let mut acknowledged = Offset::ZERO;
     for (receipt, end) in receipts {
@@ -777,11 +791,13 @@ async fn after_a_barrier_no_outcome_is_open(harness: &mut dyn StoreHarness) -> C
         }
     }
     ensure!(unknown > 0, "the harness lost no answer");
+
     let position = open.writer.barrier().await.map_err(text("barrier"))?;
     ensure!(position.end_offset >= acknowledged, "the barrier says {position}, and more was acknowledged");
     let settled = images.into_iter().find(|image| image.position() == position);
     open.image = settled.ok_or_else(|| BrokenPromise(format!("the barrier says {position}, where no batch ends")))?;
     open.holds(&open.image).await?;
+
     let change = open.changes(17, 1).pop().unwrap_or_default();
     open.write(change).await?;
     open.holds(&open.image).await?;
@@ -910,6 +926,7 @@ async fn a_sync_makes_the_store_equal_to_the_image(harness: &mut dyn StoreHarnes
     if !open.store.capability().full_sync {
         return Ok(CaseOutcome::Skipped("the backend has no full sync"));
     }
+
     // Credentials and tokens are rare, so create one of each that is certain to be deleted.
     let credential = UserScramCredentialRecord {
         name: "leaver".to_owned(),
@@ -930,6 +947,7 @@ async fn a_sync_makes_the_store_equal_to_the_image(harness: &mut dyn StoreHarnes
         ..DelegationTokenRecord::default()
     };
     open.write(vec![at_latest_version(credential), at_latest_version(token)]).await?;
+
     // Families that grew or shrank, and topics that were recreated: same name and partitions, another id.
     let position = Position { end_offset: open.image.position().end_offset.plus(1000), ..open.image.position() };
     let other = some_image(99, position, open.store.capability().lossless)?;
@@ -937,6 +955,7 @@ async fn a_sync_makes_the_store_equal_to_the_image(harness: &mut dyn StoreHarnes
     open.writer.full_sync(&other).await.map_err(text("sync"))?;
     open.image = other;
     open.holds(&open.image).await?;
+
     let change = open.changes(13, 1).pop().unwrap_or_default();
     open.write(change).await?;
     open.holds(&open.image).await?;

@@ -159,7 +159,10 @@ impl MemLog {
             state.images = whole.images.iter().take(kept).cloned().collect();
             let end = state.end();
             state.epochs = whole.epochs.iter().filter(|(_, start)| *start < end).copied().collect();
-            let epoch = state.epochs.last().map_or(KRaftLeaderEpoch(0), |(epoch, _)| *epoch);
+            let epoch = match state.epochs.last() {
+                Some((epoch, _)) => *epoch,
+                None => KRaftLeaderEpoch(0),
+            };
             copy.leader.send_replace(LeaderAndEpoch { leader: None, epoch, active: false });
         }
         copy.publish();
@@ -210,6 +213,7 @@ impl MemLog {
                 format!("decided under epoch {}, the log is in epoch {}", append.epoch, leader.epoch),
             );
         }
+
         if !self.is(LogMutant::RulesForgotten) {
             append.check()?;
         }
@@ -219,6 +223,7 @@ impl MemLog {
                 Error::not_applied(ErrorKind::Invalid, message).with_source(error)
             })?;
         }
+
         let mut state = self.state();
         let end = state.end();
         let misplaced = append.expected.is_some_and(|expected| expected != end);
@@ -228,6 +233,7 @@ impl MemLog {
                 format!("the log ends at {end}, expected {}", append.expected.unwrap_or(end)),
             );
         }
+
         let discarded = || Error::not_applied(ErrorKind::Conflict, "no such transaction is open; begin again");
         let whole = append.txn == TransactionPart::None;
         let batches = match append.txn {
@@ -256,6 +262,7 @@ impl MemLog {
                 staged
             }
         };
+
         let mut loader = ImageLoader::new(state.image());
         let mut written = Vec::new();
         let mut base = end;
@@ -275,6 +282,7 @@ impl MemLog {
             written.push((base, next, records, loader.image().clone()));
             base = next;
         }
+
         for (base, next, records, image) in written {
             state.push(base, next, leader.epoch, records.into(), image);
         }
@@ -287,7 +295,10 @@ impl MemLog {
 
 impl MemLogState {
     fn end(&self) -> Offset {
-        self.batches.last().map_or(Offset::ZERO, |batch| batch.end_offset)
+        match self.batches.last() {
+            Some(batch) => batch.end_offset,
+            None => Offset::ZERO,
+        }
     }
 
     fn image(&self) -> MetadataImage {
@@ -328,11 +339,13 @@ impl MetadataLog for MemLog {
             state.reply_lost = state.reply_lost.saturating_sub(1);
             lost
         };
-        WriteReceipt::ready(if lost {
-            Err(Error::unknown(ErrorKind::Unavailable, "the answer to the append was lost"))
-        } else {
-            result
-        })
+        if lost {
+            return WriteReceipt::ready(Err(Error::unknown(
+                ErrorKind::Unavailable,
+                "the answer to the append was lost",
+            )));
+        }
+        WriteReceipt::ready(result)
     }
 
     async fn end(&self) -> Result<Position> {
@@ -382,7 +395,11 @@ impl MetadataLog for MemLog {
         }
         let state = self.state();
         let image = state.images.iter().rev().find(|image| image.position().end_offset <= end_offset);
-        Ok(Some(image.cloned().unwrap_or_default()).filter(|it| it.position().end_offset >= state.start))
+        let image = image.cloned().unwrap_or_default();
+        if image.position().end_offset < state.start {
+            return Ok(None);
+        }
+        Ok(Some(image))
     }
 
     fn image(&self) -> MetadataImage {

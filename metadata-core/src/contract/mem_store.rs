@@ -132,7 +132,9 @@ impl MemStore {
         if let Some(holder) = state.claim {
             let newer = holder.epoch > leadership.epoch;
             let rival = holder.epoch == leadership.epoch && holder.id != leadership.id;
-            if (newer && !self.is(StoreMutant::OldEpochMayClaim)) || (rival && !self.is(StoreMutant::RivalMayClaim)) {
+            let yields_to_newer = newer && !self.is(StoreMutant::OldEpochMayClaim);
+            let yields_to_rival = rival && !self.is(StoreMutant::RivalMayClaim);
+            if yields_to_newer || yields_to_rival {
                 return Err(Self::fenced(leadership, &holder));
             }
         }
@@ -149,9 +151,8 @@ impl MemStore {
             ));
         }
         let ours = state.claim.and_then(|holder| expected.extent()?.epoch_start_times.get(&holder.epoch).copied());
-        if state.began.zip(ours).is_some_and(|(theirs, ours)| theirs != ours)
-            && !self.is(StoreMutant::AnotherCopyMayClaim)
-        {
+        let is_another_copy = state.began.is_some() && ours.is_some() && state.began != ours;
+        if is_another_copy && !self.is(StoreMutant::AnotherCopyMayClaim) {
             return Err(Error::not_applied(ErrorKind::Corrupt, "another copy of this log has claimed the store"));
         }
         Ok(())
@@ -164,18 +165,25 @@ impl MemStore {
             state.failing -= 1;
             return Err(Error::unknown(ErrorKind::Unavailable, "the server can't be reached"));
         }
+
         let stale = state.claims != claim.1;
-        if stale && !self.is(StoreMutant::FencingForgotten) && !(held && self.is(StoreMutant::LateWritesLand)) {
+        let lands_late = held && self.is(StoreMutant::LateWritesLand);
+        if stale && !self.is(StoreMutant::FencingForgotten) && !lands_late {
             let holder = state.claim.unwrap_or(claim.0);
             return Err(Self::fenced(&claim.0, &holder));
         }
-        let here = state.transaction.map_or(state.position, |transaction| transaction.end);
+
+        let here = match state.transaction {
+            Some(transaction) => transaction.end,
+            None => state.position,
+        };
         if here != batch.expected() && !self.is(StoreMutant::ExpectedPositionIgnored) {
             return Err(Error::not_applied(
                 ErrorKind::Conflict,
                 format!("the store is at {here}, the batch expects {}", batch.expected()),
             ));
         }
+
         let visible = self.advance_transaction(&mut state, batch)?;
         let lost = visible && state.answers_lost > 0;
         if lost {
@@ -200,7 +208,10 @@ impl MemStore {
     /// now.
     fn advance_transaction(&self, state: &mut MemStoreState, batch: &MetadataBatch) -> Result<bool> {
         let open = state.transaction.take();
-        let batches = open.map_or(1, |transaction| transaction.batches + 1);
+        let batches = match open {
+            Some(transaction) => transaction.batches + 1,
+            None => 1,
+        };
         match (batch.txn, open) {
             (TransactionPart::None, None) => Ok(true),
             (TransactionPart::Begin, None) | (TransactionPart::In, Some(_)) => {
@@ -305,8 +316,8 @@ impl MetadataStore for MemStore {
         let mut state = self.state();
         self.may_claim(&state, leadership, expected)?;
         let began = |epoch| expected.extent().and_then(|extent| extent.epoch_start_times.get(&epoch).copied());
-        let of_earlier_claim =
-            state.began.filter(|_| state.claim.is_some_and(|holder| holder.epoch == leadership.epoch));
+        let is_same_epoch = state.claim.is_some_and(|holder| holder.epoch == leadership.epoch);
+        let of_earlier_claim = if is_same_epoch { state.began } else { None };
         state.began = began(leadership.epoch).or(of_earlier_claim);
         if state.claim != Some(*leadership) || !self.is(StoreMutant::ReclaimDoesNotFence) {
             state.claims += 1;
@@ -447,12 +458,14 @@ impl StoreWriter for MemWriter {
         let mut state = queue.store.state();
         let equal = state.image.same_metadata(image) && position == image.position();
         let writes = !equal || queue.store.is(StoreMutant::SyncAlwaysWrites);
+
         let next_producer_id =
-            state.image.producer_id().filter(|_| !queue.store.is(StoreMutant::SyncLowersProducerIds));
+            if queue.store.is(StoreMutant::SyncLowersProducerIds) { None } else { state.image.producer_id() };
         state.image = match queue.store.mutant {
             Some(mutant) => mutant.after_sync(&state.image, image),
             None => image.clone(),
         };
+
         let next_producer_id = next_producer_id.filter(|next| Some(*next) > image.producer_id());
         let mut ahead = Vec::new();
         if let Some(next_producer_id) = next_producer_id {
@@ -463,6 +476,7 @@ impl StoreWriter for MemWriter {
             delta.replay_all(&ahead).map_err(wrong)?;
             state.image = delta.apply(image.position(), image.timestamp());
         }
+
         state.synced = ahead.is_empty() || queue.store.is(StoreMutant::SyncAheadIsFinished);
         if state.synced {
             state.position = image.position();

@@ -72,6 +72,20 @@ impl ChangeWorkload {
         Uuid::from_u64_pair(self.next_u64() | 1 << 62, self.next_u64())
     }
 
+    /// One of the brokers 1 to 6.
+    fn draw_broker(&mut self) -> NodeId {
+        NodeId(i32::try_from(self.draw_below(6)).unwrap_or(0) + 1)
+    }
+
+    /// One of `names`, or in one case of four `None`, which stands for the default entity.
+    fn draw_entity_name(&mut self, names: &[&str]) -> Option<String> {
+        let name = self.pick(names);
+        if self.draw_below(4) == 0 {
+            return None;
+        }
+        name.map(str::to_owned)
+    }
+
     /// Brokers 1 to 6, three of them in an order that rotates.
     fn draw_replicas(&mut self) -> Vec<NodeId> {
         let first = i32::try_from(self.draw_below(6)).unwrap_or(0);
@@ -219,7 +233,7 @@ impl ChangeWorkload {
     fn change_config(&mut self, image: &MetadataImage) -> Vec<MetadataRecord> {
         let (name, value) = TOPIC_CONFIGS.get(self.draw_below(TOPIC_CONFIGS.len())).copied().unwrap_or(("", ""));
         if self.draw_below(3) == 0 {
-            let broker = (self.draw_below(2) == 0).then(|| NodeId(i32::try_from(self.draw_below(6)).unwrap_or(0) + 1));
+            let broker = if self.draw_below(2) == 0 { Some(self.draw_broker()) } else { None };
             let value = (self.draw_below(4) != 0).then_some("3");
             return vec![config(ConfigResource::broker(broker), "log.cleaner.threads", value)];
         }
@@ -229,8 +243,8 @@ impl ChangeWorkload {
     }
 
     fn change_quota(&mut self) -> Vec<MetadataRecord> {
-        let user = Some(self.pick(&USERS).map(str::to_owned)).filter(|_| self.draw_below(4) != 0).flatten();
-        let client = Some(self.pick(&CLIENTS).map(str::to_owned)).filter(|_| self.draw_below(4) != 0).flatten();
+        let user = self.draw_entity_name(&USERS);
+        let client = self.draw_entity_name(&CLIENTS);
         let (entity, key, value): (BTreeMap<&str, Option<String>>, _, _) = match self.draw_below(4) {
             0 => ([("user", user)].into(), "producer_byte_rate", 1_048_576.0),
             1 => ([("client-id", client)].into(), "request_percentage", 58.58),
@@ -320,7 +334,7 @@ impl ChangeWorkload {
     }
 
     fn change_of_kraft(&mut self, image: &MetadataImage) -> Vec<MetadataRecord> {
-        let id = NodeId(i32::try_from(self.draw_below(6)).unwrap_or(0) + 1);
+        let id = self.draw_broker();
         match self.draw_below(6) {
             0 => match image.cluster().broker(id) {
                 Some(present) if self.draw_below(4) == 0 => {

@@ -188,16 +188,24 @@ impl From<&RegisterBrokerRecord> for BrokerRegistration {
             endpoints: record
                 .end_points
                 .iter()
-                .map(|e| {
-                    let endpoint =
-                        ListenerEndpoint { host: e.host.clone(), port: e.port, security_protocol: e.security_protocol };
-                    (e.name.clone(), endpoint)
+                .map(|listener| {
+                    let endpoint = ListenerEndpoint {
+                        host: listener.host.clone(),
+                        port: listener.port,
+                        security_protocol: listener.security_protocol,
+                    };
+                    (listener.name.clone(), endpoint)
                 })
                 .collect(),
             features: record
                 .features
                 .iter()
-                .map(|f| (f.name.clone(), FeatureRange { min: f.min_supported_version, max: f.max_supported_version }))
+                .map(|feature| {
+                    (
+                        feature.name.clone(),
+                        FeatureRange { min: feature.min_supported_version, max: feature.max_supported_version },
+                    )
+                })
                 .collect(),
             rack: record.rack.clone(),
             fenced: record.fenced,
@@ -222,12 +230,12 @@ impl BrokerRegistration {
             end_points: self
                 .endpoints
                 .iter()
-                .map(|(name, e)| BrokerEndpoint {
+                .map(|(name, listener)| BrokerEndpoint {
                     unknown_tags: Default::default(),
                     name: name.clone(),
-                    host: e.host.clone(),
-                    port: e.port,
-                    security_protocol: e.security_protocol,
+                    host: listener.host.clone(),
+                    port: listener.port,
+                    security_protocol: listener.security_protocol,
                 })
                 .collect(),
             features: self
@@ -244,7 +252,7 @@ impl BrokerRegistration {
             fenced: self.fenced,
             in_controlled_shutdown: version >= 1 && self.in_controlled_shutdown,
             log_dirs: if version >= 3 { self.directories.clone() } else { Vec::new() },
-            cordoned_log_dirs: self.cordoned_directories.clone().filter(|_| version >= 4),
+            cordoned_log_dirs: if version >= 4 { self.cordoned_directories.clone() } else { None },
         }
     }
 }
@@ -257,16 +265,24 @@ impl From<&RegisterControllerRecord> for ControllerRegistration {
             endpoints: record
                 .end_points
                 .iter()
-                .map(|e| {
-                    let endpoint =
-                        ListenerEndpoint { host: e.host.clone(), port: e.port, security_protocol: e.security_protocol };
-                    (e.name.clone(), endpoint)
+                .map(|listener| {
+                    let endpoint = ListenerEndpoint {
+                        host: listener.host.clone(),
+                        port: listener.port,
+                        security_protocol: listener.security_protocol,
+                    };
+                    (listener.name.clone(), endpoint)
                 })
                 .collect(),
             features: record
                 .features
                 .iter()
-                .map(|f| (f.name.clone(), FeatureRange { min: f.min_supported_version, max: f.max_supported_version }))
+                .map(|feature| {
+                    (
+                        feature.name.clone(),
+                        FeatureRange { min: feature.min_supported_version, max: feature.max_supported_version },
+                    )
+                })
                 .collect(),
         }
     }
@@ -283,12 +299,12 @@ impl ControllerRegistration {
             end_points: self
                 .endpoints
                 .iter()
-                .map(|(name, e)| ControllerEndpoint {
+                .map(|(name, listener)| ControllerEndpoint {
                     unknown_tags: Default::default(),
                     name: name.clone(),
-                    host: e.host.clone(),
-                    port: e.port,
-                    security_protocol: e.security_protocol,
+                    host: listener.host.clone(),
+                    port: listener.port,
+                    security_protocol: listener.security_protocol,
                 })
                 .collect(),
             features: self

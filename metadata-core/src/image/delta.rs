@@ -57,7 +57,10 @@ impl MetadataDelta {
         &mut self,
         records: impl IntoIterator<Item = &'a VersionedRecord>,
     ) -> Result<(), ReplayError> {
-        records.into_iter().try_for_each(|record| self.replay(&record.record))
+        for record in records {
+            self.replay(&record.record)?;
+        }
+        Ok(())
     }
 
     /// Replays one record.
@@ -72,54 +75,61 @@ impl MetadataDelta {
     fn try_replay(&mut self, record: &MetadataRecord) -> Result<(), RecordConflict> {
         let image = &mut self.image;
         match record {
-            MetadataRecord::RegisterBroker(r) => image.cluster.register_broker(r),
-            MetadataRecord::UnregisterBroker(r) => image.cluster.unregister_broker(r.broker_id),
-            MetadataRecord::FenceBroker(r) => image.cluster.update_broker(r.id, r.epoch, |b| b.fenced = true)?,
-            MetadataRecord::UnfenceBroker(r) => image.cluster.update_broker(r.id, r.epoch, |b| b.fenced = false)?,
-            MetadataRecord::BrokerRegistrationChange(r) => image.cluster.change_broker(r)?,
-            MetadataRecord::RegisterController(r) => {
-                image.cluster.controllers.insert(r.controller_id, Arc::new(ControllerRegistration::from(r)));
+            MetadataRecord::RegisterBroker(record) => image.cluster.register_broker(record),
+            MetadataRecord::UnregisterBroker(record) => image.cluster.unregister_broker(record.broker_id),
+            MetadataRecord::FenceBroker(record) => {
+                image.cluster.update_broker(record.id, record.epoch, |broker| broker.fenced = true)?
             }
-            MetadataRecord::UnregisterController(r) => {
+            MetadataRecord::UnfenceBroker(record) => {
+                image.cluster.update_broker(record.id, record.epoch, |broker| broker.fenced = false)?
+            }
+            MetadataRecord::BrokerRegistrationChange(record) => image.cluster.change_broker(record)?,
+            MetadataRecord::RegisterController(record) => {
+                image.cluster.controllers.insert(record.controller_id, Arc::new(ControllerRegistration::from(record)));
+            }
+            MetadataRecord::UnregisterController(record) => {
                 // An unknown id is ignored, as in Kafka's loader.
-                image.cluster.controllers.remove(&r.controller_id);
+                image.cluster.controllers.remove(&record.controller_id);
             }
-            MetadataRecord::FeatureLevel(r) => self.replay_feature_level(r)?,
-            MetadataRecord::ZkMigrationState(r) => {
-                image.features.zk_migration_state = ZkMigrationState::from_code(r.zk_migration_state)
-                    .ok_or(RecordConflict::UnknownCode("migration state", r.zk_migration_state.into()))?;
+            MetadataRecord::FeatureLevel(record) => self.replay_feature_level(record)?,
+            MetadataRecord::ZkMigrationState(record) => {
+                image.features.zk_migration_state = ZkMigrationState::from_code(record.zk_migration_state)
+                    .ok_or(RecordConflict::UnknownCode("migration state", record.zk_migration_state.into()))?;
             }
-            MetadataRecord::Topic(r) => image.topics.insert(r.topic_id, &r.name)?,
-            MetadataRecord::Partition(r) => {
-                check_topic_known(image, r.topic_id)?;
-                let key = TopicPartition { topic_id: r.topic_id, partition: r.partition_id };
-                image.topics.set_partition(key, PartitionRegistration::from_record(r)?);
+            MetadataRecord::Topic(record) => image.topics.insert(record.topic_id, &record.name)?,
+            MetadataRecord::Partition(record) => {
+                check_topic_known(image, record.topic_id)?;
+                let key = TopicPartition { topic_id: record.topic_id, partition: record.partition_id };
+                image.topics.set_partition(key, PartitionRegistration::from_record(record)?);
             }
-            MetadataRecord::PartitionChange(r) => self.replay_partition_change(r)?,
-            MetadataRecord::ClearElr(r) => self.clear_elr(r)?,
-            MetadataRecord::RemoveTopic(r) => {
-                let name = image.topics.remove(r.topic_id).ok_or(RecordConflict::UnknownTopicId(r.topic_id))?;
+            MetadataRecord::PartitionChange(record) => self.replay_partition_change(record)?,
+            MetadataRecord::ClearElr(record) => self.clear_elr(record)?,
+            MetadataRecord::RemoveTopic(record) => {
+                let name =
+                    image.topics.remove(record.topic_id).ok_or(RecordConflict::UnknownTopicId(record.topic_id))?;
                 image.configs.remove(&ConfigResource::topic(name));
             }
-            MetadataRecord::Config(r) => self.replay_config(r),
-            MetadataRecord::ClientQuota(r) => self.replay_quota(r),
-            MetadataRecord::ProducerIds(r) => image.producer_id = Some(r.next_producer_id),
-            MetadataRecord::AccessControlEntry(r) => image.acls.insert(r.id, AccessControlEntry::from(r)),
-            MetadataRecord::RemoveAccessControlEntry(r) => {
-                image.acls.remove(r.id).ok_or(RecordConflict::UnknownAcl(r.id))?;
+            MetadataRecord::Config(record) => self.replay_config(record),
+            MetadataRecord::ClientQuota(record) => self.replay_quota(record),
+            MetadataRecord::ProducerIds(record) => image.producer_id = Some(record.next_producer_id),
+            MetadataRecord::AccessControlEntry(record) => {
+                image.acls.insert(record.id, AccessControlEntry::from(record))
             }
-            MetadataRecord::UserScramCredential(r) => {
-                let (key, credential) = ScramCredential::from_record(r);
+            MetadataRecord::RemoveAccessControlEntry(record) => {
+                image.acls.remove(record.id).ok_or(RecordConflict::UnknownAcl(record.id))?;
+            }
+            MetadataRecord::UserScramCredential(record) => {
+                let (key, credential) = ScramCredential::from_record(record);
                 image.scram.insert(key, Arc::new(credential));
             }
-            MetadataRecord::RemoveUserScramCredential(r) => {
-                image.scram.remove(&ScramKey { user: r.name.as_str().into(), mechanism: r.mechanism });
+            MetadataRecord::RemoveUserScramCredential(record) => {
+                image.scram.remove(&ScramKey { user: record.name.as_str().into(), mechanism: record.mechanism });
             }
-            MetadataRecord::DelegationToken(r) => {
-                image.tokens.insert(r.token_id.as_str().into(), Arc::new(DelegationToken::from_record(r)));
+            MetadataRecord::DelegationToken(record) => {
+                image.tokens.insert(record.token_id.as_str().into(), Arc::new(DelegationToken::from_record(record)));
             }
-            MetadataRecord::RemoveDelegationToken(r) => {
-                image.tokens.remove(r.token_id.as_str());
+            MetadataRecord::RemoveDelegationToken(record) => {
+                image.tokens.remove(record.token_id.as_str());
             }
             MetadataRecord::NoOp(_) => {}
             MetadataRecord::BeginTransaction(_)

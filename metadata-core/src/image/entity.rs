@@ -325,7 +325,9 @@ impl AclsImage {
         let mut end = Bound::Included(last_with(name));
         loop {
             let preceding = self.by_pattern.range((Bound::Unbounded, end)).next_back().map(|(pattern, _)| pattern);
-            let Some(pattern) = preceding.filter(|it| it.resource_type == resource_type) else { return found };
+            let Some(pattern) = preceding.filter(|pattern| pattern.resource_type == resource_type) else {
+                return found;
+            };
             end = if name.starts_with(&*pattern.name) {
                 found.push(pattern);
                 Bound::Excluded(pattern.clone())

@@ -46,7 +46,7 @@ families! {
 impl MetadataFamily {
     /// The family that a record changes; `None` for records that change nothing by themselves.
     pub fn of(record: &MetadataRecord) -> Option<Self> {
-        Some(match record {
+        let family = match record {
             MetadataRecord::FeatureLevel(_) | MetadataRecord::ZkMigrationState(_) => Self::Features,
             MetadataRecord::RegisterBroker(_)
             | MetadataRecord::UnregisterBroker(_)
@@ -70,7 +70,8 @@ impl MetadataFamily {
             | MetadataRecord::BeginTransaction(_)
             | MetadataRecord::EndTransaction(_)
             | MetadataRecord::AbortTransaction(_) => return None,
-        })
+        };
+        Some(family)
     }
 }
 

@@ -72,7 +72,10 @@ fn normalize_directories(
         return Err(RecordConflict::DirectoryCount(directories.len(), replica_count));
     }
     let unknown = directories.iter().all(|id| *id == DirectoryId::MIGRATING);
-    Ok(if unknown { Box::default() } else { directories.into() })
+    if unknown {
+        return Ok(Box::default());
+    }
+    Ok(directories.into())
 }
 
 fn recovery_state(code: i8) -> Result<LeaderRecoveryState, RecordConflict> {
@@ -114,7 +117,8 @@ impl PartitionRegistration {
     /// The record that recreates this partition. Fields that `version` lacks are left out: directories below 1, eligible
     /// leader replicas below 2.
     pub fn to_record(&self, topic_id: TopicId, partition: crate::id::PartitionId, version: i16) -> PartitionRecord {
-        let elr = |replicas: &[NodeId]| (version >= 2 && !replicas.is_empty()).then(|| replicas.to_vec());
+        let elr =
+            |replicas: &[NodeId]| if version >= 2 && !replicas.is_empty() { Some(replicas.to_vec()) } else { None };
         PartitionRecord {
             unknown_tags: Default::default(),
             partition_id: partition,

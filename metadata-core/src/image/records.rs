@@ -1,6 +1,5 @@
 //! An image as records: the content of a snapshot.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::{BrokerRegistration, ConfigResource, MetadataImage, PartitionRegistration};
@@ -8,7 +7,7 @@ use crate::id::{BrokerEpoch, NodeId, TopicId};
 use crate::metadata_version::MetadataVersion;
 use crate::record::{
     ClientQuotaRecord, ConfigRecord, FeatureLevelRecord, MetadataRecord, ProducerIdsRecord, QuotaEntityData,
-    RemoveTopicRecord, TopicRecord, VersionedRecord, ZkMigrationState, ZkMigrationStateRecord, record_version,
+    RemoveTopicRecord, TopicRecord, VersionedRecord, ZkMigrationState, record_version,
 };
 
 /// Metadata in an image that can't be written at a metadata version.
@@ -53,57 +52,84 @@ impl MetadataImage {
 
     /// The first thing found that `version` can't express.
     fn unwritable_at(&self, version: MetadataVersion) -> Option<UnwritableMetadata> {
-        let find_unwritable = |needed: MetadataVersion, find: &dyn Fn() -> Option<String>| {
-            let what = if version < needed { find() } else { None };
-            what.map(|what| UnwritableMetadata { what, version, needed })
-        };
-        let broker = |what: &str, holds: fn(&BrokerRegistration) -> bool| {
-            self.cluster.brokers().find(|(_, broker)| holds(broker)).map(|(id, _)| format!("{what} of broker {id}"))
-        };
-        let partition = |what: &str, holds: fn(&PartitionRegistration) -> bool| {
-            let (key, _) = self.topics.all_partitions().find(|(_, partition)| holds(partition))?;
-            let topic = self.topics.name(key.topic_id).map_or("", |name| name);
-            Some(format!("{what} of partition {topic}-{}", key.partition))
-        };
-        let state = self.features.zk_migration_state;
-        find_unwritable(MetadataVersion::V3_3_IV3, &|| broker("the controlled shutdown", |b| b.in_controlled_shutdown))
-            .or_else(|| {
-                find_unwritable(MetadataVersion::V3_4_IV0, &|| {
-                    let state = (state != ZkMigrationState::None).then(|| format!("the migration state {state}"));
-                    state.or_else(|| broker("the mark as a migrating ZooKeeper broker", |b| b.is_migrating_zk_broker))
-                })
-            })
-            .or_else(|| {
-                find_unwritable(MetadataVersion::V3_5_IV2, &|| {
-                    self.scram.keys().next().map(|key| format!("the SCRAM credential of user {:?}", key.user))
-                })
-            })
-            .or_else(|| {
-                find_unwritable(MetadataVersion::V3_6_IV2, &|| {
-                    self.tokens.keys().next().map(|id| format!("the delegation token {id:?}"))
-                })
-            })
-            .or_else(|| {
-                find_unwritable(MetadataVersion::V3_7_IV0, &|| {
-                    self.cluster.controllers().next().map(|(id, _)| format!("the registration of controller {id}"))
-                })
-            })
-            .or_else(|| {
-                find_unwritable(MetadataVersion::V3_7_IV2, &|| {
-                    broker("the log directories", |b| !b.directories.is_empty())
-                        .or_else(|| partition("the log directories", |p| !p.directories.is_empty()))
-                })
-            })
-            .or_else(|| {
-                find_unwritable(MetadataVersion::V4_0_IV1, &|| {
-                    partition("the eligible leader replicas", |p| !p.elr.is_empty() || !p.last_known_elr.is_empty())
-                })
-            })
-            .or_else(|| {
-                find_unwritable(MetadataVersion::V4_3_IV0, &|| {
-                    broker("the cordoned log directories", |b| b.cordoned_directories.is_some())
-                })
-            })
+        let unwritable = |what, needed| Some(UnwritableMetadata { what, version, needed });
+
+        let needed = MetadataVersion::V3_3_IV3;
+        if version < needed
+            && let Some(id) = self.find_broker(|broker| broker.in_controlled_shutdown)
+        {
+            return unwritable(format!("the controlled shutdown of broker {id}"), needed);
+        }
+
+        let needed = MetadataVersion::V3_4_IV0;
+        if version < needed {
+            let state = self.features.zk_migration_state;
+            if state != ZkMigrationState::None {
+                return unwritable(format!("the migration state {state}"), needed);
+            }
+            if let Some(id) = self.find_broker(|broker| broker.is_migrating_zk_broker) {
+                return unwritable(format!("the mark as a migrating ZooKeeper broker of broker {id}"), needed);
+            }
+        }
+
+        let needed = MetadataVersion::V3_5_IV2;
+        if version < needed
+            && let Some(key) = self.scram.keys().next()
+        {
+            return unwritable(format!("the SCRAM credential of user {:?}", key.user), needed);
+        }
+
+        let needed = MetadataVersion::V3_6_IV2;
+        if version < needed
+            && let Some(id) = self.tokens.keys().next()
+        {
+            return unwritable(format!("the delegation token {id:?}"), needed);
+        }
+
+        let needed = MetadataVersion::V3_7_IV0;
+        if version < needed
+            && let Some((id, _)) = self.cluster.controllers().next()
+        {
+            return unwritable(format!("the registration of controller {id}"), needed);
+        }
+
+        let needed = MetadataVersion::V3_7_IV2;
+        if version < needed {
+            if let Some(id) = self.find_broker(|broker| !broker.directories.is_empty()) {
+                return unwritable(format!("the log directories of broker {id}"), needed);
+            }
+            if let Some(name) = self.find_partition(|partition| !partition.directories.is_empty()) {
+                return unwritable(format!("the log directories of partition {name}"), needed);
+            }
+        }
+
+        let needed = MetadataVersion::V4_0_IV1;
+        if version < needed
+            && let Some(name) =
+                self.find_partition(|partition| !partition.elr.is_empty() || !partition.last_known_elr.is_empty())
+        {
+            return unwritable(format!("the eligible leader replicas of partition {name}"), needed);
+        }
+
+        let needed = MetadataVersion::V4_3_IV0;
+        if version < needed
+            && let Some(id) = self.find_broker(|broker| broker.cordoned_directories.is_some())
+        {
+            return unwritable(format!("the cordoned log directories of broker {id}"), needed);
+        }
+        None
+    }
+
+    fn find_broker(&self, is_wanted: fn(&BrokerRegistration) -> bool) -> Option<NodeId> {
+        let (id, _) = self.cluster.brokers().find(|(_, broker)| is_wanted(broker))?;
+        Some(id)
+    }
+
+    /// The name of the first such partition, for example `orders-0`.
+    fn find_partition(&self, is_wanted: fn(&PartitionRegistration) -> bool) -> Option<String> {
+        let (key, _) = self.topics.all_partitions().find(|(_, partition)| is_wanted(partition))?;
+        let topic = self.topics.name(key.topic_id).map_or("", |name| name);
+        Some(format!("{topic}-{}", key.partition))
     }
 
     fn records_at(&self, version: MetadataVersion) -> impl Iterator<Item = VersionedRecord> + Send + '_ {
@@ -147,12 +173,11 @@ impl MetadataImage {
         };
         let metadata_version =
             self.features.metadata_version.map(|version| level(MetadataVersion::FEATURE_NAME, version.level()));
-        let state = version.supports_zk_migration_state().then(|| {
-            MetadataRecord::from(ZkMigrationStateRecord {
-                unknown_tags: Default::default(),
-                zk_migration_state: self.features.zk_migration_state.code(),
-            })
-        });
+        let state = if version.supports_zk_migration_state() {
+            Some(MetadataRecord::from(self.features.zk_migration_state.to_record()))
+        } else {
+            None
+        };
         metadata_version
             .into_iter()
             .chain(self.features.finalized.iter().map(move |(name, feature)| level(name, *feature)))
@@ -184,18 +209,22 @@ impl MetadataImage {
     /// once, as it does when it starts, it keeps the config, and applies it to the next topic of that name
     /// (`ConfigurationsDelta.replay`).
     pub fn topic_removal(&self, topic_id: TopicId) -> Vec<MetadataRecord> {
-        let removals = self.topics.name(topic_id).into_iter().flat_map(|topic| {
-            let resource = ConfigResource::topic(Arc::clone(topic));
-            self.config(&resource).into_iter().flat_map(BTreeMap::keys).map(move |name| ConfigRecord {
+        let mut records = vec![RemoveTopicRecord { topic_id, ..RemoveTopicRecord::default() }.into()];
+        let Some(topic) = self.topics.name(topic_id) else { return records };
+        let resource = ConfigResource::topic(Arc::clone(topic));
+        let Some(configs) = self.config(&resource) else { return records };
+
+        for name in configs.keys() {
+            let removal = ConfigRecord {
                 resource_type: resource.resource_type.code(),
                 resource_name: topic.to_string(),
                 name: name.clone(),
                 value: None,
                 ..ConfigRecord::default()
-            })
-        });
-        let removal = RemoveTopicRecord { topic_id, ..RemoveTopicRecord::default() };
-        [removal.into()].into_iter().chain(removals.map(MetadataRecord::from)).collect()
+            };
+            records.push(removal.into());
+        }
+        records
     }
 
     fn config_records(&self) -> impl Iterator<Item = MetadataRecord> + Send + '_ {

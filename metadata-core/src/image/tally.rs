@@ -69,19 +69,19 @@ impl PartitionTally {
         before: Option<&PartitionRegistration>,
         after: Option<&PartitionRegistration>,
     ) {
-        let [replicas_were, replicas] = [before, after].map(|it| it.map_or(&[][..], |it| &it.replicas));
-        self.replicas.replace_all(replicas_were, replicas);
-        let [isr_was, isr] =
-            [before, after].map(|it| it.filter(|it| it.leader.is_some()).map_or(&[][..], |it| &it.isr));
-        self.in_sync.replace_all(isr_was, isr);
-        self.leaders.replace(before.and_then(|it| it.leader), after.and_then(|it| it.leader));
-        let size = |it: &PartitionRegistration| (it.replicas.len(), key.topic_id);
+        self.replicas.replace_all(replicas(before), replicas(after));
+        self.in_sync.replace_all(isr_with_leader(before), isr_with_leader(after));
+        let leader = |partition: &PartitionRegistration| partition.leader;
+        self.leaders.replace(before.and_then(leader), after.and_then(leader));
+        let size = |partition: &PartitionRegistration| (partition.replicas.len(), key.topic_id);
         self.sizes.replace(before.map(size), after.map(size));
+
         match (before.is_some_and(is_unsettled), after.is_some_and(is_unsettled)) {
             (false, true) => drop(self.unsettled.insert(key)),
             (true, false) => drop(self.unsettled.remove(&key)),
             _ => {}
         }
+
         for broker in before.into_iter().flat_map(PartitionRegistration::lost_replicas) {
             if let Some(lost) = self.lost.get_mut(&broker) {
                 lost.remove(&key);
@@ -93,9 +93,25 @@ impl PartitionTally {
         for broker in after.into_iter().flat_map(PartitionRegistration::lost_replicas) {
             self.lost.entry(broker).or_default().insert(key);
         }
-        let not_preferred = |it: &PartitionRegistration| it.leader != it.replicas.first().copied();
+
+        let not_preferred = |partition: &PartitionRegistration| partition.leader != partition.replicas.first().copied();
         self.not_preferred += usize::from(after.is_some_and(not_preferred));
         self.not_preferred -= usize::from(before.is_some_and(not_preferred));
+    }
+}
+
+fn replicas(partition: Option<&PartitionRegistration>) -> &[NodeId] {
+    match partition {
+        Some(partition) => &partition.replicas,
+        None => &[],
+    }
+}
+
+/// The ISR; empty unless the partition has a leader.
+fn isr_with_leader(partition: Option<&PartitionRegistration>) -> &[NodeId] {
+    match partition {
+        Some(partition) if partition.leader.is_some() => &partition.isr,
+        _ => &[],
     }
 }
 
@@ -115,9 +131,14 @@ impl<K: Ord> Default for KeyCounts<K> {
 
 impl<K: Ord + Copy> KeyCounts<K> {
     fn replace_all(&mut self, old: &[K], new: &[K]) {
-        if old != new {
-            old.iter().for_each(|key| self.replace(Some(*key), None));
-            new.iter().for_each(|key| self.replace(None, Some(*key)));
+        if old == new {
+            return;
+        }
+        for key in old {
+            self.replace(Some(*key), None);
+        }
+        for key in new {
+            self.replace(None, Some(*key));
         }
     }
 
@@ -207,7 +228,9 @@ mod tests {
             let sizes: BTreeSet<_> = all().map(|(key, it)| (it.replicas.len(), key.topic_id)).collect();
             prop_assert!(tally.topics_most_replicated_first().eq(sizes.into_iter().rev().map(|(_, topic)| topic)));
             let mut anew = PartitionTally::default();
-            all().for_each(|(key, it)| anew.apply_change(key, None, Some(it)));
+            for (key, partition) in all() {
+                anew.apply_change(key, None, Some(partition));
+            }
             prop_assert_eq!(tally, &anew);
         }
     }

@@ -30,15 +30,16 @@ fn check_leads(leadership: &KraftLeadership, now: &LeaderAndEpoch) -> Result<()>
     if now.epoch == leadership.epoch && now.leader == Some(leadership.id) && now.active {
         return Ok(());
     }
+    let leader = match now.leader {
+        Some(id) => format!("node {id}"),
+        None => "no node".to_owned(),
+    };
+    let inactive = if now.active { "" } else { ", and may not act here" };
     Err(Error::not_applied(
         ErrorKind::ControllerFenced,
         format!(
             "node {} claims the log for epoch {}, but the log is in epoch {} led by {}{}; observe the leadership again",
-            leadership.id,
-            leadership.epoch,
-            now.epoch,
-            now.leader.map_or_else(|| "no node".to_owned(), |id| format!("node {id}")),
-            if now.active { "" } else { ", and may not act here" },
+            leadership.id, leadership.epoch, now.epoch, leader, inactive,
         ),
     ))
 }

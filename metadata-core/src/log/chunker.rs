@@ -54,7 +54,10 @@ impl AppendChunker {
             })?;
             appends.extend(full);
         }
-        appends.extend(Some(gathered.take()).filter(|rest| !rest.is_empty()));
+        let rest = gathered.take();
+        if !rest.is_empty() {
+            appends.push(rest);
+        }
         Ok(appends.into_iter().map(isolate_credentials).collect())
     }
 
@@ -69,13 +72,15 @@ impl AppendChunker {
         if !self.records.last().is_some_and(|last| is_same_group(&record.record, &last.record)) {
             self.current_group_start = (self.records.len(), self.bytes);
         }
+
         let is_beyond = |records_max, bytes_max| self.records.len() >= records_max || self.bytes + bytes > bytes_max;
         let change = CredentialChange::of(&record);
         let earlier = self.last_credential_change.map(|(earlier, _)| earlier);
         let reserved = if change.or(earlier).is_some() { TRANSACTION_RECORDS } else { 0 };
         let is_full = is_beyond(RECORDS_PER_BATCH_MAX - reserved, GROUP_BYTES_MAX);
         let has_enough = is_full || !self.is_packed && is_beyond(RECORDS_PER_APPEND, BYTES_PER_APPEND);
-        let full = if change.zip(earlier).is_some_and(|(change, earlier)| change != earlier) {
+        let mixes_credential_changes = change.is_some() && earlier.is_some() && change != earlier;
+        let full = if mixes_credential_changes {
             Some(self.take())
         } else if self.current_group_start.0 > 0 && has_enough {
             Some(self.take_first(self.current_group_start))
@@ -84,6 +89,7 @@ impl AppendChunker {
         } else {
             None
         };
+
         self.bytes += bytes;
         self.records.push(record);
         self.last_credential_change = change.map(|change| (change, self.records.len())).or(self.last_credential_change);
@@ -113,8 +119,10 @@ fn is_same_group(record: &MetadataRecord, last: &MetadataRecord) -> bool {
 
     let is_topic = |code| ConfigResourceType::from_code(code) == ConfigResourceType::Topic;
     match (last, record) {
-        (Config(last), Config(it)) => last.resource_type == it.resource_type && last.resource_name == it.resource_name,
-        (Partition(last), Partition(it)) => last.topic_id == it.topic_id,
+        (Config(last), Config(next)) => {
+            last.resource_type == next.resource_type && last.resource_name == next.resource_name
+        }
+        (Partition(last), Partition(next)) => last.topic_id == next.topic_id,
         (Topic(_), Partition(_)) => true,
         (Config(config), Partition(_)) | (Topic(_) | Partition(_) | RemoveTopic(_), Config(config)) => {
             is_topic(config.resource_type)

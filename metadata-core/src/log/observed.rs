@@ -117,10 +117,10 @@ impl SnapshotId {
     pub fn from_file_name(name: &str) -> Option<Self> {
         let (end_offset, epoch) = name.strip_suffix(".checkpoint")?.split_once('-')?;
         let parse_number = |digits: &str, length| {
-            digits
-                .parse::<i64>()
-                .ok()
-                .filter(|_| digits.len() == length && digits.bytes().all(|it| it.is_ascii_digit()))
+            if digits.len() != length || !digits.bytes().all(|byte| byte.is_ascii_digit()) {
+                return None;
+            }
+            digits.parse::<i64>().ok()
         };
         let epoch = i32::try_from(parse_number(epoch, 10)?).ok()?;
         Some(Self { end_offset: Offset(parse_number(end_offset, 20)?), epoch: KRaftLeaderEpoch(epoch) })

@@ -18,7 +18,7 @@ pub struct MetadataVersionRange {
 impl MetadataVersionRange {
     /// The range from `min` to `max`, both inclusive; `None` when it would be empty.
     pub fn of_levels(min: i16, max: i16) -> Option<Self> {
-        (min <= max).then_some(Self { min, max })
+        if min <= max { Some(Self { min, max }) } else { None }
     }
 
     /// All versions that we know and that Kafka 3.9 runs in production.

@@ -238,6 +238,9 @@ impl<T: LengthPrefixedField> WireField for Option<T> {
     }
 
     fn value(&self, version: i16) -> FieldValue {
-        self.as_ref().map_or(FieldValue::Null, |value| value.value(version))
+        match self {
+            Some(value) => value.value(version),
+            None => FieldValue::Null,
+        }
     }
 }

@@ -56,13 +56,14 @@ impl ZkMigrationState {
 
 impl fmt::Display for ZkMigrationState {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
+        let name = match self {
             Self::None => "NONE",
             Self::Migration => "MIGRATION",
             Self::PreMigration => "PRE_MIGRATION",
             Self::PostMigration => "POST_MIGRATION",
             Self::Zk => "ZK",
-        })
+        };
+        f.write_str(name)
     }
 }
 

@@ -182,7 +182,9 @@ fn entity() -> impl Strategy<Value = MetadataRecord> {
 fn image() -> impl Strategy<Value = MetadataImage> {
     vec(prop_oneof![registration(), feature(), topics(), entity()], 0..60).prop_map(|records| {
         let mut delta = MetadataDelta::new(&MetadataImage::empty());
-        records.iter().for_each(|record| drop(delta.replay(record)));
+        for record in &records {
+            drop(delta.replay(record));
+        }
         delta.image().clone()
     })
 }
@@ -291,7 +293,9 @@ fn what_a_metadata_version_can_not_hold_is_named_and_nothing_is_lost() {
             for at in MetadataVersion::all() {
                 let mut delta = MetadataDelta::new(&MetadataImage::empty());
                 let all = [vec![version(at.level())], records.clone()].concat();
-                all.iter().for_each(|record| delta.replay(record).unwrap());
+                for record in &all {
+                    delta.replay(record).unwrap();
+                }
                 let image = delta.image();
                 match image.to_records() {
                     Ok(kept) => {

@@ -34,7 +34,9 @@ fn row(rule: &'static str, before: impl AsRef<[MetadataRecord]>, record: impl In
 
 fn replayed(records: &[MetadataRecord]) -> MetadataImage {
     let mut delta = MetadataDelta::new(&MetadataImage::empty());
-    records.iter().for_each(|record| delta.replay(record).unwrap());
+    for record in records {
+        delta.replay(record).unwrap();
+    }
     delta.image().clone()
 }
 
@@ -50,7 +52,8 @@ fn check(rows: Vec<Row>) {
                 assert!(delta.image().same_metadata(&expected), "{rule}: {:?}, not {expected:?}", delta.image());
             }
             Refused(reason) => {
-                let error = result.map_or_else(|error| error.to_string(), |()| panic!("{rule}: it was taken"));
+                let Err(error) = result else { panic!("{rule}: it was taken") };
+                let error = error.to_string();
                 assert!(error.contains(reason) && error.contains(record.name()), "{rule}: {error}");
                 assert!(delta.image().same_metadata(&before), "{rule}: the image changed");
             }

@@ -31,7 +31,9 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 impl Wake for SharedAppend {
     fn wake(self: Arc<Self>) {
         let waiting = std::mem::take(&mut *lock(&self.waiting));
-        waiting.into_iter().for_each(Waker::wake);
+        for waker in waiting {
+            waker.wake();
+        }
     }
 }
 
@@ -80,7 +82,10 @@ impl InFlightAppends {
         self.appends.push_back(Arc::clone(&shared));
         WriteReceipt::new(poll_fn(move |cx| match shared.poll(cx) {
             // Polling after the answer never resolves; futures must not be polled again after they are ready.
-            Poll::Ready(()) => shared.take().map_or(Poll::Pending, Poll::Ready),
+            Poll::Ready(()) => match shared.take() {
+                Some(answer) => Poll::Ready(answer),
+                None => Poll::Pending,
+            },
             Poll::Pending => Poll::Pending,
         }))
     }
