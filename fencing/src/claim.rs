@@ -103,6 +103,15 @@ impl ObservedMarker {
     pub(crate) fn copy_is_complete(&self) -> bool {
         self.position.last().is_some_and(|last| last > Offset(0))
     }
+
+    /// Says that `/controller_epoch` has the version `present`, and not the one that this marker records.
+    pub(crate) fn describe_epoch_change(&self, present: ZkVersion) -> String {
+        let claimed = match self.epoch_zk_version {
+            Some(version) => version.to_string(),
+            None => "no version".to_owned(),
+        };
+        format!("/controller_epoch has version {present}, but our last claim left it at {claimed}")
+    }
 }
 
 /// Everything that a claim decision depends on.
@@ -358,6 +367,7 @@ pub fn decide_claim(
     if !(0..i32::MAX).contains(&controller_epoch.epoch.0) {
         return Err(ClaimRefusal::EpochOutOfRange { epoch: controller_epoch.epoch });
     }
+
     if let Some(marker) = &facts.marker {
         check_own_marker(marker, quorum)?;
     }
@@ -365,13 +375,16 @@ pub fn decide_claim(
     let writer = facts.marker.as_ref().and_then(|marker| marker.writer);
     check_same_log(writer, own, expected)?;
     // A controller of our quorum claims and creates the marker in one multi.
-    if let (ExpectedContent::Nothing, None, Some(holder)) = (expected, &facts.marker, facts.controller)
+    let is_first_claim = matches!(expected, ExpectedContent::Nothing) && facts.marker.is_none();
+    if is_first_claim
+        && let Some(holder) = facts.controller
         && let Some(holder_epoch) = holder.kraft_epoch
     {
         return Err(ClaimRefusal::ControllerWithoutMarker { holder: holder.id, holder_epoch });
     }
     let controller = controller_step(facts.controller, own)?;
     check_newest_leader(writer, own)?;
+
     let ours = check_governed_by_us(facts, controller_epoch, own, voters);
     let is_overruling_unfinished = facts.marker.as_ref().is_some_and(|marker| marker.sync == SyncState::Overruling);
     let overrules = match expected {
@@ -379,6 +392,7 @@ pub fn decide_claim(
         ExpectedContent::Log(_) => ours.map(|()| is_overruling_unfinished)?,
         ExpectedContent::LogOverruling(_) => ours.is_err() || is_overruling_unfinished,
     };
+
     let (next, position) = match (expected, &facts.marker) {
         (ExpectedContent::Nothing, None) => (ClaimFollowUp::Copy, Position::START),
         (ExpectedContent::Nothing, Some(marker)) if !marker.copy_is_complete() => {
@@ -401,10 +415,15 @@ pub fn decide_claim(
             check_in_log(marker, extent)?;
             let resumable =
                 marker.sync == SyncState::Done && marker.projection == projection && marker.position != Position::START;
-            (if resumable { ClaimFollowUp::Resume } else { ClaimFollowUp::FullSync }, marker.position)
+            let next = if resumable { ClaimFollowUp::Resume } else { ClaimFollowUp::FullSync };
+            (next, marker.position)
         }
     };
-    let marker = facts.marker.as_ref().map_or(MarkerStep::Create, |marker| MarkerStep::Set(marker.zk_version));
+
+    let marker = match &facts.marker {
+        Some(marker) => MarkerStep::Set(marker.zk_version),
+        None => MarkerStep::Create,
+    };
     Ok(ClaimPlan { controller_epoch, controller, marker, next, position, overrules })
 }
 
@@ -419,11 +438,7 @@ fn check_governed_by_us(
     // The leader that has the operator's permission claims again without it after a lost session.
     let is_own = marker.writer.is_some_and(|writer| (writer.id, writer.epoch) == (own.id, own.epoch));
     let reason = if marker.epoch_zk_version != Some(controller_epoch.zk_version) {
-        format!(
-            "/controller_epoch has version {}, but our last claim left it at {}",
-            controller_epoch.zk_version,
-            marker.epoch_zk_version.map_or_else(|| "no version".to_owned(), |v| v.to_string()),
-        )
+        marker.describe_epoch_change(controller_epoch.zk_version)
     } else if marker.sync == SyncState::Overruling && !is_own {
         "an earlier leader began to overrule it, and did not finish".to_owned()
     } else {

@@ -175,7 +175,7 @@ pub fn choose_rollback_epoch(
 }
 
 fn find_highest_epoch(zookeeper: Option<ZkControllerEpoch>, kraft: Option<KRaftLeaderEpoch>) -> i64 {
-    zookeeper.map(|it| it.0).max(kraft.map(|it| it.0)).unwrap_or_default().into()
+    zookeeper.map(|epoch| epoch.0).max(kraft.map(|epoch| epoch.0)).unwrap_or_default().into()
 }
 
 fn raise_above(highest: i64) -> Result<ZkControllerEpoch, RollbackRefusal> {
@@ -234,6 +234,7 @@ pub fn decide_rollback(
         }
         ZkMigrationState::PreMigration | ZkMigrationState::Migration => {}
     }
+
     let holder = RoleHolderKind::of(facts.controller, own, voters);
     let ours = facts.marker.as_ref().map(|marker| match marker.quorum {
         None if quorum.is_apache_kafka() => Ok(()),
@@ -249,9 +250,10 @@ pub fn decide_rollback(
     if let RoleHolderKind::Foreign(holder, holder_epoch) = holder {
         return Err(foreign_controller(holder.id, holder_epoch, facts.marker.is_some(), own, voters));
     }
+
     let highest = find_highest_epoch(
-        facts.controller_epoch.map(|it| it.epoch).max(partition_epoch_max),
-        facts.controller.and_then(|it| it.kraft_epoch).max(Some(own.epoch)),
+        facts.controller_epoch.map(|observed| observed.epoch).max(partition_epoch_max),
+        facts.controller.and_then(|controller| controller.kraft_epoch).max(Some(own.epoch)),
     );
     let table = RollbackTable { epoch: facts.controller_epoch, highest, own };
     match &facts.marker {
@@ -288,7 +290,7 @@ impl RollbackTable<'_> {
     ) -> Result<RollbackDecision, RollbackRefusal> {
         let migrating = self.own.state == ZkMigrationState::Migration;
         let is_epoch_too_low =
-            self.epoch.is_some_and(|it| partition_epoch_max.is_some_and(|highest| highest > it.epoch));
+            self.epoch.is_some_and(|observed| partition_epoch_max.is_some_and(|highest| highest > observed.epoch));
         match holder {
             RoleHolderKind::Ours(holder) => Ok(RollbackDecision {
                 raise: Some(self.raise()?),
@@ -321,19 +323,15 @@ impl RollbackTable<'_> {
         let Some(epoch) = self.epoch else {
             return Err(RollbackRefusal::NoControllerEpoch { highest: self.highest });
         };
-        let both = RollbackDecision {
-            delete_marker: Some(marker.zk_version),
-            ..RollbackDecision::nothing(if migrating {
-                RollbackStartState::Migrating
-            } else {
-                RollbackStartState::RoleHeld
-            })
-        };
+
+        let found = if migrating { RollbackStartState::Migrating } else { RollbackStartState::RoleHeld };
+        let both = RollbackDecision { delete_marker: Some(marker.zk_version), ..RollbackDecision::nothing(found) };
         let controller = match holder {
             RoleHolderKind::Ours(holder) => Some(holder.zk_version),
             _ => None,
         };
         let unfinished = if migrating && marker.quorum.is_some() { self.describe_partial_write(marker) } else { None };
+
         let claim_holds = match (marker.quorum.is_some(), marker.epoch_zk_version) {
             (true, claimed) => claimed == Some(epoch.zk_version),
             (false, _) => controller.is_some(),
@@ -349,12 +347,9 @@ impl RollbackTable<'_> {
                 ..both
             });
         }
+
         if let Some(unfinished) = unfinished {
-            let reason = format!(
-                "/controller_epoch has version {}, but our last claim left it at {}",
-                epoch.zk_version,
-                marker.epoch_zk_version.map_or_else(|| "no version".to_owned(), |version| version.to_string()),
-            );
+            let reason = marker.describe_epoch_change(epoch.zk_version);
             return Err(RollbackRefusal::GovernedElsewhere { reason, unfinished });
         }
         let raise = match holder {
@@ -375,17 +370,24 @@ impl RollbackTable<'_> {
             ));
         }
         if let Some(held) = self.own.drained {
-            return (held != marker.position)
-                .then(|| format!("dual-write is paused at {held}, but /migration is at {}", marker.position));
+            if held == marker.position {
+                return None;
+            }
+            return Some(format!("dual-write is paused at {held}, but /migration is at {}", marker.position));
         }
         // The first full sync leaves the marker at the start until it ends, so the position does not show whether it
         // has begun.
-        (marker.sync != SyncState::Done).then(|| "a full sync is unfinished or still has to run".to_owned())
+        if marker.sync != SyncState::Done {
+            return Some("a full sync is unfinished or still has to run".to_owned());
+        }
+        None
     }
 
     fn without_position(&self) -> Option<String> {
-        (self.own.state == ZkMigrationState::Migration && self.own.drained.is_none())
-            .then(|| "/migration is gone, so it is unknown how far ZooKeeper was written".to_owned())
+        if self.own.state == ZkMigrationState::Migration && self.own.drained.is_none() {
+            return Some("/migration is gone, so it is unknown how far ZooKeeper was written".to_owned());
+        }
+        None
     }
 
     fn raise(&self) -> Result<RaisedEpoch, RollbackRefusal> {

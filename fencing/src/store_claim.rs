@@ -66,7 +66,10 @@ impl StoreState {
                 return Err(refuse_fenced(leadership, &holder));
             }
             let began_here = expected.extent().and_then(|extent| extent.epoch_start_times.get(&holder.epoch));
-            if epoch_began.zip(began_here).is_some_and(|(there, here)| there != *here) {
+            if let Some(there) = epoch_began
+                && let Some(here) = began_here
+                && there != *here
+            {
                 return corrupt(format!("another copy of the log of node {} has claimed the store", leadership.id));
             }
         }
@@ -93,8 +96,15 @@ impl StoreState {
     pub fn claim(&mut self, leadership: &KraftLeadership, expected: &ExpectedContent) -> Result<ClaimGrant> {
         let next = self.survey(leadership, expected)?.next;
         let began = expected.extent().and_then(|extent| extent.epoch_start_times.get(&leadership.epoch).copied());
-        let began_before = self.claim.filter(|it| it.holder.epoch == leadership.epoch).and_then(|it| it.epoch_began);
-        let count = self.claim.map_or(0, |it| it.count).saturating_add(1);
+        let began_before = match self.claim {
+            Some(last) if last.holder.epoch == leadership.epoch => last.epoch_began,
+            _ => None,
+        };
+        let count = match self.claim {
+            Some(last) => last.count.saturating_add(1),
+            None => 1,
+        };
+
         self.claim = Some(StoredClaim { holder: *leadership, epoch_began: began.or(began_before), count });
         let fence = StoreFence::Token(count.into());
         Ok(ClaimGrant::new(StoreLeadership { kraft: *leadership, fence }, self.position, next))
