@@ -25,7 +25,12 @@ fn report(
     };
     match assess(&view, &replicas, service).verdict {
         ClaimReadiness::Ready { unserved, .. } => writeln!(out, "ready; {} brokers will not be served", unserved.len()),
-        ClaimReadiness::Waiting(brokers) => brokers.iter().try_for_each(|broker| writeln!(out, "waiting: {broker}")),
+        ClaimReadiness::Waiting(brokers) => {
+            for broker in brokers {
+                writeln!(out, "waiting: {broker}")?;
+            }
+            Ok(())
+        }
     }
 }
 

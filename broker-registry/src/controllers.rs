@@ -130,18 +130,25 @@ pub fn controllers_with_other_settings(
     own: NodeId,
 ) -> Vec<UnreadyController> {
     let Some(Some(ControllerAnnouncement { settings: ours, .. })) = voters.get(&own) else { return Vec::new() };
-    let differing = voters.iter().filter_map(|(id, announcement)| {
-        let theirs = &announcement.as_ref()?.settings;
+    let mut differing = Vec::new();
+    for (id, announcement) in voters {
+        let Some(announcement) = announcement else { continue };
+        let theirs = &announcement.settings;
         let names: BTreeSet<&String> = ours.keys().chain(theirs.keys()).collect();
-        let differences = names.into_iter().filter(|name| ours.get(*name) != theirs.get(*name)).map(|name| {
-            let [theirs, ours] = [theirs, ours].map(|values| values.get(name).map_or("the default", String::as_str));
-            format!("{name} is {theirs} there and {ours} here")
-        });
-        let differences: Vec<String> = differences.collect();
-        (!differences.is_empty())
-            .then_some(UnreadyController { id: *id, reason: UnreadyControllerReason::OtherSettings(differences) })
-    });
-    differing.collect()
+
+        let mut differences = Vec::new();
+        for name in names {
+            if ours.get(name) != theirs.get(name) {
+                let there = theirs.get(name).map_or("the default", String::as_str);
+                let here = ours.get(name).map_or("the default", String::as_str);
+                differences.push(format!("{name} is {there} there and {here} here"));
+            }
+        }
+        if !differences.is_empty() {
+            differing.push(UnreadyController { id: *id, reason: UnreadyControllerReason::OtherSettings(differences) });
+        }
+    }
+    differing
 }
 
 fn unready_reasons(

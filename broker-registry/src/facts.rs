@@ -4,9 +4,11 @@ use std::fmt;
 
 use metadata_core::brokers::BrokerSource;
 use metadata_core::id::{BrokerEpoch, NodeId};
+use metadata_core::image::BrokerRegistration;
 use metadata_core::metadata_version::MetadataVersionRange;
 
 use crate::incarnation::watched_czxid;
+use crate::registration::RegistrationRequest;
 use crate::view::ClusterView;
 
 /// A fact and where it comes from.
@@ -79,52 +81,100 @@ pub struct BrokerRecordFacts {
 impl BrokerRecordFacts {
     /// Gathers what is known about broker `id`.
     pub fn gather(id: NodeId, view: &ClusterView<'_>) -> Self {
-        let present = view.present(id);
-        let registered = view.registered(id);
         let session = view.sessions.live(id).map(|session| &session.request);
         let refused = view.own_refused_request(id).map(|refused| &refused.request);
         // A request counts whether or not it was granted.
-        let asked = session.or(refused);
-        let operator = &view.settings.operator;
-        let in_zookeeper_mode = asked.is_none_or(|it| it.is_migrating_zk_broker) && present.is_some();
-        let by_itself = view.registered_by_itself(id);
+        let request = session.or(refused);
+
+        let registered = view.registered(id).map(|registration| RegistrationSummary {
+            epoch: registration.epoch,
+            fenced: registration.fenced,
+            is_migrating_zk_broker: registration.is_migrating_zk_broker,
+            source: registration_source(registration),
+        });
         Self {
             id,
             mode: mode(id, view),
-            in_zookeeper: present.is_some(),
+            in_zookeeper: view.present(id).is_some(),
             has_session: session.is_some(),
-            registered: registered.map(|it| RegistrationSummary {
-                epoch: it.epoch,
-                fenced: it.fenced,
-                is_migrating_zk_broker: it.is_migrating_zk_broker,
-                source: match watched_czxid(it.incarnation_id) {
-                    Some(_) => BrokerSource::ZooKeeper,
-                    None => BrokerSource::Registration,
-                },
-            }),
-            cluster_id: asked
-                .map(|it| SourcedFact::of(it.cluster_id.clone(), BrokerSource::Registration))
-                .or_else(|| present?.cluster_id.clone().map(|it| SourcedFact::of(it, BrokerSource::ZooKeeper)))
-                .or_else(|| operator.cluster_id.clone().map(|it| SourcedFact::of(it, BrokerSource::OperatorsSettings))),
-            metadata_versions: asked
-                .and_then(|it| it.metadata_versions())
-                .map(|it| SourcedFact::of(it, BrokerSource::Registration))
-                .or_else(|| Some(SourcedFact::of(present?.metadata_versions?, BrokerSource::ZooKeeper)))
-                .or_else(|| {
-                    let settings = operator.inter_broker_protocol.filter(|_| in_zookeeper_mode)?;
-                    Some(SourcedFact::of(settings, BrokerSource::OperatorsSettings))
-                }),
-            migration_flag: asked
-                .map(|it| it.is_migrating_zk_broker)
-                .or_else(|| by_itself.map(|it| it.is_migrating_zk_broker))
-                .map(|it| SourcedFact::of(it, BrokerSource::Registration)),
-            log_dirs: asked
-                .map(|it| it.log_dirs.len())
-                .or_else(|| by_itself.map(|it| it.directories.len()))
-                .filter(|count| *count > 0)
-                .map(|it| SourcedFact::of(it, BrokerSource::Registration)),
+            registered,
+            cluster_id: cluster_id(id, request, view),
+            metadata_versions: metadata_versions(id, request, view),
+            migration_flag: migration_flag(id, request, view),
+            log_dirs: log_dir_count(id, request, view),
         }
     }
+}
+
+fn registration_source(registration: &BrokerRegistration) -> BrokerSource {
+    match watched_czxid(registration.incarnation_id) {
+        Some(_) => BrokerSource::ZooKeeper,
+        None => BrokerSource::Registration,
+    }
+}
+
+fn cluster_id(
+    id: NodeId,
+    request: Option<&RegistrationRequest>,
+    view: &ClusterView<'_>,
+) -> Option<SourcedFact<String>> {
+    if let Some(request) = request {
+        return Some(SourcedFact::of(request.cluster_id.clone(), BrokerSource::Registration));
+    }
+    if let Some(presence) = view.present(id)
+        && let Some(cluster_id) = &presence.cluster_id
+    {
+        return Some(SourcedFact::of(cluster_id.clone(), BrokerSource::ZooKeeper));
+    }
+    let cluster_id = view.settings.operator.cluster_id.clone()?;
+    Some(SourcedFact::of(cluster_id, BrokerSource::OperatorsSettings))
+}
+
+fn metadata_versions(
+    id: NodeId,
+    request: Option<&RegistrationRequest>,
+    view: &ClusterView<'_>,
+) -> Option<SourcedFact<MetadataVersionRange>> {
+    if let Some(versions) = request.and_then(RegistrationRequest::metadata_versions) {
+        return Some(SourcedFact::of(versions, BrokerSource::Registration));
+    }
+    let presence = view.present(id)?;
+    if let Some(versions) = presence.metadata_versions {
+        return Some(SourcedFact::of(versions, BrokerSource::ZooKeeper));
+    }
+    // The operator's `inter.broker.protocol.version` says nothing about a broker in KRaft mode.
+    if request.is_some_and(|request| !request.is_migrating_zk_broker) {
+        return None;
+    }
+    let versions = view.settings.operator.inter_broker_protocol?;
+    Some(SourcedFact::of(versions, BrokerSource::OperatorsSettings))
+}
+
+fn migration_flag(
+    id: NodeId,
+    request: Option<&RegistrationRequest>,
+    view: &ClusterView<'_>,
+) -> Option<SourcedFact<bool>> {
+    let is_set = match request {
+        Some(request) => request.is_migrating_zk_broker,
+        None => view.registered_by_itself(id)?.is_migrating_zk_broker,
+    };
+    Some(SourcedFact::of(is_set, BrokerSource::Registration))
+}
+
+fn log_dir_count(
+    id: NodeId,
+    request: Option<&RegistrationRequest>,
+    view: &ClusterView<'_>,
+) -> Option<SourcedFact<usize>> {
+    let count = match request {
+        Some(request) => request.log_dirs.len(),
+        None => view.registered_by_itself(id)?.directories.len(),
+    };
+    if count == 0 {
+        return None;
+    }
+    Some(SourcedFact::of(count, BrokerSource::Registration))
 }
 
 fn mode(id: NodeId, view: &ClusterView<'_>) -> Option<SourcedFact<MetadataMode>> {
@@ -136,9 +186,5 @@ fn mode(id: NodeId, view: &ClusterView<'_>) -> Option<SourcedFact<MetadataMode>>
         return Some(SourcedFact::of(MetadataMode::ZooKeeper, BrokerSource::ZooKeeper));
     }
     let registered = view.registered(id)?;
-    let source = match watched_czxid(registered.incarnation_id) {
-        Some(_) => BrokerSource::ZooKeeper,
-        None => BrokerSource::Registration,
-    };
-    Some(SourcedFact::of(of(registered.is_migrating_zk_broker), source))
+    Some(SourcedFact::of(of(registered.is_migrating_zk_broker), registration_source(registered)))
 }

@@ -27,7 +27,11 @@ pub fn watched_incarnation(czxid: i64) -> IncarnationId {
 pub fn watched_czxid(id: IncarnationId) -> Option<i64> {
     let (most, least) = id.0.as_u64_pair();
     let ours = most & !0b11 == MARK | VERSION && least & !LOWER_BITS == VARIANT;
-    ours.then(|| ((most & 0b11) << 62 | least & LOWER_BITS).cast_signed())
+    if !ours {
+        return None;
+    }
+    let bits = (most & 0b11) << 62 | least & LOWER_BITS;
+    Some(bits.cast_signed())
 }
 
 #[cfg(test)]

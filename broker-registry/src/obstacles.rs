@@ -40,7 +40,7 @@ fn may_lack_the_flag(facts: &BrokerRecordFacts, view: &ClusterView<'_>) -> bool 
     let requires_request = view.settings.register_by == RegistrationMethod::Request;
     match view.registered_by_itself(facts.id) {
         // It has registered before, so it can; after a failover, wait for it.
-        Some(it) if it.is_migrating_zk_broker => view.sessions.has_expired(facts.id),
+        Some(registered) if registered.is_migrating_zk_broker => view.sessions.has_expired(facts.id),
         // It was in KRaft mode, or has never registered.
         Some(_) | None => requires_request,
     }
@@ -55,24 +55,30 @@ fn incompatibilities(
     if let Some(reason) = &presence.malformed {
         return vec![UnreadyReason::Malformed(reason.clone())];
     }
+
     let settings = view.settings;
     let mut reasons = Vec::new();
     if let Err(reason) = endpoints(presence) {
         reasons.push(UnreadyReason::Malformed(reason.to_string()));
     }
-    if let Some(broker) = facts.cluster_id.clone().filter(|it| it.value != settings.cluster_id) {
-        reasons.push(UnreadyReason::OtherCluster { broker, expected: settings.cluster_id.clone() });
+    if let Some(cluster_id) = &facts.cluster_id
+        && cluster_id.value != settings.cluster_id
+    {
+        reasons.push(UnreadyReason::OtherCluster { broker: cluster_id.clone(), expected: settings.cluster_id.clone() });
     }
+
     let expected = view.metadata_version();
-    if let Some(supported) = facts.metadata_versions.filter(|it| !it.value.contains(expected)) {
+    if let Some(supported) = facts.metadata_versions
+        && !supported.value.contains(expected)
+    {
         let is_old = supported.value.max() < MetadataVersion::LOWEST.level();
-        reasons.push(match settings.register_by {
-            RegistrationMethod::Presence if is_old => UnreadyReason::OldInterBrokerProtocol,
-            RegistrationMethod::Presence | RegistrationMethod::Request => {
-                UnreadyReason::OtherMetadataVersion { supported, expected }
-            }
-        });
+        if is_old && settings.register_by == RegistrationMethod::Presence {
+            reasons.push(UnreadyReason::OldInterBrokerProtocol);
+        } else {
+            reasons.push(UnreadyReason::OtherMetadataVersion { supported, expected });
+        }
     }
+
     if let Some(wanted) = &settings.inter_broker_listener
         && !presence.endpoints.contains_key(wanted)
     {

@@ -86,7 +86,7 @@ pub enum ChangeReason {
 
 impl fmt::Display for ChangeReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
+        let text = match self {
             Self::Appeared => "it is in /brokers/ids",
             Self::Restarted => "its entry in /brokers/ids was created again",
             Self::Changed => "its registration has changed",
@@ -100,7 +100,8 @@ impl fmt::Display for ChangeReason {
             Self::Expired => "its session ended",
             Self::Duplicate => "a broker with its id is alive in /brokers/ids",
             Self::Unfit => "it may no longer be registered",
-        })
+        };
+        f.write_str(text)
     }
 }
 
@@ -219,8 +220,11 @@ impl PlannedChange {
                 };
                 let registration = BrokerRegistration { epoch, ..registration.clone() };
                 let record = registration.to_record(id, version.register_broker_record_version());
-                let unfenced = unfence.then(|| build_fencing_record(id, epoch, false, version));
-                std::iter::once(record.into()).chain(unfenced).collect()
+                let mut records = vec![record.into()];
+                if *unfence {
+                    records.push(build_fencing_record(id, epoch, false, version));
+                }
+                records
             }
             RegistrationChange::Fence(epoch) => vec![build_fencing_record(id, *epoch, true, version)],
             RegistrationChange::Unfence(epoch) => vec![build_fencing_record(id, *epoch, false, version)],

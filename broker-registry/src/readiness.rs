@@ -100,9 +100,12 @@ pub struct ReadinessAssessment {
 impl ReadinessAssessment {
     /// The same after the copy, with the reasons why brokers don't accept the controller's requests.
     #[must_use]
-    pub fn with_delivery_failures(self, untold: &BTreeMap<NodeId, String>) -> Self {
-        self.with_extra_reasons(|it| {
-            untold.get(&it.facts.id).filter(|_| it.facts.in_zookeeper).cloned().map(UnreadyReason::CannotBeServed)
+    pub fn with_delivery_failures(self, failures: &BTreeMap<NodeId, String>) -> Self {
+        self.with_extra_reasons(|broker| {
+            if !broker.facts.in_zookeeper {
+                return None;
+            }
+            failures.get(&broker.facts.id).cloned().map(UnreadyReason::CannotBeServed)
         })
     }
 
@@ -110,13 +113,13 @@ impl ReadinessAssessment {
     /// the last result for each registered run of a broker. A missing broker keeps the reason for which it failed.
     #[must_use]
     pub fn with_probes(self, probes: &BTreeMap<NodeId, ProbeResult>) -> Self {
-        self.with_extra_reasons(|it| match (it.facts.in_zookeeper, probes.get(&it.facts.id)) {
+        self.with_extra_reasons(|broker| match (broker.facts.in_zookeeper, probes.get(&broker.facts.id)) {
             (true, Some(ProbeResult::Unreachable(why))) => Some(UnreadyReason::Unreachable(why.clone())),
-            (is_present, Some(ProbeResult::Failed(why))) if is_present || it.replicas > 0 => {
+            (is_present, Some(ProbeResult::Failed(why))) if is_present || broker.replicas > 0 => {
                 Some(UnreadyReason::CannotBeServed(why.clone()))
             }
             // A broker that can't be registered is not probed, and has a better reason already.
-            (true, None) if it.unready.is_empty() => Some(UnreadyReason::NotProbed),
+            (true, None) if broker.unready.is_empty() => Some(UnreadyReason::NotProbed),
             _ => None,
         })
     }
@@ -126,20 +129,20 @@ impl ReadinessAssessment {
     /// an old protocol, for example, it would hand out producer ids twice.
     #[must_use]
     pub fn leaving_out(mut self, left_out: &BTreeSet<NodeId>) -> Self {
-        for it in self.brokers.iter_mut().filter(|it| left_out.contains(&it.facts.id)) {
-            let is_present = it.facts.in_zookeeper;
-            let waived = it.unready.extract_if(.., |reason| {
+        for broker in self.brokers.iter_mut().filter(|broker| left_out.contains(&broker.facts.id)) {
+            let is_present = broker.facts.in_zookeeper;
+            let waived = broker.unready.extract_if(.., |reason| {
                 reason.is_absence() || !is_present && matches!(reason, UnreadyReason::CannotBeServed(_))
             });
-            it.warnings.extend(waived.map(BrokerWarning::LeftOut));
+            broker.warnings.extend(waived.map(BrokerWarning::LeftOut));
         }
         self.reassess()
     }
 
     /// The same, with one more reason for each broker that has one.
     fn with_extra_reasons(mut self, reason: impl Fn(&BrokerReadiness) -> Option<UnreadyReason>) -> Self {
-        for it in &mut self.brokers {
-            it.unready.extend(reason(it));
+        for broker in &mut self.brokers {
+            broker.unready.extend(reason(broker));
         }
         self.reassess()
     }
@@ -151,9 +154,11 @@ impl ReadinessAssessment {
     fn of(brokers: Vec<BrokerReadiness>, service: BrokerServiceKind) -> Self {
         let waiting = brokers
             .iter()
-            .flat_map(|it| it.unready.iter().map(|reason| UnreadyBroker { id: it.facts.id, reason: reason.clone() }))
+            .flat_map(|broker| {
+                broker.unready.iter().map(|reason| UnreadyBroker { id: broker.facts.id, reason: reason.clone() })
+            })
             .collect();
-        let present = brokers.iter().filter(|it| it.facts.in_zookeeper).map(|it| it.facts.id).collect();
+        let present = brokers.iter().filter(|broker| broker.facts.in_zookeeper).map(|broker| broker.facts.id).collect();
         Self { verdict: verdict(waiting, present, service), brokers, service }
     }
 
@@ -161,8 +166,8 @@ impl ReadinessAssessment {
     /// wait for them. Brokers that are known only by their replicas count too.
     pub fn in_zookeeper_mode(&self) -> Vec<NodeId> {
         let kraft = |facts: &BrokerRecordFacts| facts.mode.is_some_and(|mode| mode.value == MetadataMode::KRaft);
-        let brokers = self.brokers.iter().filter(|it| it.facts.in_zookeeper || !kraft(&it.facts));
-        brokers.map(|it| it.facts.id).collect()
+        let brokers = self.brokers.iter().filter(|broker| broker.facts.in_zookeeper || !kraft(&broker.facts));
+        brokers.map(|broker| broker.facts.id).collect()
     }
 }
 
@@ -193,15 +198,19 @@ fn assess_broker(id: NodeId, view: &ClusterView<'_>, replicas: u64, service: Bro
         Some(presence) => reasons_of_present(id, presence, view, service),
         None => reasons_of_absent(&facts, view, replicas),
     };
-    let controller = view.settings.controllers.contains(&id);
+
+    let is_controller = view.settings.controllers.contains(&id);
     reasons.retain(|reason| !matches!(reason, UnreadyReason::HasTheControllersId { .. }));
-    if controller && (facts.in_zookeeper || facts.registered.is_some() || replicas > 0) {
+    let is_broker = facts.in_zookeeper || facts.registered.is_some() || replicas > 0;
+    if is_controller && is_broker {
         reasons.push(UnreadyReason::HasTheControllersId { replicas });
     }
+
     let waived =
         |reason: &UnreadyReason| service == BrokerServiceKind::UnservedAccepted && reason.is_waived_when_unserved();
     let (waived, mut unready): (Vec<_>, Vec<_>) = reasons.into_iter().partition(waived);
     let mut warnings: Vec<_> = waived.into_iter().map(BrokerWarning::Waived).collect();
+
     // Anybody can use a broker's id, so this may explain why a broker is not ready, but must never make it so.
     if let Some(principal) = view.sessions.unauthorized(id).map(str::to_owned) {
         if !unready.is_empty() {
@@ -233,9 +242,10 @@ fn reasons_of_present(
 
 /// Whether the log has this run of a broker in ZooKeeper mode, and not only an earlier one.
 fn is_registered(id: NodeId, presence: &BrokerPresence, view: &ClusterView<'_>) -> bool {
-    let registered = view.image.cluster().broker(id).filter(|it| it.is_migrating_zk_broker);
-    registered.is_some_and(|it| {
-        watched_czxid(it.incarnation_id).is_none_or(|czxid| presence.incarnation == BrokerIncarnation::Znode { czxid })
+    let registered = view.image.cluster().broker(id).filter(|registration| registration.is_migrating_zk_broker);
+    registered.is_some_and(|registration| {
+        watched_czxid(registration.incarnation_id)
+            .is_none_or(|czxid| presence.incarnation == BrokerIncarnation::Znode { czxid })
     })
 }
 
@@ -244,7 +254,7 @@ fn is_registered(id: NodeId, presence: &BrokerPresence, view: &ClusterView<'_>) 
 fn reasons_of_absent(facts: &BrokerRecordFacts, view: &ClusterView<'_>, replicas: u64) -> Vec<UnreadyReason> {
     let is_before_copy = view.image.zk_migration_state() == ZkMigrationState::PreMigration;
     let missing = replicas > 0 && (is_before_copy || facts.registered.is_none());
-    missing.then_some(UnreadyReason::Missing { replicas }).into_iter().collect()
+    if missing { vec![UnreadyReason::Missing { replicas }] } else { Vec::new() }
 }
 
 /// What can't be determined about a broker in `/brokers/ids`.
@@ -261,7 +271,10 @@ fn collect_warnings(facts: &BrokerRecordFacts, view: &ClusterView<'_>) -> Vec<Br
     if facts.log_dirs.is_none() && !metadata_version.supports_directories() {
         doubts.push(BrokerWarning::DirectoriesUnknown { metadata_version });
     }
-    let claimed = view.sessions.refused(facts.id).filter(|_| view.own_refused_request(facts.id).is_none());
-    doubts.extend(claimed.map(|it| BrokerWarning::Refused(it.refusal.clone())));
+    if let Some(refused) = view.sessions.refused(facts.id)
+        && view.own_refused_request(facts.id).is_none()
+    {
+        doubts.push(BrokerWarning::Refused(refused.refusal.clone()));
+    }
     doubts
 }

@@ -75,5 +75,5 @@ pub fn has_run_ended(id: NodeId, view: &ClusterView<'_>) -> bool {
 /// Whether a broker is unfenced, although its registered run is not [`RunState::Current`]. It must not count as a good replica.
 #[doc(hidden)]
 pub fn is_unheard(id: NodeId, view: &ClusterView<'_>) -> bool {
-    view.registered(id).is_some_and(|it| !it.fenced) && RunState::in_view(id, view) != Some(RunState::Current)
+    view.registered(id).is_some_and(|broker| !broker.fenced) && RunState::in_view(id, view) != Some(RunState::Current)
 }

@@ -98,10 +98,15 @@ impl BrokerSessions {
         self.challenged.remove(&id);
         self.refused.remove(&id);
         self.unauthorized.remove(&id);
-        let same_process = |session: &&BrokerSession| session.request.incarnation_id == request.incarnation_id;
-        let heartbeat = self.live(id).filter(same_process).and_then(|session| session.heartbeat);
+
         // A heartbeat of a registration that has been removed says nothing about the new one.
-        let heartbeat = heartbeat.filter(|_| around.image.cluster().broker(id).is_some());
+        let is_registered = around.image.cluster().broker(id).is_some();
+        let heartbeat = match self.live(id) {
+            Some(session) if is_registered && session.request.incarnation_id == request.incarnation_id => {
+                session.heartbeat
+            }
+            _ => None,
+        };
         self.sessions.insert(id, Some(BrokerSession { request, heartbeat, znode: None, shutdown_progress: None }));
         Ok(())
     }
@@ -130,7 +135,10 @@ impl BrokerSessions {
 
     /// The last unauthorized principal that has used the broker's id, unless the broker has a session.
     pub(crate) fn unauthorized(&self, id: NodeId) -> Option<&str> {
-        self.unauthorized.get(&id).filter(|_| self.live(id).is_none()).map(String::as_str)
+        if self.live(id).is_some() {
+            return None;
+        }
+        self.unauthorized.get(&id).map(String::as_str)
     }
 
     /// Handles a heartbeat. A broker that this controller has not heard yet gets a session if the log has its
@@ -145,7 +153,9 @@ impl BrokerSessions {
         around: ClusterContext<'_>,
     ) -> Result<Option<ShutdownProgress>, ResponseError> {
         let registered = around.with_sessions(self).registered_by_itself(id).cloned();
-        let registered = registered.filter(|it| it.epoch == heartbeat.epoch).ok_or(ResponseError::StaleBrokerEpoch)?;
+        let registered = registered
+            .filter(|registration| registration.epoch == heartbeat.epoch)
+            .ok_or(ResponseError::StaleBrokerEpoch)?;
         let (request, before) = match self.live(id) {
             Some(session) if session.request.incarnation_id == registered.incarnation_id => {
                 (session.request.clone(), session.shutdown_progress)
@@ -155,9 +165,12 @@ impl BrokerSessions {
             // As in Kafka, a heartbeat revives an expired session while the registration still exists.
             None => (RegistrationRequest::of_registered(id, &registered, &around.settings.cluster_id), None),
         };
-        let departure = heartbeat
-            .want_shutdown
-            .then(|| ShutdownProgress::next(id, &registered, before, &around.with_sessions(self)));
+
+        let departure = if heartbeat.want_shutdown {
+            Some(ShutdownProgress::next(id, &registered, before, &around.with_sessions(self)))
+        } else {
+            None
+        };
         let znode = around.with_sessions(self).present(id).map(|presence| presence.incarnation);
         self.sessions.insert(
             id,

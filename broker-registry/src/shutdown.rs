@@ -49,9 +49,9 @@ impl ShutdownProgress {
 /// requests, and they report offsets in batches, not in records (Kafka: `OffsetTrackingListener`), so in a quiet log
 /// they would seem to lag for ever.
 fn others_have_read(id: NodeId, offset: Offset, view: &ClusterView<'_>) -> bool {
-    let mut others = view.image.cluster().brokers().filter(|(other, it)| {
-        let serves = !it.fenced && !it.in_controlled_shutdown && view.registered_by_itself(*other).is_some();
-        *other != id && serves && !it.is_migrating_zk_broker
+    let mut others = view.image.cluster().brokers().filter(|(other, broker)| {
+        let serves = !broker.fenced && !broker.in_controlled_shutdown && view.registered_by_itself(*other).is_some();
+        *other != id && serves && !broker.is_migrating_zk_broker
     });
     others.all(|(other, _)| {
         let heartbeat = view.sessions.live(other).and_then(|session| session.heartbeat);

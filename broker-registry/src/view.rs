@@ -71,7 +71,7 @@ impl<'a> ClusterView<'a> {
     /// The broker's registration, if the broker asked for it itself. From then on the broker is responsible for it, and
     /// the watch only reports.
     pub(crate) fn registered_by_itself(&self, id: NodeId) -> Option<&'a Arc<BrokerRegistration>> {
-        self.registered(id).filter(|it| watched_czxid(it.incarnation_id).is_none())
+        self.registered(id).filter(|registration| watched_czxid(registration.incarnation_id).is_none())
     }
 
     /// The broker's last request, if it was refused and really came from that broker: in ZooKeeper mode, without a
@@ -81,9 +81,13 @@ impl<'a> ClusterView<'a> {
         let refused = self.sessions.refused(id)?;
         let is_another = refused.refusal.error() == ResponseError::DuplicateBrokerRegistration;
         let request = &refused.request;
-        let from_there = self.present(id).is_none_or(|presence| has_same_listeners(request, presence));
-        let own = request.is_migrating_zk_broker && !is_another && from_there && self.sessions.live(id).is_none();
-        own.then_some(refused)
+        if !request.is_migrating_zk_broker || is_another || self.sessions.live(id).is_some() {
+            return None;
+        }
+        if self.present(id).is_some_and(|presence| !has_same_listeners(request, presence)) {
+            return None;
+        }
+        Some(refused)
     }
 
     /// Whether a KRaft broker with this id counts as live: it has a session, or it is registered, unfenced, and its
@@ -92,8 +96,8 @@ impl<'a> ClusterView<'a> {
         match self.sessions.live(id) {
             Some(session) => !session.request.is_migrating_zk_broker,
             None => {
-                !self.sessions.has_expired(id)
-                    && self.registered_by_itself(id).is_some_and(|it| !it.fenced && !it.is_migrating_zk_broker)
+                let Some(broker) = self.registered_by_itself(id) else { return false };
+                !self.sessions.has_expired(id) && !broker.fenced && !broker.is_migrating_zk_broker
             }
         }
     }

@@ -32,5 +32,8 @@ pub(super) fn retire_previous_run(planned: PlannedChange, view: &ClusterView<'_>
     let is_copying = view.settings.holds_role && view.image.zk_migration_state() == ZkMigrationState::PreMigration;
     let tally = view.image.topics().tally();
     let has_partitions = tally.leader_count(planned.id) + tally.in_sync_count(planned.id) > 0;
-    (!is_copying && !has_partitions).then_some(planned)
+    if is_copying || has_partitions {
+        return None;
+    }
+    Some(planned)
 }

@@ -33,7 +33,10 @@ fn is_duplicate(id: NodeId, registered: &BrokerRegistration, view: &ClusterView<
 }
 
 fn fence(registered: &BrokerRegistration, reason: ChangeReason) -> RegistrationDecision {
-    (!registered.fenced).then_some((RegistrationChange::Fence(registered.epoch), reason))
+    if registered.fenced {
+        return None;
+    }
+    Some((RegistrationChange::Fence(registered.epoch), reason))
 }
 
 fn without_session(
@@ -58,7 +61,7 @@ fn with_session(
 ) -> RegistrationDecision {
     let request = &session.request;
     let registered = match registered {
-        Some(it) if it.incarnation_id == request.incarnation_id => it,
+        Some(registered) if registered.incarnation_id == request.incarnation_id => registered,
         // It sent heartbeats, so it was registered, and has been unregistered since.
         None if session.heartbeat.is_some() => return None,
         other => {
@@ -70,14 +73,16 @@ fn with_session(
                 }
                 Err(refusal) => {
                     planned.kept_out.push(UnreadyBroker { id, reason: UnreadyReason::Refused(refusal) });
-                    other.and_then(|it| fence(it, ChangeReason::Unfit))
+                    other.and_then(|previous| fence(previous, ChangeReason::Unfit))
                 }
             };
         }
     };
+
     if is_duplicate(id, registered, view) {
         return fence(registered, ChangeReason::Duplicate);
     }
+
     let wanted = BrokerRegistration {
         in_controlled_shutdown: registered.in_controlled_shutdown,
         cordoned_directories: registered.cordoned_directories.clone(),
@@ -89,6 +94,7 @@ fn with_session(
     if wanted != *registered && check_registration(request, view).is_ok() {
         return Some((register(wanted, RegistrationEpoch::Known(registered.epoch)), ChangeReason::Changed));
     }
+
     let decided = decide_from_heartbeat(session, registered, view.metadata_version());
     decided.filter(|(_, reason)| *reason != ChangeReason::CaughtUp || !lacks_zookeeper(id, registered, view))
 }
@@ -110,7 +116,7 @@ fn decide_from_heartbeat(
     registered: &BrokerRegistration,
     version: MetadataVersion,
 ) -> RegistrationDecision {
-    let heartbeat = session.heartbeat.filter(|it| it.epoch == registered.epoch)?;
+    let heartbeat = session.heartbeat.filter(|heartbeat| heartbeat.epoch == registered.epoch)?;
     let epoch = registered.epoch;
     if heartbeat.want_shutdown {
         // Fence it as it leaves: clients are no longer sent there, and the next process with its id need not wait for
@@ -119,12 +125,16 @@ fn decide_from_heartbeat(
         if session.shutdown_progress == Some(ShutdownProgress::MayStop) || !can_say_so {
             return fence(registered, ChangeReason::ShutsDown);
         }
-        let begins = !registered.fenced && !registered.in_controlled_shutdown;
-        return begins.then_some((RegistrationChange::ControlledShutdown(epoch), ChangeReason::WantsShutdown));
+        if registered.fenced || registered.in_controlled_shutdown {
+            return None;
+        }
+        return Some((RegistrationChange::ControlledShutdown(epoch), ChangeReason::WantsShutdown));
     }
     if heartbeat.want_fence {
         return fence(registered, ChangeReason::WantsFence);
     }
-    let unfences = registered.fenced && heartbeat.has_caught_up(registered);
-    unfences.then_some((RegistrationChange::Unfence(epoch), ChangeReason::CaughtUp))
+    if registered.fenced && heartbeat.has_caught_up(registered) {
+        return Some((RegistrationChange::Unfence(epoch), ChangeReason::CaughtUp));
+    }
+    None
 }

@@ -17,16 +17,21 @@ use crate::reasons::UnreadyBroker;
 use crate::view::ClusterView;
 
 pub(super) fn plan(id: NodeId, view: &ClusterView<'_>, planned: &mut RegistrationPlan) {
-    let Some(watched) = view.watched.filter(|_| registers_zookeeper_brokers(view)) else { return };
+    let Some(watched) = view.watched else { return };
+    if !registers_zookeeper_brokers(view) {
+        return;
+    }
+
     let registered = view.registered(id);
     let fence = |reason| {
-        let unfenced = registered.filter(|it| !it.fenced)?;
+        let unfenced = registered.filter(|registration| !registration.fenced)?;
         Some(PlannedChange { id, change: RegistrationChange::Fence(unfenced.epoch), reason })
     };
     let Some(presence) = watched.get(&id) else {
         planned.changes.extend(fence(ChangeReason::Vanished));
         return;
     };
+
     let reasons = find_registration_obstacles(id, presence, view);
     if !reasons.is_empty() {
         // An entry that can't be parsed may be unchanged, which is not a reason to take a working broker's leaders
@@ -37,19 +42,25 @@ pub(super) fn plan(id: NodeId, view: &ClusterView<'_>, planned: &mut Registratio
         planned.kept_out.extend(reasons.into_iter().map(|reason| UnreadyBroker { id, reason }));
         return;
     }
+
     let Some(wanted) = registration(id, presence, view) else { return };
     let own = RegistrationEpoch::Known(wanted.epoch);
     let changed = match registered {
         None => Some((register(wanted, own), ChangeReason::Appeared)),
-        Some(it) if it.incarnation_id != wanted.incarnation_id => {
+        Some(previous) if previous.incarnation_id != wanted.incarnation_id => {
             Some((register(wanted, own), ChangeReason::Restarted))
         }
-        Some(it) if !has_same_content(it, &wanted) => {
-            let wanted =
-                BrokerRegistration { fenced: it.fenced, in_controlled_shutdown: it.in_controlled_shutdown, ..wanted };
-            Some((register(wanted, RegistrationEpoch::Known(it.epoch)), ChangeReason::Changed))
+        Some(previous) if !has_same_content(previous, &wanted) => {
+            let wanted = BrokerRegistration {
+                fenced: previous.fenced,
+                in_controlled_shutdown: previous.in_controlled_shutdown,
+                ..wanted
+            };
+            Some((register(wanted, RegistrationEpoch::Known(previous.epoch)), ChangeReason::Changed))
         }
-        Some(it) if it.fenced => Some((RegistrationChange::Unfence(it.epoch), ChangeReason::Returned)),
+        Some(previous) if previous.fenced => {
+            Some((RegistrationChange::Unfence(previous.epoch), ChangeReason::Returned))
+        }
         Some(_) => None,
     };
     planned.changes.extend(changed.map(|(change, reason)| PlannedChange { id, change, reason }));
@@ -84,6 +95,6 @@ fn registration(id: NodeId, presence: &BrokerPresence, view: &ClusterView<'_>) -
 }
 
 fn has_same_content(one: &BrokerRegistration, other: &BrokerRegistration) -> bool {
-    let said = |it: &BrokerRegistration| (it.endpoints.clone(), it.features.clone(), it.rack.clone());
-    said(one) == said(other) && one.is_migrating_zk_broker == other.is_migrating_zk_broker
+    let has_same_addresses = one.endpoints == other.endpoints && one.rack == other.rack;
+    has_same_addresses && one.features == other.features && one.is_migrating_zk_broker == other.is_migrating_zk_broker
 }

@@ -38,7 +38,7 @@ impl ResponseError {
 
 impl fmt::Display for ResponseError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
+        let name = match self {
             Self::NotController => "NOT_CONTROLLER",
             Self::UnsupportedVersion => "UNSUPPORTED_VERSION",
             Self::StaleBrokerEpoch => "STALE_BROKER_EPOCH",
@@ -46,7 +46,8 @@ impl fmt::Display for ResponseError {
             Self::BrokerIdNotRegistered => "BROKER_ID_NOT_REGISTERED",
             Self::InconsistentClusterId => "INCONSISTENT_CLUSTER_ID",
             Self::InvalidRegistration => "INVALID_REGISTRATION",
-        })
+        };
+        f.write_str(name)
     }
 }
 

@@ -52,12 +52,12 @@ fn check_id(request: &RegistrationRequest, view: &ClusterView<'_>) -> Registrati
     // Kafka: `BrokerHeartbeatManager.hasValidSession`, which is never true for a fenced broker. A fenced broker serves
     // no clients, so the process that asked last counts. After a failover no broker has been heard yet, so an unfenced
     // one counts as alive until its session has expired.
-    let lives_elsewhere = view.registered_by_itself(id).is_some_and(|it| {
+    let lives_elsewhere = view.registered_by_itself(id).is_some_and(|registered| {
         let is_heard = match view.sessions.live(id) {
-            Some(session) => session.request.incarnation_id == it.incarnation_id,
+            Some(session) => session.request.incarnation_id == registered.incarnation_id,
             None => !view.sessions.has_expired(id),
         };
-        !it.fenced && it.incarnation_id != request.incarnation_id && is_heard
+        !registered.fenced && registered.incarnation_id != request.incarnation_id && is_heard
     });
     if lives_elsewhere {
         return Err(RegistrationRefusal::LiveSession);
@@ -105,6 +105,7 @@ fn check_directories(request: &RegistrationRequest, view: &ClusterView<'_>) -> R
     if directories.is_empty() {
         return Err(RegistrationRefusal::NoLogDirectory);
     }
+
     let mut seen = BTreeSet::new();
     for directory in directories {
         if directory.is_reserved() {
@@ -114,12 +115,15 @@ fn check_directories(request: &RegistrationRequest, view: &ClusterView<'_>) -> R
             return Err(RegistrationRefusal::DuplicateDirectory(*directory));
         }
     }
-    let mut others = view.image.cluster().brokers().filter(|(id, _)| *id != request.id);
-    let foreign = others.find_map(|(owner, registration)| {
-        let shared = registration.directories.iter().find(|it| seen.contains(it))?;
-        Some(RegistrationRefusal::DirectoryOfOtherBroker { directory: *shared, owner })
-    });
-    foreign.map_or(Ok(()), Err)
+
+    for (owner, registration) in view.image.cluster().brokers() {
+        if owner != request.id
+            && let Some(shared) = registration.directories.iter().find(|directory| seen.contains(directory))
+        {
+            return Err(RegistrationRefusal::DirectoryOfOtherBroker { directory: *shared, owner });
+        }
+    }
+    Ok(())
 }
 
 fn check_features(request: &RegistrationRequest, view: &ClusterView<'_>) -> RegistrationResult {

@@ -68,7 +68,9 @@ impl World {
         let written = records(&planned.changes, base, self.view().metadata_version());
         // Every planned record can be encoded in Kafka's format, and is written at the offset that its epoch names.
         let mut bytes = Vec::new();
-        written.iter().for_each(|record| record.encode(&mut bytes).expect("a record that Kafka can read"));
+        for record in &written {
+            record.encode(&mut bytes).expect("a record that Kafka can read");
+        }
         assert_eq!(written.len(), planned.changes.iter().map(PlannedChange::len).sum::<usize>());
         if !written.is_empty() {
             self.append(&written);

@@ -389,7 +389,9 @@ fn a_broker_that_shuts_down_hands_over_and_goes_once_the_others_know() {
 #[test]
 fn a_shutdown_does_not_wait_for_brokers_in_zookeeper_mode_to_read_the_log() {
     let mut world = World::at(MetadataVersion::V3_9_IV0, ZkMigrationState::Migration);
-    (1..=3).for_each(|id| world.come(id, 5));
+    for id in 1..=3 {
+        world.come(id, 5);
+    }
     let (mut world, [first, ..]) = led_by_the_first(world, zk_request);
     let wants = BrokerHeartbeat { want_shutdown: true, ..heartbeat(first) };
     assert_eq!(world.beat(1, wants), Ok(Some(ShutdownProgress::MovingLeaders)));
@@ -734,7 +736,9 @@ fn the_registered_run_is_current_only_while_nothing_suggests_a_restart() {
             world.settle();
             beat(&mut world);
             world.settle();
-            events.iter().for_each(|event| event(&mut world));
+            for event in events {
+                event(&mut world);
+            }
             let id = NodeId(1);
             let view = world.view();
             let znode = view.present(id).map(|it| it.incarnation);

@@ -45,7 +45,9 @@ fn who_is_there_and_who_has_replicas_decides_first() {
     ];
     for (present, assigned, service, expected) in table {
         let mut world = World::new();
-        present.iter().for_each(|id| world.come(*id, 5));
+        for id in present {
+            world.come(*id, 5);
+        }
         assert_eq!(waiting(&world, assigned, service), expected, "{present:?} {assigned:?} {service:?}");
     }
 }
@@ -113,9 +115,13 @@ fn no_claim_with_no_broker_there_one_missing_or_one_not_yet_asked() {
     ];
     for (what, gone, of_two, left_out, expected) in rows {
         let mut world = World::new();
-        [1, 2].into_iter().for_each(|id| world.come(id, 5));
+        for id in [1, 2] {
+            world.come(id, 5);
+        }
         world.settle();
-        gone.iter().for_each(|id| world.leave(*id));
+        for id in gone {
+            world.leave(*id);
+        }
         world.settle();
         let probes = [(NodeId(1), Passed)].into_iter().chain(of_two.map(|result| (NodeId(2), result))).collect();
         let assessment = assessed(&world, &[(1, 3), (2, 3)], BrokerServiceKind::Served).with_probes(&probes);
