@@ -82,6 +82,7 @@ async fn add_contained(
 ) -> Result<()> {
     let reader = BulkReader::new(Arc::clone(session), Arc::<ReadCounters>::default());
     let known = client_identities(client);
+
     let containers: BTreeSet<String> = path::containers().collect();
     let children = reader.children_of(containers.iter().cloned().collect()).await?;
     let within = containers
@@ -91,6 +92,7 @@ async fn add_contained(
     let roots = ROOTS.iter().map(|root| (*root).to_owned());
     // Containers are judged one by one, everything else together with what is below it.
     let trees: BTreeSet<String> = within.chain(roots).filter(|path| !containers.contains(path)).collect();
+
     let (topics, trees): (Vec<_>, Vec<_>) =
         trees.into_iter().partition(|path| matches!(ZnodeKind::of(path), ZnodeKind::Topic(_)));
     let partitions = reader.children_of(topics.iter().map(|topic| format!("{topic}/partitions")).collect()).await?;
@@ -99,6 +101,7 @@ async fn add_contained(
     let of_topics = of_topics.flat_map(|(topic, names)| znodes_of_topic(topic, names.unwrap_or_default(), reads_all));
     let of_topics = of_topics.map(|path| (path, ())).collect();
     for_each_acl(session.as_ref(), of_topics, |path, (), acl| check_znode(lists, &path, &acl, &known)).await?;
+
     for some in trees.chunks(TREES_AT_ONCE) {
         let found = reader.walk(some.to_vec(), |_| true).await?;
         let written = found.into_keys().filter(|path| is_written(path)).map(|path| (path, ()));
@@ -112,7 +115,9 @@ async fn add_contained(
 pub fn summarize_access_lists(backup: &ZkBackup, client: &ZkClientConfig) -> AccessLists {
     let mut lists = AccessLists::default();
     let known = client_identities(client);
-    backup.znodes.iter().for_each(|(path, znode)| check_znode(&mut lists, path, &znode.acl, &known));
+    for (path, znode) in &backup.znodes {
+        check_znode(&mut lists, path, &znode.acl, &known);
+    }
     lists
 }
 
@@ -151,7 +156,10 @@ fn znodes_of_topic(topic: String, partitions: Vec<String>, reads_all: bool) -> V
     let parent = format!("{topic}/partitions");
     if !reads_all {
         let last = partitions.iter().max_by_key(|name| name.parse::<i32>().ok());
-        return last.map(|name| format!("{parent}/{name}/state")).into_iter().chain([topic]).collect();
+        return match last {
+            Some(name) => vec![format!("{parent}/{name}/state"), topic],
+            None => vec![topic],
+        };
     }
     let below = partitions.iter().flat_map(|name| [format!("{parent}/{name}"), format!("{parent}/{name}/state")]);
     below.chain([topic, parent.clone()]).collect()
@@ -159,8 +167,14 @@ fn znodes_of_topic(topic: String, partitions: Vec<String>, reads_all: bool) -> V
 
 /// This client's identities, as scheme and user.
 fn client_identities(client: &ZkClientConfig) -> Vec<(&str, &str)> {
-    let known = [("sasl", &client.sasl), ("digest", &client.digest)];
-    known.into_iter().filter_map(|(scheme, it)| Some((scheme, it.as_ref()?.user.as_str()))).collect()
+    let mut identities = Vec::new();
+    if let Some(login) = &client.sasl {
+        identities.push(("sasl", login.user.as_str()));
+    }
+    if let Some(login) = &client.digest {
+        identities.push(("digest", login.user.as_str()));
+    }
+    identities
 }
 
 /// Whether controllers set this znode's data, or create or delete children of it.

@@ -45,7 +45,10 @@ pub(crate) fn is_behind_watermark(
     marker: Option<&MigrationMarker>,
     expected: &ExpectedContent,
 ) -> bool {
-    let Some(confirmed) = confirmed.filter(|_| *expected != ExpectedContent::Nothing) else { return false };
+    let Some(confirmed) = confirmed else { return false };
+    if *expected == ExpectedContent::Nothing {
+        return false;
+    }
     let is_behind = match marker {
         // A claim has replaced a marker that was deleted by hand.
         Some(MigrationMarker { position: Position::START, chain: Some(chain), .. })

@@ -344,6 +344,7 @@ impl MetadataStore for ZkStore {
         };
         // The chain's requests must be the only ones on their connection.
         self.session.lock().await.take_if(|session| Arc::ptr_eq(session, &waiting.session));
+
         let mut held = waiting.held;
         if claimed.next == ClaimFollowUp::FullSync {
             // The caller knows what changed since the marker was written, which the marker itself can't show.
@@ -352,6 +353,7 @@ impl MetadataStore for ZkStore {
         let noticed = (held.settings == SettingsAuthority::InZooKeeper).then(Arc::<Notify>::default);
         // The new writer compares everything again.
         self.held_back.lock().clear();
+
         let options = ActorOptions {
             secret: self.options.secret.clone(),
             secure: self.options.secure,

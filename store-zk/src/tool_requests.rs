@@ -89,12 +89,15 @@ impl ZkStore {
 }
 
 pub(crate) async fn read_admin_requests(reader: &BulkReader) -> Result<Vec<ToolRequest>> {
-    let deletions = read_deletions(reader).await?.into_iter();
+    let mut requests = read_deletions(reader).await?;
     let single = [ToolRequest::ReassignPartitions, ToolRequest::ElectPreferredLeaders];
     let znodes = reader.nodes(single.iter().map(ToolRequest::path).collect()).await?;
-    Ok(deletions
-        .chain(single.into_iter().zip(znodes).filter_map(|(request, znode)| znode.and(Some(request))))
-        .collect())
+    for (request, znode) in single.into_iter().zip(znodes) {
+        if znode.is_some() {
+            requests.push(request);
+        }
+    }
+    Ok(requests)
 }
 
 async fn read_deletions(reader: &BulkReader) -> Result<Vec<ToolRequest>> {
@@ -107,10 +110,13 @@ async fn read_deletions(reader: &BulkReader) -> Result<Vec<ToolRequest>> {
 
 fn added_partitions(topics: Vec<AssignedTopic>, image: &MetadataImage) -> Vec<ToolRequest> {
     let has_grown = |topic: &AssignedTopic| {
+        let Some(id) = image.topics().id(&topic.name) else { return false };
         // Old tools drop the id. Another id is that of a deleted topic, which ZooKeeper is about to lose.
-        let id = image.topics().id(&topic.name).filter(|id| topic.id.is_none_or(|written| written == *id));
-        let last = topic.replicas.keys().next_back();
-        id.zip(last).is_some_and(|(id, last)| image.topics().partition(id, *last).is_none())
+        if topic.id.is_some_and(|written| written != id) {
+            return false;
+        }
+        let Some(last) = topic.replicas.keys().next_back() else { return false };
+        image.topics().partition(id, *last).is_none()
     };
     let grown = topics.into_iter().filter(has_grown);
     grown.map(|topic| ToolRequest::AddPartitions { partitions: topic.replicas.len(), topic: topic.name }).collect()

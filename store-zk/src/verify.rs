@@ -36,13 +36,16 @@ pub(crate) async fn compare(
     let projector = ImageProjector::new(image, &context);
     let import = ImportContext { secret: options.secret.clone(), metadata_version: image.metadata_version_or_lowest() };
     let reader = BulkReader::new(Arc::clone(session), Arc::clone(counters));
-    let written_by_kafka = options.quorum.identity().is_apache_kafka().then(|| image.metadata_version_or_lowest());
+
+    let written_by_kafka =
+        if options.quorum.identity().is_apache_kafka() { Some(image.metadata_version_or_lowest()) } else { None };
     let compared = CompareContext { written_by_kafka, ..CompareContext::from(&context) };
     let mut comparer = ZnodeComparer::new(compared, differences_max);
     for kind in EntityKind::ALL.into_iter().filter(|kind| *kind != EntityKind::Containers) {
         let entities = list_entities(&reader, &projector, kind).await?;
         compare_entities(&mut comparer, &reader, image, &context, &import, &entities).await?;
     }
+
     // The rest: containers, and znodes that belong to no entity.
     let rest = reader
         .walk(ROOTS.iter().map(|root| (*root).to_owned()).collect(), |path| {
@@ -51,6 +54,7 @@ pub(crate) async fn compare(
         .await?;
     let rest = rest.into_iter().filter(|(path, _)| path != path::PRODUCER_IDS).collect();
     compare_one(&mut comparer, projector.expected(&ProjectedEntity::Containers), rest);
+
     let (mut comparison, warning) = comparer.finish();
     if let Some(warning) = warning {
         tracing::warn!("{warning}");
@@ -59,14 +63,10 @@ pub(crate) async fn compare(
         // It counts even if no setting differs, so that the operator learns of it before the migration is finalized.
         comparison.families.entry(ZnodeFamily::Migration.to_string()).or_default().divergent += 1;
         comparison.differences.truncate(differences_max.saturating_sub(1));
-        let oracle = "what ZooKeeper has confirmed";
-        let candidate = "less: ZooKeeper went back in time";
-        let oracle = Some(oracle.to_owned());
-        let candidate = Some(candidate.to_owned());
         comparison.differences.push(EntityDifference {
             entity: path::MIGRATION.to_owned(),
-            expected: oracle,
-            actual: candidate,
+            expected: Some("what ZooKeeper has confirmed".to_owned()),
+            actual: Some("less: ZooKeeper went back in time".to_owned()),
         });
     }
     comparison.differences.sort_by(|one, other| one.entity.cmp(&other.entity));
@@ -115,22 +115,35 @@ pub(crate) async fn compare_entities(
                 found.remove(&path::pending_deletion(name));
             }
             if context.settings == SettingsAuthority::InZooKeeper {
-                if matches!(entity, ProjectedEntity::Topic(name) if image.topics().id(name).is_none()) {
-                    // Configs without a topic are left where they are, and have no effect.
-                    found.retain(|path, _| !ZnodeKind::of(path).is_setting());
-                }
-                if let ProjectedEntity::User(user) = entity {
-                    // Brokers may leave this parent behind with the last quota. Only its children have a meaning.
-                    let clients = path::user_clients(user);
-                    expected.retain(|znode| *znode.path != *clients);
-                    found.remove(&clients);
-                }
+                remove_leftovers_of_brokers(entity, image, &mut expected, &mut found);
                 found = without_held_back(&projector, entity, found, image, import);
             }
             compare_one(comparer, expected, found);
         }
     }
     Ok(())
+}
+
+/// Takes out of the comparison what brokers that write settings may leave behind.
+fn remove_leftovers_of_brokers(
+    entity: &ProjectedEntity,
+    image: &MetadataImage,
+    expected: &mut Vec<ExpectedZnode>,
+    found: &mut BTreeMap<String, Znode>,
+) {
+    match entity {
+        ProjectedEntity::Topic(name) if image.topics().id(name).is_none() => {
+            // Configs without a topic are left where they are, and have no effect.
+            found.retain(|path, _| !ZnodeKind::of(path).is_setting());
+        }
+        ProjectedEntity::User(user) => {
+            // Brokers may leave this parent behind with the last quota. Only its children have a meaning.
+            let clients = path::user_clients(user);
+            expected.retain(|znode| *znode.path != *clients);
+            found.remove(&clients);
+        }
+        _ => {}
+    }
 }
 
 pub(crate) fn compare_one(

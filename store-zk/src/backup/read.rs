@@ -59,6 +59,7 @@ async fn read(
     let session = connector.connect().await.map_err(connect_error)?;
     session.sync("/").await.map_err(|error| zk_error("sync before the backup", error))?;
     let reader = BulkReader::new(Arc::clone(&session), Arc::<ReadCounters>::default());
+
     let roots = || ROOTS.iter().map(|root| (*root).to_owned()).collect();
     let mut nodes = reader.walk_with_stats(roots(), |_| true).await?;
     let mut moved = Vec::new();
@@ -70,12 +71,14 @@ async fn read(
             break;
         }
     }
+
     let znodes = match lists {
         AccessListMode::Read => attach_acls(session.as_ref(), nodes).await?,
         AccessListMode::LeftOut => {
             nodes.into_iter().map(|(path, node)| to_backup_znode(path, node, ZkAcl::world_all())).collect()
         }
     };
+
     drop(reader);
     if let Err(error) = session.close().await {
         tracing::debug!("the session of a backup was not closed: {error}");
@@ -129,7 +132,7 @@ fn to_backup_znode(path: String, NodeData { data, stat }: NodeData, acl: ZkAcl) 
         data,
         version: stat.version.0,
         cversion: stat.cversion,
-        czxid: is_broker.then_some(stat.czxid),
+        czxid: if is_broker { Some(stat.czxid) } else { None },
         ephemeral: stat.ephemeral_owner != 0,
         acl,
     };

@@ -79,46 +79,35 @@ enum RestoreStep {
 /// Plans how to restore every znode at or below one of these paths, and the parents that they need. `present` is
 /// ZooKeeper's current content.
 pub fn plan_restore(backup: &ZkBackup, present: &ZkBackup, paths: &[String]) -> RestorePlan {
-    let below = |path: &str, root: &str| {
-        root == "/" || path.strip_prefix(root).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
-    };
-    let mut wanted = BTreeSet::new();
-    for path in backup.znodes.keys().filter(|path| paths.iter().any(|root| below(path, root))) {
-        wanted.insert(path.as_str());
-        // The next controller ignores partitions that were written in a higher epoch than its own, so the epoch is
-        // restored too.
-        if ZnodeKind::of(path).family() == ZnodeFamily::PartitionStates {
-            wanted.insert(CONTROLLER_EPOCH);
-        }
-        let missing_parent =
-            |(at, _): (usize, &str)| path.get(..at).filter(|parent| !present.znodes.contains_key(*parent));
-        wanted.extend(path.match_indices('/').filter_map(missing_parent).filter(|parent| !parent.is_empty()));
-    }
-    let mut wanted: Vec<&str> = wanted.into_iter().collect();
-    wanted.sort_by(|one, other| walk_order(one, other));
-    let both = RestoreInputs { backup, present, named: paths };
+    let inputs = RestoreInputs { backup, present, named: paths };
     let mut restoration = RestorePlan::default();
     let mut access = Vec::new();
     let mut replaced = Vec::new();
-    for path in wanted {
+    for path in inputs.select_paths() {
         let Some(kept) = backup.znodes.get(path) else { continue };
-        match both.step(path, kept) {
-            RestoreStep::Write(op) => match (present.znodes.get(path), ZnodeKind::of(path)) {
-                (Some(present), ZnodeKind::Topic(topic)) => {
-                    restoration.warnings.extend(losses(topic, kept, present));
-                    replaced.push(op);
-                }
-                (there, _) => {
-                    if there.is_none() && gives_access(path, kept) {
-                        access.push(path.to_owned());
-                    }
-                    restoration.ops.push(op);
-                }
-            },
-            RestoreStep::Same => {}
-            RestoreStep::Leave(why) => restoration.left.push(SkippedZnode { path: path.to_owned(), why }),
+        let op = match inputs.step(path, kept) {
+            RestoreStep::Write(op) => op,
+            RestoreStep::Same => continue,
+            RestoreStep::Leave(why) => {
+                restoration.left.push(SkippedZnode { path: path.to_owned(), why });
+                continue;
+            }
+        };
+
+        let existing = present.znodes.get(path);
+        if let Some(existing) = existing
+            && let ZnodeKind::Topic(topic) = ZnodeKind::of(path)
+        {
+            restoration.warnings.extend(losses(topic, kept, existing));
+            replaced.push(op);
+            continue;
         }
+        if existing.is_none() && gives_access(path, kept) {
+            access.push(path.to_owned());
+        }
+        restoration.ops.push(op);
     }
+
     // After the states of their partitions, because a restore that was interrupted must still see that the states
     // belong to another topic.
     restoration.ops.extend(replaced);
@@ -131,6 +120,10 @@ pub fn plan_restore(backup: &ZkBackup, present: &ZkBackup, paths: &[String]) -> 
     restoration
 }
 
+fn is_at_or_below(path: &str, root: &str) -> bool {
+    root == "/" || path.strip_prefix(root).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+}
+
 /// The backup, the current content, and the requested paths.
 struct RestoreInputs<'a> {
     backup: &'a ZkBackup,
@@ -139,12 +132,35 @@ struct RestoreInputs<'a> {
 }
 
 impl RestoreInputs<'_> {
+    /// The paths at or below the requested ones and those that they need, parents before their children.
+    fn select_paths(&self) -> Vec<&str> {
+        let mut wanted = BTreeSet::new();
+        for path in self.backup.znodes.keys() {
+            if !self.named.iter().any(|root| is_at_or_below(path, root)) {
+                continue;
+            }
+            wanted.insert(path.as_str());
+            // The next controller ignores partitions that were written in a higher epoch than its own, so the epoch is
+            // restored too.
+            if ZnodeKind::of(path).family() == ZnodeFamily::PartitionStates {
+                wanted.insert(CONTROLLER_EPOCH);
+            }
+            let parents = path.match_indices('/').filter_map(|(at, _)| path.get(..at));
+            wanted.extend(parents.filter(|parent| !parent.is_empty() && !self.present.znodes.contains_key(*parent)));
+        }
+
+        let mut wanted: Vec<&str> = wanted.into_iter().collect();
+        wanted.sort_by(|one, other| walk_order(one, other));
+        wanted
+    }
+
     fn step(&self, path: &str, kept: &BackupZnode) -> RestoreStep {
         let place = ZnodeKind::of(path);
         let present = self.present.znodes.get(path);
         if present.is_some_and(|present| present.data == kept.data) {
             return RestoreStep::Same;
         }
+
         let is_over = match place.family() {
             ZnodeFamily::Notifications
             | ZnodeFamily::BrokerEvents
@@ -161,6 +177,7 @@ impl RestoreInputs<'_> {
         if is_over {
             return RestoreStep::Leave(SkipReason::Transient);
         }
+
         let Some(present) = present else {
             return match place {
                 ZnodeKind::Partition(topic, partition) | ZnodeKind::PartitionState(topic, partition)
@@ -176,6 +193,7 @@ impl RestoreInputs<'_> {
                 }),
             };
         };
+
         let (is_set, why) = match place {
             ZnodeKind::ControllerEpoch => {
                 (decode_epoch(&present.data).ok() < decode_epoch(&kept.data).ok(), SkipReason::MustNotRegress)
@@ -200,8 +218,12 @@ impl RestoreInputs<'_> {
         let path = path::topic(topic);
         let kept = self.backup.znodes.get(&path)?;
         let present = self.present.znodes.get(&path)?;
-        let topic = |znode: &BackupZnode| TopicZnode::decode(&znode.data).ok();
-        (kept.data != present.data).then(|| Some((topic(kept)?, topic(present)?))).flatten()
+        if kept.data == present.data {
+            return None;
+        }
+        let kept = TopicZnode::decode(&kept.data).ok()?;
+        let present = TopicZnode::decode(&present.data).ok()?;
+        Some((kept, present))
     }
 
     /// Whether an existing topic is replaced by one with another id. The states of its partitions are then replaced
@@ -217,25 +239,28 @@ impl RestoreInputs<'_> {
             return true;
         }
         let Some((kept, present)) = self.topics(topic) else { return true };
+        if has_different_id(&kept, &present) {
+            return false;
+        }
+        let Some(assigned) = present.partitions.get(&partition) else { return false };
         let state = self.backup.znodes.get(&path::partition_state(topic, partition));
         let in_sync = state.and_then(|state| PartitionState::decode(&state.data).ok()).map(|state| state.isr);
-        !has_different_id(&kept, &present)
-            && present.partitions.get(&partition).is_some_and(|assigned| {
-                in_sync.unwrap_or_default().iter().all(|broker| assigned.replicas.contains(broker))
-            })
+        in_sync.unwrap_or_default().iter().all(|broker| assigned.replicas.contains(broker))
     }
 }
 
 /// Whether two topics of the same name are different ones. An old tool may have removed the id.
 fn has_different_id(kept: &TopicZnode, present: &TopicZnode) -> bool {
-    kept.topic_id.zip(present.topic_id).is_some_and(|(kept, present)| kept != present)
+    kept.topic_id.is_some() && present.topic_id.is_some() && kept.topic_id != present.topic_id
 }
 
 /// What a topic loses when an older version of it is restored.
 fn losses(name: &str, kept: &BackupZnode, present: &BackupZnode) -> Vec<String> {
-    let (Ok(kept), Ok(present)) = (TopicZnode::decode(&kept.data), TopicZnode::decode(&present.data)) else {
-        return vec![format!("topic {name} is replaced, and what it loses is unknown because its znode can't be read")];
-    };
+    let unknown =
+        || vec![format!("topic {name} is replaced, and what it loses is unknown because its znode can't be read")];
+    let Ok(kept) = TopicZnode::decode(&kept.data) else { return unknown() };
+    let Ok(present) = TopicZnode::decode(&present.data) else { return unknown() };
+
     let mut losses = Vec::new();
     match (kept.topic_id, present.topic_id) {
         (Some(old), Some(id)) if old != id => losses.push(format!(
@@ -246,6 +271,7 @@ fn losses(name: &str, kept: &BackupZnode, present: &BackupZnode) -> Vec<String> 
         )),
         _ => {}
     }
+
     let mut gone = Vec::new();
     let mut moved = Vec::new();
     for (partition, assigned) in &present.partitions {
@@ -257,6 +283,7 @@ fn losses(name: &str, kept: &BackupZnode, present: &BackupZnode) -> Vec<String> 
             Some(_) => {}
         }
     }
+
     if !gone.is_empty() {
         losses.push(format!(
             "topic {name} loses the partitions that were added since the backup, with their messages: {}",

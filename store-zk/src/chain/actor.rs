@@ -203,7 +203,9 @@ impl ChainActor {
         let start = || {
             DeletionMarkWatch::start(Arc::clone(self.window.session()), self.zk.epoch_zk_version, self.options.secure)
         };
-        self.deletion_marks = self.is_in_sync().then(|| running.unwrap_or_else(start));
+        if self.is_in_sync() {
+            self.deletion_marks = Some(running.unwrap_or_else(start));
+        }
     }
 
     /// Whether the chain runs, and owes no full sync.
@@ -289,7 +291,10 @@ impl ChainActor {
         permit: Option<OwnedSemaphorePermit>,
         answer: oneshot::Sender<Result<Position>>,
     ) {
-        let at = self.queue.back().map_or(self.window.confirmed().marker.position, |last| last.batch.end());
+        let at = match self.queue.back() {
+            Some(last) => last.batch.end(),
+            None => self.window.confirmed().marker.position,
+        };
         let mut queued = QueuedBatch::new(batch, answer, permit);
         if let Some(stop) = &self.stopped {
             queued.fail(stop.error(WriteOutcome::NotApplied));
@@ -322,7 +327,10 @@ impl ChainActor {
 
     /// Whether the batch ends where one that a predecessor left half written would have ended. True if there is none.
     fn matches_partial_batch(&self, batch: &MetadataBatch) -> bool {
-        let begun = self.partial_batch_state().and_then(|chain| chain.batch_end).filter(|_| self.queue.is_empty());
+        if !self.queue.is_empty() {
+            return true;
+        }
+        let begun = self.partial_batch_state().and_then(|chain| chain.batch_end);
         begun.is_none_or(|end| end == batch.end().end_offset)
     }
 
@@ -389,8 +397,10 @@ impl ChainActor {
     /// Plans the batch at the cursor, unless it has a plan. Whether the plan contains notifications is decided now, or
     /// was decided by the controller that began the batch.
     fn plan_at_cursor(&mut self) {
-        let begun = self.partial_batch_state().filter(|_| self.cursor.batch == 0);
-        let notify = begun.map_or_else(|| self.brokers.get(), |chain| chain.notify);
+        let notify = match self.partial_batch_state() {
+            Some(begun) if self.cursor.batch == 0 => begun.notify,
+            _ => self.brokers.get(),
+        };
         let context = self.context(notify);
         let Some(queued) = self.queue.get_mut(self.cursor.batch).filter(|queued| queued.plan.is_none()) else { return };
         let plan = project(&queued.batch.before, &queued.batch.after, &context);
@@ -502,7 +512,10 @@ impl ChainActor {
             Err(MultiFailure::ForeignWrite { .. }) => drop(self.window.drain().await),
             Err(failure) => self.settle(failure).await,
         }
-        self.stopped.as_ref().map_or(Ok(false), |_| Err(self.stop_error()))
+        if self.stopped.is_some() {
+            return Err(self.stop_error());
+        }
+        Ok(false)
     }
 
     pub(super) async fn barrier(&mut self) -> Result<Position> {
@@ -547,7 +560,7 @@ impl ChainActor {
             queued.in_doubt = false;
         }
         let begun = self.partial_batch_state().is_some();
-        if let Some(front) = self.queue.front_mut().filter(|_| begun) {
+        if begun && let Some(front) = self.queue.front_mut() {
             front.partial = true;
         }
         self.rewind();

@@ -97,7 +97,9 @@ impl BatchPlan {
             if entities.contains(&planned.entity) {
                 continue;
             }
-            if let (Some(instead), Ok(at)) = (self.replanned.remove(&index), u32::try_from(kept.len())) {
+            if let Some(instead) = self.replanned.remove(&index)
+                && let Ok(at) = u32::try_from(kept.len())
+            {
                 replanned.insert(at, instead);
             }
             kept.push(planned);

@@ -106,6 +106,7 @@ impl ChainActor {
                 format!("a password of {entity} can't be encrypted for ZooKeeper: password.encoder.secret is not set");
             return Err(Error::not_applied(ErrorKind::Invalid, message));
         }
+
         let settings = plan.ops.iter().filter(|planned| is_setting(planned.op.path()));
         let entities: BTreeSet<&ProjectedEntity> = settings.map(|planned| &planned.entity).collect();
         let mut edits = PlannedEdits::new();
@@ -139,6 +140,7 @@ impl ChainActor {
             self.settle(failure).await;
             return Ok(RoundOutcome::Sent);
         }
+
         let found = self.reader().nodes(paths.clone()).await?;
         let found: CurrentZnodes = paths.into_iter().zip(found).collect();
         if !*sent && !self.is_restored() {
@@ -147,10 +149,12 @@ impl ChainActor {
                 return Ok(RoundOutcome::Lacking(lacking));
             }
         }
+
         let groups = self.rewrites(edits, &found, *sent)?;
         if groups.is_empty() {
             return Ok(RoundOutcome::Applied);
         }
+
         let mut controller = found.get(path::CONTROLLER).cloned().flatten();
         for ops in self.pack_into_multis(groups, controller.as_ref())? {
             let fence = controller.as_mut().map(|znode| {
@@ -199,11 +203,10 @@ impl ChainActor {
         }
         let MultiFailure::Refused(refusal) = failure else { return Ok(false) };
         let message = format!("ZooKeeper refuses the change: {refusal}");
-        Err(if *sent {
-            Error::unknown(ErrorKind::Invalid, message)
-        } else {
-            Error::not_applied(ErrorKind::Invalid, message)
-        })
+        if *sent {
+            return Err(Error::unknown(ErrorKind::Invalid, message));
+        }
+        Err(Error::not_applied(ErrorKind::Invalid, message))
     }
 
     /// Whether a missing znode was lost rather than removed on purpose: brokers empty a znode of configs, and never
@@ -228,7 +231,8 @@ impl ChainActor {
         let there = edits.keys().filter_map(|path| match found.get(path)? {
             Some(there) => Some((path.clone(), there.clone())),
             // The log keeps what ZooKeeper has lost.
-            None => from.get(path).filter(|_| self.is_lost(path)).map(|says| (path.clone(), says.clone())),
+            None if self.is_lost(path) => from.get(path).map(|says| (path.clone(), says.clone())),
+            None => None,
         });
         held_back::diff_foreign_change(&from, &there.collect(), &from, before, &self.import_context(before)).records
     }
@@ -258,7 +262,7 @@ impl ChainActor {
                     ZkOp::create(parent.as_str(), empty_data, acl(&parent))
                 })
                 .collect();
-            ops.push(match (rewrite, there) {
+            let write = match (rewrite, there) {
                 (ZnodeRewrite::To(data), Some(there)) => ZkOp::set_data(path.as_str(), data, there.version),
                 (ZnodeRewrite::To(data), None) => {
                     // Children of this znode are written later, so they will find it.
@@ -266,7 +270,8 @@ impl ChainActor {
                     ZkOp::create(path.as_str(), data, acl(path))
                 }
                 (ZnodeRewrite::Delete, there) => ZkOp::delete(path.as_str(), there.map(|there| there.version)),
-            });
+            };
+            ops.push(write);
             ops.extend(self.notification_op(path));
             groups.push(ops);
         }
@@ -291,6 +296,7 @@ impl ChainActor {
         let fence = fence.map_or(0, |fence| fence.wire_size(chroot));
         let room = self.op_bytes_per_multi().saturating_sub(fence);
         let size_max = self.options.request_size_max.saturating_sub(self.multi_overhead_bytes() + fence);
+
         let mut multis: Vec<Vec<ZkOp>> = Vec::new();
         let mut bytes: usize = 0;
         for group in groups {
@@ -303,6 +309,7 @@ impl ChainActor {
                 );
                 return Err(Error::not_applied(ErrorKind::Invalid, message));
             }
+
             match multis.last_mut().filter(|last| last.len() + group.len() < OPS_PER_MULTI_MAX && bytes + size <= room)
             {
                 Some(last) => {

@@ -94,15 +94,18 @@ pub(crate) async fn claim(
         let confirmed = *claimant.watermark.borrow();
         let facts = observe(session).await?;
         let (mut plan, claimant) = claimant.decide(&facts, expected)?;
-        if let (MarkerStep::Create, Some(version)) = (plan.marker, facts.empty_marker) {
+        if plan.marker == MarkerStep::Create
+            && let Some(version) = facts.empty_marker
+        {
             plan.marker = MarkerStep::Set(version);
         }
         let present = facts.marker.as_ref().map(|(marker, _)| marker);
         let restored = facts.is_marked_restored()
             || is_behind_watermark(confirmed, plan.controller_epoch.epoch, present, expected);
         // Brokers refuse requests with a lower epoch than they have seen.
-        plan.controller_epoch.epoch =
-            plan.controller_epoch.epoch.max(confirmed.map_or_else(Default::default, |it| it.epoch));
+        let confirmed_epoch = confirmed.map(|watermark| watermark.epoch).unwrap_or_default();
+        plan.controller_epoch.epoch = plan.controller_epoch.epoch.max(confirmed_epoch);
+
         let marker = claimed_marker(&claimant, &plan, present, expected, restored);
         let mut ops = claim_ops(&claimant, &plan, &marker, facts.is_guarded, now);
         ops.extend(claimant.registration.plan(session, claimant.leadership.id, claimant.secure).await?);
@@ -207,7 +210,7 @@ impl ClaimZnodes {
             .get(path::CONTROLLER)
             .map(|node| {
                 let registered = ControllerZnode::decode(&node.data).map_err(malformed_at(path::CONTROLLER))?;
-                let kraft_epoch = registered.kraft_epoch.filter(|_| registered.is_kraft());
+                let kraft_epoch = if registered.is_kraft() { registered.kraft_epoch } else { None };
                 Ok::<_, Error>(ObservedController { id: registered.id, kraft_epoch, zk_version: node.stat.version })
             })
             .transpose()?;
@@ -240,14 +243,17 @@ impl ClaimZnodes {
 
 fn marker_facts(marker: &MigrationMarker, zk_version: ZkVersion) -> MarkerFacts {
     let chain = marker.chain.as_ref();
+    let writer = if let Some(id) = marker.controller
+        && let Some(epoch) = marker.controller_epoch
+    {
+        Some(MarkerWriter { id, epoch, began: chain.and_then(|chain| chain.epoch_began) })
+    } else {
+        None
+    };
     MarkerFacts {
         zk_version,
         quorum: chain.map(|chain| chain.quorum.clone()),
-        writer: marker.controller.zip(marker.controller_epoch).map(|(id, epoch)| MarkerWriter {
-            id,
-            epoch,
-            began: chain.and_then(|chain| chain.epoch_began),
-        }),
+        writer,
         position: marker.position,
         epoch_zk_version: chain.map(|chain| chain.epoch_zk_version),
         sync: chain.map_or(SyncState::Running, |chain| chain.sync),
@@ -267,7 +273,11 @@ fn claimed_marker(
     restored: bool,
 ) -> MigrationMarker {
     let chain = present.and_then(|marker| marker.chain.as_ref());
-    let resumed = chain.filter(|_| plan.next == ClaimFollowUp::Resume);
+    let resumed = if plan.next == ClaimFollowUp::Resume { chain } else { None };
+    let recreated = match chain {
+        Some(chain) => chain.recreated,
+        None => plan.next != ClaimFollowUp::Copy,
+    };
     let was_copied = !restored && chain.is_some_and(|chain| chain.sync == SyncState::Copied);
     MigrationMarker {
         controller: Some(claimant.leadership.id),
@@ -289,7 +299,7 @@ fn claimed_marker(
             notify: resumed.is_some_and(|chain| chain.notify),
             projection: claimant.settings.projection_version(),
             restored,
-            recreated: chain.map_or(plan.next != ClaimFollowUp::Copy, |chain| chain.recreated),
+            recreated,
         }),
     }
 }
@@ -327,24 +337,31 @@ fn claim_ops(
     };
     let create =
         || [ZkOp::create(path::CONTROLLER, ours.encode(), acl(path::CONTROLLER)), guard::create(claimant.secure)];
+
     let epoch = encode_epoch(claimed_epoch(plan));
     let mut ops = vec![ZkOp::set_data(path::CONTROLLER_EPOCH, epoch, plan.controller_epoch.zk_version)];
     match plan.controller {
         ControllerStep::Create => ops.extend(create()),
         ControllerStep::Replace(version) => {
-            ops.extend(is_guarded.then(guard::delete));
+            if is_guarded {
+                ops.push(guard::delete());
+            }
             ops.push(ZkOp::delete(path::CONTROLLER, version));
             ops.extend(create());
         }
         ControllerStep::Keep(version) => {
             ops.push(ZkOp::check(path::CONTROLLER, version));
-            ops.extend((!is_guarded).then(|| guard::create(claimant.secure)));
+            if !is_guarded {
+                ops.push(guard::create(claimant.secure));
+            }
         }
     }
-    ops.push(match plan.marker {
+
+    let write_marker = match plan.marker {
         MarkerStep::Create => ZkOp::create(path::MIGRATION, marker.encode(), acl(path::MIGRATION)),
         MarkerStep::Set(version) => ZkOp::set_data(path::MIGRATION, marker.encode(), version),
-    });
+    };
+    ops.push(write_marker);
     ops
 }
 
@@ -370,7 +387,10 @@ pub(crate) async fn read_position(session: &Arc<dyn ZkSession>) -> Result<Positi
     if observed.controller_epoch.is_none() {
         return Err(fencing::ClaimRefusal::NoKafkaCluster.into());
     }
-    Ok(observed.marker.map_or(Position::START, |(marker, _)| marker.position))
+    match observed.marker {
+        Some((marker, _)) => Ok(marker.position),
+        None => Ok(Position::START),
+    }
 }
 
 #[cfg(test)]

@@ -91,7 +91,7 @@ fn removals(record: &MetadataRecord, image: &MetadataImage) -> Vec<VersionedReco
 
 /// The record that removes what this one has set. It is the same for all records about the same subject.
 fn removal(record: &MetadataRecord) -> Option<MetadataRecord> {
-    Some(match record {
+    let removal = match record {
         MetadataRecord::Config(set) => ConfigRecord { value: None, ..set.clone() }.into(),
         MetadataRecord::ClientQuota(set) => ClientQuotaRecord { value: 0.0, remove: true, ..set.clone() }.into(),
         MetadataRecord::UserScramCredential(set) => {
@@ -105,5 +105,6 @@ fn removal(record: &MetadataRecord) -> Option<MetadataRecord> {
             RemoveDelegationTokenRecord { token_id: set.token_id.clone(), ..Default::default() }.into()
         }
         _ => return None,
-    })
+    };
+    Some(removal)
 }

@@ -53,16 +53,25 @@ impl ZnodeEdit {
                 }
             }
             properties.extend(before.into_keys().map(|key| (key, None)));
-            return Ok((!properties.is_empty()).then_some(Self::Properties(properties)));
+            if properties.is_empty() {
+                return Ok(None);
+            }
+            return Ok(Some(Self::Properties(properties)));
         }
+
         if matches!(place, ZnodeKind::Acl(..)) {
             let before = entries(before)?;
             let after = entries(after)?;
-            let added = &after - &before;
-            let removed = &before - &after;
-            return Ok((before != after).then_some(Self::Entries { added, removed }));
+            if before == after {
+                return Ok(None);
+            }
+            return Ok(Some(Self::Entries { added: &after - &before, removed: &before - &after }));
         }
-        Ok((before != after).then(|| Self::Whole(after.map(Bytes::copy_from_slice))))
+
+        if before == after {
+            return Ok(None);
+        }
+        Ok(Some(Self::Whole(after.map(Bytes::copy_from_slice))))
     }
 
     /// What has to be written over `current`; `None` if it already contains the change.
@@ -97,15 +106,22 @@ impl ZnodeEdit {
                         None => properties.0.remove(key),
                     };
                 }
-                Ok(differs.then(|| ZnodeRewrite::To(properties.encode())))
+                if !differs {
+                    return Ok(None);
+                }
+                Ok(Some(ZnodeRewrite::To(properties.encode())))
             }
             Self::Entries { added, removed } => {
                 let present = entries(content)?;
                 let wanted: BTreeSet<ResourceAclEntry> = present.difference(removed).chain(added).cloned().collect();
-                Ok((wanted != present).then(|| ZnodeRewrite::To(AclZnode::new(wanted).encode())))
+                if wanted == present {
+                    return Ok(None);
+                }
+                Ok(Some(ZnodeRewrite::To(AclZnode::new(wanted).encode())))
             }
             Self::Whole(None) => Ok(current.map(|_| ZnodeRewrite::Delete)),
-            Self::Whole(Some(data)) => Ok((content != Some(data)).then(|| ZnodeRewrite::To(data.clone()))),
+            Self::Whole(Some(data)) if content == Some(data) => Ok(None),
+            Self::Whole(Some(data)) => Ok(Some(ZnodeRewrite::To(data.clone()))),
         }
     }
 }

@@ -47,11 +47,13 @@ impl ChainActor {
         for EmptyConfigs { topic, version } in empty {
             self.settle_at(image).await?;
             let znode = path::topic_config(&topic);
-            let data =
-                expected_settings(&projector, &ProjectedEntity::Topic(topic)).remove(&znode).and_then(|it| it.data);
-            let (Some(data), Ok(version)) = (data, i32::try_from(version)) else { continue };
-            let write = ZkOp::set_data(znode.as_str(), data, Some(ZkVersion(version)));
-            self.write_alone([write].into_iter().chain(self.notification_op(&znode)).collect()).await?;
+            let expected = expected_settings(&projector, &ProjectedEntity::Topic(topic)).remove(&znode);
+            let Some(data) = expected.and_then(|expected| expected.data) else { continue };
+            let Ok(version) = i32::try_from(version) else { continue };
+
+            let mut ops = vec![ZkOp::set_data(znode.as_str(), data, Some(ZkVersion(version)))];
+            ops.extend(self.notification_op(&znode));
+            self.write_alone(ops).await?;
         }
         Ok(())
     }

@@ -89,9 +89,10 @@ pub(crate) fn without_held_back(
         let (rest, _) = split(&settings, &says, context);
         let has_quotas =
             matches!(entity, ProjectedEntity::User(_) | ProjectedEntity::Client(_) | ProjectedEntity::Ip(_));
-        let is_same =
-            has_quotas && difference(pairs(&says), pairs(&rest), image, context).is_ok_and(|it| it.is_empty());
-        znodes.extend(if is_same { says } else { rest });
+        let is_same = has_quotas
+            && difference(pairs(&says), pairs(&rest), image, context).is_ok_and(|records| records.is_empty());
+        let replacement = if is_same { says } else { rest };
+        znodes.extend(replacement);
     }
     znodes
 }

@@ -58,7 +58,9 @@ impl ChainActor {
             .filter(|planned| self.is_oversize(planned))
             .map(|planned| planned.entity.clone())
             .collect();
-        oversize.iter().for_each(|entity| self.leave_out(entity));
+        for entity in &oversize {
+            self.leave_out(entity);
+        }
     }
 
     pub(super) fn leave_out(&mut self, entity: &ProjectedEntity) {
@@ -136,6 +138,7 @@ impl ChainActor {
                 Some(failure) => RepairError::Failure(failure),
                 None => RepairError::Stop(error),
             })?;
+
         let context = self.context(notify);
         let projector = ImageProjector::new(&image, &context);
         let mut ops = Vec::new();
@@ -148,6 +151,7 @@ impl ChainActor {
             ops.extend(sync.ops);
             self.oversized_entities.remove(entity);
         }
+
         self.publish_oversized_entities();
         if let Some(plan) = self.queue.get_mut(self.cursor.batch).and_then(|queued| queued.plan.as_mut()) {
             plan.repair(&entities, ops);

@@ -62,7 +62,9 @@ impl SettledPartitions {
 
     pub(super) fn note_imported(&mut self, records: &[VersionedRecord]) {
         self.imported.extend(records.iter().filter_map(|record| match &record.record {
-            MetadataRecord::Partition(it) => Some((it.topic_id, it.partition_id, it.leader_epoch)),
+            MetadataRecord::Partition(partition) => {
+                Some((partition.topic_id, partition.partition_id, partition.leader_epoch))
+            }
             _ => None,
         }));
     }
@@ -72,8 +74,11 @@ impl SettledPartitions {
 pub(super) fn has_new_leader_epochs(name: &str, image: &MetadataImage, base: &MetadataImage) -> bool {
     let Some(topic_id) = image.topics().id(name) else { return false };
     image.topics().partitions(topic_id).any(|(partition, own)| {
-        let base = base.topics().partition(topic_id, partition);
-        own.leader_epoch != base.map_or(LeaderEpoch(0), |base| base.leader_epoch)
+        let base_epoch = match base.topics().partition(topic_id, partition) {
+            Some(base) => base.leader_epoch,
+            None => LeaderEpoch(0),
+        };
+        own.leader_epoch != base_epoch
     })
 }
 
@@ -104,6 +109,7 @@ pub(super) fn compare_topic(
     let Some(MetadataRecord::Topic(topic)) = records.first().map(|first| &first.record) else { return Ok(newer) };
     let topic_id = topic.topic_id;
     let overrules = matches!(scope, ImportScope::Overruling { .. });
+
     if own_id != Some(topic_id) {
         let base_id = match scope {
             ImportScope::Overruling { base, .. } => base.topics().id(name),
@@ -114,7 +120,8 @@ pub(super) fn compare_topic(
         let is_new = was_served && (own_id.is_none() || base_id != Some(topic_id));
         // After a restore the log's topic stays, because ZooKeeper's may be an older one from the backup.
         let is_restored = matches!(scope, ImportScope::Overruling { is_restored: true, .. });
-        if was_served && own_id.is_some() && (own_id != base_id || is_restored) {
+        let log_has_rival_topic = own_id.is_some() && (own_id != base_id || is_restored);
+        if was_served && log_has_rival_topic {
             tracing::debug!(code = %MessageCode::TopicDisputed.about(name), "a topic is disputed");
             newer
                 .disputed
@@ -127,11 +134,14 @@ pub(super) fn compare_topic(
         }
         return Ok(newer);
     }
+
     let version = context.metadata_version.partition_record_version();
     for record in records {
         let MetadataRecord::Partition(found) = record.record else { continue };
         let Some(own) = image.topics().partition(topic_id, found.partition_id) else {
-            newer.records.extend(overrules.then(|| VersionedRecord::new(found, record.version)));
+            if overrules {
+                newer.records.push(VersionedRecord::new(found, record.version));
+            }
             continue;
         };
         if is_disputed(&found, own, image, scope)
@@ -143,20 +153,26 @@ pub(super) fn compare_topic(
             tracing::debug!(%code, %ours, %theirs, "a partition is disputed");
             newer.disputed.push(format!("{name}-{partition} (broker {ours} in the log, broker {theirs} in ZooKeeper)"));
         }
-        let winner = match overrules && is_split(&found, own, image) {
-            true => winner_of_split(found, own, version),
-            false => is_newer(&found, own, overrules).then_some(found),
+
+        let winner = if overrules && is_split(&found, own, image) {
+            winner_of_split(found, own, version)
+        } else if is_newer(&found, own, overrules) {
+            Some(found)
+        } else {
+            None
         };
-        newer
-            .records
-            .extend(winner.map(|winner| VersionedRecord::new(with_epochs_above_both(winner, own, version), version)));
+        if let Some(winner) = winner {
+            newer.records.push(VersionedRecord::new(with_epochs_above_both(winner, own, version), version));
+        }
     }
     Ok(newer)
 }
 
 /// The leaders in the log and in ZooKeeper. For a side that has none now, the broker that is left in its ISR stands in.
 fn leaders(found: &PartitionRecord, own: &PartitionRegistration) -> Option<(NodeId, NodeId)> {
-    own.leader.or(own.isr.first().copied()).zip(found.leader.known().or(found.isr.first().copied()))
+    let ours = own.leader.or(own.isr.first().copied())?;
+    let theirs = found.leader.known().or(found.isr.first().copied())?;
+    Some((ours, theirs))
 }
 
 /// Whether this sync has already decided on the partition: the log has taken ZooKeeper's state over, or the znode `state` was overwritten.
@@ -168,9 +184,10 @@ fn is_settled(
 ) -> bool {
     let ImportScope::Overruling { settled, .. } = scope else { return false };
     let state = state.and_then(|znode| PartitionState::decode(znode.content()?).ok());
-    settled.imported.contains(&(found.topic_id, found.partition_id, own.leader_epoch))
-        && has_same_leader_and_isr(found, own)
-        || state.is_some_and(|state| settled.claim_epochs.contains(&state.controller_epoch))
+    let was_imported = settled.imported.contains(&(found.topic_id, found.partition_id, own.leader_epoch))
+        && has_same_leader_and_isr(found, own);
+    let was_overwritten = state.is_some_and(|state| settled.claim_epochs.contains(&state.controller_epoch));
+    was_imported || was_overwritten
 }
 
 /// Whether either side may have acknowledged messages that the other lacks.
@@ -219,7 +236,7 @@ fn is_within(some: &[NodeId], all: &[NodeId]) -> bool {
 }
 
 fn is_in_kraft_mode(broker: NodeId, image: &MetadataImage) -> bool {
-    image.cluster().broker(broker).is_some_and(|it| !it.is_migrating_zk_broker)
+    image.cluster().broker(broker).is_some_and(|registration| !registration.is_migrating_zk_broker)
 }
 
 fn import(
@@ -257,7 +274,10 @@ fn winner_of_split(found: PartitionRecord, own: &PartitionRegistration, version:
     if found.leader.known().is_some() && found.isr.len() >= own.isr.len() {
         return Some(found);
     }
-    (found.leader_epoch >= own.leader_epoch).then(|| PartitionRecord {
+    if found.leader_epoch < own.leader_epoch {
+        return None;
+    }
+    Some(PartitionRecord {
         leader_epoch: found.leader_epoch,
         partition_epoch: found.partition_epoch,
         ..own.to_record(found.topic_id, found.partition_id, version)
@@ -268,7 +288,10 @@ fn is_newer(found: &PartitionRecord, own: &PartitionRegistration, overrules: boo
     // A leader changes its ISR without a new leader epoch.
     let has_moved_on =
         found.leader.known() != own.leader || found.partition_epoch >= own.partition_epoch && found.isr != *own.isr;
-    found.leader_epoch > own.leader_epoch || overrules && found.leader_epoch == own.leader_epoch && has_moved_on
+    if found.leader_epoch == own.leader_epoch {
+        return overrules && has_moved_on;
+    }
+    found.leader_epoch > own.leader_epoch
 }
 
 /// ZooKeeper's partition with epochs above both sides', and with the directories that only the log knows.

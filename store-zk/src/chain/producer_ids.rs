@@ -54,9 +54,11 @@ impl ChainActor {
 
     /// Reads the present block before our first one is written, because its version is unknown until then.
     pub(super) async fn ensure_producer_ids_version(&mut self) -> RepairOutcome {
-        let Some(queued) = self.queue.get(self.cursor.batch).filter(|_| self.producer_ids_version.is_none()) else {
+        if self.producer_ids_version.is_some() {
             return RepairOutcome::Ready;
-        };
+        }
+        let Some(queued) = self.queue.get(self.cursor.batch) else { return RepairOutcome::Ready };
+
         let from = usize::try_from(self.cursor.op).unwrap_or(usize::MAX);
         let mut rest = queued.plan.iter().flat_map(|plan| plan.ops.iter().skip(from));
         if !rest.any(|planned| planned.entity == ProjectedEntity::ProducerIds) {
@@ -65,6 +67,7 @@ impl ChainActor {
         if !self.window.is_empty() {
             return RepairOutcome::WaitForInFlight;
         }
+
         let known = queued.batch.before.producer_id();
         match self.window.session().get_data(path::PRODUCER_IDS).await {
             Ok(node) => {
@@ -89,7 +92,8 @@ impl ChainActor {
     /// block.
     pub(super) fn expect_producer_ids(&mut self, ops: &mut [ZkOp]) {
         for op in ops {
-            if let (ZkOp::SetData { path, version, .. }, Some(known)) = (op, self.producer_ids_version)
+            if let ZkOp::SetData { path, version, .. } = op
+                && let Some(known) = self.producer_ids_version
                 && path == path::PRODUCER_IDS
             {
                 *version = Some(known);
@@ -120,8 +124,9 @@ fn plan_reservation(node: Option<&NodeData>, next: Option<ProducerId>, secure: b
     let exhausted = || Error::not_applied(ErrorKind::Invalid, format!("{} leaves no producer ids", path::PRODUCER_IDS));
     let range = ReservedRange::above(counter, next).ok_or_else(exhausted)?;
     let data = ProducerIdBlock::ending_before(range.end()).ok_or_else(exhausted)?.encode();
-    Ok(match node {
-        Some(node) => (range, ZkOp::set_data(path::PRODUCER_IDS, data, node.stat.version)),
-        None => (range, ZkOp::create(path::PRODUCER_IDS, data, super::acl_of(path::PRODUCER_IDS, secure))),
-    })
+    let op = match node {
+        Some(node) => ZkOp::set_data(path::PRODUCER_IDS, data, node.stat.version),
+        None => ZkOp::create(path::PRODUCER_IDS, data, super::acl_of(path::PRODUCER_IDS, secure)),
+    };
+    Ok((range, op))
 }

@@ -97,6 +97,7 @@ impl ChainActor {
             self.note_foreign_write();
             return self.repair_by_sync(false).await;
         };
+
         let op = &planned.op;
         if self.shared_settings.is_some()
             && matches!(ZnodeKind::of(op.path()), ZnodeKind::Topic(_) | ZnodeKind::TopicConfig(_))
@@ -107,6 +108,7 @@ impl ChainActor {
             self.note_foreign_write();
             tracing::warn!(znode = %op.path(), %code, twice, "a foreign write conflicts with the chain");
         }
+
         if **op.path() == *path::PRODUCER_IDS && code == ZkCode::BadVersion {
             return self.stop_for_foreign_producer_ids().await;
         }
@@ -127,7 +129,8 @@ impl ChainActor {
     /// topic, the log has taken it over, and ZooKeeper's configs apply. Configs without a topic are left over from a
     /// broker whose request was refused.
     async fn is_part_of_brokers_topic(&mut self, op: &ZnodeOp) -> bool {
-        let (ZnodeOp::Create { path, .. }, Some(queued)) = (op, self.queue.front()) else { return false };
+        let ZnodeOp::Create { path, .. } = op else { return false };
+        let Some(queued) = self.queue.front() else { return false };
         let ZnodeKind::TopicConfig(name) = ZnodeKind::of(path) else { return false };
         let id = queued.batch.after.topics().id(name);
         // An error here can be ignored, because the next request will run into it too.
@@ -156,7 +159,10 @@ impl ChainActor {
     async fn read_path_state(&mut self, op: &ZnodeOp) -> std::result::Result<PathState, MultiFailure> {
         self.window.barrier().await?;
         let session = Arc::clone(self.window.session());
-        let parent = op.path().rsplit_once('/').map_or("/", |(parent, _)| if parent.is_empty() { "/" } else { parent });
+        let parent = match op.path().rsplit_once('/') {
+            Some(("", _)) | None => "/",
+            Some((parent, _)) => parent,
+        };
         let node = session.exists(op.path());
         let parent = session.exists(parent);
         let node = node.await.map_err(classify_failure)?;
@@ -181,7 +187,8 @@ impl ChainActor {
         };
         tracing::warn!("running a full sync to repair it");
         let mut queue = std::mem::take(&mut self.queue);
-        let result = match if claim { self.try_reclaim().await } else { Ok(()) } {
+        let claimed = if claim { self.try_reclaim().await } else { Ok(()) };
+        let result = match claimed {
             Ok(()) => Box::pin(self.full_sync(&image, &MetadataImage::empty())).await,
             Err(error) => Err(Error::unknown(error.kind(), error.to_string())),
         };
@@ -246,7 +253,10 @@ impl ChainActor {
     pub(super) fn too_many_losses(&self, bytes: Option<usize>) -> Error {
         let losses = self.connection_losses;
         let limit = self.options.request_size_max;
-        let multi = bytes.map_or_else(String::new, |bytes| format!(" over a request of {bytes} bytes"));
+        let multi = match bytes {
+            Some(bytes) => format!(" over a request of {bytes} bytes"),
+            None => String::new(),
+        };
         Error::unknown(
             ErrorKind::Unavailable,
             format!(
@@ -279,13 +289,15 @@ impl ChainActor {
     fn applied_of(&self, unsettled: &VecDeque<UnsettledMulti<MultiContent>>, node: &NodeData) -> Option<usize> {
         let confirmed = self.window.confirmed();
         let versions = u32::try_from(node.stat.version.0.wrapping_sub(confirmed.version.0)).ok()?;
-        let applied =
-            usize::try_from(versions / VERSIONS_PER_MULTI).ok().filter(|_| versions % VERSIONS_PER_MULTI == 0)?;
+        if !versions.is_multiple_of(VERSIONS_PER_MULTI) {
+            return None;
+        }
+        let applied = usize::try_from(versions / VERSIONS_PER_MULTI).ok()?;
         let written = match applied.checked_sub(1) {
             None => &confirmed.marker,
             Some(last) => &unsettled.get(last)?.marker,
         };
-        (node.data == written.encode()).then_some(applied)
+        if node.data == written.encode() { Some(applied) } else { None }
     }
 
     /// Continues after the first `applied` unsettled multis, which are in ZooKeeper. The rest will never be applied.
@@ -351,6 +363,7 @@ impl ChainActor {
                 "another controller was active while ZooKeeper was copied; claim it again and repeat the copy",
             ));
         }
+
         let next = held.next;
         let position = held.marker.position;
         self.adopt(session, held);
@@ -362,24 +375,28 @@ impl ChainActor {
             };
             return Err(Error::not_applied(ErrorKind::Conflict, format!("{reason}; claim ZooKeeper again")));
         }
+
         self.mark_applied_up_to(position)?;
-        let goes_on = self.queue.front().is_none_or(|queued| {
-            let begun = self.chain().and_then(|chain| chain.batch_end);
-            queued.batch.expected() == position
-                && begun.is_none_or(|end| end == queued.batch.end().end_offset)
-                // A plan that was made with another setting for notifications has other ops.
-                && queued.plan.as_ref().is_none_or(|plan| {
-                    begun.is_none() || self.chain().is_some_and(|chain| chain.notify == plan.notify)
-                })
-        });
-        if goes_on {
-            Ok(())
-        } else {
-            Err(Error::unknown(
+        if !self.can_continue_at(position) {
+            return Err(Error::unknown(
                 ErrorKind::Conflict,
                 format!("ZooKeeper is at {position}, which is not where this chain left it; claim it again"),
-            ))
+            ));
         }
+        Ok(())
+    }
+
+    /// Whether the first queued batch, if there is one, continues what ZooKeeper holds at `position`.
+    fn can_continue_at(&self, position: Position) -> bool {
+        let Some(queued) = self.queue.front() else { return true };
+        if queued.batch.expected() != position {
+            return false;
+        }
+        let Some(begun) = self.partial_batch_state() else { return true };
+        let has_same_end = begun.batch_end == Some(queued.batch.end().end_offset);
+        // A plan that was made with another setting for notifications has other ops.
+        let has_same_ops = queued.plan.as_ref().is_none_or(|plan| plan.notify == begun.notify);
+        has_same_end && has_same_ops
     }
 
     /// Whether our new claim directly follows our last one, so that no other controller was active in between.

@@ -57,7 +57,8 @@ pub(super) struct SharedSettingsState {
 /// How many children were ever created below a znode, which is the number that ZooKeeper gives to the next one. The
 /// stat only shows creations and deletions together (`DataNode.copyStat`).
 fn count_created_children(parent: Option<Stat>) -> i32 {
-    parent.map_or(0, |stat| stat.cversion.wrapping_add(stat.num_children) / 2)
+    let Some(stat) = parent else { return 0 };
+    stat.cversion.wrapping_add(stat.num_children) / 2
 }
 
 impl SharedSettingsState {
@@ -245,6 +246,7 @@ impl ChainActor {
             // Even a change that a broker has just made is on top of the old content of its znode.
             return self.import_brokers_topics(shared, &session, &reader, image).await;
         }
+
         let announced = shared.read_announced(&session, &reader).await?;
         let everything = announced.is_none();
         let mut records = self.import_brokers_topics(shared, &session, &reader, image).await?;
@@ -260,6 +262,7 @@ impl ChainActor {
             ProjectedEntity::Topic(name) => image.topics().id(name).is_some(),
             _ => true,
         });
+
         let mut settled = 0;
         let mut gone = Vec::new();
         let mut missing = Vec::new();
@@ -274,6 +277,7 @@ impl ChainActor {
                     // there are no configs.
                     continue;
                 }
+
                 let ForeignChange { records: changes, held_back } =
                     held_back::diff_foreign_change(&from, &to, &from, image, &import);
                 shared.set_held_back(entity, held_back);
@@ -292,6 +296,7 @@ impl ChainActor {
                 records.extend(changes);
             }
         }
+
         if everything {
             if self.hold_back_mass_deletion(settled, gone.len()).is_some() {
                 // A broker announces every removal that it makes.
@@ -310,6 +315,7 @@ impl ChainActor {
             }
             shared.missing = missing.into_iter().map(|(entity, ..)| entity).collect();
         }
+
         for (entity, changes, _) in gone {
             tracing::info!(%entity, "a broker has removed its settings: removing them from the log");
             records.extend(changes);
@@ -345,6 +351,7 @@ impl ChainActor {
     ) -> Result<Vec<VersionedRecord>> {
         let topics = session.exists(path::TOPICS).await.map_err(|error| zk_error("look at the topics", error))?;
         let made = count_created_children(topics);
+
         let is_new = |entity: &ProjectedEntity| matches!(entity, ProjectedEntity::Topic(name) if image.topics().id(name).is_none());
         let mut new: Vec<String> = if shared.created_child_counts.insert(path::TOPICS, made) == Some(made) {
             // Only topics that were held back, which may have been repaired.
@@ -363,6 +370,7 @@ impl ChainActor {
             new.retain(|name| !leaving.contains(name));
         }
         shared.held_back.retain(|entity, _| !is_new(entity));
+
         let mut records = Vec::new();
         for name in new {
             // The settings are read before they are imported, so they are no newer than what the log gets.
@@ -370,6 +378,7 @@ impl ChainActor {
             let there = reader.nodes(vec![config.clone()]).await?.pop().flatten();
             let id = derived_topic_id(&format!("{} at {}", self.claimant.quorum.cluster_id, image.position()), &name);
             let import = self.import_context(image);
+
             // Configs that can't be imported must not hold back the topic, because without it brokers would set its
             // messages aside.
             let mut importer = ZnodeImporter::new(import.clone())
@@ -377,6 +386,7 @@ impl ChainActor {
                 .with_bad_topic_configs_skipped();
             let mut made = Vec::new();
             load_named_topics(reader, std::slice::from_ref(&name), &mut importer, &mut made).await?;
+
             let held_back = match importer.finish() {
                 Ok(_) => {
                     tracing::info!(topic = name, "a broker has created it: adding it to the log");
@@ -406,7 +416,9 @@ pub(super) async fn read_settings(
     let (topics, others): (Vec<_>, Vec<_>) =
         entities.iter().cloned().partition(|entity| matches!(entity, ProjectedEntity::Topic(_)));
     let mut found = read_entities(reader, &others).await?;
-    found.values_mut().for_each(|znodes| znodes.retain(|path, _| is_setting(path)));
+    for znodes in found.values_mut() {
+        znodes.retain(|path, _| is_setting(path));
+    }
     let configs: Vec<String> = topics
         .iter()
         .filter_map(|entity| match entity {

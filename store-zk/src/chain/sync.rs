@@ -60,6 +60,26 @@ struct SyncProgress {
     wrote: bool,
 }
 
+/// What one attempt compares ZooKeeper with.
+struct AttemptInputs<'a> {
+    image: &'a MetadataImage,
+    base: &'a MetadataImage,
+    projector: &'a ImageProjector<'a>,
+    import: &'a ImportContext,
+    /// Whether settings that differ were changed after the copy, so that the log takes them over.
+    imports_settings: bool,
+}
+
+/// What one attempt has found so far.
+#[derive(Default)]
+struct AttemptFindings {
+    compared: u64,
+    warnings: Vec<String>,
+    oversized: HashSet<ProjectedEntity>,
+    records_to_import: Vec<VersionedRecord>,
+    disputed: Vec<String>,
+}
+
 /// Ops that are collected until a multi is full, because entities are small.
 #[derive(Default)]
 struct PendingOps {
@@ -83,7 +103,8 @@ fn diff_since_copy(
         return Vec::new();
     }
     let ForeignChange { records, held_back } = held_back::diff_foreign_change(&from, &to, &from, image, import);
-    let describe = |it| format!("{entity} was changed after it was copied, and is reset to the log's content: {it}");
+    let describe =
+        |problem| format!("{entity} was changed after it was copied, and is reset to the log's content: {problem}");
     warnings.extend(held_back.values().flat_map(|held| &held.problems).map(describe));
     records
 }
@@ -180,11 +201,6 @@ impl ChainActor {
         }
         let projector = ImageProjector::new(image, &context);
         let reader = self.reader();
-        let mut compared = 0;
-        let mut warnings = Vec::new();
-        let mut oversized = HashSet::new();
-        let mut records_to_import = Vec::new();
-        let mut disputed = Vec::new();
         let import = self.import_context(image);
         sync.report.unrepresentable = projector.unrepresentable();
 
@@ -193,6 +209,10 @@ impl ChainActor {
             self.check_deletions(&reader, image).await.map_err(|error| self.retry_or_stop(error))?;
         }
         let (running_marker, is_copy_current) = self.mark_syncing(context.notify, sync).await?;
+        let imports_settings = is_copy_current && context.settings == SettingsAuthority::FromTheLog;
+        let inputs = AttemptInputs { image, base, projector: &projector, import: &import, imports_settings };
+
+        let mut findings = AttemptFindings::default();
         let mut pending = PendingOps::default();
         for kind in EntityKind::ALL.into_iter().filter(|kind| kind.is_written_under(context.settings)) {
             let entities = list_entities(&reader, &projector, kind).await.map_err(|error| self.retry_or_stop(error))?;
@@ -201,59 +221,15 @@ impl ChainActor {
                 let mut actual = actual.map_err(|error| self.retry_or_stop(error))?;
                 for entity in &chunk {
                     let actual = actual.remove(entity).unwrap_or_default();
-                    if is_copy_current && context.settings == SettingsAuthority::FromTheLog {
-                        let records = diff_since_copy(&projector, entity, &actual, image, &import, &mut warnings);
-                        if !records.is_empty() {
-                            tracing::warn!(%entity, "it was changed in ZooKeeper after it was copied: adding the change to the log");
-                            records_to_import.extend(records);
-                            continue;
-                        }
-                    }
-                    let plan = plan_sync(&projector, entity, &actual);
-                    let newer =
-                        self.newer_partitions(entity, &plan, &actual, image, base).map_err(SyncFailure::Stop)?;
-                    for partition in &newer.disputed {
-                        tracing::warn!(
-                            "{partition} may have had two leaders: going on can truncate the messages of one, and its replicas may differ \
-                             until they are copied again (docs/design/claim.md)"
-                        );
-                    }
-                    if !newer.disputed.is_empty() && !self.options.accepts_loss {
-                        disputed.extend(newer.disputed);
-                        continue;
-                    }
-                    if !newer.records.is_empty() {
-                        tracing::warn!(%entity, "another controller has changed it in ZooKeeper: adding that to the log");
-                        records_to_import.extend(newer.records);
-                        continue;
-                    }
-                    compared += plan.compared;
-                    warnings.extend(plan.warnings);
-                    sync.report.unrepresentable.extend(plan.unrepresentable);
-                    if plan.ops.iter().any(|planned| self.is_oversize(planned)) {
-                        sync.report.unrepresentable.push(self.too_large(entity));
-                        oversized.insert(entity.clone());
-                        continue;
-                    }
-                    if *entity == ProjectedEntity::ProducerIds {
-                        // A missing block is created, and then has this version.
-                        let compared = actual.get(path::PRODUCER_IDS).map_or(ZkVersion(0), |block| block.version);
-                        self.producer_ids_version = Some(compared);
-                    }
-                    if let Some(next_producer_id) = plan.next_producer_id {
-                        tracing::warn!(%next_producer_id, "more producer ids were handed out through ZooKeeper than the log knew of: continuing from there");
-                        records_to_import.push(VersionedRecord::new(
-                            ProducerIdsRecord { next_producer_id, ..Default::default() },
-                            0,
-                        ));
-                    }
-                    sync.report.written += plan.written;
-                    sync.report.deleted += plan.deleted;
-                    self.write(&running_marker, &mut pending, plan.ops, sync).await?;
+                    let planned = self.plan_entity(entity, &actual, &inputs, &mut findings, &mut sync.report);
+                    let Some(ops) = planned.map_err(SyncFailure::Stop)? else { continue };
+                    self.write(&running_marker, &mut pending, ops, sync).await?;
                 }
             }
         }
         self.write_pending(&running_marker, &mut pending, sync).await?;
+
+        let AttemptFindings { compared, warnings, oversized, records_to_import, disputed } = findings;
         self.oversized_entities = oversized;
         self.publish_oversized_entities();
         if !disputed.is_empty() {
@@ -268,6 +244,70 @@ impl ChainActor {
         sync.report.warnings = warnings;
         sync.report.ahead = records_to_import;
         Ok(())
+    }
+
+    /// The ops that make the `actual` znodes of an entity equal to the image; `None` if they must stay as they are for now.
+    fn plan_entity(
+        &mut self,
+        entity: &ProjectedEntity,
+        actual: &BTreeMap<String, Znode>,
+        inputs: &AttemptInputs<'_>,
+        findings: &mut AttemptFindings,
+        report: &mut SyncReport,
+    ) -> Result<Option<Vec<PlannedOp>>> {
+        let AttemptInputs { image, base, projector, import, imports_settings } = *inputs;
+        if imports_settings {
+            let records = diff_since_copy(projector, entity, actual, image, import, &mut findings.warnings);
+            if !records.is_empty() {
+                tracing::warn!(%entity, "it was changed in ZooKeeper after it was copied: adding the change to the log");
+                findings.records_to_import.extend(records);
+                return Ok(None);
+            }
+        }
+
+        let plan = plan_sync(projector, entity, actual);
+        let newer = self.newer_partitions(entity, &plan, actual, image, base)?;
+        for partition in &newer.disputed {
+            tracing::warn!(
+                "{partition} may have had two leaders: going on can truncate the messages of one, and its replicas may differ \
+                 until they are copied again (docs/design/claim.md)"
+            );
+        }
+        if !newer.disputed.is_empty() && !self.options.accepts_loss {
+            findings.disputed.extend(newer.disputed);
+            return Ok(None);
+        }
+        if !newer.records.is_empty() {
+            tracing::warn!(%entity, "another controller has changed it in ZooKeeper: adding that to the log");
+            findings.records_to_import.extend(newer.records);
+            return Ok(None);
+        }
+
+        findings.compared += plan.compared;
+        findings.warnings.extend(plan.warnings);
+        report.unrepresentable.extend(plan.unrepresentable);
+        if plan.ops.iter().any(|planned| self.is_oversize(planned)) {
+            report.unrepresentable.push(self.too_large(entity));
+            findings.oversized.insert(entity.clone());
+            return Ok(None);
+        }
+
+        if *entity == ProjectedEntity::ProducerIds {
+            self.producer_ids_version = match actual.get(path::PRODUCER_IDS) {
+                Some(block) => Some(block.version),
+                // A missing block is created, and then has this version.
+                None => Some(ZkVersion(0)),
+            };
+        }
+        if let Some(next_producer_id) = plan.next_producer_id {
+            tracing::warn!(%next_producer_id, "more producer ids were handed out through ZooKeeper than the log knew of: continuing from there");
+            let record = ProducerIdsRecord { next_producer_id, ..Default::default() };
+            findings.records_to_import.push(VersionedRecord::new(record, 0));
+        }
+
+        report.written += plan.written;
+        report.deleted += plan.deleted;
+        Ok(Some(plan.ops))
     }
 
     /// Writes a marker after which only another sync can follow. Returns it, and whether the copy is still current.
@@ -297,9 +337,13 @@ impl ChainActor {
             chain.restored &= !is_repair;
         }
         // Unless the log has a range of its own, it continues after the last block, so that must still be the last.
-        let last_block = self.producer_ids_version.filter(|_| ReservedRange::containing(image.producer_id()).is_none());
-        let unchanged = last_block.map(|version| ZkOp::check(path::PRODUCER_IDS, version));
-        self.write_multi(done, unchanged.into_iter().collect(), sync).await
+        let mut checks = Vec::new();
+        if let Some(version) = self.producer_ids_version
+            && ReservedRange::containing(image.producer_id()).is_none()
+        {
+            checks.push(ZkOp::check(path::PRODUCER_IDS, version));
+        }
+        self.write_multi(done, checks, sync).await
     }
 
     /// What the log must take over of an entity before its `plan` may be carried out.
@@ -337,7 +381,10 @@ impl ChainActor {
 
     /// If a read failed together with its session, another attempt makes sense.
     fn retry_or_stop(&self, error: Error) -> SyncFailure {
-        self.classify_read_failure(&error).map_or(SyncFailure::Stop(error), SyncFailure::Retry)
+        match self.classify_read_failure(&error) {
+            Some(failure) => SyncFailure::Retry(failure),
+            None => SyncFailure::Stop(error),
+        }
     }
 
     /// Refuses a sync that would delete most of ZooKeeper, because that is more often a wrong data directory than
@@ -346,6 +393,7 @@ impl ChainActor {
         let pending: BTreeSet<String> = reader.children(path::PENDING_DELETIONS).await?.into_iter().collect();
         let mut names = reader.children(path::TOPICS).await?;
         names.retain(|name| !pending.contains(name));
+
         let mut deletions = Vec::new();
         for chunk in names.chunks(crate::read::READS_PER_REQUEST) {
             let paths = chunk.iter().map(|name| path::topic(name)).collect();
@@ -358,6 +406,7 @@ impl ChainActor {
                 }
             }
         }
+
         let share = deletions.len() as f64 / names.len().max(1) as f64;
         // Deleting all topics is never intended, however few there are.
         let many = deletions.len() > DELETIONS_ALWAYS_ALLOWED || deletions.len() == names.len();

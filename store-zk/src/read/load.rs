@@ -213,10 +213,12 @@ async fn recheck_topic(
     if without.is_empty() {
         return Ok(TopicRecheck::Alive { new_states: BTreeMap::new(), stateless: BTreeSet::new() });
     }
+
     let name = &topic.name;
     let paths = without.iter().flat_map(|id| [path::partition(name, *id), path::partition_state(name, *id)]);
     let paths = paths.chain([path::pending_deletion(name), path::topic(name)]).collect();
     let mut found = reader.nodes(paths).await?.into_iter();
+
     let mut made = BTreeMap::new();
     let mut stateless = BTreeSet::new();
     for partition in without {
@@ -226,14 +228,16 @@ async fn recheck_topic(
             (None, None) => {}
         }
     }
+
     let pending = found.next().flatten();
     let again = found.next().flatten();
-    Ok(match again {
+    let recheck = match again {
         None => TopicRecheck::Deleted,
         Some(_) if pending.is_some() => TopicRecheck::BeingDeleted,
         Some(again) if decode(&again).is_some_and(|again| again.topic_id != topic.topic_id) => TopicRecheck::Recreated,
         Some(_) => TopicRecheck::Alive { new_states: made, stateless },
-    })
+    };
+    Ok(recheck)
 }
 
 /// Imports users. Returns the parents of the client ids, for users that have some.

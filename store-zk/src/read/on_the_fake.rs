@@ -280,6 +280,7 @@ async fn a_topic_that_is_deleted_while_it_is_read_is_left_out_whole() {
     let pending = create("/admin/delete_topics/a", "");
     let deleted = "/brokers/topics/a: the topic was deleted while ZooKeeper was read, and is not copied";
     let leaving = "/admin/delete_topics/a: the topic is being deleted and is not copied";
+
     // The path that is about to be read, what another client does before that, and the warnings.
     let cases = [
         ("/brokers/topics/a", whole(), deleted),
@@ -292,6 +293,7 @@ async fn a_topic_that_is_deleted_while_it_is_read_is_left_out_whole() {
         assert_eq!(records, ["topic b", "leader epoch 7"], "{trigger} {ops:?}");
         assert_eq!(warnings, [expected], "{trigger} {ops:?}");
     }
+
     // If the topic is created again under its name, the data is a mix of both.
     let again = whole().into_iter().chain([create("/brokers/topics/a", &topic(b'w', &[0]))]).collect();
     let error = load_topics(state, again).await.unwrap_err().to_string();

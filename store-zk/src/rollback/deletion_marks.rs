@@ -24,8 +24,12 @@ pub(super) async fn remove_marks(session: &dyn ZkSession, plan: &RollbackPlan) -
 }
 
 async fn remove_mark(session: &dyn ZkSession, plan: &RollbackPlan, mark: String) -> Result<()> {
-    let is_still_ours = plan.epoch_zk_version.map(|version| ZkOp::check(path::CONTROLLER_EPOCH, version));
-    match session.multi(is_still_ours.into_iter().chain([ZkOp::delete(&*mark, None)]).collect()).await {
+    let mut ops = Vec::new();
+    if let Some(version) = plan.epoch_zk_version {
+        ops.push(ZkOp::check(path::CONTROLLER_EPOCH, version));
+    }
+    ops.push(ZkOp::delete(&*mark, None));
+    match session.multi(ops).await {
         Ok(_) | Err(ZkError::Definite { code: ZkCode::NoNode, .. }) => Ok(()),
         Err(ZkError::Definite { code: ZkCode::NotEmpty, .. }) => Err(Error::not_applied(
             ErrorKind::Invalid,

@@ -80,17 +80,22 @@ impl ZkStore {
         controllers.retain(|id| !served_by.contains(id));
         topics.retain(|topic| has_replica_on(&topic.znode, &controllers));
 
-        let is_broker_controller =
-            observed.controller.is_some_and(|it| it.kraft_epoch.is_none() && brokers.contains(&it.id));
+        let is_broker_controller = observed
+            .controller
+            .is_some_and(|controller| controller.kraft_epoch.is_none() && brokers.contains(&controller.id));
         let repair = plan_repair(
             &topics,
             &controllers,
             &ReplicaPlacer::from_live_brokers(image, &brokers),
             self.options().secure,
         );
-        if let Some(epoch) = observed.controller_epoch.filter(|_| is_broker_controller && !repair.is_empty()) {
-            let guard = vec![ZkOp::check(path::CONTROLLER_EPOCH, epoch.zk_version)];
-            let ops = [guard, require_unregistered(&controllers, self.options().secure), repair].concat();
+        if let Some(epoch) = observed.controller_epoch
+            && is_broker_controller
+            && !repair.is_empty()
+        {
+            let mut ops = vec![ZkOp::check(path::CONTROLLER_EPOCH, epoch.zk_version)];
+            ops.extend(require_unregistered(&controllers, self.options().secure));
+            ops.extend(repair);
             match session.multi(ops).await.map_err(|error| zk_error("the multi that repairs new topics", error)) {
                 Err(error) if error.kind() != ErrorKind::Conflict => return Err(error),
                 // After a conflict something has changed, or the controller has not finished an earlier reassignment.
@@ -109,7 +114,7 @@ fn require_unregistered(ids: &BTreeSet<NodeId>, secure: bool) -> Vec<ZkOp> {
 }
 
 fn has_replica_on(topic: &TopicZnode, ids: &BTreeSet<NodeId>) -> bool {
-    topic.partitions.values().flat_map(|it| &it.replicas).any(|id| ids.contains(id))
+    topic.partitions.values().flat_map(|assignment| &assignment.replicas).any(|id| ids.contains(id))
 }
 
 /// The topics that `image` does not have, and that have a replica on one of `ids`.
@@ -153,7 +158,7 @@ fn find_serving_replicas(topics: &[MisplacedTopic], controllers: &BTreeSet<NodeI
     for MisplacedTopic { znode, isrs, .. } in topics {
         serving.extend(isrs.values().flatten());
         let has_state = znode.partitions.iter().filter(|(partition, _)| isrs.contains_key(partition));
-        let replicas = has_state.map(|(_, it)| &it.replicas);
+        let replicas = has_state.map(|(_, assignment)| &assignment.replicas);
         serving.extend(replicas.filter(|ids| ids.iter().all(|id| controllers.contains(id))).flatten());
     }
     serving
@@ -171,36 +176,45 @@ fn plan_repair(
     let mut overwritten = Vec::new();
     let mut moves = Vec::new();
     let mut size = 0;
+
     for (number, MisplacedTopic { name, znode, zk_version, isrs }) in topics.iter().enumerate() {
-        let first = znode.topic_id.map_or(number, start_index);
+        let first = match znode.topic_id {
+            Some(topic_id) => start_index(topic_id),
+            None => number,
+        };
         let mut repaired = znode.clone();
-        for (partition, it) in &mut repaired.partitions {
-            let misplaced = it.replicas.iter().filter(|id| controllers.contains(id)).count();
-            if misplaced == 0 || !it.removing.is_empty() {
+        for (partition, assignment) in &mut repaired.partitions {
+            let misplaced = assignment.replicas.iter().filter(|id| controllers.contains(id)).count();
+            if misplaced == 0 || !assignment.removing.is_empty() {
                 continue;
             }
-            match placer.place_best_effort(*partition, first, it.replicas.len()) {
-                target if target.is_empty() => {}
-                target if misplaced == it.replicas.len() => it.replicas = target,
-                _ if !isrs.contains_key(partition) => {}
-                target => {
-                    let replicas: Vec<i32> = target.iter().map(|id| id.0).collect();
-                    moves.push(json!({ "topic": name, "partition": partition.0, "replicas": replicas }));
-                }
+            let target = placer.place_best_effort(*partition, first, assignment.replicas.len());
+            if target.is_empty() {
+                continue;
+            }
+            if misplaced == assignment.replicas.len() {
+                assignment.replicas = target;
+            } else if isrs.contains_key(partition) {
+                let replicas: Vec<i32> = target.iter().map(|id| id.0).collect();
+                moves.push(json!({ "topic": name, "partition": partition.0, "replicas": replicas }));
             }
         }
+
         if repaired != *znode && size < MOVES_MAX {
             size += znode.partitions.len();
             overwritten.push(ZkOp::set_data(path::topic(name), repaired.encode(), *zk_version));
         }
     }
-    moves.truncate(MOVES_MAX);
+
     if !overwritten.is_empty() {
-        [vec![ZkOp::delete(path::CONTROLLER, None)], overwritten].concat()
-    } else if !moves.is_empty() {
-        let request = json!({ "version": 1, "partitions": moves }).to_string();
-        vec![ZkOp::create(path::REASSIGNMENTS, request, acl_of(path::REASSIGNMENTS, secure))]
-    } else {
-        Vec::new()
+        let mut ops = vec![ZkOp::delete(path::CONTROLLER, None)];
+        ops.extend(overwritten);
+        return ops;
     }
+    if moves.is_empty() {
+        return Vec::new();
+    }
+    moves.truncate(MOVES_MAX);
+    let request = json!({ "version": 1, "partitions": moves }).to_string();
+    vec![ZkOp::create(path::REASSIGNMENTS, request, acl_of(path::REASSIGNMENTS, secure))]
 }

@@ -89,20 +89,27 @@ impl ObservedZnodes {
     /// The transaction that created the marker; `None` unless that was the first claim.
     fn first_claim_zxid(&self) -> Option<i64> {
         let (marker, _) = self.observed.marker.as_ref()?;
-        let is_recreated = marker.chain.as_ref().is_some_and(|chain| chain.recreated);
-        self.raw.get(path::MIGRATION).filter(|_| !is_recreated).map(|znode| znode.stat.czxid)
+        if marker.chain.as_ref().is_some_and(|chain| chain.recreated) {
+            return None;
+        }
+        self.raw.get(path::MIGRATION).map(|znode| znode.stat.czxid)
     }
 
     fn plan(&self, decision: RollbackDecision, partitions: PartitionSurvey) -> RollbackPlan {
         let RollbackDecision { stage, raise, delete_controller, delete_marker, unfinished } = decision;
-        let marker = delete_marker.and_then(|_| self.znode_backup(path::MIGRATION));
-        let guard = delete_controller.and_then(|_| self.znode_backup(path::CONTROLLER_GUARD));
-        let controller = delete_controller.and_then(|_| self.znode_backup(path::CONTROLLER));
+        let mut deleted = Vec::new();
+        if delete_marker.is_some() {
+            deleted.extend(self.znode_backup(path::MIGRATION));
+        }
+        if delete_controller.is_some() {
+            deleted.extend(self.znode_backup(path::CONTROLLER_GUARD));
+            deleted.extend(self.znode_backup(path::CONTROLLER));
+        }
         RollbackPlan {
             stage,
             raise,
-            epoch_zk_version: self.observed.controller_epoch.map(|it| it.zk_version),
-            deleted: marker.into_iter().chain(guard).chain(controller).collect(),
+            epoch_zk_version: self.observed.controller_epoch.map(|epoch| epoch.zk_version),
+            deleted,
             epoch_znode: self.znode_backup(path::CONTROLLER_EPOCH),
             unfinished,
             position: self.observed.marker.as_ref().map(|(marker, _)| marker.position),
@@ -115,13 +122,16 @@ impl ObservedZnodes {
 
 /// The multi of a plan. The epoch comes first, so that a conflict with a newer controller is reported as such.
 fn ops(plan: &RollbackPlan) -> Vec<ZkOp> {
-    let epoch = match (&plan.raise, plan.epoch_zk_version) {
-        (Some(raise), _) => Some(ZkOp::set_data(path::CONTROLLER_EPOCH, encode_epoch(raise.raised), raise.zk_version)),
-        (None, Some(version)) => Some(ZkOp::check(path::CONTROLLER_EPOCH, version)),
-        (None, None) => None,
-    };
-    let deletions = plan.deleted.iter().map(|entry| ZkOp::delete(entry.path.as_str(), entry.zk_version));
-    epoch.into_iter().chain(deletions).collect()
+    let mut ops = Vec::new();
+    if let Some(raise) = &plan.raise {
+        ops.push(ZkOp::set_data(path::CONTROLLER_EPOCH, encode_epoch(raise.raised), raise.zk_version));
+    } else if let Some(version) = plan.epoch_zk_version {
+        ops.push(ZkOp::check(path::CONTROLLER_EPOCH, version));
+    }
+    for znode in &plan.deleted {
+        ops.push(ZkOp::delete(znode.path.as_str(), znode.zk_version));
+    }
+    ops
 }
 
 impl ZkStore {
@@ -133,10 +143,10 @@ impl ZkStore {
     #[doc(hidden)]
     pub async fn has_trace_of_quorum(&self) -> Result<bool> {
         let ClaimZnodes { marker, controller, .. } = read_behind_barrier(&self.ensure_session().await?).await?.observed;
-        Ok(match marker {
-            Some((marker, _)) => marker.chain.is_some_and(|chain| chain.quorum == self.options().quorum.identity()),
-            None => controller.is_some_and(|controller| controller.kraft_epoch.is_some()),
-        })
+        let Some((marker, _)) = marker else {
+            return Ok(controller.is_some_and(|controller| controller.kraft_epoch.is_some()));
+        };
+        Ok(marker.chain.is_some_and(|chain| chain.quorum == self.options().quorum.identity()))
     }
 }
 
@@ -150,6 +160,7 @@ impl ControllerRole for ZkStore {
         let (partitions, isrs) = survey_partitions(&reader, image).await?;
         let undeleted = self.list_undeleted_topics(image).await?;
         let found = read_behind_barrier(&session).await?;
+
         let quorum = self.options().quorum.identity();
         let voters = self.options().quorum.voters();
         let facts = found.observed.to_facts();
@@ -164,6 +175,7 @@ impl ControllerRole for ZkStore {
             // Nothing keeps the brokers from electing a controller, so a refusal would protect nothing.
             None => Vec::new(),
         };
+
         // In the other stages no client was served, or the marks are requests to another controller.
         let was_served = matches!(decision.stage, RollbackStartState::Migrating | RollbackStartState::ControllerLeft);
         let marked_for_deletion = if was_served { undeleted.into_iter().collect() } else { Vec::new() };
@@ -198,8 +210,8 @@ impl ControllerRole for ZkStore {
         session.sync(path::CONTROLLER).await.map_err(|error| zk_error("sync before looking who governs", error))?;
         let ClaimZnodes { controller_epoch, controller, marker, .. } = observe(&session).await?;
         Ok(ActiveZkController {
-            controller: controller.map(|it| (it.id, it.kraft_epoch)),
-            epoch: controller_epoch.map(|it| it.epoch),
+            controller: controller.map(|holder| (holder.id, holder.kraft_epoch)),
+            epoch: controller_epoch.map(|observed| observed.epoch),
             marker: marker.is_some(),
             brokers: read_registrations(&self.open_reader().await?).await?.into_keys().collect(),
         })

@@ -63,11 +63,13 @@ fn add_partition_to_survey(
     survey.states += 1;
     survey.epoch_max = survey.epoch_max.max(Some(state.controller_epoch));
     isrs.add(&state.isr, znode.stat.mzxid);
+
     let topics = image.topics();
     let Some(known) = topics.id(topic).and_then(|id| topics.partition(id, partition)) else { return Ok(()) };
     let version = znode.stat.version.0;
     let epoch = known.partition_epoch.0;
     let brokers = known.replicas.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
+
     let warning = match version.cmp(&epoch) {
         std::cmp::Ordering::Equal => return Ok(()),
         std::cmp::Ordering::Greater => {

@@ -19,7 +19,10 @@ pub(super) struct SharedIsrs(BTreeMap<NodeId, i64>);
 impl SharedIsrs {
     /// Adds an ISR that transaction `written` wrote.
     pub(super) fn add(&mut self, isr: &[NodeId], written: i64) {
-        for id in isr.iter().filter(|_| isr.len() > 1) {
+        if isr.len() <= 1 {
+            return;
+        }
+        for id in isr {
             let oldest = self.0.entry(*id).or_insert(written);
             *oldest = written.min(*oldest);
         }

@@ -206,7 +206,9 @@ async fn told_by_a_sync(known: i64) {
         let allocated = ProducerIdsRecord { next_producer_id: known.into(), ..Default::default() };
         image = replayed(&image, &[VersionedRecord::new(allocated, 0)]);
         let sessions = zookeeper.sessions();
-        sessions.iter().for_each(|session| zookeeper.hold(*session));
+        for session in &sessions {
+            zookeeper.hold(*session);
+        }
         let mut carried_out = 0;
         let mut sync = writer.full_sync(&image);
         let report = loop {

@@ -286,7 +286,9 @@ async fn a_sync_does_not_dispute_what_it_has_imported_or_written_itself() {
             let claimed =
                 store.claim(&leader(2), &ExpectedContent::LogOverruling(extent(&image))).await.expect("the claim");
             let mut writer = store.open_writer(claimed).await.expect("a writer");
-            fault.into_iter().for_each(|(at, fault)| zookeeper.fail_multi(at, fault));
+            if let Some((at, fault)) = fault {
+                zookeeper.fail_multi(at, fault);
+            }
             assert_eq!(orders(&sync(&store, &mut *writer, image, Some(&base)).await).1, leader_epoch, "{fault:?}");
         }
     }

@@ -106,7 +106,9 @@ async fn marks_are_renamed_whether_or_not_the_answer_comes() {
             let (image, mut writer) = copied(&store).await;
             writer.full_sync(&image).await.expect("the sync");
             mark(&zookeeper, written);
-            fault.into_iter().for_each(|fault| zookeeper.fail_multi(0, fault));
+            if let Some(fault) = fault {
+                zookeeper.fail_multi(0, fault);
+            }
             list_marks(&zookeeper).await;
             assert_eq!(writer.barrier().await.expect("the chain goes on"), image.position());
             assert_eq!(list_marks(&zookeeper).await, left, "{fault:?}");
@@ -119,7 +121,9 @@ async fn thousands_of_marks_that_come_between_two_sessions_are_renamed() {
     let (zookeeper, store) = used().await;
     let (image, mut writer) = copied(&store).await;
     writer.full_sync(&image).await.expect("the sync");
-    zookeeper.sessions().into_iter().for_each(|session| zookeeper.expire(session));
+    for session in zookeeper.sessions() {
+        zookeeper.expire(session);
+    }
     let topics: Vec<_> = (0..4000).map(|number| format!("{number:0253}")).collect();
     mark(&zookeeper, &topics);
     writer.barrier().await.expect("a new session");

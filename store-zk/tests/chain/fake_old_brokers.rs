@@ -33,7 +33,9 @@ async fn a_range_is_only_given_once_the_counter_has_passed_it_whatever_is_lost()
         let (image, mut writer) = copied(&store).await;
         writer.full_sync(&image).await.expect("the sync");
         // The first multi is a barrier.
-        fault.into_iter().for_each(|fault| zookeeper.fail_multi(1, fault));
+        if let Some(fault) = fault {
+            zookeeper.fail_multi(1, fault);
+        }
         let range = match writer.reserve_producer_ids(None).await {
             Ok(range) => range,
             Err(_) => {

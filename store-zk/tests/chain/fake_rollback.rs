@@ -318,14 +318,20 @@ async fn a_broker_that_returns_while_the_states_are_read_is_named() {
     assert_eq!(plan(&zk_store, &story, 1, true).await.restarts, []);
     let barriers = zookeeper.multi_count();
     let sessions = zookeeper.sessions();
-    sessions.iter().for_each(|session| zookeeper.hold(*session));
+    for session in &sessions {
+        zookeeper.hold(*session);
+    }
     let returns_at_the_barrier = async {
         while zookeeper.multi_count() == barriers {
             tokio::task::yield_now().await;
-            sessions.iter().for_each(|session| zookeeper.release_some(*session, 1));
+            for session in &sessions {
+                zookeeper.release_some(*session, 1);
+            }
         }
         zookeeper.foreign(vec![create(&path::broker(broker), "{}")]).expect("it registers");
-        sessions.iter().for_each(|session| zookeeper.release(*session));
+        for session in &sessions {
+            zookeeper.release(*session);
+        }
     };
     let (planned, ()) = tokio::join!(plan(&zk_store, &story, 1, true), returns_at_the_barrier);
     assert_eq!(named(&planned), [broker]);
