@@ -62,7 +62,7 @@ impl fmt::Display for UnreadyControllerReason {
             }
             Self::OtherSettings(differences) => write!(
                 f,
-                "has other settings than this controller ({}): use the same configuration on all controllers",
+                "has different settings from this controller ({}): use the same configuration on all controllers",
                 differences.join(", ")
             ),
             Self::ZooKeeperOutOfReach => {

@@ -1,6 +1,6 @@
 //! Whether the controller role may be claimed with these brokers.
 //!
-//! | brokers there | who serves them | replicas on absent brokers | verdict |
+//! | brokers there | who serves them | replicas on absent brokers | result |
 //! | --- | --- | --- | --- |
 //! | none | no controller | none | ready: the cluster is empty |
 //! | any | any | some | not ready: those brokers are missing |
@@ -64,7 +64,7 @@ pub enum ClaimReadiness {
     Waiting(Vec<UnreadyBroker>),
 }
 
-fn verdict(waiting: Vec<UnreadyBroker>, present: Vec<NodeId>, service: BrokerServiceKind) -> ClaimReadiness {
+fn decide_readiness(waiting: Vec<UnreadyBroker>, present: Vec<NodeId>, service: BrokerServiceKind) -> ClaimReadiness {
     match service {
         _ if !waiting.is_empty() => ClaimReadiness::Waiting(waiting),
         BrokerServiceKind::Served => ClaimReadiness::Ready { served: present.len(), unserved: Vec::new() },
@@ -159,7 +159,7 @@ impl ReadinessAssessment {
             })
             .collect();
         let present = brokers.iter().filter(|broker| broker.facts.in_zookeeper).map(|broker| broker.facts.id).collect();
-        Self { verdict: verdict(waiting, present, service), brokers, service }
+        Self { verdict: decide_readiness(waiting, present, service), brokers, service }
     }
 
     /// The brokers that still run in ZooKeeper mode, as far as is known, in the order of their ids: finalization must

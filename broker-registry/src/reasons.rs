@@ -195,7 +195,7 @@ impl fmt::Display for BrokerWarning {
             Self::DirectoriesUnknown { metadata_version } => write!(
                 f,
                 "does not show its log directories in /brokers/ids, and metadata.version {metadata_version} allows \
-                 one: see that log.dirs has one"
+                 one: check that log.dirs lists only one"
             ),
             Self::Refused(refusal) => {
                 write!(

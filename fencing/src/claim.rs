@@ -505,7 +505,7 @@ pub(crate) fn check_own_marker(marker: &ObservedMarker, ours: &QuorumIdentity) -
     let writer = match &marker.quorum {
         Some(quorum) if quorum == ours => return Ok(()),
         Some(other) => format!("cluster {}, log {}", other.cluster_id, other.log_id),
-        None => "a controller of Kafka's own".to_owned(),
+        None => "one of Apache Kafka's KRaft controllers".to_owned(),
     };
     Err(ClaimRefusal::ForeignMarker { writer, ours: ours.clone() })
 }

@@ -17,7 +17,7 @@ use crate::claim::{
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RollbackDecision {
     /// What was found.
-    pub stage: RollbackStartState,
+    pub start_state: RollbackStartState,
     /// The new `/controller_epoch`, if it is raised.
     pub raise: Option<RaisedEpoch>,
     /// The version at which `/controller` is deleted.
@@ -34,7 +34,7 @@ pub struct RollbackDecision {
 pub enum RollbackRefusal {
     /// The migration is finalized.
     #[error(
-        "the migration is finalized (POST_MIGRATION): ZooKeeper no longer gets any change, so rolling back would lose \
+        "the migration is finalized (POST_MIGRATION): ZooKeeper is no longer updated, so rolling back would lose \
          every change made since then; it can't be rolled back"
     )]
     Finalized,
@@ -277,8 +277,8 @@ fn foreign_controller(
 }
 
 impl RollbackDecision {
-    fn nothing(stage: RollbackStartState) -> Self {
-        Self { stage, raise: None, delete_controller: None, delete_marker: None, unfinished: None }
+    fn nothing(start_state: RollbackStartState) -> Self {
+        Self { start_state, raise: None, delete_controller: None, delete_marker: None, unfinished: None }
     }
 }
 
@@ -357,7 +357,12 @@ impl RollbackTable<'_> {
             RoleHolderKind::Broker(_) => None,
             _ => Some(self.raise()?),
         };
-        Ok(RollbackDecision { stage: RollbackStartState::MarkerLeft, raise, delete_controller: controller, ..both })
+        Ok(RollbackDecision {
+            start_state: RollbackStartState::MarkerLeft,
+            raise,
+            delete_controller: controller,
+            ..both
+        })
     }
 
     /// What is only half written in ZooKeeper, according to the marker. A paused writer knows better: it leaves out

@@ -33,7 +33,7 @@ pub struct OwnLogState {
     pub sealed: bool,
 }
 
-/// What was found in ZooKeeper: the stage at which the rollback starts.
+/// What was found in ZooKeeper: the state from which the rollback starts.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum RollbackStartState {
@@ -55,7 +55,7 @@ pub enum RollbackStartState {
 }
 
 impl RollbackStartState {
-    /// All stages.
+    /// All states.
     pub const ALL: [Self; 7] = [
         Self::NothingTaken,
         Self::RoleHeld,
@@ -149,7 +149,7 @@ pub struct BrokerRestart {
 /// The plan of a rollback, based on one consistent read of ZooKeeper.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RollbackPlan {
-    /// The stage that was found.
+    /// The state that was found.
     pub stage: RollbackStartState,
     /// How `/controller_epoch` is raised, if it must be.
     pub raise: Option<RaisedEpoch>,

@@ -217,7 +217,7 @@ impl ClaimGrant {
     }
 }
 
-/// The expected result of a claim: a look at the store, before anything is written.
+/// The expected result of a claim, found by reading the store without writing anything.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ClaimSurvey {

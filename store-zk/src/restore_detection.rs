@@ -13,7 +13,7 @@ use znodes::znode::marker::MigrationMarker;
 /// ZooKeeper has less than it once confirmed. The text says what to do about that.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "ZooKeeper went back in time, as after a restore from a backup, so it may have rights, \
+    "ZooKeeper went back in time, as after a restore from a backup, so it may have ACLs, \
     passwords and configs that were changed since. The log keeps its own, and takes over none from ZooKeeper: look at \
     the differences, and repair ZooKeeper, which writes the log's settings to it. Afterwards restart \
     the brokers in ZooKeeper mode, because they ignore change notifications whose numbers they have seen before"

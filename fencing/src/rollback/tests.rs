@@ -86,7 +86,7 @@ fn with_marker(change: impl FnOnce(&mut ObservedMarker)) -> Zk {
     })
 }
 
-/// A summary of a decision: the stage, the raised epoch, what is deleted, and whether it must wait.
+/// A summary of a decision: the start state, the raised epoch, what is deleted, and whether it must wait.
 fn brief(zk: &Zk, own: &OwnLogState) -> (RollbackStartState, Option<i32>, &'static str, bool) {
     let decided = decide(zk, own).unwrap();
     let deleted = match (decided.delete_controller.is_some(), decided.delete_marker.is_some()) {
@@ -95,7 +95,7 @@ fn brief(zk: &Zk, own: &OwnLogState) -> (RollbackStartState, Option<i32>, &'stat
         (false, true) => "marker",
         (false, false) => "nothing",
     };
-    (decided.stage, decided.raise.map(|raise| raise.raised.0), deleted, decided.unfinished.is_some())
+    (decided.start_state, decided.raise.map(|raise| raise.raised.0), deleted, decided.unfinished.is_some())
 }
 
 fn kind(zk: &Zk, own: &OwnLogState) -> ErrorKind {
@@ -121,7 +121,7 @@ fn the_log_of_a_plain_kraft_cluster_is_refused() {
 #[test]
 fn in_dual_write_both_go_and_the_epoch_is_raised() {
     let decided = decide(&dual_writing(), &migrating()).unwrap();
-    assert_eq!(decided.stage, RollbackStartState::Migrating);
+    assert_eq!(decided.start_state, RollbackStartState::Migrating);
     assert_eq!((decided.delete_controller, decided.delete_marker), (Some(ZkVersion(0)), Some(ZkVersion(33))));
     let raise = decided.raise.unwrap();
     assert_eq!((raise.present.0, raise.zk_version, raise.raised.0), (7, ZkVersion(9), 8));
@@ -330,7 +330,7 @@ fn kafkas_own_controllers_are_taken_back_by_who_is_registered() {
         let voters = [3000, 3001].map(NodeId).into();
         let decided = decide_rollback(&zk.facts, zk.partition_epoch_max, &log(state), &kafkas, &voters).unwrap();
         let raised = decided.raise.map(|raise| raise.raised.0);
-        assert_eq!((decided.stage, raised, decided.delete_controller.is_some()), expected, "{state} {holder:?}");
+        assert_eq!((decided.start_state, raised, decided.delete_controller.is_some()), expected, "{state} {holder:?}");
         assert!(decided.delete_marker.is_some() && decided.unfinished.is_none());
         // Our controllers never take it for their own, nor do Kafka's take ours.
         assert!(decide(&zk, &log(state)).is_err());

@@ -29,7 +29,7 @@ pub enum RecordConflict {
     #[error("there is no topic {0:?}")]
     UnknownTopicName(String),
     /// The name belongs to the topic with this other id.
-    #[error("topic {0:?} exists already with id {1}")]
+    #[error("topic {0:?} already exists with id {1}")]
     TopicExists(String, TopicId),
     /// The topic lacks this partition.
     #[error("there is no partition {1} of topic id {0}")]

@@ -68,7 +68,7 @@ impl MetadataImage {
                 return unwritable(format!("the migration state {state}"), needed);
             }
             if let Some(id) = self.find_broker(|broker| broker.is_migrating_zk_broker) {
-                return unwritable(format!("the mark as a migrating ZooKeeper broker of broker {id}"), needed);
+                return unwritable(format!("the IsMigratingZkBroker flag of broker {id}"), needed);
             }
         }
 

@@ -109,7 +109,7 @@ impl<L: MetadataLog + ?Sized + 'static> MetadataStore for LogStore<L> {
                 in_flight: InFlightAppends::default(),
             })),
             StoreFence::ZooKeeper(_) | StoreFence::Token(_) => {
-                Err(Error::not_applied(ErrorKind::Invalid, "this claim is of another store, not of a log"))
+                Err(Error::not_applied(ErrorKind::Invalid, "this claim was made on another store, not on a log"))
             }
         }
     }
@@ -152,7 +152,7 @@ impl<L: MetadataLog + ?Sized> StoreWriter for LogStoreWriter<L> {
     async fn full_sync(&mut self, _image: &MetadataImage) -> Result<SyncReport> {
         Err(Error::not_applied(
             ErrorKind::Unsupported,
-            "a log is the truth and is not made equal to anything; sync the projection instead",
+            "a metadata log is the source of truth, so a full sync can't overwrite it; sync the projection instead",
         ))
     }
 

@@ -233,7 +233,7 @@ fn first_at(level: i16) -> Vec<(Vec<MetadataRecord>, &'static str)> {
         8 => vec![
             (
                 vec![RegisterBrokerRecord { is_migrating_zk_broker: true, ..broker(4) }.into()],
-                "the mark as a migrating ZooKeeper broker of broker 4",
+                "the IsMigratingZkBroker flag of broker 4",
             ),
             (state(ZkMigrationState::Migration), "the migration state MIGRATION"),
         ],

@@ -453,7 +453,7 @@ fn topics() {
         row("Topic creates it without partitions", [], topic(TOPIC, "orders"), Holds(vec![topic(TOPIC, "orders")])),
         row("the same id again resets it", &orders[..2], topic(TOPIC, "orders"), Holds(vec![topic(TOPIC, "orders")])),
         row("the same id under another name", &orders[..2], topic(TOPIC, "new"), Holds(vec![topic(TOPIC, "new")])),
-        row("another id of a name in use", &orders, topic(OTHER, "orders"), Refused("\"orders\" exists already")),
+        row("another id of a name in use", &orders, topic(OTHER, "orders"), Refused("\"orders\" already exists")),
         row("RemoveTopic takes partitions and configs along", &orders, remove(TOPIC), Holds(vec![])),
         row("RemoveTopic leaves a broker's configs of that name", &with_broker, remove(TOPIC), Holds(vec![broker])),
         row("RemoveTopic of an unknown id", &orders, remove(OTHER), Refused("no topic with id")),

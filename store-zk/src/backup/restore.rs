@@ -113,7 +113,7 @@ pub fn plan_restore(backup: &ZkBackup, present: &ZkBackup, paths: &[String]) -> 
     restoration.ops.extend(replaced);
     if !access.is_empty() {
         restoration.warnings.push(format!(
-            "logins, rights or tokens from the backup are valid again, including any that were revoked since then: {}",
+            "SCRAM credentials, ACLs or delegation tokens from the backup are valid again, including any that were revoked since then: {}",
             name_some(&access)
         ));
     }

@@ -622,6 +622,6 @@ impl ChainActor {
 
 pub(super) fn warn_unrepresentable(unrepresentable: &[UnrepresentableEntity]) {
     for lost in unrepresentable {
-        tracing::warn!(entity = lost.entity, reason = lost.reason, "ZooKeeper can't hold it");
+        tracing::warn!(entity = lost.entity, reason = lost.reason, "some metadata can't be written to ZooKeeper");
     }
 }

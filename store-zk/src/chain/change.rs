@@ -37,8 +37,8 @@ use crate::error::malformed;
 const ROUNDS_MAX: u32 = 50;
 
 /// How long a broker may take between reading a znode and writing it back. With brokers of 3.9.2 a change was undone
-/// after 6 ms at most; when the second look came 5 ms later, none of 170 changes was undone after it.
-const LOOK_AGAIN_AFTER: Duration = Duration::from_millis(5);
+/// after 6 ms at most; when the second read came 5 ms later, none of 170 changes was undone after it.
+const READ_AGAIN_AFTER: Duration = Duration::from_millis(5);
 
 /// Where a change stands after a round.
 enum RoundOutcome {
@@ -82,7 +82,7 @@ impl ChainActor {
             match self.run_round(before, &edits, &mut sent).await {
                 Ok(RoundOutcome::Applied) => return Ok(Vec::new()),
                 Ok(RoundOutcome::Lacking(records)) => return Ok(records),
-                Ok(RoundOutcome::Sent) => tokio::time::sleep(LOOK_AGAIN_AFTER).await,
+                Ok(RoundOutcome::Sent) => tokio::time::sleep(READ_AGAIN_AFTER).await,
                 Err(error) => match self.classify_read_failure(&error) {
                     Some(failure) => self.settle(failure).await,
                     None => return Err(in_doubt(error, sent)),
@@ -304,7 +304,7 @@ impl ChainActor {
             if size > size_max {
                 let path = group.first().map_or("", ZkOp::path);
                 let message = format!(
-                    "{path} would be larger than ZooKeeper takes in one request ({} bytes)",
+                    "{path} would be larger than ZooKeeper accepts in one request ({} bytes)",
                     self.options.request_size_max
                 );
                 return Err(Error::not_applied(ErrorKind::Invalid, message));

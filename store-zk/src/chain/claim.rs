@@ -136,7 +136,10 @@ pub(crate) async fn survey(
     claimant: &RoleClaimant,
     expected: &ExpectedContent,
 ) -> Result<ClaimSurvey> {
-    session.sync(path::CONTROLLER_EPOCH).await.map_err(|error| zk_error("sync before the look", error))?;
+    session
+        .sync(path::CONTROLLER_EPOCH)
+        .await
+        .map_err(|error| zk_error("sync before reading /controller and /migration", error))?;
     let facts = observe(session).await?;
     let (plan, _) = claimant.decide(&facts, expected)?;
     Ok(ClaimSurvey::new(facts.to_facts().is_role_as_claimed(), plan.position, plan.next))
@@ -180,7 +183,10 @@ pub(crate) async fn read_claim_znodes(session: &Arc<dyn ZkSession>) -> Result<BT
         });
         return found.collect();
     }
-    Err(Error::not_applied(ErrorKind::Unavailable, "the controller in ZooKeeper has changed during each look at it"))
+    Err(Error::not_applied(
+        ErrorKind::Unavailable,
+        "/controller or /controller_epoch kept changing while they were read",
+    ))
 }
 
 fn malformed_at(path: &'static str) -> impl Fn(MalformedData) -> Error {

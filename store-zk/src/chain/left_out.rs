@@ -43,7 +43,7 @@ impl ChainActor {
         UnrepresentableEntity {
             entity: entity.to_string(),
             reason: format!(
-                "larger than ZooKeeper takes in one request ({} bytes); it stays as it is in ZooKeeper",
+                "larger than ZooKeeper accepts in one request ({} bytes); it stays as it is in ZooKeeper",
                 self.options.request_size_max
             ),
         }
@@ -147,7 +147,7 @@ impl ChainActor {
             for warning in &sync.warnings {
                 tracing::warn!(warning, "dual write");
             }
-            tracing::info!(%entity, "it fits into a request again, or is gone: synchronizing it with ZooKeeper");
+            tracing::info!(%entity, "metadata that was too large for ZooKeeper now fits or was deleted; updating ZooKeeper");
             ops.extend(sync.ops);
             self.oversized_entities.remove(entity);
         }

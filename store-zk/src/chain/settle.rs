@@ -103,7 +103,7 @@ impl ChainActor {
             && matches!(ZnodeKind::of(op.path()), ZnodeKind::Topic(_) | ZnodeKind::TopicConfig(_))
         {
             // Where brokers create topics this is expected, and not worth an operator's attention.
-            tracing::debug!(znode = %op.path(), %code, twice, "a broker has written it first");
+            tracing::debug!(znode = %op.path(), %code, twice, "a broker wrote the znode first");
         } else {
             self.note_foreign_write();
             tracing::warn!(znode = %op.path(), %code, twice, "a foreign write conflicts with the chain");
@@ -254,14 +254,14 @@ impl ChainActor {
         let losses = self.connection_losses;
         let limit = self.options.request_size_max;
         let multi = match bytes {
-            Some(bytes) => format!(" over a request of {bytes} bytes"),
+            Some(bytes) => format!(" during a request of {bytes} bytes"),
             None => String::new(),
         };
         Error::unknown(
             ErrorKind::Unavailable,
             format!(
                 "ZooKeeper's connection was lost {losses} times in a row{multi}, and nothing was applied in between. Requests \
-                 are up to {limit} bytes large: if jute.maxbuffer is set below that on the servers, raise it"
+                 can be up to {limit} bytes: if jute.maxbuffer is set below that on the servers, raise it"
             ),
         )
     }

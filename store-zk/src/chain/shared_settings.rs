@@ -3,8 +3,8 @@
 //! direction.
 //!
 //! Before brokers acknowledge a change, they announce it to each other by a numbered znode, and a new topic by the
-//! topic itself. The counter of a znode's children shows how many were ever created, so each look reads only the new
-//! ones, however many there are. The first look after a claim compares everything, and so does a look that can't
+//! topic itself. The counter of a znode's children shows how many were ever created, so each pass reads only the new
+//! ones, however many there are. The first pass after a claim compares everything, and so does a pass that can't
 //! determine what is new.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -46,7 +46,7 @@ pub(super) struct SharedSettingsState {
     noticed: Arc<Notify>,
     /// The watching tasks, which end when this is dropped.
     watching: JoinSet<()>,
-    /// How many children were ever created, by parent, as of the last look; empty while everything must be compared.
+    /// How many children were ever created, by parent, as of the last pass; empty while everything must be compared.
     created_child_counts: HashMap<&'static str, i32>,
     /// What brokers have written and the log can't hold, by entity and path.
     held_back: BTreeMap<ProjectedEntity, BTreeMap<String, HeldBackZnode>>,
@@ -91,7 +91,7 @@ impl SharedSettingsState {
     fn set_held_back(&mut self, entity: &ProjectedEntity, held_back: BTreeMap<String, HeldBackZnode>) {
         if self.held_back.get(entity).unwrap_or(&BTreeMap::new()) != &held_back {
             for problem in held_back.values().flat_map(|held| &held.problems) {
-                tracing::warn!(%problem, "a broker has written it, and the log can't hold it: it stays as it is in ZooKeeper");
+                tracing::warn!(%problem, "the metadata log can't hold a setting that a broker wrote; it stays in ZooKeeper unchanged");
             }
         }
         if held_back.is_empty() {
@@ -113,7 +113,7 @@ impl SharedSettingsState {
         let mut known = true;
         for (root, prefix, stat) in asked {
             let made = count_created_children(
-                stat.await.map_err(|error| zk_error("look at the change notifications", error))?,
+                stat.await.map_err(|error| zk_error("read of the change notifications", error))?,
             );
             match self.created_child_counts.insert(root, made).filter(|seen| *seen <= made) {
                 Some(seen) => unread.extend((seen..made).map(|number| (root, format!("{prefix}{number:010}")))),
@@ -126,7 +126,7 @@ impl SharedSettingsState {
         let found = reader.nodes(unread.iter().map(|(_, path)| path.clone()).collect()).await?;
         let mut announced = BTreeSet::new();
         for ((root, _), znode) in unread.iter().zip(found) {
-            // They are kept for a quarter of an hour. If one is gone, this look is too late.
+            // They are kept for a quarter of an hour. If one is gone, this pass is too late.
             let Some(znode) = znode else { return Ok(None) };
             announced.extend(entity_of(root, &znode));
         }
@@ -167,7 +167,7 @@ async fn follow(session: Arc<dyn ZkSession>, root: &'static str, noticed: Arc<No
     loop {
         // The chain notices by itself that its session is over, and sets new watches.
         let Ok((_, watch)) = watch_children(&session, root).await else { return };
-        // Signal only after the new watch is set: otherwise a change between a look and the next watch would be missed.
+        // Signal only after the new watch is set: otherwise a change between a pass and the next watch would be missed.
         noticed.notify_one();
         if watch.await == WatchEvent::Ended {
             return;
@@ -204,13 +204,13 @@ impl ChainActor {
             if everything {
                 shared.created_child_counts.clear();
             }
-            let looked = self.compare_settings(&mut shared, image).await;
-            if looked.is_err() {
+            let compared = self.compare_settings(&mut shared, image).await;
+            if compared.is_err() {
                 shared.created_child_counts.clear();
             }
             self.shared_settings = Some(shared);
             self.publish_held_back();
-            match looked.map_err(|error| (self.classify_read_failure(&error), error)) {
+            match compared.map_err(|error| (self.classify_read_failure(&error), error)) {
                 Ok(records) => return Ok(records),
                 Err((Some(failure), _)) => self.settle(failure).await,
                 Err((None, error)) => return Err(error),
@@ -250,13 +250,13 @@ impl ChainActor {
         let announced = shared.read_announced(&session, &reader).await?;
         let everything = announced.is_none();
         let mut records = self.import_brokers_topics(shared, &session, &reader, image).await?;
-        let mut looked_at: Vec<ProjectedEntity> = announced.into_iter().flatten().collect();
+        let mut to_compare: Vec<ProjectedEntity> = announced.into_iter().flatten().collect();
         if everything {
             for kind in EntityKind::ALL {
-                looked_at.extend(list_entities(&reader, &projector, kind).await?);
+                to_compare.extend(list_entities(&reader, &projector, kind).await?);
             }
         }
-        looked_at.retain(|entity| match entity {
+        to_compare.retain(|entity| match entity {
             ProjectedEntity::Containers | ProjectedEntity::ProducerIds => false,
             // The configs of a new topic are read together with it.
             ProjectedEntity::Topic(name) => image.topics().id(name).is_some(),
@@ -266,7 +266,7 @@ impl ChainActor {
         let mut settled = 0;
         let mut gone = Vec::new();
         let mut missing = Vec::new();
-        for chunk in looked_at.chunks(ENTITIES_PER_CHUNK) {
+        for chunk in to_compare.chunks(ENTITIES_PER_CHUNK) {
             let mut found = read_settings(&reader, chunk).await?;
             for entity in chunk {
                 let from = expected_settings(&projector, entity);
@@ -292,7 +292,7 @@ impl ChainActor {
                     gone.push((entity.clone(), changes, as_brokers_do));
                     continue;
                 }
-                tracing::info!(%entity, "a broker has changed it: updating the log");
+                tracing::info!(%entity, "a broker changed settings in ZooKeeper; updating the metadata log");
                 records.extend(changes);
             }
         }
@@ -317,7 +317,7 @@ impl ChainActor {
         }
 
         for (entity, changes, _) in gone {
-            tracing::info!(%entity, "a broker has removed its settings: removing them from the log");
+            tracing::info!(%entity, "a broker removed settings from ZooKeeper; removing them from the metadata log");
             records.extend(changes);
         }
         Ok(records)
@@ -330,7 +330,7 @@ impl ChainActor {
             return None;
         }
         let reason = format!(
-            "of {settled} topics, users and others that have configs, quotas or rights in the log, {gone} no longer have any here: the log \
+            "of {settled} topics, users and others that have configs, quotas or ACLs in the log, {gone} no longer have any here: the log \
              keeps them"
         );
         Some(HeldBackZnode::whole(vec![ImportProblem {
@@ -349,7 +349,7 @@ impl ChainActor {
         reader: &BulkReader,
         image: &MetadataImage,
     ) -> Result<Vec<VersionedRecord>> {
-        let topics = session.exists(path::TOPICS).await.map_err(|error| zk_error("look at the topics", error))?;
+        let topics = session.exists(path::TOPICS).await.map_err(|error| zk_error("read of /brokers/topics", error))?;
         let made = count_created_children(topics);
 
         let is_new = |entity: &ProjectedEntity| matches!(entity, ProjectedEntity::Topic(name) if image.topics().id(name).is_none());
@@ -389,7 +389,10 @@ impl ChainActor {
 
             let held_back = match importer.finish() {
                 Ok(_) => {
-                    tracing::info!(topic = name, "a broker has created it: adding it to the log");
+                    tracing::info!(
+                        topic = name,
+                        "a broker created a topic in ZooKeeper; adding it to the metadata log"
+                    );
                     records.append(&mut made);
                     there.and_then(|there| Some((config.clone(), HeldBackZnode::of(&config, &there, &import)?)))
                 }

@@ -176,8 +176,8 @@ impl ChainActor {
             Error::not_applied(
                 ErrorKind::Unavailable,
                 format!(
-                    "of {ATTEMPTS_MAX} full syncs {lost} lost the connection to ZooKeeper, and none was completed. \
-                     Requests are up to {} bytes large: if jute.maxbuffer is set below that on the servers, raise it",
+                    "{lost} of {ATTEMPTS_MAX} full syncs lost the connection to ZooKeeper, and none was completed. \
+                     Requests can be up to {} bytes: if jute.maxbuffer is set below that on the servers, raise it",
                     self.options.request_size_max
                 ),
             )
@@ -259,7 +259,7 @@ impl ChainActor {
         if imports_settings {
             let records = diff_since_copy(projector, entity, actual, image, import, &mut findings.warnings);
             if !records.is_empty() {
-                tracing::warn!(%entity, "it was changed in ZooKeeper after it was copied: adding the change to the log");
+                tracing::warn!(%entity, "settings changed in ZooKeeper after they were copied; adding the change to the metadata log");
                 findings.records_to_import.extend(records);
                 return Ok(None);
             }
@@ -278,7 +278,7 @@ impl ChainActor {
             return Ok(None);
         }
         if !newer.records.is_empty() {
-            tracing::warn!(%entity, "another controller has changed it in ZooKeeper: adding that to the log");
+            tracing::warn!(%entity, "another controller changed a topic in ZooKeeper; adding the change to the metadata log");
             findings.records_to_import.extend(newer.records);
             return Ok(None);
         }

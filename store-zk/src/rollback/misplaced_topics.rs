@@ -69,7 +69,7 @@ impl ZkStore {
     pub async fn repair_misplaced_topics(&self, image: &MetadataImage) -> Result<Vec<String>> {
         let session = self.ensure_session().await?;
         let reader = self.open_reader().await?;
-        session.sync(path::TOPICS).await.map_err(|error| zk_error("sync before the look at new topics", error))?;
+        session.sync(path::TOPICS).await.map_err(|error| zk_error("sync before reading new topics", error))?;
         // The epoch comes first, so that the multi fails if another controller has been elected since.
         let observed = observe(&session).await?;
         let brokers = Vec::from_iter(read_registrations(&reader).await?.into_keys());

@@ -67,7 +67,7 @@ async fn read_behind_barrier(session: &Arc<dyn ZkSession>) -> Result<ObservedZno
     }
     Err(Error::not_applied(
         ErrorKind::Unavailable,
-        format!("/controller_epoch kept changing during {READ_ATTEMPTS_MAX} looks at it; try again"),
+        format!("/controller_epoch kept changing during {READ_ATTEMPTS_MAX} attempts to read it; try again"),
     ))
 }
 
@@ -96,7 +96,7 @@ impl ObservedZnodes {
     }
 
     fn plan(&self, decision: RollbackDecision, partitions: PartitionSurvey) -> RollbackPlan {
-        let RollbackDecision { stage, raise, delete_controller, delete_marker, unfinished } = decision;
+        let RollbackDecision { start_state, raise, delete_controller, delete_marker, unfinished } = decision;
         let mut deleted = Vec::new();
         if delete_marker.is_some() {
             deleted.extend(self.znode_backup(path::MIGRATION));
@@ -106,7 +106,7 @@ impl ObservedZnodes {
             deleted.extend(self.znode_backup(path::CONTROLLER));
         }
         RollbackPlan {
-            stage,
+            stage: start_state,
             raise,
             epoch_zk_version: self.observed.controller_epoch.map(|epoch| epoch.zk_version),
             deleted,
@@ -165,7 +165,7 @@ impl ControllerRole for ZkStore {
         let voters = self.options().quorum.voters();
         let facts = found.observed.to_facts();
         let decision = decide_rollback(&facts, partitions.epoch_max, own, &quorum, &voters)?;
-        if decision.stage == RollbackStartState::Migrating && found.observed.is_marked_restored() {
+        if decision.start_state == RollbackStartState::Migrating && found.observed.is_marked_restored() {
             let message = "after a rollback ZooKeeper's old settings would apply for good";
             return Err(Error::not_applied(ErrorKind::Invalid, message).with_source(RestoredZooKeeper));
         }
@@ -176,8 +176,9 @@ impl ControllerRole for ZkStore {
             None => Vec::new(),
         };
 
-        // In the other stages no client was served, or the marks are requests to another controller.
-        let was_served = matches!(decision.stage, RollbackStartState::Migrating | RollbackStartState::ControllerLeft);
+        // In the other states no client was served, or the marks are requests to another controller.
+        let was_served =
+            matches!(decision.start_state, RollbackStartState::Migrating | RollbackStartState::ControllerLeft);
         let marked_for_deletion = if was_served { undeleted.into_iter().collect() } else { Vec::new() };
         Ok(RollbackPlan { restarts, marked_for_deletion, ..found.plan(decision, partitions) })
     }
@@ -186,7 +187,7 @@ impl ControllerRole for ZkStore {
         if let Some(reason) = &plan.unfinished {
             return Err(Error::not_applied(
                 ErrorKind::Conflict,
-                format!("ZooKeeper is not at a whole batch: {reason}"),
+                format!("a change may be only partly written to ZooKeeper: {reason}"),
             ));
         }
         if !plan.has_writes() {
@@ -207,7 +208,7 @@ impl ControllerRole for ZkStore {
 
     async fn read_active_controller(&self) -> Result<ActiveZkController> {
         let session = self.ensure_session().await?;
-        session.sync(path::CONTROLLER).await.map_err(|error| zk_error("sync before looking who governs", error))?;
+        session.sync(path::CONTROLLER).await.map_err(|error| zk_error("sync before reading /controller", error))?;
         let ClaimZnodes { controller_epoch, controller, marker, .. } = observe(&session).await?;
         Ok(ActiveZkController {
             controller: controller.map(|holder| (holder.id, holder.kraft_epoch)),
@@ -219,7 +220,10 @@ impl ControllerRole for ZkStore {
 
     async fn read_partition_epoch_max(&self) -> Result<Option<ZkControllerEpoch>> {
         let session = self.ensure_session().await?;
-        session.sync(path::TOPICS).await.map_err(|error| zk_error("sync before the look at partitions", error))?;
+        session
+            .sync(path::TOPICS)
+            .await
+            .map_err(|error| zk_error("sync before reading the partition states", error))?;
         let (partitions, _) = survey_partitions(&self.open_reader().await?, &MetadataImage::empty()).await?;
         Ok(partitions.epoch_max)
     }

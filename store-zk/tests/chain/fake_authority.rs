@@ -415,7 +415,7 @@ async fn the_settings_of_a_zookeeper_that_went_back_in_time_stay_out_of_the_log_
         }
         writer.full_sync(&image).await.expect("a sync that the operator has not asked for");
         assert_eq!(
-            writer.shared_settings().expect("brokers write").read_missing_records(&image, true).await.expect("a look"),
+            writer.shared_settings().expect("brokers write").read_missing_records(&image, true).await.expect("a read"),
             []
         );
         let differences = store.compare(&image, 10).await.expect("a comparison").differences;

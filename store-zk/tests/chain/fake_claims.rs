@@ -186,7 +186,7 @@ async fn a_marker_that_cannot_be_continued_is_refused_with_the_reason() {
         (changed("MkU3OEVBNTcwNTJENDM2Qg", "AnotherClustersIdHere"), "cluster AnotherClustersIdHere"),
         (changed("J8aAPcfLQt2bqs1JT_rMgQ", "AnotherLogOfThisOne"), "log AnotherLogOfThisOne"),
         (changed(r#""sync":"done""#, r#""sync":"perhaps""#), "perhaps"),
-        (kafkas.encode().to_vec(), "a controller of Kafka's own"),
+        (kafkas.encode().to_vec(), "one of Apache Kafka's KRaft controllers"),
         (b"{".to_vec(), "/migration"),
         (b"not JSON".to_vec(), "/migration"),
         (vec![0xff, 0xfe], "/migration"),

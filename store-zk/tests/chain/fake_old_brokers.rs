@@ -52,7 +52,7 @@ async fn a_range_is_only_given_once_the_counter_has_passed_it_whatever_is_lost()
 
         let taken = ProducerIdBlock { broker: None, first: range.end().0, last: range.end().0 + 999 };
         zookeeper.foreign(vec![ZkOp::set_data(path::PRODUCER_IDS, taken.encode(), None)]).expect("a broker's block");
-        assert_eq!(writer.reserve_producer_ids(Some(range.first())).await.expect("a look"), None, "the log keeps it");
+        assert_eq!(writer.reserve_producer_ids(Some(range.first())).await.expect("a read"), None, "the log keeps it");
         let last = writer.reserve_producer_ids(None).await.expect("the one for the finalization");
         assert!(last.map(ReservedRange::first) > Some(taken.next()), "{fault:?}");
     }
@@ -74,7 +74,7 @@ async fn the_controller_is_in_the_list_of_brokers_only_for_kafka_2_8_and_never_a
         // Its earlier session still has the entry.
         let _successor = store.claim(&leader(8), &story.log()).await.expect("a second claim");
         assert_eq!(zookeeper.node(&own).is_some(), is_listed, "{release}");
-        assert!(!store.read_active_controller().await.expect("a look").brokers.contains(&leader(7).id));
+        assert!(!store.read_active_controller().await.expect("a read").brokers.contains(&leader(7).id));
         let planned = plan(&store, &story, 8, true).await;
         let obstacle = "/migration/obstacle";
         zookeeper.foreign(vec![ZkOp::create(obstacle, "", ZkAcl::world_all())]).expect("a znode below the marker");

@@ -50,12 +50,12 @@ impl GovernedCluster {
 
     async fn lacking(&mut self, everything: bool) -> Vec<VersionedRecord> {
         let settings = self.writer.shared_settings().expect("brokers write");
-        settings.read_missing_records(&self.image, everything).await.expect("a look")
+        settings.read_missing_records(&self.image, everything).await.expect("a read")
     }
 
     async fn find_empty_configs(&mut self) -> Vec<EmptyConfigs> {
         let settings = self.writer.shared_settings().expect("brokers write");
-        settings.find_empty_configs(&self.image, vec!["new".into(), "other".into()]).await.expect("a look")
+        settings.find_empty_configs(&self.image, vec!["new".into(), "other".into()]).await.expect("a read")
     }
 
     async fn restore_configs(&mut self, empty: Vec<EmptyConfigs>) {

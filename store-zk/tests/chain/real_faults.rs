@@ -43,7 +43,7 @@ pub(crate) async fn watch_for_expiry(
                 mode: CreateMode::Ephemeral,
             };
             _ = session.multi(vec![ephemeral]).await;
-            if let (Some(_), expired) = observer.watch_exists(&path).await.expect("a look at it") {
+            if let (Some(_), expired) = observer.watch_exists(&path).await.expect("a read") {
                 return (session, expired);
             }
         }
