@@ -51,7 +51,7 @@ fn expand(name: &mut String, replacement: &str, captures: &Captures<'_>) -> Opti
                     group = longer;
                     _ = rest.next();
                 }
-                name.push_str(captures.get(group).map_or("", |it| it.as_str()));
+                name.push_str(captures.get(group).map_or("", |found| found.as_str()));
             }
             char => name.push(char),
         }

@@ -47,15 +47,20 @@ fn request(id: NodeId) -> DescribeConfigsRequest {
 /// The broker does not return them.
 fn parse_settings(results: &[DescribeConfigsResult]) -> Result<BrokerSettings, SettingsDenied> {
     if let Some(refused) = results.iter().map(|result| result.error_code).find(|code| *code != 0) {
-        let name = KafkaError::of_code(refused).map_or_else(|| format!("error {refused}"), |error| error.to_string());
+        let name = match KafkaError::of_code(refused) {
+            Some(error) => error.to_string(),
+            None => format!("error {refused}"),
+        };
         return Err(SettingsDenied::new(format!("the controllers may not read the settings ({name})")));
     }
+
     let configs = results.iter().flat_map(|result| &result.configs);
     let mut settings =
         BrokerSettings::of(configs.clone().filter_map(|config| Some((&config.name[..], config.value.as_deref()?))));
     if settings == BrokerSettings::default() {
         return Err(SettingsDenied::new("the controllers may not read any of the settings"));
     }
+
     let reported = configs.flat_map(|config| {
         let synonyms = config.synonyms.iter().map(|synonym| (&synonym.name, &synonym.value, synonym.source));
         synonyms.chain([(&config.name, &config.value, config.config_source)])
@@ -99,7 +104,9 @@ pub(super) async fn read_setting(
     name: &str,
 ) -> Result<Option<String>, ChannelError> {
     let mut request = request(id);
-    request.resources.iter_mut().for_each(|resource| resource.configuration_keys = Some(vec![text(name)]));
+    for resource in &mut request.resources {
+        resource.configuration_keys = Some(vec![text(name)]);
+    }
     let answer = link.ask(&request, VERSION, own).await?;
     let mut configs = answer.results.iter().flat_map(|result| &result.configs);
     Ok(configs.find(|config| config.name.as_str() == name).and_then(|config| Some(config.value.as_ref()?.to_string())))

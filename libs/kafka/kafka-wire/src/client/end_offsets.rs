@@ -44,10 +44,15 @@ pub async fn read_end_offsets(
     let request =
         OffsetForLeaderEpochRequest::default().with_replica_id(broker(NodeId::NONE)).with_topics(topics.collect());
     let answer = ask_broker(endpoint, security, NodeId::NONE, &request, VERSION).await?;
-    let ends = answer.topics.iter().flat_map(|topic| {
+
+    let mut ends = BTreeMap::new();
+    for topic in &answer.topics {
         let name: Arc<str> = topic.topic.as_str().into();
-        let known = topic.partitions.iter().filter(|it| it.error_code == 0 && it.end_offset >= 0);
-        known.map(move |it| ((Arc::clone(&name), PartitionId(it.partition)), it.end_offset))
-    });
-    Ok(ends.collect())
+        for result in &topic.partitions {
+            if result.error_code == 0 && result.end_offset >= 0 {
+                ends.insert((Arc::clone(&name), PartitionId(result.partition)), result.end_offset);
+            }
+        }
+    }
+    Ok(ends)
 }

@@ -61,13 +61,15 @@ pub async fn describe_groups(
 ) -> Result<Vec<(String, GroupMembers)>, ChannelError> {
     let mut described = Vec::new();
     for some in names.chunks(DESCRIBED_AT_ONCE) {
-        let request = DescribeGroupsRequest::default().with_groups(some.iter().map(|it| GroupId(text(it))).collect());
+        let request =
+            DescribeGroupsRequest::default().with_groups(some.iter().map(|name| GroupId(text(name))).collect());
         for group in broker.ask(&request, DESCRIBE_GROUPS).await?.groups {
             if group.error_code != 0 {
                 continue;
             }
             // Java prints an address as `NAME/ADDRESS`, and the name is usually empty.
-            let hosts = group.members.iter().filter_map(|it| it.client_host.rsplit('/').next().map(str::to_owned));
+            let hosts =
+                group.members.iter().filter_map(|member| member.client_host.rsplit('/').next().map(str::to_owned));
             described.push((
                 group.group_id.to_string(),
                 GroupMembers { count: group.members.len(), hosts: hosts.collect() },

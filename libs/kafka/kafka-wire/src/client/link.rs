@@ -157,8 +157,10 @@ impl BrokerLink {
     /// with an error that does not say why, but the alert can still be read.
     async fn detect_tls_alert(&mut self, written: io::Result<()>) -> Result<(), ChannelError> {
         let Err(error) = written else { return Ok(()) };
-        let last_words = self.stream.read_u8().await.err().map(ChannelError::from);
-        Err(last_words.filter(|trouble| matches!(trouble, ChannelError::Refused(_))).unwrap_or_else(|| error.into()))
+        match self.stream.read_u8().await.map_err(ChannelError::from) {
+            Err(alert @ ChannelError::Refused(_)) => Err(alert),
+            _ => Err(error.into()),
+        }
     }
 
     /// Reads a response, without its length.
@@ -198,7 +200,10 @@ async fn limit_time<R: Request, T>(
     asking: impl Future<Output = Result<T, ChannelError>>,
 ) -> Result<T, ChannelError> {
     timeout(patience, asking).await.unwrap_or_else(|_| {
-        let name = ApiKey::try_from(R::KEY).map_or_else(|()| format!("request {}", R::KEY), |key| format!("{key:?}"));
+        let name = match ApiKey::try_from(R::KEY) {
+            Ok(key) => format!("{key:?}"),
+            Err(()) => format!("request {}", R::KEY),
+        };
         Err(ChannelError::Transient(format!("it did not respond to {name} within {} s", patience.as_secs())))
     })
 }

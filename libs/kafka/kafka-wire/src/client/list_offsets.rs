@@ -57,21 +57,24 @@ pub async fn list_offsets(
         OffsetKind::FirstSince(timestamp) => (timestamp, 0),
     };
     let partition =
-        |it: &PartitionId| ListOffsetsPartition::default().with_partition_index(it.0).with_timestamp(timestamp);
+        |id: &PartitionId| ListOffsetsPartition::default().with_partition_index(id.0).with_timestamp(timestamp);
     let topics = partitions.iter().map(|(name, numbers)| {
         ListOffsetsTopic::default().with_name(topic_name(name)).with_partitions(numbers.iter().map(partition).collect())
     });
     let request = ListOffsetsRequest::default().with_replica_id((-1).into()).with_isolation_level(isolation_level);
+
     let mut listed = ListedOffsets::default();
     for topic in broker.ask(&request.with_topics(topics.collect()), VERSION).await?.topics {
         let Some((name, _)) = partitions.get_key_value(topic.name.as_str()) else { continue };
-        if topic.partitions.iter().any(|it| it.error_code == ResponseError::TopicAuthorizationFailed.code()) {
+        if topic.partitions.iter().any(|result| result.error_code == ResponseError::TopicAuthorizationFailed.code()) {
             listed.denied.push(Arc::clone(name));
         }
-        let known = topic.partitions.iter().filter(|it| it.error_code == 0 && it.offset >= 0);
-        listed
-            .offsets
-            .extend(known.map(|it| ((Arc::clone(name), PartitionId(it.partition_index)), (it.offset, it.timestamp))));
+        for result in &topic.partitions {
+            if result.error_code == 0 && result.offset >= 0 {
+                let partition = (Arc::clone(name), PartitionId(result.partition_index));
+                listed.offsets.insert(partition, (result.offset, result.timestamp));
+            }
+        }
     }
     Ok(listed)
 }

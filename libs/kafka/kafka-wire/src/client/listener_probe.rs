@@ -46,11 +46,16 @@ impl ListenerAnswer {
         if !before.is_comparable() {
             return None;
         }
-        if let Some(refusal) = self.refusal.as_ref().filter(|_| before.refusal.is_none() || !self.is_comparable()) {
+        if let Some(refusal) = &self.refusal
+            && (before.refusal.is_none() || !self.is_comparable())
+        {
             return Some(format!("does not answer as before the restart: {refusal}"));
         }
         let gone: Vec<_> = before.mechanisms.difference(&self.mechanisms).map(String::as_str).collect();
-        (!gone.is_empty()).then(|| format!("no longer offers the SASL mechanisms {}", gone.join(", ")))
+        if gone.is_empty() {
+            return None;
+        }
+        Some(format!("no longer offers the SASL mechanisms {}", gone.join(", ")))
     }
 
     /// Whether it presents another certificate, which may have been renewed, or may be one that clients don't trust.

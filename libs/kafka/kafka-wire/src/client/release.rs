@@ -43,9 +43,13 @@ pub fn conclude_release(answer: &ApiVersionsResponse) -> Result<BrokerRelease, C
         return Err(ChannelError::transient(format!("it responds to ApiVersions with error {}", answer.error_code)));
     }
     let supports =
-        |key, version| answer.api_keys.iter().any(|it| it.api_key == key as i16 && it.max_version >= version);
-    let newest = FIRST_SUPPORTED.into_iter().find(|(_, key, version)| supports(*key, *version));
-    Ok(newest.map_or(BrokerRelease::Before2_1, |(release, ..)| release))
+        |key, version| answer.api_keys.iter().any(|api| api.api_key == key as i16 && api.max_version >= version);
+    for (release, key, version) in FIRST_SUPPORTED {
+        if supports(key, version) {
+            return Ok(release);
+        }
+    }
+    Ok(BrokerRelease::Before2_1)
 }
 
 impl BrokerLink {

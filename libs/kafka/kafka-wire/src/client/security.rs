@@ -137,7 +137,8 @@ impl ChannelSecurity {
                 "credentials are only sent over TLS. Find out who has registered that listener; if it is meant to be \
                  unencrypted, set security.protocol=SASL_PLAINTEXT among the client's settings",
             ))),
-            (wanted, sasl) => Ok(ConnectionSecurity { sasl: sasl.as_ref().filter(|_| wanted), ..encrypted }),
+            (true, Some(login)) => Ok(ConnectionSecurity { sasl: Some(login), ..encrypted }),
+            (false, _) => Ok(ConnectionSecurity { sasl: None, ..encrypted }),
         }
     }
 
@@ -172,14 +173,17 @@ impl ChannelSecurity {
             ChannelError::transient(format!("its listener has the unknown security protocol {number}"))
         })?;
         #[cfg(feature = "tls")]
-        let tls = match (protocol.tls, if protocol.sasl || as_ourselves { &self.tls } else { &self.unnamed_tls }) {
+        let configured = if protocol.sasl || as_ourselves { &self.tls } else { &self.unnamed_tls };
+        #[cfg(feature = "tls")]
+        let tls = match (protocol.tls, configured) {
             (true, None) => {
                 return Err(ChannelError::transient(lacks(
                     protocol,
                     "no authorities for the brokers' certificates are configured",
                 )));
             }
-            (wanted, tls) => tls.as_ref().filter(|_| wanted),
+            (true, Some(tls)) => Some(tls),
+            (false, _) => None,
         };
         #[cfg(not(feature = "tls"))]
         if protocol.tls {

@@ -107,20 +107,23 @@ impl BrokerSettings {
         let of_listener =
             [CLIENT_AUTH, PRINCIPAL_RULES, PRINCIPAL_BUILDER, MECHANISMS, KERBEROS_RULES, KERBEROS_SERVICE]
                 .map(|setting| format!(".{setting}"));
-        let matters = |key: &str| {
-            RELEVANT_KEYS.contains(&key)
-                || key.starts_with(BROKERS_PREFIX)
-                || (key.starts_with("listener.name.") && of_listener.iter().any(|setting| key.ends_with(setting)))
-        };
+        let is_listener_setting =
+            |key: &str| key.starts_with("listener.name.") && of_listener.iter().any(|setting| key.ends_with(setting));
+        let matters =
+            |key: &str| RELEVANT_KEYS.contains(&key) || key.starts_with(BROKERS_PREFIX) || is_listener_setting(key);
+
         let given: Vec<_> = all.into_iter().map(|(key, value)| (key, value.trim())).collect();
         let kept = given.iter().copied().filter(|(key, value)| matters(key) && !value.is_empty());
         let mut effective: BTreeMap<_, _> = kept.map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
+
         // Kafka 2 binds this host unless it has listeners.
-        let value_of = |name: &str| given.iter().find(|(key, value)| *key == name && !value.is_empty()).map(|it| it.1);
+        let value_of =
+            |name: &str| given.iter().find(|(key, value)| *key == name && !value.is_empty()).map(|(_, value)| *value);
         if let Some(host) = value_of("host.name") {
             let port = value_of("port").unwrap_or("9092");
             effective.entry(LISTENERS.to_owned()).or_insert_with(|| format!("PLAINTEXT://{host}:{port}"));
         }
+
         let static_address_limits = AddressLimits::read("", |key| effective.get(key).map(String::as_str));
         Self { effective, cluster: ClusterSettings::of_file(given), static_address_limits, release: None }
     }
@@ -168,15 +171,18 @@ impl BrokerSettings {
     /// brokers use. Then they may come through a load balancer, or from another network.
     pub fn translated_address(&self, listener: &str) -> Option<&str> {
         let find = |key: &str, name: &str| {
-            let mut entries = self.get(key)?.split(',').filter_map(|it| it.trim().split_once("://"));
-            entries.find(|(it, _)| it.eq_ignore_ascii_case(name)).map(|(_, address)| address)
+            let mut entries = self.get(key)?.split(',').filter_map(|entry| entry.trim().split_once("://"));
+            entries.find(|(entry_name, _)| entry_name.eq_ignore_ascii_case(name)).map(|(_, address)| address)
         };
         let address = find(ADVERTISED_LISTENERS, listener)?;
         let between = self.inter_broker_listener();
         let (host, port) = address.rsplit_once(':')?;
+        if between.eq_ignore_ascii_case(listener) {
+            return None;
+        }
         let is_translated = find(LISTENERS, listener)?.rsplit_once(':')?.1 != port
             || find(ADVERTISED_LISTENERS, &between)?.rsplit_once(':')?.0 != host;
-        (is_translated && !between.eq_ignore_ascii_case(listener)).then_some(address)
+        if is_translated { Some(address) } else { None }
     }
 
     /// `zookeeper.set.acl`: whether other clients of ZooKeeper can't change what it creates there.
@@ -191,7 +197,8 @@ impl BrokerSettings {
 
     /// Whether the listener with this name asks clients who they are, with SASL or mTLS.
     pub fn has_login_at(&self, listener: &str) -> bool {
-        self.protocol_of(listener).is_some_and(|it| it.has_login(self.get_for_listener(listener, CLIENT_AUTH)))
+        self.protocol_of(listener)
+            .is_some_and(|protocol| protocol.has_login(self.get_for_listener(listener, CLIENT_AUTH)))
     }
 
     /// The SASL mechanisms of the listener with this name, if it has SASL.
@@ -208,12 +215,16 @@ impl BrokerSettings {
     /// The host that the listener with this name binds; `None` if it binds all interfaces.
     pub fn bound_host(&self, listener: &str) -> Option<&str> {
         let (_, address) = self.listeners().find(|(name, _)| name.eq_ignore_ascii_case(listener))?;
-        Some(address.rsplit_once(':')?.0).filter(|host| !["", "0.0.0.0", "[::]"].contains(host))
+        let (host, _) = address.rsplit_once(':')?;
+        match host {
+            "" | "0.0.0.0" | "[::]" => None,
+            _ => Some(host),
+        }
     }
 
     /// The name of each listener, as it is written, and the address that it binds.
     pub fn listeners(&self) -> impl Iterator<Item = (&str, &str)> {
-        self.get(LISTENERS).unwrap_or_default().split(',').filter_map(|it| it.trim().split_once("://"))
+        self.get(LISTENERS).unwrap_or_default().split(',').filter_map(|entry| entry.trim().split_once("://"))
     }
 
     /// Whether the listener with this name can only be reached from the broker's own machine.
@@ -257,13 +268,17 @@ impl BrokerSettings {
         let by_tls_alone = self.protocol_of(listener) == Some(SecurityProtocol { tls: true, sasl: false });
         let auth = self.get_for_listener(listener, CLIENT_AUTH).unwrap_or("none").to_lowercase();
         let rules = self.get_for_listener(listener, PRINCIPAL_RULES).unwrap_or("DEFAULT");
-        (by_tls_alone && auth != "none").then_some((auth, rules))
+        if !by_tls_alone || auth == "none" {
+            return None;
+        }
+        Some((auth, rules))
     }
 }
 
 /// Whether `HOST:PORT` is an address of the loopback interface.
 pub fn is_loopback(address: &str) -> bool {
-    address.starts_with("localhost:") || address.parse().is_ok_and(|it: std::net::SocketAddr| it.ip().is_loopback())
+    address.starts_with("localhost:")
+        || address.parse().is_ok_and(|socket: std::net::SocketAddr| socket.ip().is_loopback())
 }
 
 /// The key of a setting for the listener with this name alone.

@@ -95,19 +95,21 @@ impl TicketAcceptor {
         message: &[u8],
         now: SystemTime,
     ) -> Result<(Vec<Vec<u8>>, AcceptedLogin), KerberosError> {
-        let token = (message.len() <= MESSAGE_BYTES_MAX).then(|| Krb5MechToken::decode(message).ok()).flatten();
+        let token = if message.len() <= MESSAGE_BYTES_MAX { Krb5MechToken::decode(message).ok() } else { None };
         let request = token.and_then(|token| decode_ap_req(token.ap_req_bytes()?).ok());
         let request = request.ok_or_else(|| KerberosError::new("the message has no Kerberos ticket"))?;
         let ticket = self.decrypt_ticket(&request.ticket)?;
         let session_key = aes(&ticket.key)?;
         let authenticator = decrypt_ap_req_authenticator(&request, &session_key, AP_REQ_AUTHENTICATOR_USAGE)
             .map_err(|_| KerberosError::new("the client does not have the ticket's session key"))?;
+
         let seconds = |time: Duration| i64::try_from(time.as_secs()).unwrap_or(i64::MAX);
         let now = now.duration_since(UNIX_EPOCH).map_or(0, seconds);
         let skew = seconds(self.keys.config.libdefaults.clockskew);
         check_ticket(&ticket, &authenticator, now, skew).map_err(KerberosError::new)?;
         let client = principal(&ticket.cname, &ticket.crealm).map_err(KerberosError::new)?;
         let user = self.user(&client)?;
+
         let valid_until = authenticator.ctime.0.timestamp().saturating_add(skew);
         let mut replays = REPLAYS.lock();
         replays
@@ -124,7 +126,11 @@ impl TicketAcceptor {
             let reply = rskrb5::ap_rep::encode_build_ap_rep(&reply, &session_key, None).map_err(KerberosError::new)?;
             messages.push(Krb5MechToken::ap_rep(reply).encode().map_err(KerberosError::new)?);
         }
-        let key = subkey.as_ref().map_or(Ok(session_key), aes)?;
+
+        let key = match &subkey {
+            Some(subkey) => aes(subkey)?,
+            None => session_key,
+        };
         let context = SecurityContext { key, flags: GSS_TOKEN_FLAG_SENT_BY_ACCEPTOR, sequence_number };
         messages.push(context.build_no_layer_token()?);
         let end = ticket.end_time.0.timestamp().saturating_add(skew).try_into().unwrap_or_default();

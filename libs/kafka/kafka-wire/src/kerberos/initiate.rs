@@ -81,7 +81,8 @@ impl PendingLogin {
         let options = InitiatorContextOptions::new()
             .with_context_flags([CONTEXT_FLAG_MUTUAL, CONTEXT_FLAG_INTEG])
             .with_ap_option_bits(MUTUAL_REQUIRED);
-        let begun = init_sec_context(ticket, options).and_then(|it| Ok((it.krb5_token.encode()?, Self(it))));
+        let begun =
+            init_sec_context(ticket, options).and_then(|context| Ok((context.krb5_token.encode()?, Self(context))));
         begun.map_err(|error| KerberosError::new(format!("the ticket can't be used: {error}")))
     }
 
@@ -91,7 +92,10 @@ impl PendingLogin {
         let reply = reply.map_err(|error| {
             KerberosError::new(format!("it does not prove to be {}: {error}", format_principal(&self.0.service)))
         })?;
-        let (key, flags) = reply.subkey.map_or((self.0.session_key, 0), |key| (key, GSS_TOKEN_FLAG_ACCEPTOR_SUBKEY));
+        let (key, flags) = match reply.subkey {
+            Some(subkey) => (subkey, GSS_TOKEN_FLAG_ACCEPTOR_SUBKEY),
+            None => (self.0.session_key, 0),
+        };
         Ok(SecurityContext { key, flags, sequence_number: self.0.sequence_number.unwrap_or_default() })
     }
 }

@@ -37,7 +37,7 @@ pub(super) fn ticket(keys: &KeytabPrincipal, service: Principal) -> Result<TgsRe
     let newest = keytab.entries().first().map(|entry| entry.kvno);
     keytab.entries_mut().retain(|entry| Some(entry.kvno) == newest);
     let usable: Vec<i32> =
-        AES.into_iter().filter(|it| keytab.entries().iter().any(|entry| entry.key.etype == *it)).collect();
+        AES.into_iter().filter(|etype| keytab.entries().iter().any(|entry| entry.key.etype == *etype)).collect();
     // `rskrb5` would refuse a KDC that lacks the extension FAST, which is not used here anyway.
     let options = AsReqOptions::new(SystemTime::now(), nonce()?).with_etypes(usable).with_fast_negotiation(false);
     let login = login_tgt_with_keytab(&mut kdcs, keys.principal.clone(), &keytab, options).map_err(|error| {
@@ -59,7 +59,7 @@ fn nonce() -> Result<u32, KerberosError> {
 /// The codes are those of RFC 4120, 7.5.9.
 fn explain_kdc_error(error: Error) -> ChannelError {
     const OTHER_KEY: &str = "the KDC has another key than the keytab: export the keytab again";
-    ChannelError::Refused(match error {
+    let reason = match error {
         Error::Transport(reason) => return ChannelError::Transient(reason),
         Error::Crypto(_) => OTHER_KEY.to_owned(),
         Error::Kdc(error) => match error.error_code {
@@ -73,7 +73,8 @@ fn explain_kdc_error(error: Error) -> ChannelError {
             code => format!("the KDC answers with error {code} of RFC 4120: its log has the reason"),
         },
         other => other.to_string(),
-    })
+    };
+    ChannelError::Refused(reason)
 }
 
 /// The KDCs of a realm, beginning with the one that answered last.

@@ -62,11 +62,14 @@ impl NameRules {
                     if let Some(NameSubstitution { pattern, replacement, all }) = edit {
                         name = replaced(&name, pattern, replacement, *all)?;
                     }
-                    return is_simple(&name).then(|| match case {
-                        Some('L') => name.to_lowercase(),
-                        Some(_) => name.to_uppercase(),
-                        None => name,
-                    });
+                    if !is_simple(&name) {
+                        return None;
+                    }
+                    return match case {
+                        Some('L') => Some(name.to_lowercase()),
+                        Some(_) => Some(name.to_uppercase()),
+                        None => Some(name),
+                    };
                 }
                 _ => {}
             }
@@ -92,12 +95,15 @@ fn rule(text: &str) -> Result<NameRule, KerberosError> {
     let (head, mut rest) =
         text.strip_prefix("RULE:[").and_then(|rest| rest.split_once(']')).ok_or_else(|| KerberosError::new(FORM))?;
     let (components, format) = head.split_once(':').ok_or_else(|| KerberosError::new(FORM))?;
+
     let mut filter = None;
-    let mut edit = None;
+
     if let Some((pattern, after)) = rest.strip_prefix('(').and_then(|rest| rest.split_once(')')) {
         filter = Some(compiled(&format!("^(?:{pattern})$"))?);
         rest = after;
     }
+
+    let mut edit = None;
     if let Some((pattern, after)) = rest.strip_prefix("s/").and_then(|rest| rest.split_once('/')) {
         let (replacement, after) = after.split_once('/').ok_or_else(|| KerberosError::new(FORM))?;
         edit = Some(NameSubstitution {
@@ -107,6 +113,7 @@ fn rule(text: &str) -> Result<NameRule, KerberosError> {
         });
         rest = after.strip_prefix('g').unwrap_or(after);
     }
+
     let case = match rest.strip_prefix('/').unwrap_or(rest) {
         case @ ("" | "L" | "U") => case.chars().next(),
         _ => return Err(KerberosError::new(FORM)),

@@ -57,7 +57,7 @@ impl ReplayCache {
     }
 
     fn forget_before(&mut self, time: i64) {
-        while let Some(oldest) = self.seen.first_entry().filter(|it| it.key().0 < time) {
+        while let Some(oldest) = self.seen.first_entry().filter(|entry| entry.key().0 < time) {
             if let Entry::Occupied(mut count) = self.counts.entry(oldest.remove()) {
                 *count.get_mut() -= 1;
                 if *count.get() == 0 {

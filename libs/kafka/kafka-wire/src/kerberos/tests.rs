@@ -126,7 +126,10 @@ fn last_message(payload: &[u8], key: &EncryptionKey) -> Vec<u8> {
 fn outcome(service: &KerberosService, first: &[u8], last: impl FnOnce(&[u8]) -> Vec<u8>) -> String {
     let accepted = TicketAcceptor::new(service).unwrap().accept(first, SystemTime::now());
     let user = accepted.and_then(|(messages, accepted)| accepted.finish(&last(&messages[0])));
-    user.map_or_else(|why| why.to_string(), |user| user.to_string())
+    match user {
+        Ok(user) => user.to_string(),
+        Err(why) => why.to_string(),
+    }
 }
 
 fn honest(_: &[u8]) -> Vec<u8> {

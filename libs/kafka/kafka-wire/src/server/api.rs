@@ -122,8 +122,8 @@ macro_rules! apis {
 
         impl Response {
             /// The frame with the response to the request that has this context.
-            pub(super) fn frame(&self, heading: &ResponseContext) -> Result<Bytes, ConnectionError> {
-                let ResponseContext { version, correlation_id, .. } = *heading;
+            pub(super) fn frame(&self, response_context: &ResponseContext) -> Result<Bytes, ConnectionError> {
+                let ResponseContext { version, correlation_id, .. } = *response_context;
                 let header = ResponseHeader::default().with_correlation_id(correlation_id);
                 encode_frame(|frame| {
                     let encoded = match self {
@@ -232,13 +232,15 @@ impl Request {
         let key = i16::from_be_bytes([k0, k1]);
         let version = i16::from_be_bytes([v0, v1]);
         let correlation_id = i32::from_be_bytes(id);
+
         let api = APIS.iter().find(|api| api.key == key).ok_or(RequestDecodeError::Unknown { key })?;
         if !(api.min..=api.max).contains(&version) {
-            return Err(match key {
-                ApiVersionsRequest::KEY => RequestDecodeError::ApiVersions { version, correlation_id },
-                _ => RequestDecodeError::Version { name: api.name, version, min: api.min, max: api.max },
-            });
+            if key == ApiVersionsRequest::KEY {
+                return Err(RequestDecodeError::ApiVersions { version, correlation_id });
+            }
+            return Err(RequestDecodeError::Version { name: api.name, version, min: api.min, max: api.max });
         }
+
         let mut bytes = CheckedBytes::new(frame);
         let header = RequestHeader::decode(&mut bytes, header_version(api, version))
             .map_err(|error| RequestDecodeError::Header(format!("{error:#}").trim().to_owned()))?;

@@ -115,18 +115,22 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> RequestExchange<'a, S> {
         let start = FrameStart::read(&mut self.stream, self.idle_max).await.map_err(ConnectionError::new)?;
         let Some(start) = start else { return Ok(None) };
         let length = start.length;
-        let asker = asked_by(&start.key);
-        if matches!(asker, None | Some(RequestAudience::Clients | RequestAudience::Tools)) {
+        let audience = asked_by(&start.key);
+        if matches!(audience, None | Some(RequestAudience::Clients | RequestAudience::Tools)) {
             self.refuse_if_banned()?;
         }
-        let kind = caller
-            .map_or(CallerKind::Unauthenticated, |it| CallerKind::of_user(self.service.has_cluster_action(it), asker));
+
+        let kind = match caller {
+            Some(caller) => CallerKind::of_user(self.service.has_cluster_action(caller), audience),
+            None => CallerKind::Unauthenticated,
+        };
         self.slot.note_request();
         if kind.has_cluster_action()
-            && matches!(asker, Some(RequestAudience::Brokers | RequestAudience::BrokersForClients))
+            && matches!(audience, Some(RequestAudience::Brokers | RequestAudience::BrokersForClients))
         {
             self.slot.protect();
         }
+
         // A broker with `connections.max.reauth.ms` would ask for a new ticket. Brokers' own requests must outlast an outage of the KDC.
         if kind != CallerKind::Broker && self.ticket_end.is_some_and(|end| end <= SystemTime::now()) {
             let reason = "its Kerberos ticket has expired";
@@ -134,13 +138,14 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> RequestExchange<'a, S> {
             tracing::warn!(target: SECURITY_LOG, %code, address = %self.address, reason, "closed a connection");
             return Err(ConnectionError::new(reason));
         }
+
         // A broker takes its permit last, because its connection may be cut in the middle of a request while others wait.
         let is_broker = kind == CallerKind::Broker;
         let early = if is_broker { None } else { self.lanes.permit(kind, length).await };
         let bytes = start.finish(&mut self.stream).await.map_err(ConnectionError::new)?;
         let held = if is_broker { self.lanes.permit(kind, length).await } else { early };
         self.lanes.wait_for_turn(kind).await;
-        Ok(Some(ReceivedFrame { bytes, audience: asker, permit: LanePermit { kind, _held: held } }))
+        Ok(Some(ReceivedFrame { bytes, audience, permit: LanePermit { kind, _held: held } }))
     }
 
     /// Fails, with a line in the security log, if the client's address has any ban.
@@ -172,7 +177,8 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> RequestExchange<'a, S> {
 
     /// Reports a frame that can't be decoded to the service. `caller` is `None` before the login.
     pub(super) fn note_unserved(&self, frame: &[u8], caller: Option<&RequestCaller>) {
-        if let Some(refusal) = ListenerRefusal::of_unserved(frame, self.address.ip(), caller.map(|it| &it.principal)) {
+        let principal = caller.map(|caller| &caller.principal);
+        if let Some(refusal) = ListenerRefusal::of_unserved(frame, self.address.ip(), principal) {
             self.service.note_refusal(refusal);
         }
     }
@@ -198,12 +204,13 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> RequestExchange<'a, S> {
         frame: ReceivedFrame<'a>,
     ) -> Result<Option<PendingRequest<'a>>, ConnectionError> {
         match Request::read(frame.bytes) {
-            Ok((heading, request)) => {
-                Ok(Some(PendingRequest { response_context: heading, request, permit: frame.permit }))
+            Ok((response_context, request)) => {
+                Ok(Some(PendingRequest { response_context, request, permit: frame.permit }))
             }
             Err(RequestDecodeError::ApiVersions { correlation_id, .. }) => {
-                let heading = ResponseContext { version: 0, correlation_id, client_id: String::new() };
-                self.answer(&heading, &Response::ApiVersions(unsupported_version_response())).await.map(|()| None)
+                let response_context = ResponseContext { version: 0, correlation_id, client_id: String::new() };
+                self.answer(&response_context, &Response::ApiVersions(unsupported_version_response())).await?;
+                Ok(None)
             }
             Err(error) => Err(ConnectionError::new(error)),
         }
@@ -218,11 +225,14 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> RequestExchange<'a, S> {
         caller: &mut RequestCaller,
         pending: PendingRequest<'a>,
     ) -> Result<(), ConnectionError> {
-        let PendingRequest { response_context: heading, request, permit } = pending;
-        caller.client_id.clone_from(&heading.client_id);
-        let frame = encode(&heading, &self.service.answer(caller, request, heading.version).await)?;
-        // Responses that are not read take memory too. But a broker that was cut off must not hold up other brokers.
-        let _permit = Some(permit).filter(|it| !it.kind.has_cluster_action());
+        let PendingRequest { response_context, request, permit } = pending;
+        caller.client_id.clone_from(&response_context.client_id);
+        let frame = encode(&response_context, &self.service.answer(caller, request, response_context.version).await)?;
+        // The permit is kept while sending, because responses that are not read take memory too. But a broker that was cut off
+        // must not hold up other brokers.
+        if permit.kind.has_cluster_action() {
+            drop(permit);
+        }
         self.send(&frame).await
     }
 
@@ -230,8 +240,12 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> RequestExchange<'a, S> {
     ///
     /// # Errors
     /// It can't be encoded, or the client does not accept it.
-    pub(super) async fn answer(&mut self, heading: &ResponseContext, answer: &Response) -> Result<(), ConnectionError> {
-        self.send(&encode(heading, answer)?).await
+    pub(super) async fn answer(
+        &mut self,
+        response_context: &ResponseContext,
+        answer: &Response,
+    ) -> Result<(), ConnectionError> {
+        self.send(&encode(response_context, answer)?).await
     }
 
     /// Sends a broker's response, header and body.
@@ -285,8 +299,10 @@ pub(super) async fn authenticate_and_serve<S: AsyncRead + AsyncWrite + Unpin>(
     }
 }
 
-fn encode(heading: &ResponseContext, answer: &Response) -> Result<Bytes, ConnectionError> {
-    answer.frame(heading).map_err(|reason| ConnectionError::new(format!("a response can't be encoded: {reason}")))
+fn encode(response_context: &ResponseContext, answer: &Response) -> Result<Bytes, ConnectionError> {
+    answer
+        .frame(response_context)
+        .map_err(|reason| ConnectionError::new(format!("a response can't be encoded: {reason}")))
 }
 
 /// Kafka's response to an unknown version of ApiVersions: only the versions of that request, in version 0.

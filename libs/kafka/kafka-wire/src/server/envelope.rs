@@ -19,7 +19,7 @@ const PRINCIPAL_VERSION: i16 = 0;
 /// A request that was forwarded.
 #[derive(Debug)]
 pub struct ForwardedRequest {
-    heading: ResponseContext,
+    response_context: ResponseContext,
     /// The request.
     pub request: Request,
     /// The client that sent it.
@@ -37,16 +37,16 @@ impl ForwardedRequest {
         let ip = address(&envelope.client_host_address).ok_or(KafkaError::InvalidRequest)?;
         let (principal, token_authenticated) =
             envelope.request_principal.and_then(principal).ok_or(KafkaError::PrincipalDeserializationFailure)?;
-        let (heading, request) = Request::read(envelope.request_data).map_err(|error| {
+        let (response_context, request) = Request::read(envelope.request_data).map_err(|error| {
             tracing::info!(%error, "a forwarded request can't be answered");
             KafkaError::UnsupportedVersion
         })?;
         if !request.is_forwarded() {
             return Err(KafkaError::InvalidRequest);
         }
-        let client_id = heading.client_id.clone();
+        let client_id = response_context.client_id.clone();
         let caller = RequestCaller { address: SocketAddr::new(ip, 0), principal, token_authenticated, client_id };
-        Ok(Self { heading, request, caller })
+        Ok(Self { response_context, request, caller })
     }
 
     /// The client and its request in an envelope that [`Self::open`] refuses with UNSUPPORTED_VERSION; `None` if no client
@@ -58,12 +58,12 @@ impl ForwardedRequest {
 
     /// The version of the request.
     pub fn version(&self) -> i16 {
-        self.heading.version
+        self.response_context.version
     }
 
     /// Wraps the response in an envelope.
     pub fn wrap_response(&self, answer: &Response) -> EnvelopeResponse {
-        match answer.frame(&self.heading) {
+        match answer.frame(&self.response_context) {
             // The frame without its length.
             Ok(frame) => EnvelopeResponse::default().with_response_data(Some(frame.slice(4..))),
             Err(reason) => {
@@ -88,9 +88,11 @@ fn principal(mut bytes: Bytes) -> Option<(KafkaPrincipal, bool)> {
     let mut bytes = CheckedBytes::new(bytes);
     let data = DefaultPrincipalData::decode(&mut bytes, PRINCIPAL_VERSION).ok()?;
     // A certificate can identify its owner in other fields than the subject; then the name is empty.
-    let complete = bytes.remaining() == 0 && !data._type.is_empty();
+    if bytes.remaining() != 0 || data._type.is_empty() {
+        return None;
+    }
     let principal = KafkaPrincipal { kind: data._type.to_string(), name: data.name.to_string() };
-    complete.then_some((principal, data.token_authenticated))
+    Some((principal, data.token_authenticated))
 }
 
 #[cfg(test)]

@@ -47,7 +47,6 @@ pub fn error_response(request: &Request, error: KafkaError, version: i16) -> Res
             UpdateFeaturesResponse::default().with_error_code(code).with_error_message(message),
         ),
         Request::ElectLeaders(request) => {
-            // Version 0 has no field for an error of the whole request.
             let topics = request.topic_partitions.iter().flatten().map(|topic| {
                 use elect_leaders_response::{PartitionResult, ReplicaElectionResult};
                 let partitions = topic.partitions.iter().map(|partition| {
@@ -60,16 +59,18 @@ pub fn error_response(request: &Request, error: KafkaError, version: i16) -> Res
                     .with_topic(topic.topic.clone())
                     .with_partition_result(partitions.collect())
             });
-            let response = ElectLeadersResponse::default().with_error_code(if version == 0 { 0 } else { code });
+            // Version 0 has no field for an error of the whole request.
+            let overall_code = if version == 0 { 0 } else { code };
+            let response = ElectLeadersResponse::default().with_error_code(overall_code);
             Response::ElectLeaders(response.with_replica_election_results(topics.collect()))
         }
         Request::AlterPartitionReassignments(request) => {
             use alter_partition_reassignments_response::{ReassignablePartitionResponse, ReassignableTopicResponse};
             // Kafka's own client expects a result for each.
             let topics = request.topics.iter().map(|topic| {
-                let partitions = topic.partitions.iter().map(|it| {
+                let partitions = topic.partitions.iter().map(|partition| {
                     ReassignablePartitionResponse::default()
-                        .with_partition_index(it.partition_index)
+                        .with_partition_index(partition.partition_index)
                         .with_error_code(code)
                         .with_error_message(message.clone())
                 });
@@ -107,7 +108,7 @@ pub fn error_response(request: &Request, error: KafkaError, version: i16) -> Res
                     .with_error_message(message.clone())
             };
             let names = request.topic_names.iter().map(|name| result(Some(name.clone())));
-            let topics = request.topics.iter().map(|it| result(it.name.clone()).with_topic_id(it.topic_id));
+            let topics = request.topics.iter().map(|topic| result(topic.name.clone()).with_topic_id(topic.topic_id));
             Response::DeleteTopics(DeleteTopicsResponse::default().with_responses(names.chain(topics).collect()))
         }
         Request::CreatePartitions(request) => {
@@ -120,20 +121,20 @@ pub fn error_response(request: &Request, error: KafkaError, version: i16) -> Res
             Response::CreatePartitions(CreatePartitionsResponse::default().with_results(results.collect()))
         }
         Request::AlterConfigs(request) => {
-            let responses = request.resources.iter().map(|it| {
+            let responses = request.resources.iter().map(|resource| {
                 alter_configs_response::AlterConfigsResourceResponse::default()
-                    .with_resource_type(it.resource_type)
-                    .with_resource_name(it.resource_name.clone())
+                    .with_resource_type(resource.resource_type)
+                    .with_resource_name(resource.resource_name.clone())
                     .with_error_code(code)
                     .with_error_message(message.clone())
             });
             Response::AlterConfigs(AlterConfigsResponse::default().with_responses(responses.collect()))
         }
         Request::IncrementalAlterConfigs(request) => {
-            let responses = request.resources.iter().map(|it| {
+            let responses = request.resources.iter().map(|resource| {
                 incremental_alter_configs_response::AlterConfigsResourceResponse::default()
-                    .with_resource_type(it.resource_type)
-                    .with_resource_name(it.resource_name.clone())
+                    .with_resource_type(resource.resource_type)
+                    .with_resource_name(resource.resource_name.clone())
                     .with_error_code(code)
                     .with_error_message(message.clone())
             });
@@ -144,10 +145,10 @@ pub fn error_response(request: &Request, error: KafkaError, version: i16) -> Res
         Request::AlterClientQuotas(request) => {
             use alter_client_quotas_response::{EntityData, EntryData};
             let entries = request.entries.iter().map(|entry| {
-                let entity = entry.entity.iter().map(|it| {
+                let entity = entry.entity.iter().map(|component| {
                     EntityData::default()
-                        .with_entity_type(it.entity_type.clone())
-                        .with_entity_name(it.entity_name.clone())
+                        .with_entity_type(component.entity_type.clone())
+                        .with_entity_name(component.entity_name.clone())
                 });
                 EntryData::default()
                     .with_error_code(code)
@@ -157,8 +158,8 @@ pub fn error_response(request: &Request, error: KafkaError, version: i16) -> Res
             Response::AlterClientQuotas(AlterClientQuotasResponse::default().with_entries(entries.collect()))
         }
         Request::AlterUserScramCredentials(request) => {
-            let deleted = request.deletions.iter().map(|it| it.name.clone());
-            let users = deleted.chain(request.upsertions.iter().map(|it| it.name.clone()));
+            let deleted = request.deletions.iter().map(|deletion| deletion.name.clone());
+            let users = deleted.chain(request.upsertions.iter().map(|upsertion| upsertion.name.clone()));
             let users: std::collections::BTreeSet<StrBytes> = users.collect();
             let results = users.into_iter().map(|user| {
                 alter_user_scram_credentials_response::AlterUserScramCredentialsResult::default()
@@ -174,10 +175,10 @@ pub fn error_response(request: &Request, error: KafkaError, version: i16) -> Res
             DescribeClusterResponse::default().with_error_code(code).with_error_message(message),
         ),
         Request::DescribeConfigs(request) => {
-            let results = request.resources.iter().map(|it| {
+            let results = request.resources.iter().map(|resource| {
                 describe_configs_response::DescribeConfigsResult::default()
-                    .with_resource_type(it.resource_type)
-                    .with_resource_name(it.resource_name.clone())
+                    .with_resource_type(resource.resource_type)
+                    .with_resource_name(resource.resource_name.clone())
                     .with_error_code(code)
                     .with_error_message(message.clone())
             });

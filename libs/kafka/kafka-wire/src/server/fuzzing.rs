@@ -99,7 +99,7 @@ impl RelayTargets for ScriptedBroker {
     }
 
     fn delegation_token_owner(&self, token_id: &str) -> Option<KafkaPrincipal> {
-        (token_id == "token").then(|| KafkaPrincipal::user("owner"))
+        if token_id == "token" { Some(KafkaPrincipal::user("owner")) } else { None }
     }
 }
 
@@ -138,7 +138,8 @@ pub async fn serve_connection(client: &[u8], requires_login: bool) {
     let lanes = RequestLanes::default();
     let (exchange, caller) = exchange(client, &slot, &lanes);
     let login = OwnLogin::Plain([("alice".to_owned(), Secret::new("secret"))].into_iter().collect());
-    drop(authenticate_and_serve(exchange, caller, Some(&login).filter(|_| requires_login)).await);
+    let login = requires_login.then_some(&login);
+    drop(authenticate_and_serve(exchange, caller, login).await);
 }
 
 /// Serves a `client` at a listener among the brokers, with SASL. `broker` has what a broker sends on each connection that the

@@ -25,27 +25,29 @@ pub(super) async fn log_in<S: AsyncRead + AsyncWrite + Unpin>(
 ) -> Result<KafkaPrincipal, ConnectionError> {
     let agreed = SaslHandshakeResponse::default().with_mechanisms(vec![text(GSSAPI)]);
     exchange.answer(handshake, &Response::SaslHandshake(agreed)).await?;
-    let (mut heading, mut message) = read_message(exchange).await?;
+
+    let (mut response_context, mut message) = read_message(exchange).await?;
     let user = match acceptor.accept(&message, SystemTime::now()) {
         Ok((answers, accepted)) => {
             for answer in answers {
                 let answer =
                     SaslAuthenticateResponse::default().with_error_message(None).with_auth_bytes(answer.into());
-                exchange.answer(&heading, &Response::SaslAuthenticate(answer)).await?;
-                (heading, message) = read_message(exchange).await?;
+                exchange.answer(&response_context, &Response::SaslAuthenticate(answer)).await?;
+                (response_context, message) = read_message(exchange).await?;
             }
             exchange.ticket_end = accepted.ticket_end();
             accepted.finish(&message)
         }
         Err(why) => Err(why),
     };
+
     if let Err(reason) = &user {
         record_failed_login(exchange.service, exchange.address, GSSAPI, None, &reason.to_string());
         tokio::time::sleep(FAILED_LOGIN_DELAY).await;
     }
     // The reason may name files and keys, which an unauthenticated client must not learn.
     let said = user.as_ref().map(drop).map_err(|_| "the Kerberos login is refused, and the controller's log says why");
-    exchange.answer(&heading, &Response::SaslAuthenticate(authenticate_response(said))).await?;
+    exchange.answer(&response_context, &Response::SaslAuthenticate(authenticate_response(said))).await?;
     user.map_err(|why| ConnectionError::new(format!("authentication with Kerberos failed: {why}")))
 }
 

@@ -28,8 +28,8 @@ pub(super) enum CallerKind {
 
 impl CallerKind {
     /// The kind of a client that has logged in.
-    pub(super) fn of_user(has_cluster_action: bool, asker: Option<RequestAudience>) -> Self {
-        match (has_cluster_action, asker) {
+    pub(super) fn of_user(has_cluster_action: bool, audience: Option<RequestAudience>) -> Self {
+        match (has_cluster_action, audience) {
             (false, _) => Self::User,
             (true, Some(RequestAudience::Brokers)) => Self::Broker,
             (true, _) => Self::Trusted,

@@ -68,7 +68,7 @@ pub async fn listen(
 }
 
 /// As [`listen`], but acts as one of the brokers: requests that are not for a controller are relayed to one of the
-/// `neighbours`. With [`ClientLogin::Sasl`] a neighbour checks the clients' credentials. With
+/// `relay_targets`. With [`ClientLogin::Sasl`] a broker checks the clients' credentials. With
 /// [`ClientLogin::Certificate`] it could not see them, so requests that are not for a controller end the connection.
 /// The same holds for a client that authenticates with Kerberos. Only TLS and Kerberos are used from `security`.
 ///
@@ -81,14 +81,14 @@ pub async fn listen_as_relay(
     limits: ListenerLimits,
     security: ListenerSecurity,
     login: ClientLogin,
-    neighbours: Arc<dyn RelayTargets>,
+    relay_targets: Arc<dyn RelayTargets>,
 ) -> io::Result<ListenerPort> {
     open(
         network,
         address,
         service,
         limits,
-        ConnectionMode { security, relay_options: Some(RelayOptions { login, relay_targets: neighbours }) },
+        ConnectionMode { security, relay_options: Some(RelayOptions { login, relay_targets }) },
     )
     .await
 }
@@ -126,15 +126,15 @@ impl ConnectionMode {
         caller: RequestCaller,
     ) -> Result<(), ConnectionError> {
         match &self.relay_options {
-            Some(RelayOptions { login: ClientLogin::Certificate, relay_targets: neighbours }) => {
-                serve_without_relaying(exchange, caller, None, &**neighbours).await
+            Some(RelayOptions { login: ClientLogin::Certificate, relay_targets }) => {
+                serve_without_relaying(exchange, caller, None, &**relay_targets).await
             }
-            Some(RelayOptions { login, relay_targets: neighbours }) => {
+            Some(RelayOptions { login, relay_targets }) => {
                 let kerberos = match &self.security.login {
                     Some(OwnLogin::Kerberos(acceptor)) => Some(&**acceptor),
                     _ => None,
                 };
-                relay(exchange, caller, *login == ClientLogin::Sasl, kerberos, &**neighbours).await
+                relay(exchange, caller, *login == ClientLogin::Sasl, kerberos, &**relay_targets).await
             }
             None => authenticate_and_serve(exchange, caller, self.security.login.as_ref()).await,
         }
@@ -146,12 +146,12 @@ async fn open(
     address: &str,
     service: Arc<dyn RequestHandler>,
     limits: ListenerLimits,
-    manner: ConnectionMode,
+    mode: ConnectionMode,
 ) -> io::Result<ListenerPort> {
     let listener = network.listen(address).await?;
     let address = listener.address()?;
     let mut accepting = JoinSet::new();
-    accepting.spawn(accept(listener, service, limits, manner));
+    accepting.spawn(accept(listener, service, limits, mode));
     Ok(ListenerPort { address, _accepting: accepting })
 }
 
@@ -210,19 +210,19 @@ async fn accept(
 /// Returns why the connection ended, if it did not end normally.
 async fn serve(
     mut exchange: RequestExchange<'_, Box<dyn ConnectionStream>>,
-    manner: &ConnectionMode,
+    mode: &ConnectionMode,
 ) -> Result<(), ConnectionError> {
     let address = exchange.address;
-    exchange.ban = exchange.service.find_ban(address.ip(), manner.relay_options.is_some()).await;
+    exchange.ban = exchange.service.find_ban(address.ip(), mode.relay_options.is_some()).await;
     if exchange.ban == Some(HostBan::Total) {
         return exchange.refuse_if_banned();
     }
     let caller = |principal| RequestCaller { address, principal, token_authenticated: false, client_id: String::new() };
     #[cfg(feature = "tls")]
-    if let Some(tls) = &manner.security.tls {
+    if let Some(tls) = &mode.security.tls {
         let (stream, principal) = tls.accept(exchange.stream, address, exchange.service).await?;
         let exchange = RequestExchange { stream: Box::new(stream) as Box<dyn ConnectionStream>, ..exchange };
-        return manner.converse(exchange, caller(principal)).await;
+        return mode.converse(exchange, caller(principal)).await;
     }
-    manner.converse(exchange, caller(KafkaPrincipal::anonymous())).await
+    mode.converse(exchange, caller(KafkaPrincipal::anonymous())).await
 }

@@ -17,7 +17,7 @@ use metadata_core::secret::Secret;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::timeout;
 
-use super::api::{Request, Response};
+use super::api::{Request, Response, ResponseContext};
 use super::connection::{PendingRequest, RequestCaller, RequestExchange, RequestHandler};
 use super::refusal::ListenerRefusal;
 use crate::convert::text;
@@ -72,10 +72,9 @@ impl PlainUsers {
     /// The user who sent this message (RFC 4616), or why it is refused.
     fn authenticate(&self, message: &[u8]) -> Result<&str, &'static str> {
         let message = str::from_utf8(message).map_err(|_| "the message is not text")?;
-        let mut parts = message.split('\0');
-        let (Some(acts_for), Some(name), Some(password), None) =
-            (parts.next(), parts.next(), parts.next(), parts.next())
-        else {
+        // A fourth part is enough to refuse the message.
+        let parts: Vec<&str> = message.splitn(4, '\0').collect();
+        let [acts_for, name, password] = parts[..] else {
             return Err("the message is not valid for PLAIN");
         };
         if !acts_for.is_empty() && acts_for != name {
@@ -117,61 +116,70 @@ pub(super) async fn log_in<S: AsyncRead + AsyncWrite + Unpin>(
     login: &OwnLogin,
     stranger: &RequestCaller,
 ) -> Result<Option<KafkaPrincipal>, ConnectionError> {
-    let talking = async {
-        let mut agreed = false;
-        while let Some(PendingRequest { response_context: heading, request, permit }) =
-            exchange.read_request(None).await?
-        {
-            let answer = match &request {
-                Request::ApiVersions(_) => exchange.service.answer(stranger, request, heading.version).await,
-                Request::SaslHandshake(wanted) if !agreed => {
-                    let mechanism = if matches!(login, OwnLogin::Plain(_)) { PLAIN } else { GSSAPI };
-                    agreed = *wanted.mechanism == *mechanism;
-                    if agreed && let OwnLogin::Kerberos(acceptor) = login {
-                        // A stranger must not keep a permit while the login waits for another one.
-                        drop(permit);
-                        return super::gssapi::log_in(exchange, &heading, acceptor).await.map(Some);
-                    }
-                    if !agreed {
-                        exchange.note_failed_login();
-                    }
-                    let code = if agreed { 0 } else { KafkaError::UnsupportedSaslMechanism.code() };
-                    Response::SaslHandshake(
-                        SaslHandshakeResponse::default().with_error_code(code).with_mechanisms(vec![text(mechanism)]),
-                    )
-                }
-                Request::SaslAuthenticate(SaslAuthenticateRequest { auth_bytes, .. })
-                    if agreed && let OwnLogin::Plain(users) = login =>
-                {
-                    let who = users.authenticate(auth_bytes);
-                    if let Err(reason) = who {
-                        record_failed_login(
-                            exchange.service,
-                            exchange.address,
-                            PLAIN,
-                            users.known_name(auth_bytes),
-                            reason,
-                        );
-                        tokio::time::sleep(FAILED_LOGIN_DELAY).await;
-                    }
-                    exchange.answer(&heading, &Response::SaslAuthenticate(authenticate_response(who))).await?;
-                    return who
-                        .map(|name| Some(KafkaPrincipal::user(name)))
-                        .map_err(|why| ConnectionError::new(format!("authentication failed: {why}")));
-                }
-                other => {
-                    if other.is_sent_by_clients() {
-                        exchange.note_failed_login();
-                    }
-                    return Err(ConnectionError::new(format!("it sent {} before it authenticated", other.name())));
-                }
-            };
-            exchange.answer(&heading, &answer).await?;
-        }
-        Ok(None)
-    };
     let late = |_| Err(ConnectionError::new(format!("it did not authenticate within {} s", LOGIN_WITHIN.as_secs())));
-    timeout(LOGIN_WITHIN, talking).await.unwrap_or_else(late)
+    timeout(LOGIN_WITHIN, answer_until_logged_in(exchange, login, stranger)).await.unwrap_or_else(late)
+}
+
+/// As [`log_in`], without a time limit.
+async fn answer_until_logged_in<S: AsyncRead + AsyncWrite + Unpin>(
+    exchange: &mut RequestExchange<'_, S>,
+    login: &OwnLogin,
+    stranger: &RequestCaller,
+) -> Result<Option<KafkaPrincipal>, ConnectionError> {
+    let mut agreed = false;
+    while let Some(PendingRequest { response_context, request, permit }) = exchange.read_request(None).await? {
+        let answer = match &request {
+            Request::ApiVersions(_) => exchange.service.answer(stranger, request, response_context.version).await,
+            Request::SaslHandshake(wanted) if !agreed => {
+                let mechanism = if matches!(login, OwnLogin::Plain(_)) { PLAIN } else { GSSAPI };
+                agreed = *wanted.mechanism == *mechanism;
+                if agreed && let OwnLogin::Kerberos(acceptor) = login {
+                    // A stranger must not keep a permit while the login waits for another one.
+                    drop(permit);
+                    return super::gssapi::log_in(exchange, &response_context, acceptor).await.map(Some);
+                }
+                if !agreed {
+                    exchange.note_failed_login();
+                }
+                let code = if agreed { 0 } else { KafkaError::UnsupportedSaslMechanism.code() };
+                Response::SaslHandshake(
+                    SaslHandshakeResponse::default().with_error_code(code).with_mechanisms(vec![text(mechanism)]),
+                )
+            }
+            Request::SaslAuthenticate(SaslAuthenticateRequest { auth_bytes, .. })
+                if agreed && let OwnLogin::Plain(users) = login =>
+            {
+                return check_password(exchange, &response_context, users, auth_bytes).await.map(Some);
+            }
+            other => {
+                if other.is_sent_by_clients() {
+                    exchange.note_failed_login();
+                }
+                return Err(ConnectionError::new(format!("it sent {} before it authenticated", other.name())));
+            }
+        };
+        exchange.answer(&response_context, &answer).await?;
+    }
+    Ok(None)
+}
+
+/// Checks the `message` of a login with PLAIN, and sends the response.
+async fn check_password<S: AsyncRead + AsyncWrite + Unpin>(
+    exchange: &mut RequestExchange<'_, S>,
+    response_context: &ResponseContext,
+    users: &PlainUsers,
+    message: &[u8],
+) -> Result<KafkaPrincipal, ConnectionError> {
+    let who = users.authenticate(message);
+    if let Err(reason) = who {
+        record_failed_login(exchange.service, exchange.address, PLAIN, users.known_name(message), reason);
+        tokio::time::sleep(FAILED_LOGIN_DELAY).await;
+    }
+    exchange.answer(response_context, &Response::SaslAuthenticate(authenticate_response(who))).await?;
+    match who {
+        Ok(name) => Ok(KafkaPrincipal::user(name)),
+        Err(why) => Err(ConnectionError::new(format!("authentication failed: {why}"))),
+    }
 }
 
 pub(super) fn authenticate_response<T>(who: Result<T, &str>) -> SaslAuthenticateResponse {

@@ -65,11 +65,11 @@ impl PrincipalRules {
             PrincipalRule::Default => Some(subject.to_owned()),
             PrincipalRule::Replace { part, replacement, case, .. } => {
                 let name = replaced(subject, part, replacement, true)?;
-                Some(match case {
-                    Some('L') => name.to_lowercase(),
-                    Some(_) => name.to_uppercase(),
-                    None => name,
-                })
+                match case {
+                    Some('L') => Some(name.to_lowercase()),
+                    Some(_) => Some(name.to_uppercase()),
+                    None => Some(name),
+                }
             }
         }
     }
@@ -96,12 +96,13 @@ fn rule(text: &str) -> Result<(PrincipalRule, &str), ConfigError> {
 /// The text up to a slash that is not escaped, and what follows it.
 fn split_at_unescaped_slash(text: &str) -> Option<(&str, &str)> {
     let mut escaped = false;
-    let end = text.char_indices().find(|(_, char)| {
-        let is_end = *char == '/' && !escaped;
-        escaped = *char == '\\' && !escaped;
-        is_end
-    })?;
-    Some((&text[..end.0], &text[end.0 + 1..]))
+    for (at, char) in text.char_indices() {
+        if char == '/' && !escaped {
+            return Some((&text[..at], &text[at + 1..]));
+        }
+        escaped = char == '\\' && !escaped;
+    }
+    None
 }
 
 #[cfg(test)]

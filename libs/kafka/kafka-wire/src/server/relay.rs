@@ -37,7 +37,8 @@ use self::login::{LoginProgress, SessionEnd};
 use self::own_settings::RedirectedRequest;
 use self::scope::RequestScope;
 use super::api::{
-    Request, RequestAudience, RequestDecodeError, Response, advertised_api_versions, asked_by, read_api_versions,
+    Request, RequestAudience, RequestDecodeError, Response, ResponseContext, advertised_api_versions, asked_by,
+    read_api_versions,
 };
 use super::connection::{PendingRequest, ReceivedFrame, RequestCaller, RequestExchange};
 use super::login::record_failed_login;
@@ -124,8 +125,10 @@ fn is_asked_of_zookeepers_controller(frame: &[u8]) -> bool {
 fn changes_brokers_configs(request: &Request) -> bool {
     let broker = ConfigResourceType::Broker.code();
     match request {
-        Request::AlterConfigs(it) => it.resources.iter().any(|it| it.resource_type == broker),
-        Request::IncrementalAlterConfigs(it) => it.resources.iter().any(|it| it.resource_type == broker),
+        Request::AlterConfigs(request) => request.resources.iter().any(|resource| resource.resource_type == broker),
+        Request::IncrementalAlterConfigs(request) => {
+            request.resources.iter().any(|resource| resource.resource_type == broker)
+        }
         _ => false,
     }
 }
@@ -135,15 +138,15 @@ fn changes_brokers_configs(request: &Request) -> bool {
 fn leave_to_brokers(
     request: &Request,
     user: &KafkaPrincipal,
-    neighbours: &dyn RelayTargets,
+    relay_targets: &dyn RelayTargets,
 ) -> Result<(), ConnectionError> {
-    match neighbours.needs_brokers_classes(request, user) {
-        true => Err(ConnectionError::new(format!(
+    if relay_targets.needs_brokers_classes(request, user) {
+        return Err(ConnectionError::new(format!(
             "{} of {user} is left to the brokers, which have the Java classes for it",
             request.name()
-        ))),
-        false => Ok(()),
+        )));
     }
+    Ok(())
 }
 
 /// A connection to a broker, opened for a connection from a client.
@@ -161,6 +164,12 @@ impl UpstreamConnection {
         self.stream.write_all(frame).await?;
         // TLS may buffer what was written.
         self.stream.flush().await
+    }
+
+    /// Sends a client's request, within [`ACCEPTED_WITHIN`].
+    async fn relay_request(&mut self, frame: &Bytes) -> Result<(), ConnectionError> {
+        let sent = timeout(ACCEPTED_WITHIN, self.send(frame)).await.unwrap_or_else(|late| Err(late.into()));
+        sent.map_err(|error| ConnectionError::new(format!("broker {} did not accept a request: {error}", self.id)))
     }
 
     /// Reads a response that has to be examined.
@@ -184,18 +193,18 @@ impl UpstreamConnection {
         timeout(SESSION_CHECK_MAX, asked).await.unwrap_or(false)
     }
 
-    /// Relays a response of any length. `edit` may replace its beginning, of which it gets `looked_at` bytes at most.
+    /// Relays a response of any length. `edit` may replace its beginning, of which it gets `inspected_max` bytes at most.
     async fn relay_response(
         &mut self,
         to: &mut (impl AsyncWrite + Unpin),
-        looked_at: usize,
+        inspected_max: usize,
         edit: impl FnOnce(&Bytes) -> Option<Bytes>,
     ) -> Result<(), ConnectionError> {
         let ended = |error: std::io::Error| {
             ConnectionError::new(format!("a response of broker {} could not be relayed: {error}", self.id))
         };
         let length = self.stream.read_u32().await.map_err(ended)? as usize;
-        let mut start = vec![0; length.min(looked_at)];
+        let mut start = vec![0; length.min(inspected_max)];
         self.stream.read_exact(&mut start).await.map_err(ended)?;
         let rest = length - start.len();
         let start = Bytes::from(start);
@@ -228,56 +237,55 @@ pub(super) async fn relay<S: AsyncRead + AsyncWrite + Unpin>(
     let mut has_assumed_versions = false;
     loop {
         let has_logged_in = login.identify(&mut caller, relay_targets) || !sasl;
-        let frame = exchange.read_frame(Some(&caller).filter(|_| has_logged_in)).await?;
+        let logged_in_caller = has_logged_in.then_some(&caller);
+        let frame = exchange.read_frame(logged_in_caller).await?;
         let Some(frame) = frame else { return Ok(()) };
         if is_newer_api_versions(&frame.bytes) {
             // This answers with the versions that the client can try instead.
             exchange.decode(frame).await?;
             continue;
         }
-        let ReceivedFrame { bytes: frame, audience: asker, permit } = frame;
+
+        let ReceivedFrame { bytes: frame, audience, permit } = frame;
         // A token's owner may have become known during the wait.
         let known = login.identify(&mut caller, relay_targets) || !sasl;
-        let may_relay = asker == Some(RequestAudience::Anybody)
-            || !relay_targets.may_authorize_by_host(Some(&caller.principal).filter(|_| known));
+        let known_user = known.then_some(&caller.principal);
+        let is_for_anybody = audience == Some(RequestAudience::Anybody);
+        let may_relay = is_for_anybody || !relay_targets.may_authorize_by_host(known_user);
         let scope = RequestScope::of_frame(&frame);
+
+        // Requests that this controller answers.
         let is_for_own_settings = known && !may_relay && asks_for_own_settings(&frame, relay_targets);
         if is_for_own_settings || route_request(&frame, known) == RequestTarget::Controller {
-            let (heading, request) = Request::read(frame.clone())
-                .inspect_err(|_| exchange.note_unserved(&frame, known.then_some(&caller)))
+            let known_caller = known.then_some(&caller);
+            let (response_context, request) = Request::read(frame.clone())
+                .inspect_err(|_| exchange.note_unserved(&frame, known_caller))
                 .map_err(ConnectionError::new)?;
             if !known {
                 let why = "a client that sends this to a controller must authenticate as a user that it can identify";
                 return Err(ConnectionError::new(format!("{} is not answered: {why}", request.name())));
             }
-            let has_session = match (login.session_end(), &mut upstream) {
-                (SessionEnd::Never, _) => true,
-                (SessionEnd::At(end), _) => Instant::now() < end,
-                (SessionEnd::Undisclosed, Some(broker)) if !relay_targets.has_better_broker(broker.id) => {
-                    broker.is_still_answering().await
-                }
-                (SessionEnd::Undisclosed, _) => return Ok(()),
-            };
+            let session = check_session(login.session_end(), upstream.as_mut(), relay_targets).await;
+            let Some(has_session) = session else { return Ok(()) };
             if !has_session {
                 return Err(ConnectionError::new("its session has ended, and it has not authenticated again"));
             }
             leave_to_brokers(&request, &caller.principal, relay_targets)
                 .inspect_err(|_| exchange.note_not_relayed(&frame, &caller))?;
             if !(may_relay && changes_brokers_configs(&request)) {
-                exchange.serve(&mut caller, PendingRequest { response_context: heading, request, permit }).await?;
+                exchange.serve(&mut caller, PendingRequest { response_context, request, permit }).await?;
                 continue;
             }
         }
+
+        // Requests for a broker that must not be relayed, or need not be.
         if !may_relay {
-            let list = if known { answer_without_broker(&frame, relay_targets).await } else { None };
-            let Some(list) = list else {
-                exchange.note_not_relayed(&frame, &caller);
-                return Err(ConnectionError::new(
-                    "a request for a broker is not relayed, because an ACL may name a host",
-                ));
-            };
-            exchange.send_raw_response(&list).await?;
-            continue;
+            if known && let Some(list) = answer_without_broker(&frame, relay_targets).await {
+                exchange.send_raw_response(&list).await?;
+                continue;
+            }
+            exchange.note_not_relayed(&frame, &caller);
+            return Err(ConnectionError::new("a request for a broker is not relayed, because an ACL may name a host"));
         }
         if scope == RequestScope::NodeReplicas {
             exchange.note_not_relayed(&frame, &caller);
@@ -291,19 +299,24 @@ pub(super) async fn relay<S: AsyncRead + AsyncWrite + Unpin>(
             exchange.send_raw_response(&list).await?;
             continue;
         }
-        if upstream.as_ref().is_some_and(|it| relay_targets.has_better_broker(it.id)) {
+        if upstream.as_ref().is_some_and(|broker| relay_targets.has_better_broker(broker.id)) {
             return Ok(());
         }
-        let asked = (asker == Some(RequestAudience::Anybody)).then(|| Request::read(frame.clone()).ok()).flatten();
-        if let (Some(acceptor), Some((heading, Request::SaslHandshake(wanted)))) = (kerberos, &asked)
+
+        // A Kerberos ticket is for this host, so no broker could check it.
+        let asked = if is_for_anybody { Request::read(frame.clone()).ok() } else { None };
+        if let Some(acceptor) = kerberos
+            && let Some((response_context, Request::SaslHandshake(wanted))) = &asked
             && *wanted.mechanism == *GSSAPI
         {
             drop((upstream, permit, frame));
-            caller.principal = super::gssapi::log_in(&mut exchange, heading, acceptor).await?;
+            caller.principal = super::gssapi::log_in(&mut exchange, response_context, acceptor).await?;
             caller.token_authenticated = false;
             return serve_without_relaying(exchange, caller, versions, relay_targets).await;
         }
-        if asker != Some(RequestAudience::Anybody) {
+
+        // Everything else goes to a broker.
+        if !is_for_anybody {
             // Consumers send Fetch too, which has counted as a request of brokers up to here.
             exchange.refuse_if_banned()?;
         }
@@ -316,9 +329,10 @@ pub(super) async fn relay<S: AsyncRead + AsyncWrite + Unpin>(
             None => match (relay_targets.connect().await, &asked) {
                 (Ok(connected), _) => connected,
                 // The last live broker may be asking while it shuts down.
-                (Err(_), Some((heading, Request::ApiVersions(_)))) if !sasl || kerberos.is_some() => {
+                (Err(_), Some((response_context, Request::ApiVersions(_)))) if !sasl || kerberos.is_some() => {
                     has_assumed_versions = true;
-                    exchange.answer(heading, &Response::ApiVersions(merge_api_versions(assumed_versions()))).await?;
+                    let response = Response::ApiVersions(merge_api_versions(assumed_versions()));
+                    exchange.answer(response_context, &response).await?;
                     continue;
                 }
                 (Err(why), _) => return Err(why),
@@ -326,37 +340,25 @@ pub(super) async fn relay<S: AsyncRead + AsyncWrite + Unpin>(
         };
         let connected = upstream.insert(connected);
         let id = connected.id;
-        let redirected = (scope == RequestScope::Settings)
-            .then(|| RedirectedRequest::of(&frame, relay_targets.own_id(), id))
-            .flatten();
-        let sending = connected.send(redirected.as_ref().map_or(&frame, |it| &it.frame));
-        let sent = timeout(ACCEPTED_WITHIN, sending).await.unwrap_or_else(|late| Err(late.into()));
-        sent.map_err(|error| ConnectionError::new(format!("broker {id} did not accept a request: {error}")))?;
+
+        let redirected = match scope {
+            RequestScope::Settings => RedirectedRequest::of(&frame, relay_targets.own_id(), id),
+            _ => None,
+        };
+        match &redirected {
+            Some(redirected) => connected.relay_request(&redirected.frame).await?,
+            None => connected.relay_request(&frame).await?,
+        }
+
         let idle_max = exchange.idle_max;
         let responding = async {
             match asked {
-                Some((heading, Request::ApiVersions(_))) => {
-                    let answer = connected.read_response().await?;
-                    let Some(theirs) = read_api_versions(&answer, heading.version) else {
-                        return exchange.send_raw_response(&answer).await;
-                    };
-                    versions = Some(theirs.clone());
-                    exchange.answer(&heading, &Response::ApiVersions(merge_api_versions(theirs))).await
+                Some((response_context, Request::ApiVersions(_))) => {
+                    relay_api_versions(connected, &mut exchange, &response_context, &mut versions).await
                 }
-                Some((heading, request)) => {
-                    let answer = connected.read_response().await?;
-                    if let Some(mechanism) = login.refused_mechanism(&request, heading.version, &answer) {
-                        record_failed_login(
-                            exchange.service,
-                            exchange.address,
-                            mechanism,
-                            None,
-                            &format!("broker {id} has refused it"),
-                        );
-                    }
-                    login =
-                        std::mem::take(&mut login).advance(&request, heading.version, &answer, relay_targets).await?;
-                    exchange.send_raw_response(&answer).await
+                Some((response_context, request)) => {
+                    let version = response_context.version;
+                    relay_login_response(connected, &mut exchange, &mut login, &request, version, relay_targets).await
                 }
                 None if let Some(redirected) = &redirected => {
                     login.note_unread_frame(&frame);
@@ -368,14 +370,7 @@ pub(super) async fn relay<S: AsyncRead + AsyncWrite + Unpin>(
                     let version = metadata_version(&frame);
                     // The response takes little memory, however long the broker or the client take with it.
                     drop((frame, permit));
-                    let own = match version {
-                        Some(version) => relay_targets.describe_self().await.map(|own| (version, own)),
-                        None => None,
-                    };
-                    let looked_at = if own.is_some() { INSPECTED_BYTES_MAX } else { 0 };
-                    let edit =
-                        |start: &Bytes| own.and_then(|(version, own)| listing::with_controller(start, version, &own));
-                    connected.relay_response(&mut exchange.stream, looked_at, edit).await
+                    relay_other_response(connected, &mut exchange.stream, version, relay_targets).await
                 }
             }
         };
@@ -384,6 +379,75 @@ pub(super) async fn relay<S: AsyncRead + AsyncWrite + Unpin>(
         };
         timeout(idle_max, responding).await.map_err(late)??;
     }
+}
+
+/// Whether the client's session still lasts. `None` if only a broker knows, and the client has to reconnect to get one that can be
+/// asked.
+async fn check_session(
+    end: SessionEnd,
+    upstream: Option<&mut UpstreamConnection>,
+    relay_targets: &dyn RelayTargets,
+) -> Option<bool> {
+    match end {
+        SessionEnd::Never => Some(true),
+        SessionEnd::At(end) => Some(Instant::now() < end),
+        SessionEnd::Undisclosed => {
+            let broker = upstream?;
+            if relay_targets.has_better_broker(broker.id) {
+                return None;
+            }
+            Some(broker.is_still_answering().await)
+        }
+    }
+}
+
+/// Relays the response to ApiVersions with this controller's versions merged in, and keeps the broker's in `versions`.
+async fn relay_api_versions<S: AsyncRead + AsyncWrite + Unpin>(
+    broker: &mut UpstreamConnection,
+    exchange: &mut RequestExchange<'_, S>,
+    response_context: &ResponseContext,
+    versions: &mut Option<ApiVersionsResponse>,
+) -> Result<(), ConnectionError> {
+    let answer = broker.read_response().await?;
+    let Some(theirs) = read_api_versions(&answer, response_context.version) else {
+        return exchange.send_raw_response(&answer).await;
+    };
+    *versions = Some(theirs.clone());
+    exchange.answer(response_context, &Response::ApiVersions(merge_api_versions(theirs))).await
+}
+
+/// Relays the response to a SASL `request`, and advances `login` by it.
+async fn relay_login_response<S: AsyncRead + AsyncWrite + Unpin>(
+    broker: &mut UpstreamConnection,
+    exchange: &mut RequestExchange<'_, S>,
+    login: &mut LoginProgress,
+    request: &Request,
+    version: i16,
+    relay_targets: &dyn RelayTargets,
+) -> Result<(), ConnectionError> {
+    let answer = broker.read_response().await?;
+    if let Some(mechanism) = login.refused_mechanism(request, version, &answer) {
+        let reason = format!("broker {} has refused it", broker.id);
+        record_failed_login(exchange.service, exchange.address, mechanism, None, &reason);
+    }
+    *login = std::mem::take(login).advance(request, version, &answer, relay_targets).await?;
+    exchange.send_raw_response(&answer).await
+}
+
+/// Relays a response as it is, except that this controller is added to the brokers in a response to Metadata.
+async fn relay_other_response(
+    broker: &mut UpstreamConnection,
+    client: &mut (impl AsyncWrite + Unpin),
+    metadata_version: Option<i16>,
+    relay_targets: &dyn RelayTargets,
+) -> Result<(), ConnectionError> {
+    if let Some(version) = metadata_version
+        && let Some(own) = relay_targets.describe_self().await
+    {
+        let add_controller = |start: &Bytes| listing::with_controller(start, version, &own);
+        return broker.relay_response(client, INSPECTED_BYTES_MAX, add_controller).await;
+    }
+    broker.relay_response(client, 0, |_| None).await
 }
 
 /// From version 5 on, ApiVersions names the node that the client means (KIP-1242). A broker would find another id than its own there,

@@ -10,49 +10,53 @@ impl Response {
     pub fn client_error_codes(&self) -> BTreeSet<i16> {
         let mut codes = BTreeSet::new();
         match self {
-            Self::CreateTopics(it) => codes.extend(it.topics.iter().map(|it| it.error_code)),
-            Self::DeleteTopics(it) => codes.extend(it.responses.iter().map(|it| it.error_code)),
-            Self::CreatePartitions(it) => codes.extend(it.results.iter().map(|it| it.error_code)),
-            Self::DescribeConfigs(it) => codes.extend(it.results.iter().map(|it| it.error_code)),
-            Self::AlterConfigs(it) => codes.extend(it.responses.iter().map(|it| it.error_code)),
-            Self::IncrementalAlterConfigs(it) => codes.extend(it.responses.iter().map(|it| it.error_code)),
-            Self::AlterClientQuotas(it) => codes.extend(it.entries.iter().map(|it| it.error_code)),
-            Self::AlterUserScramCredentials(it) => codes.extend(it.results.iter().map(|it| it.error_code)),
-            Self::CreateAcls(it) => codes.extend(it.results.iter().map(|it| it.error_code)),
-            Self::DescribeAcls(it) => codes.extend([it.error_code]),
-            Self::CreateDelegationToken(it) => codes.extend([it.error_code]),
-            Self::RenewDelegationToken(it) => codes.extend([it.error_code]),
-            Self::ExpireDelegationToken(it) => codes.extend([it.error_code]),
-            Self::ListPartitionReassignments(it) => codes.extend([it.error_code]),
-            Self::DescribeCluster(it) => codes.extend([it.error_code]),
-            Self::UnregisterBroker(it) => codes.extend([it.error_code]),
-            Self::DeleteAcls(it) => {
-                for filter in &it.filter_results {
+            Self::CreateTopics(response) => codes.extend(response.topics.iter().map(|result| result.error_code)),
+            Self::DeleteTopics(response) => codes.extend(response.responses.iter().map(|result| result.error_code)),
+            Self::CreatePartitions(response) => codes.extend(response.results.iter().map(|result| result.error_code)),
+            Self::DescribeConfigs(response) => codes.extend(response.results.iter().map(|result| result.error_code)),
+            Self::AlterConfigs(response) => codes.extend(response.responses.iter().map(|result| result.error_code)),
+            Self::IncrementalAlterConfigs(response) => {
+                codes.extend(response.responses.iter().map(|result| result.error_code))
+            }
+            Self::AlterClientQuotas(response) => codes.extend(response.entries.iter().map(|result| result.error_code)),
+            Self::AlterUserScramCredentials(response) => {
+                codes.extend(response.results.iter().map(|result| result.error_code))
+            }
+            Self::CreateAcls(response) => codes.extend(response.results.iter().map(|result| result.error_code)),
+            Self::DescribeAcls(response) => codes.extend([response.error_code]),
+            Self::CreateDelegationToken(response) => codes.extend([response.error_code]),
+            Self::RenewDelegationToken(response) => codes.extend([response.error_code]),
+            Self::ExpireDelegationToken(response) => codes.extend([response.error_code]),
+            Self::ListPartitionReassignments(response) => codes.extend([response.error_code]),
+            Self::DescribeCluster(response) => codes.extend([response.error_code]),
+            Self::UnregisterBroker(response) => codes.extend([response.error_code]),
+            Self::DeleteAcls(response) => {
+                for filter in &response.filter_results {
                     codes.insert(filter.error_code);
-                    codes.extend(filter.matching_acls.iter().map(|it| it.error_code));
+                    codes.extend(filter.matching_acls.iter().map(|result| result.error_code));
                 }
             }
-            Self::ElectLeaders(it) => {
-                codes.insert(it.error_code);
-                for topic in &it.replica_election_results {
-                    codes.extend(topic.partition_result.iter().map(|it| it.error_code));
+            Self::ElectLeaders(response) => {
+                codes.insert(response.error_code);
+                for topic in &response.replica_election_results {
+                    codes.extend(topic.partition_result.iter().map(|result| result.error_code));
                 }
             }
-            Self::AlterPartitionReassignments(it) => {
-                codes.insert(it.error_code);
-                for topic in &it.responses {
-                    codes.extend(topic.partitions.iter().map(|it| it.error_code));
+            Self::AlterPartitionReassignments(response) => {
+                codes.insert(response.error_code);
+                for topic in &response.responses {
+                    codes.extend(topic.partitions.iter().map(|result| result.error_code));
                 }
             }
-            Self::DescribeQuorum(it) => {
-                codes.insert(it.error_code);
-                for topic in &it.topics {
-                    codes.extend(topic.partitions.iter().map(|it| it.error_code));
+            Self::DescribeQuorum(response) => {
+                codes.insert(response.error_code);
+                for topic in &response.topics {
+                    codes.extend(topic.partitions.iter().map(|result| result.error_code));
                 }
             }
-            Self::UpdateFeatures(it) => {
-                codes.insert(it.error_code);
-                codes.extend(it.results.iter().map(|it| it.error_code));
+            Self::UpdateFeatures(response) => {
+                codes.insert(response.error_code);
+                codes.extend(response.results.iter().map(|result| result.error_code));
             }
             Self::AllocateProducerIds(_)
             | Self::AlterPartition(_)

@@ -66,13 +66,17 @@ fn relative_name(mut set: &[u8]) -> Option<String> {
         let kind = decode_oid(read_content(&mut attribute, tag::OBJECT_IDENTIFIER)?)?;
         let value = read_element(&mut attribute)?;
         let name = NAMES.iter().find(|(number, _)| *number == kind).map(|(_, name)| *name);
-        attributes.push(match (name, text(&value)) {
+        let written = match (name, text(&value)) {
             (Some(name), AttributeValue::Some(text)) => format!("{name}={}", escaped(&text)),
             (_, AttributeValue::Broken) => return None,
             (name, _) => format!("{}=#{}", name.unwrap_or(&kind), hexadecimal(value.whole)),
-        });
+        };
+        attributes.push(written);
     }
-    (!attributes.is_empty()).then(|| attributes.join("+"))
+    if attributes.is_empty() {
+        return None;
+    }
+    Some(attributes.join("+"))
 }
 
 /// A DER element.
@@ -125,7 +129,8 @@ fn decode_oid(bytes: &[u8]) -> Option<String> {
             part = 0;
         }
     }
-    (bytes.last()? & 0x80 == 0).then(|| parts.join("."))
+    let is_complete = bytes.last()? & 0x80 == 0;
+    if is_complete { Some(parts.join(".")) } else { None }
 }
 
 /// The value of an attribute.
@@ -142,7 +147,11 @@ fn text(value: &DerElement<'_>) -> AttributeValue {
     let text = match value.tag {
         tag::UTF8_STRING => String::from_utf8(bytes.to_vec()).ok(),
         tag::PRINTABLE_STRING | tag::IA5_STRING | tag::GENERAL_STRING => {
-            bytes.is_ascii().then(|| bytes.iter().copied().map(char::from).collect())
+            if bytes.is_ascii() {
+                Some(bytes.iter().copied().map(char::from).collect())
+            } else {
+                None
+            }
         }
         // Java decodes it as Latin-1.
         tag::TELETEX_STRING => Some(bytes.iter().copied().map(char::from).collect()),
@@ -153,7 +162,10 @@ fn text(value: &DerElement<'_>) -> AttributeValue {
         }
         _ => return AttributeValue::None,
     };
-    text.map_or(AttributeValue::Broken, AttributeValue::Some)
+    match text {
+        Some(text) => AttributeValue::Some(text),
+        None => AttributeValue::Broken,
+    }
 }
 
 fn escaped(text: &str) -> String {

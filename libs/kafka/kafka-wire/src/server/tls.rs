@@ -37,7 +37,7 @@ pub(super) fn principal_of(files: &ListenerFiles) -> Result<KafkaPrincipal> {
     let named = shown
         .first()
         .ok_or_else(|| ConnectionError::new("it has no certificate"))
-        .and_then(|it| map_to_principal(it, &rules));
+        .and_then(|certificate| map_to_principal(certificate, &rules));
     named.map_err(|reason| unusable(&files.certificate, reason))
 }
 
@@ -48,16 +48,17 @@ pub(super) fn names_host(files: &ListenerFiles, host: &str) -> Result<bool> {
     let first = shown.first().ok_or_else(|| unusable(&files.certificate, "it has no certificate".to_owned()))?;
     let parsed = ParsedCertificate::try_from(first).map_err(|error| unusable(&files.certificate, error.to_string()))?;
     let Ok(name) = ServerName::try_from(host) else { return Ok(false) };
-    Ok(match verify_server_name(&parsed, &name) {
+    match verify_server_name(&parsed, &name) {
         Err(TlsError::InvalidCertificate(CertificateError::NotValidForNameContext { presented, .. })) => {
-            let has_it =
+            let has_dns_names = presented.iter().any(|alternative| alternative.starts_with("DnsName"));
+            let has_host_as_common_name =
                 |subject: String| subject.split(',').any(|part| part.eq_ignore_ascii_case(&format!("CN={host}")));
-            matches!(name, ServerName::DnsName(_))
-                && !presented.iter().any(|it| it.starts_with("DnsName"))
-                && subject(first).is_some_and(has_it)
+            Ok(matches!(name, ServerName::DnsName(_))
+                && !has_dns_names
+                && subject(first).is_some_and(has_host_as_common_name))
         }
-        verified => verified.is_ok(),
-    })
+        verified => Ok(verified.is_ok()),
+    }
 }
 
 fn rules_of(files: &ListenerFiles) -> Result<PrincipalRules> {
@@ -81,7 +82,7 @@ fn map_to_principal(
 fn is_allowed(suite: &SupportedCipherSuite, policy: &TlsPolicy) -> bool {
     let protocol = if suite.tls13().is_some() { "TLSv1.3" } else { "TLSv1.2" };
     let name = suite.suite().as_str().unwrap_or_default().replace("TLS13_", "TLS_");
-    let allows = |names: &[String], name: &str| names.is_empty() || names.iter().any(|it| it == name);
+    let allows = |names: &[String], name: &str| names.is_empty() || names.iter().any(|allowed| allowed == name);
     allows(&policy.protocols, protocol) && allows(&policy.cipher_suites, &name)
 }
 
@@ -125,6 +126,7 @@ impl ListenerTls {
         let mut versions = Vec::from_iter(provider.cipher_suites.iter().map(|suite| suite.version()));
         versions.dedup();
         let provider = Arc::new(provider);
+
         let verifier = match clients {
             ClientCertificates::NotAsked => WebPkiClientVerifier::no_client_auth(),
             ClientCertificates::Requested(authorities) | ClientCertificates::Required(authorities) => {
@@ -135,6 +137,7 @@ impl ListenerTls {
                 verifier.build().map_err(|error| unusable(authorities, error))?
             }
         };
+
         let config = ServerConfig::builder_with_provider(provider)
             .with_protocol_versions(&versions)
             .map_err(|error| unusable(certificate, error))?

@@ -72,6 +72,7 @@ pub fn client_settings_among_controllers(file: &Properties) -> Result<(SecurityP
             "listener.security.protocol.map has no entry for {listener:?}, the first of controller.listener.names"
         ))
     })?;
+
     let listener_setting = |key: &str| file.get_for_listener(listener, key);
     let mut client = Properties::new();
     if protocol.tls {
@@ -119,6 +120,7 @@ impl ClientSettings {
                 return Err(ConfigError::new(format!("{key} {}", unsupported_key_reason(key))));
             }
         }
+
         let keys = SettingsReader(properties);
         let sasl = sasl(&keys)?;
         let tls = tls(&keys)?;
@@ -127,8 +129,10 @@ impl ClientSettings {
         let protocol = protocol
             .transpose()
             .map_err(|_| ConfigError::new("security.protocol must be PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL"))?;
-        let logs_in_only_over_tls =
-            protocol.map_or(tls.is_some(), |protocol| protocol.tls || !protocol.sasl && tls.is_some());
+        let logs_in_only_over_tls = match protocol {
+            Some(protocol) => protocol.tls || (!protocol.sasl && tls.is_some()),
+            None => tls.is_some(),
+        };
         Ok(Self { sasl, tls, logs_in_only_over_tls })
     }
 
@@ -139,12 +143,12 @@ impl ClientSettings {
             None => ChannelSecurity::default(),
         };
         let security = if self.logs_in_only_over_tls { security.logging_in_only_over_tls() } else { security };
-        Ok(match self.sasl {
-            Some(SaslSettings::Password(credentials)) => security.with_sasl(credentials),
-            Some(SaslSettings::Kerberos { login, service }) => security.with_kerberos(&login, &service)?,
-            Some(SaslSettings::OAuth(login)) => security.with_oauth(login)?,
-            None => security,
-        })
+        match self.sasl {
+            Some(SaslSettings::Password(credentials)) => Ok(security.with_sasl(credentials)),
+            Some(SaslSettings::Kerberos { login, service }) => security.with_kerberos(&login, &service),
+            Some(SaslSettings::OAuth(login)) => security.with_oauth(login),
+            None => Ok(security),
+        }
     }
 }
 
@@ -200,8 +204,10 @@ fn sasl(keys: &SettingsReader<'_>) -> Result<Option<SaslSettings>, ConfigError> 
     };
     let module = jaas::parse(config).map_err(jaas_config_error)?;
     let known = format!("{}, {GSSAPI}, {OAUTHBEARER}", SaslMechanism::ALL.map(SaslMechanism::name).join(", "));
+
     // GSSAPI is Kafka's default.
-    Ok(Some(match mechanism.or((module.class == jaas::KERBEROS_MODULE).then_some(GSSAPI)) {
+    let default_mechanism = (module.class == jaas::KERBEROS_MODULE).then_some(GSSAPI);
+    let settings = match mechanism.or(default_mechanism) {
         None => return Err(ConfigError::new(format!("sasl.mechanism is missing: set it to one of {known}"))),
         Some(GSSAPI) => {
             let login = kerberos::login(&module, keys.0).map_err(jaas_config_error)?;
@@ -218,7 +224,8 @@ fn sasl(keys: &SettingsReader<'_>) -> Result<Option<SaslSettings>, ConfigError> 
             let unknown = |_| ConfigError::new(format!("sasl.mechanism is {other:?}: use one of {known}"));
             SaslSettings::Password(password(other.parse().map_err(unknown)?, &module)?)
         }
-    }))
+    };
+    Ok(Some(settings))
 }
 
 fn jaas_config_error(reason: impl std::fmt::Display) -> ConfigError {

@@ -1,5 +1,7 @@
 //! The security settings for a listener in a Kafka controller's configuration file: the protocol, and the users.
 
+use std::path::PathBuf;
+
 use kafka_config::jaas::{self, USER_OPTION_PREFIX};
 use kafka_config::{ConfigError, Properties, SecurityProtocol};
 use metadata_core::secret::Secret;
@@ -44,32 +46,24 @@ pub struct BrokersListener {
 pub fn listener_files(properties: &Properties, listener: &str) -> Result<Option<ListenerFiles>, ConfigError> {
     let settings = BrokersListener::read(properties, listener)?;
     let Some(protocol) = settings.protocol.filter(|protocol| protocol.tls) else { return Ok(None) };
-    let store = |store: &str, purpose: &str| {
-        let keys = ["location", "type", "password"].map(|it| format!("ssl.{store}.{it}"));
-        let found = keys.iter().filter_map(|key| Some((key, properties.get_for_listener(listener, key)?)));
-        let found = found.fold(Properties::new(), |all, (key, value)| all.with(key, value));
-        let [location, _, password] = &keys;
-        let file = SettingsReader(&found)
-            .pem(store)?
-            .ok_or_else(|| ConfigError::new(format!("{location} is missing: set it to a PEM file with {purpose}")))?;
-        // Kafka's controller would not start with it after the hand-over.
-        found
-            .get(password)
-            .map_or(Ok(file), |_| Err(ConfigError::new(format!("{password} {}", unsupported_key_reason(password)))))
-    };
+
+    let store = |store: &str, purpose: &str| store_file(properties, listener, store, purpose);
     let at_listener = |why: ConfigError| ConfigError::new(format!("listener {listener} is {protocol}, but {why}"));
     let keystore = store("keystore", "the controller's key and certificate").map_err(at_listener)?;
     if properties.get_for_listener(listener, KEY_PASSWORD).is_some() {
         return Err(at_listener(ConfigError::new(format!("{KEY_PASSWORD} {}", unsupported_key_reason(KEY_PASSWORD)))));
     }
+
     let authorities = || store("truststore", "the authorities of its clients' certificates").map_err(at_listener);
     let clients = match (settings.asks_for_certificates, settings.is_certificate_optional) {
         (false, _) => ClientCertificates::NotAsked,
         (true, false) => ClientCertificates::Required(authorities()?),
         (true, true) => ClientCertificates::Requested(authorities()?),
     };
+
     // Names come from certificates only where clients have no SASL user.
-    let rules = properties.get_for_listener(listener, "ssl.principal.mapping.rules").filter(|_| settings.uses_mtls);
+    let rules =
+        if settings.uses_mtls { properties.get_for_listener(listener, "ssl.principal.mapping.rules") } else { None };
     let list = |key| {
         let names = properties.get_for_listener(listener, key).unwrap_or_default().split(',').map(str::trim);
         names.filter(|name| !name.is_empty()).map(str::to_owned).collect()
@@ -81,6 +75,28 @@ pub fn listener_files(properties: &Properties, listener: &str) -> Result<Option<
         principal_rules: rules.map(str::to_owned),
         policy: TlsPolicy { protocols: list("ssl.enabled.protocols"), cipher_suites: list("ssl.cipher.suites") },
     }))
+}
+
+/// The PEM file that is a listener's `keystore` or `truststore`. `purpose` is what it must contain, for the error.
+fn store_file(properties: &Properties, listener: &str, store: &str, purpose: &str) -> Result<PathBuf, ConfigError> {
+    let location_key = format!("ssl.{store}.location");
+    let type_key = format!("ssl.{store}.type");
+    let password_key = format!("ssl.{store}.password");
+    let mut found = Properties::new();
+    for key in [&location_key, &type_key, &password_key] {
+        if let Some(value) = properties.get_for_listener(listener, key) {
+            found = found.with(key, value);
+        }
+    }
+
+    let Some(file) = SettingsReader(&found).pem(store)? else {
+        return Err(ConfigError::new(format!("{location_key} is missing: set it to a PEM file with {purpose}")));
+    };
+    // Kafka's controller would not start with it after the hand-over.
+    if found.get(&password_key).is_some() {
+        return Err(ConfigError::new(format!("{password_key} {}", unsupported_key_reason(&password_key))));
+    }
+    Ok(file)
 }
 
 impl BrokersListener {
@@ -98,12 +114,13 @@ impl BrokersListener {
         };
         let auth = auth.unwrap_or("none").trim().to_lowercase();
         let asks_for_certificates = tls && auth != "none";
+        let service = kerberos::service(properties, listener)?;
         Ok(Self {
             protocol,
             uses_mtls: asks_for_certificates && !sasl,
             asks_for_certificates,
             is_certificate_optional: auth == "requested",
-            kerberos: kerberos::service(properties, listener)?.filter(|_| sasl),
+            kerberos: if sasl { service } else { None },
         })
     }
 }
@@ -141,7 +158,13 @@ impl ListenerSettings {
 
     /// The one SASL mechanism of the listener; `None` without SASL.
     pub fn mechanism(&self) -> Option<&'static str> {
-        self.kerberos.as_ref().map(|_| GSSAPI).or(self.users.as_ref().map(|_| PLAIN))
+        if self.kerberos.is_some() {
+            Some(GSSAPI)
+        } else if self.users.is_some() {
+            Some(PLAIN)
+        } else {
+            None
+        }
     }
 }
 
@@ -158,6 +181,7 @@ fn users(properties: &Properties, listener: &str) -> Result<(PlainUsers, Option<
             kerberos::module_key(listener)
         )));
     }
+
     let key = format!("{prefix}.plain.sasl.jaas.config");
     let config = properties.get_resolved(&key).map_err(ConfigError::new)?.ok_or_else(|| {
         ConfigError::new(format!("{key} is missing: it must contain the users, as user_NAME=\"PASSWORD\""))
@@ -166,11 +190,13 @@ fn users(properties: &Properties, listener: &str) -> Result<(PlainUsers, Option<
     if module.class != jaas::PLAIN_MODULE {
         return Err(ConfigError::new(format!("{key}: {PLAIN} needs the login module {}", jaas::PLAIN_MODULE)));
     }
+
     let option = |name: &str| module.options.get(name);
     let login = option("username").filter(|name| {
         option("password").is_some_and(|password| option(&format!("{USER_OPTION_PREFIX}{name}")) == Some(password))
     });
     let login = login.cloned();
+
     let users = module.options.into_iter().filter_map(|(option, password)| {
         let name = option.strip_prefix(USER_OPTION_PREFIX).filter(|name| !name.is_empty())?;
         Some((name.to_owned(), Secret::new(password)))

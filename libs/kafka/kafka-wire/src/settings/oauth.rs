@@ -54,16 +54,13 @@ fn provider(url: &str, module: &LoginModule, file: &Properties) -> Result<TokenP
     let setting = |key: &str| file.get_resolved(key).map_err(ConfigError::new);
     let option = |name: &str| module.options.get(name).map(String::as_str);
     let is_encoded = setting(URL_ENCODE)?.is_some_and(|value| value.eq_ignore_ascii_case("true"));
-    let credential = |key: &str, name: &str| {
+    let credential = |key: &str, name: &str| -> Result<String, ConfigError> {
         let value = setting(key)?
             .or(option(name))
             .ok_or_else(|| ConfigError::new(format!("sasl.jaas.config: {name} is missing")))?;
-        Ok::<_, ConfigError>(if is_encoded {
-            form_urlencoded::byte_serialize(value.as_bytes()).collect()
-        } else {
-            value.to_owned()
-        })
+        if is_encoded { Ok(form_urlencoded::byte_serialize(value.as_bytes()).collect()) } else { Ok(value.to_owned()) }
     };
+
     for (name, value) in module.options.iter().filter(|(name, _)| name.starts_with("ssl.")) {
         if name != "ssl.truststore.location" && !(name == "ssl.truststore.type" && value.eq_ignore_ascii_case("PEM")) {
             return Err(ConfigError::new(format!(

@@ -110,8 +110,9 @@ pub(super) async fn authenticate(
 ) -> Result<(), ChannelError> {
     let mut talk = SaslExchange { link, own };
     let (lifetime, how) = match login {
-        SaslLogin::Password(it) => {
-            (talk.log_in_with_password(it).await, format!("{} as user {:?}", it.mechanism, it.user))
+        SaslLogin::Password(credentials) => {
+            let lifetime = talk.log_in_with_password(credentials).await;
+            (lifetime, format!("{} as user {:?}", credentials.mechanism, credentials.user))
         }
         SaslLogin::Kerberos(initiator) => (talk.log_in_with_kerberos(initiator, host).await, GSSAPI.to_owned()),
         SaslLogin::OAuth(tokens) => (talk.log_in_with_oauth(tokens).await, OAUTHBEARER.to_owned()),
@@ -182,7 +183,9 @@ impl SaslExchange<'_> {
         })?;
         let context = begun.check_reply(&reply).map_err(ChannelError::refused)?;
         let (offer, _) = self.send_message(Vec::new()).await?;
-        Ok(self.send_message(context.choose(&offer).map_err(ChannelError::refused)?).await?.1)
+        let choice = context.choose(&offer).map_err(ChannelError::refused)?;
+        let (_, lifetime) = self.send_message(choice).await?;
+        Ok(lifetime)
     }
 
     /// RFC 7628. A broker refuses a token with a response that has no error code, but is not empty.
@@ -203,7 +206,8 @@ impl SaslExchange<'_> {
             return Err(ChannelError::Refused("a user or password can't contain a zero byte".to_owned()));
         }
         let message = format!("\0{user}\0{}", password.expose()).into_bytes();
-        Ok(self.send_message(message).await?.1)
+        let (_, lifetime) = self.send_message(message).await?;
+        Ok(lifetime)
     }
 
     async fn log_in_with_scram(

@@ -79,7 +79,10 @@ impl TokenSupplier {
 pub(super) fn token_in(text: &str) -> Option<Secret> {
     let text = text.trim();
     let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-._~+/=".contains(&byte);
-    (!text.is_empty() && text.bytes().all(is_allowed)).then(|| Secret::new(text))
+    if text.is_empty() || !text.bytes().all(is_allowed) {
+        return None;
+    }
+    Some(Secret::new(text))
 }
 
 /// What a JSON Web Token claims. Its signature is not checked, so no right may depend on this alone.

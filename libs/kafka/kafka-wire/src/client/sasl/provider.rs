@@ -79,14 +79,18 @@ impl ProviderClient {
             Some("http") => (false, 80),
             _ => return Err(ConfigError::new(FORM)),
         };
+
         // A password in the address would appear in errors.
-        let authority =
-            url.authority().filter(|it| !it.as_str().contains('@')).ok_or_else(|| ConfigError::new(FORM))?;
+        let authority = url
+            .authority()
+            .filter(|authority| !authority.as_str().contains('@'))
+            .ok_or_else(|| ConfigError::new(FORM))?;
         let endpoint = ListenerEndpoint {
             host: authority.host().trim_matches(['[', ']']).to_owned(),
             port: authority.port_u16().unwrap_or(port),
             security_protocol: SecurityProtocol { tls, sasl: false }.number(),
         };
+
         let mut security = ChannelSecurity::default();
         if tls {
             let of_system = || SYSTEM_AUTHORITIES.into_iter().map(PathBuf::from).find(|file| file.exists());
@@ -138,12 +142,15 @@ impl ProviderClient {
             .extend_pairs(scope.iter().map(|scope| ("scope", scope)))
             .finish();
         let account = STANDARD.encode(format!("{client_id}:{}", client_secret.expose()));
-        let request = Request::post(self.url.path_and_query().map_or("/", |path| path.as_str()))
-            .header(header::HOST, self.url.authority().map_or("", |authority| authority.as_str()))
+        let path = self.url.path_and_query().map_or("/", |path| path.as_str());
+        let host = self.url.authority().map_or("", |authority| authority.as_str());
+        let request = Request::post(path)
+            .header(header::HOST, host)
             .header(header::AUTHORIZATION, format!("Basic {account}"))
             .header(header::ACCEPT, "application/json")
             .header(header::CONTENT_TYPE, "application/x-www-form-urlencoded")
             .body(Full::new(Bytes::from(form)))?;
+
         let stream = self.security.connect_for_others(&self.endpoint).await?;
         let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
         // The connection ends when this set is dropped.

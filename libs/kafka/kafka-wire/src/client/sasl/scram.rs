@@ -65,6 +65,7 @@ impl ScramClient {
         let nonce = part("r=")?;
         let salt = part("s=")?;
         let iterations = part("i=")?;
+
         if nonce.strip_prefix(&self.nonce).is_none_or(str::is_empty) {
             return Err(ChannelError::refused(
                 "the broker's nonce does not begin with ours: this may be a replay of an old session",
@@ -78,6 +79,7 @@ impl ScramClient {
                  the user new credentials there"
             )));
         }
+
         let salted = self.hash.salted(password, &salt, iterations);
         let client_key = self.hash.sign(&salted, b"Client Key");
         let last = format!("c={HEADER_ENCODED},r={nonce}");

@@ -35,14 +35,15 @@ fn with_guess(message: &[u8]) -> Option<(String, String)> {
     let claims = unverified_claims(token).unwrap_or_default();
     // An empty name would not be compared, and a separator would end it early.
     let is_plain =
-        |name: &&str| !name.is_empty() && name.bytes().all(|it| it.is_ascii_graphic() && !b",=".contains(&it));
+        |name: &&str| !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_graphic() && !b",=".contains(&byte));
     let guess = claims["sub"].as_str().filter(is_plain).unwrap_or(NO_GUESS);
     Some((guess.to_owned(), format!("n,a={guess},\x01{fields}")))
 }
 
 fn owner(guess: &str, answer: &SaslAuthenticateResponse) -> Option<String> {
     if answer.error_code == 0 {
-        return (answer.auth_bytes.is_empty() && guess != NO_GUESS).then(|| guess.to_owned());
+        let is_confirmed = answer.auth_bytes.is_empty() && guess != NO_GUESS;
+        return if is_confirmed { Some(guess.to_owned()) } else { None };
     }
     // The whole text must match, because other refusals quote what the client has sent.
     let before = format!(

@@ -30,17 +30,23 @@ const KNOWN_MAX: i16 = 13;
 /// decoded. Returns it with `own` as one of the brokers, and as the controller; `None` if it ends too early, or has an
 /// unknown version. A broker in KRaft mode may list `own` already, but names any node as the controller.
 pub(super) fn with_controller(start: &Bytes, version: i16, own: &MetadataResponseBroker) -> Option<Bytes> {
-    let version = (version <= KNOWN_MAX).then(|| version.min(DECODED_MAX))?;
+    if version > KNOWN_MAX {
+        return None;
+    }
+    let version = version.min(DECODED_MAX);
     let is_flexible = version >= FLEXIBLE_SINCE;
+
     let mut rest = start.clone();
     // The correlation id, no tagged fields, and the throttle time.
-    let before = take(&mut rest, 4 + usize::from(is_flexible) + if version >= THROTTLE_SINCE { 4 } else { 0 })?;
+    let throttle_bytes = if version >= THROTTLE_SINCE { 4 } else { 0 };
+    let before = take(&mut rest, 4 + usize::from(is_flexible) + throttle_bytes)?;
     let count = if is_flexible { varint(&mut rest)?.checked_sub(1)? } else { rest.try_get_u32().ok()? };
     let mut brokers = Vec::new();
     for _ in 0..count {
         brokers.push(MetadataResponseBroker::decode(&mut rest, version).ok()?);
     }
     brokers.retain(|broker| broker.node_id != own.node_id);
+
     let count = u32::try_from(brokers.len()).ok()?;
     let mut changed = before.to_vec();
     if is_flexible {
@@ -48,7 +54,11 @@ pub(super) fn with_controller(start: &Bytes, version: i16, own: &MetadataRespons
     } else {
         changed.put_u32(count + 1)
     }
-    brokers.iter().chain([own]).try_for_each(|broker| broker.encode(&mut changed, version)).ok()?;
+    for broker in &brokers {
+        broker.encode(&mut changed, version).ok()?;
+    }
+    own.encode(&mut changed, version).ok()?;
+
     if version >= CLUSTER_ID_SINCE {
         let mut after = rest.clone();
         let length = match is_flexible {
@@ -73,7 +83,10 @@ pub(super) fn read_request_for_brokers(frame: &Bytes) -> Option<RequestHeader> {
     let mut bytes = CheckedBytes::new(frame.clone());
     let header = RequestHeader::decode(&mut bytes, MetadataRequest::header_version(version)).ok()?;
     let request: MetadataRequest = decode_request(bytes.into_rest(), version).ok()?;
-    (request.topics?.is_empty() && !request.include_cluster_authorized_operations).then_some(header)
+    if !request.topics?.is_empty() || request.include_cluster_authorized_operations {
+        return None;
+    }
+    Some(header)
 }
 
 /// The response with its header.
@@ -91,7 +104,10 @@ pub(super) fn encode_response(request: &RequestHeader, response: &MetadataRespon
 }
 
 fn take(bytes: &mut Bytes, count: usize) -> Option<Bytes> {
-    (bytes.len() >= count).then(|| bytes.split_to(count))
+    if bytes.len() < count {
+        return None;
+    }
+    Some(bytes.split_to(count))
 }
 
 fn varint(bytes: &mut Bytes) -> Option<u32> {

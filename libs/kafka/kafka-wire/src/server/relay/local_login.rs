@@ -28,33 +28,35 @@ pub(in crate::server) async fn serve_without_relaying<S: AsyncRead + AsyncWrite 
     mut exchange: RequestExchange<'_, S>,
     mut caller: RequestCaller,
     versions: Option<ApiVersionsResponse>,
-    neighbours: &dyn RelayTargets,
+    relay_targets: &dyn RelayTargets,
 ) -> Result<(), ConnectionError> {
     while let Some(frame) = exchange.read_frame(Some(&caller)).await? {
-        if let Some(response) = answer_without_broker(&frame.bytes, neighbours).await {
+        if let Some(response) = answer_without_broker(&frame.bytes, relay_targets).await {
             exchange.send_raw_response(&response).await?;
             continue;
         }
+
         let bytes = frame.bytes.clone();
         let decoded = exchange.decode(frame).await.inspect_err(|_| match route_request(&bytes, true) {
             RequestTarget::Controller => exchange.note_unserved(&bytes, Some(&caller)),
             RequestTarget::Brokers => exchange.note_not_relayed(&bytes, &caller),
         });
         let Some(pending) = decoded? else { continue };
+
         match &pending.request {
             Request::ApiVersions(_) => {
                 let theirs = match &versions {
                     Some(theirs) => theirs.clone(),
                     // The last live broker may be asking while it shuts down.
-                    None => neighbours.fetch_api_versions().await.unwrap_or_else(|_| assumed_versions()),
+                    None => relay_targets.fetch_api_versions().await.unwrap_or_else(|_| assumed_versions()),
                 };
                 exchange.answer(&pending.response_context, &Response::ApiVersions(merge_api_versions(theirs))).await?;
             }
-            Request::DescribeConfigs(request) if is_only_about(request, neighbours.own_id()) => {
+            Request::DescribeConfigs(request) if is_only_about(request, relay_targets.own_id()) => {
                 exchange.serve(&mut caller, pending).await?;
             }
             request if is_controller_api(request.key()) => {
-                leave_to_brokers(request, &caller.principal, neighbours)
+                leave_to_brokers(request, &caller.principal, relay_targets)
                     .inspect_err(|_| exchange.note_not_relayed(&bytes, &caller))?;
                 exchange.serve(&mut caller, pending).await?;
             }
@@ -68,15 +70,18 @@ pub(in crate::server) async fn serve_without_relaying<S: AsyncRead + AsyncWrite 
 }
 
 /// Whether `frame` asks for nothing but this node's settings. A client whose requests are not relayed gets the controller's own.
-pub(super) fn asks_for_own_settings(frame: &Bytes, neighbours: &dyn RelayTargets) -> bool {
-    RequestScope::of_frame(frame) == RequestScope::Settings
-        && matches!(Request::read(frame.clone()), Ok((_, Request::DescribeConfigs(it))) if is_only_about(&it, neighbours.own_id()))
+pub(super) fn asks_for_own_settings(frame: &Bytes, relay_targets: &dyn RelayTargets) -> bool {
+    if RequestScope::of_frame(frame) != RequestScope::Settings {
+        return false;
+    }
+    let Ok((_, Request::DescribeConfigs(request))) = Request::read(frame.clone()) else { return false };
+    is_only_about(&request, relay_targets.own_id())
 }
 
 /// The response to a request for a broker, if it is one that needs neither a right nor a broker.
-pub(super) async fn answer_without_broker(frame: &Bytes, neighbours: &dyn RelayTargets) -> Option<BytesMut> {
+pub(super) async fn answer_without_broker(frame: &Bytes, relay_targets: &dyn RelayTargets) -> Option<BytesMut> {
     match super::listing::read_request_for_brokers(frame) {
-        Some(header) => super::listing::encode_response(&header, &neighbours.list_brokers().await?),
+        Some(header) => super::listing::encode_response(&header, &relay_targets.list_brokers().await?),
         None => empty_list(frame),
     }
 }
@@ -97,8 +102,11 @@ pub(super) fn empty_list(frame: &[u8]) -> Option<BytesMut> {
         }
         list.encode(&mut answer, version).ok().map(|()| answer)
     }
-    let (key, rest) =
-        frame.split_first_chunk().filter(|_| RequestScope::of_frame(frame) == RequestScope::NodeInventory)?;
+
+    if RequestScope::of_frame(frame) != RequestScope::NodeInventory {
+        return None;
+    }
+    let (key, rest) = frame.split_first_chunk()?;
     let (version, rest) = rest.split_first_chunk()?;
     let version = i16::from_be_bytes(*version);
     let correlation_id = rest.get(..4)?;

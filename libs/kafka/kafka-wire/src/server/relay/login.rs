@@ -37,7 +37,10 @@ impl SessionEnd {
         match u64::try_from(answer.session_lifetime_ms) {
             // Version 0 has no field for it.
             _ if version == 0 => Self::Undisclosed,
-            Ok(millis @ 1..) => Instant::now().checked_add(Duration::from_millis(millis)).map_or(Self::Never, Self::At),
+            Ok(millis @ 1..) => match Instant::now().checked_add(Duration::from_millis(millis)) {
+                Some(end) => Self::At(end),
+                None => Self::Never,
+            },
             // A broker accepts a token that has just expired, with a session of 0 ms. The same number also means "never".
             _ if has_expiry => Self::Undisclosed,
             _ => Self::Never,
@@ -71,25 +74,26 @@ impl LoginProgress {
         request: &Request,
         version: i16,
         answer: &Bytes,
-        neighbours: &dyn RelayTargets,
+        relay_targets: &dyn RelayTargets,
     ) -> Result<Self, ConnectionError> {
         let (message, answer) = match request {
             // The error code follows the correlation id.
-            Request::SaslHandshake(it)
+            Request::SaslHandshake(handshake)
                 if matches!(self, Self::NotYet | Self::Authenticated(..)) && answer.get(4..6) == Some(&[0, 0]) =>
             {
-                return Ok(Self::MechanismAgreed(it.mechanism.to_string()));
+                return Ok(Self::MechanismAgreed(handshake.mechanism.to_string()));
             }
-            Request::SaslAuthenticate(it) if let Some(answer) = decode_successful_response(answer, version) => {
-                (&it.auth_bytes, answer)
+            Request::SaslAuthenticate(step) if let Some(answer) = decode_successful_response(answer, version) => {
+                (&step.auth_bytes, answer)
             }
             _ => return Ok(Self::Unknown),
         };
+
         let is_bearer = matches!(&self, Self::MechanismAgreed(mechanism) if mechanism == OAUTHBEARER);
         let trying = match self {
             // A broker refuses a token with a response that has no error code, but is not empty (RFC 7628, 3.2.2).
             Self::MechanismAgreed(_) if is_bearer && answer.auth_bytes.is_empty() => {
-                let owner = ask_token_owner(neighbours.connect().await?.stream, message).await;
+                let owner = ask_token_owner(relay_targets.connect().await?.stream, message).await;
                 owner
                     .map_err(|why| ConnectionError::new(format!("no broker says whose token it has: {why}")))?
                     .map(|user| (ClientIdentity::User(user), 1))
@@ -98,42 +102,51 @@ impl LoginProgress {
             Self::Authenticating(identity, answers) => Some((identity, answers)),
             _ => None,
         };
-        Ok(match trying {
+
+        match trying {
             Some((identity, 0 | 1)) => {
                 let has_expiry = is_bearer || matches!(identity, ClientIdentity::Token(..));
-                Self::Authenticated(identity, SessionEnd::of(&answer, version, has_expiry))
+                Ok(Self::Authenticated(identity, SessionEnd::of(&answer, version, has_expiry)))
             }
-            Some((identity, answers)) => Self::Authenticating(identity, answers - 1),
-            None => Self::Unknown,
-        })
+            Some((identity, answers)) => Ok(Self::Authenticating(identity, answers - 1)),
+            None => Ok(Self::Unknown),
+        }
     }
 
     /// The mechanism, if `answer` refuses the client's credentials. The broker logs that too, but with this controller's address.
     pub(super) fn refused_mechanism(&self, request: &Request, version: i16, answer: &Bytes) -> Option<&str> {
         let is_refusal =
             matches!(request, Request::SaslAuthenticate(_)) && decode_successful_response(answer, version).is_none();
-        is_refusal.then_some(match self {
-            Self::MechanismAgreed(mechanism) => mechanism,
-            Self::Authenticating(..) => "SCRAM",
-            _ => "SASL",
-        })
+        if !is_refusal {
+            return None;
+        }
+        match self {
+            Self::MechanismAgreed(mechanism) => Some(mechanism),
+            Self::Authenticating(..) => Some("SCRAM"),
+            _ => Some("SASL"),
+        }
     }
 
     /// Puts the client's identity into `caller`, and returns whether it is known.
     ///
     /// A token that a broker has just created may not be in the log yet, so its owner is looked up again with each request.
     /// Once found, the owner stays, because a broker too keeps a session to its end when the token is removed.
-    pub(super) fn identify(&mut self, caller: &mut RequestCaller, neighbours: &dyn RelayTargets) -> bool {
-        (caller.principal, caller.token_authenticated) = match self {
-            Self::Authenticated(ClientIdentity::User(name), _) => (KafkaPrincipal::user(&*name), false),
-            Self::Authenticated(ClientIdentity::Token(id, owner), _) => {
-                *owner = owner.take().or_else(|| neighbours.delegation_token_owner(id));
-                let Some(owner) = owner else { return false };
-                (owner.clone(), true)
+    pub(super) fn identify(&mut self, caller: &mut RequestCaller, relay_targets: &dyn RelayTargets) -> bool {
+        match self {
+            Self::Authenticated(ClientIdentity::User(name), _) => {
+                caller.principal = KafkaPrincipal::user(&*name);
+                caller.token_authenticated = false;
+                true
             }
-            _ => return false,
-        };
-        true
+            Self::Authenticated(ClientIdentity::Token(id, owner), _) => {
+                *owner = owner.take().or_else(|| relay_targets.delegation_token_owner(id));
+                let Some(owner) = owner else { return false };
+                caller.principal = owner.clone();
+                caller.token_authenticated = true;
+                true
+            }
+            _ => false,
+        }
     }
 
     /// Notes a frame that goes to the broker although it can't be read here.
@@ -154,7 +167,8 @@ impl LoginProgress {
 
 fn decode_successful_response(answer: &Bytes, version: i16) -> Option<SaslAuthenticateResponse> {
     // It begins with a correlation id, followed by tags if the version is flexible.
-    let body = answer.slice(answer.len().min(if version >= 2 { 5 } else { 4 })..);
+    let header_bytes = if version >= 2 { 5 } else { 4 };
+    let body = answer.slice(answer.len().min(header_bytes)..);
     decode_response::<SaslAuthenticateRequest>(body, version).ok().filter(|answer| answer.error_code == 0)
 }
 
@@ -164,8 +178,12 @@ fn claimed_identity(mechanism: &str, message: &[u8]) -> Option<(ClientIdentity, 
     if mechanism == PLAIN {
         return message.split('\0').nth(1).map(|user| (ClientIdentity::User(user.to_owned()), 1));
     }
+    if !mechanism.starts_with("SCRAM-") {
+        return None;
+    }
+
     // RFC 5802: n,,n=user,r=nonce, and extensions. Kafka's extension marks the name as the id of a delegation token.
-    let mut fields = mechanism.starts_with("SCRAM-").then(|| message.split(',').skip(2))?;
+    let mut fields = message.split(',').skip(2);
     let name = fields.next()?.strip_prefix("n=")?.replace("=2C", ",").replace("=3D", "=");
     let marks: Vec<_> = fields.filter(|field| field.to_ascii_lowercase().contains("tokenauth=")).collect();
     match marks[..] {

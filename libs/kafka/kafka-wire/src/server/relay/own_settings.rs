@@ -28,7 +28,7 @@ fn names_node(resource: &DescribeConfigsResource, id: NodeId) -> bool {
 
 /// Whether the request asks for nothing but the settings of this node.
 pub(super) fn is_only_about(request: &DescribeConfigsRequest, id: NodeId) -> bool {
-    !request.resources.is_empty() && request.resources.iter().all(|it| names_node(it, id))
+    !request.resources.is_empty() && request.resources.iter().all(|resource| names_node(resource, id))
 }
 
 /// A request for the controller's settings, turned into one for a broker's.
@@ -45,11 +45,11 @@ impl RedirectedRequest {
     /// results could not be told apart.
     pub(super) fn of(frame: &Bytes, own: NodeId, broker: NodeId) -> Option<Self> {
         let (context, Request::DescribeConfigs(mut request)) = Request::read(frame.clone()).ok()? else { return None };
-        let names = |id| request.resources.iter().any(|it| names_node(it, id));
+        let names = |id| request.resources.iter().any(|resource| names_node(resource, id));
         if !names(own) || names(broker) {
             return None;
         }
-        for resource in request.resources.iter_mut().filter(|it| names_node(it, own)) {
+        for resource in request.resources.iter_mut().filter(|resource| names_node(resource, own)) {
             resource.resource_name = text(&broker.to_string());
         }
         let version = context.version;
@@ -66,6 +66,7 @@ impl RedirectedRequest {
         let mut rest = CheckedBytes::new(response.clone());
         let header = ResponseHeader::decode(&mut rest, header_version).ok()?;
         let mut body = decode_response::<DescribeConfigsRequest>(rest.into_rest(), self.version).ok()?;
+
         let own = text(&self.own.to_string());
         let broker = text(&self.broker.to_string());
         for result in &mut body.results {
@@ -74,8 +75,11 @@ impl RedirectedRequest {
                 if result.resource_type == BROKER_LOGGER_RESOURCE {
                     result.configs.clear();
                 }
-                let ids = result.configs.iter_mut().filter(|it| ["broker.id", "node.id"].contains(&it.name.as_str()));
-                ids.for_each(|it| it.value = Some(own.clone()));
+                for config in &mut result.configs {
+                    if matches!(config.name.as_str(), "broker.id" | "node.id") {
+                        config.value = Some(own.clone());
+                    }
+                }
             }
         }
         let mut bytes = BytesMut::new();
