@@ -109,6 +109,8 @@ impl BackupLine {
             Ok(text) => (Some(text.to_owned()), None),
             Err(_) => (None, Some(STANDARD.encode(&znode.data))),
         };
+        let is_open = znode.acl == ZkAcl::world_all();
+        let acl = if is_open { None } else { Some(znode.acl.entries().iter().map(entry_text).collect()) };
         Self {
             path: path.to_owned(),
             data,
@@ -117,7 +119,7 @@ impl BackupLine {
             cversion: znode.cversion,
             czxid: znode.czxid,
             ephemeral: znode.ephemeral,
-            acl: (znode.acl != ZkAcl::world_all()).then(|| znode.acl.entries().iter().map(entry_text).collect()),
+            acl,
         }
     }
 

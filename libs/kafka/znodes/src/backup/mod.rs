@@ -85,7 +85,7 @@ impl ZkBackup {
     /// The data and versions only, as an import takes them.
     pub fn znodes(&self) -> BTreeMap<String, Znode> {
         let znode = |znode: &BackupZnode| Znode {
-            data: Some(znode.data.clone()).filter(|data| !data.is_empty()),
+            data: if znode.data.is_empty() { None } else { Some(znode.data.clone()) },
             version: znode.version.into(),
         };
         self.znodes.iter().map(|(path, kept)| (path.clone(), znode(kept))).collect()

@@ -25,45 +25,61 @@ impl ZkBackup {
     pub fn without_secrets(mut self) -> Self {
         let secret = PasswordSecret::new(REPLACED);
         for (path, znode) in &mut self.znodes {
-            let replace: &dyn Fn(&str, String) -> String = match ZnodeKind::of(path) {
-                ZnodeKind::TopicConfig(_) | ZnodeKind::BrokerConfig(_) => &|key, value| match key {
-                    key if is_password_key(key) => encode(REPLACED, path, key, &secret),
-                    key if looks_secret(key) => REPLACED.to_owned(),
-                    _ => value,
-                },
+            match ZnodeKind::of(path) {
+                ZnodeKind::TopicConfig(_) | ZnodeKind::BrokerConfig(_) => {
+                    znode.data = replace_values(&znode.data, |key, value| redact_config(path, key, value, &secret));
+                }
                 ZnodeKind::User(_) | ZnodeKind::UserClient(..) | ZnodeKind::Client(_) | ZnodeKind::Ip(_) => {
-                    &|key, value| match key {
-                        key if scram::mechanism_code(key).is_some() => redact_scram_credential(&value),
-                        _ if quota::parse(&value).is_some() => value,
-                        _ => REPLACED.to_owned(),
-                    }
+                    znode.data = replace_values(&znode.data, redact_quota_or_credential);
                 }
-                ZnodeKind::Unknown => {
-                    znode.data = Bytes::new();
-                    continue;
-                }
-                _ => continue,
-            };
-            znode.data = match ConfigZnode::decode(Some(&znode.data)) {
-                _ if znode.data.is_empty() => continue,
-                Ok(ConfigZnode(config)) => {
-                    let replaced = config.into_iter().map(|(key, value)| {
-                        let value = replace(&key, value);
-                        (key, value)
-                    });
-                    ConfigZnode(replaced.collect::<BTreeMap<_, _>>()).encode()
-                }
-                Err(_) => REPLACED.into(),
-            };
+                ZnodeKind::Unknown => znode.data = Bytes::new(),
+                _ => {}
+            }
         }
+
         for znode in self.znodes.values_mut() {
             if znode.acl.entries().iter().any(|entry| entry.scheme == "digest") {
                 znode.acl = ZkAcl::new(znode.acl.entries().iter().map(without_hash).collect());
             }
         }
+
         REPLACED.clone_into(&mut self.origin.password_encoder_secret);
         self.origin.without_secrets = true;
         self
+    }
+}
+
+/// The data of a config znode, with each value passed through `replace`, which also gets its key.
+fn replace_values(data: &[u8], replace: impl Fn(&str, String) -> String) -> Bytes {
+    if data.is_empty() {
+        return Bytes::new();
+    }
+    let Ok(ConfigZnode(config)) = ConfigZnode::decode(Some(data)) else { return REPLACED.into() };
+    let mut replaced = BTreeMap::new();
+    for (key, value) in config {
+        let value = replace(&key, value);
+        replaced.insert(key, value);
+    }
+    ConfigZnode(replaced).encode()
+}
+
+fn redact_config(path: &str, key: &str, value: String, secret: &PasswordSecret) -> String {
+    if is_password_key(key) {
+        encode(REPLACED, path, key, secret)
+    } else if looks_secret(key) {
+        REPLACED.to_owned()
+    } else {
+        value
+    }
+}
+
+fn redact_quota_or_credential(key: &str, value: String) -> String {
+    if scram::mechanism_code(key).is_some() {
+        redact_scram_credential(&value)
+    } else if quota::parse(&value).is_some() {
+        value
+    } else {
+        REPLACED.to_owned()
     }
 }
 

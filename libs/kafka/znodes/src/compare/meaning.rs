@@ -108,7 +108,6 @@ fn has_same_meaning(
 ) -> Result<bool, ZnodeComparison> {
     let expected = oracle.data.as_deref().unwrap_or_default();
     let found = candidate.data.as_deref().unwrap_or_default();
-    let contents = (Some(expected), candidate.content());
     match place {
         ZnodeKind::Topic(_) => {
             let expected = TopicZnode::decode(expected)?;
@@ -117,35 +116,53 @@ fn has_same_meaning(
         }
         ZnodeKind::PartitionState(..) => Ok(same_state(expected, found, context)?),
         ZnodeKind::TopicConfig(_) | ZnodeKind::BrokerConfig(_) => {
-            let expected = ConfigZnode::decode(contents.0)?;
-            let found = ConfigZnode::decode(contents.1)?;
+            let expected = ConfigZnode::decode(Some(expected))?;
+            let found = ConfigZnode::decode(candidate.content())?;
             same_configs(&expected, &found, context)
         }
         ZnodeKind::User(_) | ZnodeKind::UserClient(..) | ZnodeKind::Client(_) | ZnodeKind::Ip(_) => {
-            let expected = ConfigZnode::decode(contents.0)?;
-            let found = ConfigZnode::decode(contents.1)?;
+            let expected = ConfigZnode::decode(Some(expected))?;
+            let found = ConfigZnode::decode(candidate.content())?;
             Ok(same_keys(&expected.0, &found.0, same_quota))
         }
         ZnodeKind::ProducerIds => {
-            let next = |data| ProducerIdBlock::decode(data).map(|block| block.map(|block| block.next()));
-            let expected = next(contents.0)?;
-            let found = next(contents.1)?;
-            let begins_there =
-                || ProducerIdBlock::decode(contents.1).map(|block| block.map(|block| ProducerId(block.first)));
-            if context.written_by_kafka.is_some() && begins_there()? == expected {
-                return Ok(true);
-            }
-            let ends_range = ReservedRange::containing(expected.map(|end| ProducerId(end.0 - 1))).is_some();
-            match found {
-                _ if ends_range => Ok(found >= expected),
-                Some(found) if Some(found) > expected => Err(ZnodeComparison::ProducerIdsAhead { found, expected }),
-                _ => Ok(expected == found),
-            }
+            let expected = ProducerIdBlock::decode(Some(expected))?;
+            let found = ProducerIdBlock::decode(candidate.content())?;
+            same_producer_ids(expected, found, context)
         }
-        ZnodeKind::Acl(..) => Ok(AclZnode::decode(contents.0)?.entries == AclZnode::decode(contents.1)?.entries),
+        ZnodeKind::Acl(..) => {
+            let expected = AclZnode::decode(Some(expected))?;
+            let found = AclZnode::decode(candidate.content())?;
+            Ok(expected.entries == found.entries)
+        }
         ZnodeKind::Token(_) => Ok(TokenZnode::decode(expected)? == TokenZnode::decode(found)?),
         // Other znodes may contain anything, because no reader looks at their data.
         _ => Ok(true),
+    }
+}
+
+/// Compares the first ids that were not handed out.
+fn same_producer_ids(
+    expected_block: Option<ProducerIdBlock>,
+    found_block: Option<ProducerIdBlock>,
+    context: &CompareContext,
+) -> Result<bool, ZnodeComparison> {
+    let expected = expected_block.map(|block| block.next());
+    let found = found_block.map(|block| block.next());
+
+    // Kafka's controllers write a block that begins where it should end.
+    let found_start = found_block.map(|block| ProducerId(block.first));
+    if context.written_by_kafka.is_some() && found_start == expected {
+        return Ok(true);
+    }
+
+    let ends_reserved_range = ReservedRange::containing(expected.map(|end| ProducerId(end.0 - 1))).is_some();
+    if ends_reserved_range {
+        return Ok(found >= expected);
+    }
+    match found {
+        Some(found) if Some(found) > expected => Err(ZnodeComparison::ProducerIdsAhead { found, expected }),
+        _ => Ok(expected == found),
     }
 }
 

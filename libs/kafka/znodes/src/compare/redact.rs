@@ -23,7 +23,9 @@ pub(super) fn sides(
     candidate: Option<&Znode>,
     context: &CompareContext,
 ) -> (Option<String>, Option<String>) {
-    if let (Some(expected), Some(found)) = (oracle, candidate) {
+    if let Some(expected) = oracle
+        && let Some(found) = candidate
+    {
         match compare_by_meaning(place, expected, found, context) {
             ZnodeComparison::Malformed(reason) => {
                 return (Some(show(place, expected.data.as_deref(), None)), Some(format!("malformed: {reason}")));

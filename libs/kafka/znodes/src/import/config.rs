@@ -48,65 +48,69 @@ impl ZnodeImporter {
     fn import_configs(&mut self, resource: ConfigOwner<'_>, znode_path: &str, znode: &Znode) -> StepResult {
         let properties =
             ConfigZnode::decode(znode.content()).map_err(|error| error.with_remedy(ImportRemedy::Reset(NO_CONFIG)))?;
-        let (resource_type, resource_name) = match resource {
-            ConfigOwner::Topic(name) => (ConfigResourceType::Topic, name.to_owned()),
-            ConfigOwner::Broker(id) => (ConfigResourceType::Broker, id.map(|id| id.to_string()).unwrap_or_default()),
-        };
         let mut records = Vec::with_capacity(properties.0.len());
         for (name, text) in properties.0 {
-            let checked = match resource {
-                ConfigOwner::Topic(_) => (self.check_topic_config)(&name, &text),
-                ConfigOwner::Broker(_) => Ok(()),
-            };
-            if let Err(reason) = checked {
-                self.findings.add_problem(
-                    znode_path,
-                    ImportFault { reason: reason.to_string(), remedy: ImportRemedy::DeleteProperty(name) },
-                );
-                continue;
-            }
-            if let Some(value) =
-                clean_broker_list_value(&name, &text).filter(|_| resource_type == ConfigResourceType::Broker)
-            {
-                let reason = format!("`{name}` has an empty or repeated entry, so Kafka 4 would ignore it");
-                self.findings
-                    .add_problem(znode_path, ImportFault { reason, remedy: ImportRemedy::SetProperty { name, value } });
-                continue;
-            }
-            if let Some(vendors) = &mut self.vendors {
-                vendors.check_config(resource_type, znode_path, &name, &text);
-            }
-            match self.clear_text(&name, text) {
-                Ok(value) => {
-                    let record = MetadataRecord::from(ConfigRecord {
-                        resource_type: resource_type.code(),
-                        resource_name: resource_name.clone(),
-                        name: name.clone(),
-                        value: Some(value),
-                        ..Default::default()
-                    });
-                    match check_size(&record) {
-                        Ok(()) => records.push(record),
-                        Err(reason) => {
-                            let reason = format!("`{name}`: {reason}");
-                            let remedy = match resource {
-                                ConfigOwner::Topic(topic) if THROTTLED_REPLICAS.contains(&&*name) => {
-                                    ImportRemedy::ClearThrottles(topic.to_owned())
-                                }
-                                _ => ImportRemedy::DeleteProperty(name),
-                            };
-                            self.findings.add_problem(znode_path, ImportFault { reason, remedy });
-                        }
-                    }
-                }
-                Err(reason) => {
-                    let reason = format!("`{name}`: {reason}");
-                    self.findings
-                        .add_problem(znode_path, ImportFault { reason, remedy: ImportRemedy::ProvideSecret(name) });
-                }
+            match self.import_property(resource, znode_path, name, text) {
+                Ok(record) => records.push(record),
+                Err(fault) => self.findings.add_problem(znode_path, fault),
             }
         }
         Ok(records)
+    }
+
+    fn import_property(
+        &mut self,
+        resource: ConfigOwner<'_>,
+        znode_path: &str,
+        name: String,
+        text: String,
+    ) -> Result<MetadataRecord, ImportFault> {
+        let (resource_type, resource_name) = match resource {
+            ConfigOwner::Topic(topic) => (ConfigResourceType::Topic, topic.to_owned()),
+            ConfigOwner::Broker(id) => (ConfigResourceType::Broker, id.map(|id| id.to_string()).unwrap_or_default()),
+        };
+
+        if resource_type == ConfigResourceType::Topic
+            && let Err(reason) = (self.check_topic_config)(&name, &text)
+        {
+            return Err(ImportFault { reason: reason.to_string(), remedy: ImportRemedy::DeleteProperty(name) });
+        }
+        if resource_type == ConfigResourceType::Broker
+            && let Some(value) = clean_broker_list_value(&name, &text)
+        {
+            let reason = format!("`{name}` has an empty or repeated entry, so Kafka 4 would ignore it");
+            return Err(ImportFault { reason, remedy: ImportRemedy::SetProperty { name, value } });
+        }
+        if let Some(vendors) = &mut self.vendors {
+            vendors.check_config(resource_type, znode_path, &name, &text);
+        }
+
+        let value = match self.clear_text(&name, text) {
+            Ok(value) => value,
+            Err(reason) => {
+                let reason = format!("`{name}`: {reason}");
+                return Err(ImportFault { reason, remedy: ImportRemedy::ProvideSecret(name) });
+            }
+        };
+        let record = MetadataRecord::from(ConfigRecord {
+            resource_type: resource_type.code(),
+            resource_name,
+            name: name.clone(),
+            value: Some(value),
+            ..Default::default()
+        });
+
+        if let Err(reason) = check_size(&record) {
+            let reason = format!("`{name}`: {reason}");
+            let remedy = match resource {
+                ConfigOwner::Topic(topic) if THROTTLED_REPLICAS.contains(&&*name) => {
+                    ImportRemedy::ClearThrottles(topic.to_owned())
+                }
+                _ => ImportRemedy::DeleteProperty(name),
+            };
+            return Err(ImportFault { reason, remedy });
+        }
+        Ok(record)
     }
 
     fn clear_text(&self, name: &str, text: String) -> Result<String, MalformedData> {

@@ -16,11 +16,13 @@ impl ZnodeImporter {
             let reason = MalformedData::new(format!("metadata.version {version} can't hold delegation tokens"));
             return Err(reason.with_remedy(ImportRemedy::RaiseMetadataVersion(MetadataVersion::V3_6_IV2)));
         }
+
         let token = TokenZnode::decode(data).map_err(|error| error.with_remedy(ImportRemedy::Delete))?;
         if token.token_id != id {
             let reason = MalformedData::new(format!("`tokenId` {:?} is not the znode's name", token.token_id));
             return Err(reason.with_remedy(ImportRemedy::Delete));
         }
+
         let record = DelegationTokenRecord {
             owner: token.owner,
             requester: token.requester,

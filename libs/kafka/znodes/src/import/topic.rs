@@ -60,6 +60,7 @@ impl ZnodeImporter {
         {
             vendors.check_observers(&topic_path);
         }
+
         let topic = match self.decode_topic(znodes.name, znode, &topic_path) {
             Ok((topic_id, topic)) => Some((topic_id, topic)),
             Err(fault) => {
@@ -79,6 +80,7 @@ impl ZnodeImporter {
             Some((topic_id, topic)) => self.import_partitions(znodes, *topic_id, topic),
             None => Vec::new(),
         };
+
         let record = topic.map(|(topic_id, _)| {
             MetadataRecord::from(TopicRecord { name: znodes.name.to_owned(), topic_id, ..Default::default() })
         });
@@ -109,6 +111,7 @@ impl ZnodeImporter {
     ) -> Result<(TopicId, TopicZnode), ImportFault> {
         let topic = TopicZnode::decode(znode.data.as_deref().unwrap_or_default())
             .map_err(|error| error.with_remedy(ImportRemedy::RestoreTopic))?;
+
         let another_id = |reason: String| MalformedData::new(reason).with_remedy(ImportRemedy::RestoreTopicId);
         let known = self.known_topic_ids.get(name).copied();
         let derived = || self.cluster_id.as_ref().map(|cluster_id| derived_topic_id(cluster_id, name));
@@ -124,6 +127,7 @@ impl ZnodeImporter {
         if let Some(other) = self.topic_ids.insert(topic_id, Arc::from(name)).filter(|other| **other != *name) {
             return Err(another_id(format!("topic {other:?} has the same id {topic_id}")));
         }
+
         let replicas = topic.partitions.values().flat_map(|assignment| assignment.replicas.iter().copied());
         self.manifest.replicas.extend(replicas.filter(|id| id.0 >= 0));
         for partition in &topic.unlisted {

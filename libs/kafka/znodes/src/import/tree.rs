@@ -28,7 +28,7 @@ impl ZnodeTree for BTreeMap<String, Znode> {
         let prefix = format!("{path}/");
         let below = self.range(prefix.clone()..).map_while(|(path, _)| path.strip_prefix(prefix.as_str()));
         // Descendants of a child don't always follow it directly: `/t/a-b` comes between `/t/a` and `/t/a/c`.
-        let names: BTreeSet<&str> = below.map(|rest| rest.split_once('/').map_or(rest, |(name, _)| name)).collect();
+        let names: BTreeSet<&str> = below.filter_map(|rest| rest.split('/').next()).collect();
         names.into_iter().collect()
     }
 }
@@ -44,6 +44,7 @@ pub fn import_tree(
 ) -> Result<(Vec<VersionedRecord>, ImportResult), ImportError> {
     let mut importer = ZnodeImporter::new(context);
     let mut records = Vec::new();
+
     let pending =
         importer.select_pending_deletions(tree.children(path::PENDING_DELETIONS).into_iter().map(str::to_owned));
     for topic in tree.children(path::TOPICS) {
@@ -53,6 +54,7 @@ pub fn import_tree(
             records.extend(import_topic(tree, topic, &mut importer));
         }
     }
+
     for parent in [path::BROKER_CONFIGS, path::USERS, path::CLIENTS] {
         import_children(tree, parent, &mut importer, &mut records);
     }
@@ -60,9 +62,13 @@ pub fn import_tree(
         import_children(tree, &path::user_clients(user), &mut importer, &mut records);
     }
     import_children(tree, path::IPS, &mut importer, &mut records);
+
     for alone in [path::PRODUCER_IDS, path::REASSIGNMENTS] {
-        records.extend(tree.get(alone).into_iter().flat_map(|znode| importer.import_znode(alone, znode)));
+        if let Some(znode) = tree.get(alone) {
+            records.extend(importer.import_znode(alone, znode));
+        }
     }
+
     importer.note_acl_directories(path::EXTENDED_ACLS, tree.children(path::EXTENDED_ACLS), is_prefixed_acl_directory);
     for pattern in PatternType::ALL {
         let root = path::acl_root(pattern);
@@ -71,6 +77,7 @@ pub fn import_tree(
             import_children(tree, &path::acl_directory(pattern, resource), &mut importer, &mut records);
         }
     }
+
     import_children(tree, path::TOKENS, &mut importer, &mut records);
     importer.finish().map(|imported| (records, imported))
 }

@@ -97,7 +97,8 @@ impl VendorFinding {
             // Brokers resolve references such as `${file:..}` in their other dynamic configs with these.
             _ if name.starts_with("config.providers") => None,
             // Releases before 3.9 had more settings of brokers.
-            _ => advice(name, value).is_none().then(|| Self::UnknownBrokerConfig(name.to_owned())),
+            _ if advice(name, value).is_some() => None,
+            _ => Some(Self::UnknownBrokerConfig(name.to_owned())),
         }
     }
 }

@@ -35,8 +35,10 @@ impl AclPlace<'_> {
 pub(super) fn locate_znode(pattern: &ResourcePattern) -> Result<AclPlace<'_>, UnrepresentableEntity> {
     let lost = |reason: String| {
         let ResourcePattern { resource_type, name, pattern_type } = pattern;
-        let kind = ResourceType::from_code(*resource_type)
-            .map_or_else(|| format!("resource type {resource_type}"), |resource| resource.directory().to_owned());
+        let kind = match ResourceType::from_code(*resource_type) {
+            Some(resource) => resource.directory().to_owned(),
+            None => format!("resource type {resource_type}"),
+        };
         let mark = if *pattern_type == PatternType::Prefixed.code() { "*" } else { "" };
         unrepresentable_entity(format!("acl of {kind} {name:?}{mark}"), reason)
     };
@@ -78,18 +80,11 @@ fn entries(image: &MetadataImage, pattern: &ResourcePattern) -> BTreeSet<Resourc
 }
 
 /// The entries of one pattern that can't be stored.
-pub(super) fn unrepresentable_entries<'a>(
-    image: &'a MetadataImage,
-    pattern: &'a ResourcePattern,
-) -> impl Iterator<Item = UnrepresentableEntity> + 'a {
-    let place = locate_znode(pattern).err();
-    let placed = place.is_none();
-    let entries = image
-        .acls()
-        .entries_for_pattern(pattern)
-        .filter(move |_| placed)
-        .filter_map(|(_, entry)| unrepresentable_entry(entry));
-    place.into_iter().chain(entries)
+pub(super) fn unrepresentable_entries(image: &MetadataImage, pattern: &ResourcePattern) -> Vec<UnrepresentableEntity> {
+    if let Err(whole_pattern) = locate_znode(pattern) {
+        return vec![whole_pattern];
+    }
+    image.acls().entries_for_pattern(pattern).filter_map(|(_, entry)| unrepresentable_entry(entry)).collect()
 }
 
 /// The znode of one resource; `None` without entries.
@@ -102,7 +97,10 @@ pub(super) fn node(
     let pattern = ResourcePattern { resource_type: resource.code(), name: name.into(), pattern_type: pattern.code() };
     let place = locate_znode(&pattern).ok()?;
     let entries = entries(image, &pattern);
-    (!entries.is_empty()).then(|| ExpectedZnode::with_data(place.path(), AclZnode::new(entries).encode()))
+    if entries.is_empty() {
+        return None;
+    }
+    Some(ExpectedZnode::with_data(place.path(), AclZnode::new(entries).encode()))
 }
 
 /// The names of all resources in one directory that have entries.
@@ -127,16 +125,16 @@ pub(super) fn project(before: &MetadataImage, after: &MetadataImage, planner: &m
             touched.insert(&entry.pattern);
         }
     }
+
     for pattern in touched {
         if let Ok(place) = locate_znode(pattern) {
-            let present = |image| Some(entries(image, pattern)).filter(|entries| !entries.is_empty());
-            planner.replace(
-                &place.entity(),
-                &place.path(),
-                present(before).as_ref(),
-                present(after).as_ref(),
-                |entries| AclZnode::new(entries.iter().cloned()).encode(),
-            );
+            let old_entries = entries(before, pattern);
+            let new_entries = entries(after, pattern);
+            let old = if old_entries.is_empty() { None } else { Some(&old_entries) };
+            let new = if new_entries.is_empty() { None } else { Some(&new_entries) };
+            planner.replace(&place.entity(), &place.path(), old, new, |entries| {
+                AclZnode::new(entries.iter().cloned()).encode()
+            });
         }
         if after.acls().entries_for_pattern(pattern).next().is_some() {
             planner.note_unrepresentable(unrepresentable_entries(after, pattern));

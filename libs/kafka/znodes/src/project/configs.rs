@@ -73,13 +73,14 @@ pub(super) fn withholding_reason(
         return None;
     }
     let passwords = passwords(image, entity);
-    (!passwords.is_empty()).then(|| {
-        let reason = format!(
-            "it holds passwords ({}) and password.encoder.secret is not set: it stays as it is in ZooKeeper",
-            passwords.into_keys().collect::<Vec<_>>().join(", ")
-        );
-        unrepresentable_entity(entity.to_string(), reason)
-    })
+    if passwords.is_empty() {
+        return None;
+    }
+    let reason = format!(
+        "it holds passwords ({}) and password.encoder.secret is not set: it stays as it is in ZooKeeper",
+        passwords.into_keys().collect::<Vec<_>>().join(", ")
+    );
+    Some(unrepresentable_entity(entity.to_string(), reason))
 }
 
 /// The passwords in an entity's configs.
@@ -123,9 +124,10 @@ fn topic_data(image: &MetadataImage, name: &str, context: &ProjectionContext) ->
 
 /// The config node of an existing topic. Each topic has one, even if it is empty (KAFKA-16003).
 pub(super) fn topic_node(image: &MetadataImage, name: &str, context: &ProjectionContext) -> Option<ExpectedZnode> {
-    unrepresentable_topic(name)
-        .is_none()
-        .then(|| ExpectedZnode::with_data(path::topic_config(name), topic_data(image, name, context)))
+    if unrepresentable_topic(name).is_some() {
+        return None;
+    }
+    Some(ExpectedZnode::with_data(path::topic_config(name), topic_data(image, name, context)))
 }
 
 /// The config node of a broker, by the node's name. It exists if the broker has configs, even if all of them are

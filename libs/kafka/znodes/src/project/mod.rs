@@ -202,14 +202,15 @@ pub fn project(before: &MetadataImage, after: &MetadataImage, context: &Projecti
             MetadataFamily::Configs | MetadataFamily::Quotas | MetadataFamily::Acls | MetadataFamily::Tokens => {}
         }
     }
+
     let mut plan = planner.finish();
     let touched: BTreeSet<&ProjectedEntity> = plan.ops.iter().map(|op| &op.entity).collect();
-    let withheld = touched
-        .into_iter()
-        .filter_map(|entity| Some((entity.clone(), configs::withholding_reason(after, entity, context)?)));
-    let (withheld, unrepresentable): (BTreeSet<ProjectedEntity>, Vec<UnrepresentableEntity>) = withheld.unzip();
-    plan.withheld = withheld;
-    plan.unrepresentable.extend(unrepresentable);
+    for entity in touched {
+        if let Some(reason) = configs::withholding_reason(after, entity, context) {
+            plan.withheld.insert(entity.clone());
+            plan.unrepresentable.push(reason);
+        }
+    }
     plan
 }
 

@@ -55,12 +55,8 @@ impl<'a> ImageProjector<'a> {
             EntityKind::Containers => Box::new(std::iter::once(ProjectedEntity::Containers)),
             EntityKind::Topics => {
                 let names = self.image.topics().iter_by_name().map(|(name, _)| name);
-                Box::new(
-                    names
-                        .filter(|name| topics::unrepresentable_topic(name).is_none())
-                        .cloned()
-                        .map(ProjectedEntity::Topic),
-                )
+                let representable = names.filter(|name| topics::unrepresentable_topic(name).is_none());
+                Box::new(representable.cloned().map(ProjectedEntity::Topic))
             }
             EntityKind::BrokerConfigs => {
                 Box::new(self.broker_config_names().into_iter().map(ProjectedEntity::BrokerConfig))
@@ -69,22 +65,26 @@ impl<'a> ImageProjector<'a> {
             EntityKind::Clients => Box::new(self.quotas().clients.iter().cloned().map(ProjectedEntity::Client)),
             EntityKind::Ips => Box::new(self.quotas().ips.iter().cloned().map(ProjectedEntity::Ip)),
             EntityKind::ProducerIds => Box::new(std::iter::once(ProjectedEntity::ProducerIds)),
-            EntityKind::Acls => Box::new(PatternType::ALL.into_iter().flat_map(move |pattern| {
-                sorted_resource_types().into_iter().flat_map(move |resource| {
-                    acls::names(self.image, pattern, resource)
-                        .into_iter()
-                        .filter(move |name| acls::node(self.image, pattern, resource, name).is_some())
-                        .map(move |name| ProjectedEntity::Acl(pattern, resource, name.into()))
-                })
-            })),
-            EntityKind::Tokens => Box::new(
-                self.image
-                    .tokens()
-                    .iter()
-                    .filter(|(id, token)| tokens::unrepresentable_token(id, token).is_none())
-                    .map(|(id, _)| ProjectedEntity::Token(Arc::clone(id))),
-            ),
+            EntityKind::Acls => {
+                let directories = PatternType::ALL
+                    .into_iter()
+                    .flat_map(|pattern| sorted_resource_types().map(|resource| (pattern, resource)));
+                Box::new(directories.flat_map(move |(pattern, resource)| self.acl_entities(pattern, resource)))
+            }
+            EntityKind::Tokens => {
+                let all = self.image.tokens().iter();
+                let representable = all.filter(|(id, token)| tokens::unrepresentable_token(id, token).is_none());
+                Box::new(representable.map(|(id, _)| ProjectedEntity::Token(Arc::clone(id))))
+            }
         }
+    }
+
+    /// The resources in one directory of access control entries that have a znode.
+    fn acl_entities(&self, pattern: PatternType, resource: ResourceType) -> impl Iterator<Item = ProjectedEntity> {
+        acls::names(self.image, pattern, resource)
+            .into_iter()
+            .filter(move |name| acls::node(self.image, pattern, resource, name).is_some())
+            .map(move |name| ProjectedEntity::Acl(pattern, resource, name.into()))
     }
 
     /// The znodes of one entity, parents before children; none if the image has no such entity.

@@ -148,18 +148,23 @@ impl QuotaNames {
             }
             let (properties, losses) = quota_properties(entity, entries);
             names.losses.extend(losses);
+            if properties.is_empty() {
+                continue;
+            }
             match place {
-                Ok(_) | Err(_) if properties.is_empty() => {}
                 Ok(QuotaPlace::UserClient(user, _)) => drop(names.users.insert(user)),
                 Ok(QuotaPlace::Client(client)) => drop(names.clients.insert(client)),
                 Ok(QuotaPlace::Ip(ip)) => drop(names.ips.insert(ip)),
                 Ok(QuotaPlace::User(_)) | Err(_) => {}
             }
         }
+
         for user in users {
             let (own, losses) = user_properties(image, user.as_ref());
             names.losses.extend(losses);
-            if let (false, Ok(znode)) = (own.is_empty(), znode_name(user.as_deref())) {
+            if !own.is_empty()
+                && let Ok(znode) = znode_name(user.as_deref())
+            {
                 names.users.insert(znode);
             }
         }
@@ -179,10 +184,9 @@ pub(super) fn user_nodes(image: &MetadataImage, znode: &str) -> Vec<ExpectedZnod
     if !clients.is_empty() {
         nodes.push(ExpectedZnode::container(path::user_clients(znode)));
     }
-    let clients = clients.iter();
-    nodes.extend(
-        clients.map(|(client, own)| ExpectedZnode::with_data(path::user_client(znode, client), encode_properties(own))),
-    );
+    for (client, properties) in &clients {
+        nodes.push(ExpectedZnode::with_data(path::user_client(znode, client), encode_properties(properties)));
+    }
     nodes
 }
 
@@ -199,8 +203,11 @@ fn clients_of(image: &MetadataImage, user: Option<&str>) -> BTreeMap<Arc<str>, N
 pub(super) fn node(image: &MetadataImage, kind: &str, znode: &str) -> Option<ExpectedZnode> {
     let name = name::parse_entity(znode).ok()?;
     let properties = quotas_of(image, &QuotaEntity::of([(kind, name.as_deref())])).0;
+    if properties.is_empty() {
+        return None;
+    }
     let znode_path = if kind == IP { path::ip(znode) } else { path::client(znode) };
-    (!properties.is_empty()).then(|| ExpectedZnode::with_data(znode_path, encode_properties(&properties)))
+    Some(ExpectedZnode::with_data(znode_path, encode_properties(&properties)))
 }
 
 /// The properties before and after a change.
@@ -220,9 +227,8 @@ impl PropertiesChange {
     }
 
     fn replace(&self, entity: &ProjectedEntity, znode_path: &str, planner: &mut OpPlanner<'_>) {
-        let present = |properties: &'_ NodeProperties| !properties.is_empty();
-        let before = Some(&self.before).filter(|properties| present(properties));
-        let after = Some(&self.after).filter(|properties| present(properties));
+        let before = if self.before.is_empty() { None } else { Some(&self.before) };
+        let after = if self.after.is_empty() { None } else { Some(&self.after) };
         planner.replace(entity, znode_path, before, after, encode_properties);
     }
 }
@@ -249,6 +255,7 @@ pub(super) fn project(before: &MetadataImage, after: &MetadataImage, planner: &m
     let mut ips: BTreeMap<Arc<str>, PropertiesChange> = BTreeMap::new();
     // Users by name, and whether the user's own quotas or credentials changed, not only those for a client id.
     let mut touched: BTreeMap<Option<Arc<str>>, bool> = BTreeMap::new();
+
     for item in before.quotas().diff(after.quotas()) {
         let entity = match item {
             DiffItem::Add(entity, _) | DiffItem::Remove(entity, _) | DiffItem::Update { new: (entity, _), .. } => {
@@ -257,10 +264,13 @@ pub(super) fn project(before: &MetadataImage, after: &MetadataImage, planner: &m
         };
         let user = entity.0.get(USER).cloned();
         let place = locate_znode(entity);
-        if let (Some(user), Ok(QuotaPlace::User(_))) = (&user, &place) {
+        if let Some(user) = &user
+            && let Ok(QuotaPlace::User(_)) = &place
+        {
             touched.insert(user.clone(), true);
             continue;
         }
+
         let old = quotas_of(before, entity).0;
         let (new, losses) = quotas_of(after, entity);
         planner.note_unrepresentable(losses);
@@ -279,12 +289,14 @@ pub(super) fn project(before: &MetadataImage, after: &MetadataImage, planner: &m
             _ => {}
         }
     }
+
     for item in before.scram().diff(after.scram()) {
         let key = match item {
             DiffItem::Add(key, _) | DiffItem::Remove(key, _) | DiffItem::Update { new: (key, _), .. } => key,
         };
         touched.insert(Some(Arc::clone(&key.user)), true);
     }
+
     for (user, own_changed) in touched {
         let old = user_properties(before, user.as_ref()).0;
         let (new, losses) = user_properties(after, user.as_ref());
@@ -295,6 +307,7 @@ pub(super) fn project(before: &MetadataImage, after: &MetadataImage, planner: &m
             users.entry(znode).or_default().own = PropertiesChange { before: old, after: new };
         }
     }
+
     project_users(before, after, &users, planner);
     for (znode, change) in clients {
         change.replace(&ProjectedEntity::Client(Arc::clone(&znode)), &path::client(&znode), planner);
@@ -338,6 +351,7 @@ fn project_user(znode: &Arc<str>, change: &UserChange, clients: (bool, bool), pl
     if had_clients && !has_clients {
         planner.delete(&entity, path::user_clients(znode));
     }
+
     let own = &change.own;
     let znode_path = path::user(znode);
     let existed = had_clients || !own.before.is_empty();
@@ -353,6 +367,7 @@ fn project_user(znode: &Arc<str>, change: &UserChange, clients: (bool, bool), pl
     if own.before != own.after {
         planner.notify(&entity, &znode_path);
     }
+
     if !had_clients && has_clients {
         planner.create(&entity, path::user_clients(znode), None);
     }

@@ -58,6 +58,7 @@ pub fn plan_sync(
     if projector.withholding_reason(entity).is_some() {
         return SyncPlan { compared: actual.len() as u64, ..SyncPlan::default() };
     }
+
     let mut expected = projector.expected(entity);
     let mut actual = Cow::Borrowed(actual);
     if must_skip_topic_config(projector, entity, &expected, &actual) {
@@ -68,6 +69,7 @@ pub fn plan_sync(
         actual.to_mut().remove(&request);
     }
     let actual = &*actual;
+
     let mut sync = EntitySync {
         entity,
         context: projector.context().into(),
@@ -77,11 +79,12 @@ pub fn plan_sync(
     let surplus = sync.find_surplus(&expected, actual);
     sync.delete(&surplus, &expected, actual);
     for node in &expected {
-        match actual.get(&*node.path).filter(|_| !surplus.contains(&*node.path)) {
-            None => sync.create(node),
-            Some(found) => sync.repair(node, found),
+        match actual.get(&*node.path) {
+            Some(found) if !surplus.contains(&*node.path) => sync.repair(node, found),
+            _ => sync.create(node),
         }
     }
+
     let plan = sync.planner.finish();
     SyncPlan { ops: plan.ops, unrepresentable: plan.unrepresentable, warnings: plan.warnings, ..sync.plan }
 }
@@ -94,8 +97,16 @@ fn request_to_delete(
     actual: &BTreeMap<String, Znode>,
 ) -> Option<String> {
     let ProjectedEntity::Topic(name) = entity else { return None };
-    let is_another = || expected.iter().any(|node| has_other_topic_id(node, actual.get(&*node.path)));
-    Some(path::pending_deletion(name)).filter(|path| actual.contains_key(path) && !expected.is_empty() && !is_another())
+    let request = path::pending_deletion(name);
+    if !actual.contains_key(&request) || expected.is_empty() || is_another_topic(expected, actual) {
+        return None;
+    }
+    Some(request)
+}
+
+/// Whether ZooKeeper has a topic with the expected name, but with another id.
+fn is_another_topic(expected: &[ExpectedZnode], actual: &BTreeMap<String, Znode>) -> bool {
+    expected.iter().any(|node| has_other_topic_id(node, actual.get(&*node.path)))
 }
 
 fn is_topic_config(path: &str) -> bool {
@@ -113,10 +124,11 @@ fn must_skip_topic_config(
 ) -> bool {
     let ProjectedEntity::Topic(name) = entity else { return false };
     let is_there = |path: String| actual.contains_key(&path);
-    let is_another = expected.iter().any(|node| has_other_topic_id(node, actual.get(&*node.path)));
+    let is_another = is_another_topic(expected, actual);
     let is_decided = match (is_there(path::topic(name)), expected.is_empty()) {
         (true, false) => is_there(path::topic_config(name)) && !is_another,
-        (there, gone) => !there && gone,
+        (false, true) => true,
+        (true, true) | (false, false) => false,
     };
     projector.context().settings == SettingsAuthority::InZooKeeper && is_decided
 }
@@ -137,7 +149,7 @@ impl EntitySync<'_> {
         actual: &'a BTreeMap<String, Znode>,
     ) -> BTreeSet<&'a str> {
         let expected_paths: BTreeSet<&str> = expected.iter().map(|node| &*node.path).collect();
-        let another_topic = expected.iter().any(|node| has_other_topic_id(node, actual.get(&*node.path)));
+        let another_topic = is_another_topic(expected, actual);
         let mut surplus: BTreeSet<&str> = BTreeSet::new();
         let mut sorted: Vec<&str> = actual.keys().map(String::as_str).collect();
         sorted.sort_by(|one, other| walk_order(one, other));
@@ -145,7 +157,8 @@ impl EntitySync<'_> {
         for path in sorted {
             let parent = path.rsplit_once('/').map_or("", |(parent, _)| parent);
             let known = ProjectedEntity::from_path(path).as_ref() == Some(self.entity);
-            if surplus.contains(parent) || another_topic || (known && !expected_paths.contains(path)) {
+            let is_unexpected = known && !expected_paths.contains(path);
+            if surplus.contains(parent) || another_topic || is_unexpected {
                 surplus.insert(path);
             }
         }
@@ -163,11 +176,9 @@ impl EntitySync<'_> {
             surplus.remove(path);
             self.planner.warn(format!("{path} is not one of Kafka's znodes, so it is kept"));
             for above in path.match_indices('/').filter_map(|(end, _)| path.get(..end)) {
-                let emptied = surplus.remove(above)
-                    && actual
-                        .get(above)
-                        .is_some_and(|znode| !is_empty_equivalent(&ZnodeKind::of(above), znode.content()));
-                if emptied {
+                let was_surplus = surplus.remove(above);
+                let has_content = |znode: &Znode| !is_empty_equivalent(&ZnodeKind::of(above), znode.content());
+                if was_surplus && actual.get(above).is_some_and(has_content) {
                     self.plan.written += 1;
                     self.planner.set(self.entity, above, None);
                     self.planner.notify(self.entity, above);
@@ -197,7 +208,9 @@ impl EntitySync<'_> {
     fn create(&mut self, node: &ExpectedZnode) {
         self.planner.create(self.entity, Arc::clone(&node.path), node.data.clone());
         self.plan.written += 1;
-        if let (Some(PartitionEpoch(epoch)), Some(data)) = (node.partition_epoch, &node.data) {
+        if let Some(PartitionEpoch(epoch)) = node.partition_epoch
+            && let Some(data) = &node.data
+        {
             self.planner.pad_version_to_epoch(self.entity, &node.path, data, 0, epoch);
         }
         if !is_empty_equivalent(&ZnodeKind::of(&node.path), node.data.as_deref()) {
@@ -234,7 +247,9 @@ impl EntitySync<'_> {
             ZnodeComparison::Different | ZnodeComparison::Malformed(_) => {
                 self.plan.written += 1;
                 self.planner.set(self.entity, Arc::clone(&node.path), node.data.clone());
-                if let (Some(PartitionEpoch(epoch)), Some(data)) = (node.partition_epoch, &node.data) {
+                if let Some(PartitionEpoch(epoch)) = node.partition_epoch
+                    && let Some(data) = &node.data
+                {
                     self.pad_after_set(node, data, found.version.next().0, epoch);
                 }
                 self.planner.notify(self.entity, &node.path);
@@ -266,8 +281,11 @@ fn has_higher_leader_epoch(node: &ExpectedZnode, found: &Znode) -> bool {
 
 /// Whether a topic with another id exists where one is expected. A malformed one is repaired in place.
 fn has_other_topic_id(node: &ExpectedZnode, found: Option<&Znode>) -> bool {
+    let Some(found) = found else { return false };
+    if !matches!(ZnodeKind::of(&node.path), ZnodeKind::Topic(_)) {
+        return false;
+    }
     let id = |data: Option<&[u8]>| TopicZnode::decode(data?).ok()?.topic_id;
-    let Some(found) = found.filter(|_| matches!(ZnodeKind::of(&node.path), ZnodeKind::Topic(_))) else { return false };
     match (id(node.data.as_deref()), id(found.content())) {
         (Some(expected), Some(found)) => expected != found,
         _ => false,

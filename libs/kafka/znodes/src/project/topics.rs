@@ -48,10 +48,8 @@ fn state_data(registration: &PartitionRegistration, controller_epoch: ZkControll
 
 /// Whether both give the same partition state.
 fn same_state(one: &PartitionRegistration, other: &PartitionRegistration) -> bool {
-    one.leader == other.leader
-        && one.leader_epoch == other.leader_epoch
-        && one.isr == other.isr
-        && one.leader_recovery_state == other.leader_recovery_state
+    let same_leadership = one.leader == other.leader && one.leader_epoch == other.leader_epoch;
+    same_leadership && one.isr == other.isr && one.leader_recovery_state == other.leader_recovery_state
 }
 
 /// Whether both give the same assignment in the topic's znode.
@@ -120,6 +118,7 @@ pub(super) fn project(before: &MetadataImage, after: &MetadataImage, planner: &m
             changes.insert(id, TopicChange::Created(name));
         }
     }
+
     for item in before.topics().partition_map().diff(after.topics().partition_map()) {
         let (key, change) = match item {
             DiffItem::Add(key, registration) => (key, PartitionDelta::Added(registration)),
@@ -136,6 +135,7 @@ pub(super) fn project(before: &MetadataImage, after: &MetadataImage, planner: &m
             partitions.push((key.partition, change));
         }
     }
+
     for (id, change) in changes {
         match change {
             TopicChange::Created(name) => create_topic(after, id, name, planner),

@@ -110,8 +110,9 @@ pub fn encode_controller(relays: &BTreeMap<String, ListenerEndpoint>) -> Bytes {
         false => format!("{name}://{host}:{port}"),
     };
     let endpoints: Vec<_> = relays.iter().map(address).collect();
-    let protocols =
-        relays.iter().filter_map(|(name, it)| Some((name, SecurityProtocol::of_number(it.security_protocol)?)));
+    let protocols = relays
+        .iter()
+        .filter_map(|(name, endpoint)| Some((name, SecurityProtocol::of_number(endpoint.security_protocol)?)));
     let protocols = protocols.fold(ObjectWriter::new(), |map, (name, protocol)| map.string(name, protocol.name()));
     ObjectWriter::new()
         .int("version", VERSION_WITH_FEATURES)
@@ -161,7 +162,7 @@ fn endpoint(text: &str, protocols: &BTreeMap<String, String>) -> Option<ZnodeEnd
     }
     let listener = name.to_uppercase();
     let security_protocol = protocols.get(&listener)?.clone();
-    let host = (!host.is_empty()).then(|| host.to_owned());
+    let host = if host.is_empty() { None } else { Some(host.to_owned()) };
     Some(ZnodeEndpoint { listener, host, port: port.parse().ok()?, security_protocol })
 }
 

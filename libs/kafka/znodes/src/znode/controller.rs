@@ -57,9 +57,12 @@ impl ControllerZnode {
         let json = ObjectWriter::new()
             .int("version", 2)
             .int("brokerid", self.id.0)
-            .string("timestamp", &self.timestamp.unwrap_or_default().to_string())
-            .int("kraftControllerEpoch", if self.passes_for_broker { -1 } else { epoch });
-        if self.passes_for_broker { json.int(HIDDEN_EPOCH_KEY, epoch) } else { json }.finish()
+            .string("timestamp", &self.timestamp.unwrap_or_default().to_string());
+        if self.passes_for_broker {
+            json.int("kraftControllerEpoch", -1).int(HIDDEN_EPOCH_KEY, epoch).finish()
+        } else {
+            json.int("kraftControllerEpoch", epoch).finish()
+        }
     }
 }
 

@@ -184,7 +184,8 @@ impl ObjectWriter {
     }
 
     pub(super) fn bool(self, key: &str, value: bool) -> Self {
-        self.raw(key, if value { "true" } else { "false" })
+        let json = if value { "true" } else { "false" };
+        self.raw(key, json)
     }
 
     pub(super) fn string(self, key: &str, value: &str) -> Self {

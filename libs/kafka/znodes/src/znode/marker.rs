@@ -77,6 +77,7 @@ impl MigrationMarker {
                 )));
             }
         }
+
         let position = match (json.long("kraft_metadata_offset")?, json.int("kraft_metadata_epoch")?) {
             (..0, _) => Position::START,
             (offset, ..0) => {
@@ -87,14 +88,12 @@ impl MigrationMarker {
             (i64::MAX, _) => return Err(MalformedData::new("`kraft_metadata_offset` is out of range")),
             (offset, epoch) => Position::after(Offset(offset), KRaftLeaderEpoch(epoch)),
         };
-        Ok(Self {
-            controller: NodeId(json.int("kraft_controller_id")?).known(),
-            controller_epoch: Some(json.int("kraft_controller_epoch")?)
-                .filter(|epoch| *epoch >= 0)
-                .map(KRaftLeaderEpoch),
-            position,
-            chain: ChainState::decode(&json)?,
-        })
+        let controller = NodeId(json.int("kraft_controller_id")?).known();
+        let controller_epoch = match json.int("kraft_controller_epoch")? {
+            ..0 => None,
+            epoch => Some(KRaftLeaderEpoch(epoch)),
+        };
+        Ok(Self { controller, controller_epoch, position, chain: ChainState::decode(&json)? })
     }
 
     /// Encodes the znode's data: Kafka's keys, then ours.

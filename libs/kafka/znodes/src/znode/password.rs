@@ -117,6 +117,7 @@ impl PasswordEncoding {
         let unknown = |key: &str, value: &str, known: &str| {
             MalformedData::new(format!("password.encoder.{key} is {value:?}, which is not supported: use {known}"))
         };
+
         let key_factory = match key_factory {
             None => default.key_factory,
             Some(name) => KeyFactory::of(name)
@@ -133,6 +134,7 @@ impl PasswordEncoding {
             Some(bits) => KeyLength::of(bits)
                 .ok_or_else(|| unknown("key.length", &bits.to_string(), "one of AES: 128, 192 or 256"))?,
         };
+
         let iterations = iterations.unwrap_or(default.iterations);
         if !(1..=ITERATIONS_MAX).contains(&iterations) {
             return Err(unknown("iterations", &iterations.to_string(), &format!("1 to {ITERATIONS_MAX}")));
@@ -147,13 +149,17 @@ pub fn encode(password: &str, path: &str, key: &str, secret: &PasswordSecret) ->
     let derived = derive_salt_and_iv(password, path, key, secret);
     let (salt, rest) = derived.split_at(SALT_BYTES);
     let mut block: CipherBlock = [0; BLOCK_BYTES];
-    block.iter_mut().zip(rest).for_each(|(target, byte)| *target = *byte);
+    for (target, byte) in block.iter_mut().zip(rest) {
+        *target = *byte;
+    }
+
     let job = EncryptionScheme { key_factory, mode, salt, iterations, secret: secret.secret.as_bytes(), block };
     let encrypted = match key_length {
         KeyLength::Bits128 => job.encrypt::<Aes128>(password.as_bytes()),
         KeyLength::Bits192 => job.encrypt::<Aes192>(password.as_bytes()),
         KeyLength::Bits256 => job.encrypt::<Aes256>(password.as_bytes()),
     };
+
     let mut parameters = vec![
         (KEY_FACTORY, key_factory.name().to_owned()),
         (CIPHER, mode.name().to_owned()),
@@ -323,6 +329,7 @@ impl<'t> CipherParameters<'t> {
                 "`{TAG_LENGTH}` of the encrypted password should be {GCM_TAG_BITS}"
             )));
         }
+
         if !(1..=ITERATIONS_MAX).contains(&self.iterations) {
             return Err(MalformedData::new(format!(
                 "`{ITERATIONS}` of the encrypted password is {}, expected 1 to {ITERATIONS_MAX}",
@@ -340,6 +347,7 @@ impl<'t> CipherParameters<'t> {
                 KeyFactory::Sha512.name()
             ))
         })?;
+
         let mut key = vec![0; key_length.bytes()];
         key_factory.derive(secret, &self.salt, self.iterations, &mut key);
         let decrypted = match key_length {
@@ -464,7 +472,9 @@ impl CipherMode {
         match self {
             Self::Gcm => {
                 let mut nonce = [0; GCM_IV_BYTES];
-                nonce.iter_mut().zip(block).for_each(|(target, byte)| *target = *byte);
+                for (target, byte) in nonce.iter_mut().zip(block) {
+                    *target = *byte;
+                }
                 // Encryption only fails for a text of more than 64 GiB.
                 AesGcm::<C, U12>::from(cipher).encrypt(&nonce.into(), plain).unwrap_or_default()
             }
@@ -543,8 +553,11 @@ fn unpad(mut plain: Vec<u8>) -> Option<Vec<u8>> {
     let padding = *plain.last()?;
     let length = plain.len().checked_sub(usize::from(padding))?;
     let valid = (1..=16).contains(&padding) && plain.get(length..)?.iter().all(|byte| *byte == padding);
+    if !valid {
+        return None;
+    }
     plain.truncate(length);
-    valid.then_some(plain)
+    Some(plain)
 }
 
 #[cfg(test)]

@@ -346,9 +346,10 @@ impl<'p> ZnodeKind<'p> {
             ["cluster", "id"] => Self::ClusterId,
             ["admin", "reassign_partitions"] => Self::Reassignment,
             ["admin", "preferred_replica_election"] => Self::PreferredElection,
-            ["admin", "delete_topics", name] => {
-                name.strip_suffix(IGNORED_SUFFIX).map_or(Self::PendingDeletion(name), Self::IgnoredDeletion)
-            }
+            ["admin", "delete_topics", name] => match name.strip_suffix(IGNORED_SUFFIX) {
+                Some(topic) => Self::IgnoredDeletion(topic),
+                None => Self::PendingDeletion(name),
+            },
             ["brokers", "ids", id] => Self::BrokerId(id),
             ["brokers", "topics", ref topic @ ..] => Self::of_topic(topic),
             ["config", "topics", topic] => Self::TopicConfig(topic),
@@ -374,16 +375,15 @@ impl<'p> ZnodeKind<'p> {
     fn of_topic(parts: &[&'p str]) -> Self {
         let number = |text: &str| {
             let id = text.parse().ok().map(PartitionId)?;
-            (id.0 >= 0 && id.to_string() == text).then_some(id)
+            let is_canonical = id.0 >= 0 && id.to_string() == text;
+            if is_canonical { Some(id) } else { None }
         };
         match *parts {
             [topic] => Self::Topic(topic),
             [topic, "partitions"] => Self::Partitions(topic),
-            [topic, "partitions", partition] => {
-                number(partition).map_or(Self::Unknown, |id| Self::Partition(topic, id))
-            }
-            [topic, "partitions", partition, "state"] => {
-                number(partition).map_or(Self::Unknown, |id| Self::PartitionState(topic, id))
+            [topic, "partitions", partition] if let Some(id) = number(partition) => Self::Partition(topic, id),
+            [topic, "partitions", partition, "state"] if let Some(id) = number(partition) => {
+                Self::PartitionState(topic, id)
             }
             _ => Self::Unknown,
         }

@@ -25,7 +25,10 @@ impl ProducerIdBlock {
     /// skipped after a rollback, and reading the block gives `next` again. (Kafka writes the block that *starts* at
     /// `next` and so skips up to 1000 ids.) `None` if no id was handed out.
     pub fn ending_before(next: ProducerId) -> Option<Self> {
-        (next.0 > 0).then(|| Self { broker: None, first: (next.0 - BLOCK_SIZE).max(0), last: next.0 - 1 })
+        if next.0 <= 0 {
+            return None;
+        }
+        Some(Self { broker: None, first: (next.0 - BLOCK_SIZE).max(0), last: next.0 - 1 })
     }
 
     /// The first id that is not handed out yet.

@@ -77,11 +77,13 @@ pub fn java_double(value: f64) -> String {
     if value == 0.0 {
         return format!("{sign}0.0");
     }
+
     // Rust prints the shortest digits that give the same number again, for example `1.2345e4`.
     let scientific = format!("{:e}", value.abs());
     let (mantissa, exponent) = scientific.split_once('e').unwrap_or((&scientific, "0"));
     let exponent: i32 = exponent.parse().unwrap_or_default();
     let digits: String = mantissa.chars().filter(char::is_ascii_digit).collect();
+
     let text = match exponent {
         0..=6 => {
             let before = exponent.unsigned_abs() as usize + 1;

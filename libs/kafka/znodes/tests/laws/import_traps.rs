@@ -417,7 +417,11 @@ fn credentials_and_tokens_need_a_metadata_version_that_has_them() {
         (MetadataVersion::V3_6_IV2, 0),
     ];
     for (version, problems) in cases {
-        assert_eq!(at(version).map_or_else(|error| error.problem_count, |_| 0), problems, "{version}");
+        let found = match at(version) {
+            Ok(_) => 0,
+            Err(error) => error.problem_count,
+        };
+        assert_eq!(found, problems, "{version}");
     }
     let error = at(MetadataVersion::V3_4_IV0).unwrap_err();
     let remedies = [MetadataVersion::V3_5_IV2, MetadataVersion::V3_6_IV2].map(ImportRemedy::RaiseMetadataVersion);

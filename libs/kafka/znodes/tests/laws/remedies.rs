@@ -23,7 +23,11 @@ pub(crate) fn repaired(mut znodes: Znodes, mut context: ImportContext) -> Result
             Ok(_) => return Ok(znodes),
             Err(error) if followed == ATTEMPTS_MAX => return Err(error),
             // Deeper paths come first, because moving a znode moves its children too.
-            Err(error) => error.problems.iter().rev().for_each(|problem| follow(problem, &mut znodes, &mut context)),
+            Err(error) => {
+                for problem in error.problems.iter().rev() {
+                    follow(problem, &mut znodes, &mut context);
+                }
+            }
         }
         followed += 1;
     }
