@@ -73,11 +73,17 @@ impl SlotTable {
 
     /// Frees a slot of this address, or of any. `None` if all are protected.
     fn displace(&mut self, only: Option<IpAddr>) -> Option<()> {
-        let is_candidate = |it: &SlotOccupant| !it.is_protected && only.is_none_or(|only| it.address == only);
-        let candidates = || self.occupants.iter().filter(|(_, it)| is_candidate(it));
+        let is_candidate =
+            |occupant: &SlotOccupant| !occupant.is_protected && only.is_none_or(|only| occupant.address == only);
+        let candidates = || self.occupants.iter().filter(|(_, occupant)| is_candidate(occupant));
+
         let mut counts = BTreeMap::<IpAddr, usize>::new();
-        candidates().for_each(|(_, it)| *counts.entry(it.address).or_default() += 1);
-        let (&id, _) = candidates().max_by_key(|(_, it)| (counts.get(&it.address), Reverse(it.last_request)))?;
+        for (_, occupant) in candidates() {
+            *counts.entry(occupant.address).or_default() += 1;
+        }
+
+        let (&id, _) =
+            candidates().max_by_key(|(_, occupant)| (counts.get(&occupant.address), Reverse(occupant.last_request)))?;
         self.occupants.remove(&id).map(drop)
     }
 }
@@ -102,7 +108,7 @@ impl ConnectionSlots {
         address: IpAddr,
     ) -> Result<(ConnectionSlot, impl Future<Output = ()> + Send + use<>), SlotsFull> {
         let mut table = self.table();
-        if table.occupants.values().filter(|it| it.address == address).count() >= self.per_address_max {
+        if table.occupants.values().filter(|occupant| occupant.address == address).count() >= self.per_address_max {
             table.displace(Some(address)).ok_or(SlotsFull::Address(self.per_address_max))?;
         }
         if table.occupants.len() >= self.max {

@@ -154,9 +154,12 @@ const NOT_RETRIABLE: &[&str] = &[
 /// `NONE` is not retriable either.
 pub fn is_retriable(error_name: &str) -> Option<bool> {
     if RETRIABLE.contains(&error_name) {
-        return Some(true);
+        Some(true)
+    } else if NOT_RETRIABLE.contains(&error_name) {
+        Some(false)
+    } else {
+        None
     }
-    NOT_RETRIABLE.contains(&error_name).then_some(false)
 }
 
 #[cfg(test)]

@@ -40,11 +40,11 @@ impl ScramHash {
 
     /// The HMAC of a message.
     pub fn sign(self, key: &[u8], message: &[u8]) -> Vec<u8> {
-        match self {
+        let signature = match self {
             Self::Sha256 => mac::<Hmac<Sha256>>(key, message).map(|mac| mac.finalize().into_bytes().to_vec()),
             Self::Sha512 => mac::<Hmac<Sha512>>(key, message).map(|mac| mac.finalize().into_bytes().to_vec()),
-        }
-        .unwrap_or_default()
+        };
+        signature.unwrap_or_default()
     }
 
     /// Compares in constant time.

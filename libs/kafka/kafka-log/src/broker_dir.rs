@@ -113,18 +113,20 @@ impl BrokerDir {
 
     /// Whether no broker has ever used it, for example because it was just added to `log.dirs`, or is on a new disk.
     pub fn is_unused(&self) -> bool {
-        self.properties.is_none() && self.replicas.is_empty() && self.marked.is_empty() && !self.has_metadata_log
+        let has_logs = !self.replicas.is_empty() || !self.marked.is_empty() || self.has_metadata_log;
+        self.properties.is_none() && !has_logs
     }
 }
 
 /// Whether a directory `__cluster_metadata-0` exists, and is known to be a metadata log. On ZooKeeper a user's topic may have that name.
 pub fn is_metadata_log(directory: &Path) -> bool {
-    let is_segment = |file: &fs::DirEntry| file.path().extension().is_some_and(|it| it == "log");
+    let is_segment = |file: &fs::DirEntry| file.path().extension().is_some_and(|extension| extension == "log");
     match (read_topic_id(&directory.join(PARTITION_METADATA)), fs::read_dir(directory)) {
         // A metadata log gets its id before its first record, and a replica from before Kafka 2.8 has none.
-        (Ok(None), Ok(files)) => {
-            files.flatten().filter(is_segment).all(|it| it.metadata().is_ok_and(|it| it.len() == 0))
-        }
+        (Ok(None), Ok(files)) => files
+            .flatten()
+            .filter(is_segment)
+            .all(|segment| segment.metadata().is_ok_and(|metadata| metadata.len() == 0)),
         (Ok(id), Ok(_)) => is_of_metadata_topic(id),
         _ => false,
     }
@@ -140,7 +142,10 @@ fn parse_replica_dir_name(name: &str) -> Option<(&str, PartitionId)> {
     let (topic, partition) = name.rsplit_once('-')?;
     let number: i32 = partition.parse().ok().filter(|number| *number >= 0)?;
     // Kafka never writes numbers like `+7` or `007`.
-    (!topic.is_empty() && partition == number.to_string()).then_some((topic, PartitionId(number)))
+    if topic.is_empty() || partition != number.to_string() {
+        return None;
+    }
+    Some((topic, PartitionId(number)))
 }
 
 /// Reads `partition.metadata` (`PartitionMetadataFile.java`): two lines, `version: 0` and `topic_id: ID`.
@@ -181,6 +186,7 @@ pub fn convert(dir: &Path, node_id: NodeId, cluster_id: &str, directory_id: Dire
     let disk = FileSystem::default();
     let path = dir.join(META_PROPERTIES);
     let _lock = DirectoryLock::take(dir)?;
+
     let Some((version, mut found)) = MetaProperties::read_versioned(&path)? else {
         if BrokerDir::inspect(dir)?.is_unused() {
             let cluster_id = cluster_id.to_owned();
@@ -189,6 +195,7 @@ pub fn convert(dir: &Path, node_id: NodeId, cluster_id: &str, directory_id: Dire
         let message = format!("{} was used, and has no meta.properties that says by whom", dir.display());
         return Err(Error::not_applied(ErrorKind::Invalid, message));
     };
+
     if found.cluster_id.is_empty() {
         cluster_id.clone_into(&mut found.cluster_id);
     }
@@ -196,6 +203,7 @@ pub fn convert(dir: &Path, node_id: NodeId, cluster_id: &str, directory_id: Dire
     if version == MetaPropertiesVersion::V1 && found.directory_id.is_some() {
         return Ok(());
     }
+
     let backup = dir.join(BACKUP);
     // An existing backup is from an interrupted attempt, and only the first one is the original.
     if !backup.exists() {

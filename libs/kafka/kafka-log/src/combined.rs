@@ -30,8 +30,8 @@ pub fn is_metadata_log_used(dir: &Path) -> Result<bool> {
     for file in files {
         let path = file.context("list", &layout.partition())?.path();
         // A broker in ZooKeeper mode may have added an empty segment.
-        let has_records =
-            path.extension().is_some_and(|it| it == "log") && path.metadata().context("read", &path)?.len() > 0;
+        let has_records = path.extension().is_some_and(|extension| extension == "log")
+            && path.metadata().context("read", &path)?.len() > 0;
         if has_records || path == layout.quorum_state() {
             return Ok(true);
         }

@@ -138,6 +138,7 @@ impl LogDump {
                 }
                 continue;
             };
+
             let file = reader.path().to_owned();
             let position = reader.position();
             let expected = sequence.next;
@@ -146,14 +147,16 @@ impl LogDump {
                 self.current = None;
                 continue;
             };
-            return Ok(Some(match sequence.check_and_advance(batch.header()) {
+
+            let item = match sequence.check_and_advance(batch.header()) {
                 Ok(()) => DumpItem::Batch(dump_batch(file, position, &batch)),
                 Err(reason) => {
                     // The batch itself is valid, so continue after it, from the place that its header contains.
                     *sequence = BatchSequence { next: batch.header().end_offset(), epoch: batch.header().epoch };
                     DumpItem::Damage(FileDamage { file, position, offset: Some(expected), reason: reason.to_string() })
                 }
-            }));
+            };
+            return Ok(Some(item));
         }
     }
 

@@ -58,7 +58,10 @@ pub fn occupancy(dir: &Path) -> Result<DirectoryOccupancy> {
     let begun = names.iter().any(|name| name == BEGUN);
     let ours = [BEGUN, BOOTSTRAP_CHECKPOINT, PARTITION_DIR];
     let foreign = names.into_iter().find(|name| !begun || !ours.contains(&finished_name(name)));
-    Ok(foreign.map_or(DirectoryOccupancy::Begun, DirectoryOccupancy::Foreign))
+    match foreign {
+        Some(name) => Ok(DirectoryOccupancy::Foreign(name)),
+        None => Ok(DirectoryOccupancy::Begun),
+    }
 }
 
 /// The files that [`write_full_directory`] writes for an image at `position`, relative to the directory.
@@ -126,10 +129,14 @@ pub(super) fn write_log(
 ) -> Result<()> {
     disk.create_dir(&layout.partition())?;
     disk.replace(&layout.partition_metadata(), partition_metadata().as_bytes())?;
+
     let mut bootstrap = SnapshotWriter::create_bootstrap(disk, layout.bootstrap_checkpoint(), image.timestamp())
         .map_err(not_written)?;
-    bootstrap_records(version).iter().try_for_each(|record| bootstrap.push(record)).map_err(not_written)?;
+    for record in bootstrap_records(version) {
+        bootstrap.push(&record).map_err(not_written)?;
+    }
     bootstrap.finish().map_err(not_written)?;
+
     let id = write_snapshot(disk, &layout.partition(), image).map_err(not_written)?;
     let path = layout.partition().join(id.file_name());
     let read_back = SnapshotReader::open(&path).and_then(|reader| reader.load(id.position())).map_err(Error::from)?;

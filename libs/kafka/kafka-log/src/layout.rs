@@ -133,7 +133,10 @@ pub(crate) fn segment_name(base: Offset) -> String {
 }
 
 fn parse_number(digits: &str, length: usize) -> Option<i64> {
-    (digits.len() == length && digits.bytes().all(|b| b.is_ascii_digit())).then(|| digits.parse().ok()).flatten()
+    if digits.len() != length || !digits.bytes().all(|byte| byte.is_ascii_digit()) {
+        return None;
+    }
+    digits.parse().ok()
 }
 
 #[cfg(test)]

@@ -40,8 +40,10 @@ impl DirectoryLock {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             opened => opened.context("open the lock", &path)?,
         };
-        let held = system::is_held(&file).context("look at the lock", &path)?;
-        Ok(held.then(|| named_holder(&file, &path)))
+        if !system::is_held(&file).context("look at the lock", &path)? {
+            return Ok(None);
+        }
+        Ok(Some(named_holder(&file, &path)))
     }
 
     /// Takes the lock, or returns an error that names its holder.
@@ -79,7 +81,10 @@ impl Drop for DirectoryLock {
 }
 
 fn named_holder(file: &File, path: &Path) -> String {
-    holder(file, path).map_or_else(|| "another process".to_owned(), |id| format!("process {id}"))
+    match holder(file, path) {
+        Some(id) => format!("process {id}"),
+        None => "another process".to_owned(),
+    }
 }
 
 /// The process that holds the lock: for Kafka's kind of lock the kernel reports it, for ours the holder wrote it to the
@@ -91,7 +96,7 @@ fn holder(file: &File, path: &Path) -> Option<String> {
     let text = std::fs::read_to_string(path).ok()?;
     let text = text.trim();
     let is_id = !text.is_empty() && text.len() <= 10 && text.bytes().all(|byte| byte.is_ascii_digit());
-    is_id.then(|| text.to_owned())
+    if is_id { Some(text.to_owned()) } else { None }
 }
 
 #[cfg(target_os = "linux")]
@@ -257,7 +262,7 @@ mod kafka {
         assert_eq!(DirectoryLock::held_by(dir.path()).unwrap(), Some(format!("process {}", child.id())));
         drop(child.stdin.take());
         // Ignore any other output.
-        lines.for_each(drop);
+        for _line in lines {}
         assert!(child.wait().unwrap().success());
         DirectoryLock::acquire(&path).unwrap();
     }

@@ -69,14 +69,17 @@ impl MetaProperties {
             Some("1") => (MetaPropertiesVersion::V1, "node.id"),
             Some(other) => return Err(FormatError::new(format!("version {other} is unknown, expected 0 or 1"))),
         };
+
         let node_id = required(node_key)?;
         let node_id = node_id.parse().ok().filter(|id| *id >= 0);
         let node_id = NodeId(node_id.ok_or_else(|| FormatError::new(format!("{node_key} is not a node id")))?);
+
         let cluster_id = match required("cluster.id") {
             Err(_) if version == MetaPropertiesVersion::V0 => String::new(),
             Ok("") => return Err(FormatError::new("cluster.id is empty")),
             other => other?.to_owned(),
         };
+
         let directory_id = match values.get("directory.id") {
             None => None,
             Some(text) => Some(DirectoryId(

@@ -135,7 +135,10 @@ pub fn read_bytes(
         let first = bytes.is_empty();
         let next = reader.map_next_batch(|batch| {
             let fits = first || batch.bytes().len() <= room;
-            Ok(fits.then(|| (batch.bytes().to_vec(), batch.header().end_offset())))
+            if !fits {
+                return Ok(None);
+            }
+            Ok(Some((batch.bytes().to_vec(), batch.header().end_offset())))
         });
         match next {
             Ok(Some(Some((batch, end_offset)))) => {
@@ -182,9 +185,11 @@ pub fn batch_ending_at(segments: &LogSegments, start: Offset, end: Position) -> 
     let mut reader = BatchReader::open(&path, position).ok()?;
     loop {
         let header = *reader.read_batch(None).ok()??.header();
+        if header.end_offset() == end.end_offset && header.epoch == end.epoch {
+            return Some((header.timestamp, header.crc));
+        }
         if header.end_offset() >= end.end_offset {
-            let matches = header.end_offset() == end.end_offset && header.epoch == end.epoch;
-            return matches.then_some((header.timestamp, header.crc));
+            return None;
         }
     }
 }

@@ -421,7 +421,9 @@ fn a_dump_shows_every_record_and_goes_on_after_damage() {
 /// A batch of encoded records, which may be unknown.
 fn batch_of(base: i64, frames: &[&[u8]]) -> Vec<u8> {
     let mut builder = BatchBuilder::data(TIME);
-    frames.iter().for_each(|frame| builder.push(frame).unwrap());
+    for frame in frames {
+        builder.push(frame).unwrap();
+    }
     builder.finish(Offset(base), KRaftLeaderEpoch(1))
 }
 

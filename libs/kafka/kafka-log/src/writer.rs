@@ -137,6 +137,7 @@ impl SegmentWriter {
         for replaced in names.extract_if(.., |base| *base < kept.restarted_at) {
             disk.remove(&dir.join(segment_name(replaced)))?;
         }
+
         // Segments that start after the kept end are cut, so they do not determine where the log starts.
         let start = names.first().copied().filter(|base| *base <= keep_until).unwrap_or(keep_until);
         let mut writer = Self {
@@ -151,6 +152,7 @@ impl SegmentWriter {
             synced: start,
             replaced: Vec::new(),
         };
+
         let mut sequence = BatchSequence::starting_at(start);
         let mut cut = LogTruncation { bytes: 0, torn: None };
         for base in names {
@@ -165,12 +167,16 @@ impl SegmentWriter {
         if cut.bytes > 0 {
             disk.sync_dir(dir)?;
         }
+
         // If the log restarted from a snapshot, the snapshot's last epoch may have no batch.
-        if let Some(epoch) = kept.epochs.last().filter(|_| writer.end == start) {
+        if writer.end == start
+            && let Some(epoch) = kept.epochs.last()
+        {
             writer.epochs.observe(epoch, start);
         }
         writer.synced = writer.end;
-        Ok((writer, (cut.bytes > 0).then_some(cut)))
+        let truncation = (cut.bytes > 0).then_some(cut);
+        Ok((writer, truncation))
     }
 
     fn open_segment(
@@ -192,29 +198,36 @@ impl SegmentWriter {
             let reason = format!("the segment starts at offset {base}, the one before ends at {}", sequence.next);
             return Err(FileDamage { file: path, position: 0, offset: Some(sequence.next), reason }.into());
         }
+
         let mut segment = LogSegment { base, file: self.disk.open(&path)?, size: 0, end: base, index: Vec::new() };
         while self.end < keep_until {
             let position = reader.position();
             let Some(batch) = reader.read_batch(Some(sequence.next))? else { break };
             let header = *batch.header();
+
             let damage = |reason| FileDamage { file: path.clone(), position, offset: Some(sequence.next), reason };
             let mut after = *sequence;
             after.check_and_advance(&header).map_err(|error| damage(error.to_string()))?;
             // The checksum does not cover the epoch.
             let epoch = kept.epochs.epoch_before(header.base_offset.plus(1));
             if epoch != Some(header.epoch) {
-                let epoch = epoch.map_or_else(|| "none".to_owned(), |epoch| epoch.to_string());
+                let epoch = match epoch {
+                    Some(epoch) => epoch.to_string(),
+                    None => "none".to_owned(),
+                };
                 return Err(damage(format!("the batch has epoch {}, but {epoch} was expected", header.epoch)).into());
             }
             if header.end_offset() > keep_until {
                 let reason = format!("the batch reaches past offset {keep_until}, up to which the log was synced");
                 return Err(damage(reason).into());
             }
+
             *sequence = after;
             segment.note(&header);
             self.observe(&header);
             self.end = sequence.next;
         }
+
         let rest = reader.file_len().saturating_sub(segment.size);
         if rest > 0 {
             cut.torn = find_first_flaw(&mut reader, *sequence)?;

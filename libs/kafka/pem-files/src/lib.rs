@@ -83,7 +83,7 @@ struct LoadedValue<T> {
     value: T,
     /// The state of the files when they were last read, successfully or not.
     stamps: Vec<FileStamp>,
-    looked: Instant,
+    last_checked: Instant,
 }
 
 /// Modification time and size, which show that a file has changed. `None`: the file's metadata can't be read.
@@ -104,21 +104,21 @@ impl<T: Clone> ReloadingValue<T> {
     /// Those of `read`.
     pub fn new(files: Vec<PathBuf>, read: impl Fn() -> Result<T> + Send + Sync + 'static) -> Result<Self> {
         let stamps = stamps(&files);
-        let present = LoadedValue { value: read()?, stamps, looked: Instant::now() };
+        let present = LoadedValue { value: read()?, stamps, last_checked: Instant::now() };
         Ok(Self { files, read: Box::new(read), present: Mutex::new(present) })
     }
 
     /// The current value. If the changed files can't be used, the old value is kept and a warning is logged.
     pub fn current(&self) -> T {
         let mut present = self.present.lock();
-        if present.looked.elapsed() >= RELOAD_CHECK_INTERVAL {
+        if present.last_checked.elapsed() >= RELOAD_CHECK_INTERVAL {
             self.reload_if_changed(&mut present);
         }
         present.value.clone()
     }
 
     fn reload_if_changed(&self, present: &mut LoadedValue<T>) {
-        present.looked = Instant::now();
+        present.last_checked = Instant::now();
         let stamps = stamps(&self.files);
         if stamps == present.stamps {
             return;

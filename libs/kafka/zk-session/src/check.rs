@@ -15,7 +15,7 @@ pub(crate) fn is_path(path: &str) -> bool {
 }
 
 fn is_name(name: &str) -> bool {
-    !name.is_empty() && name != "." && name != ".." && !name.chars().any(is_excluded)
+    !matches!(name, "" | "." | "..") && !name.chars().any(is_excluded)
 }
 
 /// ZooKeeper checks UTF-16, in which everything above U+FFFF consists of surrogates.

@@ -76,12 +76,13 @@ pub enum UnknownCause {
 
 impl fmt::Display for UnknownCause {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
+        let text = match self {
             Self::ConnectionLost => "connection lost",
             Self::SessionExpired => "session expired",
             Self::AuthFailed => "authentication failed",
             Self::Closed => "session closed",
-        })
+        };
+        f.write_str(text)
     }
 }
 

@@ -60,6 +60,7 @@ pub struct ChildList {
 
 impl From<NodeData> for Znode {
     fn from(NodeData { data, stat }: NodeData) -> Self {
-        Self { data: Some(data).filter(|data| !data.is_empty()), version: stat.version }
+        let data = if data.is_empty() { None } else { Some(data) };
+        Self { data, version: stat.version }
     }
 }

@@ -117,7 +117,8 @@ impl ZkOp {
             Self::Check { .. } | Self::Delete { .. } => path + INT,
             Self::SetData { data, .. } => path + INT + data.len() + INT,
             Self::Create { data, acl, .. } => {
-                let entries = acl.entries().iter().map(|e| 3 * INT + e.scheme.len() + e.id.len()).sum::<usize>();
+                let entries =
+                    acl.entries().iter().map(|entry| 3 * INT + entry.scheme.len() + entry.id.len()).sum::<usize>();
                 path + INT + data.len() + INT + entries + INT
             }
         };

@@ -83,14 +83,19 @@ impl BatchBuilder {
         if self.records as usize >= BATCH_RECORDS_MAX {
             return Err(BatchFull::Records);
         }
+
         let value_len = i32::try_from(value.len()).map_err(|_| BatchFull::Bytes(value.len()))?;
-        let key_bytes = key.map_or(1, |key| varint_len(key.len() as i32) + key.len());
+        let key_bytes = match key {
+            Some(key) => varint_len(key.len() as i32) + key.len(),
+            None => 1,
+        };
         // Attributes and timestamp delta take a byte each, and so does the number of headers.
         let body = 2 + varint_len(self.records) + key_bytes + varint_len(value_len) + value.len() + 1;
         let total = self.bytes.len() + varint_len(body as i32) + body;
         if total > BATCH_BYTES_MAX {
             return Err(BatchFull::Bytes(total));
         }
+
         put_varint(&mut self.bytes, body as i32);
         self.bytes.extend([0, 0]);
         put_varint(&mut self.bytes, self.records);

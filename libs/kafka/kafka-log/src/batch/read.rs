@@ -51,12 +51,14 @@ impl BatchHeader {
         if magic != MAGIC {
             return flaw(16, FlawReason::Magic(magic));
         }
+
         let field_flaw = |at, name, value, rule| flaw(at, FlawReason::Field { field: name, value, rule });
         let base_offset = i64::from_be_bytes(field(header, 0));
         let epoch = i32::from_be_bytes(field(header, 12));
         let attributes = i16::from_be_bytes(field(header, 21));
         let last_offset_delta = i32::from_be_bytes(field(header, 23));
         let count = i32::from_be_bytes(field(header, 57));
+
         if base_offset < 0 {
             return field_flaw(0, "baseOffset", base_offset, "offsets start at 0");
         }
@@ -79,6 +81,7 @@ impl BatchHeader {
         if base_offset.checked_add(i64::from(count)).is_none() {
             return field_flaw(0, "baseOffset", base_offset, "the batch would end past the largest offset");
         }
+
         Ok(Self {
             base_offset: Offset(base_offset),
             size,

@@ -179,7 +179,9 @@ impl FileSystem {
     /// Releases the room that a file takes.
     #[cfg(any(test, feature = "testkit"))]
     fn give_room(&self, path: &Path) {
-        if let (Some(room), Ok(metadata)) = (&self.room, fs::metadata(path)) {
+        if let Some(room) = &self.room
+            && let Ok(metadata) = fs::metadata(path)
+        {
             room.fetch_add(metadata.len(), std::sync::atomic::Ordering::SeqCst);
         }
     }

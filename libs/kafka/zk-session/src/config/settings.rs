@@ -138,6 +138,7 @@ impl ZkSettings {
             tls: tls(&keys)?,
             ..ZkClientConfig::new(connect)
         };
+
         let secure_acls = keys.flag("zookeeper.set.acl")?.unwrap_or(false);
         if secure_acls && client.sasl.is_none() && client.tls.as_ref().is_none_or(|tls| tls.keystore.is_none()) {
             return Err(ConfigError::new(
@@ -245,6 +246,7 @@ fn tls(keys: &SettingsReader<'_>) -> Result<Option<TlsFiles>, ConfigError> {
     if !keys.flag("zookeeper.ssl.client.enable")?.unwrap_or(false) {
         return Ok(None);
     }
+
     let identification = "zookeeper.ssl.endpoint.identification.algorithm";
     match keys.0.get(identification).map(str::trim) {
         None => {}
@@ -262,6 +264,7 @@ fn tls(keys: &SettingsReader<'_>) -> Result<Option<TlsFiles>, ConfigError> {
             return Err(ConfigError::new(format!("{key}: only TLSv1.2 and TLSv1.3 are spoken")));
         }
     }
+
     if keys.flag("zookeeper.ssl.crl.enable")?.unwrap_or(false) {
         return Err(ConfigError::new(
             "zookeeper.ssl.crl.enable is not supported: append the revocation lists (PEM) to the truststore's file, \
@@ -271,6 +274,7 @@ fn tls(keys: &SettingsReader<'_>) -> Result<Option<TlsFiles>, ConfigError> {
     if keys.flag("zookeeper.ssl.ocsp.enable")?.unwrap_or(false) {
         return Err(ConfigError::new("zookeeper.ssl.ocsp.enable is not supported: remove the key to go without OCSP"));
     }
+
     let truststore = pem_store(keys, "truststore", "-nokeys")?.ok_or_else(|| {
         ConfigError::new(
             "zookeeper.ssl.truststore.location is missing: name a PEM file with the certificates of the authorities \

@@ -121,7 +121,9 @@ impl FakeZooKeeper {
     /// Goes back to a snapshot. Every session ends.
     pub fn restore(&self, snapshot: &FakeSnapshot) {
         let mut server = self.lock();
-        server.sessions().into_iter().for_each(|session| server.expire(session));
+        for session in server.sessions() {
+            server.expire(session);
+        }
         server.tree.restore(&snapshot.0);
     }
 

@@ -86,8 +86,11 @@ impl FaultSchedule {
     fn count_request(&mut self, is_multi: bool) -> Option<InjectedFault> {
         let by_request = self.by_request.remove(&self.requests);
         self.requests += 1;
-        let by_multi = is_multi.then(|| self.by_multi.remove(&self.multis)).flatten();
-        self.multis += u64::from(is_multi);
+        if !is_multi {
+            return by_request;
+        }
+        let by_multi = self.by_multi.remove(&self.multis);
+        self.multis += 1;
         by_request.or(by_multi)
     }
 }

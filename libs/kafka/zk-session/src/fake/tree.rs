@@ -119,8 +119,11 @@ impl NodeTree {
     /// Goes back to an earlier tree, without its ephemeral nodes. The transaction ids go on.
     pub(super) fn restore(&mut self, earlier: &Self) {
         self.nodes = earlier.nodes.clone();
-        let owners: BTreeSet<_> = self.nodes.values().map(|node| node.ephemeral_owner).filter(|it| *it != 0).collect();
-        owners.into_iter().for_each(|session| drop(self.end_session(session)));
+        let owners: BTreeSet<_> =
+            self.nodes.values().map(|node| node.ephemeral_owner).filter(|owner| *owner != 0).collect();
+        for session in owners {
+            self.end_session(session);
+        }
     }
 
     pub(super) fn allocate_zxid(&mut self) -> i64 {
@@ -140,7 +143,8 @@ impl NodeTree {
     pub(super) fn hold(&mut self, znodes: &BTreeMap<String, BackupZnode>) {
         for (path, kept) in znodes {
             self.zxid = self.zxid.max(kept.czxid.unwrap_or_default());
-            let mut node = self.node(kept.data.clone(), kept.acl.clone(), if kept.ephemeral { LASTING } else { 0 });
+            let owner = if kept.ephemeral { LASTING } else { 0 };
+            let mut node = self.node(kept.data.clone(), kept.acl.clone(), owner);
             node.version = kept.version.into();
             node.czxid = kept.czxid.unwrap_or(node.czxid);
             self.attach(path, node);
@@ -297,7 +301,11 @@ impl NodeTree {
         if path == "/" && !sequential {
             return Err(ZkCode::NodeExists);
         }
-        let parent = path.rsplit_once('/').map_or("/", |(parent, _)| if parent.is_empty() { "/" } else { parent });
+
+        let parent = match path.rsplit_once('/') {
+            Some(("", _)) | None => "/",
+            Some((parent, _)) => parent,
+        };
         let parent = self.nodes.get(parent).ok_or(ZkCode::NoNode)?;
         if !parent.allows(actor, ZkPermissions::CREATE) {
             return Err(ZkCode::NoAuth);
@@ -310,8 +318,10 @@ impl NodeTree {
         if parent_is_ephemeral {
             return Err(ZkCode::NoChildrenForEphemerals);
         }
+
         let ephemeral = matches!(mode, CreateMode::Ephemeral | CreateMode::EphemeralSequential);
-        let node = self.node(data.clone(), acl, if ephemeral { actor.session } else { 0 });
+        let owner = if ephemeral { actor.session } else { 0 };
+        let node = self.node(data.clone(), acl, owner);
         self.attach(&path, node);
         Ok(path)
     }

@@ -24,8 +24,11 @@ impl ServerGeneration {
             Self::V3_5 => (try_watch_removal(client).await, Self::V3_4),
             Self::V3_4 => return None,
         };
-        // Any other error shows again with the next request.
-        matches!(answer, Err(zk::Error::Unimplemented)).then_some(older)
+        match answer {
+            Err(zk::Error::Unimplemented) => Some(older),
+            // Any other error shows again with the next request.
+            _ => None,
+        }
     }
 }
 

@@ -179,14 +179,18 @@ impl ServerLink {
         match answer {
             Err(ZkError::Unknown { cause, detail }) => {
                 let ended_before = self.state() != SessionState::Connected;
-                self.abandon_unless_closing(match cause {
+                let end = match cause {
                     UnknownCause::ConnectionLost => SessionState::Lost,
                     UnknownCause::SessionExpired => SessionState::Expired,
                     UnknownCause::AuthFailed => SessionState::AuthFailed,
                     UnknownCause::Closed => SessionState::Closed,
-                });
+                };
+                self.abandon_unless_closing(end);
                 // If the link has ended, its reason is more helpful than the crate's error for a dropped request.
-                Err(if ended_before { self.refusal() } else { ZkError::Unknown { cause, detail } })
+                if ended_before {
+                    return Err(self.refusal());
+                }
+                Err(ZkError::Unknown { cause, detail })
             }
             known => known,
         }
@@ -255,6 +259,7 @@ fn run(
             return;
         }
     };
+
     let link = Arc::new(ServerLink::new(Arc::clone(&client), config.connect.to_string()));
     let states = client.state_watcher();
     let answer = OpenedLink {
@@ -269,7 +274,9 @@ fn run(
     if opened.send(Ok(answer)).is_err() {
         link.close();
     }
+
     let end = runtime.block_on(serve(&link, states, config.request_timeout));
+
     // The order matters. Requests that are dropped with the runtime must find the reason, and the client may only be
     // dropped when no task is left that would end the session.
     link.end(end);
@@ -408,7 +415,7 @@ async fn connect_once(
 
 fn to_open_error(error: EstablishError, config: &ZkClientConfig) -> OpenError {
     let servers = config.connect.to_string();
-    OpenError::Connect(match error {
+    let error = match error {
         EstablishError::Expired => return OpenError::Expired,
         EstablishError::Timeout => ConnectError::Unreachable {
             servers,
@@ -418,5 +425,6 @@ fn to_open_error(error: EstablishError, config: &ZkClientConfig) -> OpenError {
         EstablishError::AuthFailed(reason) => ConnectError::AuthFailed { servers, reason },
         EstablishError::NoChroot => ConnectError::NoChroot { servers, chroot: config.connect.chroot().to_owned() },
         EstablishError::Config(reason) => ConnectError::Config(format!("ZooKeeper at {servers}: {reason}")),
-    })
+    };
+    OpenError::Connect(error)
 }

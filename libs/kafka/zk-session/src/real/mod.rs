@@ -212,6 +212,7 @@ async fn multi(client: Arc<zk::Client>, ops: Vec<ZkOp>) -> Result<Vec<OpResult>,
     if ops.is_empty() {
         return Err(ZkError::definite(ZkCode::BadArguments, ""));
     }
+
     let mut writer = client.new_multi_writer();
     let mut paths = Vec::with_capacity(ops.len());
     for (index, op) in ops.into_iter().enumerate() {
@@ -222,6 +223,7 @@ async fn multi(client: Arc<zk::Client>, ops: Vec<ZkOp>) -> Result<Vec<OpResult>,
         added.map_err(|error| convert::op_error(&error, index, &path))?;
         paths.push(path);
     }
+
     let results = writer.commit().await.map_err(|error| match error {
         zk::MultiWriteError::RequestFailed { source } => convert::request_error(&source, ""),
         zk::MultiWriteError::OperationFailed { index, source } => {
@@ -273,10 +275,11 @@ async fn read_singly(client: Arc<zk::Client>, reads: Vec<ZkRead>) -> Result<Vec<
     let answers: Vec<_> = answers.collect();
     let mut outcomes = Vec::with_capacity(reads.len());
     for (read, answer) in reads.iter().zip(answers) {
-        outcomes.push(match answer.await.map_err(|error| convert::request_error(&error, read.path())) {
+        let outcome = match answer.await.map_err(|error| convert::request_error(&error, read.path())) {
             Ok(outcome) => outcome,
             Err(error) => ReadOutcome::Failed(error.code().ok_or(error)?),
-        });
+        };
+        outcomes.push(outcome);
     }
     Ok(outcomes)
 }
@@ -378,11 +381,12 @@ impl ZkSession for RealSession {
                 return Ok(living as Arc<dyn ZkSession>);
             }
             if core.end_cause().is_some() || newest.link.state() != SessionState::Lost {
-                return Err(core.end_cause().map_or_else(
-                    || newest.link.refusal(),
-                    |cause| ZkError::unknown(cause, "this session can't be resumed"),
-                ));
+                return match core.end_cause() {
+                    Some(cause) => Err(ZkError::unknown(cause, "this session can't be resumed")),
+                    None => Err(newest.link.refusal()),
+                };
             }
+
             newest.link.wait_until_finished().await;
             let opened = match link::open(
                 Arc::clone(&core.config),
@@ -408,6 +412,7 @@ impl ZkSession for RealSession {
                     return Err(ZkError::unknown(cause, error.to_string()));
                 }
             };
+
             newest.link = Arc::clone(&opened.link);
             let session = Self::new(Arc::clone(&core), opened);
             newest.session = Arc::downgrade(&session);

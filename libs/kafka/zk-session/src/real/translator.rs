@@ -100,7 +100,7 @@ fn translate(frame: &mut Vec<u8>) -> Option<()> {
 }
 
 fn set_code(frame: &mut [u8], at: usize, code: i32) -> Option<()> {
-    frame.get_mut(at..at + 4).map(|it| it.copy_from_slice(&code.to_be_bytes()))
+    frame.get_mut(at..at + 4).map(|field| field.copy_from_slice(&code.to_be_bytes()))
 }
 
 /// The offset of each code `create2` in a multi. `create` has the same fields.

@@ -83,7 +83,9 @@ impl Fixture {
     fn cut(&self) {
         match &self.backend {
             Backend::Fake(zookeeper) => {
-                zookeeper.sessions().into_iter().for_each(|session| zookeeper.disconnect(session));
+                for session in zookeeper.sessions() {
+                    zookeeper.disconnect(session);
+                }
             }
             Backend::Real(proxy) => proxy.cut_all(),
         }
@@ -539,7 +541,7 @@ mod cases {
         let after = s.multi(vec![node("/after")]);
         // The server received the whole request, so it is processed; its answer may be lost with the connection.
         let before = before.await;
-        assert!(before.as_ref().map_or_else(|error| !error.is_definite(), |_| true), "{before:?}");
+        assert!(!before.as_ref().is_err_and(|error| error.is_definite()), "{before:?}");
         assert_eq!(oversize.await.unwrap_err().cause(), Some(UnknownCause::ConnectionLost));
         assert_eq!(after.await.unwrap_err().cause(), Some(UnknownCause::ConnectionLost));
 

@@ -63,7 +63,9 @@ fn an_ensemble_without_a_quorum_is_named_with_the_reason() {
         let started = ZkEnsemble::start(3, ServerOptions::default()).await;
         let mut ensemble = started.unwrap_or_else(|error| panic!("this test needs a real ZooKeeper: {error}"));
         let [first, others @ ..] = ensemble.servers_mut() else { panic!("three servers were started") };
-        others.iter_mut().for_each(|server| server.kill());
+        for server in others {
+            server.kill();
+        }
         while first.read_mode().await.is_some() {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
