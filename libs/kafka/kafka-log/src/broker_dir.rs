@@ -160,8 +160,10 @@ fn read_topic_id(path: &Path) -> Result<Option<TopicId>> {
         _ => None,
     };
     id.map(|id| Some(TopicId(id))).ok_or_else(|| {
-        let message =
-            format!("{} is not a partition.metadata of Kafka; remove it, and Kafka's id is used", path.display());
+        let message = format!(
+            "{} is not a valid partition.metadata; remove it, and the topic id from the cluster's metadata is used",
+            path.display()
+        );
         Error::not_applied(ErrorKind::Invalid, message)
     })
 }
@@ -192,7 +194,7 @@ pub fn convert(dir: &Path, node_id: NodeId, cluster_id: &str, directory_id: Dire
             let cluster_id = cluster_id.to_owned();
             return MetaProperties { node_id, cluster_id, directory_id: Some(directory_id) }.write(&disk, &path);
         }
-        let message = format!("{} was used, and has no meta.properties that says by whom", dir.display());
+        let message = format!("{} has logs, but no meta.properties that names their broker", dir.display());
         return Err(Error::not_applied(ErrorKind::Invalid, message));
     };
 

@@ -40,7 +40,7 @@ impl DirectoryLock {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             opened => opened.context("open the lock", &path)?,
         };
-        if !system::is_held(&file).context("look at the lock", &path)? {
+        if !system::is_held(&file).context("check the lock", &path)? {
             return Ok(None);
         }
         Ok(Some(named_holder(&file, &path)))
@@ -56,7 +56,7 @@ impl DirectoryLock {
         if !system::try_lock(&file).context("lock", path)? {
             let holder = named_holder(&file, path);
             let dir = path.parent().unwrap_or(path).display();
-            let message = format!("the data directory {dir} is in use by {holder}; stop it, or talk to it instead");
+            let message = format!("the data directory {dir} is in use by {holder}; stop that process first");
             return Err(Error::not_applied(ErrorKind::Unavailable, message));
         }
         let mut lock = Self { file };
@@ -200,7 +200,7 @@ mod tests {
     fn a_directory_without_a_lock_has_no_holder() {
         let dir = tempfile::tempdir().unwrap();
         assert_eq!(DirectoryLock::held_by(dir.path()).unwrap(), None);
-        assert!(std::fs::read_dir(dir.path()).unwrap().next().is_none(), "a look makes nothing");
+        assert!(std::fs::read_dir(dir.path()).unwrap().next().is_none(), "checking creates no file");
     }
 
     /// A child process has such a duplicate between fork and exec.

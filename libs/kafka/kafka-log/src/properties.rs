@@ -52,7 +52,7 @@ impl MetaProperties {
         };
         let properties = Properties::from_latin1(&bytes).map_err(FormatError::new);
         properties.and_then(|properties| Self::of(&properties)).map(Some).map_err(|reason| {
-            let message = format!("{} is not a meta.properties of Kafka: {reason}", path.display());
+            let message = format!("{} is not a valid meta.properties: {reason}", path.display());
             Error::not_applied(ErrorKind::Corrupt, message)
         })
     }

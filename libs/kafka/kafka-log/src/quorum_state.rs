@@ -139,7 +139,8 @@ impl FoundQuorumState {
     /// # Errors
     /// Why it is not a quorum state of a known version.
     pub fn parse(text: &str) -> std::result::Result<Self, FormatError> {
-        let wrong = |error: serde_json::Error| FormatError::new(format!("it is not a quorum state of Kafka: {error}"));
+        let wrong =
+            |error: serde_json::Error| FormatError::new(format!("it is not a quorum state in Kafka's format: {error}"));
         match serde_json::from_str::<AnyVersion>(text).map_err(wrong)?.data_version {
             0 => {
                 let found: QuorumStateV0 = serde_json::from_str(text).map_err(wrong)?;
@@ -155,7 +156,7 @@ impl FoundQuorumState {
             1 => {
                 let found: QuorumStateV1 = serde_json::from_str(text).map_err(wrong)?;
                 let directory: Uuid = found.voted_directory_id.parse().map_err(|error| {
-                    FormatError::new(format!("it is not a quorum state of Kafka: votedDirectoryId: {error}"))
+                    FormatError::new(format!("it is not a quorum state in Kafka's format: votedDirectoryId: {error}"))
                 })?;
                 let voted = NodeId(found.voted_id).known();
                 Ok(Self {

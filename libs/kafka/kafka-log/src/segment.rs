@@ -28,7 +28,7 @@ impl BatchReader {
     /// Reads from byte `position` (inclusive) to the current end of the file.
     pub(crate) fn open(path: &Path, position: u64) -> Result<Self, LogError> {
         let mut file = File::open(path).context("open", path)?;
-        let end = file.metadata().context("look at", path)?.len();
+        let end = file.metadata().context("read the size of", path)?.len();
         file.seek(SeekFrom::Start(position)).context("read", path)?;
         let file = BufReader::with_capacity(READ_AHEAD, file);
         Ok(Self { file, path: path.to_owned(), position, end, buffer: Vec::new() })
@@ -118,7 +118,7 @@ impl BatchSequence {
         }
         if header.epoch < self.epoch {
             return Err(FormatError::new(format!(
-                "the batch is of epoch {}, after one of epoch {}",
+                "the batch has epoch {}, but the one before it has epoch {}",
                 header.epoch, self.epoch
             )));
         }

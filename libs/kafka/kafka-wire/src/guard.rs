@@ -143,7 +143,7 @@ impl ByteBuf for CheckedBytes {
     }
 }
 
-/// The bytes of a message that is not flexible, for a trial run: every number is limited to one more than the remaining
+/// The bytes of a message that is not flexible, for a first pass: every number is limited to one more than the remaining
 /// bytes. If an array claims more elements than there can be, the limited number is still too high, so decoding fails
 /// without allocating much memory. Other numbers do not affect how a request is decoded. A request that passes can then
 /// be decoded normally.

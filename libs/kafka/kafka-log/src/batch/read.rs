@@ -238,7 +238,7 @@ fn check_control_key(key: &[u8]) -> Result<(), &'static str> {
     }
     match i16::from_be_bytes([t0, t1]) {
         2.. => Ok(()),
-        _ => Err("the control record's type has no place in a metadata log"),
+        _ => Err("the control record's type is not allowed in a metadata log"),
     }
 }
 

@@ -251,7 +251,7 @@ impl DiskFile {
     /// The current size in bytes.
     #[expect(clippy::len_without_is_empty, reason = "as in std::fs::Metadata")]
     pub fn len(&self) -> DiskResult<u64> {
-        Ok(self.file.metadata().context("look at", &self.path)?.len())
+        Ok(self.file.metadata().context("read the size of", &self.path)?.len())
     }
 
     /// Writes all of `bytes` at `position`. After an error, some of them may have been written.
@@ -284,7 +284,7 @@ impl DiskFile {
 
     /// Truncates the file to `length` bytes. Durable after [`Self::sync`].
     pub fn set_len(&self, length: u64) -> DiskResult<()> {
-        self.file.set_len(length).context("cut", &self.path)?;
+        self.file.set_len(length).context("truncate", &self.path)?;
         #[cfg(any(test, feature = "testkit"))]
         self.disk.note(|| DiskOperation::SetLen(self.path.clone(), length));
         Ok(())

@@ -125,7 +125,10 @@ pub async fn verify_broker_id(
     link.response_timeout = DESCRIBE_TIMEOUT;
     match read_setting(&mut link, NodeId::NONE, id, "inter.broker.protocol.version").await? {
         Some(_) => Ok(()),
-        None => Err(ChannelError::Refused(format!("{}:{} does not answer for that id", endpoint.host, endpoint.port))),
+        None => Err(ChannelError::Refused(format!(
+            "{}:{} does not return the settings of that broker id",
+            endpoint.host, endpoint.port
+        ))),
     }
 }
 
@@ -147,7 +150,7 @@ pub async fn describe_broker(
 /// # Errors
 /// It has no host, an invalid port, or an unknown protocol.
 pub fn resolve_endpoint(address: &BrokerListener) -> Result<ListenerEndpoint, ChannelError> {
-    let nowhere = || format!("it has no address at {address}");
+    let nowhere = || format!("its listener {address} has no usable host or port");
     let port = u16::try_from(address.port).map_err(|_| nowhere())?;
     let host = address.host.clone().ok_or_else(nowhere)?;
     let protocol: SecurityProtocol = address.security_protocol.parse()?;

@@ -20,7 +20,7 @@ const DESCRIBED_AT_ONCE: usize = 20;
 pub struct ListedGroup {
     /// Its `group.id`.
     pub name: String,
-    /// Whether it has members. Consumers that choose their partitions themselves commit without being any.
+    /// Whether it has members. Consumers that assign partitions themselves commit offsets without being members.
     pub has_members: bool,
 }
 

@@ -32,7 +32,7 @@ pub enum OffsetKind {
     FirstSince(i64),
 }
 
-/// A leader's answer for some partitions. One with another error than a missing right is left out.
+/// A leader's answer for some partitions. A partition with an error is left out; a topic that is not authorized is in `denied`.
 #[derive(Debug, Default)]
 pub struct ListedOffsets {
     /// Each offset, with its message's timestamp if one was asked for.

@@ -41,7 +41,7 @@ impl ListenerAnswer {
         self.refusal.is_none() || self.certificate.is_some()
     }
 
-    /// What clients that could use the listener before can't do now, as half a sentence about the listener.
+    /// How the listener has become worse for its clients, as words that follow its name: "no longer offers ..".
     pub fn worse_than(&self, before: &Self) -> Option<String> {
         if !before.is_comparable() {
             return None;

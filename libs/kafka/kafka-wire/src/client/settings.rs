@@ -242,7 +242,7 @@ impl BrokerSettings {
         AddressLimits::read("", |key| self.get(key))
     }
 
-    /// Whether it takes a login and an ACL to send what brokers send to each other.
+    /// Whether a client needs to authenticate, and needs an ACL, to send inter-broker requests.
     pub fn protects_requests_of_brokers(&self) -> bool {
         self.get(AUTHORIZER).is_some() && self.has_login_at(&self.inter_broker_listener())
     }

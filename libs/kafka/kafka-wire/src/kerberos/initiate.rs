@@ -90,7 +90,7 @@ impl PendingLogin {
     pub(crate) fn check_reply(self, reply: &[u8]) -> Result<SecurityContext, KerberosError> {
         let reply = Krb5MechToken::decode(reply).and_then(|token| self.0.verify_ap_rep(&token.message));
         let reply = reply.map_err(|error| {
-            KerberosError::new(format!("it does not prove to be {}: {error}", format_principal(&self.0.service)))
+            KerberosError::new(format!("it could not prove that it is {}: {error}", format_principal(&self.0.service)))
         })?;
         let (key, flags) = match reply.subkey {
             Some(subkey) => (subkey, GSS_TOKEN_FLAG_ACCEPTOR_SUBKEY),

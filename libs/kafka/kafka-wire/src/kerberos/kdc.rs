@@ -41,7 +41,7 @@ pub(super) fn ticket(keys: &KeytabPrincipal, service: Principal) -> Result<TgsRe
     // `rskrb5` would refuse a KDC that lacks the extension FAST, which is not used here anyway.
     let options = AsReqOptions::new(SystemTime::now(), nonce()?).with_etypes(usable).with_fast_negotiation(false);
     let login = login_tgt_with_keytab(&mut kdcs, keys.principal.clone(), &keytab, options).map_err(|error| {
-        explain_kdc_error(error).with_context(&format!("no login as {}", format_principal(&keys.principal)))
+        explain_kdc_error(error).with_context(&format!("can't log in as {}", format_principal(&keys.principal)))
     })?;
     let what = format!("no ticket for {}", format_principal(&service));
     build_tgs_req(&login, service, TgsReqOptions::new(SystemTime::now(), nonce()?).with_etypes(AES))

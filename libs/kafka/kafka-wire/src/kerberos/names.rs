@@ -97,7 +97,6 @@ fn rule(text: &str) -> Result<NameRule, KerberosError> {
     let (components, format) = head.split_once(':').ok_or_else(|| KerberosError::new(FORM))?;
 
     let mut filter = None;
-
     if let Some((pattern, after)) = rest.strip_prefix('(').and_then(|rest| rest.split_once(')')) {
         filter = Some(compiled(&format!("^(?:{pattern})$"))?);
         rest = after;

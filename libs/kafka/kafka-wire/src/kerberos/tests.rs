@@ -248,7 +248,7 @@ fn a_controller_believes_only_the_reply_to_its_own_login() {
     assert_eq!(accepted.finish(&last), Ok(KafkaPrincipal::user("alice")));
     for reply in [&messages[0], &first, &Vec::new()] {
         let why = PendingLogin::with(&session()).unwrap().1.check_reply(reply).err().unwrap();
-        assert!(why.to_string().contains("does not prove to be kafka/one.a.com@A.COM"), "{why}");
+        assert!(why.to_string().contains("could not prove that it is kafka/one.a.com@A.COM"), "{why}");
     }
 }
 

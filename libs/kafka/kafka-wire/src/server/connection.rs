@@ -153,7 +153,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> RequestExchange<'a, S> {
         if self.ban.is_none() {
             return Ok(());
         }
-        let reason = "the brokers allow its address no connection (max.connections.per.ip and its overrides)";
+        let reason = "the brokers allow no connections from its address (max.connections.per.ip and its overrides)";
         tracing::warn!(target: SECURITY_LOG, address = %self.address, "refused a client: {reason}");
         Err(ConnectionError::new(reason))
     }

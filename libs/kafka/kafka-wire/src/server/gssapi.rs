@@ -58,7 +58,7 @@ async fn read_message<S: AsyncRead + AsyncWrite + Unpin>(
     let asked = tokio::time::timeout(LOGIN_WITHIN, exchange.read_request(None)).await.map_err(late)??;
     let asked = asked.ok_or_else(|| {
         exchange.note_failed_login();
-        ConnectionError::new("it gave up its Kerberos login, as clients do that get no ticket for this host")
+        ConnectionError::new("it abandoned its Kerberos login, probably because it got no ticket for this host")
     })?;
     match asked.request {
         Request::SaslAuthenticate(request) => Ok((asked.response_context, request.auth_bytes)),

@@ -36,7 +36,7 @@ impl ListenerRefusal {
     }
 
     /// A request at which the connection is closed, so that the client asks a broker; `None` if it is not a client's.
-    /// It is named after Kafka's retriable error for a lost connection, because most clients get over it.
+    /// It is named after Kafka's retriable error for a lost connection, because most clients recover from it.
     pub(super) fn of_request_for_broker(frame: &[u8], caller: &RequestCaller) -> Option<Self> {
         let (name, _) = identify_client_request(frame)?;
         Some(Self::of_caller(format!("{name}.NETWORK_EXCEPTION"), caller))

@@ -110,7 +110,7 @@ fn parse_server(text: &str, server: &str) -> Result<ServerAddress, ConfigError> 
         },
         None => match server.split_once(':') {
             Some((_, port)) if port.contains(':') => {
-                return Err(refused(text, "an IPv6 address must stand in brackets"));
+                return Err(refused(text, "an IPv6 address must be in brackets"));
             }
             Some((host, port)) => (host, Some(port)),
             None => (server, None),
@@ -190,7 +190,7 @@ mod tests {
             ("zk1:0", "\"0\" is not a port"),
             ("zk1:65536", "\"65536\" is not a port"),
             ("zk1:port", "\"port\" is not a port"),
-            ("::1:2181", "must stand in brackets"),
+            ("::1:2181", "must be in brackets"),
             ("[::1:2181", "no closing"),
             ("[::1]2181", "only a port may follow"),
             ("tcp://zk1:2181", "without a scheme"),

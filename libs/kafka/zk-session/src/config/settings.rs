@@ -261,7 +261,7 @@ fn tls(keys: &SettingsReader<'_>) -> Result<Option<TlsFiles>, ConfigError> {
     for key in ["zookeeper.ssl.protocol", "zookeeper.ssl.enabled.protocols"] {
         let versions = keys.text(key)?.unwrap_or("TLSv1.2");
         if !versions.split(',').any(|version| matches!(version.trim(), "TLS" | "TLSv1.2" | "TLSv1.3")) {
-            return Err(ConfigError::new(format!("{key}: only TLSv1.2 and TLSv1.3 are spoken")));
+            return Err(ConfigError::new(format!("{key}: only TLSv1.2 and TLSv1.3 are supported")));
         }
     }
 
@@ -272,7 +272,9 @@ fn tls(keys: &SettingsReader<'_>) -> Result<Option<TlsFiles>, ConfigError> {
         ));
     }
     if keys.flag("zookeeper.ssl.ocsp.enable")?.unwrap_or(false) {
-        return Err(ConfigError::new("zookeeper.ssl.ocsp.enable is not supported: remove the key to go without OCSP"));
+        return Err(ConfigError::new(
+            "zookeeper.ssl.ocsp.enable is not supported: remove the key to connect without OCSP",
+        ));
     }
 
     let truststore = pem_store(keys, "truststore", "-nokeys")?.ok_or_else(|| {

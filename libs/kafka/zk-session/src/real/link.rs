@@ -214,7 +214,7 @@ pub(super) async fn open(
     std::thread::Builder::new()
         .name("zookeeper-session".to_owned())
         .spawn(move || run(&config, &oldest, session, opened))
-        .map_err(|error| failed(format!("no thread for the ZooKeeper session: {error}")))?;
+        .map_err(|error| failed(format!("can't start a thread for the ZooKeeper session: {error}")))?;
     answer.await.unwrap_or_else(|_| Err(failed("the thread of the ZooKeeper session ended early".to_owned())))
 }
 
@@ -227,8 +227,8 @@ fn connect_in_its_generation(
 ) -> Result<(Runtime, zk::Client, ServerGeneration), EstablishError> {
     loop {
         let runtime = runtime::Builder::new_current_thread().enable_all().event_interval(1).build();
-        let runtime =
-            runtime.map_err(|error| EstablishError::Config(format!("no runtime for the session: {error}")))?;
+        let runtime = runtime
+            .map_err(|error| EstablishError::Config(format!("can't start a runtime for the session: {error}")))?;
         let generation = oldest.get();
         let client = runtime.block_on(establish(config, generation, session.cloned()))?;
         match runtime.block_on(async { timeout(config.connection_timeout, generation.find_older(&client)).await }) {

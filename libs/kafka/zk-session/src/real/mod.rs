@@ -256,7 +256,7 @@ async fn multi_read(client: Arc<zk::Client>, reads: Vec<ZkRead>) -> Result<Vec<R
     if outcomes.len() != reads.len() {
         return Err(ZkError::unknown(
             UnknownCause::ConnectionLost,
-            format!("the answer to {} reads has {count} results, of which {} count", reads.len(), outcomes.len()),
+            format!("the answer to {} reads has {count} results, of which {} are usable", reads.len(), outcomes.len()),
         ));
     }
     Ok(outcomes)

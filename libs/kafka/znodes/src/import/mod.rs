@@ -249,11 +249,12 @@ impl ZnodeImporter {
     /// full sync keeps them.
     pub fn note_unexpected_children(&mut self, parent: &str) {
         if let ZnodeKind::Acl(..) = ZnodeKind::of(parent) {
-            let reason = "access control entries stand below it, for names with a slash, which brokers forget when they are restarted";
+            let reason =
+                "it has child znodes with ACLs for names with a slash, which brokers forget when they are restarted";
             self.findings
                 .add_problem(parent, ImportFault { reason: reason.to_owned(), remedy: ImportRemedy::DeleteNestedAcls });
         } else {
-            self.findings.warn(parent, "Kafka puts nothing below it: what is there is not copied");
+            self.findings.warn(parent, "it has child znodes that Kafka did not create: they are not copied");
         }
     }
 

@@ -77,7 +77,7 @@ impl fmt::Display for ImportRemedy {
             Self::SetProperty { name, value } => write!(f, "set `{name}` to [{value}] with kafka-configs.sh"),
             Self::ClearThrottles(topic) => write!(
                 f,
-                "once no reassignment needs it, take it out at a broker in ZooKeeper mode, with kafka-reassign-partitions.sh \
+                "once no reassignment needs it, remove it through a broker in ZooKeeper mode, with kafka-reassign-partitions.sh \
                  --bootstrap-server BROKER:PORT --verify --reassignment-json-file FILE, where FILE names the topic and the present \
                  replicas of a partition: {{\"version\":1,\"partitions\":[{{\"topic\":\"{topic}\",\"partition\":0,\"replicas\":[N,..]}}]}}"
             ),
@@ -96,7 +96,7 @@ impl fmt::Display for ImportRemedy {
             ),
             Self::RestoreTopicId => f.write_str(
                 "write it into the znode as \"topic_id\", from the file partition.metadata in any of the topic's directories on \
-                 the brokers. Another id would cost the topic its messages. Only if no broker has such a file, let one with \
+                 the brokers. With another id the topic would lose its messages. Only if no broker has such a file, let one with \
                  inter.broker.protocol.version 2.8 or later become the controller, which gives it an id",
             ),
             Self::SetBrokers { key, brokers } => {
@@ -110,7 +110,7 @@ impl fmt::Display for ImportRemedy {
             ),
             Self::RestoreProducerIds => f.write_str(
                 "write {\"version\":1,\"broker\":-1,\"block_start\":\"S\",\"block_end\":\"E\"}, where S is above every id that was \
-                 handed out, and E is S and 999: the brokers' logs say \"Acquired new producerId block\"",
+                 handed out, and E is S + 999: the brokers' logs say \"Acquired new producerId block\"",
             ),
             Self::StopUsingFeature(feature) => f.write_str(feature.remedy()),
             Self::ReadAgain => f.write_str("try again"),

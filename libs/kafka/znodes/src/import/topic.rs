@@ -222,7 +222,7 @@ fn check_brokers(name: &str, list: &[NodeId]) -> Result<(), MalformedData> {
     let mut sorted = list.to_vec();
     sorted.sort();
     match sorted.array_windows::<2>().find(|[one, next]| one == next) {
-        Some([id, _]) => Err(MalformedData::new(format!("broker {id} is twice among its {name}"))),
+        Some([id, _]) => Err(MalformedData::new(format!("broker {id} is listed twice among its {name}"))),
         None => Ok(()),
     }
 }

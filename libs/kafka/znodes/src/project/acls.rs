@@ -55,9 +55,9 @@ pub(super) fn locate_znode(pattern: &ResourcePattern) -> Result<AclPlace<'_>, Un
 /// Why one entry can't be stored in its resource's znode, if it can't.
 fn unrepresentable_entry(entry: &AccessControlEntry) -> Option<UnrepresentableEntity> {
     let reason = if operation_word(entry.operation).is_none() {
-        format!("ZooKeeper has no word for operation {}", entry.operation)
+        format!("ZooKeeper has no name for operation {}", entry.operation)
     } else if permission_word(entry.permission_type).is_none() {
-        format!("ZooKeeper has no word for permission {}", entry.permission_type)
+        format!("ZooKeeper has no name for permission {}", entry.permission_type)
     } else if !entry.principal.contains(':') {
         "its principal is not of the form type:name".to_owned()
     } else {

@@ -181,7 +181,7 @@ fn a_partition_that_lost_its_state_is_named() {
 fn states_that_no_controller_writes_are_named() {
     let cases = [
         (STATE.replace("[2,1]", "[2,-1]"), "-1 among its in-sync replicas"),
-        (STATE.replace("[2,1]", "[1,1]"), "broker 1 is twice among its in-sync replicas"),
+        (STATE.replace("[2,1]", "[1,1]"), "broker 1 is listed twice among its in-sync replicas"),
         (STATE.replace("14", "-5"), "`leader_epoch` is -5"),
         (STATE.replace("\"leader\":2", "\"leader\":-2"), "`leader` is -2"),
     ];
@@ -290,7 +290,7 @@ fn a_topic_is_imported_whole_or_not_at_all() {
 fn assignments_that_no_controller_makes_are_named() {
     let cases = [
         ("[]", "no replicas"),
-        ("[1,2,1]", "broker 1 is twice among its replicas"),
+        ("[1,2,1]", "broker 1 is listed twice among its replicas"),
         ("[1,-2]", "-2 among its replicas"),
     ];
     for (replicas, expected) in cases {

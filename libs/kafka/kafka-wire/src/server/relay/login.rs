@@ -95,7 +95,9 @@ impl LoginProgress {
             Self::MechanismAgreed(_) if is_bearer && answer.auth_bytes.is_empty() => {
                 let owner = ask_token_owner(relay_targets.connect().await?.stream, message).await;
                 owner
-                    .map_err(|why| ConnectionError::new(format!("no broker says whose token it has: {why}")))?
+                    .map_err(|why| {
+                        ConnectionError::new(format!("no broker could be asked who owns its OAuth token: {why}"))
+                    })?
                     .map(|user| (ClientIdentity::User(user), 1))
             }
             Self::MechanismAgreed(mechanism) => claimed_identity(&mechanism, message),
