@@ -19,9 +19,8 @@ use metadata_core::id::TimestampMs;
 
 /// The path of a data directory's audit log, before or after a hand-over.
 pub fn audit_log_path(data_dir: &Path) -> PathBuf {
-    Some(data_dir.join(SET_ASIDE_DIR).join(AUDIT_FILE))
-        .filter(|moved| moved.exists())
-        .unwrap_or_else(|| data_dir.join(AUDIT_FILE))
+    let moved = data_dir.join(SET_ASIDE_DIR).join(AUDIT_FILE);
+    if moved.exists() { moved } else { data_dir.join(AUDIT_FILE) }
 }
 
 /// Reads the audit logs of several controllers into one, in the order of time. Blocks on the disk.
@@ -56,9 +55,9 @@ pub fn read(files: &[PathBuf]) -> Result<Vec<AuditEntry>, Failure> {
 fn describe_request(request: &ControlRequest) -> Option<String> {
     let flag = |is_set: bool, name: &str| if is_set { format!(", {name}") } else { String::new() };
     let accepting = |accepted: &diagnostics::AcceptedFindings| {
-        String::from_iter(accepted.iter().map(|it| format!(", accepting {it}")))
+        String::from_iter(accepted.iter().map(|acceptance| format!(", accepting {acceptance}")))
     };
-    Some(match request {
+    let description = match request {
         ControlRequest::TakeOver { order } => {
             let without: String = order.without.iter().map(|id| format!(", without broker {id}")).collect();
             format!("take over{}{without}", flag(order.trial_seconds.is_some(), "on trial"))
@@ -98,7 +97,8 @@ fn describe_request(request: &ControlRequest) -> Option<String> {
         | ControlRequest::Verify { show_secrets: false, .. }
         | ControlRequest::Rollback { dry_run: true, .. }
         | ControlRequest::HandOver { dry_run: true, .. } => return None,
-    })
+    };
+    Some(description)
 }
 
 /// The audit log of one controller, for writing.
@@ -135,7 +135,10 @@ impl AuditLog {
         // The step may take effect even if this controller dies before it has a result.
         self.append(&entry).await;
         let ended = work.await;
-        let result = ended.as_ref().map_or_else(Failure::what, |_| "done").to_owned();
+        let result = match &ended {
+            Ok(_) => "done".to_owned(),
+            Err(failure) => failure.what().to_owned(),
+        };
         self.append(&AuditEntry { result: Some(result), ..entry }).await;
         ended
     }

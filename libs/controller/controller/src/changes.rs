@@ -22,7 +22,10 @@ use crate::change::{ChangeContext, MetadataChange, decide, with_all_brokers};
 pub(crate) async fn check_ready(log: &dyn MetadataLog) -> Result<KRaftLeaderEpoch, Failure> {
     let leader = log.wait_for_leadership(None).await.map_err(explain_store_error)?;
     if !leader.active {
-        let who = leader.leader.map_or_else(|| "no controller".to_owned(), |id| format!("controller {id}"));
+        let who = match leader.leader {
+            Some(id) => format!("controller {id}"),
+            None => "no controller".to_owned(),
+        };
         return Err(Failure::failed("this controller can't make changes")
             .why(format!("{who} leads the metadata quorum"))
             .next("run this on the active controller"));
@@ -65,9 +68,9 @@ pub(crate) async fn apply_change(
     let fresh_id = generate_uuid()?;
     let start = Instant::now();
     let decide = |image: &MetadataImage| {
-        let there = alive(image);
-        let known = if rules.serves { image.clone() } else { with_all_brokers(image, &there) };
-        let fitness = ClusterFitness { image: &known, in_zookeeper: Some(&there) };
+        let live_brokers = alive(image);
+        let known = if rules.serves { image.clone() } else { with_all_brokers(image, &live_brokers) };
+        let fitness = ClusterFitness { image: &known, in_zookeeper: Some(&live_brokers) };
         let context = ChangeContext { fitness, rules: &rules.admin, serves: rules.serves, fresh_id };
         Ok(decide(change, &context, |name| writer.check_topic_name(name, image)))
     };

@@ -68,9 +68,17 @@ pub fn describe_controllers(quorum: &QuorumConfig) -> Result<ControllerFacts, Co
         Ok((name.clone(), listener.protocol.unwrap_or(SecurityProtocol::PLAINTEXT)))
     };
     let serving = ServingSettings::of(&quorum.properties)?;
-    let is_unprotected = quorum.peer_protocol == PeerProtocol::Unset;
+
     let peers = || quorum.peers.iter().flat_map(|peers| &peers.0);
-    let is_chosen = quorum.named_inter_broker_listener.is_some() || !quorum.relays.is_empty();
+    let unprotected_peer_addresses = if quorum.peer_protocol == PeerProtocol::Unset {
+        peers().map(|(_, address)| address.clone()).collect()
+    } else {
+        Default::default()
+    };
+
+    let is_listener_chosen = quorum.named_inter_broker_listener.is_some() || !quorum.relays.is_empty();
+    let inter_broker_listener = is_listener_chosen.then(|| quorum.inter_broker_listener().to_owned());
+
     let (principal, unchecked) = match find_own_principal(quorum)? {
         OwnPrincipal::Known(principal) => (Some(Ok(principal)), None),
         OwnPrincipal::Missing(why) => (Some(Err(why)), None),
@@ -78,19 +86,21 @@ pub fn describe_controllers(quorum: &QuorumConfig) -> Result<ControllerFacts, Co
             (None, Some((format!("the controllers' user at listener {}", quorum.listener_name), why)))
         }
     };
+
     let file = BrokerSettings::of(quorum.properties.iter());
     let broker_file = quorum.broker_file.as_deref().map(read_broker_file).transpose()?.unwrap_or_default();
     let firewalled = quorum.properties.get(keys::FIREWALLED_LISTENERS).unwrap_or_default();
     let with_bound_host = |(name, voters): (&String, &QuorumVoters)| {
         (name.clone(), resolve_hosts(voters.0.values().chain(quorum.bound_addresses.get(name))))
     };
+
     Ok(ControllerFacts {
         ids: peers().chain(quorum.voters.iter().flat_map(|voters| &voters.0)).map(|(id, _)| *id).collect(),
         procedure: MigrationProcedure::OneRestart,
         metadata_version: quorum.metadata_version.unwrap_or(MetadataVersion::LATEST_PRODUCTION),
         target: serving.admin.topics.target,
         broker_session: serving.broker_session,
-        inter_broker_listener: is_chosen.then(|| quorum.inter_broker_listener().to_owned()),
+        inter_broker_listener,
         relays: quorum.relays.keys().map(protocol_at).collect::<Result<_, ConfigError>>()?,
         own_listener: quorum.listener_name.clone(),
         kerberos: kerberos_listeners(&quorum.properties),
@@ -98,14 +108,14 @@ pub fn describe_controllers(quorum: &QuorumConfig) -> Result<ControllerFacts, Co
         hosts: quorum
             .relays
             .get(quorum.inter_broker_listener())
-            .map(|it| resolve_hosts(it.0.values()))
+            .map(|voters| resolve_hosts(voters.0.values()))
             .unwrap_or_default(),
         relay_hosts: quorum.relays.iter().map(with_bound_host).collect(),
         translated_relays: quorum.relays.keys().filter(|name| is_translated(quorum, name)).cloned().collect(),
-        accepts_named_users: quorum.properties.get(keys::NAMED_USERS_ONLY).is_some_and(|it| it.trim() == "true"),
+        accepts_named_users: quorum.properties.get(keys::NAMED_USERS_ONLY).is_some_and(|value| value.trim() == "true"),
         names_broker_users: quorum.properties.get_resolved(keys::BROKER_USERS)?.is_some(),
         firewalled: firewalled.split(',').map(|name| name.trim().to_uppercase()).collect(),
-        unprotected_peer_addresses: peers().filter(|_| is_unprotected).map(|(_, address)| address.clone()).collect(),
+        unprotected_peer_addresses,
         is_anonymous_super_user_at_brokers: file.cluster.accepts_super_users()
             || broker_file.has_super_user(&KafkaPrincipal::anonymous().to_string()),
         file,
@@ -128,9 +138,9 @@ pub fn describe_controller(config: &ControllerConfig) -> Result<ControllerFacts,
     let mut facts = describe_controllers(&config.quorum)?;
     facts.ids.insert(config.node_id);
     facts.uncertified_host = find_uncertified_host(&config.quorum, Some(config.node_id));
-    facts
-        .unprotected_peer_addresses
-        .extend(config.peer_listener.clone().filter(|_| config.quorum.peer_protocol == PeerProtocol::Unset));
+    if config.quorum.peer_protocol == PeerProtocol::Unset {
+        facts.unprotected_peer_addresses.extend(config.peer_listener.clone());
+    }
     facts.procedure = match (&config.listener, facts.relays.is_empty()) {
         (None, _) => MigrationProcedure::Unserved { is_accepted: false },
         (Some(_), true) => MigrationProcedure::MigrationMode,
@@ -151,10 +161,16 @@ pub fn read_client_security(quorum: &QuorumConfig) -> Result<ChannelSecurity, Co
 /// Whether a relay is advertised with other hosts than the one between brokers, or with a port that it does not bind.
 fn is_translated(quorum: &QuorumConfig, relay: &str) -> bool {
     let split = |name: &str| -> (Vec<_>, Vec<_>) {
-        quorum.relays.get(name).iter().flat_map(|it| it.0.values()).filter_map(|it| split_address(it)).unzip()
+        quorum
+            .relays
+            .get(name)
+            .iter()
+            .flat_map(|voters| voters.0.values())
+            .filter_map(|address| split_address(address))
+            .unzip()
     };
     let (hosts, ports) = split(relay);
-    let bound = quorum.bound_addresses.get(relay).and_then(|it| split_address(it));
+    let bound = quorum.bound_addresses.get(relay).and_then(|address| split_address(address));
     hosts != split(quorum.inter_broker_listener()).0 || bound.is_some_and(|(_, port)| !ports.contains(&port))
 }
 
@@ -162,7 +178,7 @@ fn is_translated(quorum: &QuorumConfig, relay: &str) -> bool {
 fn resolve_hosts<'a>(addresses: impl Iterator<Item = &'a String>) -> BTreeMap<String, Vec<IpAddr>> {
     let resolve = |address: (&str, u16)| {
         let found = address.to_socket_addrs().into_iter().flatten();
-        (address.0.to_owned(), found.map(|it| it.ip().to_canonical()).collect())
+        (address.0.to_owned(), found.map(|resolved| resolved.ip().to_canonical()).collect())
     };
     addresses.filter_map(|address| split_address(address)).map(resolve).collect()
 }
@@ -209,22 +225,35 @@ fn configure_serving(config: &ControllerConfig, address: &str) -> Result<BrokerS
             Some((*id, AdvertisedListener { listener: name.clone(), host: host.to_owned(), port }))
         })
         .collect();
-    let host = advertised.get(&config.node_id).map_or("", |own| &own.host);
+    let host = match advertised.get(&config.node_id) {
+        Some(own) => own.host.as_str(),
+        None => "",
+    };
+
     let ListenerSettings { users, kerberos, .. } =
         ListenerSettings::read(&quorum.properties, name).map_err(unusable)?;
     let security = secure_listener(quorum, name, host, kerberos.as_ref())?;
     let channel = read_client_security(quorum)?;
+
     let relays = quorum.relays.iter().map(|(name, voters)| Ok((name.clone(), configure_relay(config, name, voters)?)));
     let listeners: BTreeMap<_, _> = relays.collect::<Result<_, ConfigError>>()?;
     let inter_broker_listener = quorum.inter_broker_listener().to_owned();
-    let relay_endpoints =
-        RelayEndpoints { inter_broker_listener: inter_broker_listener.clone(), listeners, channel: channel.clone() };
+    let relay_endpoints = if listeners.is_empty() {
+        None
+    } else {
+        Some(RelayEndpoints {
+            inter_broker_listener: inter_broker_listener.clone(),
+            listeners,
+            channel: channel.clone(),
+        })
+    };
+
     Ok(BrokerServiceOptions {
         listen: address.to_owned(),
         security: users.into_iter().fold(security, ListenerSecurity::with_users),
         advertised,
         inter_broker_listener,
-        relay_endpoints: Some(relay_endpoints).filter(|it| !it.listeners.is_empty()),
+        relay_endpoints,
         facts: describe_controller(config)?,
         channel,
     })
@@ -234,7 +263,7 @@ fn configure_serving(config: &ControllerConfig, address: &str) -> Result<BrokerS
 fn configure_relay(config: &ControllerConfig, name: &str, voters: &QuorumVoters) -> Result<RelayListener, ConfigError> {
     let quorum = &config.quorum;
     let key = keys::relay(name);
-    let BrokersListener { protocol, uses_mtls: by_certificate, kerberos, .. } =
+    let BrokersListener { protocol, uses_mtls, kerberos, .. } =
         BrokersListener::read(&quorum.properties, name).map_err(unusable)?;
     let own = voters.0.get(&config.node_id).and_then(|address| split_address(address));
     let (host, port) = own.ok_or_else(|| unusable(format!("{key}: it does not name controller {}", config.node_id)))?;
@@ -244,7 +273,7 @@ fn configure_relay(config: &ControllerConfig, name: &str, voters: &QuorumVoters)
         bound_address: quorum.bound_addresses.get(name).cloned(),
         has_foreign_builder: BrokerSettings::of(quorum.properties.iter()).foreign_builder_at(name).is_some(),
         security: secure_listener(quorum, name, host, kerberos.as_ref())?,
-        uses_mtls: by_certificate,
+        uses_mtls,
     })
 }
 

@@ -82,12 +82,18 @@ impl EndConditions {
     async fn check_brokers(&self, despite_brokers: bool) -> (Vec<String>, Vec<NextStep>) {
         let image = self.log.image();
         let Some((settings, restarts)) = &self.brokers else {
-            return (unserved_brokers_objection(&image).filter(|_| !despite_brokers).into_iter().collect(), Vec::new());
+            let mut objections = Vec::new();
+            if !despite_brokers {
+                objections.extend(unserved_brokers_objection(&image));
+            }
+            return (objections, Vec::new());
         };
+
         let accepted = self.accepted.lock().clone();
         let mut objections = settings.find_blockers(&*self.log, &accepted).await;
         let mut codes = settings.list_difference_codes();
         let mut remedies = Vec::from_iter(settings.suggest_skipping_brokers(&image, &accepted));
+
         let mut roll = RollReport::default();
         restarts.compare_end_offsets(&image, &mut roll).await;
         if let Err(loss) = roll.check_messages_confirmed(|id| is_skipped(id, &accepted)) {
@@ -95,6 +101,7 @@ impl EndConditions {
             remedies.extend_from_slice(loss.remedies());
             codes.extend(loss.list_codes());
         }
+
         *self.codes.lock() = codes;
         // The last broker may have written one after its permit, or while the brokers were asked above.
         objections
@@ -107,7 +114,7 @@ impl EndConditions {
 impl FinalizationCheck for EndConditions {
     async fn find_objections(&self, FinalizeOptions { despite_brokers, .. }: FinalizeOptions) -> Vec<String> {
         let (mut objections, mut remedies) = self.check_brokers(despite_brokers).await;
-        if let Err(refusal) = self.ledger.read().and_then(|it| it.check_may_finalize()) {
+        if let Err(refusal) = self.ledger.read().and_then(|ledger| ledger.check_may_finalize()) {
             objections.push(refusal.to_string());
             remedies.extend_from_slice(refusal.remedies());
         }
@@ -118,11 +125,12 @@ impl FinalizationCheck for EndConditions {
 
 /// The objection of a controller that serves no brokers, if brokers have run in KRaft mode with another one.
 fn unserved_brokers_objection(image: &MetadataImage) -> Option<String> {
-    image.cluster().brokers().any(|(_, broker)| !broker.is_migrating_zk_broker).then(|| {
-        "this controller serves no brokers, so it can't compare their settings and end offsets: start the controllers \
-         as they ran while the brokers were restarted"
-            .to_owned()
-    })
+    if image.cluster().brokers().all(|(_, broker)| broker.is_migrating_zk_broker) {
+        return None;
+    }
+    let objection = "this controller serves no brokers, so it can't compare their settings and end offsets: start the \
+                     controllers as they ran while the brokers were restarted";
+    Some(objection.to_owned())
 }
 
 #[cfg(test)]

@@ -4,7 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
-use kafka_protocol::messages::{DescribeAclsRequest, DescribeConfigsRequest, ListOffsetsRequest, MetadataRequest};
+use kafka_protocol::messages::metadata_response::MetadataResponsePartition;
+use kafka_protocol::messages::{
+    DescribeAclsRequest, DescribeConfigsRequest, ListOffsetsRequest, MetadataRequest, TopicName,
+};
 use kafka_protocol::protocol::StrBytes;
 use kafka_wire::client::{ChannelSecurity, ask_broker};
 use kafka_wire::error::ChannelError;
@@ -35,6 +38,9 @@ const RESPELLED: [&str; 8] = [
     "log.segment.bytes",
 ];
 
+/// A topic's name and partitions, from a metadata response.
+type NamedTopic = (TopicName, Vec<MetadataResponsePartition>);
+
 /// A cluster as its brokers show it. Brokers hide their secrets, so it has none.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[doc(hidden)]
@@ -63,29 +69,12 @@ impl ClusterInventory {
         for (id, at) in brokers {
             let metadata =
                 ask_broker(at, security, NodeId::NONE, &MetadataRequest::default().with_topics(None), METADATA).await?;
-            let topics =
-                Vec::from_iter(metadata.topics.iter().filter_map(|it| Some((it.name.clone()?, &it.partitions))));
-            let led = topics.iter().map(|(name, partitions)| {
-                let own = partitions.iter().filter(|it| it.leader_id.0 == id.0);
-                let latest = own.map(|it| {
-                    ListOffsetsPartition::default().with_partition_index(it.partition_index).with_timestamp(-1)
-                });
-                ListOffsetsTopic::default().with_name(name.clone()).with_partitions(latest.collect())
-            });
-            let request = ListOffsetsRequest::default().with_replica_id((-1).into()).with_topics(led.collect());
-            for (name, partition) in
-                topics.iter().flat_map(|(name, partitions)| partitions.iter().map(move |it| (name, it)))
-            {
-                let entry =
-                    inventory.partitions.entry(format!("{}-{}", name.as_str(), partition.partition_index)).or_default();
-                entry.0 = partition.replica_nodes.iter().map(|it| it.0).collect();
-            }
-            for topic in ask_broker(at, security, NodeId::NONE, &request, LIST_OFFSETS).await?.topics {
-                for partition in topic.partitions.iter().filter(|it| it.error_code == 0) {
-                    let name = format!("{}-{}", topic.name.as_str(), partition.partition_index);
-                    inventory.partitions.entry(name).or_default().1 = Some(partition.offset);
-                }
-            }
+            let topics: Vec<NamedTopic> =
+                metadata.topics.into_iter().filter_map(|topic| Some((topic.name?, topic.partitions))).collect();
+
+            inventory.add_replicas(&topics);
+            inventory.add_end_offsets(at, security, *id, &topics).await?;
+
             let of_topics = topics.iter().map(|(name, _)| (ConfigResourceType::Topic, name.to_string()));
             inventory
                 .add_configs(at, security, of_topics.chain([(ConfigResourceType::Broker, id.to_string())]))
@@ -93,6 +82,44 @@ impl ClusterInventory {
             inventory.add_rights(at, security).await?;
         }
         Ok(inventory)
+    }
+
+    fn add_replicas(&mut self, topics: &[NamedTopic]) {
+        for (topic, partitions) in topics {
+            for partition in partitions {
+                let name = format!("{}-{}", topic.as_str(), partition.partition_index);
+                let (replicas, _) = self.partitions.entry(name).or_default();
+                *replicas = partition.replica_nodes.iter().map(|broker| broker.0).collect();
+            }
+        }
+    }
+
+    /// Asks the broker `leader` for the end offsets of the partitions that it leads.
+    async fn add_end_offsets(
+        &mut self,
+        at: &ListenerEndpoint,
+        security: &ChannelSecurity,
+        leader: NodeId,
+        topics: &[NamedTopic],
+    ) -> Result<(), ChannelError> {
+        let mut requested = Vec::new();
+        for (name, partitions) in topics {
+            let led = partitions.iter().filter(|partition| partition.leader_id.0 == leader.0);
+            let latest = led.map(|partition| {
+                ListOffsetsPartition::default().with_partition_index(partition.partition_index).with_timestamp(-1)
+            });
+            requested.push(ListOffsetsTopic::default().with_name(name.clone()).with_partitions(latest.collect()));
+        }
+        let request = ListOffsetsRequest::default().with_replica_id((-1).into()).with_topics(requested);
+
+        for topic in ask_broker(at, security, NodeId::NONE, &request, LIST_OFFSETS).await?.topics {
+            for partition in topic.partitions.iter().filter(|partition| partition.error_code == 0) {
+                let name = format!("{}-{}", topic.name.as_str(), partition.partition_index);
+                let (_, end_offset) = self.partitions.entry(name).or_default();
+                *end_offset = Some(partition.offset);
+            }
+        }
+        Ok(())
     }
 
     async fn add_configs(
@@ -117,12 +144,14 @@ impl ClusterInventory {
                 ))
                 .into());
             }
+
             let is_set = |source| if is_topic { source == TOPIC_SOURCE } else { source != DEFAULT_SOURCE };
-            let configs = result.configs.iter().map(|it| {
-                (
-                    it.name.to_string(),
-                    it.value.as_ref().filter(|_| is_set(it.config_source)).map(|it| it.replace(' ', "")),
-                )
+            let configs = result.configs.iter().map(|config| {
+                let value = match &config.value {
+                    Some(value) if is_set(config.config_source) => Some(value.replace(' ', "")),
+                    _ => None,
+                };
+                (config.name.to_string(), value)
             });
             self.configs.insert(name, configs.collect());
         }
@@ -139,15 +168,18 @@ impl ClusterInventory {
             .with_resource_name_filter(None)
             .with_principal_filter(None)
             .with_host_filter(None);
+
         let described = ask_broker(at, security, NodeId::NONE, &any, DESCRIBE_ACLS).await?;
         let refusal = kafka_protocol::ResponseError::try_from_code(described.error_code);
         self.refusals_of_rights.extend(refusal.map(|error| format!("the answer {error} to a question for rights")));
         for resource in &described.resources {
-            let kind = [resource.resource_type, resource.pattern_type];
-            self.rights.extend(resource.acls.iter().map(|it| {
-                let numbers = [kind, [it.operation, it.permission_type]].concat();
-                format!("a right of {} at {} for {} {numbers:?}", it.principal, it.host, resource.resource_name)
-            }));
+            for acl in &resource.acls {
+                let numbers = [resource.resource_type, resource.pattern_type, acl.operation, acl.permission_type];
+                self.rights.insert(format!(
+                    "a right of {} at {} for {} {numbers:?}",
+                    acl.principal, acl.host, resource.resource_name
+                ));
+            }
         }
         Ok(())
     }
@@ -156,31 +188,38 @@ impl ClusterInventory {
     pub fn list_differences(&self, now: &Self) -> Vec<String> {
         let mut found = Vec::new();
         for (name, (replicas, end)) in &self.partitions {
-            found.extend(match (now.partitions.get(name), end) {
-                (None, _) => Some(format!("{name} is missing")),
-                (Some((other, _)), _) if other != replicas => {
-                    Some(format!("{name} has the replicas {other:?}, and had {replicas:?}"))
+            let Some((new_replicas, new_end)) = now.partitions.get(name) else {
+                found.push(format!("{name} is missing"));
+                continue;
+            };
+            if new_replicas != replicas {
+                found.push(format!("{name} has the replicas {new_replicas:?}, and had {replicas:?}"));
+                continue;
+            }
+            match (end, new_end) {
+                (Some(_), None) => found.push(format!("no leader says where {name} ends")),
+                (Some(end), Some(new_end)) if new_end < end => {
+                    found.push(format!("{name} ends at {new_end}, and ended at {end}"));
                 }
-                (Some((_, None)), Some(_)) => Some(format!("no leader says where {name} ends")),
-                (Some((_, Some(other))), Some(end)) if other < end => {
-                    Some(format!("{name} ends at {other}, and ended at {end}"))
-                }
-                _ => None,
-            });
+                _ => {}
+            }
         }
+
         for (owner, configs) in &self.configs {
             let set = configs
                 .iter()
                 .filter_map(|(key, value)| Some((key, value.as_ref()?, now.configs.get(owner)?.get(key)?)));
-            let changed =
-                set.filter(|(key, old, new)| new.as_ref() != Some(old) && !RESPELLED.iter().any(|it| key.contains(it)));
+            let changed = set.filter(|(key, old, new)| {
+                new.as_ref() != Some(old) && !RESPELLED.iter().any(|part| key.contains(part))
+            });
             found.extend(changed.map(|(key, old, new)| {
                 format!("{owner} has {key}={}, and had {old}", new.as_deref().unwrap_or("its default"))
             }));
         }
+
         for (old, new) in [(&self.rights, &now.rights), (&self.refusals_of_rights, &now.refusals_of_rights)] {
-            found.extend(old.difference(new).map(|it| format!("gone: {it}")));
-            found.extend(new.difference(old).map(|it| format!("new: {it}")));
+            found.extend(old.difference(new).map(|entry| format!("gone: {entry}")));
+            found.extend(new.difference(old).map(|entry| format!("new: {entry}")));
         }
         found
     }

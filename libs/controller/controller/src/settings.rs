@@ -101,11 +101,9 @@ impl SettingsCheck {
     pub(crate) async fn add_answers_at_start(&self, facts: &mut ClusterFacts, image: &MetadataImage) {
         let asked =
             list_running_brokers(image).map(|(id, broker)| timeout(ANSWERED_AT_START_WITHIN, self.ask(id, broker, 0)));
-        join_all(asked)
-            .await
-            .into_iter()
-            .flatten()
-            .for_each(|(id, cached)| facts.brokers.add_answer(id, cached.answer.map(Ok)));
+        for (id, cached) in join_all(asked).await.into_iter().flatten() {
+            facts.brokers.add_answer(id, cached.answer.map(Ok));
+        }
         facts.gathered.insert(FactSource::Settings);
         facts.controllers.broker_file = ClusterSettings::default();
     }
@@ -120,9 +118,11 @@ impl SettingsCheck {
         let image = log.image();
         let mut found = self.compare(&image, true).await;
         found.extend(report_if_all_are_down(&image));
-        found.retain(|it| it.severity == Severity::Blocker || is_awaited(it, accepted));
-        let mut blockers = [describe_findings(&found), list_controller_differences(log)].concat();
-        if found.iter().any(|it| it.code != Code::BrokerNotAsked) {
+        found.retain(|finding| finding.severity == Severity::Blocker || is_awaited(finding, accepted));
+
+        let mut blockers = describe_findings(&found);
+        blockers.extend(list_controller_differences(log));
+        if found.iter().any(|finding| finding.code != Code::BrokerNotAsked) {
             blockers.push("after a change of their file, restart the controllers one by one".to_owned());
         }
         blockers
@@ -144,13 +144,17 @@ impl SettingsCheck {
             Some(async move { (*id, describe_broker(address, *id, &self.security).await) })
         });
         let mut facts = self.facts_for_takeover();
-        join_all(asked).await.into_iter().for_each(|(id, answer)| facts.brokers.add_answer(id, answer));
+        for (id, answer) in join_all(asked).await {
+            facts.brokers.add_answer(id, answer);
+        }
+
         let mut found =
             check_part(CheckOccasion::Takeover, &[FactSource::ControllerFile, FactSource::Settings], &facts);
-        found.retain(|it| it.severity == Severity::Blocker);
+        found.retain(|finding| finding.severity == Severity::Blocker);
         refuse(&found, REFUSED).map_err(|failure| {
             failure.next("restart the controllers if you have changed their file, then run the same command again")
         })?;
+
         let others = list_controller_differences(log);
         if !others.is_empty() {
             return Err(Failure::blocked(REFUSED).whys(others).next("restart those, then run the same command again"));
@@ -168,7 +172,11 @@ impl SettingsCheck {
     /// The codes of [`Self::differences`].
     pub(crate) fn list_difference_codes(&self) -> Vec<String> {
         let last = self.last_comparison.lock();
-        last.differences.iter().filter(|it| it.severity == Severity::Blocker).map(Finding::format_code).collect()
+        last.differences
+            .iter()
+            .filter(|finding| finding.severity == Severity::Blocker)
+            .map(Finding::format_code)
+            .collect()
     }
 
     /// What the last comparison found that would have kept a broker from being taken over.
@@ -194,15 +202,18 @@ impl SettingsCheck {
         image: &MetadataImage,
         accepted: &AcceptedFindings,
     ) -> Option<NextStep> {
-        let found = [self.last_comparison.lock().differences.clone(), report_if_all_are_down(image)].concat();
-        let silent =
-            Vec::from_iter(found.iter().filter(|it| is_awaited(it, accepted)).map(|it| it.subject.name_thing()));
-        (!silent.is_empty()).then(|| {
-            NextStep::by(
-                OperatorAction::accept_for(Code::BrokerNotAsked, silent),
-                "if brokers can't be made to answer, go on without their settings",
-            )
-        })
+        let mut found = self.last_comparison.lock().differences.clone();
+        found.extend(report_if_all_are_down(image));
+        let silent = Vec::from_iter(
+            found.iter().filter(|finding| is_awaited(finding, accepted)).map(|finding| finding.subject.name_thing()),
+        );
+        if silent.is_empty() {
+            return None;
+        }
+        Some(NextStep::by(
+            OperatorAction::accept_for(Code::BrokerNotAsked, silent),
+            "if brokers can't be made to answer, go on without their settings",
+        ))
     }
 
     /// Keeps comparing while this controller leads. Runs until it is dropped.
@@ -224,26 +235,40 @@ impl SettingsCheck {
         let mut answers = self.answers.lock().await;
         answers
             .retain(|id, cached| running.get(id).is_some_and(|broker| broker.incarnation_id == cached.incarnation_id));
-        let due =
-            running.iter().filter(|(id, _)| ask_all || answers.get(id).is_none_or(|it| it.expires <= Instant::now()));
-        let fresh =
-            join_all(due.map(|(id, broker)| self.ask(*id, broker, answers.get(id).map_or(0, |it| it.failures)))).await;
+
+        let due = running
+            .iter()
+            .filter(|(id, _)| ask_all || answers.get(id).is_none_or(|cached| cached.expires <= Instant::now()));
+        let questions = due.map(|(id, broker)| {
+            let failures = answers.get(id).map_or(0, |cached| cached.failures);
+            self.ask(*id, broker, failures)
+        });
+        let fresh = join_all(questions).await;
         answers.extend(fresh);
+
         let mut facts = self.facts_for_takeover();
         // The copy of a broker's file may be outdated days later.
         facts.controllers.broker_file = ClusterSettings::default();
         facts.brokers.modes = image.cluster().brokers().map(|(id, broker)| (id, find_mode(broker))).collect();
-        answers.iter().for_each(|(id, cached)| facts.brokers.add_answer(*id, cached.answer.clone().map(Ok)));
+        for (id, cached) in answers.iter() {
+            facts.brokers.add_answer(*id, cached.answer.clone().map(Ok));
+        }
         facts.gathered.extend([FactSource::ControllerFile, FactSource::Settings]);
-        let (found, mut objections): (Vec<_>, Vec<_>) =
-            check(CheckOccasion::InCharge, &facts).into_iter().partition(|it| DIFFERENCE_CODES.contains(&it.code));
-        let keeps_failing = |it: &&Finding| {
-            answers.iter().any(|(id, cached)| cached.failures >= FAILURES_REPORTED && it.subject == (*id).into())
+
+        let (found, mut objections): (Vec<_>, Vec<_>) = check(CheckOccasion::InCharge, &facts)
+            .into_iter()
+            .partition(|finding| DIFFERENCE_CODES.contains(&finding.code));
+        let keeps_failing = |finding: &&Finding| {
+            answers.iter().any(|(id, cached)| cached.failures >= FAILURES_REPORTED && finding.subject == (*id).into())
         };
-        objections.extend(found.iter().filter(|it| it.code == Code::BrokerNotAsked).filter(keeps_failing).cloned());
+        objections
+            .extend(found.iter().filter(|finding| finding.code == Code::BrokerNotAsked).filter(keeps_failing).cloned());
+
         let mut last = self.last_comparison.lock();
         if objections != last.objections {
-            describe_findings(&objections).iter().for_each(|sentence| tracing::warn!("{sentence}"));
+            for sentence in describe_findings(&objections) {
+                tracing::warn!("{sentence}");
+            }
         }
         *last = SettingsComparison { differences: found.clone(), objections, protocols: facts.brokers.protocols };
         found
@@ -271,9 +296,11 @@ fn list_running_brokers(image: &MetadataImage) -> impl Iterator<Item = (NodeId, 
 /// A finding for each registered broker if none of them runs, because then no settings were compared.
 fn report_if_all_are_down(image: &MetadataImage) -> Vec<Finding> {
     let is_any_running = list_running_brokers(image).next().is_some();
-    let down = image.cluster().brokers().filter(|_| !is_any_running);
+    if is_any_running {
+        return Vec::new();
+    }
     let cause = "no broker is running, so the controllers' settings can't be compared with theirs";
-    down.map(|(id, _)| Finding::new(Code::BrokerNotAsked, id, cause, "start one")).collect()
+    image.cluster().brokers().map(|(id, _)| Finding::new(Code::BrokerNotAsked, id, cause, "start one")).collect()
 }
 
 /// Whether the migration may end although this broker does not answer.

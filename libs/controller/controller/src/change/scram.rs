@@ -20,10 +20,11 @@ pub enum CredentialMechanism {
 
 impl fmt::Display for CredentialMechanism {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
+        let name = match self {
             Self::Sha256 => "SCRAM-SHA-256",
             Self::Sha512 => "SCRAM-SHA-512",
-        })
+        };
+        f.write_str(name)
     }
 }
 

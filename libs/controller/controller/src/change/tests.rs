@@ -67,7 +67,9 @@ fn made(image: &MetadataImage, change: &MetadataChange) -> MetadataImage {
     let ControllerResult { records, answer } = on(image, change, &with_authorizer());
     assert!(answer.is_ok() && !records.is_empty(), "{change:?}: {answer:?} {records:?}");
     let mut delta = MetadataDelta::new(image);
-    records.iter().for_each(|record| delta.replay(record).unwrap());
+    for record in &records {
+        delta.replay(record).unwrap();
+    }
     delta.image().clone()
 }
 

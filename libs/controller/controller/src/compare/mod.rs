@@ -74,11 +74,12 @@ pub async fn compare(
             }
         }
     };
+
     let compared = compared.map_err(|error| explain_store_error(error).while_doing("can't compare"))?;
     let context = context(zookeeper.settings);
     let mut report = VerifyReport::of(compared, image, log_end_offset);
     let unrepresentable = ImageProjector::new(image, &context).unrepresentable();
-    report.unrepresentable = unrepresentable.iter().map(|it| format!("{}: {}", it.entity, it.reason)).collect();
+    report.unrepresentable = unrepresentable.iter().map(|lost| format!("{}: {}", lost.entity, lost.reason)).collect();
     if showing.secrets && !report.differences.is_empty() {
         reveal_raw_znode_data(zookeeper.connector, image, context, &mut report).await?;
     }
@@ -99,6 +100,7 @@ pub(crate) async fn compare_during_dual_write<F: Future<Output = Result<DualWrit
     let everything = ComparisonDetail { differences_max: showing.differences_max.max(RECHECKED_MAX), ..showing };
     let log_end = log.image().position().end_offset.0;
     let mut report = compare(zookeeper, &held.image, log_end, everything, reporter).await?;
+
     let mut undecided = Vec::new();
     if migration.watch().borrow().dual_write.shares_settings {
         let paths = report.differences.iter().map(|difference| &difference.path);
@@ -190,12 +192,14 @@ async fn reveal_raw_znode_data(
     let mut reads = vec![ZkRead::Data(path::CONTROLLER_EPOCH.to_owned())];
     reads.extend(report.differences.iter().map(|difference| ZkRead::Data(difference.path.clone())));
     let mut outcomes = session.multi_read(reads).await.map_err(doing)?.into_iter();
+
     let mut data = || match outcomes.next() {
         Some(ReadOutcome::Data(node)) => Some(String::from_utf8_lossy(&node.data).into_owned()),
         _ => None,
     };
     let epoch = data().and_then(|text| text.parse().ok()).unwrap_or_default();
     context.zk_epoch = ZkControllerEpoch(epoch);
+
     let projector = ImageProjector::new(image, &context);
     // Neighbours in the list often belong to one entity.
     let mut expected: BTreeMap<String, Option<String>> = BTreeMap::new();
@@ -211,6 +215,7 @@ async fn reveal_raw_znode_data(
         }
         difference.expected = expected.get(&difference.path).cloned().flatten();
     }
+
     if let Err(error) = session.close().await {
         tracing::debug!("the session was not closed: {error}");
     }

@@ -119,32 +119,35 @@ async fn accept(
             Some(_) = conversations.join_next() => continue,
             _ = finishing.wait_for(|finish| *finish) => break,
         };
-        match accepted {
-            Ok((stream, _)) => match Arc::clone(&connection_permits).try_acquire_owned() {
-                Ok(place) => {
-                    let handler = Arc::clone(&handler);
-                    let audit = audit.clone();
-                    conversations.spawn(async move {
-                        serve_connection(stream, handler.as_ref(), &audit).await;
-                        drop(place);
-                    });
-                }
-                Err(_) => {
-                    let busy =
-                        Failure::failed("the controller is serving too many other clients").next("try again later");
-                    // Written at once or not at all, so that other clients don't have to wait.
-                    if let Ok(line) = to_line(&ControlResponse::failed(&busy)) {
-                        drop(stream.try_write(&line));
-                    }
-                }
-            },
+        let stream = match accepted {
+            Ok((stream, _)) => stream,
             Err(error) => {
                 tracing::warn!("the control socket can't accept: {error}");
                 tokio::time::sleep(Duration::from_millis(100)).await;
+                continue;
             }
-        }
+        };
+        let Ok(permit) = Arc::clone(&connection_permits).try_acquire_owned() else {
+            refuse_as_busy(&stream);
+            continue;
+        };
+
+        let handler = Arc::clone(&handler);
+        let audit = audit.clone();
+        conversations.spawn(async move {
+            serve_connection(stream, handler.as_ref(), &audit).await;
+            drop(permit);
+        });
     }
     while conversations.join_next().await.is_some() {}
+}
+
+fn refuse_as_busy(stream: &UnixStream) {
+    let busy = Failure::failed("the controller is serving too many other clients").next("try again later");
+    // Written at once or not at all, so that other clients don't have to wait.
+    if let Ok(line) = to_line(&ControlResponse::failed(&busy)) {
+        drop(stream.try_write(&line));
+    }
 }
 
 /// Answers one request. A failed connection affects only its own client.
@@ -191,14 +194,21 @@ async fn answer(
     writer: &mut OwnedWriteHalf,
 ) -> Option<ControlResponse> {
     let (reporter, mut reports) = ProgressReporter::new();
-    let goes_on = request.survives_disconnect();
+    let survives_disconnect = request.survives_disconnect();
     let mut handling = pin!(audit.record_around(operator, &request, handler.handle(request.clone(), &reporter)));
+
     let mut working = interval(WORKING_INTERVAL);
     let mut progress = None;
     loop {
         tokio::select! {
             biased;
-            result = &mut handling => return Some(result.map_or_else(|failure| ControlResponse::failed(&failure), |result| ControlResponse::Done { result })),
+            result = &mut handling => {
+                let response = match result {
+                    Ok(result) => ControlResponse::Done { result },
+                    Err(failure) => ControlResponse::failed(&failure),
+                };
+                return Some(response);
+            }
             Some(report) = reports.recv() => progress = Some(report),
             // A client sends nothing after its request, so this is the end of the connection.
             _ = reader.fill_buf() => break,
@@ -209,9 +219,10 @@ async fn answer(
             }
         }
     }
+
     // This is how a request that goes on learns that its client has gone.
     drop(reports);
-    if goes_on && let Err(failure) = handling.await {
+    if survives_disconnect && let Err(failure) = handling.await {
         tracing::warn!("a request failed after its client had disconnected: {failure}");
     }
     None

@@ -22,7 +22,7 @@ pub(crate) struct MetadataCensus {
 impl MetadataCensus {
     pub(crate) fn of(image: &MetadataImage) -> Self {
         let topics = image.topics();
-        let unsettled = topics.tally().unsettled().filter_map(|it| topics.partition(it.topic_id, it.partition));
+        let unsettled = topics.tally().unsettled().filter_map(|key| topics.partition(key.topic_id, key.partition));
         let mut census = Self {
             topics: topics.len(),
             partitions: topics.partition_count(),
@@ -78,7 +78,9 @@ mod tests {
         ];
         let empty = MetadataImage::empty();
         let mut delta = MetadataDelta::new(&empty);
-        records.iter().for_each(|record| delta.replay(record).unwrap());
+        for record in &records {
+            delta.replay(record).unwrap();
+        }
         let expected = MetadataCensus {
             topics: 1,
             partitions: 3,

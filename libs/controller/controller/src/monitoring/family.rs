@@ -50,12 +50,11 @@ struct MetricCollector(Vec<MetricFamily>);
 
 impl Collector for MetricCollector {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
-        for MetricFamily { name, help, is_counter: counts, values } in
-            self.0.iter().filter(|family| !family.values.is_empty())
+        for MetricFamily { name, help, is_counter, values } in self.0.iter().filter(|family| !family.values.is_empty())
         {
-            let kind = if *counts { MetricType::Counter } else { MetricType::Gauge };
+            let kind = if *is_counter { MetricType::Counter } else { MetricType::Gauge };
             let mut metric = encoder.encode_descriptor(name, help, None, kind)?;
-            let encode = |metric: &mut MetricEncoder<'_>, value: &f64| match counts {
+            let encode = |metric: &mut MetricEncoder<'_>, value: &f64| match is_counter {
                 true => metric.encode_counter::<NoLabelSet, _, f64>(value, None),
                 false => metric.encode_gauge(value),
             };

@@ -43,13 +43,16 @@ impl RateWindow {
         let (from, first) = self.samples.front()?;
         let (to, last) = self.samples.back()?;
         let seconds = to.saturating_sub(*from).as_secs_f64();
-        (seconds > 0.0).then_some((seconds, first, last))
+        if seconds > 0.0 { Some((seconds, first, last)) } else { None }
     }
 
     /// Records per second added to the log; `None` unless `leads` matches this controller's current role.
     pub(crate) fn records_per_second(&self, leads: bool) -> Option<f64> {
         let (seconds, first, last) = self.span()?;
-        (last.leads == leads).then(|| (last.log_end - first.log_end) as f64 / seconds)
+        if last.leads != leads {
+            return None;
+        }
+        Some((last.log_end - first.log_end) as f64 / seconds)
     }
 
     /// The average time from an append to its answer; `None` without appends.

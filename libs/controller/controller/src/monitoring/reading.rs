@@ -129,31 +129,33 @@ impl MetricsReading {
                 "1 on the leader from the takeover on; 0 while a broker is the controller, as after a trial or a rollback",
                 acts,
             ),
-            counted("kafka_controller_kafkacontroller_globaltopiccount", "Topics", |it| it.topics),
-            counted("kafka_controller_kafkacontroller_globalpartitioncount", "Partitions", |it| it.partitions),
-            counted("kafka_controller_kafkacontroller_offlinepartitionscount", "Partitions without a leader", |it| {
-                it.offline
-            }),
+            counted("kafka_controller_kafkacontroller_globaltopiccount", "Topics", |census| census.topics),
+            counted("kafka_controller_kafkacontroller_globalpartitioncount", "Partitions", |census| census.partitions),
+            counted(
+                "kafka_controller_kafkacontroller_offlinepartitionscount",
+                "Partitions without a leader",
+                |census| census.offline,
+            ),
             counted(
                 "kafka_controller_kafkacontroller_preferredreplicaimbalancecount",
                 "Partitions that are not led by their preferred leader",
-                |it| it.not_preferred,
+                |census| census.not_preferred,
             ),
             MetricFamily::counter(
                 "kafka_controller_controllerstats_uncleanleaderelections",
                 "Partitions for which this controller elected a leader that was not in sync: messages may be lost",
                 Some(self.unclean_elections as f64),
             ),
-            counted("kafka_controller_kafkacontroller_activebrokercount", "Brokers that are not fenced", |it| {
-                it.active
+            counted("kafka_controller_kafkacontroller_activebrokercount", "Brokers that are not fenced", |census| {
+                census.active
             }),
-            counted("kafka_controller_kafkacontroller_fencedbrokercount", "Brokers that are fenced", |it| {
-                it.fenced.len()
+            counted("kafka_controller_kafkacontroller_fencedbrokercount", "Brokers that are fenced", |census| {
+                census.fenced.len()
             }),
             counted(
                 "kafka_controller_kafkacontroller_migratingzkbrokercount",
                 "Brokers that are registered in ZooKeeper mode",
-                |it| it.migrating,
+                |census| census.migrating,
             ),
             MetricFamily::gauge(
                 "kafka_controller_kafkacontroller_zkmigrationstate",

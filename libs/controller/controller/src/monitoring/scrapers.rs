@@ -60,9 +60,9 @@ mod tests {
         let at = |second| began + Duration::from_secs(second);
         for (what, scrapes, second, behind) in rows {
             let scrapers = ScraperTracker::default();
-            scrapes
-                .iter()
-                .for_each(|(second, client, saw)| scrapers.record([10, 0, 0, *client].into(), *saw, at(*second)));
+            for (second, client, saw) in scrapes {
+                scrapers.record([10, 0, 0, *client].into(), *saw, at(*second));
+            }
             assert_eq!(scrapers.behind(at(second)), behind, "{what}");
         }
     }

@@ -40,11 +40,11 @@ impl Controller {
             over = self.wait_until_over() => over?,
             failure = self.wait_until_ended() => return Err(failure),
         };
-        Ok(match reason {
-            ShutdownReason::RolledBack if StoredOrder::is_on_trial(&*self.log) => ControllerEnd::TrialOver,
-            ShutdownReason::RolledBack => ControllerEnd::RolledBack,
-            ShutdownReason::HandedOver => ControllerEnd::HandedOver,
-        })
+        match reason {
+            ShutdownReason::RolledBack if StoredOrder::is_on_trial(&*self.log) => Ok(ControllerEnd::TrialOver),
+            ShutdownReason::RolledBack => Ok(ControllerEnd::RolledBack),
+            ShutdownReason::HandedOver => Ok(ControllerEnd::HandedOver),
+        }
     }
 
     async fn wait_until_stuck(&self) -> Failure {

@@ -13,7 +13,7 @@ use std::time::Duration;
 use control_protocol::{HandOverOptions, HandOverReport, SILENT_MS, explain_store_error};
 use data_directory::hand_over::{HandOverAssessment, HandOverFacts, assess_hand_over};
 use decisions::ControllerResult;
-use diagnostics::{Failure, NextStep, OperatorAction};
+use diagnostics::{Failure, OperatorAction};
 use kafka_config::kraft_mode::KafkaRelease;
 use kafka_config::kraft_mode::in_metadata::translate_all_configs;
 use metadata_core::id::NodeId;
@@ -50,8 +50,8 @@ impl Controller {
     /// see them, because it would refuse every other change of such a topic.
     async fn set_renamed_configs(&self) -> Result<(), Failure> {
         let list_records = |image: &MetadataImage| -> Vec<_> {
-            let renamed = translate_all_configs(image).into_iter().filter(|it| it.is_renamed());
-            renamed.flat_map(|it| it.replacements).map(Into::into).collect()
+            let renamed = translate_all_configs(image).into_iter().filter(|config| config.is_renamed());
+            renamed.flat_map(|config| config.replacements).map(Into::into).collect()
         };
         // A hand-over that is repeated can't write any more, and need not.
         if list_records(&self.log.image()).is_empty() {
@@ -87,6 +87,7 @@ impl Controller {
         if let Some(settings) = &self.settings_check {
             blockers.extend(settings.find_blockers(&*self.log, &accepted).await);
         }
+
         let silent_max = Duration::from_millis(SILENT_MS);
         let (reachable, away): (Vec<_>, Vec<_>) =
             quorum.members.iter().partition(|member| member.silent.is_some_and(|silent| silent < silent_max));
@@ -96,23 +97,28 @@ impl Controller {
         let ids = |members: &[&store_kraft::QuorumMember]| {
             members.iter().map(|member| member.id).collect::<BTreeSet<NodeId>>()
         };
-        let there = ids(&reachable);
+        let reachable = ids(&reachable);
         let mut left_behind = ids(&away);
-        let uncompared = quorum.members.iter().filter(|it| it.announcement.is_none() || left_behind.contains(&it.id));
+        let uncompared =
+            quorum.members.iter().filter(|member| member.announcement.is_none() || left_behind.contains(&member.id));
         notes.extend(uncompared.map(|member| member.id).map(|id| {
             format!("the settings of controller {id} were not compared: check its kafka.properties against the others'")
         }));
+
         if !blockers.is_empty() {
             let failure = Failure::blocked("Apache Kafka's controllers can't take over yet, and nothing was changed");
-            let failure = failure.whys(blockers).next("fix these problems, then run the same command again");
-            let unfinished = (image.zk_migration_state() != ZkMigrationState::PostMigration)
-                .then(|| NextStep::by(OperatorAction::Finalize, "finalize the migration first"));
-            let settings = self.settings_check.as_ref();
-            let remedies = unfinished
-                .into_iter()
-                .chain(settings.and_then(|it| it.suggest_skipping_brokers(&self.log.image(), &accepted)));
-            return Err(remedies.fold(failure, Failure::next).field("notes", notes));
+            let mut failure = failure.whys(blockers).next("fix these problems, then run the same command again");
+            if image.zk_migration_state() != ZkMigrationState::PostMigration {
+                failure = failure.next_by(OperatorAction::Finalize, "finalize the migration first");
+            }
+            if let Some(settings) = &self.settings_check
+                && let Some(step) = settings.suggest_skipping_brokers(&self.log.image(), &accepted)
+            {
+                failure = failure.next(step);
+            }
+            return Err(failure.field("notes", notes));
         }
+
         let report = |end: i64, complete: BTreeSet<NodeId>, left_behind: BTreeSet<NodeId>| HandOverReport {
             release,
             dry_run,
@@ -122,11 +128,13 @@ impl Controller {
             notes,
         };
         if dry_run {
-            return Ok(report(image.position().end_offset.0, there, left_behind));
+            return Ok(report(image.position().end_offset.0, reachable, left_behind));
         }
+
         if release.is_4() {
             self.set_renamed_configs().await?;
         }
+
         // Lets a change that is under way finish.
         let _turn = self.write_locks.turn.lock().await;
         let several = quorum.members.len() > 1;
@@ -137,6 +145,7 @@ impl Controller {
                     .next_by(OperatorAction::ShowStatus, "run the same command again once a controller leads")
             })?;
         }
+
         self.write_locks.closed.store(true, Ordering::SeqCst);
         self.suspend().await;
         let sealing = async {
@@ -161,11 +170,12 @@ impl Controller {
                     .next_by(OperatorAction::CallOffHandOver, "or call it off"));
             }
         };
+
         let mut complete = BTreeSet::from([self.data_dir.node_id]);
         if several {
-            complete = self.log.wait_until_replicated(&there, REPLICATED_WITHIN).await;
+            complete = self.log.wait_until_replicated(&reachable, REPLICATED_WITHIN).await;
             tokio::time::sleep(COMMITTED_WITHIN).await;
-            left_behind.extend(there.difference(&complete));
+            left_behind.extend(reachable.difference(&complete));
         }
         self.rollback_context.outcome.send_replace(Some(Ok(ShutdownReason::HandedOver)));
         Ok(report(end, complete, left_behind))

@@ -23,7 +23,8 @@ impl ClusterRole {
     /// and it is again after a rollback. On a sealed log no controller serves brokers.
     fn is_active_controller(&self) -> bool {
         let needs_no_zookeeper = self.metadata_type == Some(MetadataType::KRaft);
-        self.leads && !self.is_sealed && (self.holds_role_in_zookeeper || needs_no_zookeeper)
+        let governs_brokers = self.holds_role_in_zookeeper || needs_no_zookeeper;
+        self.leads && !self.is_sealed && governs_brokers
     }
 }
 
@@ -41,6 +42,7 @@ impl Controller {
         let image = self.log.image();
         let copied =
             matches!(image.zk_migration_state(), ZkMigrationState::Migration | ZkMigrationState::PostMigration);
+
         let leads = quorum.leader == Some(self.data_dir.node_id);
         let role = match quorum.leader {
             _ if !quorum.is_voter() => RaftRole::Observer,
@@ -48,17 +50,34 @@ impl Controller {
             Some(_) if leads => RaftRole::Leader,
             Some(_) => RaftRole::Follower,
         };
+
         let log_end = image.position().end_offset.0;
         let served = self.served();
         let lacking = served.iter().flatten().filter(|broker| !broker.lacks.is_empty()).count();
         let others = quorum.members.iter().filter(|member| member.id != self.data_dir.node_id);
-        let metadata_type = (log_end > 0).then(|| MetadataType::of(NodeKind::Controller, image.zk_migration_state()));
+
+        let metadata_type =
+            if log_end > 0 { Some(MetadataType::of(NodeKind::Controller, image.zk_migration_state())) } else { None };
         let cluster_role = ClusterRole {
             leads: status.leadership.is_some(),
             holds_role_in_zookeeper: status.holds_role,
             metadata_type,
             is_sealed: self.why_sealed().is_some(),
         };
+        let census = copied.then(|| MetadataCensus::of(&image));
+
+        // Only the leader knows these.
+        let mut unready_brokers = None;
+        let mut unserved_brokers = None;
+        let mut held_back = None;
+        if leads {
+            if let Some(assessment) = &status.assessment {
+                unready_brokers = Some(assessment.brokers.iter().filter(|broker| !broker.unready.is_empty()).count());
+            }
+            unserved_brokers = Some(status.unserved.len() + lacking);
+            held_back = Some(self.gate().waiting);
+        }
+
         MetricsReading {
             is_active: cluster_role.is_active_controller(),
             role,
@@ -73,20 +92,15 @@ impl Controller {
             metadata_type: metadata_type.map(MetadataType::code),
             on_trial: StoredOrder::is_on_trial(&*self.log),
             driver_state: status.state.to_string(),
-            census: copied.then(|| MetadataCensus::of(&image)),
+            census,
             lag_records: status.lag_records(),
             full_syncs: self.measured.full_syncs(),
             deltas: self.measured.deltas(),
             waiting: status.waiting.as_ref().map(|waiting| waiting.since.elapsed()).unwrap_or_default(),
-            // Only the leader knows about them.
-            unready_brokers: status
-                .assessment
-                .as_ref()
-                .filter(|_| leads)
-                .map(|assessment| assessment.brokers.iter().filter(|broker| !broker.unready.is_empty()).count()),
-            unserved_brokers: leads.then_some(status.unserved.len() + lacking),
+            unready_brokers,
+            unserved_brokers,
             unanswered: served.iter().flatten().filter_map(|broker| Some((broker.id, broker.unanswered_ms?))).collect(),
-            held_back: leads.then(|| self.gate().waiting),
+            held_back,
             foreign_writes: self.store.foreign_writes(),
             unclean_elections: self.write_locks.unclean_elections.load(Ordering::Relaxed),
             members: others

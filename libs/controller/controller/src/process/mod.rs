@@ -180,13 +180,24 @@ impl Controller {
     }
 
     async fn launch(log: Arc<dyn QuorumLog>, options: ControllerOptions, data_dir: DataDir) -> Result<Self, Failure> {
-        // The brokers' new files are derived from this one, and Kafka's controller will start with it.
-        let write_successor = |()| options.successor.iter().try_for_each(|it| it.write(&data_dir.path));
-        if let Err(failure) = check_launch(&options, data_dir.node_id, &log.image()).await.and_then(write_successor) {
+        if let Err(failure) = Self::prepare_launch(&options, &data_dir, &log.image()).await {
             wiring::close_log(log.as_ref()).await;
             return Err(failure);
         }
         wiring::start_controller(log, options, data_dir).await
+    }
+
+    async fn prepare_launch(
+        options: &ControllerOptions,
+        data_dir: &DataDir,
+        image: &MetadataImage,
+    ) -> Result<(), Failure> {
+        check_launch(options, data_dir.node_id, image).await?;
+        // The brokers' new files are derived from this one, and Kafka's controller will start with it.
+        if let Some(successor) = &options.successor {
+            successor.write(&data_dir.path)?;
+        }
+        Ok(())
     }
 
     /// [`Self::start`] for the rollback itself: also in a directory that a rollback has sealed, and without the rules of a launch.

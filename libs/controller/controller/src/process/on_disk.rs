@@ -101,6 +101,7 @@ pub async fn compare_on_disk(
     // Held until the end, because a controller that starts meanwhile would write to both sides.
     let _hold = DirectoryHold::take(path)?;
     check_same_cluster(options, data_dir).await?;
+
     let full_log = LogOnDisk::read_async(path, None).await?;
     let version = full_log.image.metadata_version_or_lowest();
     let store = zk_store(Arc::clone(&options.connector), &options.settings, data_dir.quorum(), version, None);
@@ -110,22 +111,25 @@ pub async fn compare_on_disk(
             .why("ZooKeeper was never written from this log, according to /migration")
             .next("start the controller"));
     }
-    if let Some(failure) = find_damage(&full_log, path).filter(|_| position.end_offset > full_log.end.end_offset) {
-        return Err(failure);
-    }
+
     if position.end_offset > full_log.end.end_offset {
+        if let Some(failure) = find_damage(&full_log, path) {
+            return Err(failure);
+        }
         return Err(Failure::damaged("ZooKeeper is ahead of the log")
             .why(format!("ZooKeeper is at {position}, the log on disk ends at {}", full_log.end))
             .next(
                 "if the machine lost power, start the controller once; otherwise find the newest copy of the data directory",
             ));
     }
+
     let log = LogOnDisk::read_async(path, Some(position.end_offset)).await?;
     if log.image.position().epoch != position.epoch {
         return Err(Failure::damaged("ZooKeeper was written from another branch of the log")
             .why(format!("ZooKeeper is at {position}, the log has {}", log.image.position()))
             .next("find the newest copy of the data directory"));
     }
+
     let compared =
         ComparisonTarget { store: &store, connector: options.connector.as_ref(), settings: &options.settings };
     let report = compare(compared, &log.image, full_log.end.end_offset.0, detail, reporter).await?;

@@ -41,11 +41,11 @@ impl Controller {
     pub async fn change(&self, change: &MetadataChange) -> Result<ChangeReport, Failure> {
         wait_until_active(&*self.log).await?;
         changes::check_ready(self.log.as_ref()).await?;
-        let there = |image: &MetadataImage| match self.rules.serves {
+        let live_brokers = |image: &MetadataImage| match self.rules.serves {
             true => live_zk_mode_brokers(&self.handle, image),
             false => self.watch().borrow().brokers.keys().copied().collect(),
         };
-        changes::apply_change(&self.writer, &self.rules, there, change).await
+        changes::apply_change(&self.writer, &self.rules, live_brokers, change).await
     }
 
     /// The way into the log for random changes.
@@ -165,11 +165,11 @@ impl Controller {
                 let restore_warning = self.restore_warning(&self.watch().borrow());
                 let mut steps = Vec::new();
                 if restore_warning.is_some()
-                    || blockers.iter().any(|it| matches!(it, FinalizationBlocker::Divergent { .. }))
+                    || blockers.iter().any(|blocker| matches!(blocker, FinalizationBlocker::Divergent { .. }))
                 {
                     steps.extend(list_repair_steps());
                 }
-                if blockers.iter().any(|it| matches!(it, FinalizationBlocker::IgnoredRequests(_))) {
+                if blockers.iter().any(|blocker| matches!(blocker, FinalizationBlocker::IgnoredRequests(_))) {
                     steps.push(NextStep::by(
                         OperatorAction::ShowStatus,
                         "see what to do with each of the tool's requests",

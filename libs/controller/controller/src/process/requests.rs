@@ -47,8 +47,10 @@ impl ControlHandler for Controller {
             #[cfg(feature = "test-requests")]
             ControlRequest::Random { count, seed } => {
                 let entrance = self.open_log_entrance().await?;
-                let making =
-                    self.interceptor.as_ref().and_then(|it| it.make_random_changes(&entrance, count, seed, reporter));
+                let making = self
+                    .interceptor
+                    .as_ref()
+                    .and_then(|interceptor| interceptor.make_random_changes(&entrance, count, seed, reporter));
                 to_value(making.ok_or_else(|| Failure::usage("this program makes no random changes"))?.await?)
             }
             ControlRequest::AddVoter { id, address } => to_value(self.add_voter(id, &address).await?),

@@ -43,6 +43,7 @@ impl Controller {
         let status = self.watch().borrow().clone();
         let image = self.log.image();
         let left_out = self.left_out();
+
         let not_yet = |what: &str| Failure::blocked(format!("no broker may be restarted into KRaft mode yet: {what}"));
         let is_forward = question.direction == RollDirection::Forward;
         let is_running =
@@ -57,6 +58,7 @@ impl Controller {
                 .whys(reasons_of(&status))
                 .next_by(OperatorAction::ShowStatus, "see what the migration waits for"));
         }
+
         let alive = present.unwrap_or(&status.brokers).keys().copied();
         let mut report = report_roll_leaving_out(&image, alive, question, &left_out);
         add_uncompared(&mut report, &image, &StoredOrder::uncompared_brokers(&*self.log));
@@ -65,6 +67,7 @@ impl Controller {
         report.cluster_obstacles.extend(unheard.into_iter().map(RollObstacle::RestartUnseen));
         self.add_refused_registrations(&mut report);
         report.cluster_obstacles.extend(self.list_restart_blockers());
+
         if !is_running {
             report.dual_write = DualWriteState::Stopped { reasons: reasons_of(&status) };
         }
@@ -122,10 +125,8 @@ impl Controller {
     }
 
     fn find_restart_blockers(&self) -> Vec<Finding> {
-        self.settings_check
-            .iter()
-            .flat_map(|it| it.find_restart_blockers(&self.log.image(), self.store.held_back()))
-            .collect()
+        let Some(settings) = &self.settings_check else { return Vec::new() };
+        settings.find_restart_blockers(&self.log.image(), self.store.held_back())
     }
 
     /// Looks at a broker that is about to be restarted, and remembers how its listeners answer, and its end offsets.
@@ -138,7 +139,7 @@ impl Controller {
         let RollObservers { restarts, .. } =
             self.observers.as_ref().ok_or_else(|| Failure::blocked("this controller serves no brokers"))?;
         let path = self.data_dir.path.join(KAFKA_PROPERTIES);
-        let accepted = self.successor.as_ref().map(|it| it.for_brokers.text()).unwrap_or_default();
+        let accepted = self.successor.as_ref().map(|successor| successor.for_brokers.text()).unwrap_or_default();
         let controller = run_blocking("the controller's configuration was not read", move || {
             Ok(kafka_config::load(&path).map(|file| file.text() + &accepted).map_err(diagnostics::MissingFact::new))
         });
@@ -161,6 +162,7 @@ impl Controller {
         let brokers = Vec::from_iter(question.among.iter().copied());
         let request = PermitRequest { holder: by, brokers: &brokers, direction: question.direction, valid_for };
         wait_until_active(&*self.log).await?;
+
         let guard = self.ledger.lock().await;
         let ledger = self.ledger.read()?;
         ledger.direction().require(question.direction)?;
@@ -169,20 +171,23 @@ impl Controller {
             self.log.end().await.map_err(explain_store_error)?;
             return self.ledger.renew(by);
         }
+
         let mut present = Ok(None);
         if question.direction == RollDirection::Forward {
             present = self.look_at_brokers().await;
             // This holds for a broker that is down too, which need not wait for anything else.
             refuse(&self.find_restart_blockers(), "no broker may be started in KRaft mode yet")?;
         }
+
         let all_at_once = RollQuestion { at_once: brokers.len(), ..question.clone() };
         let roll = self.assess_roll_among(&all_at_once, present.as_ref().ok().and_then(Option::as_ref)).await?;
         // Checked only now, because the roll gives a better reason when dual-write is not running.
         present?;
+
         let are_down = check_request(&roll, &request, &question)?;
         // A permit that has ended since the lock was taken still counts, because the report may not show its restart.
         ledger.clone().grant(&request, are_down, &self.log.image())?;
-        guard.update(|it| it.grant(&request, are_down, &self.log.image())).await
+        guard.update(|current| current.grant(&request, are_down, &self.log.image())).await
     }
 
     /// Has the log catch up with what brokers have written, and returns those in `/brokers/ids`; `None` once the migration is finalized.
@@ -209,7 +214,7 @@ impl Controller {
             direction: RollDirection::Forward,
             valid_for: Some(valid_for),
         };
-        self.ledger.lock().await.update(|it| it.grant(&request, false, &self.log.image())).await?;
+        self.ledger.lock().await.update(|ledger| ledger.grant(&request, false, &self.log.image())).await?;
         self.ledger.renew(by)
     }
 
@@ -223,8 +228,8 @@ impl Controller {
         self.ledger
             .lock()
             .await
-            .update(|it| {
-                it.revoke(by);
+            .update(|ledger| {
+                ledger.revoke(by);
                 Ok(())
             })
             .await
@@ -238,7 +243,7 @@ impl Controller {
     #[doc(hidden)]
     pub async fn set_direction(&self, direction: RollDirection) -> Result<(), Failure> {
         wait_until_leading(&*self.log).await?;
-        self.ledger.lock().await.update(|it| it.turn(direction, &self.log.image())).await
+        self.ledger.lock().await.update(|ledger| ledger.turn(direction, &self.log.image())).await
     }
 
     /// Unregisters a broker that is gone for good, so that no step waits for it. Does nothing if it is not registered.

@@ -105,6 +105,7 @@ pub async fn roll_back_on_disk(
         }
         Err(error) => return Err(not_opened_alone(error, &data_dir)),
     };
+
     let version = log.image().features().metadata_version().unwrap_or(options.metadata_version);
     let connector = Arc::clone(&options.connector);
     let quorum = Arc::<dyn QuorumLog>::clone(&log);
@@ -112,6 +113,7 @@ pub async fn roll_back_on_disk(
     let zookeeper = options.connector.describe();
     let work =
         RollbackJob::new(Arc::clone(&log), store, None, &data_dir, zookeeper, order, options.interceptor.as_ref());
+
     let result = work.run_without_a_controller().await;
     log.shutdown().await.map_err(|error| explain_store_error(error).while_doing("the log did not close cleanly"))?;
     match result? {

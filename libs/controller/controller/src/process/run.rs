@@ -97,7 +97,10 @@ impl RunOptions {
 }
 
 fn unusable_file(file: Option<&Path>, error: &ConfigError) -> Failure {
-    let name = file.map_or_else(|| "the controller's file".to_owned(), |file| file.display().to_string());
+    let name = match file {
+        Some(file) => file.display().to_string(),
+        None => "the controller's file".to_owned(),
+    };
     Failure::usage(format!("{name} can't be used"))
         .because(error)
         .next("correct the file; docs/reference/cli/controller.md describes its keys")
@@ -241,10 +244,16 @@ async fn check_file(
         }
         facts.controllers.procedure = MigrationProcedure::Unserved { is_accepted: true };
     }
-    let serving_notes = options.serving.notes.iter().filter(|_| serves_brokers);
-    for note in options.settings.notes.iter().chain(serving_notes) {
+
+    for note in &options.settings.notes {
         notes(&format!("note: {note}"));
     }
+    if serves_brokers {
+        for note in &options.serving.notes {
+            notes(&format!("note: {note}"));
+        }
+    }
+
     if options.settings.migration_enable == Some(false) && !has_migrated(&config.data_dir).await {
         return Err(Failure::blocked("the configuration forbids the migration")
             .why("zookeeper.metadata.migration.enable is false, and nothing was copied into this directory's log")
@@ -267,11 +276,15 @@ async fn prepare_data_dir(
     let path = &config.data_dir;
     // The lock prevents this, too, unless its file was taken for a stale one and removed.
     if let Ok(Some(running)) = ask::<StatusReport>(path, &ControlRequest::Status, |_| {}).await {
-        let holder = running.process.map_or_else(|| "another process".to_owned(), |id| format!("process {id}"));
+        let holder = match running.process {
+            Some(id) => format!("process {id}"),
+            None => "another process".to_owned(),
+        };
         return Err(Failure::blocked(format!("the data directory {} is in use by {holder}", path.display()))
             .why("a controller answers at its control socket")
             .next("use that one, or stop it first"));
     }
+
     if !config.quorum.relays.is_empty() {
         let path = path.clone();
         if let Some(apart) = run_blocking("the data directory was not looked at", move || set_aside(&path)).await? {
@@ -279,6 +292,7 @@ async fn prepare_data_dir(
         }
     }
     check_not_ended(path, options.peers.is_some())?;
+
     let ClusterIdentity { cluster_id, place, topics } = cluster;
     let data_dir =
         DataDir::prepare_async(path.clone(), config.node_id, cluster_id.clone(), options.metadata_version).await?;
@@ -311,13 +325,13 @@ async fn start_servers(
 fn version_note(given: Option<MetadataVersion>, in_log: Option<&str>) -> Option<String> {
     let given = given?.to_string();
     let in_log = in_log?;
-    let differs = given != in_log;
-    differs.then(|| {
-        format!(
-            "note: the log keeps its metadata version {in_log}; {}={given} applies only to new logs",
-            keys::METADATA_VERSION
-        )
-    })
+    if given == in_log {
+        return None;
+    }
+    Some(format!(
+        "note: the log keeps its metadata version {in_log}; {}={given} applies only to new logs",
+        keys::METADATA_VERSION
+    ))
 }
 
 /// The cluster as found at startup, in ZooKeeper or in the log.
@@ -348,12 +362,14 @@ async fn inspect_zookeeper(
             }
         }
     };
+
     let seen = match looked {
         Ok(seen) => seen,
         // Even without ZooKeeper, the quorum may need this controller for a majority, and brokers in KRaft mode need
         // the quorum.
         Err(error) => return start_without_zookeeper(data_dir, &WITHOUT_ZOOKEEPER, error.into(), notes).await,
     };
+
     facts.zookeeper.alive = seen.alive;
     facts.zookeeper.ownerless = seen.ownerless;
     facts.gathered.extend([FactSource::ControllerFile, FactSource::Registrations]);

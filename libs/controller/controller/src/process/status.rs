@@ -45,7 +45,11 @@ impl Controller {
 
     /// What the operator must know if ZooKeeper went back in time. Only the leader's knowledge is current.
     pub(super) fn restore_warning(&self, status: &MigrationStatus) -> Option<String> {
-        (status.leadership.is_some() && self.store.is_restored()).then(|| store_zk::RestoredZooKeeper.to_string())
+        if status.leadership.is_some() && self.store.is_restored() {
+            Some(store_zk::RestoredZooKeeper.to_string())
+        } else {
+            None
+        }
     }
 
     /// The present status of this controller.
@@ -56,6 +60,7 @@ impl Controller {
         let end = image.position();
         let quorum = self.log.quorum();
         let leads = quorum.leader == Some(self.data_dir.node_id);
+
         let claim = status.claimed.and_then(|claimed| match claimed.leadership.fence {
             StoreFence::ZooKeeper(zk) => Some(ClaimReport {
                 zk_epoch: zk.epoch.0,
@@ -65,6 +70,9 @@ impl Controller {
             _ => None,
         });
         let restore_warning = self.restore_warning(&status);
+        // Only the leader writes, and knows about ZooKeeper.
+        let gate = leads.then(|| gate_report(self.gate()));
+
         let report = StatusReport {
             driver_state: Some(status.state),
             migration_state: image.zk_migration_state(),
@@ -107,8 +115,7 @@ impl Controller {
             lag_ms,
             claim,
             dual_write_records: status.dual_write.records,
-            // Only the leader writes, and knows about ZooKeeper.
-            gate: leads.then(|| gate_report(self.gate())),
+            gate,
             unrepresentable: Vec::new(),
             unrepresentable_count: 0,
             held_back: Vec::new(),
@@ -129,16 +136,7 @@ impl Controller {
                 .map(|sync| SyncedReport::of(sync, self.chronicle.spent_in(DriverState::SyncKRaftToZk).as_secs_f64())),
             topics: image.topics().len() as u64,
             partitions: image.topics().partition_count() as u64,
-            brokers: status
-                .brokers
-                .iter()
-                .map(|(id, broker)| BrokerReport {
-                    id: id.0,
-                    endpoints: broker.endpoints.iter().map(|(name, at)| (name.clone(), at.to_string())).collect(),
-                    rack: broker.rack.clone(),
-                    malformed: broker.malformed.clone(),
-                })
-                .collect(),
+            brokers: report_brokers(&status),
             direction: self.ledger.read().unwrap_or_default().direction(),
             sealed: self.log.is_sealed(),
             modes: BrokerModes::of(&image),
@@ -148,21 +146,10 @@ impl Controller {
             served: self.served(),
             unready: unready(&status),
             unserved_brokers: status.unserved.iter().map(|id| id.0).collect(),
-            controllers: status
-                .voters
-                .iter()
-                .map(|(id, told)| ControllerReport {
-                    id: id.0,
-                    migration_enabled: told.as_ref().map(|told| told.migration_enabled),
-                    metadata_versions: told.as_ref().map(|told| told.metadata_versions.to_string()),
-                    zookeeper_fingerprint: told
-                        .as_ref()
-                        .and_then(|told| told.zookeeper_fingerprint)
-                        .map(|fingerprint| fingerprint.to_string()),
-                })
-                .collect(),
+            controllers: report_controllers(&status),
             quorum: Some(report_quorum(&quorum, end.end_offset.0)),
         };
+
         if report.lag_records.is_none() {
             return report;
         }
@@ -177,7 +164,8 @@ impl Controller {
     pub(super) fn why_sealed(&self) -> Option<String> {
         // The only member of a quorum records a rollback in its directory, not in the log.
         let seal = if self.rollback_context.has_begun() { QuorumSeal::RollbackBegun } else { self.log.seal()? };
-        let is_taken_back = || HandOverRecord::read(&self.data_dir.path).ok().flatten().is_some_and(|it| it.taken_back);
+        let is_taken_back =
+            || HandOverRecord::read(&self.data_dir.path).ok().flatten().is_some_and(|record| record.taken_back);
         describe_seal(seal, seal == QuorumSeal::HandedOver && is_taken_back())
     }
 
@@ -188,12 +176,17 @@ impl Controller {
         let sync = self.chronicle.spent_in(DriverState::SyncKRaftToZk);
         let lacks = Vec::from_iter(self.list_unserved_brokers(&BTreeSet::new()).iter().map(ToString::to_string));
         // The values stay in `status`, because any client can read the health.
-        let other_settings = (!self.setting_differences().is_empty())
-            .then(|| "the brokers and the controllers don't have the same settings".to_owned());
+        let other_settings = if self.setting_differences().is_empty() {
+            None
+        } else {
+            Some("the brokers and the controllers don't have the same settings".to_owned())
+        };
+
         let watch = self.watch();
         let status = watch.borrow();
         let inactive = self.why_sealed().or_else(|| explain_missing_leader(&quorum));
-        let in_doubt = || (status.authority == LeaderAuthority::InDoubt).then(|| IN_DOUBT.to_owned());
+        let in_doubt = if status.authority == LeaderAuthority::InDoubt { Some(IN_DOUBT.to_owned()) } else { None };
+
         let service = ServiceFacts {
             state: status.state,
             is_copied: status.log_state != ZkMigrationState::PreMigration,
@@ -202,9 +195,10 @@ impl Controller {
             holds_role: status.holds_role,
             has_order: self.log.standing_order().is_some(),
         };
+
         HealthReport {
             unfit: inactive
-                .or_else(in_doubt)
+                .or(in_doubt)
                 .or_else(|| self.restore_warning(&status))
                 .or_else(|| service.why_unserved(lacks))
                 .or(other_settings),
@@ -240,11 +234,16 @@ impl Controller {
 
     /// The differences that the last comparison found, without asking any broker.
     pub(super) fn setting_differences(&self) -> Vec<String> {
-        self.settings_check
-            .iter()
-            .flat_map(|it| it.differences())
-            .chain(list_controller_differences(&*self.log))
-            .collect()
+        let mut differences = Vec::new();
+        if let Some(settings) = &self.settings_check {
+            differences.extend(settings.differences());
+        }
+        differences.extend(list_controller_differences(&*self.log));
+        differences
+    }
+
+    fn takeover_outcome(&self) -> Option<TakeoverOutcome> {
+        self.takeover.as_ref()?.borrow().clone()
     }
 
     fn list_warning_codes(&self, status: &MigrationStatus) -> Vec<String> {
@@ -260,9 +259,7 @@ impl Controller {
         {
             codes.push(MessageCode::TopicCreationBlocked.about(broker));
         }
-        if let Some(TakeoverOutcome::RollbackFailed { codes: of_rollback, .. }) =
-            self.takeover.as_ref().and_then(|it| it.borrow().clone())
-        {
+        if let Some(TakeoverOutcome::RollbackFailed { codes: of_rollback, .. }) = self.takeover_outcome() {
             codes.extend(of_rollback);
         }
         codes
@@ -274,14 +271,14 @@ impl Controller {
         let mut differences = self.setting_differences();
         differences.retain(|difference| !warnings.iter().any(|warning| warning.contains(difference)));
         warnings.extend(differences);
-        warnings.extend(self.settings_check.iter().flat_map(|it| it.objections()));
+        if let Some(settings) = &self.settings_check {
+            warnings.extend(settings.objections());
+        }
         warnings.extend(self.list_restart_blockers().iter().map(ToString::to_string));
         if self.log.quorum().leader == Some(self.data_dir.node_id) {
             let blocker = self.handle.deleted_topics().find_creation_blocker();
             warnings.extend(blocker.map(|blocker| format!("no topic can be created: {blocker}")));
-            if let Some(TakeoverOutcome::RollbackFailed { why, .. }) =
-                self.takeover.as_ref().and_then(|it| it.borrow().clone())
-            {
+            if let Some(TakeoverOutcome::RollbackFailed { why, .. }) = self.takeover_outcome() {
                 warnings
                     .push(format!("the role can't go back to the brokers, which is tried again: {}", why.join("; ")));
             }
@@ -290,24 +287,57 @@ impl Controller {
     }
 }
 
+fn report_brokers(status: &MigrationStatus) -> Vec<BrokerReport> {
+    let mut reports = Vec::new();
+    for (id, broker) in &status.brokers {
+        reports.push(BrokerReport {
+            id: id.0,
+            endpoints: broker.endpoints.iter().map(|(name, at)| (name.clone(), at.to_string())).collect(),
+            rack: broker.rack.clone(),
+            malformed: broker.malformed.clone(),
+        });
+    }
+    reports
+}
+
+fn report_controllers(status: &MigrationStatus) -> Vec<ControllerReport> {
+    let mut reports = Vec::new();
+    for (id, announcement) in &status.voters {
+        let announcement = announcement.as_ref();
+        let fingerprint = announcement.and_then(|announced| announced.zookeeper_fingerprint);
+        reports.push(ControllerReport {
+            id: id.0,
+            migration_enabled: announcement.map(|announced| announced.migration_enabled),
+            metadata_versions: announcement.map(|announced| announced.metadata_versions.to_string()),
+            zookeeper_fingerprint: fingerprint.map(|fingerprint| fingerprint.to_string()),
+        });
+    }
+    reports
+}
+
 fn waits_only_for_brokers(status: &MigrationStatus) -> bool {
-    let Some(ClaimReadiness::Waiting(brokers)) = status.assessment.as_ref().map(|it| &it.verdict) else { return false };
+    let Some(assessment) = &status.assessment else { return false };
+    let ClaimReadiness::Waiting(brokers) = &assessment.verdict else { return false };
     status.reason == WaitReasons::of(brokers.iter().map(ToString::to_string))
 }
 
 /// Every broker that keeps the migration waiting or has warnings, by id. Only the leader knows about all brokers.
 fn unready(status: &MigrationStatus) -> Vec<UnreadyReport> {
-    let assessment = status.assessment.as_ref().filter(|_| status.leadership.is_some());
-    let standings = assessment.into_iter().flat_map(|assessment| &assessment.brokers);
-    let unready_or_warned = standings.filter(|it| !it.unready.is_empty() || !it.warnings.is_empty());
+    if status.leadership.is_none() {
+        return Vec::new();
+    }
+    let Some(assessment) = &status.assessment else { return Vec::new() };
+
+    let unready_or_warned =
+        assessment.brokers.iter().filter(|broker| !broker.unready.is_empty() || !broker.warnings.is_empty());
     unready_or_warned
-        .map(|it| UnreadyReport {
-            id: it.facts.id.0,
-            registered: it.facts.registered.map(|registered| registered.epoch.0),
-            fenced: it.facts.registered.map(|registered| registered.fenced),
-            replicas: it.replicas,
-            reasons: it.unready.iter().map(ToString::to_string).collect(),
-            warnings: it.warnings.iter().map(ToString::to_string).collect(),
+        .map(|broker| UnreadyReport {
+            id: broker.facts.id.0,
+            registered: broker.facts.registered.map(|registered| registered.epoch.0),
+            fenced: broker.facts.registered.map(|registered| registered.fenced),
+            replicas: broker.replicas,
+            reasons: broker.unready.iter().map(ToString::to_string).collect(),
+            warnings: broker.warnings.iter().map(ToString::to_string).collect(),
         })
         .collect()
 }

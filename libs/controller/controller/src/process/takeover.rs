@@ -38,7 +38,10 @@ impl Controller {
     /// Whether no takeover is under way: every one was proved, or there was none. An order that can't be read is not
     /// proved.
     pub(super) fn is_proved(&self) -> bool {
-        StoredOrder::of(&*self.log).map_or_else(|| self.log.standing_order().is_none(), |standing| standing.proved)
+        match StoredOrder::of(&*self.log) {
+            Some(standing) => standing.proved,
+            None => self.log.standing_order().is_none(),
+        }
     }
 
     /// Whether a takeover is under way. It ends when the brokers work with this controller, or have their own one back.
@@ -68,6 +71,7 @@ impl Controller {
             }
             _ => {}
         }
+
         // The order has the brokers' oldest release, and a controller that has just started does not know them yet.
         drop(timeout(CHECKED_WITHIN, self.watch().wait_for(|now| now.assessment.is_some())).await);
         // A takeover that is under way must come to its verdict.
@@ -76,11 +80,13 @@ impl Controller {
             standing.old_release = self.check_settings_for_takeover().await?;
             self.check_deletions().await?;
         }
+
         let is_trial = order.trial_seconds.is_some();
         // The verdict on an earlier order does not answer this one.
         verdict_sender.send_replace(None);
         let ordered = standing.write(&*self.log).await;
         ordered.map_err(|failure| failure.while_doing("the brokers are not taken over"))?;
+
         let mut status = self.watch();
         let mut taken_over = None;
         let report = loop {
@@ -88,13 +94,16 @@ impl Controller {
                 biased;
                 ended = verdict.wait_for(Option::is_some) => {
                     let ended = ended.ok().and_then(|ended| ended.clone()).ok_or_else(stopped)?;
-                    let earlier = taken_over.filter(|_| ended != TakeoverOutcome::Proved);
-                    let report = earlier.unwrap_or_else(|| self.report(&self.left_out()));
+                    let report = match taken_over {
+                        Some(earlier) if ended != TakeoverOutcome::Proved => earlier,
+                        _ => self.report(&self.left_out()),
+                    };
                     break report_verdict(ended, is_trial, report, &status.borrow())?;
                 }
                 // Once the migration has ended, only the verdict is left to wait for.
                 Ok(()) = status.changed() => {}
             }
+
             let (state, leads) = {
                 let now = status.borrow_and_update();
                 (now.state, now.leadership.is_some())
@@ -111,7 +120,11 @@ impl Controller {
                 taken_over = Some(self.report(&self.left_out()));
             }
         };
-        Ok(if is_trial { report } else { self.add_marked_topics(report).await })
+
+        if is_trial {
+            return Ok(report);
+        }
+        Ok(self.add_marked_topics(report).await)
     }
 
     /// Checks everything that [`Self::take_over`] checks before its first write if it leaves out the brokers in `without`, and
@@ -129,6 +142,7 @@ impl Controller {
             return Err(Failure::blocked("there is nothing to check: the takeover has already been ordered")
                 .next_by(OperatorAction::ShowStatus, "see how far the migration is"));
         }
+
         let refused = |reasons: Vec<String>| {
             Failure::blocked("the brokers can't be taken over now")
                 .whys(reasons)
@@ -142,14 +156,20 @@ impl Controller {
         let is_ready = timeout(CHECKED_WITHIN, status.wait_for(is_ready)).await.is_ok_and(|ready| ready.is_ok());
         // Only now, because a controller that has just started does not know the brokers yet.
         let old_release = self.check_settings_for_takeover().await?;
+
         if !is_ready {
             let now = status.borrow();
             return Err(add_absence_advice(refused(obstacles(&now, without)), &now));
         }
         self.check_deletions().await?;
+
         migration::copy::rehearse(self.store.as_ref()).await.map_err(|error| refused(describe_error_chain(&error)))?;
-        let listeners =
-            status.borrow().brokers.values().flat_map(|it| it.endpoints.keys().cloned()).collect::<BTreeSet<_>>();
+        let listeners = status
+            .borrow()
+            .brokers
+            .values()
+            .flat_map(|broker| broker.endpoints.keys().cloned())
+            .collect::<BTreeSet<_>>();
         Ok(TakeoverReport {
             without_controller: &listeners - &self.relay_listeners,
             old_release,
@@ -181,7 +201,12 @@ impl Controller {
 
     /// The oldest release that was taken over, as long as brokers in KRaft mode need the agent because of it.
     pub(super) fn old_release(&self) -> Option<BrokerRelease> {
-        self.log.standing_order().map(|_| StoredOrder::oldest_release(&*self.log)).filter(|it| it.needs_agent())
+        let has_order = self.log.standing_order().is_some();
+        if !has_order {
+            return None;
+        }
+        let release = StoredOrder::oldest_release(&*self.log);
+        if release.needs_agent() { Some(release) } else { None }
     }
 
     /// The brokers that the order in the log leaves out.
@@ -262,7 +287,7 @@ fn is_probing(status: &MigrationStatus) -> bool {
     let mut brokers = status.assessment.iter().flat_map(|assessment| &assessment.brokers);
     status.state == DriverState::WaitForBrokers
         && status.blocked_by.is_none()
-        && brokers.any(|it| it.unready.contains(&UnreadyReason::NotProbed))
+        && brokers.any(|broker| broker.unready.contains(&UnreadyReason::NotProbed))
 }
 
 /// What would keep a `takeover` that leaves out `without` from claiming, as sentences.
@@ -271,21 +296,23 @@ fn obstacles(status: &MigrationStatus, without: &BTreeSet<NodeId>) -> Vec<String
     let is_judged =
         status.state == DriverState::WaitForBrokers && status.reason.is_some() && status.blocked_by.is_none();
 
-    match status.assessment.clone().filter(|_| is_judged).map(|brokers| brokers.leaving_out(without).verdict) {
-        Some(ClaimReadiness::Ready { .. }) => Vec::new(),
-        Some(ClaimReadiness::Waiting(brokers)) => brokers.iter().map(ToString::to_string).collect(),
-        None if status.reason.is_some() => reasons_of(status),
-        None => vec![format!("the controller is still in state {}", status.state)],
+    if is_judged && let Some(assessment) = status.assessment.clone() {
+        return match assessment.leaving_out(without).verdict {
+            ClaimReadiness::Ready { .. } => Vec::new(),
+            ClaimReadiness::Waiting(brokers) => brokers.iter().map(ToString::to_string).collect(),
+        };
     }
+    if status.reason.is_some() {
+        return reasons_of(status);
+    }
+    vec![format!("the controller is still in state {}", status.state)]
 }
 
 /// If a broker is down or unreachable, adds what to do about it.
 fn add_absence_advice(refusal: Failure, status: &MigrationStatus) -> Failure {
-    match status.assessment.iter().flat_map(|it| &it.brokers).flat_map(|it| &it.unready).any(UnreadyReason::is_absence)
-    {
-        true => refusal.next_by(OperatorAction::CheckCluster, ABSENT_BROKER_ADVICE),
-        false => refusal,
-    }
+    let Some(assessment) = &status.assessment else { return refusal };
+    let is_any_absent = assessment.brokers.iter().flat_map(|broker| &broker.unready).any(UnreadyReason::is_absence);
+    if is_any_absent { refusal.next_by(OperatorAction::CheckCluster, ABSENT_BROKER_ADVICE) } else { refusal }
 }
 
 fn stopped() -> Failure {
@@ -330,17 +357,17 @@ fn report_verdict(
                 Some(id) => format!("broker {id} is the controller again"),
                 None => "the brokers can elect a controller, but have not done so yet".to_owned(),
             };
+            let next = if is_trial {
+                "fix these problems, then run the same command again"
+            } else {
+                "fix these problems, then start the controllers again with the same command for another try"
+            };
             Err(Failure::blocked(format!("{what}, and {now}"))
                 .field("rolled_back_to", rolled_back.controller)
                 .whys(lacks)
                 .whys(rolled_back.troubles)
                 .whys(describe_kept_topics(rolled_back.marked_for_deletion.iter()))
-                .next(match is_trial {
-                    true => "fix these problems, then run the same command again",
-                    false => {
-                        "fix these problems, then start the controllers again with the same command for another try"
-                    }
-                }))
+                .next(next))
         }
         TakeoverOutcome::RollbackFailed { lacks, why, codes } => Err(failed_rollback(lacks, why).with_codes(codes)),
     }
@@ -358,6 +385,7 @@ fn failed_rollback(lacks: Vec<String>, why: Vec<String>) -> Failure {
 /// forward requests to it.
 fn listeners_without_controller(image: &MetadataImage, found_at: &BTreeSet<String>) -> BTreeSet<String> {
     let brokers = || image.cluster().brokers().map(|(_, broker)| broker);
+
     let listeners = |old: bool| {
         let brokers = brokers().filter(move |broker| broker.is_migrating_zk_broker == old);
         brokers.flat_map(|broker| broker.endpoints.keys().cloned()).collect::<BTreeSet<_>>()
@@ -399,7 +427,9 @@ mod tests {
             (&brokers, &["IN"], &["OUT"]),
         ] {
             let mut delta = MetadataDelta::new(&MetadataImage::empty());
-            brokers.iter().for_each(|broker| delta.replay(&broker.clone().into()).expect("a broker"));
+            for broker in brokers {
+                delta.replay(&broker.clone().into()).expect("a broker");
+            }
             let image = delta.apply(Position::START, TimestampMs(0));
             let found_at = found_at.iter().map(ToString::to_string).collect();
             assert!(listeners_without_controller(&image, &found_at).iter().eq(without), "{found_at:?}");

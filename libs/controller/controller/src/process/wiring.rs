@@ -62,6 +62,7 @@ pub(super) async fn start_controller(
     };
     // A log that already has a metadata version keeps it.
     options.metadata_version = log.image().features().metadata_version().unwrap_or(options.metadata_version);
+
     let ledger = Arc::new(LedgerKeeper::new(Arc::clone(&log)));
     let observers = options.brokers.as_ref().map(|BrokerServiceOptions { channel, inter_broker_listener, .. }| {
         let followed = || Arc::<dyn QuorumLog>::clone(&log);
@@ -90,7 +91,9 @@ async fn check_start(
     let ControllerOptions { connector, settings, brokers, .. } = options;
     let image = log.image();
     let secret_check = check_secret(&image, secret_of(settings).as_ref(), connector.as_ref()).await?;
-    if let (Some(brokers), Some(settings_check)) = (brokers, settings_check) {
+    if let Some(brokers) = brokers
+        && let Some(settings_check) = settings_check
+    {
         let mut facts = gather_start_facts(&image, connector, settings, &brokers.facts).await?;
         settings_check.add_answers_at_start(&mut facts, &image).await;
         refuse_start(&facts, &image, settings)?;
@@ -113,9 +116,16 @@ impl ControllerBuilder {
     async fn build(self, secret_check: SecretCheck) -> Result<Controller, Failure> {
         let store = Arc::new(self.store());
         let measured = Arc::new(MeasuredStore::new(Arc::clone(&store)));
-        let brokers = self.settings_check.clone().zip(self.observers.as_ref().map(|it| Arc::clone(&it.restarts)));
+        let brokers = if let Some(settings_check) = &self.settings_check
+            && let Some(observers) = &self.observers
+        {
+            Some((Arc::clone(settings_check), Arc::clone(&observers.restarts)))
+        } else {
+            None
+        };
         let end_conditions =
             Arc::new(EndConditions::new(Arc::clone(&self.log), Arc::clone(&store), Arc::clone(&self.ledger), brokers));
+
         let (builder, deliveries) = self.assemble_migration(&store, &measured, &end_conditions, secret_check);
         let built = builder.build_with(|ports| match &self.options.interceptor {
             Some(interceptor) => interceptor.ports(ports),
@@ -133,6 +143,7 @@ impl ControllerBuilder {
         let mut attended = self.spawn_log_tasks(&rollback_context, &gate)?;
         let writer = self.writer(&gate, &turns, &handle);
         attended.extend(self.spawn_broker_tasks(&writer));
+
         let target = self.options.serving.admin.topics.target;
         let client_requests = Arc::new(ClientRequestCounter::load(&self.log.raft_dir(), target));
         let serving = match &self.options.brokers {
@@ -144,21 +155,31 @@ impl ControllerBuilder {
             "finishing a rollback",
             rollback_context.clone().finish_interrupted_rollbacks(crate::takeover::StoredOrder::is_on_trial),
         ));
-        let takeover = serving.as_ref().filter(|_| self.takes_over()).map(|(serving, _)| TakeoverContext {
-            own: self.data_dir.node_id,
-            log: Arc::clone(&self.log),
-            handle: handle.clone(),
-            service: Arc::clone(&serving.service),
-            rollback_context: rollback_context.clone(),
-            verdict: Arc::new(watch::Sender::new(None)),
-        });
-        let verdict = takeover.as_ref().map(|takeover| Arc::clone(&takeover.verdict));
-        attended.extend(takeover.map(|takeover| self.log.attend("seeing a takeover through", takeover.run())));
+
+        let mut takeover = None;
+        if self.takes_over()
+            && let Some((serving, _)) = &serving
+        {
+            let context = TakeoverContext {
+                own: self.data_dir.node_id,
+                log: Arc::clone(&self.log),
+                handle: handle.clone(),
+                service: Arc::clone(&serving.service),
+                rollback_context: rollback_context.clone(),
+                verdict: Arc::new(watch::Sender::new(None)),
+            };
+            takeover = Some(Arc::clone(&context.verdict));
+            attended.push(self.log.attend("seeing a takeover through", context.run()));
+        }
 
         Ok(Controller {
             rules: ChangeRules { admin: self.admin_settings(), serves: self.options.brokers.is_some() },
-            relay_listeners: self.relay_endpoints().iter().flat_map(|it| it.listeners.keys().cloned()).collect(),
-            takeover: verdict,
+            relay_listeners: self
+                .relay_endpoints()
+                .iter()
+                .flat_map(|relays| relays.listeners.keys().cloned())
+                .collect(),
+            takeover,
             rollback_context,
             serving: parking_lot::Mutex::new(serving),
             log: self.log,
@@ -229,24 +250,27 @@ impl ControllerBuilder {
         end_conditions: &Arc<EndConditions>,
         secret_check: SecretCheck,
     ) -> (MigrationBuilder, DeliveryMonitor) {
-        let ControllerOptions { connector, settings, brokers, metadata_version, .. } = &self.options;
+        let ControllerOptions { connector, settings, brokers, .. } = &self.options;
         let log = || Arc::<dyn QuorumLog>::clone(&self.log);
-        let channel = brokers.as_ref().zip(self.settings_check.clone()).map(|(brokers, rules)| {
-            let channel = TcpBrokerChannel::new(brokers.channel.clone()).with_settings_rules(rules);
-            channel
-                .with_oldest_release(self.oldest_release())
-                .with_metadata_version(*metadata_version)
-                .with_topics_of(Arc::<ZkStore>::clone(store))
-        });
+        let channel = self.broker_channel(store);
         let deliveries = channel.as_ref().map(TcpBrokerChannel::deliveries).unwrap_or_default();
-        let secret = (secret_check == SecretCheck::Deferred).then(|| DeferredSecretCheck {
-            log: log(),
-            secret: secret_of(settings),
-            connector: Arc::clone(connector),
-            fits: AtomicBool::new(false),
-        });
-        let lists = brokers.is_some().then(|| AccessListCheck::new(log(), Arc::clone(connector), settings.clone()));
+
+        let secret = match secret_check {
+            SecretCheck::Passed => None,
+            SecretCheck::Deferred => Some(DeferredSecretCheck {
+                log: log(),
+                secret: secret_of(settings),
+                connector: Arc::clone(connector),
+                fits: AtomicBool::new(false),
+            }),
+        };
+        let lists = if brokers.is_some() {
+            Some(AccessListCheck::new(log(), Arc::clone(connector), settings.clone()))
+        } else {
+            None
+        };
         let checked = Arc::new(CheckedStore { inner: Arc::<MeasuredStore>::clone(measured), secret, lists });
+
         let builder = MigrationBuilder::new(self.migration_options(), log(), checked, Arc::<ZkStore>::clone(store))
             .voters(self.log.controllers())
             .brokers(Box::new(store.broker_ids()), Arc::new(ReplicaCounter(Arc::clone(store))))
@@ -255,11 +279,24 @@ impl ControllerBuilder {
         (builder, deliveries)
     }
 
+    /// The channel for requests to brokers in ZooKeeper mode; `None` if this controller serves no brokers.
+    fn broker_channel(&self, store: &Arc<ZkStore>) -> Option<TcpBrokerChannel> {
+        let brokers = self.options.brokers.as_ref()?;
+        let rules = self.settings_check.clone()?;
+        let channel = TcpBrokerChannel::new(brokers.channel.clone())
+            .with_settings_rules(rules)
+            .with_oldest_release(self.oldest_release())
+            .with_metadata_version(self.options.metadata_version)
+            .with_topics_of(Arc::<ZkStore>::clone(store));
+        Some(channel)
+    }
+
     fn migration_options(&self) -> MigrationOptions {
         let options = &self.options;
         let cluster_id = &self.data_dir.cluster_id;
         // Brokers that are taken over are asked directly for what matters about it.
         let protocol = if self.takes_over() { Some(options.metadata_version) } else { options.inter_broker_protocol };
+
         let mut migration = MigrationOptions::new(cluster_id);
         migration.migration_enable = is_migration_enabled(&options.settings);
         migration.metadata_version = options.metadata_version;
@@ -268,11 +305,13 @@ impl ControllerBuilder {
             None if options.unserved_brokers => BrokerServiceKind::UnservedAccepted,
             None => BrokerServiceKind::None,
         };
+
         migration.registers_brokers = options.registers_brokers;
         migration.overrule_zk_governed = options.overrule_zk_governed;
         migration.zookeeper_fingerprint = Some(options.settings.fingerprint());
         migration.inter_broker_listener = options.brokers.as_ref().map(|brokers| brokers.inter_broker_listener.clone());
         migration.relay_endpoints = self.relay_endpoints().map(RelayEndpoints::endpoints).unwrap_or_default();
+
         migration.operator = OperatorsSettings {
             // The id in /cluster/id, which every broker compares with its own.
             cluster_id: Some(cluster_id.clone()),
@@ -320,16 +359,17 @@ impl ControllerBuilder {
     /// Starts the tasks that keep asking the brokers, if any are served.
     fn spawn_broker_tasks(&self, writer: &MetadataWriter) -> Vec<SupervisedTask> {
         let log = || Arc::<dyn QuorumLog>::clone(&self.log);
-        let observing = self.observers.iter().flat_map(|RollObservers { restarts, leadership, clients }| {
-            [
-                self.log.attend("observing the brokers", Arc::clone(restarts).observe(log())),
-                self.log
-                    .attend("returning partitions", Arc::clone(leadership).run(Arc::clone(restarts), writer.clone())),
-                self.log.attend("observing the clients", Arc::clone(clients).run()),
-            ]
-        });
-        let comparing = self.settings_check.clone().map(|it| self.log.attend("comparing settings", it.watch(log())));
-        observing.chain(comparing).collect()
+        let mut tasks = Vec::new();
+        if let Some(RollObservers { restarts, leadership, clients }) = &self.observers {
+            tasks.push(self.log.attend("observing the brokers", Arc::clone(restarts).observe(log())));
+            let returning = Arc::clone(leadership).run(Arc::clone(restarts), writer.clone());
+            tasks.push(self.log.attend("returning partitions", returning));
+            tasks.push(self.log.attend("observing the clients", Arc::clone(clients).run()));
+        }
+        if let Some(settings_check) = &self.settings_check {
+            tasks.push(self.log.attend("comparing settings", Arc::clone(settings_check).watch(log())));
+        }
+        tasks
     }
 
     /// Brokers and operators share one writer, so that a rollback keeps both from changing anything.
@@ -345,7 +385,8 @@ impl ControllerBuilder {
     fn admin_settings(&self) -> AdminOptions {
         let mut admin = self.options.serving.admin.clone();
         admin.topics.controller = Some(self.data_dir.node_id);
-        admin.controllers = self.options.brokers.iter().flat_map(|it| it.advertised.keys().copied()).collect();
+        admin.controllers =
+            self.options.brokers.iter().flat_map(|brokers| brokers.advertised.keys().copied()).collect();
         admin
     }
 
@@ -360,7 +401,8 @@ impl ControllerBuilder {
     ) -> Result<(BrokerServer, SupervisedTask), Failure> {
         let ordered = Arc::clone(&self.log);
         let compared = Arc::clone(&self.log);
-        let leadership = self.observers.as_ref().map(|it| Arc::clone(&it.leadership));
+        let leadership = self.observers.as_ref().map(|observers| Arc::clone(&observers.leadership));
+
         let options = ServeOptions {
             node_id: self.data_dir.node_id,
             cluster_id: self.data_dir.cluster_id.clone(),
@@ -374,16 +416,17 @@ impl ControllerBuilder {
             relay_endpoints: brokers.relay_endpoints.clone(),
             deliveries,
             left_out: Arc::new(move || {
-                StoredOrder::of(&*ordered).map(|it| it.exempt_from_proof(&ordered.image())).unwrap_or_default()
+                StoredOrder::of(&*ordered).map(|order| order.exempt_from_proof(&ordered.image())).unwrap_or_default()
             }),
             uncompared: Arc::new(move || StoredOrder::uncompared_brokers(&*compared)),
             unreachable: Arc::new(move || {
-                leadership.as_ref().map(|it| it.list_unreachable_brokers()).unwrap_or_default()
+                leadership.as_ref().map(|keeper| keeper.list_unreachable_brokers()).unwrap_or_default()
             }),
             oldest_release: self.oldest_release(),
             answer_observer: Arc::<ClientRequestCounter>::clone(client_requests),
         };
         let log = Arc::<dyn QuorumLog>::clone(&self.log);
+
         let serving = BrokerServer::start(log, handle.clone(), writer.clone(), &brokers.listen, options).await;
         let (serving, following) = serving.map_err(|error| {
             let key = match &error.broker_listener {

@@ -24,11 +24,12 @@ impl ServiceFacts {
     /// `lacks` are what brokers have not shown yet. During the first requests to them the migration is still at work, so a
     /// lack is not a fault. But a leader that can't go on, or is blind, elects no leaders for those brokers.
     pub(crate) fn why_unserved(self, lacks: Vec<String>) -> Option<String> {
-        if !self.is_copied && (self.holds_role || self.cannot_read_broker_ids && self.has_order) {
+        let may_hold_role = self.holds_role || (self.cannot_read_broker_ids && self.has_order);
+        if !self.is_copied && may_hold_role {
             return Some(UNCOPIED.to_owned());
         }
         let is_stalled = self.cannot_read_broker_ids || self.is_held_up;
-        lacks.into_iter().next().filter(|_| self.state == DriverState::DualWrite || is_stalled)
+        if self.state == DriverState::DualWrite || is_stalled { lacks.into_iter().next() } else { None }
     }
 }
 

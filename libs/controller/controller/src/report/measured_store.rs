@@ -256,7 +256,9 @@ mod tests {
     #[test]
     fn the_last_writes_are_remembered_and_all_are_counted() {
         let stopwatch = WriteStopwatch::default();
-        (0..=WRITES_KEPT as u64).rev().map(Duration::from_millis).for_each(|time| stopwatch.note(time));
+        for millis in (0..=WRITES_KEPT as u64).rev() {
+            stopwatch.note(Duration::from_millis(millis));
+        }
         let WriteTimes { count, last } = stopwatch.times();
         assert_eq!((count, last.len()), (WRITES_KEPT as u64 + 1, WRITES_KEPT));
         assert!(last.is_sorted() && last.last() == Some(&Duration::from_millis(WRITES_KEPT as u64 - 1)));

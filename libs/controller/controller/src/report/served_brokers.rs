@@ -18,12 +18,14 @@ fn report_served_broker(
     log_end: Offset,
     now: Instant,
 ) -> ServedReport {
-    let DeliveryState { delivered_end: told, unanswered, .. } = evidence.delivery.clone().unwrap_or_default();
+    let DeliveryState { delivered_end, unanswered, .. } = evidence.delivery.clone().unwrap_or_default();
+    let told_offset = delivered_end.map(|end| end.0);
+    let behind_records = if unanswered.is_some() { log_end.0 - told_offset.unwrap_or(0) } else { 0 };
     let millis = |waits: Duration| i64::try_from(waits.as_millis()).unwrap_or(i64::MAX);
     ServedReport {
         id: id.0,
-        told_offset: told.map(|end| end.0),
-        behind_records: unanswered.map_or(0, |_| log_end.0 - told.map_or(0, |end| end.0)),
+        told_offset,
+        behind_records,
         unanswered_ms: unanswered.map(|request| millis(now.saturating_duration_since(request.since))),
         lacks: evidence.missing_evidence(own, now).iter().map(ToString::to_string).collect(),
     }
@@ -41,7 +43,10 @@ pub(crate) fn report_served_brokers(
 
 /// As [`list_lacks`]; it is a lack too if the brokers are unknown.
 pub(crate) fn lacks_if_known(all: Option<&[ServedReport]>, without: &BTreeSet<NodeId>) -> Vec<RollObstacle> {
-    all.map_or_else(|| vec![RollObstacle::BrokersUnknown], |all| list_lacks(all, without))
+    match all {
+        Some(all) => list_lacks(all, without),
+        None => vec![RollObstacle::BrokersUnknown],
+    }
 }
 
 /// What all brokers have not shown yet, except for the brokers in `without`.

@@ -29,7 +29,7 @@ pub(super) struct TopicRepair {
 
 /// Whether a broker may take a controller for another broker: only one without migration settings does.
 pub(super) fn has_brokers_without_migration_settings(image: &MetadataImage) -> bool {
-    image.cluster().brokers().any(|(_, it)| watched_czxid(it.incarnation_id).is_some())
+    image.cluster().brokers().any(|(_, broker)| watched_czxid(broker.incarnation_id).is_some())
 }
 
 /// Repairs such topics until no more can appear, for `patience` at most. `elected` is the brokers' controller.

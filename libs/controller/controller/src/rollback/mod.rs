@@ -99,8 +99,8 @@ impl RollbackJob {
         if state != ZkMigrationState::Migration {
             return Ok(None);
         }
-        Ok(Some(plan_rollback(&self.ports).await.map_err(explain_rollback_error)?)
-            .filter(|plan| plan.must_drain(state)))
+        let plan = plan_rollback(&self.ports).await.map_err(explain_rollback_error)?;
+        if plan.must_drain(state) { Ok(Some(plan)) } else { Ok(None) }
     }
 
     /// [`Self::run`], or `None` if that needs a controller and nothing forbids it.
@@ -126,6 +126,7 @@ impl RollbackJob {
             let voters = self.store.options().quorum.voters();
             brokers.retain(|id, _| !voters.contains(id));
         }
+
         if self.order.dry_run {
             let plan = plan_rollback(&self.ports).await.map_err(explain_rollback_error)?;
             let governance = self.ports.role.read_active_controller().await.map_err(explain_rollback_error)?;
@@ -134,16 +135,21 @@ impl RollbackJob {
                 find_objections(&self.ports, self.handle.as_ref(), &plan).await.map_err(explain_rollback_error)?;
             return Ok(with_objections(report, objections));
         }
+
         let done =
             roll_back(&self.ports, self.handle.as_ref(), self.options()).await.map_err(explain_rollback_error)?;
         let image = self.ports.log.image();
         let leftover_topics = proof_topic_names(&image).map(ToString::to_string).collect();
         let mut report = RollbackReport { leftover_topics, ..report_outcome(self.target, state, &done, &brokers) };
+
         // Before the copy no broker has heard of a controller.
         let was_relay = state == ZkMigrationState::Migration && has_brokers_without_migration_settings(&image);
         if was_relay && done.other_kraft_controller.is_none() {
             match repair_late_topics(&self.store, &image, done.elected, self.order.election_max).await {
-                Ok(repair) => (report.repaired_topics, report.elected) = (repair.topics, repair.elected.map(|id| id.0)),
+                Ok(repair) => {
+                    report.repaired_topics = repair.topics;
+                    report.elected = repair.elected.map(|id| id.0);
+                }
                 Err(trouble) => report.troubles.push(trouble.to_string()),
             }
         }
@@ -157,12 +163,11 @@ fn explain_rollback_error(error: Error) -> Failure {
     let outcome = error.outcome();
     let cause = std::error::Error::source(&error);
     let is_restored = cause.is_some_and(<dyn std::error::Error>::is::<RestoredZooKeeper>);
-    let objections: Option<&RollbackObjections> = cause.and_then(|it| it.downcast_ref());
-    let brokers = BTreeSet::from_iter(objections.into_iter().flat_map(|it| {
-        it.in_kraft_mode.iter().chain(&it.unseen_restarts).chain(it.leftover_replicas.keys()).map(|id| id.0)
-    }));
+    let objections: Option<&RollbackObjections> = cause.and_then(|cause| cause.downcast_ref());
+    let brokers = objections.map(list_affected_brokers).unwrap_or_default();
     let codes = objections.map(list_objection_codes).unwrap_or_default();
     let objections = objections.map(RollbackObjections::list_reasons);
+
     let failure = explain_store_error(error);
     if outcome == WriteOutcome::Unknown {
         return failure.while_doing("it is not known whether the rollback happened").next(
@@ -170,6 +175,7 @@ fn explain_rollback_error(error: Error) -> Failure {
              themselves and stop; otherwise run it again",
         );
     }
+
     match kind {
         ErrorKind::Unsupported | ErrorKind::Invalid | ErrorKind::GovernedElsewhere | ErrorKind::ControllerFenced => {
             let steps = match objections {
@@ -180,8 +186,12 @@ fn explain_rollback_error(error: Error) -> Failure {
                 None if is_restored => list_repair_steps().into(),
                 None => Vec::new(),
             };
-            let reasons = objections.unwrap_or_else(|| [&[failure.what().to_owned()], failure.reasons()].concat());
-            let refusal = Failure::blocked("nothing was rolled back").whys(reasons).next("do what the reason says");
+            let refusal = Failure::blocked("nothing was rolled back");
+            let refusal = match objections {
+                Some(reasons) => refusal.whys(reasons),
+                None => refusal.why(failure.what()).whys(failure.reasons().to_vec()),
+            };
+            let refusal = refusal.next("do what the reason says");
             steps
                 .into_iter()
                 .fold(refusal.with_codes(codes), Failure::next)
@@ -192,6 +202,14 @@ fn explain_rollback_error(error: Error) -> Failure {
             .next("find the newest copy of the data directory and roll back with that"),
         _ => failure.while_doing("nothing was rolled back").next("fix the problem, then run it again"),
     }
+}
+
+fn list_affected_brokers(objections: &RollbackObjections) -> BTreeSet<NodeId> {
+    let mut brokers = BTreeSet::new();
+    brokers.extend(objections.in_kraft_mode.iter().copied());
+    brokers.extend(objections.unseen_restarts.iter().copied());
+    brokers.extend(objections.leftover_replicas.keys().copied());
+    brokers
 }
 
 fn list_objection_codes(objections: &RollbackObjections) -> Vec<String> {
@@ -257,20 +275,23 @@ impl RollbackContext {
     }
 
     async fn carry_out(&self, order: RollbackOrder, is_automatic: bool) -> Result<RollbackReport, Failure> {
-        let acts = wait_until_leading(&*self.log).await?;
+        let is_active = wait_until_leading(&*self.log).await?;
         // Otherwise a change made meanwhile would be acknowledged and then lost.
         let one_at_a_time = Arc::clone(&self.turns.turn).lock_owned().await;
+
         let log = Arc::clone(&self.log);
         let store = Arc::clone(&self.store);
         // A leader that was elected in the middle of a rollback runs no migration: it only finishes the rollback.
-        let handle = acts.then(|| self.handle.clone());
+        let handle = if is_active { Some(self.handle.clone()) } else { None };
         let place = self.connector.describe();
         let work = RollbackJob::new(log, store, handle, &self.data_dir, place, order, self.interceptor.as_ref());
+
         let over = self.outcome.clone();
         let status = self.handle.watch();
         let log = Arc::clone(&self.log);
         let this = self.clone();
         self.turns.closed.fetch_or(!order.dry_run, Ordering::SeqCst);
+
         let working = tokio::spawn(async move {
             let result = work.run().await;
             if !order.dry_run {
@@ -314,13 +335,14 @@ impl QuorumKeeper {
 #[async_trait]
 impl RollbackKeeper for QuorumKeeper {
     async fn read_progress(&self) -> metadata_core::error::Result<RollbackProgress> {
-        Ok(match (self.own.read_progress().await?, self.log.seal()) {
+        let progress = match (self.own.read_progress().await?, self.log.seal()) {
             (RollbackProgress::Sealed, _) | (_, Some(QuorumSeal::RolledBack)) => RollbackProgress::Sealed,
             (_, Some(QuorumSeal::RollbackBegun)) => RollbackProgress::Begun,
             (own, _) if self.log.quorum().members.len() == 1 => own,
             // Another leader has abandoned what this one began.
             _ => RollbackProgress::NotBegun,
-        })
+        };
+        Ok(progress)
     }
 
     fn list_absent_brokers(&self) -> Vec<NodeId> {
@@ -386,7 +408,7 @@ pub(crate) async fn follow_seal(
 }
 
 fn seal_keeper(data_dir: &Path, log: &dyn QuorumLog) -> SealKeeper {
-    SealKeeper::new(data_dir, log.quorum().members.iter().map(|it| it.id).collect())
+    SealKeeper::new(data_dir, log.quorum().members.iter().map(|member| member.id).collect())
 }
 
 /// Seals the directory of a controller that did not finish the rollback itself, and ends its work.
@@ -443,6 +465,7 @@ pub async fn check_nothing_to_roll_back(
     // The partitions come first, because an election in between would put their epochs above the controller's.
     let partitions = store.read_partition_epoch_max().await.map_err(explain_rollback_error)?;
     let governance = store.read_active_controller().await.map_err(explain_rollback_error)?;
+
     let mut traces = Vec::new();
     if governance.marker {
         traces.push("/migration is there: a migration was begun with another data directory".to_owned());
@@ -455,6 +478,7 @@ pub async fn check_nothing_to_roll_back(
             "/controller_epoch is below the epoch of a partition, so no controller can serve that one".to_owned(),
         );
     }
+
     if traces.is_empty() {
         let place = RollbackTarget {
             cluster_id: cluster_id.to_owned(),
@@ -463,6 +487,7 @@ pub async fn check_nothing_to_roll_back(
         };
         return Ok(report_nothing_taken(place, &governance));
     }
+
     let kraft = governance.controller.and_then(|(_, epoch)| epoch);
     let raised = fencing::choose_rollback_epoch(governance.epoch.max(partitions), kraft);
     let raised = raised.map_err(|refusal| explain_rollback_error(refusal.into()))?.0;

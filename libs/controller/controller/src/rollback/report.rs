@@ -19,7 +19,10 @@ pub(crate) struct RollbackTarget {
 
 fn report_plan(place: RollbackTarget, state: ZkMigrationState, plan: &RollbackPlan) -> RollbackReport {
     let partitions = &plan.partitions;
-    let kept_in = place.data_dir.as_ref().map(|dir| format!("{dir}/{ROLLBACK_FILE}"));
+    let kept_in = match &place.data_dir {
+        Some(dir) if plan.has_writes() => Some(format!("{dir}/{ROLLBACK_FILE}")),
+        _ => None,
+    };
     RollbackReport {
         stage: plan.stage,
         migration_state: state,
@@ -30,7 +33,7 @@ fn report_plan(place: RollbackTarget, state: ZkMigrationState, plan: &RollbackPl
         epoch_raised: plan.raise.map(|raise| raise.raised.0),
         partition_epoch_max: partitions.epoch_max.map(|epoch| epoch.0),
         removed: plan.deleted.iter().map(|entry| entry.path.clone()).collect(),
-        kept_in: kept_in.filter(|_| plan.has_writes()),
+        kept_in,
         partition_states: partitions.states,
         versions_above: partitions.version_above,
         versions_below: partitions.version_below,
@@ -127,6 +130,7 @@ fn steps(plan: &RollbackPlan, state: ZkMigrationState, report: &RollbackReport) 
             "ZooKeeper has every change of the log, and no batch is half written".to_owned(),
         ));
     }
+
     let versions: Vec<String> = plan
         .epoch_znode
         .iter()
@@ -134,18 +138,18 @@ fn steps(plan: &RollbackPlan, state: ZkMigrationState, report: &RollbackReport) 
         .map(|entry| format!("{} has version {}", entry.path, entry.zk_version))
         .collect();
     if plan.has_writes() {
-        steps.extend(report.kept_in.as_ref().map(|kept| {
-            step(
+        if let Some(kept) = &report.kept_in {
+            steps.push(step(
                 format!("save a copy of what changes in {kept}"),
                 versions.join(", "),
                 "the copy is on disk, and no controller starts in the data directory any more".to_owned(),
-            )
-        }));
-        let mut done: Vec<String> = plan
-            .raise
-            .iter()
-            .map(|raise| format!("set /controller_epoch from {} to {}", raise.present, raise.raised))
-            .collect();
+            ));
+        }
+
+        let mut done = Vec::new();
+        if let Some(raise) = &plan.raise {
+            done.push(format!("set /controller_epoch from {} to {}", raise.present, raise.raised));
+        }
         done.extend(plan.deleted.iter().map(|entry| format!("delete {}", entry.path)));
         steps.push(step(
             format!("in one multi: {}", done.join(", ")),
@@ -155,6 +159,7 @@ fn steps(plan: &RollbackPlan, state: ZkMigrationState, report: &RollbackReport) 
                 .to_owned(),
         ));
     }
+
     if report.data_dir.is_some() {
         steps.push(step(
             "seal the data directory".to_owned(),
@@ -162,6 +167,7 @@ fn steps(plan: &RollbackPlan, state: ZkMigrationState, report: &RollbackReport) 
             "no controller can claim ZooKeeper with it again; a new migration needs new data directories if the brokers have migration settings".to_owned(),
         ));
     }
+
     let before = match report.alive.as_slice() {
         [] => "no broker is in /brokers/ids: the first one that starts is elected".to_owned(),
         alive => format!("brokers {} are in /brokers/ids", list(alive)),

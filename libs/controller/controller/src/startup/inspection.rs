@@ -97,6 +97,7 @@ async fn inspect_zookeeper(session: &dyn ZkSession, place: String) -> Result<Clu
         ZkRead::Children(path::BROKER_IDS.to_owned()),
     ];
     let mut outcomes = session.multi_read(reads).await.map_err(doing)?.into_iter();
+
     let mut next = |path: &str| match outcomes.next() {
         Some(ReadOutcome::Failed(ZkCode::NoNode)) | None => Ok(None),
         Some(ReadOutcome::Failed(code)) => Err(doing(ZkError::definite(code, path))),
@@ -105,12 +106,14 @@ async fn inspect_zookeeper(session: &dyn ZkSession, place: String) -> Result<Clu
     let cluster = next(path::CLUSTER_ID)?;
     let topics = next(path::TOPICS)?;
     let alive = next(path::BROKER_IDS)?;
+
     let Some(ReadOutcome::Data(cluster)) = cluster else { return Err(report_missing_cluster(session, &place).await) };
     let cluster_id = decode_cluster_id(&cluster.data).map_err(|error| {
         Failure::failed(format!("{} of ZooKeeper at {place} is not what Kafka writes", path::CLUSTER_ID))
             .because(&error)
             .next("repair the znode, or check that this is the brokers' ZooKeeper")
     })?;
+
     match (topics, alive) {
         (Some(ReadOutcome::Data(topics)), Some(ReadOutcome::Children(alive))) => {
             let topics = u64::try_from(topics.stat.num_children).unwrap_or_default();
@@ -130,18 +133,21 @@ async fn inspect_zookeeper(session: &dyn ZkSession, place: String) -> Result<Clu
 async fn split_by_owner(session: &dyn ZkSession, names: Vec<String>) -> Result<(Vec<String>, Vec<String>), ZkError> {
     let reads = names.iter().map(|name| ZkRead::Data(format!("{}/{name}", path::BROKER_IDS))).collect();
     let outcomes = session.multi_read(reads).await?;
-    let lives = |outcome: &ReadOutcome| match outcome {
-        ReadOutcome::Data(node) if node.stat.ephemeral_owner == 0 => Some(false),
-        ReadOutcome::Data(node) => (!is_controller(&node.data)).then_some(true),
-        // The broker has just gone.
-        ReadOutcome::Failed(ZkCode::NoNode) => None,
-        // Without permission to read the znode, all that is known is that it exists.
-        ReadOutcome::Failed(_) | ReadOutcome::Children(_) => Some(true),
-    };
-    let known = names.into_iter().zip(outcomes).filter_map(|(name, outcome)| Some((name, lives(&outcome)?)));
-    let (alive, ownerless): (Vec<_>, Vec<_>) = known.partition(|(_, lives)| *lives);
-    let names = |those: Vec<(String, bool)>| those.into_iter().map(|(name, _)| name).collect();
-    Ok((names(alive), names(ownerless)))
+
+    let mut alive = Vec::new();
+    let mut ownerless = Vec::new();
+    for (name, outcome) in names.into_iter().zip(outcomes) {
+        match outcome {
+            ReadOutcome::Data(node) if node.stat.ephemeral_owner == 0 => ownerless.push(name),
+            ReadOutcome::Data(node) if is_controller(&node.data) => {}
+            ReadOutcome::Data(_) => alive.push(name),
+            // The broker has just gone.
+            ReadOutcome::Failed(ZkCode::NoNode) => {}
+            // Without permission to read the znode, all that is known is that it exists.
+            ReadOutcome::Failed(_) | ReadOutcome::Children(_) => alive.push(name),
+        }
+    }
+    Ok((alive, ownerless))
 }
 
 /// Reports what is missing, and names a cluster that is one level further down, if there is one.
@@ -163,9 +169,14 @@ async fn find_chroots_below(session: &dyn ZkSession) -> Result<Vec<String>, ZkEr
     let names: Vec<_> = session.get_children("/").await?.names.into_iter().take(CHROOTS_TRIED_MAX).collect();
     let reads = names.iter().map(|name| ZkRead::Data(format!("/{name}{}", path::CLUSTER_ID))).collect();
     let outcomes = session.multi_read(reads).await?;
-    let there =
-        |(name, outcome): (String, ReadOutcome)| matches!(outcome, ReadOutcome::Data(_)).then(|| format!("/{name}"));
-    Ok(names.into_iter().zip(outcomes).filter_map(there).collect())
+
+    let mut chroots = Vec::new();
+    for (name, outcome) in names.into_iter().zip(outcomes) {
+        if matches!(outcome, ReadOutcome::Data(_)) {
+            chroots.push(format!("/{name}"));
+        }
+    }
+    Ok(chroots)
 }
 
 #[cfg(test)]

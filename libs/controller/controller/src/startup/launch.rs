@@ -16,11 +16,13 @@ use crate::options::ControllerOptions;
 const NOT_STARTED: &str = "the controller was not started";
 
 fn describe_options(options: &ControllerOptions, id: NodeId) -> ClusterFacts {
-    let unserved = || ControllerFacts {
-        procedure: MigrationProcedure::Unserved { is_accepted: options.unserved_brokers },
-        ..ControllerFacts::default()
+    let mut controllers = match &options.brokers {
+        Some(brokers) => brokers.facts.clone(),
+        None => ControllerFacts {
+            procedure: MigrationProcedure::Unserved { is_accepted: options.unserved_brokers },
+            ..ControllerFacts::default()
+        },
     };
-    let mut controllers = options.brokers.as_ref().map_or_else(unserved, |it| it.facts.clone());
     controllers.ids.insert(id);
     ClusterFacts { controllers, gathered: [FactSource::ControllerFile].into(), ..ClusterFacts::default() }
 }
@@ -78,7 +80,7 @@ async fn check_with_zookeeper(options: &ControllerOptions, id: NodeId) -> Result
 async fn may_be_claimed(connector: &dyn ZkConnector) -> bool {
     let Ok(session) = connector.connect().await else { return true };
     let is_claimed = match session.get_data(path::CONTROLLER).await {
-        Ok(node) => ControllerZnode::decode(&node.data).is_ok_and(|it| it.is_kraft()),
+        Ok(node) => ControllerZnode::decode(&node.data).is_ok_and(|controller| controller.is_kraft()),
         Err(_) => !matches!(session.exists(path::CONTROLLER).await, Ok(None)),
     };
     if let Err(error) = session.close().await {
@@ -133,7 +135,9 @@ mod on_a_fake {
             let mut options = ControllerOptions::from_config(&config).unwrap();
             options.connector = Arc::new(zookeeper.connector());
             let mut delta = MetadataDelta::new(&MetadataImage::empty());
-            state.iter().for_each(|it| delta.replay(&it.to_record().into()).unwrap());
+            if let Some(state) = state {
+                delta.replay(&state.to_record().into()).unwrap();
+            }
             let checked = check_launch(&options, id, &delta.apply(Position::START, TimestampMs(0))).await;
             assert_eq!(checked.is_ok(), starts, "{state:?}, {is_claimed}, {is_reachable}: {checked:?}");
         }

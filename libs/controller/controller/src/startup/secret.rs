@@ -148,24 +148,29 @@ async fn find_unreadable(
     passwords: &PasswordKeys<'_>,
     secret: &PasswordSecret,
 ) -> Result<Vec<String>, Failure> {
-    let mut read = 0;
+    let mut readable_count = 0;
     let mut unreadable = Vec::new();
     let all: Vec<_> = passwords.iter().collect();
     for chunk in all.chunks(READS_PER_REQUEST) {
         let reads = chunk.iter().map(|(path, _)| ZkRead::Data((*path).clone())).collect();
-        for ((path, keys), outcome) in chunk.iter().zip(session.multi_read(reads).await.map_err(Failure::from)?) {
+        let outcomes = session.multi_read(reads).await.map_err(Failure::from)?;
+        for ((path, keys), outcome) in chunk.iter().zip(outcomes) {
             let ReadOutcome::Data(node) = outcome else { continue };
             let Ok(ConfigZnode(properties)) = ConfigZnode::decode(Some(&node.data)) else { continue };
             for key in *keys {
-                match properties.get(*key).map(|text| decode(text, secret)) {
-                    Some(Ok(_)) => read += 1,
-                    Some(Err(reason)) => unreadable.push(format!("`{key}` of {path}: {reason}")),
-                    None => {}
+                let Some(encrypted) = properties.get(*key) else { continue };
+                match decode(encrypted, secret) {
+                    Ok(_) => readable_count += 1,
+                    Err(reason) => unreadable.push(format!("`{key}` of {path}: {reason}")),
                 }
             }
         }
     }
-    Ok(if unreadable.len() > read { unreadable } else { Vec::new() })
+
+    if unreadable.len() <= readable_count {
+        return Ok(Vec::new());
+    }
+    Ok(unreadable)
 }
 
 #[cfg(test)]

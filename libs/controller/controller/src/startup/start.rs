@@ -53,15 +53,16 @@ pub async fn gather_start_facts(
         facts.gathered.insert(FactSource::ZnodeAccess);
         try_keytabs(&mut facts.controllers).await?;
     }
-    for (id, broker) in
-        image.cluster().brokers().filter(|(_, broker)| broker.is_migrating_zk_broker && !is_uncopied(image))
-    {
-        let known = broker
-            .endpoints
-            .iter()
-            .filter_map(|(name, it)| Some((name.clone(), SecurityProtocol::of_number(it.security_protocol)?)));
-        facts.brokers.listeners.insert(id, known.collect());
+
+    if !is_uncopied(image) {
+        for (id, broker) in image.cluster().brokers().filter(|(_, broker)| broker.is_migrating_zk_broker) {
+            let known = broker.endpoints.iter().filter_map(|(name, endpoint)| {
+                Some((name.clone(), SecurityProtocol::of_number(endpoint.security_protocol)?))
+            });
+            facts.brokers.listeners.insert(id, known.collect());
+        }
     }
+
     // That may take a read of every entry, and only a controller without an authorizer needs it.
     if !controllers.names_authorizer {
         facts.zookeeper.guarded_resource = find_guarded_resource(image, connector.as_ref()).await?;
@@ -116,7 +117,8 @@ async fn find_guarded_resource(image: &MetadataImage, connector: &dyn ZkConnecto
 
 /// A znode with access control entries, if there is one.
 async fn find_guarded_znode(session: &dyn ZkSession) -> Result<Option<String>, ZkError> {
-    let below = |pattern| ResourceType::ALL.map(|it| format!("{}/{}", acl_root(pattern), it.directory()));
+    let below =
+        |pattern| ResourceType::ALL.map(|resource_type| format!("{}/{}", acl_root(pattern), resource_type.directory()));
     let directories = PatternType::ALL.map(below).concat();
     let listed = session.multi_read(directories.iter().cloned().map(ZkRead::Children).collect()).await?;
     let mut resources = Vec::new();

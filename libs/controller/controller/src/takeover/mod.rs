@@ -121,40 +121,54 @@ impl TakeoverContext {
     pub(crate) async fn run(self) {
         let mut look = interval(LOOK_EVERY);
         look.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let mut last = None;
+        let mut last: Option<OrderProgress> = None;
         loop {
             look.tick().await;
             // The order is read second, so that it includes what every earlier leader did to it.
             let epoch = self.wait_for_leader_epoch().await;
             // Once the migration is finalized there is nothing to give back.
             let is_finalized = self.log.image().zk_migration_state() == ZkMigrationState::PostMigration;
-            let standing = StoredOrder::of(&*self.log).filter(|_| !is_finalized);
+            let standing = if is_finalized { None } else { StoredOrder::of(&*self.log) };
+
             // Followers do this too, so that it holds from the moment at which one is elected.
-            let is_trial_proved = last.as_ref().is_some_and(|it: &OrderProgress| it.proved.is_some());
-            let is_unproved = standing.as_ref().is_some_and(|it| !it.proved) && !is_trial_proved;
+            let is_trial_proved = last.as_ref().is_some_and(|progress| progress.proved.is_some());
+            let is_unproved = standing.as_ref().is_some_and(|standing| !standing.proved) && !is_trial_proved;
             self.rollback_context.turns.deletions_paused.send_replace(is_unproved);
-            let (epoch, order) = match epoch.zip(standing) {
-                Some((epoch, standing)) if !standing.proved => (epoch, standing.order),
-                done => {
-                    if last.take().is_some()
-                        && let Err(error) = self.handle.cancel_takeover().await
-                    {
-                        tracing::debug!(%error, "no migration is left that could claim");
-                    }
-                    if let Some((_, standing)) = done.filter(|(_, standing)| !standing.uncompared.is_empty()) {
-                        self.record_comparisons(standing).await;
-                    }
-                    continue;
-                }
+
+            let Some(epoch) = epoch else {
+                self.forget_order(&mut last).await;
+                continue;
             };
-            let known = last.take().filter(|known: &OrderProgress| known.order == order && known.epoch == epoch);
-            let mut known = known.unwrap_or_else(|| OrderProgress::new(order, epoch));
-            if known.failed_rollback.is_none_or(|at| at.elapsed() >= TRIED_AGAIN_AFTER)
-                && self.advance(&mut known).await
-            {
+            let Some(standing) = standing else {
+                self.forget_order(&mut last).await;
+                continue;
+            };
+            if standing.proved {
+                self.forget_order(&mut last).await;
+                if !standing.uncompared.is_empty() {
+                    self.record_comparisons(standing).await;
+                }
+                continue;
+            }
+
+            let mut known = match last.take() {
+                Some(known) if known.order == standing.order && known.epoch == epoch => known,
+                _ => OrderProgress::new(standing.order, epoch),
+            };
+            let is_due = known.failed_rollback.is_none_or(|at| at.elapsed() >= TRIED_AGAIN_AFTER);
+            if is_due && self.advance(&mut known).await {
                 return;
             }
             last = Some(known);
+        }
+    }
+
+    /// Stops working on the last order, if there was one, so that the migration claims nothing for it.
+    async fn forget_order(&self, last: &mut Option<OrderProgress>) {
+        if last.take().is_some()
+            && let Err(error) = self.handle.cancel_takeover().await
+        {
+            tracing::debug!(%error, "no migration is left that could claim");
         }
     }
 
@@ -162,7 +176,10 @@ impl TakeoverContext {
     /// unfinished rollback, but the leader must still finish it.
     async fn wait_for_leader_epoch(&self) -> Option<KRaftLeaderEpoch> {
         let now = self.log.wait_for_leadership(None).await.ok()?;
-        (now.leader == Some(self.own) && (now.active || self.rollback_context.has_begun())).then_some(now.epoch)
+        if now.leader != Some(self.own) {
+            return None;
+        }
+        if now.active || self.rollback_context.has_begun() { Some(now.epoch) } else { None }
     }
 
     /// Takes the next step. Returns whether there is nothing left to control.
@@ -202,11 +219,11 @@ impl TakeoverContext {
             known.alive.clear();
         }
         known.alive.extend(status.brokers.keys());
-        let does = TakeoverActivity::of(&status);
-        known.spent.add_time(does, known.last_checked_at.elapsed());
+        let activity = TakeoverActivity::of(&status);
+        known.spent.add_time(activity, known.last_checked_at.elapsed());
         known.last_checked_at = Instant::now();
         TakeoverState {
-            activity: does,
+            activity,
             spent: known.spent,
             lacks: self.lacks(known),
             proved: known.proved.map(|at| at.elapsed()),
@@ -310,8 +327,9 @@ impl TakeoverContext {
         let mut codes = failure.list_codes();
         codes.push(MessageCode::RoleNotReturned.to_string());
         tracing::warn!(code = %codes.join(","), %failure, reasons = ?failure.reasons(), "the role can't be given back now; this is retried");
-        let why = std::iter::once(failure.what().to_owned()).chain(failure.reasons().iter().cloned());
-        self.verdict.send_replace(Some(TakeoverOutcome::RollbackFailed { lacks, why: why.collect(), codes }));
+        let mut why = vec![failure.what().to_owned()];
+        why.extend_from_slice(failure.reasons());
+        self.verdict.send_replace(Some(TakeoverOutcome::RollbackFailed { lacks, why, codes }));
         known.failed_rollback = Some(Instant::now());
     }
 }

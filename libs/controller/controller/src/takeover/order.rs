@@ -56,8 +56,8 @@ impl StoredOrder {
     pub(crate) async fn write(&self, log: &dyn QuorumLog) -> Result<(), Failure> {
         let too_long =
             || Failure::usage("too many brokers are left out").next("leave out only those that are known to be broken");
-        let is_done =
-            self.proved && self.order.without.is_empty() && self.uncompared.is_empty() && self.old_release.is_none();
+        let names_no_broker = self.order.without.is_empty() && self.uncompared.is_empty();
+        let is_done = self.proved && names_no_broker && self.old_release.is_none();
         let order = if is_done { None } else { Some(self.to_standing_order().ok_or_else(too_long)?) };
         log.set_standing_order(order).await.map_err(explain_store_error)
     }
@@ -65,7 +65,8 @@ impl StoredOrder {
     /// The brokers that must not be made to prove anything: those that the order leaves out, until they are restarted.
     /// A new run may have been repaired, and has no producer ids yet that the proof could use up.
     pub(crate) fn exempt_from_proof(&self, image: &MetadataImage) -> BTreeSet<NodeId> {
-        let is_restarted = |id: &NodeId| image.cluster().broker(*id).is_some_and(|it| it.epoch.0 > self.newest_run);
+        let is_restarted =
+            |id: &NodeId| image.cluster().broker(*id).is_some_and(|broker| broker.epoch.0 > self.newest_run);
         self.order.without.iter().copied().filter(|id| !is_restarted(id)).collect()
     }
 
@@ -87,8 +88,10 @@ impl StoredOrder {
 
     /// An order that can't be read may leave out any broker.
     fn uncompared_under(order: &StandingOrder, image: &MetadataImage) -> BTreeSet<NodeId> {
-        let with_replicas = || image.topics().tally().brokers().collect();
-        Self::read(order).map_or_else(with_replicas, |standing| standing.uncompared)
+        match Self::read(order) {
+            Some(standing) => standing.uncompared,
+            None => image.topics().tally().brokers().collect(),
+        }
     }
 
     /// The oldest release that a broker on ZooKeeper may run.

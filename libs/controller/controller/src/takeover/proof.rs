@@ -41,7 +41,8 @@ pub(crate) fn describe_missing_proof(
 /// Whether a broker has compared the topic ids on its disks with the log's, and found them equal. It does that for
 /// every replica in a LeaderAndIsr request (`ReplicaManager.becomeLeaderOrFollower`), except on a disk that has failed.
 pub(crate) fn has_compared_ids(evidence: &BrokerEvidence) -> bool {
-    let has_accepted = evidence.delivery.as_ref().is_some_and(|it| it.answered_everything && it.refused.is_empty());
+    let has_accepted =
+        evidence.delivery.as_ref().is_some_and(|delivery| delivery.answered_everything && delivery.refused.is_empty());
     has_accepted && evidence.failed_directory.is_none()
 }
 

@@ -77,8 +77,8 @@ pub(crate) struct TimeSpent {
 
 impl TimeSpent {
     /// Adds the time since the last look.
-    pub(crate) fn add_time(&mut self, does: TakeoverActivity, time: Duration) {
-        match does {
+    pub(crate) fn add_time(&mut self, activity: TakeoverActivity, time: Duration) {
+        match activity {
             TakeoverActivity::Waits => self.waiting += time,
             TakeoverActivity::Copies => self.copying += time,
             TakeoverActivity::Writes => {
@@ -119,8 +119,8 @@ pub(crate) enum TakeoverStep {
 
 /// Decides the next step by the table above.
 pub(crate) fn decide_next_step(order: &TakeoverRequest, moment: TakeoverState) -> TakeoverStep {
-    let TakeoverState { activity: does, spent, lacks, proved } = moment;
-    match (does, proved, order.trial()) {
+    let TakeoverState { activity, spent, lacks, proved } = moment;
+    match (activity, proved, order.trial()) {
         (TakeoverActivity::Nothing, ..) => TakeoverStep::GiveUp,
         (TakeoverActivity::Waits, ..) if spent.waiting >= WAITS_MAX => TakeoverStep::GiveUp,
         (TakeoverActivity::Copies, ..) if spent.copying >= COPIES_MAX => TakeoverStep::GiveUp,
@@ -193,9 +193,8 @@ mod tests {
         let second = Duration::from_secs(1);
         let mut spent = TimeSpent::default();
         for _ in 0..10 {
-            [TakeoverActivity::Waits, TakeoverActivity::Copies]
-                .into_iter()
-                .for_each(|does| spent.add_time(does, second));
+            spent.add_time(TakeoverActivity::Waits, second);
+            spent.add_time(TakeoverActivity::Copies, second);
         }
         assert_eq!(spent, TimeSpent { waiting: second * 10, copying: second * 10, ..TimeSpent::default() });
         spent.add_time(TakeoverActivity::Writes, second);

@@ -7,6 +7,9 @@ use std::collections::BTreeSet;
 
 use checks::OLDEST_VERSIONS;
 use kafka_config::kraft_mode::in_metadata::{DROPPED_TOPIC_CONFIGS, check_for_kafka_4};
+use kafka_protocol::messages::alter_configs_request::AlterConfigsResource;
+use kafka_protocol::messages::create_topics_request::CreatableTopic;
+use kafka_protocol::messages::incremental_alter_configs_request::AlterConfigsResource as IncrementalResource;
 use kafka_wire::server::{Request, Response};
 use metadata_core::image::ConfigResourceType;
 
@@ -27,40 +30,22 @@ pub(super) fn find_reasons_to_refuse(request: &Request, version: i16, response: 
         (Request::CreateTopics(request), Response::CreateTopics(response)) => {
             // The results are in another order than the topics.
             let created: BTreeSet<_> =
-                response.topics.iter().filter(|it| it.error_code == 0).map(|it| &it.name).collect();
-            for topic in request.topics.iter().filter(|it| created.contains(&it.name)) {
-                for config in &topic.configs {
-                    if is_refused(ConfigResourceType::Topic, &topic.name, &config.name, config.value.as_deref()) {
-                        reasons.insert(config.name.to_string());
-                    }
-                }
+                response.topics.iter().filter(|topic| topic.error_code == 0).map(|topic| &topic.name).collect();
+            for topic in request.topics.iter().filter(|topic| created.contains(&topic.name)) {
+                check_new_topic(topic, &mut reasons);
             }
         }
         (Request::AlterConfigs(request), Response::AlterConfigs(response)) => {
-            for (resource, _) in request.resources.iter().zip(&response.responses).filter(|(_, it)| it.error_code == 0)
-            {
-                let kind = ConfigResourceType::from_code(resource.resource_type);
-                for config in &resource.configs {
-                    if is_refused(kind, &resource.resource_name, &config.name, config.value.as_deref()) {
-                        reasons.insert(config.name.to_string());
-                    }
-                }
-                // This request deletes every config that it does not name.
-                let is_cluster_default = kind == ConfigResourceType::Broker && resource.resource_name.is_empty();
-                if is_cluster_default && !resource.configs.iter().any(|it| *it.name == *MIN_ISR) {
-                    reasons.insert(MIN_ISR.to_owned());
+            for (resource, result) in request.resources.iter().zip(&response.responses) {
+                if result.error_code == 0 {
+                    check_replaced_configs(resource, &mut reasons);
                 }
             }
         }
         (Request::IncrementalAlterConfigs(request), Response::IncrementalAlterConfigs(response)) => {
-            for (resource, _) in request.resources.iter().zip(&response.responses).filter(|(_, it)| it.error_code == 0)
-            {
-                let kind = ConfigResourceType::from_code(resource.resource_type);
-                for config in &resource.configs {
-                    let value = if config.config_operation == DELETE { None } else { config.value.as_deref() };
-                    if is_refused(kind, &resource.resource_name, &config.name, value) {
-                        reasons.insert(config.name.to_string());
-                    }
+            for (resource, result) in request.resources.iter().zip(&response.responses) {
+                if result.error_code == 0 {
+                    check_altered_configs(resource, &mut reasons);
                 }
             }
         }
@@ -74,6 +59,39 @@ pub(super) fn find_reasons_to_refuse(request: &Request, version: i16, response: 
         _ => {}
     }
     reasons
+}
+
+fn check_new_topic(topic: &CreatableTopic, reasons: &mut BTreeSet<String>) {
+    for config in &topic.configs {
+        if is_refused(ConfigResourceType::Topic, &topic.name, &config.name, config.value.as_deref()) {
+            reasons.insert(config.name.to_string());
+        }
+    }
+}
+
+fn check_replaced_configs(resource: &AlterConfigsResource, reasons: &mut BTreeSet<String>) {
+    let kind = ConfigResourceType::from_code(resource.resource_type);
+    for config in &resource.configs {
+        if is_refused(kind, &resource.resource_name, &config.name, config.value.as_deref()) {
+            reasons.insert(config.name.to_string());
+        }
+    }
+
+    // This request deletes every config that it does not name.
+    let is_cluster_default = kind == ConfigResourceType::Broker && resource.resource_name.is_empty();
+    if is_cluster_default && !resource.configs.iter().any(|config| *config.name == *MIN_ISR) {
+        reasons.insert(MIN_ISR.to_owned());
+    }
+}
+
+fn check_altered_configs(resource: &IncrementalResource, reasons: &mut BTreeSet<String>) {
+    let kind = ConfigResourceType::from_code(resource.resource_type);
+    for config in &resource.configs {
+        let value = if config.config_operation == DELETE { None } else { config.value.as_deref() };
+        if is_refused(kind, &resource.resource_name, &config.name, value) {
+            reasons.insert(config.name.to_string());
+        }
+    }
 }
 
 /// Whether Kafka 4 refuses to set a config to this value, or to delete it if there is none.
