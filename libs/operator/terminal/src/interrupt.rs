@@ -26,12 +26,12 @@ impl InterruptSignal {
     /// # Errors
     /// The operating system refuses to deliver signals.
     pub fn listen() -> Result<Self, Failure> {
-        let kinds = [SignalKind::interrupt(), SignalKind::terminate(), SignalKind::hangup()];
-        let [mut interrupt, mut terminate, mut hangup] = {
-            let heard = |kind| signal(kind).map_err(|error| Failure::failed("can't listen for Ctrl-C").because(&error));
-            let [a, b, c] = kinds.map(heard);
-            [a?, b?, c?]
-        };
+        let listen_for =
+            |kind| signal(kind).map_err(|error| Failure::failed("can't listen for Ctrl-C").because(&error));
+        let mut interrupt = listen_for(SignalKind::interrupt())?;
+        let mut terminate = listen_for(SignalKind::terminate())?;
+        let mut hangup = listen_for(SignalKind::hangup())?;
+
         let (ask, asked) = watch::channel(false);
         tokio::spawn(async move {
             let mut first: Option<Instant> = None;

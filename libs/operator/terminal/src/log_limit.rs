@@ -80,10 +80,16 @@ mod tests {
         let logged = Arc::<AtomicU64>::default();
         let subscriber = tracing_subscriber::registry().with(EventCounter(Arc::clone(&logged))).with(limit.clone());
         let _guard = tracing::subscriber::set_default(subscriber);
-        let flood = || (0..150).for_each(|_| tracing::warn!(target: SECURITY_LOG, "a bad connection"));
+        let flood = || {
+            for _ in 0..150 {
+                tracing::warn!(target: SECURITY_LOG, "a bad connection");
+            }
+        };
         flood();
         tracing::warn!(target: SECURITY_LOG, "a wrong password");
-        (0..150).for_each(|_| tracing::warn!("not caused by a client"));
+        for _ in 0..150 {
+            tracing::warn!("not caused by a client");
+        }
         assert_eq!((logged.swap(0, Ordering::Relaxed), limit.end_period()), (251, 50));
         flood();
         assert_eq!(logged.load(Ordering::Relaxed), 100);

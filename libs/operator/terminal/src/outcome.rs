@@ -55,7 +55,7 @@ impl VerbOutcome {
 
     /// The fields for programs; `None` if they were printed already.
     pub fn into_fields(self) -> Option<FailureFields> {
-        (!self.printed).then_some(self.fields)
+        if self.printed { None } else { Some(self.fields) }
     }
 }
 

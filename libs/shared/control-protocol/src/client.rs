@@ -97,6 +97,7 @@ pub async fn ask_over<T: DeserializeOwned>(
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => {}
         written => written.map_err(lost)?,
     }
+
     let mut reader = BufReader::new(reader);
     let mut greeting_lines = 0;
     let limit = u64::try_from(ANSWER_BYTES_MAX).unwrap_or(u64::MAX);
@@ -108,14 +109,16 @@ pub async fn ask_over<T: DeserializeOwned>(
         if line.last() != Some(&b'\n') {
             return Err(NoAnswer::Lost("the connection ended".to_owned()));
         }
+
         // A login shell on the way may print a greeting first, with or without a line break.
-        let Some(start) = line.windows(MESSAGE_START.len()).position(|it| it == MESSAGE_START) else {
+        let Some(start) = line.windows(MESSAGE_START.len()).position(|window| window == MESSAGE_START) else {
             greeting_lines += 1;
             if greeting_lines > GREETING_LINES_MAX {
                 return Err(NoAnswer::Lost("it does not speak the control protocol".to_owned()));
             }
             continue;
         };
+
         let answer: ControlResponse = from_line(&line[start..])?;
         if let ControlResponse::Working { progress: Some(report) } = &answer {
             progress(report.clone());

@@ -122,30 +122,35 @@ pub struct RollbackReport {
 impl RollbackReport {
     /// What to do about [`Self::leftover_replicas`] after the rollback, if there are any.
     pub fn describe_leftovers(&self) -> Option<String> {
+        if self.leftover_replicas.is_empty() {
+            return None;
+        }
+
         let brokers: Vec<_> = self.leftover_replicas.keys().map(ToString::to_string).collect();
         let topics: BTreeSet<_> = self.leftover_replicas.values().flatten().collect();
-        let such_as =
-            topics.first().map(|_| format!(" ({})", abbreviate_list(&topics, TOPICS_NAMED_MAX, topics.len())));
+        let such_as = if topics.is_empty() {
+            String::new()
+        } else {
+            format!(" ({})", abbreviate_list(&topics, TOPICS_NAMED_MAX, topics.len()))
+        };
         let condition = if self.was_begun_before { "if this rollback was begun despite the brokers, " } else { "" };
-        (!brokers.is_empty()).then(|| {
-            format!(
-                "{condition}brokers {} may still have replicas of deleted topics{}. Before such a name is used again, look in the log.dirs of \
-                 each for partitions that ZooKeeper does not assign to it, and move their directories away while it is stopped",
-                brokers.join(", "),
-                such_as.unwrap_or_default()
-            )
-        })
+        Some(format!(
+            "{condition}brokers {} may still have replicas of deleted topics{such_as}. Before such a name is used again, look in the log.dirs of \
+             each for partitions that ZooKeeper does not assign to it, and move their directories away while it is stopped",
+            brokers.join(", ")
+        ))
     }
 }
 
 /// What to tell the operator about the topics whose marks a rollback removes, if there are any.
 pub fn describe_kept_topics<'a>(topics: impl ExactSizeIterator<Item = &'a String>) -> Option<String> {
     let count = topics.len();
-    (count > 0).then(|| {
-        format!(
-            "these topics lose their marks for deletion, because clients may have written to them since: {}. They stay unless a tool \
-             repeats its request, or you delete them",
-            abbreviate_list(topics, TOPICS_NAMED_MAX, count)
-        )
-    })
+    if count == 0 {
+        return None;
+    }
+    Some(format!(
+        "these topics lose their marks for deletion, because clients may have written to them since: {}. They stay unless a tool \
+         repeats its request, or you delete them",
+        abbreviate_list(topics, TOPICS_NAMED_MAX, count)
+    ))
 }

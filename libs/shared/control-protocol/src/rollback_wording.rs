@@ -15,26 +15,42 @@ pub fn describe_rollback(report: &RollbackReport) -> Vec<String> {
         lines.push(format!("     before: {}", step.before));
         lines.push(format!("     after:  {}", step.after));
     }
-    if report.versions_above + report.versions_below > 0 {
-        lines.push(format!(
-            "{} of {} partitions have a znode version above their partition epoch, {} below it{}:",
-            report.versions_above,
-            report.partition_states,
-            report.versions_below,
-            if report.stage == RollbackStartState::RolledBack {
-                "; ignore those that have had an election since the rollback"
-            } else {
-                ""
-            }
-        ));
-        lines.extend(report.restart.iter().map(|partition| format!("  {partition}")));
-        let named = report.restart.len() as u64;
-        let all = report.versions_above + report.versions_below;
-        if all > named {
-            lines.push(format!("  and {} more", all - named));
-        }
-    }
+
+    lines.extend(describe_version_mismatches(report));
     lines.extend(describe_kept_topics(report.marked_for_deletion.iter()));
+    lines.extend(describe_brokers(report));
+    lines.extend(describe_aftermath(report));
+    lines
+}
+
+/// The partitions whose znode version is not their partition epoch.
+fn describe_version_mismatches(report: &RollbackReport) -> Vec<String> {
+    let count = report.versions_above + report.versions_below;
+    if count == 0 {
+        return Vec::new();
+    }
+
+    let caveat = if report.stage == RollbackStartState::RolledBack {
+        "; ignore those that have had an election since the rollback"
+    } else {
+        ""
+    };
+    let mut lines = vec![format!(
+        "{} of {} partitions have a znode version above their partition epoch, {} below it{caveat}:",
+        report.versions_above, report.partition_states, report.versions_below
+    )];
+
+    lines.extend(report.restart.iter().map(|partition| format!("  {partition}")));
+    let named = report.restart.len() as u64;
+    if count > named {
+        lines.push(format!("  and {} more", count - named));
+    }
+    lines
+}
+
+/// The brokers that block the rollback, or need attention after it.
+fn describe_brokers(report: &RollbackReport) -> Vec<String> {
+    let mut lines = Vec::new();
     if !report.in_kraft_mode.is_empty() {
         lines.push(format!(
                 "refused for now: brokers {} run in KRaft mode; restart them in ZooKeeper mode first, with the release and the file that they had before",
@@ -47,6 +63,7 @@ pub fn describe_rollback(report: &RollbackReport) -> Vec<String> {
                 ids(report.unseen_restarts.iter().copied())
             ));
     }
+
     if !report.dry_run {
         lines.extend(report.describe_leftovers());
     } else if !report.leftover_replicas.is_empty() {
@@ -55,6 +72,7 @@ pub fn describe_rollback(report: &RollbackReport) -> Vec<String> {
             ids(report.leftover_replicas.keys().copied())
         ));
     }
+
     let absent: Vec<i32> = report.absent.iter().copied().filter(|id| !report.in_kraft_mode.contains(id)).collect();
     if !absent.is_empty() {
         lines.push(format!(
@@ -62,10 +80,21 @@ pub fn describe_rollback(report: &RollbackReport) -> Vec<String> {
             ids(absent.iter().copied())
         ));
     }
-    if let (Some(id), Some(seconds)) = (report.elected, report.election_seconds) {
+    lines
+}
+
+/// The new controller, and what was repaired or is left to repair.
+fn describe_aftermath(report: &RollbackReport) -> Vec<String> {
+    let mut lines = Vec::new();
+    if let Some(id) = report.elected
+        && let Some(seconds) = report.election_seconds
+    {
         lines.push(format!("broker {id} is the controller, seen after {seconds:.3} s"));
     }
-    lines.extend(report.migrating_anew.map(|id| format!("KRaft controller {id} of another log is active now")));
+    if let Some(id) = report.migrating_anew {
+        lines.push(format!("KRaft controller {id} of another log is active now"));
+    }
+
     if !report.repaired_topics.is_empty() {
         lines.push(format!(
             "brokers created {} topics meanwhile with replicas on a controller; those replicas are on brokers now",

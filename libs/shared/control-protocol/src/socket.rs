@@ -116,8 +116,8 @@ fn remove_left_overs(data_dir: &Path) {
 }
 
 fn ignore(result: io::Result<()>) {
-    if let Err(error) =
-        result.or_else(|error| if error.kind() == io::ErrorKind::NotFound { Ok(()) } else { Err(error) })
+    if let Err(error) = result
+        && error.kind() != io::ErrorKind::NotFound
     {
         tracing::debug!("a left-over of an earlier process was not removed: {error}");
     }
@@ -134,7 +134,8 @@ fn read_pointer(data_dir: &Path) -> Option<PathBuf> {
         return None;
     }
     let bytes = fs::read(path).ok()?;
-    Some(PathBuf::from(std::ffi::OsStr::from_bytes(&bytes))).filter(|path| path.is_absolute() && fits(path))
+    let socket = PathBuf::from(std::ffi::OsStr::from_bytes(&bytes));
+    if socket.is_absolute() && fits(&socket) { Some(socket) } else { None }
 }
 
 #[cfg(test)]

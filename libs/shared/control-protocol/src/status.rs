@@ -274,7 +274,11 @@ impl SyncedReport {
             compared: sync.compared,
             written: sync.written,
             deleted: sync.deleted,
-            unrepresentable: sync.unrepresentable.iter().map(|it| format!("{}: {}", it.entity, it.reason)).collect(),
+            unrepresentable: sync
+                .unrepresentable
+                .iter()
+                .map(|lost| format!("{}: {}", lost.entity, lost.reason))
+                .collect(),
             warnings: sync.warnings.iter().take(WARNINGS_MAX).cloned().collect(),
         }
     }
@@ -286,7 +290,7 @@ impl StatusReport {
     pub fn with_unrepresentable(mut self, lost: &[UnrepresentableEntity]) -> Self {
         self.unrepresentable_count = lost.len() as u64;
         self.unrepresentable =
-            lost.iter().take(WARNINGS_MAX).map(|it| format!("{}: {}", it.entity, it.reason)).collect();
+            lost.iter().take(WARNINGS_MAX).map(|item| format!("{}: {}", item.entity, item.reason)).collect();
         self
     }
 }

@@ -76,7 +76,11 @@ impl VerifyReport {
             differences: comparison
                 .differences
                 .into_iter()
-                .map(|it| DifferenceReport { path: it.entity, expected: it.expected, found: it.actual })
+                .map(|difference| DifferenceReport {
+                    path: difference.entity,
+                    expected: difference.expected,
+                    found: difference.actual,
+                })
                 .collect(),
             changing: Vec::new(),
             unknown: comparison.unknown,

@@ -79,9 +79,9 @@ pub struct AcceptedFindings(BTreeSet<Acceptance>);
 impl AcceptedFindings {
     /// Whether this is among them, by name or by a `*`.
     pub fn includes(&self, Acceptance { code, thing }: &Acceptance) -> bool {
-        self.0.iter().filter(|it| it.code == *code).any(|it| match it.thing.strip_suffix('*') {
+        self.0.iter().filter(|accepted| accepted.code == *code).any(|accepted| match accepted.thing.strip_suffix('*') {
             Some(prefix) => thing.starts_with(prefix),
-            None => it.thing == *thing,
+            None => accepted.thing == *thing,
         })
     }
 
@@ -93,7 +93,10 @@ impl AcceptedFindings {
     /// Whether `code` is accepted for everything, or else there are things, and it is accepted for each of them.
     pub fn covers_each(&self, code: Code, things: impl IntoIterator<Item: fmt::Display>) -> bool {
         let mut things = things.into_iter().peekable();
-        self.covers_all(code) || things.peek().is_some() && things.all(|it| self.covers(code, it))
+        if self.covers_all(code) {
+            return true;
+        }
+        things.peek().is_some() && things.all(|thing| self.covers(code, thing))
     }
 
     /// Whether `code` is accepted for everything.
@@ -103,13 +106,13 @@ impl AcceptedFindings {
 
     /// Whether `code` is accepted for anything.
     pub fn mentions(&self, code: Code) -> bool {
-        self.0.iter().any(|it| it.code == code)
+        self.0.iter().any(|accepted| accepted.code == code)
     }
 
     /// All but those of `code`.
     #[must_use]
     pub fn without(&self, code: Code) -> Self {
-        self.iter().filter(|it| it.code != code).cloned().collect()
+        self.iter().filter(|accepted| accepted.code != code).cloned().collect()
     }
 
     /// The acceptances, in order.

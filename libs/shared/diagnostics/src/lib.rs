@@ -176,7 +176,7 @@ impl Failure {
     #[must_use]
     pub fn with_codes(self, codes: impl IntoIterator<Item: fmt::Display>) -> Self {
         let mut all = BTreeSet::from_iter(self.list_codes());
-        all.extend(codes.into_iter().map(|it| it.to_string()));
+        all.extend(codes.into_iter().map(|code| code.to_string()));
         if all.is_empty() { self } else { self.field(CODES_FIELD, all) }
     }
 
@@ -227,7 +227,9 @@ impl fmt::Display for Failure {
             write!(f, ": {}", self.reasons.join("; "))?;
         }
         if f.alternate() {
-            self.remedies.iter().try_for_each(|remedy| write!(f, "; {}", remedy.text))?;
+            for remedy in &self.remedies {
+                write!(f, "; {}", remedy.text)?;
+            }
         }
         Ok(())
     }
@@ -260,7 +262,7 @@ pub fn failure_of_object(object: &FailureFields) -> Failure {
             .filter_map(serde_json::Value::as_str)
             .map(str::to_owned)
     };
-    let code = object.get("exit_code").and_then(serde_json::Value::as_u64).and_then(|it| it.try_into().ok());
+    let code = object.get("exit_code").and_then(serde_json::Value::as_u64).and_then(|number| number.try_into().ok());
     let what = object.get("what").and_then(serde_json::Value::as_str).unwrap_or("it has failed");
     let failure = Failure::with_exit_code(code.unwrap_or(ExitStatus::Failed.code()), what);
     texts("next").fold(failure.whys(texts("reasons")).with_codes(texts(CODES_FIELD)), Failure::next)

@@ -90,7 +90,7 @@ impl OperatorAction {
 
     /// Accepts a finding for each of these things.
     pub fn accept_for(code: Code, things: impl IntoIterator<Item: std::fmt::Display>) -> Self {
-        Self::accept(things.into_iter().map(|it| Acceptance::new(code, it)))
+        Self::accept(things.into_iter().map(|thing| Acceptance::new(code, thing)))
     }
 }
 

@@ -41,6 +41,7 @@ pub fn describe_comparison(report: &VerifyReport) -> Vec<String> {
     };
     lines.extend(report.families.iter().map(|(name, counts)| row(name, counts)));
     lines.push(row("all", &report.total));
+
     for difference in &report.differences {
         lines.push(difference.path.clone());
         let side = |text: &Option<String>| text.clone().unwrap_or_else(|| "(absent)".to_owned());
@@ -51,6 +52,7 @@ pub fn describe_comparison(report: &VerifyReport) -> Vec<String> {
     if report.total.divergent > listed && listed > 0 {
         lines.push(format!("and {} more", report.total.divergent - listed));
     }
+
     lines.extend(report.changing.iter().map(|path| format!("kept changing, so not compared: {path}")));
     lines.extend(report.unknown.iter().map(|path| format!("not recognized, so not compared: {path}")));
     if !report.ignored_requests.is_empty() {

@@ -14,6 +14,16 @@ use crate::wording::{counted, ids};
 
 /// Everything in the status of one controller. `now_ms` counts from 1970.
 pub fn describe_status(status: &StatusReport, now_ms: i64) -> Vec<String> {
+    let mut lines = describe_state(status, now_ms);
+    lines.extend(describe_log(status));
+    lines.extend(describe_zookeeper_lag(status));
+    lines.extend(describe_zookeeper_problems(status));
+    lines.extend(describe_brokers(status));
+    lines
+}
+
+/// The migration's state, and why it stays there.
+fn describe_state(status: &StatusReport, now_ms: i64) -> Vec<String> {
     let mut lines = vec![format!("{} (log: {})", name_state(status), status.migration_state)];
     if let Some(since) = status.since_ms {
         lines.push(format!("  for {}", format_millis(now_ms - since)));
@@ -23,16 +33,20 @@ pub fn describe_status(status: &StatusReport, now_ms: i64) -> Vec<String> {
         lines.extend(labelled_lines("  why: ", reason));
     }
     lines.extend(status.remedies.iter().map(|remedy| format!("  next: {}", describe_remedy(remedy))));
+
     if status.attempt > 1 {
         lines.push(format!("  {} attempts so far", status.attempt));
     }
-    if let (Some(waiting), true) = (status.waiting_ms, status.reason.is_some()) {
+    if status.reason.is_some()
+        && let Some(waiting) = status.waiting_ms
+    {
         let next = match status.next_attempt_ms {
             Some(ms) => format!("next attempt in {}", format_millis(ms)),
             None => "no retry is planned".to_owned(),
         };
         lines.push(format!("  has been waiting for {}; {next}", format_millis(waiting)));
     }
+
     lines.extend(status.warnings.iter().flat_map(|warning| labelled_lines("  WARNING: ", warning)));
     if let Some(ms) = status.finalized_in_ms {
         lines.push(format!("  the migration will be finalized in {}, which can't be undone", format_millis(ms)));
@@ -41,7 +55,12 @@ pub fn describe_status(status: &StatusReport, now_ms: i64) -> Vec<String> {
         lines.push("the migration is finalized: ZooKeeper is no longer written to and can be shut down".to_owned());
     }
     lines.extend(describe_modes(&status.modes));
-    lines.push(format!("cluster {}, node {}, {}", status.cluster_id, status.node_id, status.data_dir));
+    lines
+}
+
+/// Which controller this is, where its log ends, and its quorum.
+fn describe_log(status: &StatusReport) -> Vec<String> {
+    let mut lines = vec![format!("cluster {}, node {}, {}", status.cluster_id, status.node_id, status.data_dir)];
     if let Some(zookeeper) = &status.zookeeper {
         lines.push(format!("ZooKeeper {zookeeper}"));
     }
@@ -56,26 +75,35 @@ pub fn describe_status(status: &StatusReport, now_ms: i64) -> Vec<String> {
     if let Some(claim) = &status.claim {
         lines.push(format!("holds ZooKeeper's controller role, with epoch {}", claim.zk_epoch));
     }
+    lines
+}
+
+fn describe_zookeeper_lag(status: &StatusReport) -> Vec<String> {
+    let mut lines = Vec::new();
     if let Some(lag) = status.lag_records {
-        lines.push(match lag {
-            0 => describe_completeness(status),
-            lag => match status.lag_ms {
-                Some(ms @ ..1000) => format!("ZooKeeper is {lag} records behind, the first of them {ms} ms old"),
-                Some(ms) => {
-                    format!("ZooKeeper is {lag} records behind, the first of them {} old", format_millis(ms))
-                }
-                None => format!("ZooKeeper is {lag} records behind"),
-            },
-        });
+        let line = match status.lag_ms {
+            _ if lag == 0 => describe_completeness(status),
+            Some(ms @ ..1000) => format!("ZooKeeper is {lag} records behind, the first of them {ms} ms old"),
+            Some(ms) => format!("ZooKeeper is {lag} records behind, the first of them {} old", format_millis(ms)),
+            None => format!("ZooKeeper is {lag} records behind"),
+        };
+        lines.push(line);
     }
     if let Some(closed) = status.gate.as_ref().and_then(|gate| gate.closed_ms) {
         let closed = format_duration(Duration::from_millis(closed));
         lines.push(format!("ZooKeeper is too far behind: administrative changes have had to wait for {closed}"));
     }
+    lines
+}
+
+/// Where ZooKeeper and the log differ, and what others have written to ZooKeeper.
+fn describe_zookeeper_problems(status: &StatusReport) -> Vec<String> {
+    let mut lines = Vec::new();
     lines.extend(status.unrepresentable.iter().take(10).map(|what| format!("  ZooKeeper can't hold {what}")));
     if status.unrepresentable_count > 10 {
         lines.push("  ... (`status --json` lists more)".to_owned());
     }
+
     for HeldBackReport { path, reason, next } in status.held_back.iter().take(10) {
         lines.push(format!("HELD BACK in ZooKeeper, where brokers in KRaft mode don't see it: {path}: {reason}"));
         lines.push(format!("  next: {next}"));
@@ -89,6 +117,7 @@ pub fn describe_status(status: &StatusReport, now_ms: i64) -> Vec<String> {
     if status.held_back_count > 10 {
         lines.push(format!("  ... and {} more (`status --json` lists them)", status.held_back_count - 10));
     }
+
     for IgnoredRequestReport { path, reason, next } in status.ignored_requests.iter().take(10) {
         let next = describe_remedy(next);
         lines.push(format!("IGNORED: {path}: {reason}"));
@@ -97,19 +126,28 @@ pub fn describe_status(status: &StatusReport, now_ms: i64) -> Vec<String> {
     if status.ignored_requests.len() > 10 {
         lines.push(format!("  ... and {} more (`status --json` lists them)", status.ignored_requests.len() - 10));
     }
+
     if status.hold_given_up {
         lines.push("the log no longer reaches back to ZooKeeper's position: a full sync will follow".to_owned());
     }
     if status.foreign_writes > 0 {
         lines.push(format!("ANOTHER CLIENT WRITES TO ZOOKEEPER: noticed {} times", status.foreign_writes));
     }
+    lines
+}
+
+fn describe_brokers(status: &StatusReport) -> Vec<String> {
+    let mut lines = Vec::new();
     // Without a process `/brokers/ids` was not read.
     if status.process.is_some() {
         lines.push(format!("brokers in /brokers/ids: {}", ids(status.brokers.iter().map(|broker| broker.id))));
     }
-    lines.extend(status.brokers.iter().filter_map(|broker| {
-        broker.malformed.as_ref().map(|reason| format!("  broker {} has a malformed registration: {reason}", broker.id))
-    }));
+    for broker in &status.brokers {
+        if let Some(reason) = &broker.malformed {
+            lines.push(format!("  broker {} has a malformed registration: {reason}", broker.id));
+        }
+    }
+
     lines.extend(status.served.iter().flatten().flat_map(ServedReport::list_obstacles).map(|lack| format!("  {lack}")));
     for broker in &status.unready {
         lines.extend(broker.reasons.iter().map(|reason| format!("  broker {} {reason}", broker.id)));
@@ -128,7 +166,10 @@ pub fn describe_status(status: &StatusReport, now_ms: i64) -> Vec<String> {
 /// The state to print: the driver's, or FINALIZED if nothing is left to do after the finalization.
 pub fn name_state(status: &StatusReport) -> &str {
     let is_over = status.finalized && status.process.is_some();
-    if is_over { "FINALIZED" } else { status.driver_state.map_or(NOT_RUNNING, DriverState::name) }
+    if is_over {
+        return "FINALIZED";
+    }
+    status.driver_state.map_or(NOT_RUNNING, DriverState::name)
 }
 
 /// How complete ZooKeeper is once no change is in flight, in words.

@@ -34,8 +34,8 @@ impl RollBroker {
 
     /// Whether one of its listeners serves clients worse than before its restart.
     pub fn has_worse_listener(&self) -> bool {
-        let is_worse = |it: &ListenerOutcome| matches!(it, ListenerOutcome::Worse(_));
-        self.listeners.as_ref().is_some_and(|it| it.values().any(is_worse))
+        let is_worse = |outcome: &ListenerOutcome| matches!(outcome, ListenerOutcome::Worse(_));
+        self.listeners.as_ref().is_some_and(|listeners| listeners.values().any(is_worse))
     }
 }
 

@@ -158,7 +158,7 @@ impl<T> PartitionSample<T> {
 
     /// The sample, or `None` if it has no partition.
     pub fn unless_empty(self) -> Option<Self> {
-        (self.count > 0).then_some(self)
+        if self.count == 0 { None } else { Some(self) }
     }
 }
 

@@ -33,9 +33,10 @@ impl RollReport {
                 .next("check with kafka-get-offsets that these partitions are not empty, or shorter than before")
                 .next_by(OperatorAction::accept_for(Code::MessagesLost, &unmeasured), "then go on"));
         }
-        let losses = self.list_obstacles().into_iter().filter(|it| matches!(it, RollObstacle::MessagesLost(..)));
+        let losses =
+            self.list_obstacles().into_iter().filter(|obstacle| matches!(obstacle, RollObstacle::MessagesLost(..)));
         Err(Failure::blocked("a restarted broker has lost messages")
-            .whys(losses.map(|it| it.to_string()))
+            .whys(losses.map(|loss| loss.to_string()))
             .with_codes(lost.iter().map(|id| Acceptance::new(Code::MessagesLost, id)))
             .next("restart no other broker before you know why: check its log.dirs, and that its disks are mounted")
             .next("if the old directories still exist, stop the broker, put them back, and start it")
@@ -98,7 +99,8 @@ impl RollReport {
         let mut vanished = self.list(RollPlace::is_away);
         vanished.retain(|id| !is_explained(*id));
         let are_down = vanished.iter().all(|id| self.place_of(*id) == RollPlace::Down);
-        if vanished.len() < 2 || vanished.len() <= at_once && are_down {
+        let may_be_interrupted_roll = vanished.len() <= at_once && are_down;
+        if vanished.len() < 2 || may_be_interrupted_roll {
             return Ok(());
         }
         Err(Failure::blocked("several brokers have left /brokers/ids, so none is restarted")

@@ -79,7 +79,7 @@ impl RollReport {
 
     /// Where a broker is.
     pub fn place_of(&self, id: NodeId) -> RollPlace {
-        self.brokers.get(&id).map_or(RollPlace::Unknown, |it| it.place)
+        self.brokers.get(&id).map_or(RollPlace::Unknown, |broker| broker.place)
     }
 
     /// The operator who has a permit for a broker.
@@ -89,7 +89,7 @@ impl RollReport {
 
     /// Whether a broker must not be started in KRaft mode because of its topic ids.
     pub fn is_uncompared(&self, id: NodeId) -> bool {
-        self.brokers.get(&id).is_some_and(|it| it.topic_ids == TopicIdState::Uncompared)
+        self.brokers.get(&id).is_some_and(|broker| broker.topic_ids == TopicIdState::Uncompared)
     }
 
     /// The brokers in such a state.
@@ -156,7 +156,7 @@ impl RollReport {
         }
         let out_of_sync = self.select(|broker| broker.sync == ReplicaSync::OutOfSync);
         if !accepted.covers_each(Code::ReplicaOutOfSync, &out_of_sync) {
-            obstacles.extend(self.list_obstacles().into_iter().filter(|it| !it.is_reason_to_return()));
+            obstacles.extend(self.list_obstacles().into_iter().filter(|obstacle| !obstacle.is_reason_to_return()));
         }
         obstacles
     }
@@ -164,6 +164,6 @@ impl RollReport {
     /// Why the cluster can't spare these brokers, however long we wait.
     pub fn list_unavailable(&self, is_meant: impl Fn(NodeId) -> bool) -> Vec<RollObstacle> {
         let meant = self.brokers.iter().filter(|(id, _)| is_meant(**id));
-        meant.filter_map(|(id, it)| Some(RollObstacle::TooFewReplicas(*id, it.unavailable.clone()?))).collect()
+        meant.filter_map(|(id, broker)| Some(RollObstacle::TooFewReplicas(*id, broker.unavailable.clone()?))).collect()
     }
 }

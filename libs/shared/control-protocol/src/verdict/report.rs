@@ -49,13 +49,21 @@ impl ClientVerdict {
         if self.faults.is_empty() {
             return Ok(());
         }
-        let after = self.broker.map_or_else(|| " a restart".to_owned(), |id| format!(" the restart of broker {id}"));
-        let more = self.faults.len().checked_sub(SHOWN_MAX + 1).map(|more| format!("and {} more", more + 1));
-        Err(Failure::blocked(format!("clients are held up after{after}"))
-            .whys(self.faults.iter().take(SHOWN_MAX).map(|it| it.cause.clone()).chain(more))
-            .with_codes(self.faults.iter().map(|it| &it.accept))
+
+        let restart = match self.broker {
+            Some(id) => format!("the restart of broker {id}"),
+            None => "a restart".to_owned(),
+        };
+        let mut causes: Vec<_> = self.faults.iter().take(SHOWN_MAX).map(|fault| fault.cause.clone()).collect();
+        if self.faults.len() > SHOWN_MAX {
+            causes.push(format!("and {} more", self.faults.len() - SHOWN_MAX));
+        }
+
+        Err(Failure::blocked(format!("clients are held up after {restart}"))
+            .whys(causes)
+            .with_codes(self.faults.iter().map(|fault| &fault.accept))
             .next("look at those clients, and at the logs of the old brokers too; this ends as soon as the clients work again")
             .next_by(OperatorAction::RollBack, "if the new release is the cause, go back")
-            .next_by(OperatorAction::accept(self.faults.iter().map(|it| it.accept.clone())), "if it has another cause, go on"))
+            .next_by(OperatorAction::accept(self.faults.iter().map(|fault| fault.accept.clone())), "if it has another cause, go on"))
     }
 }
