@@ -149,7 +149,7 @@ fn the_reference_explains_each_code_and_none_is_also_a_finding() {
     let page = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/reference/codes.md")).unwrap();
     for code in MessageCode::ALL {
         assert!(page.contains(&format!("\n| `{code}` |")), "docs/reference/codes.md has no row for {code}");
-        assert!(diagnostics::Code::ALL.iter().all(|it| it.name() != code.name()), "{code}");
+        assert!(diagnostics::Code::ALL.iter().all(|finding| finding.name() != code.name()), "{code}");
     }
 }
 
@@ -173,6 +173,8 @@ fn every_command_of_the_plan_can_be_typed() {
             mtls_listeners,
             ..RunbookFacts::default()
         };
-        Runbook::of(&facts).steps.iter().for_each(|step| assert_command_line_parses(&step.command));
+        for step in &Runbook::of(&facts).steps {
+            assert_command_line_parses(&step.command);
+        }
     }
 }

@@ -81,8 +81,11 @@ pub fn run<V: VerbSet>(name: &'static str) -> ExitCode {
 }
 
 fn read<V: VerbSet>(matches: &ArgMatches) -> Result<(V, String, GlobalFlags), clap::Error> {
-    let home = matches.subcommand().filter(|(name, _)| VERB_GROUPS.contains(name)).map_or(matches, |(_, home)| home);
-    let typed = home.subcommand_name().unwrap_or_default().to_owned();
+    let parent = match matches.subcommand() {
+        Some((name, group)) if VERB_GROUPS.contains(&name) => group,
+        _ => matches,
+    };
+    let typed = parent.subcommand_name().unwrap_or_default().to_owned();
     Ok((V::from_arg_matches(matches)?, typed, GlobalFlags::from_arg_matches(matches)?))
 }
 

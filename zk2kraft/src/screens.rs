@@ -82,7 +82,7 @@ async fn check_shows_each_cause_with_its_remedy() {
     // The captured brokers don't run, and why they can't be reached depends on the machine.
     cluster.facts.brokers.query_failures.clear();
     let mut findings = check_all(&cluster.facts);
-    findings.retain(|it| it.code != diagnostics::Code::ListenerUnreachable);
+    findings.retain(|finding| finding.code != diagnostics::Code::ListenerUnreachable);
     let summary =
         CheckSummary::of(&CheckResults { zookeeper, cluster, findings, changes: Vec::new(), deferred: [].into() });
     let ending = summary.refuse_blockers().map(|()| summary.summary);

@@ -21,6 +21,8 @@ impl AcceptArgs {
 
     /// These, and what the file accepts.
     pub(crate) fn with_file(&self, file: Option<&MigrationFile>) -> AcceptedFindings {
-        file.iter().flat_map(|it| it.accept.iter()).chain(&self.accept).cloned().collect()
+        let mut accepted = file.map(|file| file.accept.clone()).unwrap_or_default();
+        accepted.extend(self.accept.iter().cloned());
+        accepted
     }
 }

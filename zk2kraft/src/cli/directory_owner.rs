@@ -11,13 +11,19 @@ use nix::unistd::{Gid, Uid, User, geteuid, setgid, setgroups, setuid};
 /// it is the owner of the directory. The owner of the folder above a link may have made that link.
 fn find_owner(data_dir: &Path) -> Option<(Uid, Gid)> {
     let path = std::path::absolute(data_dir).ok()?;
-    let target = fs::metadata(&path).ok();
+    let mut candidates = Vec::from_iter(fs::metadata(&path).ok());
     let has_link = path.ancestors().any(Path::is_symlink);
-    let folders = path.ancestors().skip(1).filter(|_| has_link).filter_map(|folder| fs::metadata(folder).ok());
-    let owned = target.into_iter().chain(folders).find(|it| it.uid() != 0)?;
+    if has_link {
+        candidates.extend(path.ancestors().skip(1).filter_map(|folder| fs::metadata(folder).ok()));
+    }
+    let owned = candidates.into_iter().find(|metadata| metadata.uid() != 0)?;
+
     let uid = Uid::from_raw(owned.uid());
-    let account = User::from_uid(uid).ok().flatten();
-    Some((uid, account.map_or(Gid::from_raw(owned.gid()), |it| it.gid)))
+    let gid = match User::from_uid(uid) {
+        Ok(Some(account)) => account.gid,
+        Ok(None) | Err(_) => Gid::from_raw(owned.gid()),
+    };
+    Some((uid, gid))
 }
 
 /// If this process is root's, it goes on as the user who owns the directory.
@@ -25,7 +31,10 @@ fn find_owner(data_dir: &Path) -> Option<(Uid, Gid)> {
 /// # Errors
 /// The system refuses that.
 pub(crate) fn become_directory_owner(data_dir: &Path) -> Result<(), Failure> {
-    let Some((uid, gid)) = find_owner(data_dir).filter(|_| geteuid().is_root()) else { return Ok(()) };
+    if !geteuid().is_root() {
+        return Ok(());
+    }
+    let Some((uid, gid)) = find_owner(data_dir) else { return Ok(()) };
     setgroups(&[gid]).and_then(|()| setgid(gid)).and_then(|()| setuid(uid)).map_err(|error| {
         Failure::failed(format!("root does not work in {}, and can't become its owner", data_dir.display()))
             .because(&error)

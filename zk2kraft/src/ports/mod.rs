@@ -59,7 +59,10 @@ impl<'a> MachinePorts<'a> {
     pub(crate) fn begin(&self, mut options: RolloutOptions) -> Rollout<'_> {
         options.restarts.accepted.clone_from(&self.setup.file.accept);
         let brokers = &self.setup.file.brokers;
-        let release = self.setup.file.statefulset.as_ref().map_or(&brokers.release, |it| &it.image);
+        let release = match &self.setup.file.statefulset {
+            Some(statefulset) => &statefulset.image,
+            None => &brokers.release,
+        };
         let route = MigrationRoute {
             cluster: self.setup.file.cluster.clone(),
             release: release.rsplit('/').next().unwrap_or_default().to_owned(),

@@ -70,7 +70,7 @@ fn explain_code(asked: &str) -> VerbResult {
     let severity = code.severity().name();
     let meaning = code.meaning();
     let outcome = VerbOutcome::done().field("code", name).field("severity", severity).field("meaning", meaning);
-    let thing = Code::ACCEPTABLE.iter().find(|(it, _)| it == code).map(|(_, thing)| thing);
+    let thing = Code::ACCEPTABLE.iter().find(|(acceptable, _)| acceptable == code).map(|(_, thing)| thing);
     let acceptance = thing.map(|thing| format!(". `--accept {name}:{thing}` accepts it")).unwrap_or_default();
     Ok(outcome.add_line(format!("{name}, a {severity}: {meaning}{acceptance}")))
 }
@@ -94,13 +94,15 @@ async fn check_before_or_after(args: CheckVerbArgs, shell: &Shell) -> VerbResult
     };
     if args.from.is_none()
         && !args.zookeeper.is_named()
-        && let Some(setup) = MigrationSetup::find()?.map(|it| args.accept.add_to(it))
+        && let Some(setup) = MigrationSetup::find()?.map(|setup| args.accept.add_to(setup))
     {
         let ports = MachinePorts::new(&setup, InterruptSignal::never(), shell);
         let rollout = ports.begin(RolloutOptions::default());
         if rollout.survey_controllers().await.can_be_undone() == Some(false) {
             let survey = rollout.survey().await;
-            rollout.describe(&survey).iter().for_each(|line| shell.print_line(line));
+            for line in rollout.describe(&survey) {
+                shell.print_line(line);
+            }
             survey.require_controller()?;
             survey.require_brokers_in_kraft_mode()?;
             return Ok(describe_remains(&find_remains(&setup).await?));
@@ -113,30 +115,32 @@ async fn check_before_or_after(args: CheckVerbArgs, shell: &Shell) -> VerbResult
 
 async fn check(args: &CheckVerbArgs, request: &CheckRequest, shell: &Shell) -> VerbResult {
     let has_setup = request.setup.is_some();
-    let output = args
-        .plan
-        .as_deref()
-        .or(has_setup.then_some(Path::new(PLAN)))
-        .map(|to| OutputTarget::begin(to, shell))
-        .transpose()?;
+    let output = match &args.plan {
+        Some(file) => Some(OutputTarget::begin(file, shell)?),
+        None if has_setup => Some(OutputTarget::begin(Path::new(PLAN), shell)?),
+        None => None,
+    };
     if let Some(settings) = request.zookeeper.read_settings()? {
         print_notes(&settings, shell);
     }
+
     let examined = check_cluster(request).await?;
     let verdict = CheckSummary::of(&examined);
     let cluster = &examined.cluster;
     let clients = ClientInventory::of(&cluster.facts);
-    examined
-        .changes
-        .iter()
-        .chain(&format_inventory(&clients))
-        .chain(&verdict.lines)
-        .chain(&save_remedies(&examined.findings))
-        .for_each(|line| shell.print_line(line));
+
+    let mut lines = examined.changes.clone();
+    lines.extend(format_inventory(&clients));
+    lines.extend_from_slice(&verdict.lines);
+    lines.extend(save_remedies(&examined.findings));
+    for line in lines {
+        shell.print_line(line);
+    }
     if verdict.notes > 0 {
         let place = if output.is_some() { "see the plan" } else { "--plan FILE writes a page with all findings" };
         shell.print_line(format_args!("{} with nothing to decide: {place}", counted(verdict.notes, "note")));
     }
+
     let mut outcome = VerbOutcome::done()
         .field("cluster_id", &cluster.summary.cluster_id)
         .field("partitions", cluster.facts.image.as_ref().map(|image| image.topics().partition_count()))
@@ -146,6 +150,7 @@ async fn check(args: &CheckVerbArgs, request: &CheckRequest, shell: &Shell) -> V
         .field("clients", &clients)
         .field("changes", &examined.changes)
         .field("deferred", &examined.deferred);
+
     if let Some(output) = output {
         let options =
             PlanOptions { name: args.name.clone(), at_once: args.at_once, restart_minutes: args.restart_minutes };
@@ -153,6 +158,7 @@ async fn check(args: &CheckVerbArgs, request: &CheckRequest, shell: &Shell) -> V
         if args.rehearse.unwrap_or(!examined.is_large()) && verdict.blockers == 0 {
             report.rehearsal = rehearse(&examined, shell).await?;
         }
+
         let written = format!("the plan is {output}");
         output.write(&page(&report), VerbOutcome::done(), shell)?;
         if let Some(rehearsal) = &report.rehearsal {
@@ -164,6 +170,7 @@ async fn check(args: &CheckVerbArgs, request: &CheckRequest, shell: &Shell) -> V
         shell.print_line(written);
         outcome = outcome.field("plan", &report.plan).field("rehearsal", &report.rehearsal);
     }
+
     if let Err(failure) = verdict.refuse_blockers() {
         return Err(failure.fields(outcome.into_fields().unwrap_or_default()));
     }
@@ -217,8 +224,8 @@ fn describe_search(subject: &str, search: &HoldSearch, step: &str, blind_spot: &
     } else {
         lines.push(format!("{subject} can go, as far as this search shows"));
     }
-    lines.extend(search.unjudged.iter().map(|it| format!("    not judged: {it}")));
-    lines.extend(search.searched.iter().map(|it| format!("    searched: {it}")));
+    lines.extend(search.unjudged.iter().map(|place| format!("    not judged: {place}")));
+    lines.extend(search.searched.iter().map(|place| format!("    searched: {place}")));
     lines.push(format!("    not searched: {blind_spot}"));
     lines
 }

@@ -62,10 +62,12 @@ async fn convert(args: ComposeArgs, shell: &Shell) -> VerbResult {
     let request = ConversionRequest { services, image, broker_client_config, accepted: accept.with_file(None) };
     let interrupt = InterruptSignal::listen()?;
     let print = |line: &str| shell.print_line(line);
+
     let conversion = match SavedConversion::find_interrupted().await? {
         Some(interrupted) => interrupted,
         None => interrupt.run_unless_requested(prepare_conversion(&request, &print)).await?,
     };
+
     if dry_run {
         return Ok(VerbOutcome::done()
             .add_line("this was a dry run: only the folder kraft was written")
@@ -75,6 +77,7 @@ async fn convert(args: ComposeArgs, shell: &Shell) -> VerbResult {
         let question = "Type yes to stop the brokers, and to convert their volumes:";
         interrupt.run_unless_requested(confirm(question, "no broker was stopped", shell)).await?;
     }
+
     let override_file = conversion.project.override_file();
     let start = format!("{} up --detach", conversion.project.with_override().render_command());
     conversion.convert(&print).await?;

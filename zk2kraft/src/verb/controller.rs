@@ -162,14 +162,14 @@ fn build_final_outcome(
             .next("leave out --until to run it as an ordinary KRaft controller");
         return Err(with_status(failure, last));
     }
-    let outcome = VerbOutcome::done()
-        .add_line(match followed {
-            FollowEnd::Reached => format!("{}, and {}", name_state(last), describe_completeness(last)),
-            FollowEnd::Interrupted | FollowEnd::Finalized | FollowEnd::Ended(_) => {
-                format!("stopped in {}", name_state(last))
-            }
-        })
-        .add_line(GO_ON);
+
+    let summary = match followed {
+        FollowEnd::Reached => format!("{}, and {}", name_state(last), describe_completeness(last)),
+        FollowEnd::Interrupted | FollowEnd::Finalized | FollowEnd::Ended(_) => {
+            format!("stopped in {}", name_state(last))
+        }
+    };
+    let outcome = VerbOutcome::done().add_line(summary).add_line(GO_ON);
     let outcome = if last.taking_over { outcome.add_line(TAKEOVER_UNFINISHED) } else { outcome };
     Ok(outcome.fields(fields(last)))
 }

@@ -151,6 +151,8 @@ mod tests {
         assert_eq!(command.get_subcommands().filter(|verb| !verb.is_hide_set()).count(), 9);
         let verbs: Vec<_> = all_verbs(&command).map(|(words, _)| words).collect();
         assert_eq!(examples().map(|(words, _)| words).collect::<Vec<_>>(), verbs);
-        examples().for_each(|(_, example)| assert_command_line_parses(&example));
+        for (_, example) in examples() {
+            assert_command_line_parses(&example);
+        }
     }
 }

@@ -72,25 +72,36 @@ pub(crate) async fn run(args: InitArgs, shell: &Shell) -> VerbResult {
         migration_mode: args.migration_mode,
         restarts_by_operator: args.restarts_by_operator,
     };
+
     let ask = async |file: &MigrationFile, origin: &SetupOrigin| {
         // The operator has named the pods of a StatefulSet, so those need no confirmation.
         let mut is_confirmed = args.yes || has_pods;
         if let SetupOrigin::Controllers { orders } = origin {
-            shell.print_line(format_args!(
-                "a migration of cluster {} to {} has begun, so its settings are taken from the controllers' machines",
-                file.cluster, file.brokers.release
-            ));
+            print_recovered_settings(file, orders, shell);
             if !orders.is_empty() {
-                shell.print_line("these lines there run a command, or may open a file of this machine:");
-                orders.iter().for_each(|line| shell.print_line(format_args!("  {line}")));
                 is_confirmed = args.yes;
             }
         }
         confirm_machines(&file.brokers.hosts, is_confirmed, shell).await
     };
+
     let folder = MigrationFolder::open_current()?;
     let written = InterruptSignal::listen()?.run_unless_requested(write_setup(request, &folder, ask)).await?;
     Ok(conclude(&written))
+}
+
+/// Says that the settings come from the controllers' machines, and lists the lines among them that need the operator's review.
+fn print_recovered_settings(file: &MigrationFile, risky_lines: &[String], shell: &Shell) {
+    shell.print_line(format_args!(
+        "a migration of cluster {} to {} has begun, so its settings are taken from the controllers' machines",
+        file.cluster, file.brokers.release
+    ));
+    if !risky_lines.is_empty() {
+        shell.print_line("these lines there run a command, or may open a file of this machine:");
+    }
+    for line in risky_lines {
+        shell.print_line(format_args!("  {line}"));
+    }
 }
 
 async fn confirm_machines(hosts: &BTreeMap<i32, String>, is_confirmed: bool, shell: &Shell) -> Result<(), Failure> {

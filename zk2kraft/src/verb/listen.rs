@@ -23,7 +23,11 @@ pub(crate) async fn run(args: ListenArgs, shell: &Shell) -> VerbResult {
     };
     for listener in args.addresses.iter().map(bind).collect::<Result<Vec<_>, _>>()? {
         // Each connection is closed at once, and nothing is read from it.
-        std::thread::spawn(move || listener.incoming().for_each(drop));
+        std::thread::spawn(move || {
+            for connection in listener.incoming() {
+                drop(connection);
+            }
+        });
     }
     shell.print_line("listening");
     tokio::time::sleep(LISTENS_FOR).await;

@@ -66,7 +66,7 @@ impl RestartArgs {
 
 fn parse_stage() -> impl TypedValueParser<Value = StageName> {
     PossibleValuesParser::new(StageName::list_all().map(StageName::as_str))
-        .try_map(|name| StageName::list_all().find(|it| it.as_str() == name).ok_or("there is no such stage"))
+        .try_map(|name| StageName::list_all().find(|stage| stage.as_str() == name).ok_or("there is no such stage"))
 }
 
 pub(crate) async fn run(args: MigrateArgs, shell: &Shell) -> VerbResult {

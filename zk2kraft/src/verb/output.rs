@@ -62,7 +62,9 @@ impl<'a> OutputTarget<'a> {
             let written = stdout.write_all(text.as_bytes()).and_then(|()| stdout.flush());
             drop(stdout);
             written.map_err(Failure::unwritten(Path::new("standard output")))?;
-            outcome.text().iter().for_each(|line| shell.note(line));
+            for line in outcome.text() {
+                shell.note(line);
+            }
             return Ok(VerbOutcome::done());
         };
         file.finish(text.as_bytes()).map_err(Failure::unwritten(self.named))?;

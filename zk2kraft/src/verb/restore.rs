@@ -47,20 +47,28 @@ pub(crate) async fn run(args: RestoreArgs, shell: &Shell) -> VerbResult {
 fn conclude(plan: &RestorePlan, dry_run: bool) -> VerbOutcome {
     let RestorePlan { ops, warnings, left } = plan;
     let written: Vec<_> = ops.iter().map(described).collect();
-    let outcome = written.iter().fold(VerbOutcome::done(), |outcome, line| outcome.add_line(format!("  {line}")));
-    let outcome = left.iter().fold(outcome, |outcome, SkippedZnode { path, why }| {
-        outcome.add_line(format!("  left as it is: {path}, {}", explain_skip_reason(*why)))
-    });
+
+    let mut outcome = VerbOutcome::done();
+    for line in &written {
+        outcome = outcome.add_line(format!("  {line}"));
+    }
+    for SkippedZnode { path, why } in left {
+        outcome = outcome.add_line(format!("  left as it is: {path}, {}", explain_skip_reason(*why)));
+    }
     // At the end, where they are seen after hundreds of lines.
-    let mut outcome = warnings.iter().fold(outcome, |outcome, warning| outcome.add_line(format!("warning: {warning}")));
-    let there = left.iter().filter(|left| left.why == SkipReason::AlreadyExists);
-    let replaceable: Vec<_> = there.map(|left| left.path.clone()).collect();
+    for warning in warnings {
+        outcome = outcome.add_line(format!("warning: {warning}"));
+    }
+
+    let existing = left.iter().filter(|left| left.why == SkipReason::AlreadyExists);
+    let replaceable: Vec<_> = existing.map(|left| left.path.clone()).collect();
     if let Some(first) = replaceable.first() {
         outcome = outcome.add_line(format!(
             "{} existing znodes that differ from the backup stay as they are: to replace one, give its exact path, for example {first}",
             replaceable.len()
         ));
     }
+
     let done = if dry_run { "would be written; nothing was" } else { "were written" };
     outcome
         .add_line(format!("{} znodes {done}", written.len()))

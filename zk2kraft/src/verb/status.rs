@@ -6,7 +6,7 @@ use control_protocol::{ControlRequest, StatusReport};
 use deployment::controller_client::ControllerClient;
 use deployment::setup::MigrationSetup;
 use metadata_core::id::TimestampMs;
-use rollout::RolloutOptions;
+use rollout::{Rollout, RolloutOptions};
 use terminal::wording::describe_status;
 use terminal::{InterruptSignal, Shell, VerbOutcome, VerbResult, fields_of};
 
@@ -34,40 +34,50 @@ async fn show_stages(follows: bool, accept: &AcceptArgs, shell: &Shell) -> VerbR
     let interrupt = InterruptSignal::listen()?;
     let ports = MachinePorts::new(&setup, interrupt.clone(), shell);
     let rollout = ports.begin(RolloutOptions::default());
-    let mut last = Vec::new();
-    let showing = async {
-        loop {
-            let survey = rollout.survey().await;
-            let mut lines = rollout.describe(&survey);
-            let controller = survey.require_controller();
-            let outcome = VerbOutcome::done()
-                .fields(survey.controllers.newest_status().map(fields_of).unwrap_or_default())
-                .field("stage", survey.stage())
-                .field("warning_codes", survey.list_warning_codes())
-                .field("clients", survey.roll().map(|it| &it.clients))
-                .field("can_be_undone", survey.controllers.can_be_undone());
-            if !follows || survey.stage().is_none() {
-                lines.iter().for_each(|line| shell.print_line(line));
-                let clients = rollout.inquire_about_clients(&survey).await;
-                let outcome = outcome.field("roll_call", rollout.read_latest_roll_call());
-                return match controller.and(clients) {
-                    Ok(()) => Ok(outcome),
-                    Err(failure) => Err(failure.fields(outcome.into_fields().unwrap_or_default())),
-                };
-            }
-            lines.extend(controller.as_ref().err().map(|failure| format!("WARNING: {failure}")));
-            if lines != last {
-                shell.print_with_time("");
-                lines.iter().for_each(|line| shell.print_line(line));
-                shell.print_object(controller.is_ok(), outcome.into_fields().unwrap_or_default());
-                last = lines;
-            }
-            tokio::time::sleep(LOOK_EVERY).await;
-        }
-    };
     tokio::select! {
-        shown = showing => shown,
+        shown = print_stages(&rollout, follows, shell) => shown,
         () = interrupt.wait_until_requested() => Ok(VerbOutcome::printed()),
+    }
+}
+
+/// Prints the stages once or, with `follows`, whenever they change until the migration is complete.
+async fn print_stages(rollout: &Rollout<'_>, follows: bool, shell: &Shell) -> VerbResult {
+    let mut last = Vec::new();
+    loop {
+        let survey = rollout.survey().await;
+        let mut lines = rollout.describe(&survey);
+        let controller = survey.require_controller();
+        let outcome = VerbOutcome::done()
+            .fields(survey.controllers.newest_status().map(fields_of).unwrap_or_default())
+            .field("stage", survey.stage())
+            .field("warning_codes", survey.list_warning_codes())
+            .field("clients", survey.roll().map(|roll| &roll.clients))
+            .field("can_be_undone", survey.controllers.can_be_undone());
+
+        if !follows || survey.stage().is_none() {
+            for line in &lines {
+                shell.print_line(line);
+            }
+            let clients = rollout.inquire_about_clients(&survey).await;
+            let outcome = outcome.field("roll_call", rollout.read_latest_roll_call());
+            return match controller.and(clients) {
+                Ok(()) => Ok(outcome),
+                Err(failure) => Err(failure.fields(outcome.into_fields().unwrap_or_default())),
+            };
+        }
+
+        if let Err(failure) = &controller {
+            lines.push(format!("WARNING: {failure}"));
+        }
+        if lines != last {
+            shell.print_with_time("");
+            for line in &lines {
+                shell.print_line(line);
+            }
+            shell.print_object(controller.is_ok(), outcome.into_fields().unwrap_or_default());
+            last = lines;
+        }
+        tokio::time::sleep(LOOK_EVERY).await;
     }
 }
 

@@ -71,7 +71,9 @@ pub(crate) async fn run(args: VerifyArgs, shell: &Shell) -> VerbResult {
         (None, _) => return Err(refuse_repair()),
     };
     if args.repair && report.total.divergent > 0 {
-        describe_comparison(&report).iter().for_each(|line| shell.print_line(line));
+        for line in describe_comparison(&report) {
+            shell.print_line(line);
+        }
         let synced: SyncedReport = controller.ask(&ControlRequest::Repair, shell).await?.ok_or_else(refuse_repair)?;
         shell.print_line(format_args!("repaired: {} written, {} deleted", synced.written, synced.deleted));
         report = controller.ask(&request, shell).await?.ok_or_else(refuse_repair)?;
@@ -102,6 +104,7 @@ fn conclude(report: &VerifyReport, shell: &Shell) -> VerbResult {
         "compared {} znodes at offset {}: divergent {}, masked {}, ignored {}",
         total.compared, report.offset, total.divergent, total.masked, total.ignored
     );
+
     if total.divergent == 0 && report.changing.is_empty() {
         let outcome =
             describe_comparison(report).into_iter().fold(VerbOutcome::done(), VerbOutcome::add_line).add_line(verdict);
@@ -111,6 +114,7 @@ fn conclude(report: &VerifyReport, shell: &Shell) -> VerbResult {
         };
         return Ok(outcome.fields(fields));
     }
+
     for line in describe_comparison(report) {
         shell.print_line(line);
     }

@@ -35,7 +35,10 @@ fn find_commands(path: &Path, found: &mut Vec<String>) {
         return;
     }
     if path.is_dir() {
-        return fs::read_dir(path).unwrap().for_each(|entry| find_commands(&entry.unwrap().path(), found));
+        for entry in fs::read_dir(path).unwrap() {
+            find_commands(&entry.unwrap().path(), found);
+        }
+        return;
     }
     let text = fs::read_to_string(path).unwrap();
     let code = text.split("#[cfg(test)]\nmod").next().unwrap().lines();

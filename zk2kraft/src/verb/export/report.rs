@@ -41,6 +41,7 @@ pub(super) fn report(request: &ExportRequest, plan: &ExportPlan) -> VerbOutcome 
     let counts = count_records_by_type(plan);
     let files = list_files(request, plan);
     let total: u64 = counts.values().sum();
+
     let verb = if request.dry_run { "would write" } else { "wrote" };
     let mut lines = Vec::new();
     let dirs = list_metadata_dirs(request, plan);
@@ -53,54 +54,60 @@ pub(super) fn report(request: &ExportRequest, plan: &ExportPlan) -> VerbOutcome 
         ));
     }
     if !request.combined {
-        lines.extend(counts.iter().filter(|_| !dirs.is_empty()).map(|(name, count)| format!("  {name}: {count}")));
+        if !dirs.is_empty() {
+            lines.extend(counts.iter().map(|(name, count)| format!("  {name}: {count}")));
+        }
         lines.extend(files.iter().map(|file| format!("{verb} {file}")));
     }
-    let format_section = |heading: &str, what: &mut dyn Iterator<Item = String>| {
-        let what: Vec<_> = what.map(|line| format!("  {line}")).collect();
-        if what.is_empty() { Vec::new() } else { std::iter::once(format!("{heading}:")).chain(what).collect() }
-    };
+
     let changes = plan.prepared.config_changes.iter();
     lines.extend(format_section(
         "configs that Kafka 4.x no longer accepts",
-        &mut changes.clone().map(|it| format!("{} of {}: {}", it.name, it.resource, it.describe())),
+        changes.clone().map(|change| format!("{} of {}: {}", change.name, change.resource, change.describe())),
     ));
     lines.extend(format_section(
         "directories that are not in the metadata: Kafka sets them aside when it starts",
-        &mut judged.strays.iter().cloned(),
+        judged.strays.iter().cloned(),
     ));
     lines.extend(format_section(
         "topics of which brokers have messages, and ZooKeeper has nothing",
-        &mut judged.lost_topics.iter().map(|topic| format!("{topic}: {HOW_TO_RESTORE}")),
+        judged.lost_topics.iter().map(|topic| format!("{topic}: {HOW_TO_RESTORE}")),
     ));
-    let pending = judged.without_topic_id.iter().map(|it| format!("{}/{}", it.dir.display(), it.replica));
+
+    let pending =
+        judged.without_topic_id.iter().map(|missing| format!("{}/{}", missing.dir.display(), missing.replica));
     if !request.converts() {
         lines.extend(format_section(
             "replicas without partition.metadata, which Kafka would set aside (--convert-brokers writes it)",
-            &mut pending.clone(),
+            pending.clone(),
         ));
     }
-    lines.extend(format_section("worth knowing", &mut judged.notes.iter().chain(&plan.warnings).cloned()));
+    lines.extend(format_section("worth knowing", judged.notes.iter().chain(&plan.warnings).cloned()));
+
     let advice = advice_of_all(plan.brokers.configs.iter().map(|(_, config)| config));
-    lines.extend(format_section(
-        "settings that are no longer accepted",
-        &mut advice.iter().map(SettingAdvice::to_string),
-    ));
+    lines.extend(format_section("settings that are no longer accepted", advice.iter().map(SettingAdvice::to_string)));
     lines.extend(format_section(
         "before you use the configurations",
-        &mut list_cautions(request, &plan.brokers.configs).into_iter(),
+        list_cautions(request, &plan.brokers.configs).into_iter(),
     ));
     let proposals = if request.combined { BTreeMap::new() } else { propose_configs(request, plan) };
     for (name, config) in &proposals {
-        lines.extend(format_section(&format!("configuration of {name}"), &mut config.iter().cloned()));
+        lines.extend(format_section(&format!("configuration of {name}"), config.iter().cloned()));
     }
-    let directories: Vec<_> = judged.conversions.iter().map(|it| directory(request, it)).collect();
+
+    let directories: Vec<_> = judged.conversions.iter().map(|conversion| directory(request, conversion)).collect();
     let settings: Vec<_> = advice
         .into_iter()
-        .map(|it| SettingObject { replacement: it.describe_replacements(), setting: it.setting, why: it.why })
+        .map(|advice| SettingObject {
+            replacement: advice.describe_replacements(),
+            setting: advice.setting,
+            why: advice.why,
+        })
         .collect();
-    let changes: Vec<_> =
-        changes.map(|it| json!({"resource": it.resource, "config": it.name, "change": it.describe()})).collect();
+    let changes: Vec<_> = changes
+        .map(|change| json!({"resource": change.resource, "config": change.name, "change": change.describe()}))
+        .collect();
+
     let mut outcome = VerbOutcome::done();
     for line in lines {
         outcome = outcome.add_line(line);
@@ -132,6 +139,15 @@ pub(super) fn report(request: &ExportRequest, plan: &ExportPlan) -> VerbOutcome 
         .field("settings", settings)
 }
 
+/// A heading with the entries indented below it; nothing if there are no entries.
+fn format_section(heading: &str, entries: impl Iterator<Item = String>) -> Vec<String> {
+    let mut lines: Vec<_> = entries.map(|entry| format!("  {entry}")).collect();
+    if !lines.is_empty() {
+        lines.insert(0, format!("{heading}:"));
+    }
+    lines
+}
+
 fn directory(request: &ExportRequest, conversion: &DirectoryConversion) -> DirectoryObject {
     let state = match (conversion.is_done, request.converts() && !request.dry_run) {
         (true, _) => "done",
@@ -150,7 +166,7 @@ fn directory(request: &ExportRequest, conversion: &DirectoryConversion) -> Direc
 /// Where each directory must be. An image's default may not be where the old one had it, and an image formats an empty directory.
 fn list_mounts(brokers: &NamedBrokers) -> impl Iterator<Item = String> {
     brokers.configs.iter().flat_map(|(id, config)| {
-        let dirs = brokers.logs.iter().filter(move |it| it.id == *id).flat_map(|it| &it.dirs);
+        let dirs = brokers.logs.iter().filter(move |broker| broker.id == *id).flat_map(|broker| &broker.dirs);
         dirs.zip(config.log_dirs()).map(move |(dir, path)| {
             format!(
                 "IMPORTANT: node {id} must find at {} the directory that is {} here",
@@ -177,6 +193,7 @@ fn describe_nodes(
         lines.extend(format_redacted_lines(&new).iter().map(|line| format!("  {line}")));
         proposed.insert(format!("node {id}"), format_redacted_lines(&new));
     }
+
     let count = quorum.voters.0.len();
     if count > 1 {
         lines.push(format!(
@@ -188,10 +205,13 @@ fn describe_nodes(
     lines.push("keep every line: some of them hold on to a default that Kafka 4 has changed".to_owned());
     lines.extend(list_mounts(&plan.brokers));
     lines.push("let only the nodes reach the controllers' ports".to_owned());
-    lines.push(match request.dry_run {
-        true => "next: run this without --dry-run, before any node starts with these settings".to_owned(),
-        false => "next: start all nodes with Kafka 4. Until then the same command with --undo reverts this".to_owned(),
-    });
+    let next = if request.dry_run {
+        "next: run this without --dry-run, before any node starts with these settings"
+    } else {
+        "next: start all nodes with Kafka 4. Until then the same command with --undo reverts this"
+    };
+    lines.push(next.to_owned());
+
     outcome = lines.into_iter().fold(outcome, VerbOutcome::add_line);
     outcome.field("voters", quorum.voters.to_string()).field("proposed", proposed)
 }
