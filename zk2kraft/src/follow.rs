@@ -53,7 +53,7 @@ pub async fn follow(
     let mut status = controller.watch();
     let mut narrator = StatusNarrator::new(topics, shell);
     let mut end = pin!(controller.wait_for_end());
-    let mut look = interval(POLL_INTERVAL);
+    let mut ticks = interval(POLL_INTERVAL);
     let mut closed = false;
     loop {
         tokio::select! {
@@ -62,7 +62,7 @@ pub async fn follow(
             end = &mut end => return end.map(FollowEnd::Ended),
             // If it closes, the end reports why.
             changed = status.changed(), if !closed => closed = changed.is_err(),
-            _ = look.tick() => narrator.show_walk_progress(controller.znodes_read(), || controller.znodes_expected()),
+            _ = ticks.tick() => narrator.show_walk_progress(controller.znodes_read(), || controller.znodes_expected()),
         }
         let now = status.borrow_and_update();
         for line in narrator.narrate(&now) {
@@ -161,15 +161,15 @@ impl<'a> StatusNarrator<'a> {
             .advance_to(topics);
     }
 
-    /// Shows the progress of states that walk over ZooKeeper before there is anything else to count: the look before
+    /// Shows the progress of states that walk over ZooKeeper before there is anything else to count: the scan before
     /// the copy, and the full sync. `znodes_read` counts everything that was ever read, `expected` estimates what a
     /// walk reads.
     fn show_walk_progress(&mut self, znodes_read: u64, expected: impl Fn() -> u64) {
         let (label, total) = match self.state {
             // The number of partitions is not known yet.
-            Some(DriverState::WaitForBrokers) if self.reason.is_none() => ("look", 0),
+            Some(DriverState::WaitForBrokers) if self.reason.is_none() => ("scan", 0),
             Some(DriverState::SyncKRaftToZk) => ("sync", expected()),
-            // A state that waits for something looks again and again.
+            // A state that waits for something reads ZooKeeper again and again.
             _ => {
                 self.walking = None;
                 self.read_before = None;

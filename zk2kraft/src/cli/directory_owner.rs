@@ -36,8 +36,11 @@ pub(crate) fn become_directory_owner(data_dir: &Path) -> Result<(), Failure> {
     }
     let Some((uid, gid)) = find_owner(data_dir) else { return Ok(()) };
     setgroups(&[gid]).and_then(|()| setgid(gid)).and_then(|()| setuid(uid)).map_err(|error| {
-        Failure::failed(format!("root does not work in {}, and can't become its owner", data_dir.display()))
-            .because(&error)
-            .next(format!("run this as the user with the id {uid}"))
+        Failure::failed(format!(
+            "refusing to work as root in {}, and can't switch to the user who owns it",
+            data_dir.display()
+        ))
+        .because(&error)
+        .next(format!("run this as the user with the id {uid}"))
     })
 }

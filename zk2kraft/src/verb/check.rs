@@ -125,26 +125,26 @@ async fn check(args: &CheckVerbArgs, request: &CheckRequest, shell: &Shell) -> V
     }
 
     let examined = check_cluster(request).await?;
-    let verdict = CheckSummary::of(&examined);
+    let checked = CheckSummary::of(&examined);
     let cluster = &examined.cluster;
     let clients = ClientInventory::of(&cluster.facts);
 
     let mut lines = examined.changes.clone();
     lines.extend(format_inventory(&clients));
-    lines.extend_from_slice(&verdict.lines);
+    lines.extend_from_slice(&checked.lines);
     lines.extend(save_remedies(&examined.findings));
     for line in lines {
         shell.print_line(line);
     }
-    if verdict.notes > 0 {
+    if checked.notes > 0 {
         let place = if output.is_some() { "see the plan" } else { "--plan FILE writes a page with all findings" };
-        shell.print_line(format_args!("{} with nothing to decide: {place}", counted(verdict.notes, "note")));
+        shell.print_line(format_args!("{} for information only: {place}", counted(checked.notes, "note")));
     }
 
     let mut outcome = VerbOutcome::done()
         .field("cluster_id", &cluster.summary.cluster_id)
         .field("partitions", cluster.facts.image.as_ref().map(|image| image.topics().partition_count()))
-        .field("blockers", verdict.blockers)
+        .field("blockers", checked.blockers)
         .field("unasked_brokers", cluster.facts.brokers.query_failures.len())
         .field("findings", &examined.findings)
         .field("clients", &clients)
@@ -155,7 +155,7 @@ async fn check(args: &CheckVerbArgs, request: &CheckRequest, shell: &Shell) -> V
         let options =
             PlanOptions { name: args.name.clone(), at_once: args.at_once, restart_minutes: args.restart_minutes };
         let mut report = MigrationReport::of_check(request, &examined, &options);
-        if args.rehearse.unwrap_or(!examined.is_large()) && verdict.blockers == 0 {
+        if args.rehearse.unwrap_or(!examined.is_large()) && checked.blockers == 0 {
             report.rehearsal = rehearse(&examined, shell).await?;
         }
 
@@ -164,23 +164,23 @@ async fn check(args: &CheckVerbArgs, request: &CheckRequest, shell: &Shell) -> V
         if let Some(rehearsal) = &report.rehearsal {
             rehearsal.refuse_differences()?;
             shell.print_line("the migration and the way back were rehearsed on a copy in memory, and nothing was lost");
-        } else if verdict.blockers == 0 {
+        } else if checked.blockers == 0 {
             shell.print_line("the migration was not rehearsed: --rehearse true does that");
         }
         shell.print_line(written);
         outcome = outcome.field("plan", &report.plan).field("rehearsal", &report.rehearsal);
     }
 
-    if let Err(failure) = verdict.refuse_blockers() {
+    if let Err(failure) = checked.refuse_blockers() {
         return Err(failure.fields(outcome.into_fields().unwrap_or_default()));
     }
     let next = match has_setup {
-        true => "next: zk2kraft migrate --trial; or without --trial, when the time has come",
+        true => "next: zk2kraft migrate --trial; or without --trial, when you are ready to migrate",
         false => {
-            "no machine was looked at, so clients that Kafka 4 refuses were not looked for: after `zk2kraft init`, `check` does both"
+            "no host was inspected, and there was no search for clients that Kafka 4 refuses: after `zk2kraft init`, `check` does both"
         }
     };
-    Ok(outcome.add_line(verdict.summary).add_line(next))
+    Ok(outcome.add_line(checked.summary).add_line(next))
 }
 
 /// `None` if the metadata can't be copied.
@@ -220,11 +220,13 @@ fn describe_search(subject: &str, search: &HoldSearch, step: &str, blind_spot: &
         lines.extend(search.holds.iter().map(|hold| format!("    {hold}")));
         lines.push(format!("    -> {step}"));
     } else if !search.unjudged.is_empty() {
-        lines.push(format!("no use of {subject} was found, but check what was not judged before you remove it"));
+        lines.push(format!(
+            "no use of {subject} was found, but review the items that could not be checked before you remove it"
+        ));
     } else {
-        lines.push(format!("{subject} can go, as far as this search shows"));
+        lines.push(format!("{subject} can be removed, as far as this search shows"));
     }
-    lines.extend(search.unjudged.iter().map(|place| format!("    not judged: {place}")));
+    lines.extend(search.unjudged.iter().map(|place| format!("    not checked: {place}")));
     lines.extend(search.searched.iter().map(|place| format!("    searched: {place}")));
     lines.push(format!("    not searched: {blind_spot}"));
     lines
@@ -238,7 +240,7 @@ mod tests {
 
     #[test]
     fn nothing_can_go_while_something_was_not_judged() {
-        let can_go = |search: &HoldSearch| describe_search("it", search, "", "").concat().contains("can go");
+        let can_go = |search: &HoldSearch| describe_search("it", search, "", "").concat().contains("can be removed");
         assert!(can_go(&HoldSearch::default()));
         assert!(!can_go(&HoldSearch { unjudged: ["a".to_owned()].into(), ..HoldSearch::default() }));
         assert!(!can_go(&HoldSearch { holds: ["a".to_owned()].into(), ..HoldSearch::default() }));

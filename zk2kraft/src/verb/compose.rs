@@ -27,7 +27,7 @@ pub struct ComposeArgs {
     yes: bool,
     #[command(flatten)]
     accept: AcceptArgs,
-    /// After the start: compare settings, topics, rights and end offsets with those from before the stop
+    /// After the start: compare settings, topics, ACLs and end offsets with those from before the stop
     #[arg(long, conflicts_with_all = ["services", "image", "dry_run", "undo"])]
     verify: bool,
     /// Put the volumes back as they were, unless Kafka has started in KRaft mode
@@ -41,7 +41,7 @@ pub(crate) async fn run(args: ComposeArgs, shell: &Shell) -> VerbResult {
         let verified = SavedConversion::require()?.verify(&|line| shell.print_line(line)).await?;
         return Ok(VerbOutcome::done()
             .add_line(format!("as before: {}", verified.summary))
-            .add_line(format!("ZooKeeper, its volumes and the folder {WORK_FOLDER} can go"))
+            .add_line(format!("you can remove ZooKeeper, its volumes and the folder {WORK_FOLDER}"))
             .add_line(format!("next: {}", verified.upgrade))
             .field("upgrade", &verified.upgrade));
     }
@@ -84,7 +84,7 @@ async fn convert(args: ComposeArgs, shell: &Shell) -> VerbResult {
     Ok(VerbOutcome::done()
         .add_line(format!("converted the volumes, and wrote {override_file}; keep it, and the folder {FOLDER}"))
         .add_line(format!(
-            "next: {start}; then zk2kraft compose --verify. Until the first, `zk2kraft compose --undo` goes back"
+            "next: {start}; then zk2kraft compose --verify. Until the nodes have started, `zk2kraft compose --undo` reverts the conversion"
         ))
         .field("start", start))
 }

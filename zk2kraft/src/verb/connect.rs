@@ -17,7 +17,7 @@ pub struct ConnectArgs {
 async fn open(data_dir: &Path) -> Result<UnixStream, Failure> {
     let there = data_dir.display();
     data_dir.join("meta.properties").try_exists().map_err(|error| {
-        Failure::failed(format!("{there} can't be looked at"))
+        Failure::failed(format!("can't access {there}"))
             .because(&error)
             .next("run this as the controller's user or as root: see `reach` in zk2kraft.toml")
     })?;
@@ -62,12 +62,12 @@ mod on_files {
 
     /// A link to itself stands in for missing permissions, because those don't stop root.
     #[tokio::test]
-    async fn a_directory_that_can_not_be_looked_at_is_not_reported_as_one_without_a_controller() {
+    async fn a_directory_that_can_not_be_accessed_is_not_reported_as_one_without_a_controller() {
         let outer = tempfile::tempdir().unwrap();
         let refusal = async || open(outer.path()).await.unwrap_err().what().to_owned();
         assert!(refusal().await.starts_with("no controller runs in"));
 
         symlink("meta.properties", outer.path().join("meta.properties")).unwrap();
-        assert!(refusal().await.ends_with("can't be looked at"));
+        assert!(refusal().await.contains("can't access"));
     }
 }

@@ -83,13 +83,13 @@ fn format_recheck_command(path: &Path, zookeeper: &ZooKeeperArgs, report: &Rollb
 }
 
 /// The outcome, or a failure if the cluster is not healthy.
-fn conclude(report: &RollbackReport, look_again: &str, shell: &Shell) -> VerbResult {
+fn conclude(report: &RollbackReport, recheck_command: &str, shell: &Shell) -> VerbResult {
     let fields = terminal::fields_of(report);
     if report.troubles.is_empty() {
         let outcome = describe_rollback(report)
             .into_iter()
             .fold(VerbOutcome::done(), VerbOutcome::add_line)
-            .add_line(verdict(report));
+            .add_line(summarize(report));
         return Ok(outcome.fields(fields));
     }
     for line in describe_rollback(report) {
@@ -103,11 +103,11 @@ fn conclude(report: &RollbackReport, look_again: &str, shell: &Shell) -> VerbRes
             "start each broker that is down, and give the controller time to start: it logs `Ready to serve as the new controller`"
         }
     };
-    let failure = failure.next(first).next(format!("then check again: {look_again}"));
+    let failure = failure.next(first).next(format!("then check again: {recheck_command}"));
     Err(failure.fields(fields))
 }
 
-fn verdict(report: &RollbackReport) -> String {
+fn summarize(report: &RollbackReport) -> String {
     match (report.dry_run, report.rolled_back, report.wrote) {
         (true, true, _) => "already rolled back: nothing is left to do".to_owned(),
         (true, false, _) => "this is the plan; nothing was written to ZooKeeper".to_owned(),

@@ -97,7 +97,7 @@ fn print_recovered_settings(file: &MigrationFile, risky_lines: &[String], shell:
         file.cluster, file.brokers.release
     ));
     if !risky_lines.is_empty() {
-        shell.print_line("these lines there run a command, or may open a file of this machine:");
+        shell.print_line("these lines of those settings run a command, or may open a file on this machine:");
     }
     for line in risky_lines {
         shell.print_line(format_args!("  {line}"));

@@ -1,4 +1,4 @@
-//! `zk2kraft controller listen`: holds a controller's ports for a while, so that `check` can try the firewalls before any controller exists.
+//! `zk2kraft controller listen`: holds a controller's ports for a while, so that `check` can test the firewalls before any controller exists.
 
 use std::net::TcpListener;
 use std::time::Duration;

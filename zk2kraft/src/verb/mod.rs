@@ -37,13 +37,13 @@ use crate::program::{VerbSet, on_tokio};
 pub enum ProgramVerb {
     /// Ask the cluster how it is set up, and write zk2kraft.toml and its secrets
     Init(init::InitArgs),
-    /// Find what is in the way, rehearse, and write the plan. Changes nothing in the cluster
+    /// Find what blocks the migration, rehearse it, and write the plan. Changes nothing in the cluster
     Check(Box<check::CheckVerbArgs>),
     /// Migrate the cluster, from whichever stage it is in. Asks before it takes over or finalizes
     Migrate(migrate::MigrateArgs),
     /// Show how far the migration is, and whether it can still be undone
     Status(status::StatusArgs),
-    /// Go the whole way back to ZooKeeper, from any stage before the migration is finalized
+    /// Roll the cluster back to ZooKeeper, from any stage before the migration is finalized
     Rollback(rollback::RollbackArgs),
     /// Forget a broker that is gone for good, so that no stage waits for it
     Retire(retire::RetireArgs),
@@ -91,7 +91,7 @@ pub enum ControllerVerb {
     Report(Box<report::ReportArgs>),
     /// Connect standard input and output with a controller's socket, for a verb on another machine
     Connect(connect::ConnectArgs),
-    /// Accept connections for five minutes, so that `check` can try the firewalls
+    /// Accept connections for five minutes, so that `check` can test the firewalls
     Listen(listen::ListenArgs),
 }
 

@@ -46,7 +46,7 @@ impl<'a> OutputTarget<'a> {
             return Ok(Self { named: to, file: Some(file) });
         }
         if shell.json() {
-            return Err(Failure::usage("standard output can't take both the file and the object of --json")
+            return Err(Failure::usage("standard output can't take both the file and the output of --json")
                 .next("name a file in place of `-`, or leave out --json"));
         }
         Ok(Self { named: to, file: None })

@@ -26,7 +26,7 @@ pub struct StatusArgs {
 }
 
 /// The pause between two screens. Each costs a login or two on every machine.
-const LOOK_EVERY: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The stages of the migration in `zk2kraft.toml`.
 async fn show_stages(follows: bool, accept: &AcceptArgs, shell: &Shell) -> VerbResult {
@@ -77,7 +77,7 @@ async fn print_stages(rollout: &Rollout<'_>, follows: bool, shell: &Shell) -> Ve
             shell.print_object(controller.is_ok(), outcome.into_fields().unwrap_or_default());
             last = lines;
         }
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 

@@ -96,18 +96,18 @@ async fn compare_with_directory(path: &Path, args: &VerifyArgs, shell: &Shell) -
     show_while(comparing, reports, ShownProgress::new(shell, "verify", "znodes")).await
 }
 
-/// The verdict. It always has all counts, because "divergent 0" means little if hardly anything was compared.
+/// The result. It always has all counts, because "divergent 0" means little if hardly anything was compared.
 fn conclude(report: &VerifyReport, shell: &Shell) -> VerbResult {
     let fields: FailureFields = terminal::fields_of(report).into_iter().collect();
     let total = report.total;
-    let verdict = format!(
+    let summary = format!(
         "compared {} znodes at offset {}: divergent {}, masked {}, ignored {}",
         total.compared, report.offset, total.divergent, total.masked, total.ignored
     );
 
     if total.divergent == 0 && report.changing.is_empty() {
         let outcome =
-            describe_comparison(report).into_iter().fold(VerbOutcome::done(), VerbOutcome::add_line).add_line(verdict);
+            describe_comparison(report).into_iter().fold(VerbOutcome::done(), VerbOutcome::add_line).add_line(summary);
         let outcome = match report.behind_records {
             0 => outcome.add_line("ZooKeeper and the log agree"),
             behind => outcome.add_line(format!("dual-write is behind: the log has {behind} records after that offset")),
@@ -120,11 +120,11 @@ fn conclude(report: &VerifyReport, shell: &Shell) -> VerbResult {
     }
     if total.divergent == 0 {
         let failure = Failure::blocked("some znodes could not be compared, because brokers kept changing them")
-            .why(verdict)
+            .why(summary)
             .next("run the same command again, if possible while clients don't change them");
         return Err(failure.fields(fields));
     }
-    let failure = Failure::divergent(verdict).next_by(
+    let failure = Failure::divergent(summary).next_by(
         OperatorAction::Repair,
         "find out what wrote there; then, while a controller runs, make ZooKeeper equal to the log again",
     );
@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn the_verdict_comes_with_all_counts() {
+    fn the_result_comes_with_all_counts() {
         let shell = Shell::new("verify", false);
         let outcome = conclude(&report(0), &shell).unwrap();
         assert_eq!(outcome.text().last().unwrap(), "ZooKeeper and the log agree");

@@ -153,7 +153,7 @@ impl AuditLog {
                 .map_err(Failure::unwritten(&path))
         });
         if let Err(failure) = written.await {
-            tracing::warn!(?entry, "this is missing in the audit log: {failure}");
+            tracing::warn!(?entry, "this entry could not be written to the audit log: {failure}");
         }
     }
 }

@@ -289,7 +289,7 @@ fn secure_listener(
         let key = format!("listener.name.{}.gssapi.sasl.jaas.config", name.to_lowercase());
         if !service.is_at(host) {
             return Err(unusable(format!(
-                "{key}: clients would come with a ticket for {}/{host}, but its principal is {}: name this host's principal and keytab",
+                "{key}: clients would present a ticket for {}/{host}, but its principal is {}: name this host's principal and keytab",
                 service.name(),
                 service.login.principal
             )));

@@ -1,4 +1,4 @@
-//! What brokers show of their cluster, to be compared across a stop: settings, topics, rights and end offsets.
+//! What brokers show of their cluster, to be compared across a stop: settings, topics, ACLs and end offsets.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,7 +26,7 @@ const DEFAULT_SOURCE: i8 = 5;
 const TOPIC_SOURCE: i8 = 1;
 const ANY: i8 = 1;
 
-/// Parts of the names of settings that KRaft mode or another image must spell differently. The rights show whether there is an authorizer.
+/// Parts of the names of settings that KRaft mode or another image must spell differently. The ACLs show whether there is an authorizer.
 const RESPELLED: [&str; 8] = [
     "listeners",
     "protocol.map",
@@ -197,9 +197,9 @@ impl ClusterInventory {
                 continue;
             }
             match (end, new_end) {
-                (Some(_), None) => found.push(format!("no leader says where {name} ends")),
+                (Some(_), None) => found.push(format!("no leader reports the end offset of {name}")),
                 (Some(end), Some(new_end)) if new_end < end => {
-                    found.push(format!("{name} ends at {new_end}, and ended at {end}"));
+                    found.push(format!("the end offset of {name} is {new_end}, but was {end}"));
                 }
                 _ => {}
             }
@@ -229,9 +229,9 @@ impl ClusterInventory {
         let settings = self.configs.values().flat_map(BTreeMap::values).flatten().count();
         let ends = self.partitions.values().filter(|(_, end)| end.is_some()).count();
         format!(
-            "{}, {}, and the ends of {ends} of {}",
+            "{}, {}, and the end offsets of {ends} of {}",
             diagnostics::counted(settings, "setting"),
-            diagnostics::counted(self.rights.len(), "right"),
+            diagnostics::counted(self.rights.len(), "ACL"),
             diagnostics::counted(self.partitions.len(), "partition")
         )
     }
@@ -259,7 +259,7 @@ mod tests {
         let refused =
             ClusterInventory { refusals_of_rights: ["no authorizer".to_owned()].into(), ..Default::default() };
         assert_eq!(ClusterInventory::default().list_differences(&refused), ["new: no authorizer"]);
-        assert!(refused.summarize().contains(" 0 rights"), "{}", refused.summarize());
+        assert!(refused.summarize().contains(" 0 ACLs"), "{}", refused.summarize());
     }
 
     /// Kafka shows `broker.id=-1` under both names.
@@ -277,8 +277,8 @@ mod tests {
         let before = make(Some(5), Some("-1"), "a");
         for (now, expected) in [
             (make(Some(9), Some("-1"), "a"), ""),
-            (make(Some(0), Some("-1"), "a"), "t-0 ends at 0, and ended at 5"),
-            (make(None, Some("-1"), "a"), "no leader says where t-0 ends"),
+            (make(Some(0), Some("-1"), "a"), "the end offset of t-0 is 0, but was 5"),
+            (make(None, Some("-1"), "a"), "no leader reports the end offset of t-0"),
             (make(Some(5), None, "a"), "broker 1 has log.retention.hours=its default, and had -1"),
             (make(Some(5), Some("-1"), "b"), "gone: a; new: b"),
             (ClusterInventory::default(), "t-0 is missing; gone: a"),

@@ -34,7 +34,7 @@ use znodes::import::ImportProblem;
 use crate::options::BrokerServiceOptions;
 
 /// How often the leader looks for brokers that were restarted.
-const LOOK_EVERY: Duration = Duration::from_secs(2);
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
 /// How long an answer counts. Without a restart only a broker's dynamic configs change.
 const ANSWER_VALID_FOR: Duration = Duration::from_secs(60);
@@ -219,7 +219,7 @@ impl SettingsCheck {
     /// Keeps comparing while this controller leads. Runs until it is dropped.
     pub(crate) async fn watch(self: Arc<Self>, log: Arc<dyn QuorumLog>) {
         loop {
-            sleep(LOOK_EVERY).await;
+            sleep(POLL_INTERVAL).await;
             if log.quorum().leader == Some(log.node_id()) {
                 self.compare(&log.image(), false).await;
             } else {

@@ -45,7 +45,7 @@ pub struct RollbackStep {
 /// A rollback, planned or done.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct RollbackReport {
-    /// The stage in which the rollback found the migration.
+    /// The state in which the rollback found the migration.
     #[serde(with = "state_names")]
     pub stage: RollbackStartState,
     /// The migration state in the log; `None` without a log.
@@ -77,7 +77,7 @@ pub struct RollbackReport {
     pub removed: Vec<String>,
     /// The file with the copy of them.
     pub kept_in: Option<String>,
-    /// Partition states that were looked at.
+    /// How many partition states were read.
     pub partition_states: u64,
     /// Partitions whose znode has a version above their partition epoch.
     pub versions_above: u64,

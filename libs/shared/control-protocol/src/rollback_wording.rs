@@ -9,7 +9,7 @@ use crate::{RollbackReport, describe_kept_topics};
 /// What a rollback will do or has done, and what is left to the operator.
 pub fn describe_rollback(report: &RollbackReport) -> Vec<String> {
     let mut lines =
-        vec![format!("{} (log: {}): {}", report.stage.name(), report.migration_state, explain_stage(report))];
+        vec![format!("{} (log: {}): {}", report.stage.name(), report.migration_state, explain_start_state(report))];
     for (number, step) in report.steps.iter().enumerate() {
         lines.push(format!("{}. {}", number + 1, step.step));
         lines.push(format!("     before: {}", step.before));
@@ -112,15 +112,15 @@ fn describe_aftermath(report: &RollbackReport) -> Vec<String> {
     lines
 }
 
-fn explain_stage(report: &RollbackReport) -> &'static str {
+fn explain_start_state(report: &RollbackReport) -> &'static str {
     match report.stage {
         RollbackStartState::NothingTaken => "this log never took over anything",
         RollbackStartState::RoleHeld => "the controller role is taken, but nothing is copied",
         RollbackStartState::Migrating => "the metadata is copied, and dual-write keeps ZooKeeper up to date",
-        RollbackStartState::ControllerLeft => "the marker is gone, but our registration is still there",
-        RollbackStartState::MarkerLeft => "the role is no longer ours, but our marker is still there",
+        RollbackStartState::ControllerLeft => "/migration is gone, but /controller still names one of our controllers",
+        RollbackStartState::MarkerLeft => "/controller is no longer ours, but our /migration is still there",
         RollbackStartState::EpochTooLow => {
-            "nothing of ours is there, but the next controller could not change every partition"
+            "nothing of ours is left, but /controller_epoch is too low for the next controller to change every partition"
         }
         _ => "ZooKeeper no longer holds anything of this log",
     }

@@ -307,7 +307,7 @@ pub struct IgnoredRequestReport {
 }
 
 /// The health of a controller, in figures that cost the same however large the cluster is. A status contains more, but
-/// needs a look through the whole image.
+/// has to scan the whole image.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct HealthReport {
     /// Why this controller can't do its part now, or, on the leader, which broker does not work with it, or which

@@ -120,7 +120,7 @@ codes! {
     AccessDenied = "ACCESS_DENIED", Blocker,
         "ZooKeeper's access lists would not let the controllers write, with the credentials that this command has";
     BrokerTooOld = "BROKER_TOO_OLD", Blocker,
-        "the broker runs a release before 2.8, or one before 3.5 is to get migration settings. The finding has the way: see docs/guides/old-releases.md";
+        "the broker runs a release before 2.8, or one before 3.5 although it would need migration settings. The finding says what to do: see docs/guides/old-releases.md";
     AgentUnusable = "AGENT_UNUSABLE", Blocker,
         "beside brokers of Kafka 2.8 to 3.4 a broker in KRaft mode needs the Java agent, and can't be started with it: see docs/guides/old-releases.md";
     BrokerLogin = "BROKER_LOGIN", Blocker,
@@ -300,8 +300,8 @@ codes! {
     ClockSkew = "CLOCK_SKEW", Warning,
         "a machine's clock is off by more than a minute, so certificates and Kerberos tickets may be refused there";
     NotChecked = "NOT_CHECKED", Warning,
-        "a keytab or a certificate of the controllers could not be tried on this machine: each controller tries its \
-         own when it starts. Or something could not be tried on another machine";
+        "a keytab or a certificate of the controllers could not be tested on this machine: each controller tests its \
+         own when it starts. Or something could not be tested on another machine";
     ListenerUnreachable = "LISTENER_UNREACHABLE", Warning,
         "this machine can't connect to a broker's listener";
     OldRelease = "OLD_RELEASE", Note,

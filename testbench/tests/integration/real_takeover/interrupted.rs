@@ -77,6 +77,6 @@ async fn a_trial_that_is_under_way_can_be_made_one_for_good() {
     };
     let order = TakeoverRequest { trial_seconds: Some(3600), ..TakeoverRequest::default() };
     let (trial, for_good) = tokio::join!(old.cluster.take_over(order), for_good);
-    assert_blocked(&trial, "taken them over for good");
+    assert_blocked(&trial, "taken them over permanently");
     assert_eq!(for_good.unwrap().rolled_back_to, None);
 }

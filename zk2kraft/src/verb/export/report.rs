@@ -202,7 +202,7 @@ fn describe_nodes(
             counted(count, "controller")
         ));
     }
-    lines.push("keep every line: some of them hold on to a default that Kafka 4 has changed".to_owned());
+    lines.push("keep every line: some of them preserve a default that Kafka 4 has changed".to_owned());
     lines.extend(list_mounts(&plan.brokers));
     lines.push("let only the nodes reach the controllers' ports".to_owned());
     let next = if request.dry_run {

@@ -13,7 +13,7 @@ use crate::rollback::ShutdownReason;
 use crate::takeover::StoredOrder;
 
 /// A takeover can end without a change of the migration's status.
-const LOOK_EVERY: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Why a controller has nothing left to do.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -63,9 +63,9 @@ impl Controller {
                     return failure;
                 }
             }
-            let has_ended = matches!(timeout(LOOK_EVERY, status.changed()).await, Ok(Err(_)));
+            let has_ended = matches!(timeout(POLL_INTERVAL, status.changed()).await, Ok(Err(_)));
             if has_ended {
-                tokio::time::sleep(LOOK_EVERY).await;
+                tokio::time::sleep(POLL_INTERVAL).await;
             }
         }
     }

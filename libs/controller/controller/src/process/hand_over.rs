@@ -59,7 +59,7 @@ impl Controller {
         }
         let decide = |image: &MetadataImage| Ok(ControllerResult { records: list_records(image), answer: () });
         self.writer.write(WriteClass::Settings, decide).await.map_err(|error| {
-            Failure::failed("the hand-over was not begun, because the configs that Kafka 4 has renamed may not be set")
+            Failure::failed("the hand-over was not begun, because the configs that Kafka 4 has renamed could not be set, or only in part")
                 .why(error.to_string())
                 .next("run the same command again")
         })

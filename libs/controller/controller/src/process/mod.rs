@@ -78,12 +78,12 @@ fn explain_open_failure(error: Error, path: &Path, of_several: bool) -> Failure 
         return failure.next("check that this is the right directory, and the right file for it");
     }
     let failure =
-        failure.next_by(OperatorAction::DumpLog(path.to_owned()), "see what is sound (for a snapshot, name its file)");
+        failure.next_by(OperatorAction::DumpLog(path.to_owned()), "see what is intact (for a snapshot, name its file)");
     // The error says how to rebuild one of several controllers. A copy of its directory must not take part again.
     match of_several {
         true => failure,
         false => failure.next(
-            "go on with the newest sound copy, or without one as docs/guides/going-back.md says for lost directories",
+            "continue with the newest intact copy, or without one as docs/guides/going-back.md says for lost directories",
         ),
     }
 }
@@ -210,7 +210,7 @@ impl Controller {
         let path = data_dir.path.clone();
         if let Some(peers) = &mut log_options.peers {
             peers.ended_logs =
-                run_blocking("the earlier logs were not looked at", move || Ok(find_ended_logs(&path))).await?;
+                run_blocking("the earlier logs could not be listed", move || Ok(find_ended_logs(&path))).await?;
         }
         let opened = KraftLog::open(log_options).await;
         let log = opened.map_err(|error| explain_open_failure(error, &data_dir.path, options.peers.is_some()))?;

@@ -32,8 +32,8 @@ const CONNECTIONS_MAX: usize = 128;
 const REQUEST_BYTES_MAX: usize = 16 * 1024;
 /// A connection is closed after this time, answered or not.
 const ANSWERED_WITHIN: Duration = Duration::from_secs(10);
-/// How often the totals are recorded, and the scrapers looked at.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+/// How often the totals are recorded, and the scrapers checked.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// How long to pause after a failure to accept, for example because the process has too many open files.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
@@ -82,7 +82,7 @@ impl Controller {
         let is_finalized = self.log.image().zk_migration_state() == ZkMigrationState::PostMigration;
         while is_finalized && let behind @ 1.. = self.scrapers.behind(Instant::now()) {
             reporter.report(0, Some(behind as u64), "scrapes");
-            sleep(LOOK_EVERY).await;
+            sleep(POLL_INTERVAL).await;
             if reporter.client_has_gone() {
                 return Err(Failure::failed("interrupted before the hand-over began"));
             }
@@ -139,7 +139,7 @@ async fn serve_http_connection(stream: TcpStream, client: IpAddr, answering: Arc
 impl MonitoringState {
     /// Records the totals from which rates are calculated.
     async fn observe(self: Arc<Self>) {
-        let mut ticks = interval(LOOK_EVERY);
+        let mut ticks = interval(POLL_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             let at = ticks.tick().await;
@@ -181,7 +181,7 @@ impl MonitoringState {
                     Err(_) => text(StatusCode::INTERNAL_SERVER_ERROR, "the health can't be written\n"),
                 }
             }
-            _ => text(StatusCode::NOT_FOUND, "there is /metrics, and /health\n"),
+            _ => text(StatusCode::NOT_FOUND, "only /metrics and /health are served\n"),
         }
     }
 }

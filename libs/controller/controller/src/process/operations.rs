@@ -131,7 +131,7 @@ impl Controller {
                 "the migration can't be finalized yet: the brokers have not shown that they work with the new \
                  controllers",
             )
-            .next_by(OperatorAction::TakeOver, "wait until they have, or have their own controller back"));
+            .next_by(OperatorAction::TakeOver, "wait until they have shown it, or until the takeover is rolled back"));
         }
         let already = self.log.image().zk_migration_state() == ZkMigrationState::PostMigration;
         let asked =
@@ -229,7 +229,7 @@ impl Controller {
         repaired.map_err(|error| {
             explain_store_error(error).while_doing("ZooKeeper is not in line with the log yet").next_by(
                 OperatorAction::ShowStatus,
-                "the controller corrects ZooKeeper as soon as it can; see what keeps it",
+                "the controller corrects ZooKeeper as soon as it can; see what delays it",
             )
         })?;
         Ok(self.read_status().await.sync.unwrap_or_default())

@@ -51,7 +51,10 @@ impl Controller {
         if is_forward && !self.is_proved() {
             return Err(not_yet("the brokers have not shown that they work with the new controllers")
                 .whys(self.list_unserved_brokers(&left_out).iter().map(ToString::to_string))
-                .next_by(OperatorAction::TakeOver, "wait until they have, or have their own controller back"));
+                .next_by(
+                    OperatorAction::TakeOver,
+                    "wait until they have shown it, or until the takeover is rolled back",
+                ));
         }
         if is_forward && !is_running {
             return Err(not_yet("dual-write is not running")
@@ -129,7 +132,7 @@ impl Controller {
         settings.find_restart_blockers(&self.log.image(), self.store.held_back())
     }
 
-    /// Looks at a broker that is about to be restarted, and remembers how its listeners answer, and its end offsets.
+    /// Inspects a broker that is about to be restarted, and remembers how its listeners answer, and its end offsets.
     ///
     /// # Errors
     /// This controller does not lead, or serves no brokers.
@@ -174,7 +177,7 @@ impl Controller {
 
         let mut present = Ok(None);
         if question.direction == RollDirection::Forward {
-            present = self.look_at_brokers().await;
+            present = self.read_live_brokers().await;
             // This holds for a broker that is down too, which need not wait for anything else.
             refuse(&self.find_restart_blockers(), "no broker may be started in KRaft mode yet")?;
         }
@@ -193,7 +196,7 @@ impl Controller {
     /// Has the log catch up with what brokers have written, and returns those in `/brokers/ids`; `None` once the migration is finalized.
     ///
     /// The watch there is no evidence for a permit. It has a session of its own, so it can be behind while dual-write runs.
-    async fn look_at_brokers(&self) -> Result<Option<BTreeMap<NodeId, BrokerPresence>>, Failure> {
+    async fn read_live_brokers(&self) -> Result<Option<BTreeMap<NodeId, BrokerPresence>>, Failure> {
         if self.log.image().zk_migration_state() == ZkMigrationState::PostMigration {
             return Ok(None);
         }

@@ -49,7 +49,7 @@ impl Controller {
             self.ledger.read()?.check_no_permits().map_err(|failure| {
                 failure.next_by(
                     OperatorAction::accept_for(diagnostics::Code::BrokerLeftBehind, ['*']),
-                    "or, if you are sure that it won't be, go on",
+                    "or, if you are sure that the broker won't be restarted, go on",
                 )
             })?;
         }

@@ -196,12 +196,12 @@ impl Controller {
         let facts =
             check_file(&config, &options, ClusterFacts { controllers, ..ClusterFacts::default() }, &notes).await?;
 
-        let looked = tokio::select! {
+        let inspected = tokio::select! {
             biased;
             () = cancellation => return Err(Failure::failed("interrupted").next("start it again")),
-            looked = inspect_zookeeper(&config, &options, facts, &notes) => looked,
+            inspected = inspect_zookeeper(&config, &options, facts, &notes) => inspected,
         };
-        let cluster = match looked {
+        let cluster = match inspected {
             Ok(cluster) => cluster,
             // A finalized migration needs no ZooKeeper.
             Err(failure) => {
@@ -287,7 +287,8 @@ async fn prepare_data_dir(
 
     if !config.quorum.relays.is_empty() {
         let path = path.clone();
-        if let Some(apart) = run_blocking("the data directory was not looked at", move || set_aside(&path)).await? {
+        if let Some(apart) = run_blocking("the data directory could not be inspected", move || set_aside(&path)).await?
+        {
             notes(&format!("starting again; the log of the last try is in {}", apart.display()));
         }
     }
@@ -341,7 +342,7 @@ struct ClusterIdentity {
     topics: u64,
 }
 
-/// Looks at ZooKeeper before anything is written anywhere.
+/// Inspects ZooKeeper before anything is written anywhere.
 async fn inspect_zookeeper(
     config: &ControllerConfig,
     options: &ControllerOptions,
@@ -349,21 +350,21 @@ async fn inspect_zookeeper(
     notes: &NoteReceiver,
 ) -> Result<ClusterIdentity, Failure> {
     let data_dir = &config.data_dir;
-    let mut look = pin!(inspect_cluster_if_reachable(options.connector.as_ref()));
-    let looked = match timeout(ZOOKEEPER_STARTUP_TIMEOUT, &mut look).await {
-        Ok(looked) => looked?,
+    let mut inspection = pin!(inspect_cluster_if_reachable(options.connector.as_ref()));
+    let inspected = match timeout(ZOOKEEPER_STARTUP_TIMEOUT, &mut inspection).await {
+        Ok(inspected) => inspected?,
         Err(_) => {
             let place = options.connector.describe();
             let seconds = ZOOKEEPER_STARTUP_TIMEOUT.as_secs();
             let late = Failure::failed(format!("no ZooKeeper session with {place} within {seconds} s"));
             match start_without_zookeeper(data_dir, &WITHOUT_ZOOKEEPER, late, notes).await {
                 Ok(identity) => return Ok(identity),
-                Err(_) => look.await?,
+                Err(_) => inspection.await?,
             }
         }
     };
 
-    let seen = match looked {
+    let seen = match inspected {
         Ok(seen) => seen,
         // Even without ZooKeeper, the quorum may need this controller for a majority, and brokers in KRaft mode need
         // the quorum.

@@ -280,7 +280,7 @@ impl Controller {
             warnings.extend(blocker.map(|blocker| format!("no topic can be created: {blocker}")));
             if let Some(TakeoverOutcome::RollbackFailed { why, .. }) = self.takeover_outcome() {
                 warnings
-                    .push(format!("the role can't go back to the brokers, which is tried again: {}", why.join("; ")));
+                    .push(format!("can't give the controller role back to the brokers; retrying: {}", why.join("; ")));
             }
         }
         warnings

@@ -22,9 +22,9 @@ use crate::takeover::one_restart::refuse_needless_takeover;
 use crate::takeover::{StoredOrder, TakeoverOutcome, proof};
 
 /// How often the state is checked.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// How long a dry run waits for a controller that has only just started to look at the brokers.
+/// How long a dry run waits for a controller that has only just started to check the brokers.
 const CHECKED_WITHIN: Duration = Duration::from_secs(10);
 
 /// How long a dry run waits for the brokers to be probed, which takes longer the more partitions they have.
@@ -60,9 +60,9 @@ impl Controller {
     /// the brokers have their own one back, and this one exits.
     pub async fn take_over(&self, order: TakeoverRequest) -> Result<TakeoverReport, Failure> {
         wait_until_active(&*self.log).await?;
-        let Some(verdict_sender) = &self.takeover else { return Err(refuse_needless_takeover(self.rules.serves)) };
+        let Some(outcome_sender) = &self.takeover else { return Err(refuse_needless_takeover(self.rules.serves)) };
         self.ledger.read()?.direction().require(control_protocol::roll::RollDirection::Forward)?;
-        let mut verdict = verdict_sender.subscribe();
+        let mut outcome = outcome_sender.subscribe();
         match self.log.image().zk_migration_state() {
             ZkMigrationState::Migration if self.is_proved() => return self.answer_repeated_takeover(&order).await,
             ZkMigrationState::PostMigration => {
@@ -74,7 +74,7 @@ impl Controller {
 
         // The order has the brokers' oldest release, and a controller that has just started does not know them yet.
         drop(timeout(CHECKED_WITHIN, self.watch().wait_for(|now| now.assessment.is_some())).await);
-        // A takeover that is under way must come to its verdict.
+        // A takeover that is under way must run to its end.
         let mut standing = self.build_stored_order(order.clone());
         if self.is_proved() {
             standing.old_release = self.check_settings_for_takeover().await?;
@@ -82,8 +82,8 @@ impl Controller {
         }
 
         let is_trial = order.trial_seconds.is_some();
-        // The verdict on an earlier order does not answer this one.
-        verdict_sender.send_replace(None);
+        // The outcome of an earlier order does not answer this one.
+        outcome_sender.send_replace(None);
         let ordered = standing.write(&*self.log).await;
         ordered.map_err(|failure| failure.while_doing("the brokers are not taken over"))?;
 
@@ -92,15 +92,15 @@ impl Controller {
         let report = loop {
             tokio::select! {
                 biased;
-                ended = verdict.wait_for(Option::is_some) => {
+                ended = outcome.wait_for(Option::is_some) => {
                     let ended = ended.ok().and_then(|ended| ended.clone()).ok_or_else(stopped)?;
                     let report = match taken_over {
                         Some(earlier) if ended != TakeoverOutcome::Proved => earlier,
                         _ => self.report(&self.left_out()),
                     };
-                    break report_verdict(ended, is_trial, report, &status.borrow())?;
+                    break report_outcome(ended, is_trial, report, &status.borrow())?;
                 }
-                // Once the migration has ended, only the verdict is left to wait for.
+                // Once the migration has ended, only the outcome is left to wait for.
                 Ok(()) = status.changed() => {}
             }
 
@@ -258,7 +258,7 @@ impl Controller {
                         "fix these problems, or give the brokers their own controller back",
                     ));
             }
-            sleep(LOOK_EVERY).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -319,17 +319,17 @@ fn stopped() -> Failure {
     Failure::failed("the controller has stopped").next("check its log, then start it again")
 }
 
-/// Turns a verdict into the result of `takeover`.
-fn report_verdict(
-    verdict: TakeoverOutcome,
+/// Turns the outcome of a takeover into the result of `takeover`.
+fn report_outcome(
+    outcome: TakeoverOutcome,
     is_trial: bool,
     report: TakeoverReport,
     status: &MigrationStatus,
 ) -> Result<TakeoverReport, Failure> {
-    match verdict {
+    match outcome {
         TakeoverOutcome::Proved if is_trial => {
             Err(Failure::blocked("the brokers did not get their own controller back")
-                .why("another order, which was no trial, has taken them over for good")
+                .why("another takeover, which was not a trial, has taken them over permanently")
                 .next_by(
                     OperatorAction::RollBack,
                     "keep the controllers running, or give the brokers their own controller back",

@@ -166,9 +166,9 @@ impl ControllerBuilder {
                 handle: handle.clone(),
                 service: Arc::clone(&serving.service),
                 rollback_context: rollback_context.clone(),
-                verdict: Arc::new(watch::Sender::new(None)),
+                outcome: Arc::new(watch::Sender::new(None)),
             };
-            takeover = Some(Arc::clone(&context.verdict));
+            takeover = Some(Arc::clone(&context.outcome));
             attended.push(self.log.attend("seeing a takeover through", context.run()));
         }
 

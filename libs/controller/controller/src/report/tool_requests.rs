@@ -61,24 +61,24 @@ fn report_ignored_request(request: &ToolRequest) -> IgnoredRequestReport {
 /// The requests that are in ZooKeeper. They are looked for until this is dropped.
 pub(crate) struct ToolRequests {
     found: watch::Receiver<BTreeSet<ToolRequest>>,
-    _looking: SupervisedTask,
+    _watcher: SupervisedTask,
 }
 
 impl ToolRequests {
-    /// Begins to look. Nothing else may use `store`, because the session of a claim must carry no other requests.
+    /// Begins to poll. Nothing else may use `store`, because the session of a claim must carry no other requests.
     pub(crate) fn watch(store: ZkStore, log: &Arc<dyn QuorumLog>, status: watch::Receiver<MigrationStatus>) -> Self {
         let (sender, found) = watch::channel(BTreeSet::new());
-        let looking = look_during_dual_write(store, Arc::clone(log), status, sender);
-        Self { found, _looking: log.attend("looking for requests of old tools", looking) }
+        let watcher = poll_during_dual_write(store, Arc::clone(log), status, sender);
+        Self { found, _watcher: log.attend("looking for requests of old tools", watcher) }
     }
 
-    /// The requests as of the last look; none unless this controller dual-writes.
+    /// The requests as of the last poll; none unless this controller dual-writes.
     pub(crate) fn reports(&self) -> Vec<IgnoredRequestReport> {
         self.found.borrow().iter().map(report_ignored_request).collect()
     }
 }
 
-async fn look_during_dual_write(
+async fn poll_during_dual_write(
     store: ZkStore,
     log: Arc<dyn QuorumLog>,
     status: watch::Receiver<MigrationStatus>,

@@ -181,7 +181,7 @@ fn explain_rollback_error(error: Error) -> Failure {
             let steps = match objections {
                 Some(_) => vec![NextStep::by(
                     OperatorAction::accept_for(diagnostics::Code::BrokerLeftBehind, brokers),
-                    "only in the case that it names, go on",
+                    "only if the exception in that reason applies, go on",
                 )],
                 None if is_restored => list_repair_steps().into(),
                 None => Vec::new(),

@@ -1,4 +1,4 @@
-//! The first look at a ZooKeeper, before anything is written anywhere.
+//! The first inspection of a ZooKeeper, before anything is written anywhere.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -17,7 +17,7 @@ const CHROOTS_TRIED_MAX: usize = 200;
 /// After this time the operator is told what is waited for, because a wrong address fails only after 18 seconds.
 const SILENT_MAX: Duration = Duration::from_secs(3);
 
-/// What the first look found.
+/// What the first inspection found.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[doc(hidden)]
 pub struct ClusterSummary {
@@ -82,7 +82,7 @@ pub(crate) async fn inspect_cluster_if_reachable(
     };
     let seen = inspect_zookeeper(session.as_ref(), connector.describe()).await;
     if let Err(error) = session.close().await {
-        tracing::debug!("the session of the first look was not closed: {error}");
+        tracing::debug!("the session of the first inspection was not closed: {error}");
     }
     seen.map(Ok)
 }
@@ -124,7 +124,7 @@ async fn inspect_zookeeper(session: &dyn ZkSession, place: String) -> Result<Clu
             let missing = if topics.is_none() { path::TOPICS } else { path::BROKER_IDS };
             Err(Failure::failed(format!("the Kafka cluster in ZooKeeper at {place} is incomplete"))
                 .why(format!("{missing} does not exist, although every broker creates it when it starts"))
-                .next("check that this is the brokers' ZooKeeper; if it does, restore it from a backup"))
+                .next("check that this is the brokers' ZooKeeper; if it is, restore it from a backup"))
         }
     }
 }

@@ -19,7 +19,7 @@ use tokio::time::{Instant, sleep};
 /// How long a deletion may take. It needs one answer from each broker with a replica.
 const DELETED_WITHIN: Duration = Duration::from_secs(10);
 
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The topics that are marked for deletion now, and still are ten seconds later. Returns as soon as none is left.
 ///
@@ -30,7 +30,7 @@ pub async fn find_stuck_deletions(store: &ZkStore) -> Result<BTreeSet<String>> {
     let deadline = Instant::now() + DELETED_WITHIN;
     let mut stuck = list_marked_topics(store).await?;
     while !stuck.is_empty() && Instant::now() < deadline {
-        sleep(LOOK_EVERY).await;
+        sleep(POLL_INTERVAL).await;
         stuck = &stuck & &list_marked_topics(store).await?;
     }
     Ok(stuck)

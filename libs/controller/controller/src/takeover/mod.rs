@@ -35,12 +35,12 @@ use crate::report::refusal::reasons_of;
 use crate::rollback::RollbackContext;
 
 /// How often it is checked what brokers have shown.
-const LOOK_EVERY: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// How long to wait after a failed attempt to give the role back.
 const TRIED_AGAIN_AFTER: Duration = Duration::from_secs(10);
 
-/// How long brokers may take to elect a controller. After that the verdict reports that there is none.
+/// How long brokers may take to elect a controller. After that the outcome says that there is none.
 const ELECTED_WITHIN: Duration = Duration::from_secs(30);
 
 /// How a takeover ended.
@@ -76,8 +76,8 @@ pub(crate) struct TakeoverContext {
     pub(crate) handle: MigrationHandle,
     pub(crate) service: Arc<BrokerService>,
     pub(crate) rollback_context: RollbackContext,
-    /// How the last takeover under this leader ended; `None` while there is no verdict.
-    pub(crate) verdict: Arc<watch::Sender<Option<TakeoverOutcome>>>,
+    /// How the last takeover under this leader ended; `None` while none has.
+    pub(crate) outcome: Arc<watch::Sender<Option<TakeoverOutcome>>>,
 }
 
 /// What one leader knows about one order.
@@ -119,11 +119,11 @@ impl TakeoverContext {
     /// Carries out the standing order while this controller leads. Runs until it is dropped, or until the role is given
     /// back.
     pub(crate) async fn run(self) {
-        let mut look = interval(LOOK_EVERY);
-        look.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut ticks = interval(POLL_INTERVAL);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut last: Option<OrderProgress> = None;
         loop {
-            look.tick().await;
+            ticks.tick().await;
             // The order is read second, so that it includes what every earlier leader did to it.
             let epoch = self.wait_for_leader_epoch().await;
             // Once the migration is finalized there is nothing to give back.
@@ -251,7 +251,7 @@ impl TakeoverContext {
         };
         let standing = StoredOrder { proved: true, uncompared: self.still_uncompared(&standing), ..standing };
         match standing.write(&*self.log).await {
-            Ok(()) => drop(self.verdict.send_replace(Some(TakeoverOutcome::Proved))),
+            Ok(()) => drop(self.outcome.send_replace(Some(TakeoverOutcome::Proved))),
             Err(failure) => tracing::debug!(%failure, "the order stands until this is written"),
         }
     }
@@ -292,7 +292,7 @@ impl TakeoverContext {
             Ok(true) if has_waited_for_zookeeper(&status) => known.spent.waiting = Duration::ZERO,
             Ok(true) => return self.roll_back(known, why).await,
             Ok(false) => match self.log.set_standing_order(None).await {
-                Ok(()) => drop(self.verdict.send_replace(Some(TakeoverOutcome::NotTakenOver { why }))),
+                Ok(()) => drop(self.outcome.send_replace(Some(TakeoverOutcome::NotTakenOver { why }))),
                 Err(error) => tracing::debug!(%error, "the order stands until it can be taken back"),
             },
             Err(failure) => self.note_failed_rollback(known, why, &failure),
@@ -300,17 +300,20 @@ impl TakeoverContext {
         false
     }
 
-    /// Returns whether the brokers have their own controller again. The verdict reports either outcome.
+    /// Returns whether the brokers have their own controller again. The outcome is published either way.
     async fn roll_back(&self, known: &mut OrderProgress, lacks: Vec<String>) -> bool {
         if !lacks.is_empty() {
-            tracing::warn!(?lacks, "brokers don't work with this controller, so the role is to go back to them");
+            tracing::warn!(
+                ?lacks,
+                "brokers don't work with this controller, so it gives the controller role back to them"
+            );
         }
         let order = RollbackOrder { dry_run: false, election_max: ELECTED_WITHIN, despite_brokers: false };
         match self.rollback_context.run_automatic(order).await {
             Ok(report) => {
                 let RollbackReport { elected: controller, troubles, marked_for_deletion, .. } = report;
                 let rolled_back = TakeoverRollback { controller, troubles, marked_for_deletion };
-                self.verdict.send_replace(Some(TakeoverOutcome::RolledBack { lacks, rolled_back }));
+                self.outcome.send_replace(Some(TakeoverOutcome::RolledBack { lacks, rolled_back }));
                 true
             }
             Err(failure) => {
@@ -329,7 +332,7 @@ impl TakeoverContext {
         tracing::warn!(code = %codes.join(","), %failure, reasons = ?failure.reasons(), "the role can't be given back now; this is retried");
         let mut why = vec![failure.what().to_owned()];
         why.extend_from_slice(failure.reasons());
-        self.verdict.send_replace(Some(TakeoverOutcome::RollbackFailed { lacks, why, codes }));
+        self.outcome.send_replace(Some(TakeoverOutcome::RollbackFailed { lacks, why, codes }));
         known.failed_rollback = Some(Instant::now());
     }
 }

@@ -5,7 +5,7 @@ use diagnostics::{Failure, OperatorAction};
 /// Refuses `takeover` if the controllers have no relay, because nothing waits for it then, and brokers
 /// that the controllers don't serve would be reported as taken over. `serves`: whether they serve any.
 pub(crate) fn refuse_needless_takeover(serves: bool) -> Failure {
-    let refused = Failure::blocked("no broker can be taken over by an order here")
+    let refused = Failure::blocked("these controllers can't take over brokers on request")
         .why("the controllers' file has no key zk2kraft.relay.*");
     if serves {
         refused

@@ -56,7 +56,7 @@ impl TakeoverActivity {
     }
 }
 
-/// Whether a new leader has only waited for its first look at ZooKeeper, or for the order after that look. If the role is
+/// Whether a new leader has only waited for its first survey of ZooKeeper, or for the order after that survey. If the role is
 /// taken, such a leader's timeout starts over once ZooKeeper answers, because only it knows which brokers were restarted
 /// while they had no controller.
 pub(crate) fn has_waited_for_zookeeper(status: &MigrationStatus) -> bool {
@@ -76,7 +76,7 @@ pub(crate) struct TimeSpent {
 }
 
 impl TimeSpent {
-    /// Adds the time since the last look.
+    /// Adds the time since the last check.
     pub(crate) fn add_time(&mut self, activity: TakeoverActivity, time: Duration) {
         match activity {
             TakeoverActivity::Waits => self.waiting += time,
@@ -106,7 +106,7 @@ pub(crate) struct TakeoverState {
 /// The next step.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum TakeoverStep {
-    /// Look again a little later.
+    /// Check again a little later.
     Wait,
     /// Every broker has shown that it works with this controller.
     Proved,

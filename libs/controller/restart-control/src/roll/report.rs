@@ -243,7 +243,7 @@ mod tests {
         assert_eq!(roll.list_unavailable(|_| true), []);
         assert_eq!(
             describe(&roll.list_obstacles()),
-            ["topic __zk2kraft_proof_1, which the proof has created, is not deleted yet"]
+            ["topic __zk2kraft_proof_1, which the controllers created to test a broker, is not deleted yet"]
         );
     }
 

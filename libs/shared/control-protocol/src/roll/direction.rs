@@ -34,14 +34,14 @@ impl RollDirection {
     /// Checks that a step in the direction `wanted` may be taken while this is the cluster's.
     ///
     /// # Errors
-    /// Blocked, with both ways on.
+    /// Blocked, with the commands for either direction.
     pub fn require(self, wanted: Self) -> Result<(), Failure> {
         match (self, wanted) {
             (Self::Back, Self::Forward) => Err(Failure::blocked("a rollback of this cluster has begun")
                 .next_by(OperatorAction::RollBack, "finish it")
                 .next_by(OperatorAction::CancelRollback, "or call it off, and go on to KRaft")),
             (Self::Forward, Self::Back) => Err(Failure::blocked("another operator has called the rollback off")
-                .next_by(OperatorAction::RollBack, "agree on a direction; to go back after all")),
+                .next_by(OperatorAction::RollBack, "agree with that operator on a direction; to roll back anyway")),
             (Self::Forward, Self::Forward) | (Self::Back, Self::Back) => Ok(()),
         }
     }

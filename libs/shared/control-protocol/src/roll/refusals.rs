@@ -64,7 +64,7 @@ impl RollReport {
         }
         Err(Failure::blocked(RETENTION_UNKNOWN)
             .whys(reasons)
-            .next_by(OperatorAction::AwaitBroker, "wait until it has")
+            .next_by(OperatorAction::AwaitBroker, "wait until the broker has answered")
             .next_by(OperatorAction::accept_for(Code::BrokerNotAsked, awaited), "or go on without knowing"))
     }
 

@@ -50,7 +50,11 @@ fn list_table() -> Vec<(RollObstacle, &'static str, &'static str)> {
             "while broker 1 is down, clients can't write to t-0, because there are too few replicas",
             "",
         ),
-        (ProofTopicUndeleted("p".to_owned()), "topic p, which the proof has created, is not deleted yet", ""),
+        (
+            ProofTopicUndeleted("p".to_owned()),
+            "topic p, which the controllers created to test a broker, is not deleted yet",
+            "",
+        ),
         (
             TopicIdsUncompared(ONE),
             "the takeover left broker 1 out, and its topic ids were never compared with the log's, or differ; in KRaft \
@@ -78,7 +82,7 @@ fn list_table() -> Vec<(RollObstacle, &'static str, &'static str)> {
             "broker 1 has not shown yet that it still has the messages of t-0",
             "",
         ),
-        (LeadershipReturning(ONE), "broker 1 is getting its partitions back", ""),
+        (LeadershipReturning(ONE), "broker 1 is regaining the leadership of its partitions", ""),
         (DualWriteStopped, "dual-write is not running", ""),
         (MigrationHeldUp("no quorum".to_owned()), "no quorum", ""),
     ]

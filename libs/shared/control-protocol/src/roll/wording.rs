@@ -43,7 +43,7 @@ impl fmt::Display for RollObstacle {
                 "while broker {id} is down, clients can't write to {partitions}, because there are too few replicas"
             ),
             Self::ProofTopicUndeleted(name) => {
-                write!(f, "topic {name}, which the proof has created, is not deleted yet")
+                write!(f, "topic {name}, which the controllers created to test a broker, is not deleted yet")
             }
             Self::TopicIdsUncompared(id) => write!(
                 f,
@@ -68,7 +68,7 @@ impl fmt::Display for RollObstacle {
             Self::MessagesUnconfirmed(id, partitions) => {
                 write!(f, "broker {id} has not shown yet that it still has the messages of {partitions}")
             }
-            Self::LeadershipReturning(id) => write!(f, "broker {id} is getting its partitions back"),
+            Self::LeadershipReturning(id) => write!(f, "broker {id} is regaining the leadership of its partitions"),
             Self::DualWriteStopped => f.write_str("dual-write is not running"),
             Self::MigrationHeldUp(reason) => f.write_str(reason),
         }

@@ -19,7 +19,7 @@ pub enum AwaitedEvidence {
     RestartEnd,
     /// What clients do before the next restart.
     Baseline,
-    /// A look at the brokers after the last restart.
+    /// The first query of the brokers after the last restart.
     FirstLook,
     /// An answer of the broker that was restarted last.
     BrokerAnswer(NodeId),
