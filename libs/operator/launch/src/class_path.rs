@@ -13,29 +13,32 @@ const BUNDLED: &str = "activation aopalliance argparse4j audience-annotations ca
 /// The name of a jar without its version.
 fn name_artifact(jar: &str) -> &str {
     let name = file_name(jar).trim_end_matches(".jar");
-    let is_version = |at: &usize| name[at + 1..].starts_with(|it: char| it.is_ascii_digit());
+    let is_version = |at: &usize| name[at + 1..].starts_with(|character: char| character.is_ascii_digit());
     &name[..name.match_indices('-').map(|(at, _)| at).find(is_version).unwrap_or(name.len())]
 }
 
 /// What the new release needs on its class path beside `new_jars`, its own. Kafka's script puts these first, so a jar
 /// of which the new release has a build is left out.
 pub(crate) fn list_added_entries(process: &JavaProcess, new_jars: &[String]) -> Vec<String> {
-    let release_jars = process.find_server_jar().map(|it| parent(&it.path));
-    let agents: Vec<_> = process.options().into_iter().filter(|it| it.starts_with("-javaagent:")).collect();
-    let is_replaced = |path: &str| new_jars.iter().any(|it| name_artifact(it) == name_artifact(path));
+    let release_jars = process.find_server_jar().map(|jar| parent(&jar.path));
+    let agents: Vec<_> = process.options().into_iter().filter(|option| option.starts_with("-javaagent:")).collect();
+    let is_replaced = |path: &str| new_jars.iter().any(|jar| name_artifact(jar) == name_artifact(path));
     let carry = |ClassPathEntry { written, path }: &ClassPathEntry| {
         let name = file_name(path);
         if is_replaced(path) {
             return None;
         }
         if Some(parent(path)) != release_jars {
-            let is_split = process.class_path.iter().any(|it| it.written == *written && is_replaced(&it.path));
+            let is_split = process.class_path.iter().any(|other| other.written == *written && is_replaced(&other.path));
             // Confluent's script adds further folders of its package.
-            return (!written.contains("/../share/java/"))
-                .then(|| if is_split { path.clone() } else { written.clone() });
+            if written.contains("/../share/java/") {
+                return None;
+            }
+            return if is_split { Some(path.clone()) } else { Some(written.clone()) };
         }
-        let is_bundled = BUNDLED.split(' ').any(|it| name.starts_with(it));
-        (name.ends_with(".jar") && !is_bundled && !agents.iter().any(|it| it.contains(name))).then(|| path.clone())
+        let is_bundled = BUNDLED.split(' ').any(|prefix| name.starts_with(prefix));
+        let is_added = name.ends_with(".jar") && !is_bundled && !agents.iter().any(|agent| agent.contains(name));
+        if is_added { Some(path.clone()) } else { None }
     };
     let mut entries: Vec<_> = process.class_path.iter().filter_map(carry).collect();
     entries.dedup();

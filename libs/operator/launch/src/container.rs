@@ -29,7 +29,7 @@ const PATH_SEPARATORS: [char; 11] = ['=', ':', ',', ';', '"', '\'', '{', '}', ' 
 
 /// The absolute paths in a setting, an option or a file.
 pub fn list_named_paths(text: &str) -> impl Iterator<Item = &str> {
-    text.split(PATH_SEPARATORS).filter(|it| it.starts_with('/') && !it.trim_start_matches('/').is_empty())
+    text.split(PATH_SEPARATORS).filter(|word| word.starts_with('/') && !word.trim_start_matches('/').is_empty())
 }
 
 /// Whether a path is one of these folders, or lies in one.
@@ -44,7 +44,8 @@ pub struct CopiedPaths(pub BTreeMap<String, String>);
 impl CopiedPaths {
     /// Gives a file a name that begins with `prefix`. A Secret allows only some characters in its keys.
     pub fn add(&mut self, prefix: &str, path: &str) -> String {
-        let name = file_name(path).replace(|it: char| !it.is_ascii_alphanumeric() && !"._-".contains(it), "_");
+        let name = file_name(path)
+            .replace(|character: char| !character.is_ascii_alphanumeric() && !"._-".contains(character), "_");
         self.0.entry(path.to_owned()).or_insert(format!("{prefix}-{name}")).clone()
     }
 
@@ -52,9 +53,10 @@ impl CopiedPaths {
     pub fn redirect(&self, text: &str) -> String {
         let redirect = |part: &str| {
             let path = part.trim_end_matches(PATH_SEPARATORS);
-            self.0
-                .get(path)
-                .map_or_else(|| part.to_owned(), |it| format!("{CONTAINER_FOLDER}/{it}{}", &part[path.len()..]))
+            match self.0.get(path) {
+                Some(copy) => format!("{CONTAINER_FOLDER}/{copy}{}", &part[path.len()..]),
+                None => part.to_owned(),
+            }
         };
         text.split_inclusive(PATH_SEPARATORS).map(redirect).collect()
     }
@@ -85,22 +87,28 @@ pub struct ContainerTarget<'a> {
     pub dropped_options: &'a [String],
 }
 
+fn escape_for_double_quotes(text: &str) -> String {
+    let mut escaped = String::new();
+    for character in text.chars() {
+        if "\"$`\\".contains(character) {
+            escaped.push('\\');
+        }
+        escaped.push(character);
+    }
+    escaped
+}
+
 impl ContainerTarget<'_> {
     /// A text as one word for bash, with the next container's name and address in place of the present ones.
     fn quote(&self, text: &str) -> String {
-        let is_separator = |it: char| "=:/, ".contains(it);
+        let is_separator = |character: char| "=:/, ".contains(character);
         let renew = |part: &str| {
             let host = part.trim_end_matches(is_separator);
             let renewed = match host {
-                _ if self.addresses.iter().any(|it| it == host) => OWN_ADDRESS,
+                _ if self.addresses.iter().any(|address| address == host) => OWN_ADDRESS,
                 _ if self.node_address == Some(host) => "${BROKER_NODE_IP}",
                 _ if self.passing_name == Some(host) => "${HOSTNAME}",
-                _ => {
-                    return part
-                        .chars()
-                        .flat_map(|it| "\"$`\\".contains(it).then_some('\\').into_iter().chain([it]))
-                        .collect();
-                }
+                _ => return escape_for_double_quotes(part),
             };
             format!("{renewed}{}", &part[host.len()..])
         };
@@ -111,8 +119,10 @@ impl ContainerTarget<'_> {
     fn render_overrides(&self, listeners: &[(&str, &str)]) -> String {
         let quoted = listeners.iter().map(|(key, value)| self.quote(&format!("{key}={value}")));
         quoted
-            .filter(|it| it.contains(OWN_ADDRESS) || it.contains("${HOSTNAME}") || it.contains(NODE_VARIABLE))
-            .map(|it| format!(" --override {it}"))
+            .filter(|setting| {
+                setting.contains(OWN_ADDRESS) || setting.contains("${HOSTNAME}") || setting.contains(NODE_VARIABLE)
+            })
+            .map(|setting| format!(" --override {setting}"))
             .collect()
     }
 }
@@ -122,12 +132,14 @@ impl JavaProcess {
     #[must_use]
     pub fn with_absolute_paths(mut self) -> Self {
         let resolve = |word: &String| {
-            let option = ["-Dlog4j.configuration=file:", "-Djava.security.auth.login.config="]
-                .into_iter()
-                .find(|it| word.starts_with(it));
-            option
-                .filter(|it| !word[it.len()..].starts_with('='))
-                .map_or_else(|| word.clone(), |it| it.to_owned() + &self.resolve(&word[it.len()..]))
+            for option in ["-Dlog4j.configuration=file:", "-Djava.security.auth.login.config="] {
+                if let Some(path) = word.strip_prefix(option)
+                    && !path.starts_with('=')
+                {
+                    return format!("{option}{}", self.resolve(path));
+                }
+            }
+            word.clone()
         };
         self.words = self.words.iter().map(resolve).collect();
         self
@@ -135,16 +147,19 @@ impl JavaProcess {
 
     /// The entries of its class path, as they are written.
     pub fn list_written_class_path(&self) -> Vec<String> {
-        let given =
-            self.words.windows(2).rev().find(|it| ["-cp", "-classpath", "--class-path"].contains(&it[0].as_str()));
-        let entries =
-            given.map_or(self.context.variable("CLASSPATH"), |it| &it[1]).split(':').filter(|it| !it.is_empty());
-        entries.map(|it| self.resolve(it).replace("/bin/../", "/")).collect()
+        let option =
+            self.words.windows(2).rev().find(|pair| ["-cp", "-classpath", "--class-path"].contains(&pair[0].as_str()));
+        let class_path = match option {
+            Some(pair) => pair[1].as_str(),
+            None => self.context.variable("CLASSPATH"),
+        };
+        let entries = class_path.split(':').filter(|entry| !entry.is_empty());
+        entries.map(|entry| self.resolve(entry).replace("/bin/../", "/")).collect()
     }
 
     /// The same with the folder of each jar in place of the jar, which is much shorter.
     pub fn abbreviate_class_path(&self) -> String {
-        let shorten = |it: String| if it.ends_with(".jar") { format!("{}/*", parent(&it)) } else { it };
+        let shorten = |entry: String| if entry.ends_with(".jar") { format!("{}/*", parent(&entry)) } else { entry };
         let mut entries = Vec::from_iter(self.list_written_class_path().into_iter().map(shorten));
         entries.dedup();
         entries.join(":")
@@ -178,22 +193,32 @@ impl ContainerLaunch {
         let ContainerTarget { name, release, added_options, dropped_options, mounts, .. } = *target;
         let on_machine = LaunchTarget { release, java, added_options, dropped_options, ..LaunchTarget::default() };
         let supplied = ProcessContext { environment: target.supplied.clone(), ..ProcessContext::default() };
+
         let mut variables = derive_variables(process, &supplied, &on_machine);
         variables.retain(|name, _| is_for_script(name));
-        variables.values_mut().for_each(|value| *value = copies.redirect(value));
-        let mounted = process.list_written_class_path().into_iter().filter(|it| is_within(it, mounts));
+        for value in variables.values_mut() {
+            *value = copies.redirect(value);
+        }
+        let mounted = process.list_written_class_path().into_iter().filter(|entry| is_within(entry, mounts));
         variables.insert("CLASSPATH".to_owned(), Vec::from_iter(mounted).join(":"));
-        if !variables.get("LOG_DIR").is_some_and(|it| is_within(it, mounts)) {
+        if !variables.get("LOG_DIR").is_some_and(|folder| is_within(folder, mounts)) {
             variables.insert("LOG_DIR".to_owned(), LOG_DIR.to_owned());
         }
+
         // What the container's definition sets stays its business, so that a later change there counts. The process's own variable does
         // not show that, because an entry point may have added to it, as Bitnami's adds the JAAS file to KAFKA_OPTS.
+        let is_supplied = |name: &str, value: &str| {
+            target.supplied.get(name).is_some_and(|supplied| supplied.split_whitespace().eq(value.split_whitespace()))
+        };
         let render = |(name, value): (&String, &String)| match value.as_str() {
-            _ if target.supplied.get(name).is_some_and(|it| it.split_whitespace().eq(value.split_whitespace())) => None,
-            "" => target.supplied.contains_key(name).then(|| format!("unset {name}")),
+            _ if is_supplied(name, value) => None,
+            "" if target.supplied.contains_key(name) => Some(format!("unset {name}")),
+            "" => None,
             _ => Some(format!("export {name}={}", target.quote(value))),
         };
-        let options = process.options().into_iter().map(|it| format!(" {}", target.quote(&copies.redirect(it))));
+
+        let options =
+            process.options().into_iter().map(|option| format!(" {}", target.quote(&copies.redirect(option))));
         Self {
             exports: variables.iter().filter_map(render).collect(),
             start_script: format!("{release}/bin/kafka-server-start.sh"),
@@ -227,9 +252,16 @@ impl ContainerLaunch {
     pub fn render_for_migration(&self, name: &str, way_back: &WayBack, agent: Option<&str>) -> String {
         let fallback =
             format!("compgen -G {} >/dev/null || {{ clear_way; {}; }}", quote(&way_back.new_jar), self.fallback);
-        let before = [format!("clear_way() {{ {}; }}", way_back.render_clearing()), fallback];
-        let restore_ids = way_back.edit_directory_ids(r"s/^#directory\.id=/directory.id=/");
-        let agent = agent.map(|jar| format!("export KAFKA_OPTS=\"-javaagent:{CONTAINER_FOLDER}/{jar} $KAFKA_OPTS\""));
+        let mark = |line: String| format!("{line}{TEMPORARY}");
+        let mut lines = vec![mark(format!("clear_way() {{ {}; }}", way_back.render_clearing())), mark(fallback)];
+        lines.extend(self.exports.clone());
+        if let Some(restore_ids) = way_back.edit_directory_ids(r"s/^#directory\.id=/directory.id=/") {
+            lines.push(mark(restore_ids));
+        }
+        if let Some(jar) = agent {
+            lines.push(mark(format!("export KAFKA_OPTS=\"-javaagent:{CONTAINER_FOLDER}/{jar} $KAFKA_OPTS\"")));
+        }
+
         let run = [
             // The file in the Secret goes at the end of the migration, while this process runs on.
             format!("(umask 077 && cat {} >{RUNNING_FILE}) || exit", self.config),
@@ -237,10 +269,7 @@ impl ContainerLaunch {
             "while wait $!; status=$?; kill -0 $! 2>/dev/null; do :; done".to_owned(),
             format!("[ ! -e {CONTAINER_FOLDER}/{name}.zookeeper ] || clear_way; exit $status"),
         ];
-        let mark = |line: String| format!("{line}{TEMPORARY}");
-        let mut lines = Vec::from(before.map(mark));
-        lines.extend(self.exports.clone());
-        lines.extend(restore_ids.into_iter().chain(agent).chain(run).map(mark));
+        lines.extend(run.map(mark));
         render_lines(&lines)
     }
 }
@@ -263,22 +292,28 @@ impl WayBack {
     /// needs these ids again, so they become comments.
     fn render_clearing(&self) -> String {
         let strays =
-            self.log_dirs.iter().map(|it| format!(" {}*-stray", quote(&format!("{it}/{}", self.proof_prefix))));
+            self.log_dirs.iter().map(|dir| format!(" {}*-stray", quote(&format!("{dir}/{}", self.proof_prefix))));
         let deleting = format!(
             "rm -rf {}; for it in{}; do find \"$it\" -name '*.log' -size +0c 2>/dev/null | grep -q . || rm -rf \"$it\"; done",
             quote(&self.metadata_log),
             String::from_iter(strays)
         );
-        Vec::from_iter([deleting].into_iter().chain(self.edit_directory_ids(r"s/^directory\.id=/#&/"))).join("; ")
+        match self.edit_directory_ids(r"s/^directory\.id=/#&/") {
+            Some(hiding_ids) => format!("{deleting}; {hiding_ids}"),
+            None => deleting,
+        }
     }
 
     /// `None` with a single disk. The finalization raises the version of these files, and so ends the edits.
     fn edit_directory_ids(&self, sed: &str) -> Option<String> {
+        if self.log_dirs.len() <= 1 {
+            return None;
+        }
         let files =
-            String::from_iter(self.log_dirs.iter().map(|it| format!(" {}", quote(&format!("{it}/meta.properties")))));
-        (self.log_dirs.len() > 1).then(|| {
-            format!("for it in{files}; do ! grep -qs ^version=0 \"$it\" || {{ sed -i '{sed}' \"$it\" && sync \"$it\"; }}; done")
-        })
+            String::from_iter(self.log_dirs.iter().map(|dir| format!(" {}", quote(&format!("{dir}/meta.properties")))));
+        Some(format!(
+            "for it in{files}; do ! grep -qs ^version=0 \"$it\" || {{ sed -i '{sed}' \"$it\" && sync \"$it\"; }}; done"
+        ))
     }
 }
 

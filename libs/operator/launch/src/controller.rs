@@ -41,7 +41,7 @@ pub fn logs_allowed_operations(logging: &Properties) -> bool {
     let loggers = ["logger.kafka.authorizer.logger", "logger.kafka.authorizer", "logger.kafka", "rootLogger"];
     let find_level = |logger: &str| {
         let level = logging.get(&format!("log4j.{logger}"))?.split(',').next()?.trim().to_uppercase();
-        Some(level).filter(|it| !it.is_empty())
+        if level.is_empty() { None } else { Some(level) }
     };
     loggers.into_iter().find_map(find_level).is_some_and(|level| ["DEBUG", "TRACE", "ALL"].contains(&level.as_str()))
 }
@@ -60,12 +60,14 @@ enum ExporterBinding {
 impl ExporterBinding {
     /// `None` if the text is neither an address nor a name.
     fn parse(host: &str) -> Option<Self> {
-        let address = host.strip_prefix('[').and_then(|it| it.strip_suffix(']')).unwrap_or(host);
+        let address = host.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(host);
         match address.parse::<IpAddr>() {
             Ok(address) if address.is_unspecified() => Some(Self::Any),
             Ok(address) if address.is_loopback() => Some(Self::Loopback(address)),
             Ok(_) => Some(Self::Machine),
-            Err(_) if !host.chars().all(|it| it.is_ascii_alphanumeric() || "._-".contains(it)) => None,
+            Err(_) if !host.chars().all(|character| character.is_ascii_alphanumeric() || "._-".contains(character)) => {
+                None
+            }
             // Java also reads short forms, such as 127.1.
             Err(_) if host == "localhost" || host.starts_with("127.") => Some(Self::Localhost),
             Err(_) => Some(Self::Machine),
@@ -89,13 +91,14 @@ impl MetricsExporter {
         process.options().into_iter().find_map(|option| {
             let (jar, arguments) = option.strip_prefix("-javaagent:")?.split_once('=')?;
             let (address, rules) = arguments.rsplit_once(':')?;
-            let (host, port) = address.rsplit_once(':').map_or((None, address), |(host, port)| (Some(host), port));
-            let binding = host.map_or(Some(ExporterBinding::Any), ExporterBinding::parse)?;
-            (port.parse::<u16>().is_ok() && !file_name(jar).contains("jolokia")).then(|| Self {
-                jar: process.resolve(jar),
-                binding,
-                rules: process.resolve(rules),
-            })
+            let (binding, port) = match address.rsplit_once(':') {
+                Some((host, port)) => (ExporterBinding::parse(host)?, port),
+                None => (ExporterBinding::Any, address),
+            };
+            if port.parse::<u16>().is_err() || file_name(jar).contains("jolokia") {
+                return None;
+            }
+            Some(Self { jar: process.resolve(jar), binding, rules: process.resolve(rules) })
         })
     }
 
@@ -113,7 +116,7 @@ impl MetricsExporter {
 
     /// The rules for that copy. With an address in them it would report the broker's metrics.
     pub fn adapt_rules(text: &str) -> String {
-        text.split_inclusive('\n').filter(|it| !it.starts_with("hostPort") && !it.starts_with("jmxUrl")).collect()
+        text.split_inclusive('\n').filter(|line| !line.starts_with("hostPort") && !line.starts_with("jmxUrl")).collect()
     }
 }
 
@@ -166,7 +169,11 @@ impl ControllerLaunch<'_> {
                 include_str!("controller/authorizer.log4j.properties"),
             ),
         };
-        (name, [general, if self.logs_allowed_operations { authorizer } else { "" }].concat())
+        let mut text = general.to_owned();
+        if self.logs_allowed_operations {
+            text.push_str(authorizer);
+        }
+        (name, text)
     }
 
     /// The folder of its logs.
@@ -196,7 +203,8 @@ impl ControllerLaunch<'_> {
 
     /// The command that gives a shell the variables of its service.
     pub fn export_variables(&self) -> ShellCommand {
-        let variables: ShellCommand = self.list_variables().iter().map(|it| shell_command!(" {}", it)).collect();
+        let variables: ShellCommand =
+            self.list_variables().iter().map(|variable| shell_command!(" {}", variable)).collect();
         shell_command!("export{}", variables)
     }
 
@@ -209,6 +217,7 @@ impl ControllerLaunch<'_> {
             UnitLine::new("After", "network-online.target"),
             UnitLine::new("RequiresMountsFor", format!("{data_dir} {release}")),
         ];
+
         let mut service = vec![UnitLine::new("User", user)];
         for variable in self.list_variables() {
             let word = if variable.contains(' ') { format!("\"{variable}\"") } else { variable };
@@ -227,6 +236,7 @@ impl ControllerLaunch<'_> {
             UnitLine::new("LimitNOFILE", 100_000),
         ]);
         service.extend(list_sandbox_lines(&[data_dir]));
+
         let install = [UnitLine::new("WantedBy", "multi-user.target")];
         render_unit(&[("Unit", &unit), ("Service", &service), ("Install", &install)])
     }

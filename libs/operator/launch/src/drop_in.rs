@@ -35,7 +35,7 @@ fn expand(command: &str, service: &BrokerService) -> String {
     let command = service.supplied.expand(command);
     let script = service.scripts.get(&name_program(&command)).map_or("", String::as_str);
     let mut lines = vec![command];
-    for line in script.lines().filter(|it| !it.trim_start().starts_with('#')) {
+    for line in script.lines().filter(|line| !line.trim_start().starts_with('#')) {
         lines.push(service.supplied.expand(line));
     }
     lines.join("\n")
@@ -76,12 +76,12 @@ fn is_harmless(command: &str) -> bool {
 }
 
 fn mentions(text: &str, words: &[&str]) -> bool {
-    words.iter().any(|it| text.to_lowercase().contains(it))
+    words.iter().any(|word| text.to_lowercase().contains(word))
 }
 
 fn may_kill(text: &str) -> bool {
-    text.contains("kafka-server-st")
-        || text.split(|it: char| !it.is_alphabetic()).any(|it| ["kill", "pkill", "killall", "killproc"].contains(&it))
+    let mut words = text.split(|character: char| !character.is_alphabetic());
+    text.contains("kafka-server-st") || words.any(|word| ["kill", "pkill", "killall", "killproc"].contains(&word))
 }
 
 fn may_edit(text: &str, config: &str) -> bool {
@@ -95,14 +95,25 @@ fn judge_hook(key: &str, command: &str, service: &BrokerService, old_config: &st
     let text = expand(command, service);
     let stops = key.starts_with("ExecStop") || key == "ExecReload";
     let starts = key.starts_with("ExecStart") || key == "ExecCondition";
-    let rules = [
-        (stops && (command.contains("kafka-server-st") || program == service.unit.start_program()), HookKind::Needless),
-        (is_harmless(command) || file_name(&program) == "kill" && command.contains("MAINPID"), HookKind::Harmless),
-        (stops && may_kill(&text) || key == "ExecStartPre" && may_kill(command), HookKind::StopScript),
-        (starts && may_edit(&text, old_config), HookKind::EditsOldFile),
-        (starts && mentions(&text, &ZOOKEEPER_WORDS), HookKind::NeedsZooKeeper),
-    ];
-    rules.into_iter().find(|(applies, _)| *applies).map_or(HookKind::Unknown, |(_, verdict)| verdict)
+
+    let runs_start_or_stop_script = command.contains("kafka-server-st") || program == service.unit.start_program();
+    let signals_main_process = file_name(&program) == "kill" && command.contains("MAINPID");
+    let kills_at_stop = stops && may_kill(&text);
+    let kills_before_start = key == "ExecStartPre" && may_kill(command);
+
+    if stops && runs_start_or_stop_script {
+        HookKind::Needless
+    } else if is_harmless(command) || signals_main_process {
+        HookKind::Harmless
+    } else if kills_at_stop || kills_before_start {
+        HookKind::StopScript
+    } else if starts && may_edit(&text, old_config) {
+        HookKind::EditsOldFile
+    } else if starts && mentions(&text, &ZOOKEEPER_WORDS) {
+        HookKind::NeedsZooKeeper
+    } else {
+        HookKind::Unknown
+    }
 }
 
 /// The lines that take commands out of a service. systemd can only cancel all of one key, so the others are repeated.
@@ -116,9 +127,9 @@ fn derive_hooks(
         let commands = service.unit.list(key);
         let mut kept = Vec::new();
         for command in &commands {
-            let verdict = judge_hook(key, command, service, target.old_config);
+            let kind = judge_hook(key, command, service, target.old_config);
             let hook = format!("{key} of its service, {},", name_program(command));
-            findings.extend(match verdict {
+            let finding = match kind {
                 HookKind::Harmless | HookKind::Needless => None,
                 HookKind::StopScript => Some(Change.about(
                     format!("{hook} will no longer run, because it might stop a controller too; systemd signals the broker itself"),
@@ -133,8 +144,9 @@ fn derive_hooks(
                     format!("{hook} stays as it is, and was not tried with the new release"),
                     "make sure that it needs neither ZooKeeper nor the old release",
                 )),
-            });
-            if !matches!(verdict, HookKind::Needless | HookKind::StopScript) {
+            };
+            findings.extend(finding);
+            if !matches!(kind, HookKind::Needless | HookKind::StopScript) {
                 kept.push(UnitLine::repeat(key, command));
             }
         }
@@ -167,7 +179,8 @@ pub(crate) fn derive_privileges(process: &ProcessContext, supplied: &ProcessCont
         ]);
     }
     for (name, limit) in process.limits.iter().filter(|(name, limit)| Some(*limit) > supplied.limits.get(*name)) {
-        lines.push(if *limit == u64::MAX { UnitLine::new(name, "infinity") } else { UnitLine::new(name, limit) });
+        let line = if *limit == u64::MAX { UnitLine::new(name, "infinity") } else { UnitLine::new(name, limit) };
+        lines.push(line);
     }
     lines
 }
@@ -182,17 +195,27 @@ fn derive_supervision(BrokerService { unit, .. }: &BrokerService) -> Vec<UnitLin
         ("KillMode", "control-group", &["mixed", "process"]),
         ("KillSignal", "SIGTERM", &["TERM", "15"]),
     ];
-    let due = resets
-        .iter()
-        .filter(|(key, value, others)| unit.get(key).is_some_and(|it| it != *value && !others.contains(&it)));
-    let mut lines: Vec<_> = due.map(|(key, value, _)| UnitLine::new(key, value)).collect();
+    let mut lines = Vec::new();
+    for (key, wanted, also_accepted) in resets {
+        if let Some(value) = unit.get(key)
+            && value != wanted
+            && !also_accepted.contains(&value)
+        {
+            lines.push(UnitLine::new(key, wanted));
+        }
+    }
     if !unit.list("SuccessExitStatus").concat().contains("143") {
         lines.push(UnitLine::new("SuccessExitStatus", 143));
     }
+
     // The journal names its lines after the program in ExecStart.
-    let program = unit.get("ExecStart").and_then(|it| it.split_whitespace().next()).map(file_name);
-    let name = program.filter(|it| unit.get("SyslogIdentifier").is_none() && *it != "sh" && is_plain(it));
-    lines.extend(name.map(|it| UnitLine::new("SyslogIdentifier", it)));
+    let program = unit.get("ExecStart").and_then(|command| command.split_whitespace().next()).map(file_name);
+    let name = program.filter(|program| *program != "sh" && is_plain(program));
+    if let Some(name) = name
+        && unit.get("SyslogIdentifier").is_none()
+    {
+        lines.push(UnitLine::new("SyslogIdentifier", name));
+    }
     lines
 }
 
@@ -200,18 +223,19 @@ fn inspect_service(service: &BrokerService, target: &LaunchTarget<'_>) -> Vec<La
     let unit = &service.unit;
     let program = service.unit.start_program();
     let mut findings = Vec::new();
-    findings.extend(unit.find_later_drop_in().map(|file| {
-        Obstacle.about(
+    if let Some(file) = unit.find_later_drop_in() {
+        findings.push(Obstacle.about(
             format!("its drop-in {file} sets ExecStart, and would overrule {DROP_IN}"),
             "give it a name that sorts before that, and run `systemctl daemon-reload`",
-        )
-    }));
+        ));
+    }
     if unit.list("ExecStart").len() > 1 {
         findings.push(Obstacle.about(
             "its service has several lines with ExecStart",
             "make ExecStartPre of those that don't start the broker, and run `systemctl daemon-reload`",
         ));
     }
+
     if unit.find_start_script().is_none() && file_name(&program) != "java" {
         findings.push(Change.about(
             format!("{program} will no longer start it. Its options, variables, user and limits are carried over as they are today"),
@@ -221,21 +245,22 @@ fn inspect_service(service: &BrokerService, target: &LaunchTarget<'_>) -> Vec<La
             findings.push(doubt_edit(&program, target));
         }
     }
-    if unit.get("ExecStart").is_some_and(|it| mentions(&it.replace("2>&1", ""), &["|", ";", "&&", "2>"])) {
+    if unit.get("ExecStart").is_some_and(|command| mentions(&command.replace("2>&1", ""), &["|", ";", "&&", "2>"])) {
         findings.push(Change.about(
             "its ExecStart has a pipe, further commands or a file for errors, and only the broker itself is carried over",
             "if you need those, give them an ExecStartPre or a StandardOutput",
         ));
     }
+
     if service.has_neighbours
-        && unit.list("ExecStop").iter().any(|it| expand(it, service).contains("kafka-server-stop"))
+        && unit.list("ExecStop").iter().any(|command| expand(command, service).contains("kafka-server-stop"))
     {
         findings.push(Obstacle.about(
             "its service stops it with kafka-server-stop.sh, which would stop the other Kafka on its machine too",
             "take that ExecStop out, and run `systemctl daemon-reload`; the broker need not be restarted",
         ));
     }
-    if let Some(seconds) = service.stop_timeout_seconds.filter(|it| (1..STOP_SECONDS_MIN).contains(it)) {
+    if let Some(seconds) = service.stop_timeout_seconds.filter(|seconds| (1..STOP_SECONDS_MIN).contains(seconds)) {
         findings.push(Change.about(
             format!("its service kills it {seconds} s after a stop begins, and then it must recover its logs"),
             "raise TimeoutStopSec to 180, and run `systemctl daemon-reload`; the broker need not be restarted",
@@ -252,25 +277,31 @@ pub(crate) fn derive_drop_in(
     findings: &mut Vec<LaunchFinding>,
 ) -> Vec<UnitLine> {
     findings.extend(inspect_service(service, target));
-    let is_by_systemd = service.unit.get("StandardOutput").is_some_and(|it| {
-        it.contains(':') || it == "null" && process.output.as_ref().is_some_and(|it| it.path == "/dev/null")
-    });
-    let output = process.output.as_ref().filter(|it| !is_by_systemd && is_plain(&it.path));
-    let redirection =
-        output.map(|it| format!(" {}{} 2>&1", if it.appends { ">>" } else { ">" }, it.path)).unwrap_or_default();
+
+    let is_redirected_by_systemd = match service.unit.get("StandardOutput") {
+        Some("null") => process.output.as_ref().is_some_and(|output| output.path == "/dev/null"),
+        Some(destination) => destination.contains(':'),
+        None => false,
+    };
+    let redirection = match &process.output {
+        Some(output) if !is_redirected_by_systemd && is_plain(&output.path) => {
+            let operator = if output.appends { ">>" } else { ">" };
+            format!(" {operator}{} 2>&1", output.path)
+        }
+        _ => String::new(),
+    };
     let start = format!(
         "/bin/sh -c '. {} && exec {} {}{redirection}'",
         target.environment_file,
         target.start_script(),
         target.config
     );
-    [
-        vec![UnitLine::new("ExecStart", ""), UnitLine::new("ExecStart", start)],
-        derive_hooks(service, target, findings),
-        derive_supervision(service),
-        derive_privileges(&process.context, &service.supplied),
-    ]
-    .concat()
+
+    let mut lines = vec![UnitLine::new("ExecStart", ""), UnitLine::new("ExecStart", start)];
+    lines.extend(derive_hooks(service, target, findings));
+    lines.extend(derive_supervision(service));
+    lines.extend(derive_privileges(&process.context, &service.supplied));
+    lines
 }
 
 #[cfg(test)]

@@ -32,7 +32,10 @@ fn define_without() -> [ShellCommand; 2] {
 }
 
 fn render_removal<'a>(name: VariableName<'_>, options: impl Iterator<Item = &'a str>) -> Option<ShellCommand> {
-    let options = Some(Vec::from_iter(options).join(" ")).filter(|it| !it.is_empty())?;
+    let options = Vec::from_iter(options).join(" ");
+    if options.is_empty() {
+        return None;
+    }
     Some(shell_command!("export {0}=\"$(without \"${0}\" {1})\"", name, ExactText(&options)))
 }
 
@@ -49,20 +52,25 @@ pub fn render_added_option(option: &str) -> String {
 /// or its exporter.
 fn render_other_options(name: VariableName<'_>, given: &str, wanted: &str) -> Vec<ShellCommand> {
     let wanted: Vec<_> = wanted.split_whitespace().collect();
-    let is_kept =
-        |option: &&str| match option.split_inclusive('=').next().filter(|it| it.starts_with("-D") && it.ends_with('='))
-        {
-            Some(property) => wanted.iter().rfind(|it| it.starts_with(property)) == Some(option),
-            None => wanted.contains(option),
-        };
+    let is_kept = |option: &&str| {
+        let beginning = option.split_inclusive('=').next().unwrap_or_default();
+        let is_property = beginning.starts_with("-D") && beginning.ends_with('=');
+        if is_property {
+            wanted.iter().rfind(|other| other.starts_with(beginning)) == Some(option)
+        } else {
+            wanted.contains(option)
+        }
+    };
+
     let mut added = wanted.clone();
     for option in given.split_whitespace() {
-        if let Some(at) = added.iter().position(|it| *it == option) {
+        if let Some(at) = added.iter().position(|candidate| *candidate == option) {
             added.remove(at);
         }
     }
-    let (agents, others): (Vec<_>, Vec<_>) = added.into_iter().partition(|it| it.starts_with("-javaagent:"));
-    let mut lines = Vec::from_iter(render_removal(name, given.split_whitespace().filter(|it| !is_kept(it))));
+    let (agents, others): (Vec<_>, Vec<_>) = added.into_iter().partition(|option| option.starts_with("-javaagent:"));
+
+    let mut lines = Vec::from_iter(render_removal(name, given.split_whitespace().filter(|option| !is_kept(option))));
     // Java ends if an agent is loaded twice, and the operator may move it into the service.
     for agent in agents.into_iter().rev() {
         let jar = ExactText(file_name(agent.split('=').next().unwrap_or(agent)));
@@ -90,7 +98,8 @@ fn render_default(name: VariableName<'_>, given: &str, wanted: &str, target: &La
             export
         ));
     } else if OPTION_VARIABLES.contains(&name.as_str()) {
-        let is_gone = |it: &&str| target.drops(it) || translate_option(it, target.java.version, false).is_none();
+        let is_gone =
+            |option: &&str| target.drops(option) || translate_option(option, target.java.version, false).is_none();
         lines.extend(render_removal(name, given.split_whitespace().filter(is_gone)));
     }
     lines
@@ -106,7 +115,7 @@ pub(crate) fn render_variables<'a>(
     let mut rendered = Vec::new();
     for (name, wanted) in variables {
         let Some(variable) = VariableName::parse(name) else { continue };
-        let lines = match supplied.map(|it| it.variable(name)) {
+        let lines = match supplied.map(|supplied| supplied.variable(name)) {
             Some(given) if given == wanted => continue,
             Some(given) => render_default(variable, given, wanted, target),
             None if !wanted.is_empty() => vec![shell_command!("export {}={}", variable, ExactText(wanted))],
@@ -133,16 +142,20 @@ pub(crate) fn render_environment(
     for folder in process.release_folder().into_iter().chain(process.release_link()) {
         lines.push(shell_command!("# The old release was in {}", folder));
     }
-    let settings = Vec::from_iter(variables.iter().flat_map(|it| it.lines.clone()));
-    if settings.iter().any(|it| it.contains("$(without ")) {
+
+    let settings = Vec::from_iter(variables.iter().flat_map(|variable| variable.lines.clone()));
+    if settings.iter().any(|line| line.contains("$(without ")) {
         lines.extend(define_without());
     }
     lines.extend(settings);
+
     let ProcessContext { directory, umask, .. } = &process.context;
-    if supplied.is_none_or(|it| it.directory != *directory) {
+    if supplied.is_none_or(|supplied| supplied.directory != *directory) {
         lines.push(shell_command!("cd {} 2>/dev/null || cd /", ExactText(directory)));
     }
-    if let Some(mask) = umask.as_ref().filter(|_| supplied.is_none_or(|it| it.umask != *umask)) {
+    if let Some(mask) = umask
+        && supplied.is_none_or(|supplied| supplied.umask != *umask)
+    {
         lines.push(shell_command!("umask {}", mask));
     }
     render_lines(&lines)
@@ -150,14 +163,14 @@ pub(crate) fn render_environment(
 
 /// The folder of the old release, and the link to it if there was one, from the text of a file of variables.
 pub fn find_old_release(environment: &str) -> Vec<&str> {
-    environment.lines().filter_map(|it| it.strip_prefix(OLD_RELEASE)).collect()
+    environment.lines().filter_map(|line| line.strip_prefix(OLD_RELEASE)).collect()
 }
 
 /// The absolute paths that a text names outside its comments.
 pub fn list_paths(text: &str) -> Vec<&str> {
     let mut paths = Vec::new();
-    for line in text.lines().filter(|it| !it.trim_start().starts_with('#')) {
-        for word in line.split(|it: char| it.is_whitespace() || "=:,;'\"\\<>".contains(it)) {
+    for line in text.lines().filter(|line| !line.trim_start().starts_with('#')) {
+        for word in line.split(|character: char| character.is_whitespace() || "=:,;'\"\\<>".contains(character)) {
             let word = word.trim_start_matches(['-', '+']);
             if word.starts_with('/') {
                 paths.push(word);

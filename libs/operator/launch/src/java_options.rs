@@ -36,12 +36,13 @@ const REMOVED_FLAGS: [&str; 14] = [
 const ARCHIVE_FLAGS: [&str; 2] = ["SharedArchiveFile", "ArchiveClassesAtExit"];
 
 fn is_among(option: &str, flags: &[&str]) -> bool {
-    let flag = option.strip_prefix("-XX:").map(|it| it.trim_start_matches(['+', '-']));
-    flag.is_some_and(|flag| flags.iter().any(|it| flag.starts_with(it)))
+    let flag = option.strip_prefix("-XX:").map(|flag| flag.trim_start_matches(['+', '-']));
+    flag.is_some_and(|flag| flags.iter().any(|prefix| flag.starts_with(prefix)))
 }
 
 pub(crate) fn is_for_gc_log(option: &str) -> bool {
-    ["-Xloggc:", "-Xlog:gc", "-verbose:gc"].iter().any(|it| option.starts_with(it)) || is_among(option, &GC_LOG_FLAGS)
+    ["-Xloggc:", "-Xlog:gc", "-verbose:gc"].iter().any(|prefix| option.starts_with(prefix))
+        || is_among(option, &GC_LOG_FLAGS)
 }
 
 pub(crate) fn is_removed(option: &str, java_version: u32) -> bool {
@@ -51,22 +52,26 @@ pub(crate) fn is_removed(option: &str, java_version: u32) -> bool {
 /// The option for a Java of this version; `None` if it has none. `has_gc_file` says whether there is an `-Xloggc`.
 pub(crate) fn translate_option(option: &str, java_version: u32, has_gc_file: bool) -> Option<String> {
     let has_xlog = java_version >= 9;
-    if let Some(file) = option.strip_prefix("-Xloggc:").filter(|_| has_xlog) {
+    if has_xlog && let Some(file) = option.strip_prefix("-Xloggc:") {
         return Some(format!("-Xlog:gc*:file={file}:time,tags:filecount=10,filesize=100M"));
     }
     // Beside `-Xlog`, `-verbose:gc` would print every collection to the standard output too.
-    let is_replaced = has_xlog && (is_among(option, &GC_LOG_FLAGS) || has_gc_file && option == "-verbose:gc");
-    (!is_replaced && !is_removed(option, java_version) && !is_among(option, &ARCHIVE_FLAGS)).then(|| option.to_owned())
+    let is_duplicate = has_gc_file && option == "-verbose:gc";
+    let is_replaced = has_xlog && (is_among(option, &GC_LOG_FLAGS) || is_duplicate);
+    if is_replaced || is_removed(option, java_version) || is_among(option, &ARCHIVE_FLAGS) {
+        return None;
+    }
+    Some(option.to_owned())
 }
 
 /// The bytes in a size such as `6G`.
 pub(crate) fn parse_size(size: &str) -> Option<u64> {
     let digits = size.trim_end_matches(char::is_alphabetic);
-    let power = ["", "k", "m", "g", "t"].iter().position(|it| it.eq_ignore_ascii_case(&size[digits.len()..]))?;
+    let power = ["", "k", "m", "g", "t"].iter().position(|unit| unit.eq_ignore_ascii_case(&size[digits.len()..]))?;
     digits.parse::<u64>().ok()?.checked_mul(1 << (10 * power))
 }
 
 /// Whether an option begins like one of those that the operator has dropped.
 pub(crate) fn is_dropped(option: &str, dropped: &[String]) -> bool {
-    dropped.iter().any(|it| option.starts_with(it))
+    dropped.iter().any(|prefix| option.starts_with(prefix))
 }

@@ -53,7 +53,8 @@ fn quote(text: &str) -> String {
 
 /// Whether neither a shell nor systemd would take any part of a word for syntax.
 fn is_plain(text: &str) -> bool {
-    !text.is_empty() && text.chars().all(|it| it.is_ascii_alphanumeric() || "/._-+@=:,".contains(it))
+    !text.is_empty()
+        && text.chars().all(|character| character.is_ascii_alphanumeric() || "/._-+@=:,".contains(character))
 }
 
 fn file_name(path: &str) -> &str {

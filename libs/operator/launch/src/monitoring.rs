@@ -30,7 +30,7 @@ pub enum MetricsAccess {
 }
 
 fn is_loopback_name(host: &str) -> bool {
-    host == "localhost" || host.parse::<IpAddr>().is_ok_and(|it| it.is_loopback())
+    host == "localhost" || host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback())
 }
 
 fn derive_jmx_options(process: &JavaProcess, port: u16) -> Vec<String> {
@@ -40,7 +40,7 @@ fn derive_jmx_options(process: &JavaProcess, port: u16) -> Vec<String> {
         if !name.starts_with(JMX_PREFIX) || name == JMX_PREFIX || name.ends_with(".port") {
             continue;
         }
-        if is_loopback_name(value) || PLAIN_JMX_OPTIONS.iter().any(|it| name.ends_with(it)) {
+        if is_loopback_name(value) || PLAIN_JMX_OPTIONS.iter().any(|ending| name.ends_with(ending)) {
             options.push(option.to_owned());
         } else if !name.ends_with(".host") {
             options.push(redact_option(option));
@@ -62,7 +62,7 @@ fn derive_jmx_options(process: &JavaProcess, port: u16) -> Vec<String> {
 
 fn derive_jolokia_option(jar: &str, arguments: &str, port: u16) -> String {
     let mut kept = vec![format!("port={port}")];
-    for (name, value) in arguments.split(',').filter_map(|it| it.split_once('=')) {
+    for (name, value) in arguments.split(',').filter_map(|argument| argument.split_once('=')) {
         match name {
             "port" => {}
             "host" if !is_loopback_name(value) => kept.push("host=0.0.0.0".to_owned()),
@@ -81,10 +81,10 @@ impl MetricsAccess {
         if process.find_option(&format!("{JMX_PREFIX}.port=")).is_some() {
             found.push(Self::JmxPort { options: derive_jmx_options(process, jmx_port) });
         }
-        for agent in process.options().into_iter().filter_map(|it| it.strip_prefix("-javaagent:")) {
+        for agent in process.options().into_iter().filter_map(|option| option.strip_prefix("-javaagent:")) {
             let (jar, arguments) = agent.split_once('=').unwrap_or((agent, ""));
             let jar = process.resolve(jar);
-            if exporter.as_ref().is_some_and(|it| it.jar == jar) {
+            if exporter.as_ref().is_some_and(|exporter| exporter.jar == jar) {
                 found.push(Self::Exporter);
             } else if file_name(&jar).contains("jolokia") {
                 found.push(Self::Jolokia { option: derive_jolokia_option(&jar, arguments, http_port) });

@@ -120,15 +120,16 @@ impl LaunchPlan {
     /// Derives the launch of `target` in the place of `process`. Where that and its `service` disagree, the process
     /// counts.
     pub fn derive(process: &JavaProcess, service: Option<&BrokerService>, target: &LaunchTarget<'_>) -> Self {
-        let supplied = service.map(|it| &it.supplied);
+        let supplied = service.map(|service| &service.supplied);
         let mut variables = derive_variables(process, supplied.unwrap_or(&ProcessContext::default()), target);
-        let mut overruled = supplied.map(|it| list_overruled(process, it)).unwrap_or_default();
+        let mut overruled = supplied.map(|supplied| list_overruled(process, supplied)).unwrap_or_default();
         // Without a wrapper, such a variable can only be waiting for a restart, as a new password is.
-        if service.is_some_and(|it| it.unit.find_start_script().is_some()) {
-            for name in overruled.extract_if(.., |it| !is_for_script(it)) {
+        if service.is_some_and(|service| service.unit.find_start_script().is_some()) {
+            for name in overruled.extract_if(.., |name| !is_for_script(name)) {
                 variables.remove(name);
             }
         }
+
         let lines = render_variables(&variables, process, supplied, target);
         let mut findings = inspect_process(process, &overruled, target);
         let (starter, sandbox) = match service {
@@ -142,9 +143,10 @@ impl LaunchPlan {
             }
             None => (render_launcher(&process.context, target), Vec::new()),
         };
+
         Self {
             environment: render_environment(&lines, process, supplied),
-            variable_names: lines.iter().map(|it| it.name.to_owned()).collect(),
+            variable_names: lines.iter().map(|variable| variable.name.to_owned()).collect(),
             class_path: variables.get("CLASSPATH").cloned().unwrap_or_default(),
             logging_file: find_own_logging_file(process),
             starter,
@@ -155,16 +157,16 @@ impl LaunchPlan {
 
     /// Whether [`Self::starter`] repeats a command of the service, whose arguments may have a password.
     pub fn repeats_command(&self) -> bool {
-        self.starter.lines().any(|it| split_repeated_command(it).is_some())
+        self.starter.lines().any(|line| split_repeated_command(line).is_some())
     }
 
     /// The lines of [`Self::starter`] without comments and without those arguments.
     pub fn describe_starter(&self) -> Vec<String> {
-        let redact = |line: &str| {
-            split_repeated_command(line)
-                .map_or_else(|| line.to_owned(), |(key, it)| format!("{key}={} ...", name_program(it)))
+        let redact = |line: &str| match split_repeated_command(line) {
+            Some((key, command)) => format!("{key}={} ...", name_program(command)),
+            None => line.to_owned(),
         };
-        self.starter.lines().filter(|it| !it.starts_with('#') && *it != "[Service]").map(redact).collect()
+        self.starter.lines().filter(|line| !line.starts_with('#') && *line != "[Service]").map(redact).collect()
     }
 }
 
@@ -190,30 +192,35 @@ fn render_launcher(ProcessContext { user, limits, .. }: &ProcessContext, target:
 fn inspect_process(process: &JavaProcess, overruled: &[&str], target: &LaunchTarget<'_>) -> Vec<LaunchFinding> {
     use LaunchConcern::{Change, Obstacle};
     let version = target.java.version;
-    let select = |is_meant: &dyn Fn(&str) -> bool| {
-        let meant = process.options().into_iter().filter(|it| is_meant(it) && !target.drops(it));
-        Some(Vec::from_iter(meant.map(redact_option)).join(", ")).filter(|it| !it.is_empty())
+    let name_options = |is_meant: &dyn Fn(&str) -> bool| {
+        let meant = process.options().into_iter().filter(|option| is_meant(option) && !target.drops(option));
+        Vec::from_iter(meant.map(redact_option)).join(", ")
     };
-    let overruled = Some(overruled.join(", ")).filter(|it| !it.is_empty());
-    let findings = [
-        select(&|it| it.contains(char::is_whitespace)).map(|options| {
-            Obstacle.about(
-                format!("Kafka's start script can't pass an option with a space in it: {options}"),
-                "name it in brokers.drop_options of zk2kraft.toml, and a replacement in brokers.add_options",
-            )
-        }),
-        select(&|it| is_removed(it, version)).map(|options| {
-            Change.about(
-                format!("it loses options that Java {version} does not have: {options}"),
-                "if they have chosen or tuned the collector, watch the first broker's pauses",
-            )
-        }),
-        overruled.map(|names| {
-            Change.about(
-                format!("its service sets {names}, but it does not run with that; the values that it runs with are kept"),
-                "if an edit of the service is waiting for a restart, restart the broker first, or add those options to brokers.add_options of zk2kraft.toml",
-            )
-        }),
-    ];
-    findings.into_iter().flatten().collect()
+    let mut findings = Vec::new();
+
+    let options = name_options(&|option| option.contains(char::is_whitespace));
+    if !options.is_empty() {
+        findings.push(Obstacle.about(
+            format!("Kafka's start script can't pass an option with a space in it: {options}"),
+            "name it in brokers.drop_options of zk2kraft.toml, and a replacement in brokers.add_options",
+        ));
+    }
+
+    let options = name_options(&|option| is_removed(option, version));
+    if !options.is_empty() {
+        findings.push(Change.about(
+            format!("it loses options that Java {version} does not have: {options}"),
+            "if they have chosen or tuned the collector, watch the first broker's pauses",
+        ));
+    }
+
+    let names = overruled.join(", ");
+    if !names.is_empty() {
+        findings.push(Change.about(
+            format!("its service sets {names}, but it does not run with that; the values that it runs with are kept"),
+            "if an edit of the service is waiting for a restart, restart the broker first, or add those options to \
+             brokers.add_options of zk2kraft.toml",
+        ));
+    }
+    findings
 }

@@ -33,7 +33,7 @@ impl ProcessContext {
     pub fn parse(environ: &str, status: &str) -> Self {
         let field = |name| status.lines().find_map(|line| Some(line.strip_prefix(name)?.trim().to_owned()));
         let limit = |(line, name)| Some((name, field(line)?.split_whitespace().nth(1)?.parse().unwrap_or(u64::MAX)));
-        let variables = environ.split('\0').filter_map(|it| it.split_once('='));
+        let variables = environ.split('\0').filter_map(|variable| variable.split_once('='));
         Self {
             user: field("User:").unwrap_or_default(),
             group: field("Group:").unwrap_or_default(),
@@ -54,11 +54,12 @@ impl ProcessContext {
         let mut parts = text.split('$');
         let mut expanded = parts.next().unwrap_or_default().to_owned();
         for part in parts {
-            let (name, rest) = match part.strip_prefix('{').and_then(|it| it.split_once('}')) {
+            let (name, rest) = match part.strip_prefix('{').and_then(|rest| rest.split_once('}')) {
                 Some(braced) => braced,
-                None => {
-                    part.split_at(part.find(|it: char| !it.is_ascii_alphanumeric() && it != '_').unwrap_or(part.len()))
-                }
+                None => part.split_at(
+                    part.find(|character: char| !character.is_ascii_alphanumeric() && character != '_')
+                        .unwrap_or(part.len()),
+                ),
             };
             match self.environment.get(name) {
                 Some(value) => expanded += &format!("{value}{rest}"),
@@ -116,7 +117,7 @@ impl JavaProcess {
 
     /// The options for Java, without the class path.
     pub fn options(&self) -> Vec<&str> {
-        let mut words = self.words.iter().skip(1).take_while(|it| *it != MAIN_CLASS);
+        let mut words = self.words.iter().skip(1).take_while(|word| *word != MAIN_CLASS);
         let mut options = Vec::new();
         while let Some(word) = words.next() {
             match word.as_str() {
@@ -129,13 +130,13 @@ impl JavaProcess {
 
     /// What follows this beginning in the last option that has it, because that is the one which Java uses.
     pub fn find_option(&self, beginning: &str) -> Option<&str> {
-        self.options().into_iter().rev().find_map(|it| it.strip_prefix(beginning))
+        self.options().into_iter().rev().find_map(|option| option.strip_prefix(beginning))
     }
 
     /// The jar with the broker's own classes, such as `kafka_2.13-3.9.2.jar`. Confluent's packages have `kafka.jar`
     /// too.
     pub(crate) fn find_server_jar(&self) -> Option<&ClassPathEntry> {
-        self.class_path.iter().find(|it| file_name(&it.path).starts_with("kafka_2."))
+        self.class_path.iter().find(|entry| file_name(&entry.path).starts_with("kafka_2."))
     }
 
     /// The folder of its release, without links. Of a package that is spread over `/usr`, the folder with its jars.
@@ -155,7 +156,8 @@ impl JavaProcess {
     /// The other path by which it has reached its release, such as `/opt/kafka`.
     pub(crate) fn release_link(&self) -> Option<&str> {
         let link = parent(&self.find_server_jar()?.written).strip_suffix("/libs")?.trim_end_matches("/bin/..");
-        Some(link).filter(|it| it.starts_with('/') && Some(*it) != self.release_folder())
+        let is_other_path = link.starts_with('/') && Some(link) != self.release_folder();
+        if is_other_path { Some(link) } else { None }
     }
 
     /// An option or a path that keeps its meaning if the link to the release is moved.

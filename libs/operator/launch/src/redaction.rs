@@ -12,17 +12,18 @@ const SECRET_LENGTH_MIN: usize = 4;
 
 fn find_secret(option: &str) -> Option<&str> {
     let (name, value) = option.split_once('=')?;
-    let is_harmless = ["true", "false"].contains(&value)
-        || name.starts_with("-X") && !name.starts_with("-XX:On")
-        || HARMLESS_PROPERTIES.iter().any(|it| name.ends_with(it)) && !value.contains('@');
-    (!is_harmless).then_some(value)
+    let is_boolean = ["true", "false"].contains(&value);
+    let is_tuning = name.starts_with("-X") && !name.starts_with("-XX:On");
+    let is_path_or_port = HARMLESS_PROPERTIES.iter().any(|ending| name.ends_with(ending)) && !value.contains('@');
+    if is_boolean || is_tuning || is_path_or_port { None } else { Some(value) }
 }
 
 /// An option of Java as it may be shown, for example `-Djavax.net.ssl.keyStorePassword=...`.
 pub fn redact_option(option: &str) -> String {
-    find_secret(option)
-        .and_then(|it| option.strip_suffix(it))
-        .map_or_else(|| option.to_owned(), |name| format!("{name}{HIDDEN}"))
+    match find_secret(option).and_then(|secret| option.strip_suffix(secret)) {
+        Some(name) => format!("{name}{HIDDEN}"),
+        None => option.to_owned(),
+    }
 }
 
 /// The output of a launch in the place of `process`, without stack traces, and without what Java or a script has
@@ -31,13 +32,15 @@ pub fn redact_output(output: &str, process: &JavaProcess) -> String {
     let is_noise = |line: &str| {
         ["at ", "Picked up", "NOTE: Picked up", "DEPRECATED", "To use a Log4j", "You can also use"]
             .iter()
-            .any(|it| line.starts_with(it))
+            .any(|prefix| line.starts_with(prefix))
     };
-    let text = Vec::from_iter(output.lines().map(str::trim).filter(|it| !it.is_empty() && !is_noise(it))).join("\n");
+    let text =
+        Vec::from_iter(output.lines().map(str::trim).filter(|line| !line.is_empty() && !is_noise(line))).join("\n");
     let is_telling = |name: &str| {
-        ["PASS", "SECRET", "TOKEN", "KEY", "JAAS", "CRED"].iter().any(|it| name.to_uppercase().contains(it))
+        ["PASS", "SECRET", "TOKEN", "KEY", "JAAS", "CRED"].iter().any(|word| name.to_uppercase().contains(word))
     };
-    let variables = process.context.environment.iter().filter(|(name, _)| is_telling(name)).map(|(_, it)| it.as_str());
+    let variables =
+        process.context.environment.iter().filter(|(name, _)| is_telling(name)).map(|(_, value)| value.as_str());
     let secrets = process.options().into_iter().filter_map(find_secret).chain(variables);
-    secrets.filter(|it| it.len() >= SECRET_LENGTH_MIN).fold(text, |text, secret| text.replace(secret, HIDDEN))
+    secrets.filter(|secret| secret.len() >= SECRET_LENGTH_MIN).fold(text, |text, secret| text.replace(secret, HIDDEN))
 }

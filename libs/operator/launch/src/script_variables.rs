@@ -33,8 +33,8 @@ const TRANSIENT_NAMES: &str = "_ PWD OLDPWD SHLVL SHELL HOME USER USERNAME LOGNA
 
 fn is_carried(name: &str) -> bool {
     VariableName::parse(name).is_some()
-        && !TRANSIENT_NAMES.split(' ').any(|it| it == name)
-        && !TRANSIENT_PREFIXES.split(' ').any(|it| name.starts_with(it))
+        && !TRANSIENT_NAMES.split(' ').any(|transient| transient == name)
+        && !TRANSIENT_PREFIXES.split(' ').any(|prefix| name.starts_with(prefix))
 }
 
 /// Whether Kafka's start script reads a variable, so that an edited one may set it.
@@ -50,26 +50,33 @@ fn choose_variable(option: &str) -> &'static str {
         (JMX, &[JMX_OPTION]),
         (LOGGING, &["-Dlog4j.configuration", "-Dlog4j2.configuration"]),
     ];
-    let kind = kinds.iter().find(|(_, beginnings)| beginnings.iter().any(|it| option.starts_with(it)));
-    if is_for_gc_log(option) { GC_LOG } else { kind.map_or(OTHER, |(name, _)| name) }
+    if is_for_gc_log(option) {
+        return GC_LOG;
+    }
+    for (variable, beginnings) in kinds {
+        if beginnings.iter().any(|beginning| option.starts_with(beginning)) {
+            return variable;
+        }
+    }
+    OTHER
 }
 
 /// Each option with its variable, and whether the service has put it there.
 fn assign_options<'a>(process: &'a JavaProcess, supplied: &ProcessContext) -> Vec<(&'static str, &'a str, bool)> {
-    let mut options: Vec<_> = process.options().into_iter().map(|it| (it, None)).collect();
+    let mut options: Vec<_> = process.options().into_iter().map(|option| (option, None)).collect();
     let of_service = OPTION_VARIABLES.into_iter().rev().map(|name| (name, supplied, true));
     for (name, context, is_supplied) in of_service.chain([(OTHER, &process.context, false)]) {
         for word in context.variable(name).split_whitespace() {
             let is_assigned = !is_supplied && options.contains(&(word, Some((name, true))));
-            if !is_assigned && let Some((_, owner)) = options.iter_mut().rfind(|it| **it == (word, None)) {
+            if !is_assigned && let Some((_, owner)) = options.iter_mut().rfind(|option| **option == (word, None)) {
                 *owner = Some((name, is_supplied));
             }
         }
     }
     // The script makes these from LOG_DIR and JMX_PORT.
-    let ports = ["port", "rmi.port"].map(|it| format!("{JMX_OPTION}.{it}={}", find_jmx_port(process)));
+    let ports = ["port", "rmi.port"].map(|name| format!("{JMX_OPTION}.{name}={}", find_jmx_port(process)));
     options.retain(|(word, owner)| {
-        owner.is_some() || !word.starts_with(LOG_DIR_OPTION) && !ports.iter().any(|it| it == word)
+        owner.is_some() || !word.starts_with(LOG_DIR_OPTION) && !ports.iter().any(|port| port == word)
     });
     let complete = |(word, owner): (_, Option<_>)| {
         let (name, is_supplied) = owner.unwrap_or_else(|| (choose_variable(word), false));
@@ -87,9 +94,9 @@ fn find_jmx_port(process: &JavaProcess) -> &str {
 /// The file for Log4j 1 that the new release has to read: any but the unedited one that the old script has chosen.
 pub(crate) fn find_own_logging_file(process: &JavaProcess) -> Option<String> {
     let path = process.find_option(LOGGING_OPTION)?.trim_start_matches("file://").trim_start_matches("file:");
-    let is_default =
-        path.contains("/../config/") && UNEDITED_LOGGING.iter().any(|it| process.logging_checksum.starts_with(it));
-    (!is_default).then(|| process.resolve(path))
+    let is_default = path.contains("/../config/")
+        && UNEDITED_LOGGING.iter().any(|checksum| process.logging_checksum.starts_with(checksum));
+    if is_default { None } else { Some(process.resolve(path)) }
 }
 
 /// Whether the script has chosen these options by itself. Then the new one may choose again.
@@ -102,10 +109,9 @@ fn is_default(name: &str, options: &[&str], process: &JavaProcess) -> bool {
                      -XX:+ExplicitGCInvokesConcurrent -XX:MaxInlineLevel=15 -Djava.awt.headless=true"
         }
         GC_LOG => {
-            process.context.variable(GC_LOG).is_empty()
-                && process
-                    .find_option(LOG_DIR_OPTION)
-                    .is_some_and(|it| text.contains(&format!("{it}/kafkaServer-gc.log")))
+            let log_dir = process.find_option(LOG_DIR_OPTION);
+            let has_default_file = log_dir.is_some_and(|dir| text.contains(&format!("{dir}/kafkaServer-gc.log")));
+            process.context.variable(GC_LOG).is_empty() && has_default_file
         }
         JMX => text.replace(JMX_OPTION, "").trim_start_matches("=true") == " .authenticate=false .ssl=false",
         LOGGING => options.len() == 1 && text.starts_with(LOGGING_OPTION) && find_own_logging_file(process).is_none(),
@@ -122,6 +128,7 @@ pub(crate) fn derive_variables(
     let mut variables = process.context.environment.clone();
     variables.retain(|name, _| is_carried(name));
     let mut set = |name: &str, value: &str| drop(variables.insert(name.to_owned(), value.to_owned()));
+
     let assigned = assign_options(process, supplied);
     let has_gc_file = process.find_option("-Xloggc:").is_some();
     for name in OPTION_VARIABLES {
@@ -129,13 +136,15 @@ pub(crate) fn derive_variables(
         let pinned = old
             .clone()
             .map(|&(_, word, is_supplied)| if is_supplied { word.to_owned() } else { process.pin_to_release(word) });
-        let mut new: Vec<_> = pinned.filter_map(|it| translate_option(&it, target.java.version, has_gc_file)).collect();
-        new.extend(target.added_options.iter().filter(|_| name == OTHER).cloned());
+        let mut new: Vec<_> =
+            pinned.filter_map(|option| translate_option(&option, target.java.version, has_gc_file)).collect();
+        if name == OTHER {
+            new.extend_from_slice(target.added_options);
+        }
+        let old_words: Vec<_> = old.map(|&(_, word, _)| word).collect();
         let given = supplied.variable(name);
         let value = match new.join(" ") {
-            _ if given.is_empty() && is_default(name, &old.map(|it| it.1).collect::<Vec<_>>(), process) => {
-                String::new()
-            }
+            _ if given.is_empty() && is_default(name, &old_words, process) => String::new(),
             _ if !given.is_empty() && given.split_whitespace().eq(&new) => given.to_owned(),
             // A space keeps the script from adding its default, such as a second collector or a heap of 1 GiB.
             none if none.is_empty() && name != OTHER => " ".to_owned(),
@@ -143,16 +152,15 @@ pub(crate) fn derive_variables(
         };
         set(name, &value);
     }
+
     if let Some(folder) = process.find_option(LOG_DIR_OPTION) {
-        set(
-            "LOG_DIR",
-            &if folder == supplied.variable("LOG_DIR") { folder.to_owned() } else { process.resolve(folder) },
-        );
+        let log_dir = if folder == supplied.variable("LOG_DIR") { folder.to_owned() } else { process.resolve(folder) };
+        set("LOG_DIR", &log_dir);
     }
     set("JMX_PORT", find_jmx_port(process));
     set("CLASSPATH", &list_added_entries(process, target.jars).join(":"));
     // Without a JAVA_HOME the script takes `java` from the PATH, which is carried over.
-    if !target.java.is_the_brokers || process.words.first().is_some_and(|it| it != "java") {
+    if !target.java.is_the_brokers || process.words.first().is_some_and(|program| program != "java") {
         set("JAVA_HOME", &target.java.home);
     }
     // The first two would send Java into the background, and the debugger is among the options already.
@@ -166,7 +174,7 @@ pub(crate) fn derive_variables(
 pub(crate) fn list_overruled<'a>(process: &JavaProcess, supplied: &'a ProcessContext) -> Vec<&'a str> {
     let options = process.options();
     let is_overruled = |name: &str, value: &str| match OPTION_VARIABLES.contains(&name) {
-        true => value.split_whitespace().any(|it| !options.contains(&it)),
+        true => value.split_whitespace().any(|option| !options.contains(&option)),
         false => !["PATH", "LANG", "JAVA_HOME"].contains(&name) && !process.context.variable(name).contains(value),
     };
     let set = supplied.environment.iter().filter(|(name, value)| is_carried(name) && is_overruled(name, value));

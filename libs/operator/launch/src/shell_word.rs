@@ -12,9 +12,9 @@ pub(crate) struct VariableName<'a>(&'a str);
 impl<'a> VariableName<'a> {
     /// `None` if a shell has no such names.
     pub(crate) fn parse(name: &'a str) -> Option<Self> {
-        let is_name = name.starts_with(|it: char| !it.is_ascii_digit())
-            && name.chars().all(|it| it.is_ascii_alphanumeric() || it == '_');
-        is_name.then_some(Self(name))
+        let is_name = name.starts_with(|character: char| !character.is_ascii_digit())
+            && name.chars().all(|character| character.is_ascii_alphanumeric() || character == '_');
+        if is_name { Some(Self(name)) } else { None }
     }
 
     pub(crate) fn as_str(self) -> &'a str {

@@ -38,9 +38,8 @@ impl ServiceUnit {
         let mut entry = String::new();
         let mut settings = Vec::new();
         for line in text.lines().map(str::trim) {
-            if let Some((_, file)) =
-                line.rsplit_once("service.d/").filter(|_| line.starts_with("# /") && line.ends_with(".conf"))
-            {
+            let names_file = line.starts_with("# /") && line.ends_with(".conf");
+            if names_file && let Some((_, file)) = line.rsplit_once("service.d/") {
                 drop_in = file;
             } else if line.starts_with(['#', ';']) {
             } else if entry.is_empty() && line.starts_with('[') {
@@ -58,8 +57,9 @@ impl ServiceUnit {
 
     /// The values of a key that are in force. An empty one cancels those before it.
     pub(crate) fn list(&self, key: &str) -> Vec<&str> {
-        let all: Vec<_> = self.settings.iter().filter(|it| it.1 == key).map(|it| it.2.as_str()).collect();
-        all.rsplit(|it| it.is_empty()).next().unwrap_or_default().to_vec()
+        let all: Vec<_> =
+            self.settings.iter().filter(|(_, name, _)| name == key).map(|(_, _, value)| value.as_str()).collect();
+        all.rsplit(|value| value.is_empty()).next().unwrap_or_default().to_vec()
     }
 
     pub(crate) fn get(&self, key: &str) -> Option<&str> {
@@ -71,7 +71,7 @@ impl ServiceUnit {
         self.settings
             .iter()
             .find(|(file, key, _)| file.as_str() > DROP_IN && key == "ExecStart")
-            .map(|it| it.0.as_str())
+            .map(|(file, ..)| file.as_str())
     }
 
     /// The program or script that `ExecStart` runs first.
@@ -81,15 +81,16 @@ impl ServiceUnit {
 
     /// Kafka's own start script, if nothing else stands between the service and that.
     pub fn find_start_script(&self) -> Option<String> {
+        let program = self.start_program();
         let is_kafkas =
-            |it: &String| file_name(it).trim_end_matches(".sh") == "kafka-server-start" && crate::is_plain(it);
-        Some(self.start_program()).filter(is_kafkas)
+            file_name(&program).trim_end_matches(".sh") == "kafka-server-start" && crate::is_plain(&program);
+        if is_kafkas { Some(program) } else { None }
     }
 
     /// The absolute paths of the programs and scripts that its commands run first.
     pub fn list_programs(&self) -> Vec<String> {
-        let commands = self.settings.iter().filter(|it| it.1.starts_with("Exec"));
-        commands.map(|it| name_program(&it.2)).filter(|it| it.starts_with('/')).collect()
+        let commands = self.settings.iter().filter(|(_, key, _)| key.starts_with("Exec"));
+        commands.map(|(_, _, command)| name_program(command)).filter(|program| program.starts_with('/')).collect()
     }
 
     /// The settings that are in force, one on each line.
@@ -104,7 +105,10 @@ impl ServiceUnit {
         // The other service has the same instance, but not the same name.
         let specifiers = [("%n", self.name.as_str()), ("%N", stem), ("%p", stem.split('@').next().unwrap_or(stem))];
         let expand = |part: &str| specifiers.iter().fold(part.to_owned(), |text, (from, to)| text.replace(from, to));
-        let kept = self.settings.iter().filter(|(_, key, _)| !LIFE_CYCLE_KEYS.split(' ').any(|it| key.starts_with(it)));
+        let kept = self
+            .settings
+            .iter()
+            .filter(|(_, key, _)| !LIFE_CYCLE_KEYS.split(' ').any(|prefix| key.starts_with(prefix)));
         kept.map(|(_, key, value)| UnitLine::repeat(key, &Vec::from_iter(value.split("%%").map(expand)).join("%%")))
             .collect()
     }
@@ -114,9 +118,9 @@ impl ServiceUnit {
 pub(crate) fn name_program(command: &str) -> String {
     let command = command.trim_start_matches(['-', '+', '!', ':', '@']);
     let words = shlex::split(command).unwrap_or_else(|| command.split_whitespace().map(str::to_owned).collect());
-    let is_passed_over = |it: &str| {
-        let is_assignment = it.split_once('=').is_some_and(|(name, _)| VariableName::parse(name).is_some());
-        is_assignment || it.starts_with('-') || NOT_PROGRAMS.contains(&file_name(it))
+    let is_passed_over = |word: &str| {
+        let is_assignment = word.split_once('=').is_some_and(|(name, _)| VariableName::parse(name).is_some());
+        is_assignment || word.starts_with('-') || NOT_PROGRAMS.contains(&file_name(word))
     };
     // A quoted value may have spaces, and whatever follows them may be a secret.
     let split = |word: &String| shlex::split(word).unwrap_or_else(|| vec![word.clone()]);
@@ -124,7 +128,7 @@ pub(crate) fn name_program(command: &str) -> String {
         true => vec![word.clone()],
         false => split(word),
     }));
-    let program = words.iter().find(|it| !is_passed_over(it)).map_or("", String::as_str);
+    let program = words.iter().find(|word| !is_passed_over(word)).map_or("", String::as_str);
     program.split(['=', ';', ' ']).next().unwrap_or(program).to_owned()
 }
 

@@ -23,7 +23,7 @@ impl UnitLine {
             }
         }
         // An odd backslash at the end would swallow the next line.
-        if line.chars().rev().take_while(|it| *it == '\\').count() % 2 == 1 {
+        if line.chars().rev().take_while(|character| *character == '\\').count() % 2 == 1 {
             line.push('\\');
         }
         Self(line)
