@@ -40,6 +40,17 @@ struct DumpCounts {
     unknown: BTreeMap<UnknownRecord, u64>,
 }
 
+impl DumpCounts {
+    fn add_record(&mut self, record: &DumpedRecord) {
+        self.records += 1;
+        match &record.content {
+            Ok(_) => {}
+            Err(UnreadableRecord::Unknown(unknown)) => *self.unknown.entry(*unknown).or_default() += 1,
+            Err(UnreadableRecord::Damaged(_)) => self.unreadable += 1,
+        }
+    }
+}
+
 /// Writes a line for each batch and each record of a data directory, or of one of its files. `is_held` says that a
 /// controller runs there, so that an incomplete last batch is not damage. It blocks.
 ///
@@ -49,37 +60,35 @@ pub fn dump_log(path: &Path, show_secrets: bool, is_held: bool, out: &mut impl W
     let mut files_being_written = Vec::new();
     let mut counts = DumpCounts::default();
     let mut damage = Vec::new();
-    let mut line = |line: Value| {
+    let mut write_line = |line: Value| {
         // The reader may be gone, and the counts are useful even then.
         drop(writeln!(out, "{}", PrintableText(line)));
     };
+
     let items = LogDump::open(path).map_err(|error| {
         explain_store_error(error).next("name a data directory, its __cluster_metadata-0, or a file of it")
     })?;
     for item in items {
-        match item.map_err(|error| explain_store_error(error).next("check the path and its permissions"))? {
+        let item = item.map_err(|error| explain_store_error(error).next("check the path and its permissions"))?;
+        match item {
             DumpItem::Batch(batch) => {
                 counts.batches += 1;
-                line(batch_line(&batch));
+                write_line(batch_line(&batch));
                 for record in &batch.records {
-                    counts.records += 1;
-                    match &record.content {
-                        Ok(_) => {}
-                        Err(UnreadableRecord::Unknown(unknown)) => *counts.unknown.entry(*unknown).or_default() += 1,
-                        Err(UnreadableRecord::Damaged(_)) => counts.unreadable += 1,
-                    }
-                    line(record_line(record, show_secrets));
+                    counts.add_record(record);
+                    write_line(record_line(record, show_secrets));
                 }
             }
             DumpItem::Damage(found) if is_held && is_torn_end(&found) => {
                 files_being_written.push(found.file);
             }
             DumpItem::Damage(found) => {
-                line(damage_line(&found));
+                write_line(damage_line(&found));
                 damage.push(found);
             }
         }
     }
+
     refuse_faults(path, &counts, &damage)?;
     Ok(DumpSummary { batches: counts.batches, records: counts.records, files_being_written })
 }
@@ -96,6 +105,7 @@ fn refuse_faults(path: &Path, counts: &DumpCounts, damage: &[FileDamage]) -> Res
             .whys(reasons)
             .next("name a data directory, its __cluster_metadata-0, or a .log or .checkpoint file of it"));
     }
+
     let what = if damaged { "is damaged" } else { "has records of a newer Kafka" };
     let what = format!("{} {what}", path.display());
     let mut failure = if damaged { Failure::damaged(what) } else { Failure::failed(what) };
@@ -117,6 +127,7 @@ fn refuse_faults(path: &Path, counts: &DumpCounts, damage: &[FileDamage]) -> Res
     if !unknown.is_empty() {
         failure = failure.next("this program does not know these records: read this log with the Kafka that wrote it");
     }
+
     let damage: Vec<_> = damage.iter().map(damage_line).collect();
     let unknown: Vec<_> = unknown.iter().map(|(which, count)| unknown_kind(*which, Some(*count))).collect();
     Err(failure.field("batches", batches).field("records", records).field("damage", damage).field("unknown", unknown))
@@ -135,7 +146,9 @@ fn unknown_kind(unknown: UnknownRecord, count: Option<u64>) -> Value {
         UnknownRecord::Metadata(RecordKind { api_key, version }) => json!({"apiKey": api_key, "version": version}),
         UnknownRecord::Control(control_type) => json!({"controlType": control_type}),
     };
-    if let (Some(object), Some(count)) = (kind.as_object_mut(), count) {
+    if let Some(count) = count
+        && let Some(object) = kind.as_object_mut()
+    {
         object.insert("records".to_owned(), count.into());
     }
     kind
@@ -207,13 +220,14 @@ fn value(field: FieldValue, show_secrets: bool) -> Value {
         FieldValue::Bool(value) => value.into(),
         FieldValue::Int(value) => value.into(),
         // JSON has no NaN and no infinity; their names are better than null.
-        FieldValue::Double(value) => {
-            serde_json::Number::from_f64(value).map_or_else(|| value.to_string().into(), Value::Number)
-        }
+        FieldValue::Double(value) => match serde_json::Number::from_f64(value) {
+            Some(number) => Value::Number(number),
+            None => value.to_string().into(),
+        },
         FieldValue::Text(value) => value.into(),
         FieldValue::Bytes(value) => STANDARD.encode(value).into(),
         FieldValue::Uuid(value) => value.to_string().into(),
-        FieldValue::List(values) => values.into_iter().map(|it| value(it, show_secrets)).collect::<Vec<_>>().into(),
+        FieldValue::List(values) => values.into_iter().map(|item| value(item, show_secrets)).collect::<Vec<_>>().into(),
         FieldValue::Struct(values) => record_fields(values, show_secrets),
         FieldValue::Null => Value::Null,
         FieldValue::Secret(secret) => match *secret {
@@ -316,7 +330,9 @@ mod tests {
         let file = folder.path().join("00000000000000000000.log");
         let dumped = |frames: &[&[u8]]| {
             let mut builder = BatchBuilder::data(TimestampMs(1));
-            frames.iter().for_each(|frame| builder.push(frame).unwrap());
+            for frame in frames {
+                builder.push(frame).unwrap();
+            }
             std::fs::write(&file, builder.finish(Offset(0), KRaftLeaderEpoch(1))).unwrap();
             let mut out = Vec::new();
             let failure = dump_log(&file, false, false, &mut out).unwrap_err();

@@ -65,13 +65,16 @@ fn blockers(kept: &ZkBackup, present: &ZkBackup, despite_brokers: bool) -> Vec<(
             "the file has no secrets, because it was written with --without-secrets: users could not authenticate";
         reasons.push((reason.to_owned(), "name a backup that was written without that flag"));
     }
+
     let cluster = |backup: &ZkBackup| backup.znodes.get(path::CLUSTER_ID).map(|znode| znode.data.clone());
-    if let (Some(kept), Some(present)) = (cluster(kept), cluster(present))
-        && kept != present
+    if let Some(kept_id) = cluster(kept)
+        && let Some(present_id) = cluster(present)
+        && kept_id != present_id
     {
         let reason = "the file belongs to another cluster: /cluster/id differs";
         reasons.push((reason.to_owned(), "check --from and --zookeeper"));
     }
+
     let holder = present.znodes.get(path::CONTROLLER).and_then(|znode| ControllerZnode::decode(&znode.data).ok());
     if let Some(holder) = holder.filter(ControllerZnode::is_kraft) {
         let reason = format!("KRaft controller {} is active, and its log decides what ZooKeeper contains", holder.id);
@@ -80,6 +83,7 @@ fn blockers(kept: &ZkBackup, present: &ZkBackup, despite_brokers: bool) -> Vec<(
             "make the change with Kafka's own tools; `tool verify --repair` makes ZooKeeper equal to the log",
         ));
     }
+
     let alive: Vec<_> = present
         .znodes
         .iter()

@@ -73,15 +73,17 @@ impl SavedConversion {
     ) -> Result<Self, Failure> {
         let program = std::env::current_exe().map_err(Failure::from_error)?;
         let work = work.display();
-        let volumes = [format!("--volume={}:/zk2kraft:ro", program.display()), format!("--volume={work}:{work}:ro")];
+        let container = vec![
+            format!("--user={user}"),
+            "--entrypoint=/zk2kraft".to_owned(),
+            format!("--volume={}:/zk2kraft:ro", program.display()),
+            format!("--volume={work}:{work}:ro"),
+        ];
         Ok(Self {
             project,
             services: request.services.clone(),
             client_config: request.broker_client_config.clone(),
-            container: [format!("--user={user}"), "--entrypoint=/zk2kraft".to_owned()]
-                .into_iter()
-                .chain(volumes)
-                .collect(),
+            container,
             export: vec![format!("--zookeeper-config={work}/{ZOOKEEPER_FILE}")],
             override_text: format!(
                 "# Kafka in KRaft mode. A node's settings are in {FOLDER}/SERVICE/SERVICE.properties, and no longer in its variables.\nservices:\n"
@@ -102,7 +104,7 @@ impl SavedConversion {
     /// # Errors
     /// There is none in this folder.
     pub fn require() -> Result<Self, Failure> {
-        let saved = fs::read(locate_saved()).ok().and_then(|it| serde_json::from_slice(&it).ok());
+        let saved = fs::read(locate_saved()).ok().and_then(|bytes| serde_json::from_slice(&bytes).ok());
         saved.ok_or_else(|| {
             Failure::usage(format!("this folder has no {}", locate_saved().display()))
                 .next("run this where you have run `zk2kraft compose`")
@@ -114,19 +116,22 @@ impl SavedConversion {
     /// # Errors
     /// Docker can't be asked.
     pub async fn find_interrupted() -> Result<Option<Self>, Failure> {
-        let Some(saved) = Self::require().ok().filter(|it| !has_override(it.project.override_file())) else {
+        let Some(saved) = Self::require().ok().filter(|saved| !has_override(saved.project.override_file())) else {
             return Ok(None);
         };
-        Ok(saved.run_on_services(&["ps", "--quiet"]).await?.is_empty().then_some(saved))
+        let running = saved.run_on_services(&["ps", "--quiet"]).await?;
+        if running.is_empty() { Ok(Some(saved)) } else { Ok(None) }
     }
 
     async fn run_on_services(&self, words: &[&str]) -> Result<String, Failure> {
-        self.project.run(&[words, &Vec::from_iter(self.services.iter().map(String::as_str))].concat()).await
+        let mut arguments = words.to_vec();
+        arguments.extend(self.services.iter().map(String::as_str));
+        self.project.run(&arguments).await
     }
 
     pub(super) fn open_tunnel(&self) -> Result<ContainerTunnel, Failure> {
         Ok(ContainerTunnel::through(
-            self.services.iter().map(|it| self.project.reach_service(it)).collect::<Result<Vec<_>, _>>()?,
+            self.services.iter().map(|service| self.project.reach_service(service)).collect::<Result<Vec<_>, _>>()?,
         ))
     }
 
@@ -159,8 +164,13 @@ impl SavedConversion {
 
     /// Runs this program in a new container of the first service, so that it reaches ZooKeeper.
     async fn run_program(&self, arguments: &[&str]) -> Result<std::process::Output, Failure> {
-        let flags = Vec::from_iter(self.container.iter().chain(self.services.first()).map(String::as_str));
-        self.project.attempt(&[&["run", "--rm", "--no-deps", "-T"], &flags[..], arguments].concat()).await
+        let mut words = vec!["run", "--rm", "--no-deps", "-T"];
+        words.extend(self.container.iter().map(String::as_str));
+        if let Some(service) = self.services.first() {
+            words.push(service);
+        }
+        words.extend(arguments);
+        self.project.attempt(&words).await
     }
 
     pub(super) async fn try_program(&self) -> Result<(), Failure> {
@@ -173,17 +183,11 @@ impl SavedConversion {
     }
 
     async fn run_export(&self, more: &[&str]) -> Result<(), Failure> {
-        let output = self
-            .run_program(
-                &[
-                    &["export", "--combined", "--json"],
-                    &Vec::from_iter(self.export.iter().map(String::as_str))[..],
-                    more,
-                ]
-                .concat(),
-            )
-            .await?;
-        match String::from_utf8_lossy(&output.stdout).lines().rev().find_map(|it| serde_json::from_str(it).ok()) {
+        let mut arguments = vec!["export", "--combined", "--json"];
+        arguments.extend(self.export.iter().map(String::as_str));
+        arguments.extend(more);
+        let output = self.run_program(&arguments).await?;
+        match String::from_utf8_lossy(&output.stdout).lines().rev().find_map(|line| serde_json::from_str(line).ok()) {
             _ if output.status.success() => Ok(()),
             Some(Value::Object(fields)) => Err(failure_of_object(&fields)),
             _ => Err(Failure::failed("the container that converts the volumes has failed")
@@ -217,8 +221,8 @@ impl SavedConversion {
                 return Err(failure.why("no volume was changed, and the brokers are started again"));
             }
         }
-        self.run_export(&[]).await.map_err(|it| {
-            it.next("the brokers are stopped: run the same command again, or `zk2kraft compose --undo`")
+        self.run_export(&[]).await.map_err(|failure| {
+            failure.next("the brokers are stopped: run the same command again, or `zk2kraft compose --undo`")
         })?;
         write_override(&self.project, &self.override_text)
     }
@@ -238,7 +242,7 @@ impl SavedConversion {
             }
             return Err(failure);
         }
-        for folder in self.services.iter().map(|it| Path::new(FOLDER).join(it)).chain([WORK_FOLDER.into()]) {
+        for folder in self.services.iter().map(|service| Path::new(FOLDER).join(service)).chain([WORK_FOLDER.into()]) {
             fs::remove_dir_all(&folder).map_err(Failure::unwritten(&folder))?;
         }
         _ = fs::remove_dir(FOLDER);

@@ -38,8 +38,9 @@ pub(super) async fn read_json(arguments: &[&str]) -> Result<Value, Failure> {
 fn list_anonymous_volumes(inspected: &Value, declared: &[String]) -> BTreeMap<String, String> {
     let mut volumes = BTreeMap::new();
     for mount in inspected["Mounts"].as_array().into_iter().flatten() {
-        if let (Some(path), Some(name)) = (mount["Destination"].as_str(), mount["Name"].as_str())
-            && !declared.iter().any(|it| it.trim_end_matches('/') == path)
+        if let Some(path) = mount["Destination"].as_str()
+            && let Some(name) = mount["Name"].as_str()
+            && !declared.iter().any(|target| target.trim_end_matches('/') == path)
         {
             volumes.insert(path.to_owned(), name.to_owned());
         }
@@ -68,25 +69,31 @@ impl ServiceContainer {
             ))
             .next("start it as it is; each broker needs a service of its own"));
         }
+
         let list = |key: &str| declared[key].as_array().into_iter().flatten();
-        let target = |it: &Value| Some(it["target"].as_str()?.to_owned());
+        let target = |mount: &Value| Some(mount["target"].as_str()?.to_owned());
         let files = list("secrets").chain(list("configs")).filter_map(target).chain(["/run/secrets".to_owned()]);
-        let mut lasting_mounts =
-            Vec::from_iter(list("volumes").filter(|it| it["source"].is_string()).filter_map(target).chain(files));
+        let mut lasting_mounts = Vec::from_iter(
+            list("volumes").filter(|volume| volume["source"].is_string()).filter_map(target).chain(files),
+        );
         let inspected = read_json(&["inspect", "--format={{json .}}", &id]).await?;
         let anonymous_volumes = list_anonymous_volumes(&inspected, &lasting_mounts);
         lasting_mounts.extend(anonymous_volumes.keys().cloned());
+
         let test =
             Vec::from_iter(declared["healthcheck"]["test"].as_array().into_iter().flatten().filter_map(Value::as_str));
+        let programs = match test.as_slice() {
+            ["CMD-SHELL", script] => list_called_programs(&["sh", "-c", script]),
+            words => list_called_programs(words.get(1..).unwrap_or_default()),
+        };
         let variables = declared["environment"].as_object().into_iter().flatten();
         let definition = ContainerDefinition {
             mounts: lasting_mounts.clone(),
             lasting_mounts,
-            variables: variables.map(|(name, it)| (name.clone(), it.as_str().unwrap_or_default().to_owned())).collect(),
-            programs: BTreeSet::from_iter(match test.as_slice() {
-                ["CMD-SHELL", script] => list_called_programs(&["sh", "-c", script]),
-                words => list_called_programs(words.get(1..).unwrap_or_default()),
-            }),
+            variables: variables
+                .map(|(name, value)| (name.clone(), value.as_str().unwrap_or_default().to_owned()))
+                .collect(),
+            programs: BTreeSet::from_iter(programs),
             keeps_name: declared["hostname"].is_string() || declared["network_mode"] == "host",
             ..ContainerDefinition::default()
         };
@@ -97,8 +104,9 @@ impl ServiceContainer {
     pub(super) async fn list_passing_ports(&self) -> Result<BTreeSet<String>, Failure> {
         let inspected = read_json(&["inspect", "--format={{json .}}", &self.id]).await?;
         let collect = |bindings: &Value| {
-            let all = bindings.as_object().into_iter().flat_map(|it| it.values()).filter_map(Value::as_array).flatten();
-            BTreeSet::from_iter(all.filter_map(|it| it["HostPort"].as_str()).map(str::to_owned))
+            let all =
+                bindings.as_object().into_iter().flat_map(|ports| ports.values()).filter_map(Value::as_array).flatten();
+            BTreeSet::from_iter(all.filter_map(|binding| binding["HostPort"].as_str()).map(str::to_owned))
         };
         Ok(&collect(&inspected["NetworkSettings"]["Ports"]) - &collect(&inspected["HostConfig"]["PortBindings"]))
     }
@@ -106,9 +114,9 @@ impl ServiceContainer {
     /// The name or the folder of the volume that has a path, and the rest of that path.
     pub(super) async fn locate(&self, path: &std::path::Path) -> Result<(String, String), Failure> {
         let mounts = read_json(&["inspect", "--format={{json .Mounts}}", &self.id]).await?;
-        let split = |it: &Value| {
-            let rest = path.strip_prefix(it["Destination"].as_str()?).ok()?.display().to_string();
-            Some((it["Name"].as_str().or(it["Source"].as_str())?.to_owned(), rest))
+        let split = |mount: &Value| {
+            let rest = path.strip_prefix(mount["Destination"].as_str()?).ok()?.display().to_string();
+            Some((mount["Name"].as_str().or(mount["Source"].as_str())?.to_owned(), rest))
         };
         let found = mounts.as_array().into_iter().flatten().filter_map(split).min_by_key(|(_, rest)| rest.len());
         found.ok_or_else(|| Failure::failed(format!("{} is on no volume", path.display())))

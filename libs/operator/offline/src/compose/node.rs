@@ -20,25 +20,34 @@ pub(super) fn derive_node(id: NodeId, broker: &BrokerConfig, voters: &QuorumVote
     let settings = BrokerSettings::of(broker.all());
     let own = broker.controllers_listener();
     let between = settings.inter_broker_listener();
-    let protocol =
-        SecurityProtocol { tls: settings.protocol_of(&between).is_some_and(|it| it.tls), sasl: broker.needs_login() };
+    let protocol = SecurityProtocol {
+        tls: settings.protocol_of(&between).is_some_and(|protocol| protocol.tls),
+        sasl: broker.needs_login(),
+    };
+
     // Without any setting of the broker this has Kafka's default, and an entry for the controllers that is replaced here.
     let unsecured = BrokerConfig::from(Properties::new()).as_combined_node(id, voters);
     let known = broker
         .get(PROTOCOL_MAP)
-        .or(unsecured.get(PROTOCOL_MAP).and_then(|it| Some(it.rsplit_once(',')?.0)))
+        .or(unsecured.get(PROTOCOL_MAP).and_then(|map| Some(map.rsplit_once(',')?.0)))
         .unwrap_or_default();
-    let others = known.split(',').filter(|it| !it.trim().starts_with(&format!("{own}:")));
+    let others = known.split(',').filter(|entry| !entry.trim().starts_with(&format!("{own}:")));
     let map = format!("{},{own}:{protocol}", Vec::from_iter(others).join(","));
     let mut node = broker.clone().with_settings(&[(PROTOCOL_MAP.to_owned(), map)].into()).as_combined_node(id, voters);
-    let prefix = key_at(&between, "ssl.");
-    for (key, value) in broker.written().iter().filter(|_| protocol.tls) {
-        key.strip_prefix(&prefix).into_iter().for_each(|rest| node.set(&key_at(own, &format!("ssl.{rest}")), value));
+
+    if protocol.tls {
+        let prefix = key_at(&between, "ssl.");
+        for (key, value) in broker.written().iter() {
+            if let Some(rest) = key.strip_prefix(&prefix) {
+                node.set(&key_at(own, &format!("ssl.{rest}")), value);
+            }
+        }
     }
     // Beside SASL only the listener's own key asks for certificates (KIP-684).
     if let Some((auth, _)) = settings.mtls_settings(&between) {
         node.set(&key_at(own, CLIENT_AUTH), auth);
     }
+
     if protocol.sasl {
         let QuorumLogin { user, password } = login;
         let options =
@@ -47,13 +56,14 @@ pub(super) fn derive_node(id: NodeId, broker: &BrokerConfig, voters: &QuorumVote
         node.set(&key_at(own, "sasl.enabled.mechanisms"), "PLAIN");
         node.set(
             &key_at(own, "plain.sasl.jaas.config"),
-            LoginModule::new(jaas::PLAIN_MODULE, options.map(|(key, it)| (key, it.as_str()))).text(),
+            LoginModule::new(jaas::PLAIN_MODULE, options.map(|(key, value)| (key, value.as_str()))).text(),
         );
         if broker.get("authorizer.class.name").is_some() {
-            node.set(
-                SUPER_USERS,
-                format!("{}User:{user}", node.get(SUPER_USERS).map(|it| format!("{it};")).unwrap_or_default()),
-            );
+            let super_users = match node.get(SUPER_USERS) {
+                Some(others) => format!("{others};User:{user}"),
+                None => format!("User:{user}"),
+            };
+            node.set(SUPER_USERS, super_users);
         }
     }
     node
@@ -65,12 +75,14 @@ pub(super) fn derive_node(id: NodeId, broker: &BrokerConfig, voters: &QuorumVote
 /// The node has no protocol for that listener.
 pub(super) fn derive_admin_settings(node: &Properties) -> Result<Properties, ConfigError> {
     let (protocol, mut client) = client_settings_among_controllers(node)?;
-    // Those are only the settings that our own client knows. Kafka's also needs the passwords of the stores, which may be references.
-    let own = key_at(node.get(LISTENER_NAMES).unwrap_or_default(), "");
-    let general = node.iter().filter(|(key, _)| key.starts_with("ssl.") || key.starts_with("config.providers"));
-    let of_listener = node.iter().filter_map(|(key, value)| Some((key.strip_prefix(&own)?, value)));
-    for (key, value) in general.chain(of_listener.filter(|(key, _)| key.starts_with("ssl."))).filter(|_| protocol.tls) {
-        client.set(key, value);
+    if protocol.tls {
+        // Those are only the settings that our own client knows. Kafka's also needs the passwords of the stores, which may be references.
+        let own = key_at(node.get(LISTENER_NAMES).unwrap_or_default(), "");
+        let general = node.iter().filter(|(key, _)| key.starts_with("ssl.") || key.starts_with("config.providers"));
+        let of_listener = node.iter().filter_map(|(key, value)| Some((key.strip_prefix(&own)?, value)));
+        for (key, value) in general.chain(of_listener.filter(|(key, _)| key.starts_with("ssl."))) {
+            client.set(key, value);
+        }
     }
     Ok(client.with("security.protocol", protocol))
 }

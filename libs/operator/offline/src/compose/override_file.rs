@@ -16,7 +16,7 @@ const PROBE_SERVICE: &str = "zk2kraft-probe";
 
 /// Whether the file `name` exists, and is more than our placeholder.
 pub(super) fn has_override(name: &str) -> bool {
-    Path::new(name).exists() && !fs::read_to_string(name).is_ok_and(|it| it.starts_with(PLACEHOLDER_COMMENT))
+    Path::new(name).exists() && !fs::read_to_string(name).is_ok_and(|text| text.starts_with(PLACEHOLDER_COMMENT))
 }
 
 /// Replaces the file in one step.
@@ -75,7 +75,7 @@ pub(super) async fn require_override_is_read(project: &ComposeProject) -> Result
     let config = project.with_override().read_config().await;
     withdraw_override(project).await?;
     let here = fs::canonicalize(".").map_err(Failure::from_error)?;
-    match OverrideUse::of(&config?, |folder| fs::canonicalize(folder).is_ok_and(|it| it == here)) {
+    match OverrideUse::of(&config?, |folder| fs::canonicalize(folder).is_ok_and(|path| path == here)) {
         OverrideUse::Read => Ok(()),
         OverrideUse::ReadElsewhere(folder) => {
             Err(Failure::blocked("compose would not find the nodes' new files, so no broker was stopped")

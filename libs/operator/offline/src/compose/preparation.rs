@@ -72,22 +72,27 @@ async fn write_logins(broker: &ContainerBroker, folder: &Path) -> Result<String,
     let draft = ControllerDraft::of(&broker.found.config, &jaas);
     let mut file =
         Properties::new().with("zookeeper.connect", broker.found.config.get("zookeeper.connect").unwrap_or_default());
-    let is_needed = |key: &str| ["zookeeper.", "password.encoder.", CLIENT_PREFIX].iter().any(|it| key.starts_with(it));
+    let is_needed =
+        |key: &str| ["zookeeper.", "password.encoder.", CLIENT_PREFIX].iter().any(|prefix| key.starts_with(prefix));
     for (key, value) in draft.settings.public().iter().filter(|(key, _)| is_needed(key)) {
         file.set(key, value.replace(SECRETS, &format!("{}/", folder.display())));
     }
     for (key, value) in draft.settings.secret().iter().filter(|(key, _)| is_needed(key)) {
         file.set(key, value);
     }
-    draft.files.iter().try_for_each(|(name, content)| write_for_container(folder, name, content.text()))?;
-    for (name, stores) in draft.authorities.iter().filter(|(name, _)| file.iter().any(|(_, it)| it.ends_with(*name))) {
-        write_for_container(
-            folder,
-            name,
-            try_join_all(stores.iter().map(|it| broker.found.read_certificates(it))).await?.concat(),
-        )?;
+
+    for (name, content) in draft.files.iter() {
+        write_for_container(folder, name, content.text())?;
     }
-    write_for_container(folder, ZOOKEEPER_FILE, file.text()).map(|()| draft.inter_broker_listener())
+    for (name, stores) in &draft.authorities {
+        let is_used = file.iter().any(|(_, value)| value.ends_with(name));
+        if is_used {
+            let certificates = try_join_all(stores.iter().map(|store| broker.found.read_certificates(store))).await?;
+            write_for_container(folder, name, certificates.concat())?;
+        }
+    }
+    write_for_container(folder, ZOOKEEPER_FILE, file.text())?;
+    Ok(draft.inter_broker_listener())
 }
 
 /// Where each broker is now, and will be in its next container.
@@ -96,19 +101,22 @@ fn find_addresses(
     facts: &ClusterFacts,
     listener: &str,
 ) -> Result<BTreeMap<i32, BrokerAddress>, Failure> {
-    if let Some(id) = facts.zookeeper.registrations.keys().find(|id| brokers.iter().all(|it| it.broker.id != **id)) {
+    if let Some(id) =
+        facts.zookeeper.registrations.keys().find(|id| brokers.iter().all(|named| named.broker.id != **id))
+    {
         return Err(Failure::blocked(format!("broker {id} runs, and its service is not named"))
             .with_code(MessageCode::BrokerUnnamed.about(id))
             .next("name all, because they are converted at once"));
     }
     let find = |ComposeBroker { container, broker }: &ComposeBroker| {
-        let registered = facts.zookeeper.registrations.get(&broker.id).and_then(|it| it.endpoints.get(listener));
-        let address = registered.and_then(|it| {
-            let host = it.host.clone().filter(|host| !broker.is_passing_host(host, &container.definition));
+        let registered =
+            facts.zookeeper.registrations.get(&broker.id).and_then(|registration| registration.endpoints.get(listener));
+        let address = registered.and_then(|endpoint| {
+            let host = endpoint.host.clone().filter(|host| !broker.is_passing_host(host, &container.definition));
             Some(BrokerAddress {
                 host: host.unwrap_or_else(|| broker.name().to_owned()),
-                port: it.port.try_into().ok()?,
-                protocol: it.security_protocol.clone(),
+                port: endpoint.port.try_into().ok()?,
+                protocol: endpoint.security_protocol.clone(),
             })
         });
         let absent = || {
@@ -122,13 +130,15 @@ fn find_addresses(
 
 /// Each controller is found by its service's name. With TLS it needs the name in its certificate.
 fn choose_voters(brokers: &[ComposeBroker], addresses: &BTreeMap<i32, BrokerAddress>) -> QuorumVoters {
-    let mut taken = BTreeSet::from_iter(brokers.iter().flat_map(|it| &it.broker.process.ports).copied());
+    let mut taken = BTreeSet::from_iter(brokers.iter().flat_map(|named| &named.broker.process.ports).copied());
     let mut voters = QuorumVoters::default();
     for (ComposeBroker { container, broker }, address) in
-        brokers.iter().filter_map(|it| Some((it, addresses.get(&it.broker.id.0)?)))
+        brokers.iter().filter_map(|named| Some((named, addresses.get(&named.broker.id.0)?)))
     {
-        let port = (FIRST_PORT..u16::MAX).find(|it| !taken.contains(it)).unwrap_or(FIRST_PORT);
-        taken.extend(container.is_on_host.then_some(port));
+        let port = (FIRST_PORT..u16::MAX).find(|port| !taken.contains(port)).unwrap_or(FIRST_PORT);
+        if container.is_on_host {
+            taken.insert(port);
+        }
         let host =
             if container.is_on_host || address.protocol.ends_with("SSL") { &address.host } else { broker.name() };
         voters.0.insert(broker.id, format!("{host}:{port}"));
@@ -161,7 +171,7 @@ fn list_kept_volumes(ComposeBroker { container, broker }: &ComposeBroker) -> Vec
 fn describe_next_container(broker: &ComposeBroker) -> ContainerDefinition {
     let kept_volumes = list_kept_volumes(broker);
     let is_lost = |path: &String| {
-        broker.container.anonymous_volumes.contains_key(path) && kept_volumes.iter().all(|it| it.path != *path)
+        broker.container.anonymous_volumes.contains_key(path) && kept_volumes.iter().all(|volume| volume.path != *path)
     };
     let mut definition = broker.container.definition.clone();
     definition.mounts.retain(|path| !is_lost(path));
@@ -171,13 +181,13 @@ fn describe_next_container(broker: &ComposeBroker) -> ContainerDefinition {
 
 /// Shows all but the notes, and refuses if there is a blocker.
 fn show_and_refuse(findings: &[Finding], on_progress: &dyn Fn(&str)) -> Result<(), Failure> {
-    let shown = Vec::from_iter(findings.iter().filter(|it| it.severity != Severity::Note).cloned());
+    let shown = Vec::from_iter(findings.iter().filter(|finding| finding.severity != Severity::Note).cloned());
     for group in group_findings(&shown) {
         for line in group.text().trim_end().lines() {
             on_progress(line);
         }
     }
-    let blockers = Vec::from_iter(shown.into_iter().filter(|it| it.severity == Severity::Blocker));
+    let blockers = Vec::from_iter(shown.into_iter().filter(|finding| finding.severity == Severity::Blocker));
     refuse(&blockers, "no broker was stopped")
 }
 
@@ -193,8 +203,9 @@ async fn require_usable_log_directories(
         let (machine, _) = compose_broker.broker.inspect(&describe_next_container(compose_broker), &[]).await;
         facts.machines.push(machine);
     }
+
     let mut findings = check_part(CheckOccasion::Restart, &[FactSource::Machines], &facts);
-    findings.retain(|it| it.code == Code::LogDirectory);
+    findings.retain(|finding| finding.code == Code::LogDirectory);
     show_and_refuse(&findings, on_progress)
 }
 
@@ -213,7 +224,10 @@ fn write_node(
     write_for_container(&folder, "admin.properties", admin.text())?;
     write_for_container(&folder, &format!("{name}.properties"), files.settings.text())?;
     write_for_container(&folder, &format!("{name}.sh"), files.launch.render())?;
-    files.copies.iter().try_for_each(|(name, bytes)| write_for_container(&folder, name, bytes))?;
+    for (name, bytes) in &files.copies {
+        write_for_container(&folder, name, bytes)?;
+    }
+
     let mut kept = String::new();
     for volume in kept_volumes {
         kept += &format!(", {}", json!(format!("{}:{}", volume.name, volume.path)));
@@ -229,7 +243,7 @@ fn write_node(
 fn require_no_override(project: &ComposeProject) -> Result<(), Failure> {
     let own = [project.override_file()];
     let names: &[&str] = if project.must_name_override() { &own } else { &OVERRIDE_FILES };
-    let Some(name) = names.iter().find(|it| has_override(it)) else { return Ok(()) };
+    let Some(name) = names.iter().find(|name| has_override(name)) else { return Ok(()) };
     let compose = project.with_override().render_command();
     Err(Failure::blocked(format!("there is a {name} already"))
         .next(format!("if `zk2kraft compose` has written it, go on with `{compose} up --detach`"))
@@ -249,6 +263,7 @@ pub async fn prepare_conversion(
     require_no_override(&project)?;
     require_override_is_read(&project).await?;
     let override_file = project.override_file();
+
     let declared = &project.read_config().await?["services"];
     let read = async |service: &String| {
         let container = ServiceContainer::read(&project, service, &declared[service]).await?;
@@ -256,12 +271,13 @@ pub async fn prepare_conversion(
         Ok::<_, Failure>(ComposeBroker { container, broker })
     };
     let brokers = try_join_all(request.services.iter().map(read)).await?;
+
     let Some(first) = brokers.first() else { return Err(Failure::usage("no service is named")) };
-    if let Some(other) = brokers.iter().find(|it| it.broker.found.config.get("zookeeper.connect").is_none()) {
+    if let Some(other) = brokers.iter().find(|named| named.broker.found.config.get("zookeeper.connect").is_none()) {
         return Err(Failure::blocked(format!("{} does not run on ZooKeeper", other.broker.name()))
             .next("name only brokers that do"));
     }
-    if let Some(other) = brokers.iter().find(|it| it.broker.cluster != first.broker.cluster) {
+    if let Some(other) = brokers.iter().find(|named| named.broker.cluster != first.broker.cluster) {
         return Err(Failure::blocked(format!(
             "{} and {} belong to different clusters",
             first.broker.name(),
@@ -272,6 +288,7 @@ pub async fn prepare_conversion(
         )));
     }
     require_usable_log_directories(&brokers, &request.accepted, on_progress).await?;
+
     create_private_dir(Path::new(FOLDER))?;
     fs::set_permissions(FOLDER, Permissions::from_mode(0o700)).map_err(Failure::unwritten(Path::new(FOLDER)))?;
     let work = std::path::absolute(WORK_FOLDER).map_err(Failure::from_error)?;
@@ -306,44 +323,58 @@ pub async fn prepare_conversion(
             ));
             volume_lines += &format!("  {name}: {{external: true, name: {}}}\n", json!(docker_name));
         }
+
         let definition = describe_next_container(compose_broker);
         let id = broker.id;
         let config = broker.found.config.clone().with_settings(&needed_at_start(metadata, broker.id));
         let mut node = derive_node(id, &config, &voters, &login);
-        cluster.brokers.old_release().into_iter().for_each(|release| config.keep_behaviour_of(release, &mut node));
+        if let Some(release) = cluster.brokers.old_release() {
+            config.keep_behaviour_of(release, &mut node);
+        }
         facts.controllers.file = BrokerSettings::of(node.iter());
         config.controllers_listener().clone_into(&mut facts.controllers.own_listener);
+
         let files = broker.derive_files(&node, &image, &definition, [&[], &[]]).await?;
         let ((mut machine, _), counters) = tokio::join!(broker.inspect(&definition, &[]), broker.read_counters());
         image.try_files(&files, &mut machine).await?;
-        let mut advertised = cluster.zookeeper.registrations.get(&id).into_iter().flat_map(|it| it.endpoints.values());
+        let mut advertised = cluster
+            .zookeeper
+            .registrations
+            .get(&id)
+            .into_iter()
+            .flat_map(|registration| registration.endpoints.values());
         let passing = container.list_passing_ports().await?;
-        machine.faults.extend(advertised.find(|it| passing.contains(&it.port.to_string())).map(|it| {
-            MachineFault::Unusable {
+        if let Some(endpoint) = advertised.find(|endpoint| passing.contains(&endpoint.port.to_string())) {
+            machine.faults.push(MachineFault::Unusable {
                 cause: format!(
                     "it advertises port {}, which Docker has chosen, and which its next container won't have",
-                    it.port
+                    endpoint.port
                 ),
                 remedy: "give the service a fixed port on the host, such as \"9092:9092\"".to_owned(),
-            }
-        }));
-        machine.requests = Some(counters.map(|it| it.requests));
+            });
+        }
+        machine.requests = Some(counters.map(|counters| counters.requests));
         facts.machines.push(machine);
+
         on_progress(&format!(
             "broker {id} gets {FOLDER}/{0}/{0}.properties, from the file that it runs with:",
             broker.name()
         ));
-        describe_settings_changes(broker.found.config.written(), &files.settings)
-            .iter()
-            .for_each(|line| on_progress(line));
+        for line in describe_settings_changes(broker.found.config.written(), &files.settings) {
+            on_progress(&line);
+        }
+
         saved.override_text += &write_node(broker, &files, &request.image, &declared[broker.name()], &kept_volumes)?;
         write_for_container(&work, &format!("{id}.properties"), config.written().clone().with("broker.id", id).text())?;
         saved.export.push(format!("--broker-config={}/{id}.properties", work.display()));
         for dir in broker.found.list_log_dirs() {
             // Without a volume there is a blocker.
-            container.locate(&dir).await.into_iter().for_each(|(volume, rest)| saved.add_log_dir(id, &volume, &rest));
+            if let Ok((volume, rest)) = container.locate(&dir).await {
+                saved.add_log_dir(id, &volume, &rest);
+            }
         }
     }
+
     if !volume_lines.is_empty() {
         saved.override_text += &format!("volumes:\n{volume_lines}");
     }
@@ -358,6 +389,7 @@ pub async fn prepare_conversion(
         if image.version.is_4() { "--release-version" } else { "--metadata" },
         image.version
     );
+
     let mut findings = check_part(
         CheckOccasion::Restart,
         &[FactSource::Machines, FactSource::NewRelease, FactSource::Requests],
@@ -375,5 +407,6 @@ pub async fn prepare_conversion(
         ));
     }
     saved.try_program().await?;
-    saved.take_inventory().await.map(|_| saved)
+    saved.take_inventory().await?;
+    Ok(saved)
 }

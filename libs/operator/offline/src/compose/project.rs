@@ -66,16 +66,16 @@ impl ComposeProject {
     /// Docker can't be asked.
     pub(super) async fn find(service: &str) -> Result<Self, Failure> {
         let started = list_started_files(service).await?;
-        let usual_file = USUAL_FILES.into_iter().find(|it| Path::new(it).exists());
+        let usual_file = USUAL_FILES.into_iter().find(|file| Path::new(file).exists());
         let read_without_flag = read_variable("COMPOSE_FILE").await.or(usual_file.map(str::to_owned));
         Ok(Self::of(started, &read_without_flag.unwrap_or_default()))
     }
 
     /// `read_without_flag` has the form of `COMPOSE_FILE`.
     fn of(mut started: Vec<String>, read_without_flag: &str) -> Self {
-        started.retain(|it| it != USUAL_OVERRIDE && it != NAMED_OVERRIDE);
-        let names = Vec::from_iter(read_without_flag.split([':', ',', ';']).map(|it| Path::new(it).file_name()));
-        if started.iter().all(|it| names.contains(&Path::new(it).file_name())) {
+        started.retain(|file| file != USUAL_OVERRIDE && file != NAMED_OVERRIDE);
+        let names = Vec::from_iter(read_without_flag.split([':', ',', ';']).map(|file| Path::new(file).file_name()));
+        if started.iter().all(|file| names.contains(&Path::new(file).file_name())) {
             return Self::default();
         }
         Self { files: started }

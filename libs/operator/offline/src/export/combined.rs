@@ -30,7 +30,7 @@ pub struct CombinedQuorum {
 /// an earlier export has left no longer counts afterwards.
 pub(super) fn refuse_used_logs(brokers: &mut NamedBrokers) -> Result<(), Failure> {
     let mut reasons = Vec::new();
-    for dir in brokers.logs.iter_mut().flat_map(|it| &mut it.dirs) {
+    for dir in brokers.logs.iter_mut().flat_map(|broker| &mut broker.dirs) {
         dir.has_metadata_log = false;
         if is_metadata_log_used(&dir.path).map_err(explain_store_error)? {
             reasons.push(format!("{}/__cluster_metadata-0 has been written to", dir.path.display()));
@@ -50,7 +50,8 @@ pub(super) fn refuse_used_logs(brokers: &mut NamedBrokers) -> Result<(), Failure
 }
 
 fn find_unnamed_brokers(request: &ExportRequest, brokers: &NamedBrokers, image: &MetadataImage) -> Vec<String> {
-    let is_left_out = |id: &NodeId| !brokers.logs.iter().any(|it| it.id == *id) && !request.absent_brokers.contains(id);
+    let is_left_out =
+        |id: &NodeId| !brokers.logs.iter().any(|broker| broker.id == *id) && !request.absent_brokers.contains(id);
     let explain = |id| {
         format!(
             "broker {id} has replicas: name it too, because all volumes are changed at once; or, if it is gone for good, use --absent-broker {id}"
@@ -66,13 +67,13 @@ pub(super) fn plan_quorum(
     (image, judged): (&MetadataImage, &CheckedBrokers),
     reasons: &mut Vec<String>,
 ) -> CombinedQuorum {
-    let named: BTreeSet<NodeId> = brokers.logs.iter().map(|it| it.id).collect();
+    let named: BTreeSet<NodeId> = brokers.logs.iter().map(|broker| broker.id).collect();
     // Two nodes that were left out could elect one of themselves, with empty metadata.
     reasons.extend(find_unnamed_brokers(request, brokers, image));
-    reasons.extend(judged.conversions.iter().filter(|it| it.is_new).map(|it| {
+    reasons.extend(judged.conversions.iter().filter(|conversion| conversion.is_new).map(|conversion| {
         format!(
             "{} was never used by a broker: name the directory in the volume that has meta.properties",
-            it.dir.display()
+            conversion.dir.display()
         )
     }));
     reasons.extend(judged.lost_topics.iter().map(|topic| {
@@ -81,13 +82,16 @@ pub(super) fn plan_quorum(
              out of the volumes; otherwise check that this is the brokers' ZooKeeper, with its own volume"
         )
     }));
-    let voters =
-        request.quorum_voters.clone().map_or_else(|| propose_voters(&brokers.configs), Ok).unwrap_or_else(|id| {
+
+    let voters = match &request.quorum_voters {
+        Some(voters) => voters.clone(),
+        None => propose_voters(&brokers.configs).unwrap_or_else(|id| {
             reasons.push(format!(
                 "the settings of broker {id} don't say at which host the others reach it: use --quorum-voters"
             ));
             QuorumVoters::default()
-        });
+        }),
+    };
     reasons.extend(
         voters
             .0
@@ -99,11 +103,14 @@ pub(super) fn plan_quorum(
 }
 
 pub(super) fn run_steps(steps: Vec<VolumeStep<'_>>) -> Result<(), Failure> {
-    steps.into_iter().try_for_each(VolumeStep::run).map_err(|error| {
-        explain_store_error(error)
-            .while_doing("can't change a log directory")
-            .next("correct that, then run the same command again")
-    })
+    for step in steps {
+        step.run().map_err(|error| {
+            explain_store_error(error)
+                .while_doing("can't change a log directory")
+                .next("correct that, then run the same command again")
+        })?;
+    }
+    Ok(())
 }
 
 /// Reverts a combined export, and returns the directories that were restored. It needs no ZooKeeper, and it blocks.
@@ -113,25 +120,25 @@ pub(super) fn run_steps(steps: Vec<VolumeStep<'_>>) -> Result<(), Failure> {
 pub fn undo_export(request: &ExportRequest) -> Result<Vec<PathBuf>, Failure> {
     let mut brokers = NamedBrokers::read(request)?;
     refuse_used_logs(&mut brokers)?;
-    let dirs: Vec<_> = brokers.logs.iter().flat_map(|it| &it.dirs).collect();
+    let dirs: Vec<_> = brokers.logs.iter().flat_map(|broker| &broker.dirs).collect();
     let mut reasons: Vec<_> = brokers.find_foreign_owners().collect();
     // Kafka may have run on the others. Beside a converted `meta.properties` a log is complete, and names them.
     let is_converted = |dir: &BrokerDir| matches!(dir.properties, Some((MetaPropertiesVersion::V1, _)));
-    if let Some(dir) = dirs.iter().find(|it| is_converted(it) && it.path.join(PARTITION_DIR).exists()) {
+    if let Some(dir) = dirs.iter().find(|dir| is_converted(dir) && dir.path.join(PARTITION_DIR).exists()) {
         reasons.extend(find_unnamed_brokers(request, &brokers, &LogOnDisk::read(&dir.path, None)?.image));
     }
     reasons.extend(
-        dirs.iter().filter_map(|it| Some(format!("{} is in use by {}", it.path.display(), it.held_by.as_ref()?))),
+        dirs.iter().filter_map(|dir| Some(format!("{} is in use by {}", dir.path.display(), dir.held_by.as_ref()?))),
     );
     reasons.extend(
         dirs.iter()
-            .filter(|it| it.properties.is_none())
-            .map(|it| format!("{} has no meta.properties", it.path.display())),
+            .filter(|dir| dir.properties.is_none())
+            .map(|dir| format!("{} has no meta.properties", dir.path.display())),
     );
     if !reasons.is_empty() {
         return Err(Failure::blocked("the export can't be undone").whys(reasons).next("nothing was changed"));
     }
-    let cluster_id = dirs.iter().filter_map(|it| Some(it.properties.as_ref()?.1.cluster_id.as_str())).max();
+    let cluster_id = dirs.iter().filter_map(|dir| Some(dir.properties.as_ref()?.1.cluster_id.as_str())).max();
     run_steps(list_undo_steps(&brokers.logs, cluster_id.unwrap_or_default()))?;
-    Ok(dirs.iter().map(|it| it.path.clone()).collect())
+    Ok(dirs.iter().map(|dir| dir.path.clone()).collect())
 }

@@ -34,45 +34,54 @@ impl NamedBrokers {
             })?;
             configs.push((id, config));
         }
+
         // A volume may be mounted elsewhere than in the broker's container.
-        let is_elsewhere = |id: &NodeId| request.combined && request.broker_dirs.iter().any(|(it, _)| it == id);
+        let is_elsewhere = |id: &NodeId| request.combined && request.broker_dirs.iter().any(|(named, _)| named == id);
         let configured = configs.iter().filter(|(id, _)| !is_elsewhere(id));
         let configured = configured.flat_map(|(id, config)| config.log_dirs().into_iter().map(|dir| (*id, dir)));
         let logs = inspect_log_dirs(request.broker_dirs.iter().cloned().chain(configured))?;
-        // Only the settings show whether a directory was left out.
-        if let Some(BrokerLogs { id, .. }) =
-            logs.iter().find(|it| request.combined && !configs.iter().any(|(id, _)| *id == it.id))
-        {
-            return Err(Failure::usage(format!("the settings of broker {id} are not known"))
-                .next("name them with --broker-config"));
-        }
-        for (id, config) in configs.iter().filter(|_| request.combined) {
-            let named = logs.iter().find(|it| it.id == *id).map_or(0, |it| it.dirs.len());
-            if named != config.log_dirs().len().max(1) {
-                return Err(Failure::usage(format!(
-                    "{named} log directories of broker {id} are named, but its settings have {}",
-                    config.log_dirs().len()
-                ))
-                .next("give --broker-dir once for each, in the order of log.dirs"));
-            }
+        if request.combined {
+            require_all_log_dirs(&logs, &configs)?;
         }
         Ok(Self { logs, configs })
     }
 
     /// Kafka could not read the files that another user writes there.
     pub(super) fn find_foreign_owners(&self) -> impl Iterator<Item = String> {
-        self.logs.iter().flat_map(|it| &it.dirs).filter_map(|dir| {
+        self.logs.iter().flat_map(|broker| &broker.dirs).filter_map(|dir| {
             let found = dir.path.join("meta.properties").metadata().or_else(|_| dir.path.metadata()).ok()?;
             let user = found.uid();
             let group = found.gid();
-            (user != geteuid().as_raw()).then(|| {
-                format!(
-                    "{} belongs to user {user}: run this as that user, in a container with --user {user}:{group}",
-                    dir.path.display()
-                )
-            })
+            if user == geteuid().as_raw() {
+                return None;
+            }
+            Some(format!(
+                "{} belongs to user {user}: run this as that user, in a container with --user {user}:{group}",
+                dir.path.display()
+            ))
         })
     }
+}
+
+/// Only a broker's settings show whether one of its directories was left out.
+fn require_all_log_dirs(logs: &[BrokerLogs], configs: &[(NodeId, BrokerConfig)]) -> Result<(), Failure> {
+    for BrokerLogs { id, .. } in logs {
+        if !configs.iter().any(|(configured, _)| configured == id) {
+            return Err(Failure::usage(format!("the settings of broker {id} are not known"))
+                .next("name them with --broker-config"));
+        }
+    }
+    for (id, config) in configs {
+        let named = logs.iter().find(|broker| broker.id == *id).map_or(0, |broker| broker.dirs.len());
+        if named != config.log_dirs().len().max(1) {
+            return Err(Failure::usage(format!(
+                "{named} log directories of broker {id} are named, but its settings have {}",
+                config.log_dirs().len()
+            ))
+            .next("give --broker-dir once for each, in the order of log.dirs"));
+        }
+    }
+    Ok(())
 }
 
 fn inspect_log_dirs(named: impl Iterator<Item = (NodeId, PathBuf)>) -> Result<Vec<BrokerLogs>, Failure> {
@@ -85,7 +94,7 @@ fn inspect_log_dirs(named: impl Iterator<Item = (NodeId, PathBuf)>) -> Result<Ve
                 .next(format!("mount its log directory there, or name that with --broker-dir {id}=DIR; this user must be able to read and write it"))
         })?;
         let dirs = brokers.entry(id).or_default();
-        if !dirs.iter().any(|it| it.path == path) {
+        if !dirs.iter().any(|dir| dir.path == path) {
             dirs.push(BrokerDir::inspect(&path).map_err(explain_store_error)?);
         }
     }

@@ -70,45 +70,39 @@ pub async fn plan_export(request: &ExportRequest, zookeeper: &ZooKeeperTarget) -
     if let Some(dir) = &request.data_dir {
         reasons.extend(check_target(dir)?);
     }
+
     let cluster_id = stopped.summary.cluster_id.clone();
     let read = load(request, zookeeper, &cluster_id, known_topic_ids(&brokers.logs)).await;
     let (records, store) = match read {
         Ok(read) => read,
         Err(error) if error.kind() == ErrorKind::Invalid => {
-            match std::error::Error::source(&error).and_then(|source| source.downcast_ref::<ImportError>()) {
-                Some(ImportError { problems, problem_count, .. }) => {
-                    reasons.extend(problems.iter().map(|problem| PrintableText(problem).to_string()));
-                    let lacks_ids = problems.iter().any(|it| it.remedy == ImportRemedy::RestoreTopicId);
-                    let unlisted = problem_count - problems.len() as u64;
-                    reasons.extend((unlisted > 0).then(|| format!("and {unlisted} more")));
-                    reasons.extend(lacks_ids.then(|| {
-                        "before Kafka 2.8 topics have no ids: for such a cluster add --make-topic-ids".to_owned()
-                    }));
-                }
-                None => reasons.push(error.to_string()),
-            }
+            reasons.extend(explain_invalid_metadata(&error));
             return Err(refused(request, &stopped, reasons));
         }
         Err(error) => {
-            let refused = error.kind() == ErrorKind::Unauthorized;
-            let failure = explain_store_error(error).while_doing("can't read ZooKeeper's metadata");
-            return Err(match refused {
-                true => failure.next(CHECK_CREDENTIALS),
-                false => failure.next(
-                    "check the log of the ZooKeeper server, then run the same command again; nothing was written",
-                ),
-            });
+            let next_step = if error.kind() == ErrorKind::Unauthorized {
+                CHECK_CREDENTIALS
+            } else {
+                "check the log of the ZooKeeper server, then run the same command again; nothing was written"
+            };
+            return Err(explain_store_error(error).while_doing("can't read ZooKeeper's metadata").next(next_step));
         }
     };
+
     let prepared =
         prepare(records, request.metadata_version, stopped.time, &request.absent_brokers).map_err(contradiction)?;
     let node_id = request.node_id;
     let mut judged = check_brokers(&brokers.logs, &prepared.image, &cluster_id);
-    let quorum = request.combined.then(|| plan_quorum(request, &brokers, (&prepared.image, &judged), &mut reasons));
-    if !request.combined {
+    let quorum = if request.combined {
+        Some(plan_quorum(request, &brokers, (&prepared.image, &judged), &mut reasons))
+    } else {
         reasons.extend(check_controller(request, &brokers, &prepared.image));
-    }
-    if let Some(first) = judged.without_topic_id.first().filter(|_| !request.converts() && !request.dry_run) {
+        None
+    };
+    if !request.converts()
+        && !request.dry_run
+        && let Some(first) = judged.without_topic_id.first()
+    {
         reasons.push(format!(
             "{} replicas have no partition.metadata, {}/{} among them, and Kafka would set them aside: add --convert-brokers",
             judged.without_topic_id.len(),
@@ -116,6 +110,7 @@ pub async fn plan_export(request: &ExportRequest, zookeeper: &ZooKeeperTarget) -
             first.replica
         ));
     }
+
     judged.notes.extend(warn_of_missing_topic_ids(&brokers, &prepared.image, &cluster_id));
     if let Err(unwritable) = prepared.image.to_records() {
         reasons.push(unwritable.to_string());
@@ -125,6 +120,7 @@ pub async fn plan_export(request: &ExportRequest, zookeeper: &ZooKeeperTarget) -
     if !reasons.is_empty() {
         return Err(refused(request, &stopped, reasons));
     }
+
     // An id that is not in the directory yet counts only if this export writes it there. A node with both roles may start
     // before that, with an id of Kafka's choice, so it reports the directories of its replicas itself.
     let known =
@@ -134,6 +130,7 @@ pub async fn plan_export(request: &ExportRequest, zookeeper: &ZooKeeperTarget) -
         judged.replica_directories.get(&(topic_id, partition, broker)).filter(|id| ids.contains(id)).copied()
     });
     let prepared = ExportMetadata { image: image.map_err(contradiction)?, ..prepared };
+
     let imported = store.last_import().unwrap_or_default();
     let warnings = stopped.notes.iter().cloned().chain(imported.warnings.iter().map(ToString::to_string));
     let directory_id = Some(derive_directory_id(&["controller's directory", &cluster_id, &node_id.to_string()]));
@@ -150,6 +147,24 @@ pub async fn plan_export(request: &ExportRequest, zookeeper: &ZooKeeperTarget) -
     })
 }
 
+/// Why ZooKeeper's metadata can't be imported.
+fn explain_invalid_metadata(error: &metadata_core::error::Error) -> Vec<String> {
+    let import_error = std::error::Error::source(error).and_then(|source| source.downcast_ref::<ImportError>());
+    let Some(ImportError { problems, problem_count, .. }) = import_error else {
+        return vec![error.to_string()];
+    };
+
+    let mut reasons: Vec<_> = problems.iter().map(|problem| PrintableText(problem).to_string()).collect();
+    let unlisted = problem_count - problems.len() as u64;
+    if unlisted > 0 {
+        reasons.push(format!("and {unlisted} more"));
+    }
+    if problems.iter().any(|problem| problem.remedy == ImportRemedy::RestoreTopicId) {
+        reasons.push("before Kafka 2.8 topics have no ids: for such a cluster add --make-topic-ids".to_owned());
+    }
+    reasons
+}
+
 /// Why the dedicated controller's id can't be used, if it can't.
 fn check_controller(request: &ExportRequest, brokers: &NamedBrokers, image: &MetadataImage) -> Vec<String> {
     let node_id = request.node_id;
@@ -158,7 +173,7 @@ fn check_controller(request: &ExportRequest, brokers: &NamedBrokers, image: &Met
         reasons
             .push(format!("--quorum-voters {voters} does not name controller {node_id}: set --node-id to one of them"));
     }
-    if image.topics().tally().brokers().chain(brokers.logs.iter().map(|it| it.id)).any(|id| id == node_id) {
+    if image.topics().tally().brokers().chain(brokers.logs.iter().map(|broker| broker.id)).any(|id| id == node_id) {
         reasons.push(format!("node id {node_id} belongs to a broker: choose another --node-id, or use --combined"));
     }
     reasons
@@ -169,16 +184,20 @@ fn warn_of_missing_topic_ids(brokers: &NamedBrokers, image: &MetadataImage, clus
     let topics = image.topics();
     let is_derived = |id| topics.name(id).is_some_and(|name| derived_topic_id(cluster_id, name) == id);
     let with_new_ids = topics.all_partitions().filter(|(key, _)| is_derived(key.topic_id));
-    let holders: BTreeSet<_> = with_new_ids.flat_map(|(_, it)| it.replicas.iter().copied()).collect();
-    let unnamed: Vec<_> =
-        holders.iter().filter(|id| !brokers.logs.iter().any(|it| it.id == **id)).map(NodeId::to_string).collect();
-    (!unnamed.is_empty()).then(|| {
-        format!(
-            "WARNING: these brokers set all their replicas aside if they start in KRaft mode before `export --convert-brokers \
+    let holders: BTreeSet<_> = with_new_ids.flat_map(|(_, partition)| partition.replicas.iter().copied()).collect();
+    let unnamed: Vec<_> = holders
+        .iter()
+        .filter(|id| !brokers.logs.iter().any(|broker| broker.id == **id))
+        .map(NodeId::to_string)
+        .collect();
+    if unnamed.is_empty() {
+        return None;
+    }
+    Some(format!(
+        "WARNING: these brokers set all their replicas aside if they start in KRaft mode before `export --convert-brokers \
              --make-topic-ids` has run on their directories: {}",
-            unnamed.join(", ")
-        )
-    })
+        unnamed.join(", ")
+    ))
 }
 
 /// A note on partitions that have no leader until an absent broker is back, if there are any.
@@ -187,7 +206,7 @@ fn describe_leaderless_partitions(image: &MetadataImage, absent: &BTreeSet<NodeI
     let mut waiting = image
         .topics()
         .all_partitions()
-        .filter(|(_, it)| waits(&it.isr))
+        .filter(|(_, partition)| waits(&partition.isr))
         .map(|(key, _)| format!("{}-{}", image.topics().name(key.topic_id).map_or("", |name| name), key.partition));
     let first = waiting.next()?;
     Some(format!(
@@ -215,7 +234,7 @@ fn contradiction(error: metadata_core::image::ReplayError) -> Failure {
 /// Why the directory can't be written into, if it can't.
 fn check_target(dir: &Path) -> Result<Option<String>, Failure> {
     let at = dir.display();
-    Ok(match occupancy(dir).map_err(explain_store_error)? {
+    let reason = match occupancy(dir).map_err(explain_store_error)? {
         DirectoryOccupancy::Free | DirectoryOccupancy::Begun => None,
         DirectoryOccupancy::Formatted(properties) => Some(format!(
             "{at} is formatted already, for node {} of cluster {}: name another --data-dir",
@@ -224,7 +243,8 @@ fn check_target(dir: &Path) -> Result<Option<String>, Failure> {
         DirectoryOccupancy::Foreign(name) => {
             Some(format!("{at} is not empty, it holds {name}: name another --data-dir"))
         }
-    })
+    };
+    Ok(reason)
 }
 
 async fn load(

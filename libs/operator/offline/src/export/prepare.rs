@@ -61,13 +61,8 @@ pub(super) fn prepare(
     time: TimestampMs,
     absent: &BTreeSet<NodeId>,
 ) -> Result<ExportMetadata, ReplayError> {
-    let mut configured: BTreeMap<(i8, String), BTreeSet<String>> = BTreeMap::new();
-    for record in &records {
-        if let MetadataRecord::Config(config) = &record.record {
-            let of = (config.resource_type, config.resource_name.clone());
-            configured.entry(of).or_default().insert(config.name.clone());
-        }
-    }
+    let config_names = list_config_names(&records);
+
     let mut delta = MetadataDelta::new(&MetadataImage::empty());
     let level = FeatureLevelRecord {
         name: MetadataVersion::FEATURE_NAME.to_owned(),
@@ -78,6 +73,7 @@ pub(super) fn prepare(
     if version.supports_zk_migration_state() {
         delta.replay(&ZkMigrationState::PostMigration.to_record().into())?;
     }
+
     let mut config_changes = Vec::new();
     for VersionedRecord { record, .. } in records {
         match record {
@@ -86,9 +82,9 @@ pub(super) fn prepare(
                 delta.replay(&PartitionRecord { leader: NodeId::NONE, isr, ..partition }.into())?;
             }
             MetadataRecord::Config(config) => {
-                let of = configured.get(&(config.resource_type, config.resource_name.clone()));
-                let (made, change) = translate(config, |name| of.is_some_and(|names| names.contains(name)));
-                for config in made {
+                let names = config_names.get(&(config.resource_type, config.resource_name.clone()));
+                let (translated, change) = translate(config, |name| names.is_some_and(|names| names.contains(name)));
+                for config in translated {
                     delta.replay(&config.into())?;
                 }
                 config_changes.extend(change);
@@ -99,12 +95,26 @@ pub(super) fn prepare(
     Ok(ExportMetadata { image: apply_at_log_end(delta, time), config_changes })
 }
 
+/// The names of the configs that are set, by the type and the name of their resource.
+fn list_config_names(records: &[VersionedRecord]) -> BTreeMap<(i8, String), BTreeSet<String>> {
+    let mut names = BTreeMap::<_, BTreeSet<_>>::new();
+    for record in records {
+        if let MetadataRecord::Config(config) = &record.record {
+            let resource = (config.resource_type, config.resource_name.clone());
+            names.entry(resource).or_default().insert(config.name.clone());
+        }
+    }
+    names
+}
+
 /// The in-sync replicas as they are exported.
 fn in_sync(partition: &PartitionRecord, absent: &BTreeSet<NodeId>) -> Vec<NodeId> {
-    let only = |wanted: &dyn Fn(&NodeId) -> bool| partition.isr.iter().copied().filter(|id| wanted(id)).collect();
-    let is_replica = |id: &NodeId| partition.replicas.contains(id);
-    let tries: [Vec<NodeId>; 2] = [only(&|id| is_replica(id) && !absent.contains(id)), only(&is_replica)];
-    tries.into_iter().find(|isr| !isr.is_empty()).unwrap_or_else(|| partition.isr.clone())
+    let replicas: Vec<_> = partition.isr.iter().copied().filter(|id| partition.replicas.contains(id)).collect();
+    if replicas.is_empty() {
+        return partition.isr.clone();
+    }
+    let present: Vec<_> = replicas.iter().copied().filter(|id| !absent.contains(id)).collect();
+    if present.is_empty() { replicas } else { present }
 }
 
 /// The same metadata with the directories of replicas, as far as `directory` has them; all others are MIGRATING, until
@@ -122,8 +132,9 @@ pub(super) fn assign_directories(
     }
     let mut delta = MetadataDelta::new(image);
     for (key, partition) in image.topics().all_partitions() {
-        let of = |replica: &NodeId| directory(key.topic_id, key.partition, *replica).unwrap_or(DirectoryId::MIGRATING);
-        let directories = partition.replicas.iter().map(of).collect();
+        let directory_of =
+            |replica: &NodeId| directory(key.topic_id, key.partition, *replica).unwrap_or(DirectoryId::MIGRATING);
+        let directories = partition.replicas.iter().map(directory_of).collect();
         let record = partition.to_record(key.topic_id, key.partition, version.partition_record_version());
         delta.replay(&PartitionRecord { directories, ..record }.into())?;
     }

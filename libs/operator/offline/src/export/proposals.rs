@@ -15,7 +15,7 @@ use super::{ExportPlan, ExportRequest};
 /// What the operator must do before the proposed configurations work.
 pub fn list_cautions(request: &ExportRequest, configs: &[(NodeId, BrokerConfig)]) -> BTreeSet<String> {
     let is_local = !request.combined && request.quorum_voters.is_none();
-    let local_port = request.controller.strip_prefix("localhost:").filter(|_| is_local);
+    let local_port = if is_local { request.controller.strip_prefix("localhost:") } else { None };
     let mut cautions = BTreeSet::new();
     for (id, config) in configs {
         if config.adds_login() {
@@ -29,8 +29,8 @@ pub fn list_cautions(request: &ExportRequest, configs: &[(NodeId, BrokerConfig)]
                 format!("{name} must work with the new release and without ZooKeeper, on every node that has {setting}")
             },
         ));
-        if let Some(port) =
-            local_port.filter(|port| config.listeners().iter().any(|it| it.ends_with(&format!(":{port}"))))
+        if let Some(port) = local_port
+            && config.listeners().iter().any(|listener| listener.ends_with(&format!(":{port}")))
         {
             cautions.insert(format!(
                 "broker {id} has port {port} too: choose another for the controller with --controller"
@@ -42,7 +42,10 @@ pub fn list_cautions(request: &ExportRequest, configs: &[(NodeId, BrokerConfig)]
 
 /// The directories that get a metadata log.
 pub fn list_metadata_dirs<'a>(request: &'a ExportRequest, plan: &'a ExportPlan) -> &'a [PathBuf] {
-    plan.quorum.as_ref().map_or(request.data_dir.as_slice(), |quorum| &quorum.metadata_dirs)
+    match &plan.quorum {
+        Some(quorum) => &quorum.metadata_dirs,
+        None => request.data_dir.as_slice(),
+    }
 }
 
 /// The paths of the files that are written.
@@ -50,7 +53,10 @@ pub fn list_files(request: &ExportRequest, plan: &ExportPlan) -> Vec<String> {
     let mut files: Vec<String> = Vec::new();
     if request.converts() {
         let topic_ids = plan.checked_brokers.without_topic_id.iter();
-        files.extend(topic_ids.map(|it| it.dir.join(&it.replica).join("partition.metadata").display().to_string()));
+        files.extend(
+            topic_ids
+                .map(|missing| missing.dir.join(&missing.replica).join("partition.metadata").display().to_string()),
+        );
         for conversion in plan.checked_brokers.conversions.iter().filter(|conversion| !conversion.is_done) {
             let names = if conversion.is_new { &["meta.properties"][..] } else { &[BACKUP, "meta.properties"] };
             files.extend(names.iter().map(|name| conversion.dir.join(name).display().to_string()));

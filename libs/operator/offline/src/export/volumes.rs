@@ -38,13 +38,18 @@ impl VolumeStep<'_> {
             Self::RestoreMetaProperties(dir) => restore_meta_properties(dir),
             Self::WriteTopicId(TopicIdToWrite { dir, replica, topic_id }) => write_topic_id(dir, replica, *topic_id),
             Self::WriteMetadataLog(dir, image) => write_metadata_log(dir, image),
-            Self::ConvertMetaProperties(it, cluster_id) => convert(&it.dir, it.broker, cluster_id, it.directory_id),
+            Self::ConvertMetaProperties(conversion, cluster_id) => {
+                convert(&conversion.dir, conversion.broker, cluster_id, conversion.directory_id)
+            }
             Self::RemoveMetadataLog(dir) => remove_metadata_log(dir),
             // After an upgrade to Kafka 2.8 the topics would get other ids.
             Self::RemoveDerivedTopicIds(dir, cluster_id) => {
-                let mut derived =
-                    dir.replicas.iter().filter(|it| it.topic_id == Some(derived_topic_id(cluster_id, &it.topic)));
-                derived.try_for_each(|replica| remove_topic_id(&dir.path, &replica.name()))
+                for replica in &dir.replicas {
+                    if replica.topic_id == Some(derived_topic_id(cluster_id, &replica.topic)) {
+                        remove_topic_id(&dir.path, &replica.name())?;
+                    }
+                }
+                Ok(())
             }
         }
     }
@@ -52,7 +57,11 @@ impl VolumeStep<'_> {
 
 /// The directory of each voter's metadata log, which is the first of its `log.dirs`.
 pub(super) fn find_metadata_dirs(brokers: &[BrokerLogs], is_voter: impl Fn(NodeId) -> bool) -> Vec<PathBuf> {
-    brokers.iter().filter(|it| is_voter(it.id)).filter_map(|it| Some(it.dirs.first()?.path.clone())).collect()
+    brokers
+        .iter()
+        .filter(|broker| is_voter(broker.id))
+        .filter_map(|broker| Some(broker.dirs.first()?.path.clone()))
+        .collect()
 }
 
 /// An earlier export is undone first, because the old release may have changed the metadata since.
@@ -62,20 +71,21 @@ pub(super) fn list_conversion_steps<'a>(
     image: &'a MetadataImage,
     cluster_id: &'a str,
 ) -> Vec<VolumeStep<'a>> {
-    let dirs = || judged.conversions.iter().map(|it| it.dir.as_path());
-    let steps = dirs().map(VolumeStep::RestoreMetaProperties).chain(dirs().map(VolumeStep::RemoveMetadataLog));
+    let dirs = || judged.conversions.iter().map(|conversion| conversion.dir.as_path());
+    let mut steps = Vec::new();
+    steps.extend(dirs().map(VolumeStep::RestoreMetaProperties));
+    steps.extend(dirs().map(VolumeStep::RemoveMetadataLog));
+    steps.extend(judged.without_topic_id.iter().map(VolumeStep::WriteTopicId));
+    steps.extend(metadata_dirs.iter().map(|dir| VolumeStep::WriteMetadataLog(dir, image)));
+    steps.extend(judged.conversions.iter().map(|conversion| VolumeStep::ConvertMetaProperties(conversion, cluster_id)));
     steps
-        .chain(judged.without_topic_id.iter().map(VolumeStep::WriteTopicId))
-        .chain(metadata_dirs.iter().map(|dir| VolumeStep::WriteMetadataLog(dir, image)))
-        .chain(judged.conversions.iter().map(|it| VolumeStep::ConvertMetaProperties(it, cluster_id)))
-        .collect()
 }
 
 pub(super) fn list_undo_steps<'a>(brokers: &'a [BrokerLogs], cluster_id: &'a str) -> Vec<VolumeStep<'a>> {
-    let dirs = || brokers.iter().flat_map(|it| &it.dirs);
-    let steps = dirs().map(|it| VolumeStep::RestoreMetaProperties(&it.path));
+    let dirs = || brokers.iter().flat_map(|broker| &broker.dirs);
+    let mut steps = Vec::new();
+    steps.extend(dirs().map(|dir| VolumeStep::RestoreMetaProperties(&dir.path)));
+    steps.extend(dirs().map(|dir| VolumeStep::RemoveMetadataLog(&dir.path)));
+    steps.extend(dirs().map(|dir| VolumeStep::RemoveDerivedTopicIds(dir, cluster_id)));
     steps
-        .chain(dirs().map(|it| VolumeStep::RemoveMetadataLog(&it.path)))
-        .chain(dirs().map(|it| VolumeStep::RemoveDerivedTopicIds(it, cluster_id)))
-        .collect()
 }
