@@ -20,12 +20,13 @@ pub enum ClientLogin {
 
 impl fmt::Display for ClientLogin {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
+        let name = match self {
             Self::None => "no login",
             Self::Plain => "PLAIN",
             Self::Scram => "SCRAM",
             Self::MutualTls => "mTLS",
-        })
+        };
+        f.write_str(name)
     }
 }
 
@@ -92,14 +93,14 @@ const OLDEST_SERVED: [(&str, ReleaseNumber); 3] =
 pub fn predict_kafka_4_support(software_name: &str, software_version: &str, login: ClientLogin) -> Kafka4Support {
     if let Some(release) = find_librdkafka_release(software_name, software_version) {
         for fault in &LIBRDKAFKA_FAULTS {
-            if release < fault.fixed_in && fault.login.is_none_or(|it| it == login) {
+            if release < fault.fixed_in && fault.login.is_none_or(|affected| affected == login) {
                 return Kafka4Support::Refused { reason: fault.reason, remedy: fault.remedy };
             }
         }
         return Kafka4Support::Served;
     }
     for (name, oldest) in OLDEST_SERVED {
-        if name == software_name && parse_release(software_version).is_some_and(|it| it >= oldest) {
+        if name == software_name && parse_release(software_version).is_some_and(|release| release >= oldest) {
             return Kafka4Support::Served;
         }
     }
@@ -120,7 +121,7 @@ fn find_librdkafka_release(software_name: &str, software_version: &str) -> Optio
 
 /// Reads the numbers at the start of a version such as `2.6.1`, `v1.22.3` or `2.3.0-RC3`.
 fn parse_release(version: &str) -> Option<ReleaseNumber> {
-    let mut numbers = version.trim_start_matches('v').split(['.', '-']).map(|it| it.parse().ok());
+    let mut numbers = version.trim_start_matches('v').split(['.', '-']).map(|number| number.parse().ok());
     Some([numbers.next()??, numbers.next()??, numbers.next()??])
 }
 

@@ -346,9 +346,10 @@ pub struct BrokerFile {
 impl BrokerFile {
     /// The file as something of its broker, if it has the id.
     pub(crate) fn subject(&self) -> FindingSubject {
-        self.config
-            .id()
-            .map_or_else(|| FindingSubject::File(self.name.clone()), |id| FindingSubject::of_broker(id, &self.name))
+        match self.config.id() {
+            Some(id) => FindingSubject::of_broker(id, &self.name),
+            None => FindingSubject::File(self.name.clone()),
+        }
     }
 }
 
@@ -359,7 +360,7 @@ impl BrokerFacts {
             let known = broker
                 .endpoints
                 .iter()
-                .filter_map(|(name, it)| Some((name.clone(), it.security_protocol.parse().ok()?)));
+                .filter_map(|(name, endpoint)| Some((name.clone(), endpoint.security_protocol.parse().ok()?)));
             self.listeners.insert(*id, known.collect());
         }
     }
@@ -431,7 +432,7 @@ impl LogDirectoryFacts {
     pub fn keep_confirmed(&mut self, second: &Self) {
         fn keep_common<T: Ord>(first: &mut Vec<T>, second: &[T]) {
             let second = BTreeSet::from_iter(second);
-            first.retain(|it| second.contains(it));
+            first.retain(|entry| second.contains(entry));
         }
         keep_common(&mut self.problems, &second.problems);
         keep_common(&mut self.without_topic_id, &second.without_topic_id);

@@ -97,6 +97,7 @@ impl ClientInventory {
             let outlook = describe_outlook(software, facts);
             inventory.software.push(SoftwareEntry { software: software.clone(), connections, outlook });
         }
+
         let mut gaps = BTreeMap::<String, Vec<_>>::new();
         for machine in &facts.machines {
             match (machine.broker, &machine.requests) {
@@ -114,6 +115,7 @@ impl ClientInventory {
                 .unseen
                 .push("software, which only the brokers' machines show: run `zk2kraft init` first".to_owned());
         }
+
         for (id, listed) in &facts.brokers.groups {
             if let Err(why) = listed {
                 gaps.entry(format!("groups, because {why}")).or_default().push(*id);
@@ -125,12 +127,17 @@ impl ClientInventory {
                 }
                 inventory.groups.push(GroupEntry {
                     name: excerpt(&group.name).to_owned(),
-                    members: members.as_ref().map(|it| it.count),
-                    hosts: members.iter().flat_map(|it| &it.hosts).map(|it| excerpt(it).to_owned()).collect(),
+                    members: members.as_ref().map(|members| members.count),
+                    hosts: members
+                        .iter()
+                        .flat_map(|members| &members.hosts)
+                        .map(|host| excerpt(host).to_owned())
+                        .collect(),
                 });
             }
         }
         inventory.groups.sort_by(|one, other| one.name.cmp(&other.name));
+
         for (gap, ids) in gaps {
             inventory.unseen.push(format!("broker {}: {gap}", abbreviate_list(&ids, 3, ids.len())));
         }
@@ -141,7 +148,7 @@ impl ClientInventory {
 /// The software of all brokers, with its connections.
 pub(crate) fn sum_connections(facts: &ClusterFacts) -> BTreeMap<&ClientSoftware, u64> {
     let mut all = BTreeMap::<_, u64>::new();
-    for counts in facts.machines.iter().filter_map(|it| it.requests.as_ref()?.as_ref().ok()) {
+    for counts in facts.machines.iter().filter_map(|machine| machine.requests.as_ref()?.as_ref().ok()) {
         for (software, connections) in &counts.connections {
             let sum = all.entry(software).or_default();
             *sum = sum.saturating_add(*connections);
@@ -183,7 +190,8 @@ pub(crate) fn find_refusal(predictions: &[(Option<ClientLogin>, Kafka4Support)])
 fn list_logins(settings: &BrokerSettings, listener: &str) -> Vec<Option<ClientLogin>> {
     let Some(protocol) = settings.protocol_of(listener) else { return Vec::new() };
     if !protocol.sasl {
-        return vec![Some(if settings.has_mtls_at(listener) { ClientLogin::MutualTls } else { ClientLogin::None })];
+        let login = if settings.has_mtls_at(listener) { ClientLogin::MutualTls } else { ClientLogin::None };
+        return vec![Some(login)];
     }
     let choose_login = |mechanism: &str| match mechanism {
         "PLAIN" => Some(ClientLogin::Plain),

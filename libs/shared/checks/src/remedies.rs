@@ -21,12 +21,13 @@ pub(crate) struct KafkaTools {
 impl KafkaTools {
     /// Takes a listener without a login, if there is one.
     pub(crate) fn of(facts: &ClusterFacts) -> Self {
-        let listeners = facts.zookeeper.registrations.values().flat_map(|it| it.endpoints.values());
-        let chosen =
-            listeners.map(|it| (it.security_protocol != "PLAINTEXT", it)).min_by_key(|(is_secured, _)| *is_secured);
-        Self {
-            bootstrap: chosen.map_or_else(|| "HOST:PORT".to_owned(), |(_, listener)| listener.to_string()),
-            needs_login: chosen.is_some_and(|(is_secured, _)| is_secured),
+        let listeners = facts.zookeeper.registrations.values().flat_map(|broker| broker.endpoints.values());
+        let chosen = listeners
+            .map(|listener| (listener.security_protocol != "PLAINTEXT", listener))
+            .min_by_key(|(is_secured, _)| *is_secured);
+        match chosen {
+            Some((is_secured, listener)) => Self { bootstrap: listener.to_string(), needs_login: is_secured },
+            None => Self { bootstrap: "HOST:PORT".to_owned(), needs_login: false },
         }
     }
 
@@ -72,7 +73,11 @@ fn name_file(name: &str, text: String) -> RemedyFile {
 
 /// A script that stops at the first of these commands that fails.
 pub(crate) fn write_script(name: &str, commands: impl IntoIterator<Item = ShellCommand>) -> RemedyFile {
-    name_file(name, commands.into_iter().fold("set -e\n".to_owned(), |text, it| format!("{text}{it}\n")))
+    let mut text = "set -e\n".to_owned();
+    for command in commands {
+        text += &format!("{command}\n");
+    }
+    name_file(name, text)
 }
 
 /// A partition, and the replicas that it is to have.
@@ -96,7 +101,7 @@ pub(crate) struct ReplicaPlanner<'a> {
 
 impl<'a> ReplicaPlanner<'a> {
     pub(crate) fn of(facts: &'a ClusterFacts, image: &MetadataImage) -> Self {
-        let rack = |id| facts.zookeeper.registrations.get(id).and_then(|it| it.rack.as_deref());
+        let rack = |id| facts.zookeeper.registrations.get(id).and_then(|broker| broker.rack.as_deref());
         let mut brokers = BTreeMap::from_iter(facts.brokers.running.iter().map(|id| (*id, (rack(id), 0))));
         for id in image.topics().all_partitions().flat_map(|(_, partition)| &partition.replicas) {
             brokers.entry(*id).and_modify(|(_, count)| *count += 1);
@@ -115,7 +120,7 @@ impl<'a> ReplicaPlanner<'a> {
             let racks: BTreeSet<_> = replicas.iter().filter_map(|id| self.brokers.get(id)?.0).collect();
             // A broker that the partition was to leave has its messages already.
             let weigh = |id: &NodeId, (rack, count): &(Option<&str>, usize)| {
-                (rack.is_some_and(|it| racks.contains(it)), !partition.isr.contains(id), *count)
+                (rack.is_some_and(|rack| racks.contains(rack)), !partition.isr.contains(id), *count)
             };
             let others = self.brokers.iter_mut().filter(|(id, _)| !replicas.contains(id));
             let Some((id, (_, count))) = others.min_by_key(|(id, broker)| weigh(id, broker)) else { break };

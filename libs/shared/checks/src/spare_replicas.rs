@@ -18,7 +18,9 @@ pub fn without_spare_replica(
 ) -> impl Iterator<Item = (&str, PartitionId, &PartitionRegistration)> {
     let of_all = MinInSync::of(image, min_in_sync);
     let mut small: BTreeSet<_> = image.topics().tally().topics_with_replicas(of_all.highest()).collect();
-    proof_topics(image).for_each(|topic| _ = small.remove(&topic));
+    for topic in proof_topics(image) {
+        small.remove(&topic);
+    }
     small.into_iter().filter_map(|topic| Some((topic, image.topics().name(topic)?))).flat_map(move |(topic, name)| {
         let min_in_sync = of_all.of_topic(name);
         let partitions = image.topics().partitions(topic);

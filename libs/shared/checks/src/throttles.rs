@@ -14,13 +14,14 @@ const SIDES: [(&str, &str); 2] = [
 pub fn list_throttled_topics(image: &MetadataImage) -> BTreeMap<&str, Vec<&'static str>> {
     let having = |kind: ConfigResourceType, name: &'static str| {
         let configs = image.configs().iter().filter(move |(resource, _)| resource.resource_type == kind);
-        configs.filter(move |(_, entries)| entries.0.get(name).is_some_and(|it| !it.trim().is_empty()))
+        configs.filter(move |(_, entries)| entries.0.get(name).is_some_and(|value| !value.trim().is_empty()))
     };
     let mut throttled = BTreeMap::<_, Vec<_>>::new();
     for (replicas, rate) in SIDES {
         if having(ConfigResourceType::Broker, rate).next().is_some() {
-            having(ConfigResourceType::Topic, replicas)
-                .for_each(|(topic, _)| throttled.entry(&*topic.name).or_default().push(replicas));
+            for (topic, _) in having(ConfigResourceType::Topic, replicas) {
+                throttled.entry(&*topic.name).or_default().push(replicas);
+            }
         }
     }
     throttled

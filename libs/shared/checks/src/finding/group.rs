@@ -35,17 +35,24 @@ impl FindingGroup<'_> {
 
     /// The other way on, if there is one.
     pub fn describe_acceptance(&self) -> Option<String> {
-        (!self.accept.is_empty())
-            .then(|| format!("or accept it, with {}", format_acceptances(self.accept.iter().copied())))
+        if self.accept.is_empty() {
+            return None;
+        }
+        Some(format!("or accept it, with {}", format_acceptances(self.accept.iter().copied())))
     }
 
     /// The group for a terminal: what it concerns, the cause, and the remedy, each on a line.
     pub fn text(&self) -> String {
         let Self { code, cause, remedy, .. } = self;
         let cause = cause.replace('\n', "\n    ");
-        let ways = [remedy.replace('\n', "\n       ")].into_iter().chain(self.describe_acceptance());
-        let remedy: String = ways.filter(|it| !it.is_empty()).map(|it| format!("\n    -> {it}")).collect();
-        format!("{:<7}  {}  {}\n    {cause}{remedy}", code.severity().name(), code.name(), self.describe_subjects())
+        let mut ways = String::new();
+        if !remedy.is_empty() {
+            ways += &format!("\n    -> {}", remedy.replace('\n', "\n       "));
+        }
+        if let Some(acceptance) = self.describe_acceptance() {
+            ways += &format!("\n    -> {acceptance}");
+        }
+        format!("{:<7}  {}  {}\n    {cause}{ways}", code.severity().name(), code.name(), self.describe_subjects())
     }
 }
 

@@ -56,7 +56,8 @@ impl Finding {
         cause: impl Into<String>,
         remedy: impl Into<String>,
     ) -> Self {
-        let [cause, remedy] = [cause.into(), remedy.into()].map(|text| PrintableText(text).to_string());
+        let cause = PrintableText(cause.into()).to_string();
+        let remedy = PrintableText(remedy.into()).to_string();
         Self::with_lines(code, subject.into(), cause, remedy)
     }
 
@@ -71,8 +72,9 @@ impl Finding {
 
     /// A finding whose texts have several lines. The caller must have escaped what they quote.
     pub(crate) fn with_lines(code: Code, subject: FindingSubject, cause: String, remedy: String) -> Self {
-        let is_acceptable = code.severity() == Severity::Blocker && Code::ACCEPTABLE.iter().any(|(it, _)| *it == code);
-        let accept = is_acceptable.then(|| Acceptance::new(code, subject.name_thing())).into_iter().collect();
+        let is_acceptable =
+            code.severity() == Severity::Blocker && Code::ACCEPTABLE.iter().any(|(acceptable, _)| *acceptable == code);
+        let accept = if is_acceptable { vec![Acceptance::new(code, subject.name_thing())] } else { Vec::new() };
         Self {
             severity: code.severity(),
             code,
@@ -88,7 +90,7 @@ impl Finding {
     /// The same finding, which is accepted for these things in place of its subject.
     #[must_use]
     pub fn accepted_for(self, things: impl IntoIterator<Item: std::fmt::Display>) -> Self {
-        Self { accept: things.into_iter().map(|it| Acceptance::new(self.code, it)).collect(), ..self }
+        Self { accept: things.into_iter().map(|thing| Acceptance::new(self.code, thing)).collect(), ..self }
     }
 
     /// Its code for programs, as `CODE:THING` unless the subject is only a description.
@@ -106,6 +108,6 @@ impl Finding {
 
     /// Whether the operator has accepted all of it.
     pub fn is_accepted(&self, accepted: &AcceptedFindings) -> bool {
-        !self.accept.is_empty() && self.accept.iter().all(|it| accepted.includes(it))
+        !self.accept.is_empty() && self.accept.iter().all(|acceptance| accepted.includes(acceptance))
     }
 }

@@ -15,11 +15,11 @@ pub fn refuse(found: &[Finding], what: &str) -> Result<(), Failure> {
         return Ok(());
     }
     let groups = group_findings(found);
-    let failure =
-        Failure::blocked(what).whys(groups.iter().map(|it| format!("{}: {}", it.describe_subjects(), it.cause)));
+    let failure = Failure::blocked(what)
+        .whys(groups.iter().map(|group| format!("{}: {}", group.describe_subjects(), group.cause)));
     let failure = failure.with_codes(found.iter().map(Finding::format_code));
     // One remedy may fix several causes.
     let mut told = BTreeSet::new();
-    let remedies = groups.iter().map(|it| it.remedy).filter(|remedy| told.insert(*remedy));
+    let remedies = groups.iter().map(|group| group.remedy).filter(|remedy| told.insert(*remedy));
     Err(remedies.fold(failure, Failure::next))
 }

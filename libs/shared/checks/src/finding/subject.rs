@@ -99,7 +99,7 @@ pub fn summarize_subjects(subjects: &BTreeSet<&FindingSubject>) -> String {
     }
     let ids: BTreeSet<i32> = subjects
         .iter()
-        .filter_map(|it| if let FindingSubject::Broker { id, .. } = it { Some(id.0) } else { None })
+        .filter_map(|subject| if let FindingSubject::Broker { id, .. } = subject { Some(id.0) } else { None })
         .collect();
     let plural = subjects.first().map_or("", |subject| subject.plural());
     if ids.is_empty() {

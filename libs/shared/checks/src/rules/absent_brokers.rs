@@ -21,7 +21,7 @@ pub(super) fn list_absent<'a>(
 
 /// The brokers that don't run, and have a replica of a topic that is being deleted.
 pub(super) fn list_absent_of_deletion(facts: &ClusterFacts, topic: &str) -> BTreeSet<NodeId> {
-    facts.zookeeper.replicas_of_deletions.get(topic).map(|it| it - &facts.brokers.running).unwrap_or_default()
+    facts.zookeeper.replicas_of_deletions.get(topic).map(|holders| holders - &facts.brokers.running).unwrap_or_default()
 }
 
 /// What waits for one broker.
@@ -42,6 +42,7 @@ pub(super) fn absent_brokers(facts: &ClusterFacts) -> Vec<Finding> {
     let Some(image) = &facts.image else { return Vec::new() };
     let mut planner = ReplicaPlanner::of(facts, image);
     let min_in_sync = MinInSync::of(image, facts.brokers.min_in_sync());
+
     let mut absences = BTreeMap::<NodeId, BrokerAbsence<'_>>::new();
     for (topic, number, partition) in list_named_partitions(image) {
         let absent = Vec::from_iter(list_absent(facts, partition));
@@ -67,6 +68,7 @@ pub(super) fn absent_brokers(facts: &ClusterFacts) -> Vec<Finding> {
             absence.moves.push(planned.clone());
         }
     }
+
     for topic in &facts.zookeeper.stuck_deletions {
         for id in list_absent_of_deletion(facts, topic) {
             let absence = absences.entry(id).or_default();
@@ -74,6 +76,7 @@ pub(super) fn absent_brokers(facts: &ClusterFacts) -> Vec<Finding> {
             absence.affected.push(format!("{topic} (being deleted)"));
         }
     }
+
     let tools = KafkaTools::of(facts);
     absences.into_iter().map(|(id, absence)| absence.into_finding(id, &tools)).collect()
 }
@@ -87,6 +90,7 @@ impl BrokerAbsence<'_> {
         ];
         let counts = counts.iter().filter(|(_, count)| *count > 0).map(|(what, count)| format!("{what}: {count}"));
         let cause = format!("not running; {}", Vec::from_iter(counts).join("; "));
+
         let mut steps = Vec::new();
         let mut files = Vec::new();
         // This comes first, because an empty broker would be their leader, and the other replicas would drop all they have.
@@ -98,6 +102,7 @@ impl BrokerAbsence<'_> {
             ));
             files.push(file);
         }
+
         let needs_stand_in = self.lost > 0 || self.deletions > 0;
         if needs_stand_in {
             let loss = match self.lost {
@@ -118,6 +123,7 @@ impl BrokerAbsence<'_> {
         if needs_stand_in {
             steps.push("stop that broker once its folder has no partition any longer".to_owned());
         }
+
         let steps: String = (1..).zip(steps).map(|(number, step)| format!("\n{number}. {step}")).collect();
         let remedy = format!("start it. If it is gone for good:{steps}");
         Finding { affected: self.affected, files, ..Finding::with_lines(Code::BrokerAbsent, id.into(), cause, remedy) }

@@ -21,41 +21,41 @@ pub const HOW_TO_RESTORE: &str = "if it was deleted on purpose, do nothing; if Z
                                   as Kafka does, with the id that is in partition.metadata";
 
 pub(super) fn log_directories(facts: &ClusterFacts) -> Vec<Finding> {
-    let judged = facts.log_directories.clone();
-    let unreadable = judged.unreadable.into_iter().map(|(file, cause)| {
+    let directories = &facts.log_directories;
+    let mut found = Vec::new();
+    for (file, cause) in &directories.unreadable {
         let remedy = "run this as the broker's user, or repair the directory";
-        Finding::new(Code::LogDirectory, FindingSubject::File(file), cause, remedy)
-    });
-    let problems = judged.problems.into_iter().map(|cause| {
-        Finding::new(
-            Code::LogDirectory,
-            FindingSubject::Other("a log directory".to_owned()),
-            cause,
-            "do this before you restart that broker",
-        )
-    });
+        found.push(Finding::new(Code::LogDirectory, FindingSubject::File(file.clone()), cause, remedy));
+    }
+    for cause in &directories.problems {
+        let subject = FindingSubject::Other("a log directory".to_owned());
+        found.push(Finding::new(Code::LogDirectory, subject, cause, "do this before you restart that broker"));
+    }
+    for (cause, remedy) in &directories.unprepared {
+        let subject = FindingSubject::Other("a new log directory".to_owned());
+        found.push(Finding::new(Code::LogDirectory, subject, cause, remedy));
+    }
+
     // Kafka 2.8 writes the file only for some of its controller's requests, and ours send it those.
     let is_written_later = facts.brokers.old_release() == Some(BrokerRelease::V2_8)
-        && facts.brokers.protocols.values().min().is_some_and(|it| *it >= ProtocolVersion::OLDEST_SUPPORTED);
-    let ids = judged.without_topic_id.into_iter().filter(|_| !is_written_later).map(|it| {
+        && facts.brokers.protocols.values().min().is_some_and(|oldest| *oldest >= ProtocolVersion::OLDEST_SUPPORTED);
+    if !is_written_later {
         let cause = "no partition.metadata, so a broker in KRaft mode would set it aside, and begin without messages";
         let remedy = "restart that broker with inter.broker.protocol.version 2.8 or later: it writes the file";
-        let replica = FindingSubject::Directory(it);
-        Finding::new(Code::TopicIdMissing, replica, cause, remedy)
-    });
-    let strays = judged.strays.into_iter().map(|(id, path)| {
+        for path in &directories.without_topic_id {
+            found.push(Finding::new(Code::TopicIdMissing, FindingSubject::Directory(path.clone()), cause, remedy));
+        }
+    }
+
+    for (id, path) in &directories.strays {
         let cause = "the metadata has no such replica there, so in KRaft mode the broker renames it to NAME.ID-stray";
         let replica = FindingSubject::Directory(format!("{path} on broker {id}"));
-        Finding::new(Code::StrayReplica, replica, cause, "delete it afterwards if you don't need it")
-    });
-    let lost = judged
-        .lost_topics
-        .into_iter()
-        .map(|topic| Finding::new(Code::StrayReplica, FindingSubject::Topic(topic), LOST_TOPIC, HOW_TO_RESTORE));
-    let unused = judged.unprepared.into_iter().map(|(cause, remedy)| {
-        Finding::new(Code::LogDirectory, FindingSubject::Other("a new log directory".to_owned()), cause, remedy)
-    });
-    unreadable.chain(problems).chain(unused).chain(ids).chain(strays).chain(lost).collect()
+        found.push(Finding::new(Code::StrayReplica, replica, cause, "delete it afterwards if you don't need it"));
+    }
+    for topic in &directories.lost_topics {
+        found.push(Finding::new(Code::StrayReplica, FindingSubject::Topic(topic.clone()), LOST_TOPIC, HOW_TO_RESTORE));
+    }
+    found
 }
 
 pub(super) fn unconvertible_settings(facts: &ClusterFacts) -> Vec<Finding> {
@@ -106,50 +106,59 @@ pub(super) fn changed_sessions(ClusterFacts { brokers, controllers, .. }: &Clust
 
 fn check_file(file: &BrokerFile, facts: &ClusterFacts) -> Vec<Finding> {
     let config = &file.config;
-    let found = |code, cause: String, remedy: &str| Finding::new(code, file.subject(), cause, remedy);
-    let generated = config.id().is_none().then(|| {
+    let mut found = Vec::new();
+    let mut report = |code, cause: String, remedy: &str| found.push(Finding::new(code, file.subject(), cause, remedy));
+
+    if config.id().is_none() {
         let cause = match config.get("broker.id") {
             Some(id) if id.contains("${") => "broker.id is a reference that only the broker itself can follow",
             _ => "no broker.id, so ZooKeeper generated one; brokers in KRaft mode need theirs in the file",
         };
         let remedy =
             "nothing, because `migrate` writes the id into the new file; meta.properties in log.dirs has it too";
-        found(Code::BrokerIdGenerated, cause.to_owned(), remedy)
-    });
+        report(Code::BrokerIdGenerated, cause.to_owned(), remedy);
+    }
+
     // Any controllers do, because only the broker's own settings are judged.
     let controller = NodeId(i32::MAX);
     let voters = QuorumVoters([(controller, "localhost:9093".to_owned())].into());
     let quorum = QuorumAddresses { node_id: controller, voters, data_dir: PathBuf::new() };
     let mut converted = config.as_broker(config.id().unwrap_or(NodeId(0)), &quorum);
-    facts.brokers.old_release().into_iter().for_each(|release| config.keep_behaviour_of(release, &mut converted));
-    let refused = find_refusals(&converted).into_iter().map(|cause| {
-        let cause = format!("a broker in KRaft mode would not start with these settings: {cause}");
-        found(Code::BrokerConfigRefused, cause, "change that in the file before the broker's restart")
-    });
-    // The comparison with the controllers' settings reports plug-ins.
-    let ignored = find_ignored_settings(|key| config.get(key)).into_iter().filter(|(key, _)| !is_compared(key)).map(
-        |(key, why)| {
+    if let Some(release) = facts.brokers.old_release() {
+        config.keep_behaviour_of(release, &mut converted);
+    }
+    for refusal in find_refusals(&converted) {
+        let cause = format!("a broker in KRaft mode would not start with these settings: {refusal}");
+        report(Code::BrokerConfigRefused, cause, "change that in the file before the broker's restart");
+    }
+
+    for (key, why) in find_ignored_settings(|key| config.get(key)) {
+        // The comparison with the controllers' settings reports plug-ins.
+        if !is_compared(key) {
             let cause = format!("{key} has no effect while zk2kraft's controllers are active: {why}");
-            found(
-                Code::SettingIgnored,
-                cause,
-                "Apache Kafka's own controllers apply it again if it is in their kafka.properties",
-            )
-        },
-    );
-    let is_in_diff =
-        facts.machines.iter().any(|it| it.broker.is_some() && it.broker == config.id() && !it.changes.is_empty());
-    let gone = config.advice().into_iter().filter(|_| !is_in_diff).map(|advice| {
+            let remedy = "Apache Kafka's own controllers apply it again if it is in their kafka.properties";
+            report(Code::SettingIgnored, cause, remedy);
+        }
+    }
+
+    let is_in_diff = facts
+        .machines
+        .iter()
+        .any(|machine| machine.broker.is_some() && machine.broker == config.id() && !machine.changes.is_empty());
+    if !is_in_diff {
         // Some replacements are for the operator to choose, so only those count that the converted file has.
         let is_in_file = |line: &String| converted.get(line.split('=').next().unwrap_or(line)).is_some();
-        let remedy = advice.describe_replacements().filter(|_| advice.replacements.iter().all(is_in_file)).map_or_else(
-            || "nothing to do: its file for KRaft mode leaves it out".to_owned(),
-            |new| format!("nothing to do: its file for KRaft mode has {new} instead"),
-        );
-        let cause = format!("{}: {}", advice.setting, advice.why);
-        found(Code::SettingGone, cause, &remedy)
-    });
-    generated.into_iter().chain(refused).chain(ignored).chain(gone).collect()
+        for advice in config.advice() {
+            let remedy = match advice.describe_replacements() {
+                Some(new) if advice.replacements.iter().all(is_in_file) => {
+                    format!("nothing to do: its file for KRaft mode has {new} instead")
+                }
+                _ => "nothing to do: its file for KRaft mode leaves it out".to_owned(),
+            };
+            report(Code::SettingGone, format!("{}: {}", advice.setting, advice.why), &remedy);
+        }
+    }
+    found
 }
 
 #[cfg(test)]

@@ -41,9 +41,10 @@ pub(super) fn unknown_settings(ClusterFacts { brokers, controllers, machines, ..
     // answer, the others may only be slow, or hidden from the operator's machine.
     let was_login_tried = !machines.is_empty() && controllers.missing_files.is_empty();
     let are_all_silent = brokers.query_failures.len() == brokers.running.len();
+    let code_after_login = if are_all_silent { Code::BrokersSilent } else { Code::BrokerNotAsked };
     let silent = brokers.query_failures.iter().filter_map(|(id, why)| match (was_login_tried, brokers.file_of(*id)) {
         (true, _) => Some(Finding::new(
-            if are_all_silent { Code::BrokersSilent } else { Code::BrokerNotAsked },
+            code_after_login,
             *id,
             format!("it can't be asked as the controllers will ask it ({why})"),
             "check zk2kraft.client.* in secrets/controllers.properties and zk2kraft.toml, and that this machine reaches the brokers",
@@ -78,6 +79,9 @@ pub(super) fn listener_name_mismatches(ClusterFacts { controllers, brokers, .. }
     let finding = |(subject, _, settings): (FindingSubject, _, BrokerSettings)| {
         let theirs = BrokerConfig::controllers_listener_beside(settings.listeners().map(|(name, _)| name));
         let ours = &controllers.own_listener;
+        if theirs.eq_ignore_ascii_case(ours) {
+            return None;
+        }
         let cause = format!(
             "it will call the controllers' listener {theirs}, and they call it {ours}, so it would not start once kraft.version is raised"
         );
@@ -85,7 +89,7 @@ pub(super) fn listener_name_mismatches(ClusterFacts { controllers, brokers, .. }
             "rename the listener to {theirs} in the controllers' file, beginning with {}",
             keys::LISTENER_NAMES
         );
-        (!theirs.eq_ignore_ascii_case(ours)).then(|| Finding::new(Code::ControllerListenerName, subject, cause, remedy))
+        Some(Finding::new(Code::ControllerListenerName, subject, cause, remedy))
     };
     brokers.known_settings().filter_map(finding).collect()
 }
@@ -96,9 +100,13 @@ pub(super) fn incomplete_dynamic_maps(ClusterFacts { controllers, brokers, .. }:
         let listener = match brokers.file_of(*id) {
             Some(file) => file.controllers_listener(),
             None => BrokerConfig::controllers_listener_beside(
-                brokers.listeners.get(id).into_iter().flat_map(|it| it.keys().map(String::as_str)),
+                brokers.listeners.get(id).into_iter().flat_map(|listeners| listeners.keys().map(String::as_str)),
             ),
         };
+        let is_lacking = matches!(SecurityProtocol::in_map(Some(map), listener), Ok(None));
+        if !is_lacking {
+            return None;
+        }
         let command = shell_command!(
             "kafka-configs.sh --bootstrap-server HOST:PORT --entity-type brokers --entity-name {} --alter --add-config {}",
             id.0,
@@ -107,8 +115,7 @@ pub(super) fn incomplete_dynamic_maps(ClusterFacts { controllers, brokers, .. }:
         let cause = format!(
             "it would ignore its dynamic configs in KRaft mode, because its dynamic {PROTOCOL_MAP} lacks {listener}"
         );
-        let is_lacking = matches!(SecurityProtocol::in_map(Some(map), listener), Ok(None));
-        is_lacking.then(|| Finding::new(Code::DynamicProtocolMap, *id, cause, command.to_string()))
+        Some(Finding::new(Code::DynamicProtocolMap, *id, cause, command.to_string()))
     };
     brokers.dynamic_protocol_maps.iter().filter_map(finding).collect()
 }
@@ -129,7 +136,9 @@ mod tests {
             Err(ChannelError::transient("silent")),
             Err(ChannelError::transient("silent")),
         ];
-        (1..).zip(answers).for_each(|(id, answer)| facts.brokers.add_answer(NodeId(id), answer));
+        for (id, answer) in (1..).zip(answers) {
+            facts.brokers.add_answer(NodeId(id), answer);
+        }
         facts
             .brokers
             .files

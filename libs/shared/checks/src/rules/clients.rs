@@ -49,10 +49,12 @@ pub(super) fn old_clients(facts: &ClusterFacts) -> Vec<Finding> {
     let Some(shortest) = counted.iter().map(|(_, counts)| counts.uptime).min() else { return Vec::new() };
     let period = describe_period(shortest);
     let subject = || FindingSubject::Other("the clients".to_owned());
-    let [mut recent, earlier] = [true, false].map(|is_recent| list_refused(&counted, is_recent));
+    let mut recent = list_refused(&counted, true);
+    let earlier = list_refused(&counted, false);
     let has_any = !(recent.is_empty() && earlier.is_empty());
     recent.retain(|(request, _)| !facts.accepted.covers(Code::OldClients, request));
     let join = |all: &[(&str, String)]| String::from_iter(all.iter().map(|(_, line)| line.as_str()));
+
     let mut found = Vec::new();
     if !recent.is_empty() {
         let cause =
@@ -63,11 +65,13 @@ pub(super) fn old_clients(facts: &ClusterFacts) -> Vec<Finding> {
         let requests = BTreeSet::from_iter(recent.iter().map(|(request, _)| request));
         found.push(Finding::with_lines(Code::OldClients, subject(), cause, remedy).accepted_for(requests));
     }
+
     if !earlier.is_empty() {
         let cause = format!("Kafka 4 refuses these requests, of which none has come for a day:{}", join(&earlier));
         let remedy = "make sure that these clients are gone, and don't only run less often".to_owned();
         found.push(Finding::with_lines(Code::OldClientsEarlier, subject(), cause, remedy));
     }
+
     if !has_any {
         let cause = format!("the brokers have counted requests for {period}, and none that Kafka 4 refuses");
         found.push(Finding::new(
@@ -119,18 +123,20 @@ pub(super) fn unknown_clients(facts: &ClusterFacts) -> Vec<Finding> {
 
 /// The finding for a step that has not tried to read the counts.
 pub(super) fn report_unread_counts(subject: FindingSubject, facts: &ClusterFacts) -> Option<Finding> {
+    if facts.controllers.target != TargetRelease::Kafka4 {
+        return None;
+    }
     let cause = format!(
         "it is not known whether Kafka 4 refuses any of them, because the counts of their requests were not read ({})",
         Code::ClientsUnknown.name()
     );
     let remedy = format!("run this in the folder with zk2kraft.toml, so that they are read; {GO_TO_3_9}");
-    (facts.controllers.target == TargetRelease::Kafka4)
-        .then(|| Finding::new(Code::ClientsUnknown, subject, cause, remedy))
+    Some(Finding::new(Code::ClientsUnknown, subject, cause, remedy))
 }
 
 fn counts_of(facts: &ClusterFacts) -> impl Iterator<Item = (NodeId, &Result<RequestCounts, MissingFact>)> {
-    let machines = facts.machines.iter().filter(|_| facts.controllers.target == TargetRelease::Kafka4);
-    machines.filter_map(|machine| Some((machine.broker?, machine.requests.as_ref()?)))
+    let machines = if facts.controllers.target == TargetRelease::Kafka4 { facts.machines.as_slice() } else { &[] };
+    machines.iter().filter_map(|machine| Some((machine.broker?, machine.requests.as_ref()?)))
 }
 
 /// The request's name and a line for each refused version that has come within the last day, or for each that has not.
@@ -153,8 +159,9 @@ fn list_refused<'a>(counted: &[(NodeId, &'a RequestCounts)], is_recent: bool) ->
             [id] => format!("broker {id}"),
             several => format!("{} brokers", several.len()),
         };
-        let senders = Some(Vec::from_iter(senders).join(", ")).filter(|it| !it.is_empty());
-        let senders = PrintableText(senders.unwrap_or_else(|| "software whose name is not known".to_owned()));
+        let names = Vec::from_iter(senders).join(", ");
+        let senders = if names.is_empty() { "software whose name is not known" } else { &names };
+        let senders = PrintableText(senders);
         (request, format!("\n  {request} version {version}: {sum} at {place}, from {senders}"))
     };
     all.into_iter().map(line).collect()

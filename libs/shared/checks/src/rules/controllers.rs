@@ -31,14 +31,16 @@ pub(super) fn taken_ids(facts: &ClusterFacts) -> Vec<Finding> {
 }
 
 pub(super) fn unserved_brokers(facts: &ClusterFacts) -> Vec<Finding> {
-    let is_unserved = facts.controllers.procedure == MigrationProcedure::Unserved { is_accepted: false };
+    if facts.controllers.procedure != (MigrationProcedure::Unserved { is_accepted: false }) {
+        return Vec::new();
+    }
     let cause = "alive, and would be left without a controller, because none serves it";
     let remedy = "set listeners in the controller's file; or, if no client needs the brokers, as in a rehearsal, use --unserved-brokers";
-    let subject = |name: &String| {
-        name.parse().map_or_else(|_| FindingSubject::Other(format!("broker {name}")), |id| NodeId(id).into())
+    let subject = |name: &String| match name.parse() {
+        Ok(id) => FindingSubject::from(NodeId(id)),
+        Err(_) => FindingSubject::Other(format!("broker {name}")),
     };
-    let alive = facts.zookeeper.alive.iter().filter(|_| is_unserved);
-    alive.map(|name| Finding::new(Code::BrokersUnserved, subject(name), cause, remedy)).collect()
+    facts.zookeeper.alive.iter().map(|name| Finding::new(Code::BrokersUnserved, subject(name), cause, remedy)).collect()
 }
 
 /// The users at the controllers' own listener are super users, and PLAIN sends their passwords as they are. A token is
@@ -46,7 +48,8 @@ pub(super) fn unserved_brokers(facts: &ClusterFacts) -> Vec<Finding> {
 pub(super) fn password_in_clear(facts: &ClusterFacts) -> Vec<Finding> {
     let controllers = &facts.controllers;
     let own = &facts.controllers.own_listener;
-    let is_in_clear = |protocol: Option<SecurityProtocol>| protocol.is_some_and(|it| it.sasl && !it.tls);
+    let is_in_clear =
+        |protocol: Option<SecurityProtocol>| protocol.is_some_and(|protocol| protocol.sasl && !protocol.tls);
     if !is_in_clear(controllers.file.protocol_of(own)) || controllers.kerberos.contains_key(own) {
         return Vec::new();
     }
@@ -75,9 +78,11 @@ fn listener(name: &str) -> FindingSubject {
 pub(super) fn open_listener(facts: &ClusterFacts) -> Vec<Finding> {
     let controllers = &facts.controllers;
     let own = &facts.controllers.own_listener;
+    if controllers.procedure != MigrationProcedure::OneRestart {
+        return Vec::new();
+    }
     let first_broker = facts.brokers.known_settings().next().map(|(_, _, settings)| settings.inter_broker_listener());
-    let between = controllers.inter_broker_listener.clone().or(first_broker);
-    let Some(between) = between.filter(|_| controllers.procedure == MigrationProcedure::OneRestart) else {
+    let Some(between) = controllers.inter_broker_listener.clone().or(first_broker) else {
         return Vec::new();
     };
     let is_open = match controllers.file.protocol_of(own) {
@@ -87,6 +92,10 @@ pub(super) fn open_listener(facts: &ClusterFacts) -> Vec<Finding> {
         }
         Some(_) => false,
     };
+    if !is_open {
+        return Vec::new();
+    }
+
     let cause = format!(
         "{between}, the listener between brokers, is protected, but any client could use this one without a login"
     );
@@ -94,7 +103,7 @@ pub(super) fn open_listener(facts: &ClusterFacts) -> Vec<Finding> {
         "give it SASL in listener.security.protocol.map, as in docs/tutorial.md, or SSL and ssl.client.auth=required; or, if only \
          brokers and controllers can reach that port, write {own}:PLAINTEXT there"
     );
-    is_open.then(|| Finding::new(Code::ControllerListenerOpen, listener(own), cause, remedy)).into_iter().collect()
+    vec![Finding::new(Code::ControllerListenerOpen, listener(own), cause, remedy)]
 }
 
 /// The brokers' login protects nothing while any client can pose as a controller.
@@ -132,10 +141,10 @@ fn is_reachable(controllers: &ControllerFacts, relay: &str) -> bool {
 fn share_address(controllers: &ControllerFacts, one: &str, other: &str) -> bool {
     let hosts = |relay| controllers.relay_hosts.get(relay).into_iter().flatten();
     let binds_all = |relay| hosts(relay).flat_map(|(_, addresses)| addresses).any(IpAddr::is_unspecified);
-    binds_all(one)
-        || hosts(one).any(|(host, addresses)| {
-            hosts(other).any(|(name, more)| name == host || more.iter().any(|it| addresses.contains(it)))
-        })
+    let is_host_of_other = |host: &String, addresses: &[IpAddr]| {
+        hosts(other).any(|(name, theirs)| name == host || theirs.iter().any(|address| addresses.contains(address)))
+    };
+    binds_all(one) || hosts(one).any(|(host, addresses)| is_host_of_other(host, addresses))
 }
 
 /// A relay has the logins of the brokers' listener, but not its address.
@@ -158,9 +167,14 @@ pub(super) fn exposed_relays(facts: &ClusterFacts) -> Vec<Finding> {
 pub(super) fn joined_networks(facts: &ClusterFacts) -> Vec<Finding> {
     let controllers = &facts.controllers;
     let is_joined = |broker: &BrokerSettings, name: &str| {
-        let Some(host) = broker.bound_host(name).filter(|_| !broker.has_login_at(name)) else { return false };
-        let mut apart =
-            controllers.relays.keys().filter(|it| broker.has_login_at(it) && broker.bound_host(it) != Some(host));
+        let Some(host) = broker.bound_host(name) else { return false };
+        if broker.has_login_at(name) {
+            return false;
+        }
+        let mut apart = controllers
+            .relays
+            .keys()
+            .filter(|other| broker.has_login_at(other) && broker.bound_host(other) != Some(host));
         is_reachable(controllers, name) && apart.any(|other| share_address(controllers, name, other))
     };
     let finding = |name: &String| {
@@ -227,13 +241,14 @@ pub(super) fn uncertified_host(ClusterFacts { controllers, .. }: &ClusterFacts) 
 
 /// Brokers don't authorize the requests that they forward; the controller does (KIP-801).
 pub(super) fn missing_authorizer(facts: &ClusterFacts) -> Vec<Finding> {
+    let Some(resource) = &facts.zookeeper.guarded_resource else { return Vec::new() };
+    if facts.controllers.names_authorizer {
+        return Vec::new();
+    }
     let cause = "it has access control entries, and the controllers would not enforce them, because they lack authorizer.class.name";
     let remedy = "set authorizer.class.name and super.users in the controllers' file as the brokers have them; an empty \
                   authorizer.class.name= lets any client do anything";
-    let guarded = facts.zookeeper.guarded_resource.iter().filter(|_| !facts.controllers.names_authorizer);
-    guarded
-        .map(|resource| Finding::new(Code::AuthorizerMissing, FindingSubject::Other(resource.clone()), cause, remedy))
-        .collect()
+    vec![Finding::new(Code::AuthorizerMissing, FindingSubject::Other(resource.clone()), cause, remedy)]
 }
 
 /// Access control entries can't replace `super.users`, because Kafka's controllers read them only once there is a leader. Restarted
@@ -266,11 +281,15 @@ pub(super) fn missing_super_user(ClusterFacts { controllers, .. }: &ClusterFacts
 /// The controllers' super users count at their relays, and for the requests that brokers forward.
 pub(super) fn anonymous_super_user(ClusterFacts { controllers, brokers, .. }: &ClusterFacts) -> Vec<Finding> {
     let anonymous = KafkaPrincipal::anonymous();
-    let is_ours = controllers.super_users.as_ref().is_some_and(|it| it.contains(&anonymous));
+    let is_ours = controllers.super_users.as_ref().is_some_and(|users| users.contains(&anonymous));
     if !is_ours || controllers.is_anonymous_super_user_at_brokers {
         return Vec::new();
     }
-    let relays = controllers.relays.iter().filter(|(name, it)| !it.sasl && controllers.file.admits_anonymous_at(name));
+
+    let relays = controllers
+        .relays
+        .iter()
+        .filter(|(name, protocol)| !protocol.sasl && controllers.file.admits_anonymous_at(name));
     let mut open: BTreeSet<String> = relays.map(|(name, _)| name.clone()).collect();
     for (_, _, broker) in brokers.known_settings() {
         let names = broker.listeners().map(|(name, _)| name.to_uppercase());

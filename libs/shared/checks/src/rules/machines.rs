@@ -40,7 +40,7 @@ fn subject(machine: &MachineFacts) -> FindingSubject {
 /// `None` for a fault that has a rule of its own.
 fn explain(fault: &MachineFault) -> Option<(Code, String, String)> {
     let unfit = |cause: String, remedy: &str| (Code::MachineUnfit, cause, remedy.to_owned());
-    Some(match fault {
+    let explanation = match fault {
         MachineFault::Unusable { cause, remedy } => unfit(cause.clone(), remedy),
         MachineFault::NoSystemd => unfit(
             "it has no systemd".to_owned(),
@@ -61,19 +61,16 @@ fn explain(fault: &MachineFault) -> Option<(Code, String, String)> {
             "change that in the broker's present file, or for a controller under [settings] in zk2kraft.toml"
                 .to_owned(),
         ),
-        MachineFault::MissingClass(PluginClass { name, setting, .. }, why) => (
-            Code::ClassMissing,
-            format!("the new release can't load {name}, which {setting} names: {why}"),
-            format!(
-                "put its jar, built for that release, into `libs` there{}",
-                // Without these, clients would have other rights.
-                if [AUTHORIZER, PRINCIPAL_BUILDER].iter().any(|it| setting.ends_with(it)) {
-                    ""
-                } else {
-                    ", or take that line out"
-                }
-            ),
-        ),
+        MachineFault::MissingClass(PluginClass { name, setting, .. }, why) => {
+            // Without these, clients would have other rights.
+            let is_needed = [AUTHORIZER, PRINCIPAL_BUILDER].iter().any(|key| setting.ends_with(key));
+            let alternative = if is_needed { "" } else { ", or take that line out" };
+            (
+                Code::ClassMissing,
+                format!("the new release can't load {name}, which {setting} names: {why}"),
+                format!("put its jar, built for that release, into `libs` there{alternative}"),
+            )
+        }
         MachineFault::PluginBroken(why) => (
             Code::ClassMissing,
             format!("the authorizer or the principal builder loads in the new release, but fails when it is used: {why}"),
@@ -119,7 +116,8 @@ fn explain(fault: &MachineFault) -> Option<(Code, String, String)> {
         MachineFault::NotChecked(what) => {
             (Code::NotChecked, format!("not tried: {what}"), "check that yourself".to_owned())
         }
-    })
+    };
+    Some(explanation)
 }
 
 /// One firewall closes many ports for many machines, so all brokers share one cause, and all controllers another.
@@ -128,7 +126,7 @@ fn closed_ports(facts: &ClusterFacts) -> Vec<Finding> {
     for are_brokers in [true, false] {
         let mut sources = BTreeMap::<&str, BTreeSet<&str>>::new();
         let mut machines = Vec::new();
-        for machine in facts.machines.iter().filter(|it| it.broker.is_some() == are_brokers) {
+        for machine in facts.machines.iter().filter(|machine| machine.broker.is_some() == are_brokers) {
             let mut is_affected = false;
             for fault in &machine.faults {
                 if let MachineFault::ClosedPort(address) = fault {
@@ -136,7 +134,9 @@ fn closed_ports(facts: &ClusterFacts) -> Vec<Finding> {
                     is_affected = true;
                 }
             }
-            machines.extend(is_affected.then_some(machine));
+            if is_affected {
+                machines.push(machine);
+            }
         }
         let mut addresses = BTreeMap::<BTreeSet<&str>, Vec<&str>>::new();
         for (address, hosts) in sources {
@@ -149,7 +149,9 @@ fn closed_ports(facts: &ClusterFacts) -> Vec<Finding> {
         }
         let cause = format!("it can't connect to {}", parts.join("; to "));
         let remedy = "check those names there, and the firewalls";
-        findings.extend(machines.into_iter().map(|it| Finding::new(Code::PortClosed, subject(it), &cause, remedy)));
+        findings.extend(
+            machines.into_iter().map(|machine| Finding::new(Code::PortClosed, subject(machine), &cause, remedy)),
+        );
     }
     findings
 }
@@ -163,27 +165,32 @@ pub(super) fn faults(facts: &ClusterFacts) -> Vec<Finding> {
 }
 
 pub(super) fn full_disks(facts: &ClusterFacts) -> Vec<Finding> {
-    let full = facts.machines.iter().filter(|it| it.free_mib.is_some_and(|free| free < FREE_MIB_MIN));
+    let full = facts.machines.iter().filter(|machine| machine.free_mib.is_some_and(|free| free < FREE_MIB_MIN));
     let cause = format!("less than {FREE_MIB_MIN} MiB are free where the metadata log will be");
-    full.map(|it| Finding::new(Code::MachineUnfit, subject(it), &cause, "make room there")).collect()
+    full.map(|machine| Finding::new(Code::MachineUnfit, subject(machine), &cause, "make room there")).collect()
 }
 
 pub(super) fn scarce_memory(facts: &ClusterFacts) -> Vec<Finding> {
-    let partitions = facts.image.as_ref().map_or(0, |it| it.topics().partition_count());
+    let partitions = facts.image.as_ref().map_or(0, |image| image.topics().partition_count());
     let needed = size_controller_heap(partitions as u64).start() + JAVA_OVERHEAD_MIB;
-    let small =
-        facts.machines.iter().filter(|it| it.broker.is_none() && it.available_mib.is_some_and(|it| it < needed));
+    let controllers = facts.machines.iter().filter(|machine| machine.broker.is_none());
+    let small = controllers.filter(|machine| machine.available_mib.is_some_and(|available| available < needed));
     let cause = format!("less than {needed} MiB of memory are available for Kafka's controller");
     small
-        .map(|it| Finding::new(Code::MachineUnfit, subject(it), &cause, "add memory, or choose another machine"))
+        .map(|machine| {
+            Finding::new(Code::MachineUnfit, subject(machine), &cause, "add memory, or choose another machine")
+        })
         .collect()
 }
 
 pub(super) fn skewed_clocks(facts: &ClusterFacts) -> Vec<Finding> {
-    let skewed = facts.machines.iter().filter(|it| it.clock_skew_seconds.is_some_and(|skew| skew > SKEW_MAX_SECONDS));
+    let skewed =
+        facts.machines.iter().filter(|machine| machine.clock_skew_seconds.is_some_and(|skew| skew > SKEW_MAX_SECONDS));
     let cause = format!("its clock and that of this machine differ by more than {SKEW_MAX_SECONDS} s");
     skewed
-        .map(|it| Finding::new(Code::ClockSkew, subject(it), &cause, "synchronize them, for example with NTP"))
+        .map(|machine| {
+            Finding::new(Code::ClockSkew, subject(machine), &cause, "synchronize them, for example with NTP")
+        })
         .collect()
 }
 
@@ -193,16 +200,17 @@ pub(super) fn mismatched_releases(facts: &ClusterFacts) -> Vec<Finding> {
         |machine: &MachineFacts| Some(machine.release.as_ref()?.split('.').take(2).collect::<Vec<_>>().join("."));
     let lines: BTreeSet<_> = facts.machines.iter().filter_map(line).collect();
     let finding = |machine: &MachineFacts| {
-        let remedy = match machine.release.as_ref()?.parse().ok().map(KafkaRelease::target).filter(|_| lines.len() == 1)
-        {
-            Some(release) if release == facts.controllers.target => return None,
-            Some(release) => {
+        let target = machine.release.as_ref()?.parse().ok().map(KafkaRelease::target);
+        let are_all_alike = lines.len() == 1;
+        let remedy = match target {
+            Some(release) if are_all_alike && release == facts.controllers.target => return None,
+            Some(release) if are_all_alike => {
                 format!(
                     "write \"{}\" = \"{release}\" under [settings] in zk2kraft.toml, or set that in the controllers' own files",
                     keys::TARGET_RELEASE
                 )
             }
-            None => "unpack the same release on every machine: 3.9, or any 4.x".to_owned(),
+            _ => "unpack the same release on every machine: 3.9, or any 4.x".to_owned(),
         };
         let cause = format!("the folder of the new release has Kafka {}", line(machine)?);
         Some(Finding::new(Code::MachineUnfit, subject(machine), cause, remedy))
@@ -213,13 +221,17 @@ pub(super) fn mismatched_releases(facts: &ClusterFacts) -> Vec<Finding> {
 /// Kafka 4.2.0 sends version 2 of WriteTxnMarkers to brokers that don't know it (KAFKA-20322).
 pub(super) fn unfit_releases(facts: &ClusterFacts) -> Vec<Finding> {
     let cause = "older brokers refuse its transaction markers, so transactions would hang, and read_committed consumers would stop (KAFKA-20322)";
-    let is_unfit = facts.machines.iter().any(|it| it.broker.is_some() && it.release.as_deref() == Some("4.2.0"));
+    let is_unfit =
+        facts.machines.iter().any(|machine| machine.broker.is_some() && machine.release.as_deref() == Some("4.2.0"));
+    if !is_unfit {
+        return Vec::new();
+    }
     let subject = FindingSubject::Other("Kafka 4.2.0".to_owned());
-    is_unfit.then(|| Finding::new(Code::ReleaseUnfit, subject, cause, "take 4.2.1 or later")).into_iter().collect()
+    vec![Finding::new(Code::ReleaseUnfit, subject, cause, "take 4.2.1 or later")]
 }
 
 pub(super) fn faulty_releases(facts: &ClusterFacts) -> Vec<Finding> {
-    let releases: BTreeSet<_> = facts.machines.iter().filter_map(|it| it.release.as_deref()).collect();
+    let releases: BTreeSet<_> = facts.machines.iter().filter_map(|machine| machine.release.as_deref()).collect();
     let faults = FAULTY_RELEASES.iter().flat_map(|(faulty, cause)| {
         releases.iter().filter(|release| faulty.contains(release)).map(move |release| (release, cause))
     });
@@ -236,8 +248,11 @@ pub(super) fn faulty_releases(facts: &ClusterFacts) -> Vec<Finding> {
 
 /// Kafka 4 has Log4j 2 (KIP-653).
 pub(super) fn logging_files(facts: &ClusterFacts) -> Vec<Finding> {
+    if facts.controllers.target != TargetRelease::Kafka4 {
+        return Vec::new();
+    }
     let finding = |machine: &MachineFacts| {
-        let path = machine.logging_file.as_ref().filter(|_| facts.controllers.target == TargetRelease::Kafka4)?;
+        let path = machine.logging_file.as_ref()?;
         let cause = format!(
             "Kafka 4 has Log4j 2, which reads {path} only as far as its bridge for Log4j 1 goes, without KafkaLog4jAppender, and with a T in %d{{ISO8601}}"
         );

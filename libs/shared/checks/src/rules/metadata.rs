@@ -19,7 +19,9 @@ use crate::{ClusterFacts, Finding, FindingSubject};
 pub(super) fn dynamic_configs(facts: &ClusterFacts) -> Vec<Finding> {
     let Some(image) = &facts.image else { return Vec::new() };
     let mut found = Vec::new();
-    for (resource, entries) in image.configs().iter().filter(|(it, _)| it.resource_type == ConfigResourceType::Broker) {
+    for (resource, entries) in
+        image.configs().iter().filter(|(resource, _)| resource.resource_type == ConfigResourceType::Broker)
+    {
         for name in entries.0.keys().filter(|name| is_password_key(name)) {
             let cause = format!("{name} is encrypted in ZooKeeper, but not in KRaft's log");
             let remedy = "protect the controllers' directories, or move it into the brokers' files";
@@ -36,30 +38,32 @@ pub(super) fn dynamic_configs(facts: &ClusterFacts) -> Vec<Finding> {
 
 /// The metadata, if its configs have to suit Kafka 4.
 fn image_for_kafka_4(facts: &ClusterFacts) -> Option<&MetadataImage> {
-    facts.image.as_ref().filter(|_| facts.controllers.target == TargetRelease::Kafka4)
+    if facts.controllers.target == TargetRelease::Kafka4 { facts.image.as_ref() } else { None }
 }
 
 pub(super) fn ignored_configs(facts: &ClusterFacts) -> Vec<Finding> {
     let translated = Vec::from_iter(image_for_kafka_4(facts).into_iter().flat_map(translate_all_configs));
     let tools = KafkaTools::of(facts);
-    let set_replacements = |it: &TranslatedConfig| {
-        let entity =
-            match (ConfigResourceType::from_code(it.original.resource_type), it.original.resource_name.as_str()) {
-                (ConfigResourceType::Broker, "") => shell_command!("--entity-type brokers --entity-default"),
-                (ConfigResourceType::Broker, id) => shell_command!("--entity-type brokers --entity-name {}", id),
-                (_, topic) => shell_command!("--entity-type topics --entity-name {}", topic),
-            };
-        let pairs = it.replacements.iter().map(|it| format!("{}={}", it.name, it.value.as_deref().unwrap_or_default()));
+    let set_replacements = |config: &TranslatedConfig| {
+        let kind = ConfigResourceType::from_code(config.original.resource_type);
+        let entity = match (kind, config.original.resource_name.as_str()) {
+            (ConfigResourceType::Broker, "") => shell_command!("--entity-type brokers --entity-default"),
+            (ConfigResourceType::Broker, id) => shell_command!("--entity-type brokers --entity-name {}", id),
+            (_, topic) => shell_command!("--entity-type topics --entity-name {}", topic),
+        };
+        let pairs =
+            config.replacements.iter().map(|new| format!("{}={}", new.name, new.value.as_deref().unwrap_or_default()));
         tools.alter_configs(&entity, &shell_command!("--add-config {}", Vec::from_iter(pairs).join(",")))
     };
     let script =
-        write_script("rename-configs.sh", translated.iter().filter(|it| it.is_renamed()).map(set_replacements));
+        write_script("rename-configs.sh", translated.iter().filter(|config| config.is_renamed()).map(set_replacements));
     // The new names came with Kafka 3.6 (KIP-937), and older brokers refuse them. Its brokers look like those of 3.5 to us.
-    let knows_new_names = facts.brokers.releases.values().min().is_some_and(|it| *it >= BrokerRelease::V3_7);
-    let finding = |it: &TranslatedConfig| {
-        let name = &it.original.name;
-        let kind = ConfigResourceType::from_code(it.original.resource_type);
-        let subject = config_resource_subject(kind, &it.original.resource_name);
+    let knows_new_names = facts.brokers.releases.values().min().is_some_and(|oldest| *oldest >= BrokerRelease::V3_7);
+
+    let finding = |config: &TranslatedConfig| {
+        let name = &config.original.name;
+        let kind = ConfigResourceType::from_code(config.original.resource_type);
+        let subject = config_resource_subject(kind, &config.original.resource_name);
         // For brokers it accepts any name.
         let refusal = match kind {
             ConfigResourceType::Topic => {
@@ -67,16 +71,20 @@ pub(super) fn ignored_configs(facts: &ClusterFacts) -> Vec<Finding> {
             }
             _ => "",
         };
-        if !it.is_renamed() {
+        if !config.is_renamed() {
+            // If only the value changes, that is for `refused_configs`.
+            if !config.replacements.is_empty() {
+                return None;
+            }
             // Afterwards kafka-configs.sh refuses that, because brokers of Kafka 4 don't show the config.
             let remedy = format!(
                 "{refusal}for a Kafka before 4.2.1, which refuses to change other configs beside it, delete it before the first restart"
             );
-            // If only the value changes, that is for `refused_configs`.
-            let cause = it.replacements.is_empty().then(|| format!("Kafka 4 ignores {name}: {}", it.change.what))?;
+            let cause = format!("Kafka 4 ignores {name}: {}", config.change.what);
             return Some(Finding::new(Code::ConfigGone, subject, cause, remedy));
         }
-        let names = Vec::from_iter(it.replacements.iter().map(|it| it.name.as_str())).join(" and ");
+
+        let names = Vec::from_iter(config.replacements.iter().map(|new| new.name.as_str())).join(" and ");
         let cause = format!(
             "Kafka 4 ignores {name}. The hand-over sets {names} in its place; until then restarted brokers have no such limit"
         );
@@ -114,13 +122,13 @@ pub(super) fn refused_configs(facts: &ClusterFacts) -> Vec<Finding> {
 
 pub(super) fn reserved_topic(facts: &ClusterFacts) -> Vec<Finding> {
     let topic = facts.image.as_ref().and_then(|image| image.topics().id(METADATA_TOPIC));
+    if topic.is_none() {
+        return Vec::new();
+    }
     let cause =
         "brokers in KRaft mode keep their metadata under that name, and don't start beside a replica of this topic";
     let remedy = "copy its messages to a topic of another name, move its clients there, and only then delete it with kafka-topics.sh";
-    topic
-        .map(|_| Finding::new(Code::TopicNameReserved, FindingSubject::Topic(METADATA_TOPIC.to_owned()), cause, remedy))
-        .into_iter()
-        .collect()
+    vec![Finding::new(Code::TopicNameReserved, FindingSubject::Topic(METADATA_TOPIC.to_owned()), cause, remedy)]
 }
 
 /// A dynamic list replaces the one in the file, to which JmxReporter is added.
@@ -135,8 +143,9 @@ pub(super) fn dynamic_reporters(facts: &ClusterFacts) -> Vec<Finding> {
     let remedy =
         format!("add {JMX_REPORTER} with kafka-configs.sh, and put the jars of the others into the new release");
     lacking
-        .map(|(it, _)| {
-            Finding::new(Code::ReporterMissing, config_resource_subject(it.resource_type, &it.name), &cause, &remedy)
+        .map(|(resource, _)| {
+            let subject = config_resource_subject(resource.resource_type, &resource.name);
+            Finding::new(Code::ReporterMissing, subject, &cause, &remedy)
         })
         .collect()
 }

@@ -167,7 +167,7 @@ fn report_not_gathered(source: FactSource, facts: &ClusterFacts) -> Option<Findi
 }
 
 fn order_findings(mut found: Vec<Finding>, facts: &ClusterFacts) -> Vec<Finding> {
-    found.retain(|it| !it.is_accepted(&facts.accepted));
+    found.retain(|finding| !finding.is_accepted(&facts.accepted));
     found.sort_unstable();
     found.dedup();
     found

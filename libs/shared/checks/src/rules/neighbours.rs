@@ -76,16 +76,15 @@ pub(super) fn monitors(facts: &ClusterFacts) -> Vec<Finding> {
     if facts.machines.is_empty() {
         return findings;
     }
-    let has_groups = facts.image.as_ref().is_some_and(|it| it.topics().id("__consumer_offsets").is_some());
-    let lag = (has_groups && facts.controllers.target == TargetRelease::Kafka4).then(|| {
-        Finding::new(
+    let has_groups = facts.image.as_ref().is_some_and(|image| image.topics().id("__consumer_offsets").is_some());
+    if has_groups && facts.controllers.target == TargetRelease::Kafka4 {
+        findings.push(Finding::new(
             Code::OffsetsFormat,
             FindingSubject::Topic("__consumer_offsets".to_owned()),
             "Kafka 4 writes commits in version 4, which older lag monitors such as Burrow and KMinion can't decode",
             "before the first restart, upgrade every program that reads this topic",
-        )
-    });
-    findings.extend(lag);
+        ));
+    }
     findings
 }
 

@@ -62,22 +62,26 @@ pub(super) fn releases_to_follow(ClusterFacts { brokers, controllers, .. }: &Clu
 
 /// The cause and the remedy if a message format has no leader epochs. From protocol 3.0 on brokers ignore that setting.
 pub(super) fn check_message_format(key: &str, format: &str) -> Option<(String, String)> {
-    ProtocolVersion::parse(format).filter(|it| *it < ProtocolVersion::WITH_LEADER_EPOCHS).map(|_| {
-        let cause =
-            format!("{key} is {format}, which has no leader epochs, so replicas could come to differ unnoticed");
-        let how = if key == MESSAGE_FORMAT {
-            "from every broker's file, with one rolling restart"
-        } else {
-            "with kafka-configs.sh"
-        };
-        (cause, format!("make sure that no consumer is older than Kafka 0.11, then remove that setting {how}"))
-    })
+    if ProtocolVersion::parse(format)? >= ProtocolVersion::WITH_LEADER_EPOCHS {
+        return None;
+    }
+    let cause = format!("{key} is {format}, which has no leader epochs, so replicas could come to differ unnoticed");
+    let how = if key == MESSAGE_FORMAT {
+        "from every broker's file, with one rolling restart"
+    } else {
+        "with kafka-configs.sh"
+    };
+    Some((cause, format!("make sure that no consumer is older than Kafka 0.11, then remove that setting {how}")))
 }
 
 pub(super) fn old_message_formats(ClusterFacts { brokers, image, .. }: &ClusterFacts) -> Vec<Finding> {
     const KEY: &str = "message.format.version";
-    let is_obeyed = brokers.running.iter().any(|id| brokers.protocols.get(id).is_none_or(|it| it.is_before_3_0()));
-    let configs = image.iter().filter(|_| is_obeyed).flat_map(|image| image.configs());
+    let is_obeyed =
+        brokers.running.iter().any(|id| brokers.protocols.get(id).is_none_or(|protocol| protocol.is_before_3_0()));
+    if !is_obeyed {
+        return Vec::new();
+    }
+    let configs = image.iter().flat_map(|image| image.configs());
     let of_topics = configs.filter(|(resource, _)| resource.resource_type == ConfigResourceType::Topic);
     let found = of_topics.filter_map(|(topic, entries)| {
         let (cause, remedy) = check_message_format(KEY, entries.0.get(KEY)?)?;
@@ -87,16 +91,20 @@ pub(super) fn old_message_formats(ClusterFacts { brokers, image, .. }: &ClusterF
 }
 
 pub(super) fn static_quotas(ClusterFacts { brokers, image, .. }: &ClusterFacts) -> Vec<Finding> {
+    if brokers.old_release() != Some(BrokerRelease::V2_8) {
+        return Vec::new();
+    }
     let any_client = QuotaEntity([("client-id".into(), None)].into());
     let dynamic = image.as_ref().and_then(|image| image.quotas().get(&any_client));
     let mut found = Vec::new();
-    for file in brokers.files.iter().filter(|_| brokers.old_release() == Some(BrokerRelease::V2_8)) {
+    for file in &brokers.files {
         for (key, quota) in
             [("quota.producer.default", "producer_byte_rate"), ("quota.consumer.default", "consumer_byte_rate")]
         {
-            let Some(rate) = file.config.get(key).filter(|_| dynamic.is_none_or(|it| !it.contains_key(quota))) else {
+            let Some(rate) = file.config.get(key) else { continue };
+            if dynamic.is_some_and(|quotas| quotas.contains_key(quota)) {
                 continue;
-            };
+            }
             let command = shell_command!(
                 "kafka-configs.sh --bootstrap-server HOST:PORT --entity-type clients --entity-default --alter --add-config {}",
                 format!("{quota}={rate}")

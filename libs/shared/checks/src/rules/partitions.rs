@@ -23,7 +23,9 @@ pub(super) fn list_named_partitions(
     image: &MetadataImage,
 ) -> impl Iterator<Item = (&Arc<str>, PartitionId, &PartitionRegistration)> {
     let topics = image.topics();
-    topics.iter_by_name().flat_map(|(name, id)| topics.partitions(id).map(move |(number, it)| (name, number, &**it)))
+    topics
+        .iter_by_name()
+        .flat_map(|(name, id)| topics.partitions(id).map(move |(number, partition)| (name, number, &**partition)))
 }
 
 /// Partitions with the same problem share a finding.
@@ -67,6 +69,7 @@ pub(super) fn too_few_replicas(facts: &ClusterFacts) -> Vec<Finding> {
     let mut planner = ReplicaPlanner::of(facts, image);
     let min_in_sync = MinInSync::of(image, facts.brokers.min_in_sync());
     let is_to_restart = |id| facts.brokers.modes.get(id) != Some(&BrokerMode::KRaft);
+
     // For each topic whether it has a single replica, and whether there are enough brokers for one to spare.
     let mut topics = BTreeMap::new();
     let mut planned = Vec::new();
@@ -79,9 +82,12 @@ pub(super) fn too_few_replicas(facts: &ClusterFacts) -> Vec<Finding> {
         }
         let wanted = min_in_sync.of_topic(&topic.into()) + 1;
         let has_room = wanted <= facts.brokers.running.len();
-        planned.extend(has_room.then(|| (topic, number, planner.plan(partition, wanted))));
+        if has_room {
+            planned.push((topic, number, planner.plan(partition, wanted)));
+        }
         topics.insert(topic, (partition.replicas.len() == 1, has_room));
     }
+
     let tools = KafkaTools::of(facts);
     let file = write_partitions("more-replicas.json", &planned);
     let lowered = facts.brokers.running.len().saturating_sub(1);
@@ -93,6 +99,7 @@ pub(super) fn too_few_replicas(facts: &ClusterFacts) -> Vec<Finding> {
     };
     let cramped = topics.iter().filter(|(_, (_, has_room))| !has_room);
     let script = write_script("lower-min-in-sync.sh", cramped.map(|(topic, _)| lower(topic)));
+
     let finding = |(topic, (is_single, has_room)): (&str, (bool, bool))| {
         let reason = if is_single { "a single replica" } else { "min.insync.replicas requires all replicas" };
         let effect = match topic {
@@ -125,7 +132,7 @@ pub(super) fn forgotten_throttles(facts: &ClusterFacts) -> Vec<Finding> {
     let topics = image.topics();
     let tools = KafkaTools::of(facts);
     throttled.retain(|name, _| {
-        topics.id(name).is_some_and(|id| topics.partitions(id).all(|(_, it)| !it.is_being_reassigned()))
+        topics.id(name).is_some_and(|id| topics.partitions(id).all(|(_, partition)| !partition.is_being_reassigned()))
     });
     let remove = |(topic, configs): (&&str, &Vec<&str>)| {
         tools.alter_configs(

@@ -30,15 +30,21 @@ pub(super) fn unaccepted_classes(facts: &ClusterFacts) -> Vec<Finding> {
                          other metadata, only for named users; brokers in KRaft mode create no topic automatically for others, and change no ACL";
     let of_builder = "the controllers can't run this principal builder, so until the last broker is restarted a client that asks them \
                       directly, as for a new topic, is refused unless its login is named, as Login:NAME";
+
     let mut found = Vec::new();
     for settings in list_settings(facts) {
-        let relays = settings.listeners_for_controller().chain(controllers.relays.keys().cloned());
-        let relays = relays.filter(|_| controllers.procedure == MigrationProcedure::OneRestart);
-        let builders = relays.filter_map(|name| Some((settings.foreign_builder_at(&name)?, of_builder)));
-        let classes = settings.foreign_authorizer().map(|class| (class, of_authorizer)).into_iter().chain(builders);
-        found.extend(classes.map(|(class, cause)| {
-            Finding::new(Code::NamedUsersOnly, subject(class), cause, &remedy).accepted_for([class])
-        }));
+        let mut report = |class: &str, cause: &str| {
+            found.push(Finding::new(Code::NamedUsersOnly, subject(class), cause, &remedy).accepted_for([class]));
+        };
+        if let Some(class) = settings.foreign_authorizer() {
+            report(class, of_authorizer);
+        }
+        if controllers.procedure == MigrationProcedure::OneRestart {
+            let relays = settings.listeners_for_controller().chain(controllers.relays.keys().cloned());
+            for class in relays.filter_map(|name| settings.foreign_builder_at(&name)) {
+                report(class, of_builder);
+            }
+        }
     }
     found
 }

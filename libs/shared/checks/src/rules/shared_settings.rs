@@ -34,7 +34,7 @@ fn of_kind(
     mismatches: &[SettingMismatch<FindingSubject>],
     kind: MismatchKind,
 ) -> Vec<&SettingMismatch<FindingSubject>> {
-    mismatches.iter().filter(|it| it.kind == kind).collect()
+    mismatches.iter().filter(|mismatch| mismatch.kind == kind).collect()
 }
 
 /// All plain differences share one finding, so that its remedy has all the lines to add.
@@ -51,7 +51,11 @@ pub(super) fn differences(facts: &ClusterFacts) -> Vec<Finding> {
 pub(super) fn harmful_differences(facts: &ClusterFacts) -> Vec<Finding> {
     let mismatches = find_mismatches(facts);
     let plain = of_kind(&mismatches, MismatchKind::Differs);
-    if plain.iter().any(|it| PROTECTIVE.contains(&it.setting)) { report_differences(&plain) } else { Vec::new() }
+    if plain.iter().any(|mismatch| PROTECTIVE.contains(&mismatch.setting)) {
+        report_differences(&plain)
+    } else {
+        Vec::new()
+    }
 }
 
 /// The controllers have only their own copy of a broker's file, whatever other files are known here.
@@ -59,10 +63,10 @@ pub(super) fn unverified(ClusterFacts { controllers, brokers, .. }: &ClusterFact
     let live = brokers
         .settings
         .iter()
-        .map(|(id, it)| ((*id).into(), it.cluster.clone().revealed_by(&controllers.broker_file)));
+        .map(|(id, settings)| ((*id).into(), settings.cluster.clone().revealed_by(&controllers.broker_file)));
     let mismatches = compare_all(&live.collect::<Vec<_>>(), &controllers.file.cluster);
     let hidden = of_kind(&mismatches, MismatchKind::Unverified);
-    let names: Vec<&str> = hidden.iter().map(|it| it.setting).collect();
+    let names: Vec<&str> = hidden.iter().map(|mismatch| mismatch.setting).collect();
     let cause = format!(
         "running brokers don't reveal {}, and nothing is taken over until a broker's file shows that the controllers agree",
         names.join(", ")
@@ -79,7 +83,7 @@ fn report_differences(mismatches: &[&SettingMismatch<FindingSubject>]) -> Vec<Fi
         )
     });
     let cause = format!("the controllers would not act on the brokers' settings:{}", values.collect::<String>());
-    let remedy = instructions(mismatches.iter().flat_map(|it| &it.fixes));
+    let remedy = instructions(mismatches.iter().flat_map(|mismatch| &mismatch.fixes));
     for_each_broker(Code::SettingDiffers, mismatches, &cause, &remedy)
 }
 
@@ -118,7 +122,7 @@ fn for_each_broker(
     cause: &str,
     remedy: &str,
 ) -> Vec<Finding> {
-    let brokers = mismatches.iter().flat_map(|it| &it.brokers).flat_map(|(_, brokers)| brokers);
+    let brokers = mismatches.iter().flat_map(|mismatch| &mismatch.brokers).flat_map(|(_, brokers)| brokers);
     let brokers: BTreeSet<&FindingSubject> = brokers.collect();
     brokers
         .into_iter()
@@ -138,8 +142,12 @@ fn instructions<'a>(fixes: impl IntoIterator<Item = &'a ConfigFix>) -> String {
             ConfigFix::Remove(_) => steps.push(fix.to_string()),
         }
     }
-    steps.extend((!copied.is_empty()).then(|| format!("copy {} from a broker's file", copied.join(", "))));
-    steps.extend((!lines.is_empty()).then(|| format!("add at the end:{lines}")));
+    if !copied.is_empty() {
+        steps.push(format!("copy {} from a broker's file", copied.join(", ")));
+    }
+    if !lines.is_empty() {
+        steps.push(format!("add at the end:{lines}"));
+    }
     format!(
         "for every controller, in its file or as \"KEY\" = \"VALUE\" under [settings] in zk2kraft.toml, {}",
         steps.join(", and ")

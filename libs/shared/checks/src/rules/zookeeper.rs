@@ -10,7 +10,10 @@ use crate::{ClusterFacts, ControllerRoleHolder, Finding, FindingSubject, MarkerS
 
 fn registration(name: &str) -> FindingSubject {
     let znode = format!("{}/{name}", path::BROKER_IDS);
-    name.parse().map_or(FindingSubject::Znode(znode.clone()), |id| FindingSubject::of_broker(NodeId(id), znode))
+    match name.parse() {
+        Ok(id) => FindingSubject::of_broker(NodeId(id), znode),
+        Err(_) => FindingSubject::Znode(znode),
+    }
 }
 
 pub(super) fn ownerless_registrations(facts: &ClusterFacts) -> Vec<Finding> {
@@ -61,25 +64,27 @@ pub(super) fn access_lists(facts: &ClusterFacts) -> Vec<Finding> {
                       use Kerberos, see docs/guides/kerberos.md";
         Finding::new(Code::AccessDenied, FindingSubject::Znode(znodes.to_string()), cause, remedy)
     });
-    let owned = lists.owned.iter().filter(|_| !secure_acls).map(|znodes| {
+    let mut found: Vec<_> = locked.collect();
+    if !secure_acls && let Some(znodes) = &lists.owned {
         let cause = "only the brokers' user may write there, and what the controllers create would be open to every \
                      client of ZooKeeper";
         let remedy = "set zookeeper.set.acl=true in the controllers' configuration file, as the brokers have it";
-        Finding::new(Code::ZnodesOpen, FindingSubject::Znode(znodes.to_string()), cause, remedy)
-    });
-    locked.chain(owned).collect()
+        found.push(Finding::new(Code::ZnodesOpen, FindingSubject::Znode(znodes.to_string()), cause, remedy));
+    }
+    found
 }
 
 /// If any client can register a broker, logins are only as safe as access to ZooKeeper (`docs/guides/security.md`).
 pub(super) fn open_broker_list(facts: &ClusterFacts) -> Vec<Finding> {
     let has_logins =
         facts.brokers.listeners.values().flat_map(|listeners| listeners.values()).any(|protocol| protocol.sasl);
+    if !facts.zookeeper.access_lists.anyone_may_register || !has_logins {
+        return Vec::new();
+    }
     let cause = "brokers ask for a login, but every client of ZooKeeper may register a broker. The controllers would log in \
                      there, as Kafka's controller does, and believe what it says about their clients' logins";
     let remedy = "let only brokers and controllers reach ZooKeeper's port, for example with a firewall";
-    let finding =
-        || Finding::new(Code::BrokerListOpen, FindingSubject::Znode(path::BROKER_IDS.to_owned()), cause, remedy);
-    (facts.zookeeper.access_lists.anyone_may_register && has_logins).then(finding).into_iter().collect()
+    vec![Finding::new(Code::BrokerListOpen, FindingSubject::Znode(path::BROKER_IDS.to_owned()), cause, remedy)]
 }
 
 /// A deletion that is known to wait for a broker that is down is in the finding about that broker.
@@ -87,7 +92,7 @@ pub(super) fn stuck_deletions(facts: &ClusterFacts) -> Vec<Finding> {
     let cause =
         "the topic is still being deleted, so a broker that is down, or has a failed disk, may have a replica of it";
     let remedy = "start or repair that broker; if it is gone for good, run one with its id and an empty folder as log.dirs until the znode is gone";
-    let stuck = facts.zookeeper.stuck_deletions.iter().filter(|it| list_absent_of_deletion(facts, it).is_empty());
+    let stuck = facts.zookeeper.stuck_deletions.iter().filter(|topic| list_absent_of_deletion(facts, topic).is_empty());
     let marks = stuck.map(|topic| FindingSubject::Znode(path::pending_deletion(topic)));
     marks.map(|mark| Finding::new(Code::DeletionStuck, mark, cause, remedy)).collect()
 }
@@ -131,7 +136,7 @@ pub(super) fn uncopied_znodes(ClusterFacts { zookeeper, .. }: &ClusterFacts) -> 
     found.extend(zookeeper.problems.iter().map(describe_problem));
     // These have a blocker, and will be gone by the time of the copy.
     let stuck = Vec::from_iter(zookeeper.stuck_deletions.iter().map(|topic| path::pending_deletion(topic)));
-    found.extend(zookeeper.warnings.iter().filter(|it| !stuck.contains(&it.path)).map(|warning| {
+    found.extend(zookeeper.warnings.iter().filter(|warning| !stuck.contains(&warning.path)).map(|warning| {
         let code = match warning.concern {
             ImportConcern::NotCopied => Code::NotCopied,
             ImportConcern::Unsupported => Code::Unsupported,
@@ -146,7 +151,7 @@ pub(super) fn held_back_lists(ClusterFacts { zookeeper, .. }: &ClusterFacts) -> 
     zookeeper
         .problems
         .iter()
-        .filter(|it| matches!(it.remedy, ImportRemedy::SetProperty { .. }))
+        .filter(|problem| matches!(problem.remedy, ImportRemedy::SetProperty { .. }))
         .map(describe_problem)
         .collect()
 }

@@ -12,25 +12,25 @@ const FILE: &str = "the controllers' configuration file";
 
 /// Cause and remedy of the first difference.
 pub(super) fn find_mismatch(broker: &BrokerSettings, controllers: &ControllerFacts) -> Option<SettingFault> {
-    let mut with_sasl = controllers.relays.keys().filter(|it| has_sasl(broker, it));
+    let mut with_sasl = controllers.relays.keys().filter(|listener| has_sasl(broker, listener));
     with_sasl
         .find_map(|listener| differs_at(listener, broker, controllers))
         .or_else(|| find_own_listener_mismatch(broker, controllers))
 }
 
 fn has_sasl(broker: &BrokerSettings, listener: &str) -> bool {
-    broker.protocol_of(listener).is_some_and(|it| it.sasl)
+    broker.protocol_of(listener).is_some_and(|protocol| protocol.sasl)
 }
 
 fn has_kerberos(broker: &BrokerSettings, listener: &str) -> bool {
     let mechanisms = broker.get_for_listener(listener, MECHANISMS).or(broker.get(MECHANISM)).unwrap_or(GSSAPI);
-    mechanisms.split(',').any(|it| it.trim() == GSSAPI)
+    mechanisms.split(',').any(|mechanism| mechanism.trim() == GSSAPI)
 }
 
 fn differs_at(listener: &str, broker: &BrokerSettings, controllers: &ControllerFacts) -> Option<SettingFault> {
     let module = key_at(listener, "gssapi.sasl.jaas.config");
     let ours = controllers.kerberos.get(listener).map(|service| service.name());
-    Some(match (has_kerberos(broker, listener), ours) {
+    let fault = match (has_kerberos(broker, listener), ours) {
         (false, None) => return None,
         (false, Some(_)) => (
             format!("listener {listener} does not accept Kerberos, but the controllers would"),
@@ -41,7 +41,7 @@ fn differs_at(listener: &str, broker: &BrokerSettings, controllers: &ControllerF
             format!("write {module} into {FILE}, as in docs/guides/kerberos.md"),
         ),
         (true, Some(ours))
-            if let Some(theirs) = broker.get_for_listener(listener, KERBEROS_SERVICE).filter(|it| *it != ours) =>
+            if let Some(theirs) = broker.get_for_listener(listener, KERBEROS_SERVICE).filter(|name| *name != ours) =>
         {
             (
                 format!(
@@ -51,7 +51,8 @@ fn differs_at(listener: &str, broker: &BrokerSettings, controllers: &ControllerF
             )
         }
         (true, Some(_)) => return rules_differ(broker, listener, controllers, listener),
-    })
+    };
+    Some(fault)
 }
 
 /// The controllers' own listener, which Kafka's controllers inherit, must name users as the one between brokers does. With
@@ -60,7 +61,7 @@ fn find_own_listener_mismatch(broker: &BrokerSettings, controllers: &ControllerF
     let between = broker.inter_broker_listener();
     let own = &controllers.own_listener;
     let both = controllers.kerberos.contains_key(own) && has_sasl(broker, &between) && has_kerberos(broker, &between);
-    both.then(|| rules_differ(broker, &between, controllers, own)).flatten()
+    if both { rules_differ(broker, &between, controllers, own) } else { None }
 }
 
 /// Compares the broker's listener `theirs` with the controllers' listener `ours`.
@@ -75,12 +76,13 @@ fn rules_differ(
         rules.split(',').map(str::trim).collect::<Vec<_>>().join(",")
     };
     let wanted = rules(broker, theirs);
-    (wanted != rules(&controllers.file, ours)).then(|| {
-        (
-            format!("listener {theirs} has other rules for the names of Kerberos users than the controllers' {ours}"),
-            format!("write {}={} into {FILE}", key_at(ours, KERBEROS_RULES), wanted.replace('\\', "\\\\")),
-        )
-    })
+    if wanted == rules(&controllers.file, ours) {
+        return None;
+    }
+    let cause =
+        format!("listener {theirs} has other rules for the names of Kerberos users than the controllers' {ours}");
+    let remedy = format!("write {}={} into {FILE}", key_at(ours, KERBEROS_RULES), wanted.replace('\\', "\\\\"));
+    Some((cause, remedy))
 }
 
 #[cfg(test)]

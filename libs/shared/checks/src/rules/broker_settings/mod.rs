@@ -114,8 +114,12 @@ fn with_relay_for(broker: &BrokerSettings, controllers: &ControllerFacts) -> Con
     let mut assumed = controllers.clone();
     if assumed.relays.is_empty() && assumed.procedure == MigrationProcedure::OneRestart {
         let between = controllers.inter_broker_listener.clone().unwrap_or_else(|| broker.inter_broker_listener());
-        let listeners = [between].into_iter().chain(broker.get(CONTROL_PLANE).map(str::to_uppercase));
-        assumed.relays.extend(listeners.map(|name| (name.clone(), controllers.protocol_at(&name))));
+        let mut listeners = vec![between];
+        listeners.extend(broker.get(CONTROL_PLANE).map(str::to_uppercase));
+        for name in listeners {
+            let protocol = controllers.protocol_at(&name);
+            assumed.relays.insert(name, protocol);
+        }
     }
     assumed
 }
@@ -123,7 +127,10 @@ fn with_relay_for(broker: &BrokerSettings, controllers: &ControllerFacts) -> Con
 /// A release before 2.8 has its own finding.
 fn protocol_too_old(broker: &BrokerSettings, _: &ControllerFacts) -> Option<SettingFault> {
     let is_supported = broker.release.is_none_or(|release| release >= BrokerRelease::OLDEST_SUPPORTED);
-    let version = broker.protocol().filter(|it| is_supported && *it < ProtocolVersion::OLDEST_SUPPORTED)?;
+    let version = broker.protocol()?;
+    if !is_supported || version >= ProtocolVersion::OLDEST_SUPPORTED {
+        return None;
+    }
     let cause = format!(
         "{PROTOCOL_VERSION} is {version}, and below 2.8 replicas have no topic ids, so a broker in KRaft mode would set them aside"
     );
@@ -134,13 +141,15 @@ fn protocol_too_old(broker: &BrokerSettings, _: &ControllerFacts) -> Option<Sett
 }
 
 fn message_format_too_old(broker: &BrokerSettings, _: &ControllerFacts) -> Option<SettingFault> {
-    broker.protocol().filter(|protocol| protocol.is_before_3_0())?;
+    if !broker.protocol()?.is_before_3_0() {
+        return None;
+    }
     check_message_format(MESSAGE_FORMAT, broker.get(MESSAGE_FORMAT)?)
 }
 
 fn control_plane_listener(broker: &BrokerSettings, controllers: &ControllerFacts) -> Option<SettingFault> {
     let listener =
-        broker.get(CONTROL_PLANE).map(str::to_uppercase).filter(|it| !controllers.relays.contains_key(it))?;
+        broker.get(CONTROL_PLANE).map(str::to_uppercase).filter(|name| !controllers.relays.contains_key(name))?;
     let cause = format!("{CONTROL_PLANE} is {listener}, and there is no controller at that listener");
     let remedy = format!(
         "add {listener} to brokers.listeners in zk2kraft.toml, or {} to the controllers' configuration file",
@@ -152,13 +161,13 @@ fn control_plane_listener(broker: &BrokerSettings, controllers: &ControllerFacts
 fn inter_broker_listener_differs(broker: &BrokerSettings, controllers: &ControllerFacts) -> Option<SettingFault> {
     let theirs = broker.inter_broker_listener();
     let ours = controllers.inter_broker_listener.as_ref()?;
-    (theirs != *ours).then(|| {
-        let cause = format!("the listener between brokers is {theirs}, but the controllers are at {ours}");
-        (
-            cause,
-            format!("set the controllers' inter.broker.listener.name={theirs}, which must be the same on all brokers"),
-        )
-    })
+    if theirs == *ours {
+        return None;
+    }
+    let cause = format!("the listener between brokers is {theirs}, but the controllers are at {ours}");
+    let remedy =
+        format!("set the controllers' inter.broker.listener.name={theirs}, which must be the same on all brokers");
+    Some((cause, remedy))
 }
 
 fn other_protocol(broker: &BrokerSettings, controllers: &ControllerFacts) -> Option<SettingFault> {
@@ -175,18 +184,20 @@ pub(super) fn other_protocol_at(
     ours: SecurityProtocol,
     theirs: SecurityProtocol,
 ) -> Option<SettingFault> {
-    (ours != theirs).then(|| {
-        let cause = format!("listener {listener} uses {theirs}, but the controllers would use {ours} there");
-        let remedy = format!("write {listener}:{theirs} into {PROTOCOL_MAP} in the controllers' configuration file");
-        (cause, remedy)
-    })
+    if ours == theirs {
+        return None;
+    }
+    let cause = format!("listener {listener} uses {theirs}, but the controllers would use {ours} there");
+    let remedy = format!("write {listener}:{theirs} into {PROTOCOL_MAP} in the controllers' configuration file");
+    Some((cause, remedy))
 }
 
 /// Where brokers look for it, a controller can check certificates itself, if it does so as the brokers do.
 fn mtls_only_mismatch(broker: &BrokerSettings, controllers: &ControllerFacts) -> Option<SettingFault> {
     let for_brokers: Vec<_> = broker.listeners_for_controller().collect();
     let for_clients = || {
-        let listener = controllers.relays.keys().find(|it| !for_brokers.contains(it) && broker.has_mtls_at(it))?;
+        let listener =
+            controllers.relays.keys().find(|name| !for_brokers.contains(name) && broker.has_mtls_at(name))?;
         let cause = format!(
             "listener {listener} authenticates clients with mTLS only ({CLIENT_AUTH}), and a controller can't pass certificates on"
         );
@@ -200,7 +211,8 @@ fn other_certificates_at(
     broker: &BrokerSettings,
     controllers: &ControllerFacts,
 ) -> Option<SettingFault> {
-    let [auth_key, rules_key] = [CLIENT_AUTH, PRINCIPAL_RULES].map(|setting| key_at(listener, setting));
+    let auth_key = key_at(listener, CLIENT_AUTH);
+    let rules_key = key_at(listener, PRINCIPAL_RULES);
     match (broker.mtls_settings(listener), controllers.file.mtls_settings(listener)) {
         (Some((auth, rules)), ours) if ours != Some((auth.clone(), rules)) => Some((
             format!(
@@ -211,32 +223,41 @@ fn other_certificates_at(
                  authorities in ssl.truststore.location"
             ),
         )),
-        (None, Some((auth, _))) if broker.protocol_of(listener).is_some_and(|it| it.tls && !it.sasl) => Some((
-            format!("listener {listener} asks for no certificates, but the controllers have {CLIENT_AUTH}={auth}"),
-            format!("write {auth_key}=none into the controllers' configuration file"),
-        )),
+        (None, Some((auth, _)))
+            if broker.protocol_of(listener).is_some_and(|protocol| protocol.tls && !protocol.sasl) =>
+        {
+            Some((
+                format!("listener {listener} asks for no certificates, but the controllers have {CLIENT_AUTH}={auth}"),
+                format!("write {auth_key}=none into the controllers' configuration file"),
+            ))
+        }
         _ => None,
     }
 }
 
 /// A controller shows its own certificate to the broker that checks a client's SASL login, so it must check the client's.
 fn certificates_beside_sasl(broker: &BrokerSettings, controllers: &ControllerFacts) -> Option<SettingFault> {
-    let has_both = |it: &&String| broker.protocol_of(it) == Some(SecurityProtocol { tls: true, sasl: true });
+    let has_both =
+        |listener: &&String| broker.protocol_of(listener) == Some(SecurityProtocol { tls: true, sasl: true });
     controllers.relays.keys().filter(has_both).find_map(|listener| {
-        let [theirs, ours] = [broker, &controllers.file].map(|it| it.client_auth_with_sasl(listener));
-        (theirs != ours).then(|| {
-            let cause =
-                format!("listener {listener} has {CLIENT_AUTH}={theirs} beside SASL, but the controllers have {ours}");
-            let authorities =
-                if theirs == "none" { "" } else { ", and name its clients' authorities in ssl.truststore.location" };
-            let key = key_at(listener, CLIENT_AUTH);
-            (cause, format!("write {key}={theirs} into the controllers' configuration file{authorities}"))
-        })
+        let theirs = broker.client_auth_with_sasl(listener);
+        let ours = controllers.file.client_auth_with_sasl(listener);
+        if theirs == ours {
+            return None;
+        }
+        let cause =
+            format!("listener {listener} has {CLIENT_AUTH}={theirs} beside SASL, but the controllers have {ours}");
+        let authorities =
+            if theirs == "none" { "" } else { ", and name its clients' authorities in ssl.truststore.location" };
+        let key = key_at(listener, CLIENT_AUTH);
+        Some((cause, format!("write {key}={theirs} into the controllers' configuration file{authorities}")))
     })
 }
 
 fn mechanism_unknown(broker: &BrokerSettings) -> Option<SettingFault> {
-    broker.protocol_of(&broker.inter_broker_listener()).filter(|protocol| protocol.sasl)?;
+    if !broker.protocol_of(&broker.inter_broker_listener())?.sasl {
+        return None;
+    }
     let is_known = |name: &str| [GSSAPI, OAUTHBEARER].contains(&name) || name.parse::<SaslMechanism>().is_ok();
     let other = broker.get(MECHANISM).filter(|name| !is_known(name))?;
     let cause =
@@ -247,9 +268,16 @@ fn mechanism_unknown(broker: &BrokerSettings) -> Option<SettingFault> {
 /// A controller would take a client for the user with the name of its login, who may be another one, with other rights.
 fn builder_unknown(broker: &BrokerSettings, controllers: &ControllerFacts) -> Option<SettingFault> {
     controllers.relays.keys().find_map(|listener| {
-        let class = broker.foreign_builder_at(listener).filter(|it| controllers.file.get_for_listener(listener, PRINCIPAL_BUILDER) != Some(it))?;
+        let class = broker.foreign_builder_at(listener)?;
+        if controllers.file.get_for_listener(listener, PRINCIPAL_BUILDER) == Some(class) {
+            return None;
+        }
         let cause = format!("{PRINCIPAL_BUILDER} is {class} at listener {listener}, but not at the controllers");
-        Some((cause, format!("write {PRINCIPAL_BUILDER}={class} into the controllers' configuration file, with the listener's prefix if the brokers have one")))
+        let remedy = format!(
+            "write {PRINCIPAL_BUILDER}={class} into the controllers' configuration file, with the listener's prefix if \
+             the brokers have one"
+        );
+        Some((cause, remedy))
     })
 }
 
@@ -263,11 +291,12 @@ fn authorizer_unknown(broker: &BrokerSettings, controllers: &ControllerFacts) ->
 }
 
 fn znodes_open(broker: &BrokerSettings, controllers: &ControllerFacts) -> Option<SettingFault> {
-    (broker.secures_znodes() && !controllers.file.secures_znodes()).then(|| {
-        let cause =
-            format!("{SET_ACL} is true, but every client of ZooKeeper could change what the controllers create there");
-        (cause, format!("set {SET_ACL}=true in the controllers' configuration file"))
-    })
+    if !broker.secures_znodes() || controllers.file.secures_znodes() {
+        return None;
+    }
+    let cause =
+        format!("{SET_ACL} is true, but every client of ZooKeeper could change what the controllers create there");
+    Some((cause, format!("set {SET_ACL}=true in the controllers' configuration file")))
 }
 
 /// The controllers follow a dynamic ban by themselves, but not for the requests of brokers, because they must not lock a broker
@@ -275,18 +304,21 @@ fn znodes_open(broker: &BrokerSettings, controllers: &ControllerFacts) -> Option
 fn bans_not_shared(broker: &BrokerSettings, controllers: &ControllerFacts) -> Option<SettingFault> {
     let ours = AddressLimits::read(BROKERS_PREFIX, |key| controllers.file.get(key));
     let is_protected = broker.protects_requests_of_brokers();
-    let in_effect = (!is_protected).then(|| broker.address_limits());
-    let mut lists = [&broker.static_address_limits].into_iter().chain(&in_effect);
-    lists.find(|theirs| !ours.lines_to_match_broker(theirs).is_empty()).map(|theirs| {
-        let lines = ours.lines_to_match_broker(theirs);
-        let cause =
-            format!("a limit of 0 in {PER_IP} or its overrides keeps hosts out, but the controllers would serve them");
-        let mut remedy = format!("set {} in the controllers' configuration file", lines.join(" and "));
-        if !is_protected && !theirs.admits_others() {
-            remedy.push_str(", and keep the other hosts from their ports with a firewall, because any host may send what brokers send");
-        }
-        (cause, remedy)
-    })
+    let in_effect = if is_protected { None } else { Some(broker.address_limits()) };
+    let mut lists = vec![&broker.static_address_limits];
+    lists.extend(&in_effect);
+    let theirs = lists.into_iter().find(|theirs| !ours.lines_to_match_broker(theirs).is_empty())?;
+
+    let lines = ours.lines_to_match_broker(theirs);
+    let cause =
+        format!("a limit of 0 in {PER_IP} or its overrides keeps hosts out, but the controllers would serve them");
+    let mut remedy = format!("set {} in the controllers' configuration file", lines.join(" and "));
+    if !is_protected && !theirs.admits_others() {
+        remedy.push_str(
+            ", and keep the other hosts from their ports with a firewall, because any host may send what brokers send",
+        );
+    }
+    Some((cause, remedy))
 }
 
 /// While the controllers' hosts are not known, any host with a high limit is taken for one of them.
@@ -298,34 +330,39 @@ fn connection_limit_too_low(broker: &BrokerSettings, controllers: &ControllerFac
         hosts.insert("ADDRESS", limits.highest());
     }
     hosts.retain(|_, limit| *limit < RELAYED_CONNECTIONS_MAX);
-    hosts.values().min().map(|lowest| {
-        let cause = format!(
-            "a controller's address is limited to {lowest} connections ({PER_IP}), but all clients of a controller count for its \
-             address, so that they could use up the connections that the controller needs itself"
-        );
-        // Brokers may have different lists, and a list for all would replace them.
-        let is_replaced = |host: &str| {
-            let has = |name: &str| parse_address(host).is_some_and(|it| controllers.hosts.get(name).is_some_and(|all| all.contains(&it)));
-            hosts.keys().any(|name| *name == host || has(name))
-        };
-        let kept = limits.hosts().into_iter().filter(|(host, _)| !is_replaced(host));
-        let raised = hosts.keys().map(|host| (*host, RELAYED_CONNECTIONS_MAX));
-        let entries: Vec<_> = kept.chain(raised).map(|(host, limit)| format!("{host}:{limit}")).collect();
-        let setting = format!("{PER_IP_OVERRIDES}=[{}]", entries.join(","));
-        let command = shell_command!(
-            "kafka-configs.sh --bootstrap-server BROKER --alter --entity-type brokers --entity-name ID --add-config {}",
-            setting
-        );
-        let remedy = format!(
-            "for each such broker run `{command}`, with an entry for each address from which a controller connects. It needs no restart, and can \
-             be undone once the last broker runs in KRaft mode"
-        );
-        (cause, remedy)
-    })
+    let lowest = hosts.values().min()?;
+    let cause = format!(
+        "a controller's address is limited to {lowest} connections ({PER_IP}), but all clients of a controller count \
+         for its address, so that they could use up the connections that the controller needs itself"
+    );
+
+    // Brokers may have different lists, and a list for all would replace them.
+    let is_replaced = |host: &str| hosts.keys().any(|name| *name == host || is_address_of(host, name, controllers));
+    let kept = limits.hosts().into_iter().filter(|(host, _)| !is_replaced(host));
+    let raised = hosts.keys().map(|host| (*host, RELAYED_CONNECTIONS_MAX));
+    let entries: Vec<_> = kept.chain(raised).map(|(host, limit)| format!("{host}:{limit}")).collect();
+    let setting = format!("{PER_IP_OVERRIDES}=[{}]", entries.join(","));
+    let command = shell_command!(
+        "kafka-configs.sh --bootstrap-server BROKER --alter --entity-type brokers --entity-name ID --add-config {}",
+        setting
+    );
+    let remedy = format!(
+        "for each such broker run `{command}`, with an entry for each address from which a controller connects. It \
+         needs no restart, and can be undone once the last broker runs in KRaft mode"
+    );
+    Some((cause, remedy))
+}
+
+/// Whether `text` is one of the IP addresses of the controllers' host `name`.
+fn is_address_of(text: &str, name: &str, controllers: &ControllerFacts) -> bool {
+    let Some(address) = parse_address(text) else { return false };
+    controllers.hosts.get(name).is_some_and(|addresses| addresses.contains(&address))
 }
 
 fn tiered_storage(broker: &BrokerSettings, _: &ControllerFacts) -> Option<SettingFault> {
-    broker.get(TIERED).filter(|value| value.eq_ignore_ascii_case("true"))?;
+    if !broker.get(TIERED)?.eq_ignore_ascii_case("true") {
+        return None;
+    }
     let cause = format!(
         "{TIERED} is true, so older messages may be in an object store, where Apache Kafka's brokers can't read \
          them"
