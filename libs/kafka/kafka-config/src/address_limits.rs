@@ -37,7 +37,8 @@ impl AddressLimits {
 
     /// Whether Kafka would accept both values.
     pub fn are_valid(&self) -> bool {
-        self.per_ip.as_deref().is_none_or(|count| count.parse::<u32>().is_ok()) && self.entries().all(|it| it.is_some())
+        self.per_ip.as_deref().is_none_or(|count| count.parse::<u32>().is_ok())
+            && self.entries().all(|entry| entry.is_some())
     }
 
     /// Whether a host without a limit of its own may connect.
@@ -51,7 +52,7 @@ impl AddressLimits {
     }
 
     fn entries(&self) -> impl Iterator<Item = Option<(&str, u32)>> {
-        let entries = self.overrides.iter().flat_map(|text| text.split(',')).filter(|it| !it.trim().is_empty());
+        let entries = self.overrides.iter().flat_map(|text| text.split(',')).filter(|entry| !entry.trim().is_empty());
         // An IPv6 address has colons too.
         entries.map(|entry| {
             let (host, count) = entry.rsplit_once(':')?;
@@ -82,7 +83,10 @@ impl AddressLimits {
 
     /// Hosts are compared as they are written.
     fn admits(&self, host: &str) -> bool {
-        self.hosts().get(host).map_or(self.admits_others(), |limit| *limit > 0)
+        match self.hosts().get(host) {
+            Some(limit) => *limit > 0,
+            None => self.admits_others(),
+        }
     }
 
     /// The lines that the controllers' file needs, which has these limits, to keep out the hosts of a broker too; none if it does so
@@ -95,14 +99,26 @@ impl AddressLimits {
         if admits_others == self.admits_others() && hosts.keys().all(|host| is_admitted(host) == self.admits(host)) {
             return Vec::new();
         }
-        // A limit of 0 is kept where the default is 0 too, because it bans the host at more listeners.
-        let entry = |(host, limit): (&str, u32)| match is_admitted(host) {
-            true => (!admits_others).then(|| format!("{host}:{limit}")),
-            false => [self, broker].iter().any(|it| it.hosts().get(host) == Some(&0)).then(|| format!("{host}:0")),
-        };
-        let entries: Vec<_> = hosts.into_iter().filter_map(entry).collect();
-        let per_ip = (!admits_others).then(|| format!("{BROKERS_PREFIX}{PER_IP}=0"));
-        per_ip.into_iter().chain([format!("{BROKERS_PREFIX}{PER_IP_OVERRIDES}={}", entries.join(","))]).collect()
+
+        let is_banned_by = |limits: &Self, host: &str| limits.hosts().get(host) == Some(&0);
+        let mut entries = Vec::new();
+        for (host, limit) in hosts {
+            if is_admitted(host) {
+                if !admits_others {
+                    entries.push(format!("{host}:{limit}"));
+                }
+            } else if is_banned_by(self, host) || is_banned_by(broker, host) {
+                // A limit of 0 is kept where the default is 0 too, because it bans the host at more listeners.
+                entries.push(format!("{host}:0"));
+            }
+        }
+
+        let mut lines = Vec::new();
+        if !admits_others {
+            lines.push(format!("{BROKERS_PREFIX}{PER_IP}=0"));
+        }
+        lines.push(format!("{BROKERS_PREFIX}{PER_IP_OVERRIDES}={}", entries.join(",")));
+        lines
     }
 }
 
@@ -111,7 +127,7 @@ pub fn parse_address(host: &str) -> Option<IpAddr> {
     let octets: Option<Vec<u8>> = host.split('.').map(|part| part.parse().ok()).collect();
     match octets.and_then(|octets| <[u8; 4]>::try_from(octets).ok()) {
         Some(octets) => Some(Ipv4Addr::from(octets).into()),
-        None => host.trim_matches(['[', ']']).parse::<IpAddr>().ok().map(|it| it.to_canonical()),
+        None => host.trim_matches(['[', ']']).parse::<IpAddr>().ok().map(|address| address.to_canonical()),
     }
 }
 

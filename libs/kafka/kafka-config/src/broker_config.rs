@@ -73,8 +73,12 @@ impl BrokerConfig {
 
     /// How long the broker may be silent in ZooKeeper mode until it loses its partitions, if ZooKeeper has its usual limit.
     pub fn zookeeper_session(&self) -> Duration {
-        let millis = self.get("zookeeper.session.timeout.ms").and_then(|it| it.parse().ok());
-        millis.map_or(ZOOKEEPER_SESSION_DEFAULT, Duration::from_millis).min(ZOOKEEPER_SESSION_MAX)
+        let millis = self.get("zookeeper.session.timeout.ms").and_then(|value| value.parse().ok());
+        let requested = match millis {
+            Some(millis) => Duration::from_millis(millis),
+            None => ZOOKEEPER_SESSION_DEFAULT,
+        };
+        requested.min(ZOOKEEPER_SESSION_MAX)
     }
 
     /// The value of `broker.session.timeout.ms` for its cluster. With Kafka 4 no restart is shorter than that, so a

@@ -54,9 +54,18 @@ impl BrokerRelease {
 
     /// The newest `message.format.version` that it can read, if it needs the agent. It does not start beside a topic with a later one.
     pub fn newest_message_format(self) -> Option<ProtocolVersion> {
-        let minor =
-            [Self::V3_0, Self::V3_1, Self::V3_2, Self::V3_3, Self::V3_4].into_iter().zip(0..).find(|it| it.0 == self);
-        self.needs_agent().then(|| minor.map_or(ProtocolVersion(2, 8), |(_, minor)| ProtocolVersion(3, minor)))
+        if !self.needs_agent() {
+            return None;
+        }
+        let format = match self {
+            Self::V3_0 => ProtocolVersion(3, 0),
+            Self::V3_1 => ProtocolVersion(3, 1),
+            Self::V3_2 => ProtocolVersion(3, 2),
+            Self::V3_3 => ProtocolVersion(3, 3),
+            Self::V3_4 => ProtocolVersion(3, 4),
+            _ => ProtocolVersion(2, 8),
+        };
+        Some(format)
     }
 
     /// The highest metadata version at which it understands the Fetch of brokers in KRaft mode, which don't ask for a leader's versions
@@ -73,7 +82,7 @@ impl BrokerRelease {
 impl fmt::Display for BrokerRelease {
     /// For example `Kafka 3.3`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
+        let name = match self {
             Self::Before2_1 => "Kafka 2.0 or older",
             Self::V2_1 => "Kafka 2.1 to 2.7",
             Self::V2_8 => "Kafka 2.8",
@@ -85,7 +94,8 @@ impl fmt::Display for BrokerRelease {
             Self::V3_5 => "Kafka 3.5 or 3.6",
             Self::V3_7 => "Kafka 3.7 or 3.8",
             Self::V3_9 => "Kafka 3.9",
-        })
+        };
+        f.write_str(name)
     }
 }
 

@@ -71,7 +71,10 @@ pub fn parse(text: &str) -> Result<LoginModule, ConfigError> {
         return Err(ConfigError::new("it does not begin with a class"));
     };
     let module = parse_module(class, &mut tokens)?;
-    tokens.read_token()?.map_or(Ok(module), |_| Err(ConfigError::new("there is more than one login module")))
+    if tokens.read_token()?.is_some() {
+        return Err(ConfigError::new("there is more than one login module"));
+    }
+    Ok(module)
 }
 
 /// The login modules of a JAAS file, by the name of their section.
@@ -85,10 +88,10 @@ pub fn parse_file(text: &str) -> Result<JaasSections, ConfigError> {
     let mut tokens = JaasLexer(text.chars().peekable());
     let mut sections = JaasSections::new();
     while let Some(first) = tokens.read_token()? {
-        let (JaasToken::Word(name) | JaasToken::Quoted(name), Some(JaasToken::Sign('{'))) =
-            (first, tokens.read_token()?)
-        else {
-            return Err(ConfigError::new("a section does not begin with its name and {"));
+        let second = tokens.read_token()?;
+        let name = match first {
+            JaasToken::Word(name) | JaasToken::Quoted(name) if matches!(second, Some(JaasToken::Sign('{'))) => name,
+            _ => return Err(ConfigError::new("a section does not begin with its name and {")),
         };
         let modules = sections.entry(name).or_default();
         loop {
@@ -116,13 +119,15 @@ fn parse_module(class: String, tokens: &mut JaasLexer<'_>) -> Result<LoginModule
             Some(_) => return Err(ConfigError::new("there is something else where an option's name belongs")),
             None => return Err(ConfigError::new("there is no ; at its end")),
         };
-        let (Some(JaasToken::Sign('=')), Some(JaasToken::Word(value) | JaasToken::Quoted(value))) =
-            (tokens.read_token()?, tokens.read_token()?)
-        else {
-            // Without the name: it may be the second word of a password.
-            return Err(ConfigError::new(
-                "an option has no value: write NAME=\"VALUE\", with quotation marks around spaces",
-            ));
+        let has_equals_sign = matches!(tokens.read_token()?, Some(JaasToken::Sign('=')));
+        let value = match tokens.read_token()? {
+            Some(JaasToken::Word(value) | JaasToken::Quoted(value)) if has_equals_sign => value,
+            _ => {
+                // Without the name: it may be the second word of a password.
+                return Err(ConfigError::new(
+                    "an option has no value: write NAME=\"VALUE\", with quotation marks around spaces",
+                ));
+            }
         };
         options.insert(name, value);
     }

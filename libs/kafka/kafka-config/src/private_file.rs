@@ -82,12 +82,16 @@ fn unsuitable(reason: String) -> io::Error {
 }
 
 fn describe_file_type(found: FileType) -> &'static str {
-    match found {
-        it if it.is_dir() => "a directory",
-        it if it.is_block_device() || it.is_char_device() => "a device",
-        it if it.is_fifo() => "a pipe",
-        it if it.is_socket() => "a socket",
-        _ => "something else",
+    if found.is_dir() {
+        "a directory"
+    } else if found.is_block_device() || found.is_char_device() {
+        "a device"
+    } else if found.is_fifo() {
+        "a pipe"
+    } else if found.is_socket() {
+        "a socket"
+    } else {
+        "something else"
     }
 }
 

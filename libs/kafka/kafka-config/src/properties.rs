@@ -169,7 +169,7 @@ impl<I: Iterator<Item = char>> LogicalLines<I> {
             logical.pop();
         }
         // The file ends in the middle of a continued line. Java counts such a line even if it is empty.
-        is_continued.then_some((first, logical))
+        if is_continued { Some((first, logical)) } else { None }
     }
 
     /// The next line of the file. It ends with `\n`, `\r`, or both.
@@ -223,8 +223,10 @@ fn unescaped(text: &str) -> Result<String, &'static str> {
                 Some('u') => {
                     let digits: String = chars.by_ref().take(4).collect();
                     let is_hexadecimal = digits.len() == 4 && digits.bytes().all(|b| b.is_ascii_hexdigit());
-                    let unit = u16::from_str_radix(&digits, 16).ok().filter(|_| is_hexadecimal);
-                    units.push(unit.ok_or("a \\u escape needs four hexadecimal digits")?);
+                    match u16::from_str_radix(&digits, 16) {
+                        Ok(unit) if is_hexadecimal => units.push(unit),
+                        _ => return Err("a \\u escape needs four hexadecimal digits"),
+                    }
                     continue;
                 }
                 Some(other) => other,

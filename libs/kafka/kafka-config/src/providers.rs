@@ -50,7 +50,8 @@ impl ConfigProvider {
             _ if path.is_empty() => None,
             Self::File => Some(path.into()),
             // A name that contains a path is not a file in the directory.
-            Self::Directory => (Path::new(key).file_name() == Some(key.as_ref())).then(|| Path::new(path).join(key)),
+            Self::Directory if Path::new(key).file_name() != Some(key.as_ref()) => None,
+            Self::Directory => Some(Path::new(path).join(key)),
             Self::Environment => None,
         }
     }
@@ -181,25 +182,26 @@ fn resolve_with(
 
 /// The environment variables that a configuration refers to.
 pub fn list_variables(properties: &Properties) -> BTreeSet<String> {
-    let is_variable = |(provider, it): &(_, ProviderReference<'_>)| {
-        matches!(provider, ConfigProvider::Environment) && it.path.is_empty()
+    let is_variable = |(provider, reference): &(_, ProviderReference<'_>)| {
+        matches!(provider, ConfigProvider::Environment) && reference.path.is_empty()
     };
-    list_references(properties).filter(is_variable).map(|(_, it)| it.key.to_owned()).collect()
+    list_references(properties).filter(is_variable).map(|(_, reference)| reference.key.to_owned()).collect()
 }
 
 /// The files that it refers to.
 pub fn list_files(properties: &Properties) -> BTreeSet<PathBuf> {
-    list_references(properties).filter_map(|(provider, it)| provider.find_file(&it)).collect()
+    list_references(properties).filter_map(|(provider, reference)| provider.find_file(&reference)).collect()
 }
 
 fn list_references(properties: &Properties) -> impl Iterator<Item = (ConfigProvider, ProviderReference<'_>)> {
     let providers = find_builtin_providers(properties);
-    let in_value =
-        |value| std::iter::successors(next_reference(value, 0), move |it| next_reference(value, it.span.end));
+    let in_value = |value| {
+        std::iter::successors(next_reference(value, 0), move |previous| next_reference(value, previous.span.end))
+    };
     properties
         .iter()
         .flat_map(move |(_, value)| in_value(value))
-        .filter_map(move |it| Some((*providers.get(it.provider)?, it)))
+        .filter_map(move |reference| Some((*providers.get(reference.provider)?, reference)))
 }
 
 /// The providers in the configuration that are Kafka's own, by name.

@@ -55,7 +55,7 @@ fn difference(
     if IDS.contains(&name) {
         return None;
     }
-    let file_value = file.all().find_map(|(key, value)| (key == name).then_some(value));
+    let file_value = file.properties.get(name);
     let difference = |running: Option<&str>| {
         Some(RunningDifference {
             name: name.to_owned(),
@@ -69,7 +69,9 @@ fn difference(
         (Some(here), there) => {
             // Kafka returns no value of secrets, and of names that it does not know.
             let defs = ConfigDefs::broker();
-            defs.resolve_name(name).filter(|_| !crate::is_secret(name) && !has_reference(here))?;
+            if defs.resolve_name(name).is_none() || crate::is_secret(name) || has_reference(here) {
+                return None;
+            }
             match there {
                 Some(None) => None,
                 Some(Some(there)) if defs.are_values_equivalent(name, here, there) => None,

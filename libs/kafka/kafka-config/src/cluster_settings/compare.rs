@@ -115,6 +115,7 @@ fn compare_setting<B: Clone>(
     let with_acceptance = |value: &SettingValue<'_>| {
         vec![choose_fix(setting, value, &ours), ConfigFix::add(&format!("{ACCEPT_PREFIX}{}", setting.name), "true")]
     };
+
     let set = groups.iter().map(|group| &group.value).find(|value| value.key.is_some());
     let (kind, fixes) = match set {
         Some(class) if setting.role == SettingOwner::Plugin => (MismatchKind::Unloadable, with_acceptance(class)),
@@ -124,13 +125,14 @@ fn compare_setting<B: Clone>(
             None => return None,
         },
         Some(set) if is_overridden || disagree(&groups) => {
-            let has_default = !setting.default.is_empty();
-            (MismatchKind::BrokersDisagree, with_acceptance(if has_default { theirs } else { set }))
+            let proposed = if setting.default.is_empty() { set } else { theirs };
+            (MismatchKind::BrokersDisagree, with_acceptance(proposed))
         }
         _ if differs(setting, theirs, &ours) => (MismatchKind::Differs, vec![choose_fix(setting, theirs, &ours)]),
         _ if any_hidden => (MismatchKind::Unverified, Vec::new()),
         _ => return None,
     };
+
     let shown = |value: &SettingValue<'_>| display(setting, value.normalized.clone());
     let brokers = groups.iter().map(|group| (shown(&group.value), group.brokers.clone())).collect();
     Some(SettingMismatch { setting: setting.name, kind, brokers, controllers: shown(&ours), fixes })
@@ -139,7 +141,7 @@ fn compare_setting<B: Clone>(
 /// Whether this broker's value of the setting has any effect.
 fn applies(setting: &ComparedSetting, broker: &ClusterSettings, controllers: &ClusterSettings) -> bool {
     if [AUTHORIZER, SUPER_USERS, ALLOW_EVERYONE].contains(&setting.name) {
-        let Some(authorizer) = SETTINGS.iter().find(|it| it.name == AUTHORIZER) else { return true };
+        let Some(authorizer) = SETTINGS.iter().find(|other| other.name == AUTHORIZER) else { return true };
         let is_declined = controllers.value(authorizer).written == Some("");
         let has_authorizer = broker.value(authorizer).normalized.is_none_or(|class| !class.is_empty());
         return !is_declined && (has_authorizer || setting.name == AUTHORIZER);
@@ -182,7 +184,8 @@ fn differs(setting: &ComparedSetting, theirs: &SettingValue<'_>, ours: &SettingV
 /// How the controllers get the value `theirs`. The line is spelled as in the brokers' files, unless the controllers
 /// have a synonym that would override it.
 fn choose_fix(setting: &ComparedSetting, theirs: &SettingValue<'_>, ours: &SettingValue<'_>) -> ConfigFix {
-    let rank = |key: Option<&str>| setting.keys.iter().position(|it| Some(*it) == key).unwrap_or(usize::MAX);
+    let rank =
+        |key: Option<&str>| setting.keys.iter().position(|candidate| Some(*candidate) == key).unwrap_or(usize::MAX);
     match (theirs.key, theirs.written, theirs.normalized.as_deref()) {
         (None, _, Some("")) | (Some(_), Some(""), _) if ours.key.is_some() => {
             ConfigFix::Remove(ours.key.unwrap_or(setting.name))
@@ -203,5 +206,8 @@ fn fix_super_users<B>(groups: &[BrokerGroup<'_, B>], ours: &SettingValue<'_>) ->
     let theirs = groups.iter().filter_map(|group| group.value.normalized.as_deref()).flat_map(split_users);
     let all: BTreeSet<&str> = theirs.chain(present.iter().copied()).collect();
     let is_missing = ours.key.is_none() && groups.iter().any(|group| group.value.key.is_some());
-    (is_missing || all != present).then(|| ConfigFix::add(SUPER_USERS, &Vec::from_iter(all).join(";")))
+    if !is_missing && all == present {
+        return None;
+    }
+    Some(ConfigFix::add(SUPER_USERS, &Vec::from_iter(all).join(";")))
 }

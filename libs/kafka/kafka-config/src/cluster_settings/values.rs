@@ -54,9 +54,12 @@ pub(super) struct ComparedSetting {
 impl ComparedSetting {
     fn named(name: &'static str, role: SettingOwner) -> Self {
         let inherited = ConfigDefs::topic().iter().find(|def| def.synonyms.first() == Some(&name));
-        let keys = match FALLBACKS.iter().find(|keys| keys[0] == name) {
-            Some(keys) => keys.to_vec(),
-            None => inherited.map_or_else(|| vec![name], |def| def.synonyms.clone()),
+        let keys = if let Some(keys) = FALLBACKS.iter().find(|keys| keys[0] == name) {
+            keys.to_vec()
+        } else if let Some(def) = inherited {
+            def.synonyms.clone()
+        } else {
+            vec![name]
         };
         let default = match inherited.or_else(|| ConfigDefs::broker().get(name)) {
             Some(def) => def.default.unwrap_or_default(),
@@ -151,8 +154,10 @@ impl fmt::Debug for ClusterSettings {
 impl ClusterSettings {
     /// Picks them from the settings in a file. A reference that was not resolved counts as a hidden value.
     pub fn of_file<'a>(file: impl IntoIterator<Item = (&'a str, &'a str)>) -> Self {
-        let entry =
-            |(key, value): (&'a str, &'a str)| (key, (!has_reference(value)).then_some(value), SettingOrigin::Static);
+        let entry = |(key, value): (&'a str, &'a str)| {
+            let known_value = if has_reference(value) { None } else { Some(value) };
+            (key, known_value, SettingOrigin::Static)
+        };
         Self::of_broker(file.into_iter().map(entry))
     }
 
@@ -161,12 +166,17 @@ impl ClusterSettings {
         let mut settings = Self::default();
         for (key, value, origin) in reported {
             let value = value.map(str::trim);
-            if let Some(name) = key.strip_prefix(ACCEPT_PREFIX).filter(|name| is_compared(name)) {
-                let is_accepted = value.is_some_and(|value| value.eq_ignore_ascii_case("true"));
-                settings.accepted.extend(is_accepted.then(|| name.to_owned()));
+            if let Some(name) = key.strip_prefix(ACCEPT_PREFIX)
+                && is_compared(name)
+                && value.is_some_and(|value| value.eq_ignore_ascii_case("true"))
+            {
+                settings.accepted.insert(name.to_owned());
             }
             settings.is_in_kraft_mode |= key == "process.roles" && value.is_some_and(|roles| !roles.is_empty());
-            let Some(key) = SETTINGS.iter().flat_map(|it| &it.keys).copied().find(|it| *it == key) else { continue };
+            let Some(key) = SETTINGS.iter().flat_map(|setting| &setting.keys).copied().find(|known| *known == key)
+            else {
+                continue;
+            };
             let value = value.map(str::to_owned);
             match origin {
                 SettingOrigin::Static if settings.overrides.contains(key) => {}
@@ -199,7 +209,7 @@ impl ClusterSettings {
 
     /// Whether `super.users` is known to have this principal, for example `User:admin`.
     pub fn has_super_user(&self, principal: &str) -> bool {
-        self.summary().get(SUPER_USERS).is_some_and(|all| split_users(all).any(|it| it == principal))
+        self.summary().get(SUPER_USERS).is_some_and(|all| split_users(all).any(|user| user == principal))
     }
 
     /// Whether the operator has accepted `super.users` by name, so that it is not compared.
@@ -217,11 +227,17 @@ impl ClusterSettings {
     /// The normalized values that are not the default, by name, for the comparison between controllers. Of a secret it
     /// says only that it is set.
     pub fn summary(&self) -> BTreeMap<String, String> {
-        let values = SETTINGS.iter().filter_map(|setting| {
+        let mut summary = BTreeMap::new();
+        for setting in SETTINGS.iter() {
             let value = self.value(setting).normalized;
-            (value.as_ref() != Some(&setting.default)).then(|| (setting.name.to_owned(), display(setting, value)))
-        });
-        values.chain(self.accepted.iter().map(|name| (format!("{ACCEPT_PREFIX}{name}"), "true".to_owned()))).collect()
+            if value.as_ref() != Some(&setting.default) {
+                summary.insert(setting.name.to_owned(), display(setting, value));
+            }
+        }
+        for name in &self.accepted {
+            summary.insert(format!("{ACCEPT_PREFIX}{name}"), "true".to_owned());
+        }
+        summary
     }
 
     pub(super) fn value(&self, setting: &ComparedSetting) -> SettingValue<'_> {

@@ -75,6 +75,7 @@ impl ControllerConfig {
         let node_id = parse(properties, keys::NODE_ID, parse_node_id)?
             .ok_or_else(|| invalid(keys::NODE_ID, "set it to an id that no broker has, for example 3000"))?;
         let data_dir = read_data_dir(properties)?;
+
         let listener = quorum.bound_addresses.get(&quorum.listener_name).cloned();
         let peer_listener = parse(properties, keys::PEER_LISTENER, parse_host_port)?;
         let peer_listener = peer_listener.or_else(|| quorum.peers.as_ref()?.0.get(&node_id).cloned());
@@ -87,6 +88,7 @@ impl ControllerConfig {
             return Err(invalid(keys::PEER_VOTERS, why));
         }
         let metrics_listener = parse(properties, keys::METRICS_LISTENER, parse_host_port)?;
+
         let first_list = quorum.advertised_voter_lists().next().map(|(key, _)| key);
         match (&listener, first_list) {
             (None, Some(key)) => {
@@ -98,6 +100,7 @@ impl ControllerConfig {
                 quorum.voters.get_or_insert_with(|| QuorumVoters([(node_id, address.clone())].into()));
             }
         }
+
         quorum.check_addresses()?;
         let config = Self { node_id, data_dir, listener, peer_listener, metrics_listener, quorum };
         config.check_members()?;
@@ -111,8 +114,11 @@ impl ControllerConfig {
             (None, Some(_)) => self.quorum.voters.as_ref(),
             (peers, _) => peers.as_ref(),
         };
-        let members: BTreeSet<_> = known.iter().flat_map(|it| it.0.keys().copied()).chain([self.node_id]).collect();
-        let Some((key, voters)) = self.quorum.advertised_voter_lists().find(|(_, it)| !it.0.keys().eq(&members)) else {
+        let members: BTreeSet<_> =
+            known.iter().flat_map(|voters| voters.0.keys().copied()).chain([self.node_id]).collect();
+        let Some((key, voters)) =
+            self.quorum.advertised_voter_lists().find(|(_, voters)| !voters.0.keys().eq(&members))
+        else {
             return Ok(());
         };
         let named = join_ids(voters.0.keys());

@@ -102,6 +102,7 @@ impl QuorumConfig {
         let upper_case = |key| Ok::<_, ConfigError>(properties.get_resolved(key)?.map(str::to_uppercase));
         let names = upper_case(keys::LISTENER_NAMES)?;
         let first_name = names.as_deref().and_then(|names| names.split(',').next());
+
         let config = Self {
             listener_name: first_name.unwrap_or(USUAL_LISTENER_NAME).trim().to_owned(),
             voters: parse(&properties, keys::VOTERS, str::parse)?,
@@ -118,8 +119,17 @@ impl QuorumConfig {
             written,
             properties,
         };
-        let between = config.inter_broker_listener();
-        if let Some(other) = config.relays.keys().next().filter(|_| !config.relays.contains_key(between)) {
+        config.check_listeners()?;
+        config.check_addresses()?;
+        Ok(config)
+    }
+
+    /// Refuses relays and listeners that don't fit together.
+    fn check_listeners(&self) -> Result<(), ConfigError> {
+        let between = self.inter_broker_listener();
+        if let Some(other) = self.relays.keys().next()
+            && !self.relays.contains_key(between)
+        {
             let why = format!(
                 "brokers look for their controller at {between}: set {} too, or name their listener in {}",
                 keys::relay(between),
@@ -127,27 +137,28 @@ impl QuorumConfig {
             );
             return Err(invalid(&keys::relay(other), why));
         }
-        if config.relays.contains_key(&config.listener_name) {
+
+        if self.relays.contains_key(&self.listener_name) {
             let why = format!(
                 "the controllers' own listener is called {} too: call that one {} in {}, and in the settings that name it",
-                config.listener_name,
-                BrokerConfig::controllers_listener_beside(config.relays.keys().map(String::as_str)),
+                self.listener_name,
+                BrokerConfig::controllers_listener_beside(self.relays.keys().map(String::as_str)),
                 keys::LISTENER_NAMES
             );
-            return Err(invalid(&keys::relay(&config.listener_name), why));
+            return Err(invalid(&keys::relay(&self.listener_name), why));
         }
-        let is_used = |name: &&String| **name == config.listener_name || config.relays.contains_key(*name);
-        if let Some(name) = config.bound_addresses.keys().find(|name| !is_used(name)) {
+
+        let is_used = |name: &&String| **name == self.listener_name || self.relays.contains_key(*name);
+        if let Some(name) = self.bound_addresses.keys().find(|name| !is_used(name)) {
             let why = format!(
                 "{name} is neither the controllers' listener {} ({}) nor a relay ({})",
-                config.listener_name,
+                self.listener_name,
                 keys::LISTENER_NAMES,
                 keys::relay(name)
             );
             return Err(invalid(keys::LISTENERS, why));
         }
-        config.check_addresses()?;
-        Ok(config)
+        Ok(())
     }
 
     /// The listener between brokers, in upper case, with Kafka's default.
@@ -171,7 +182,7 @@ impl QuorumConfig {
     /// Refuses addresses that one can listen at, but not connect to.
     pub(super) fn check_addresses(&self) -> Result<(), ConfigError> {
         let is_unspecified = |address: &str| {
-            split_address(address).is_some_and(|(host, _)| host.parse().is_ok_and(|it: IpAddr| it.is_unspecified()))
+            split_address(address).is_some_and(|(host, _)| host.parse().is_ok_and(|ip: IpAddr| ip.is_unspecified()))
         };
         for (key, voters) in self.advertised_voter_lists() {
             if let Some((id, address)) = voters.0.iter().find(|(_, address)| is_unspecified(address)) {
@@ -189,7 +200,7 @@ impl QuorumConfig {
 fn refuse_unknown_keys(properties: &Properties) -> Result<(), ConfigError> {
     let is_known = |key: &str| {
         keys::OURS.contains(&key)
-            || [keys::RELAY_PREFIX, keys::CLIENT_PREFIX, ACCEPT_PREFIX].iter().any(|it| key.starts_with(it))
+            || [keys::RELAY_PREFIX, keys::CLIENT_PREFIX, ACCEPT_PREFIX].iter().any(|prefix| key.starts_with(prefix))
     };
     match properties.keys().find(|key| key.starts_with(keys::OUR_PREFIX) && !is_known(key)) {
         Some(key) => Err(invalid(key, "there is no such setting: see docs/reference/cli/controller.md")),

@@ -52,8 +52,8 @@ impl ConfigDefs {
 
 /// Splits the values of a change as Java's `String.split` does: empty values count, except at the end. An empty text is
 /// one empty value.
-fn split(values: &str) -> impl Iterator<Item = &str> {
+fn split(values: &str) -> Vec<&str> {
     let kept = values.trim_end_matches(',');
     let nothing_left = kept.is_empty() && !values.is_empty();
-    kept.split(',').filter(move |_| !nothing_left)
+    if nothing_left { Vec::new() } else { kept.split(',').collect() }
 }

@@ -132,12 +132,15 @@ impl ConfigDefs {
     /// The definition that a name refers to: the config of this name or, if the name overrides a config for a single
     /// listener, that config (`DynamicBrokerConfig.brokerConfigSynonyms`).
     pub fn resolve_name(&self, name: &str) -> Option<&ConfigDef> {
-        self.get(name).or_else(|| {
-            let of_listener = name.strip_prefix(LISTENER_PREFIX).filter(|_| self.is_of_brokers())?;
-            let (_, base) = of_listener.split_once('.')?;
-            let of_mechanism = SASL_MECHANISM_CONFIGS.into_iter().find(|config| base.ends_with(config));
-            self.get(of_mechanism.unwrap_or(base))
-        })
+        if let Some(def) = self.get(name) {
+            return Some(def);
+        }
+        if !self.is_of_brokers() {
+            return None;
+        }
+        let (_, base) = name.strip_prefix(LISTENER_PREFIX)?.split_once('.')?;
+        let of_mechanism = SASL_MECHANISM_CONFIGS.into_iter().find(|config| base.ends_with(config));
+        self.get(of_mechanism.unwrap_or(base))
     }
 
     /// Whether a client may set this config to this value, as far as a single config shows. For topics,
@@ -176,10 +179,13 @@ impl ConfigDefs {
     /// Whether Kafka treats two values of a config as equal.
     pub(crate) fn are_values_equivalent(&self, name: &str, one: &str, other: &str) -> bool {
         // Kafka 3.9 has some lists as plain texts, for example log.dirs.
-        let config_type = self.resolve_name(name).map(|def| def.config_type).filter(|it| *it != ConfigType::String);
-        let config_type = config_type.unwrap_or(ConfigType::List);
-        let [one, other] = [one, other].map(|value| config_type.parse(value).ok_or(value));
-        one == other
+        let config_type = match self.resolve_name(name) {
+            Some(def) if def.config_type != ConfigType::String => def.config_type,
+            _ => ConfigType::List,
+        };
+        let parsed_one = config_type.parse(one).ok_or(one);
+        let parsed_other = config_type.parse(other).ok_or(other);
+        parsed_one == parsed_other
     }
 
     /// One spelling for all values of a config that mean the same. The order of a list is ignored. A value that Kafka

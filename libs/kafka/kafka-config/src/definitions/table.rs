@@ -29,6 +29,10 @@ pub(super) fn rows() -> impl Iterator<Item = Result<DefinitionRow, ConfigError>>
 fn row(line: &'static str) -> Option<DefinitionRow> {
     let columns: Vec<&'static str> = line.split('\t').collect();
     let &[resource, name, config_type, default, valid, synonyms, mark] = columns.as_slice() else { return None };
+    if name.is_empty() {
+        return None;
+    }
+
     let resource_type = match resource {
         "topic" => ConfigResourceType::Topic,
         "broker" => ConfigResourceType::Broker,
@@ -45,9 +49,10 @@ fn row(line: &'static str) -> Option<DefinitionRow> {
         "" => return None,
         text => Some(text),
     };
+
     let config_type = ConfigType::of_name(config_type)?;
     let valid = ConfigValidator::of_text(config_type, valid)?;
     let synonyms = synonyms.split(',').filter(|name| !name.is_empty()).collect();
     let def = ConfigDef { name, config_type, default, valid, synonyms, is_internal };
-    Some(DefinitionRow { resource_type, def }).filter(|_| !name.is_empty())
+    Some(DefinitionRow { resource_type, def })
 }

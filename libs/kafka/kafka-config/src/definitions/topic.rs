@@ -44,6 +44,7 @@ pub fn check_topic_configs(
         defs.check(name, value)?;
     }
     check_total_size(after)?;
+
     let topic = EffectiveConfigs { defs, configs: after, inherited };
     let min_lag = topic.integer(MIN_LAG);
     let max_lag = topic.integer(MAX_LAG);
@@ -53,6 +54,7 @@ pub fn check_topic_configs(
             "lower the first or raise the second",
         );
     }
+
     if topic.boolean(REMOTE) {
         return topic.check_remote(remote_storage);
     }
@@ -75,13 +77,15 @@ pub fn check_topic_configs(
 /// # Errors
 /// The reason, for the client.
 pub fn check_topic_in_zookeeper_mode(configs: &BTreeMap<String, String>) -> Result<(), ConfigRefusal> {
-    let is_set = |name: &&str| configs.get(*name).is_some_and(|it| it.trim().eq_ignore_ascii_case("true"));
-    [COPY_DISABLE, DELETE_ON_DISABLE].into_iter().find(is_set).map_or(Ok(()), |name| {
-        refuse_conflict(
-            format!("{name} is true, but brokers in ZooKeeper mode don't support that"),
-            "set it after the migration has been finalized",
-        )
-    })
+    for name in [COPY_DISABLE, DELETE_ON_DISABLE] {
+        if configs.get(name).is_some_and(|value| value.trim().eq_ignore_ascii_case("true")) {
+            return refuse_conflict(
+                format!("{name} is true, but brokers in ZooKeeper mode don't support that"),
+                "set it after the migration has been finalized",
+            );
+        }
+    }
+    Ok(())
 }
 
 /// A topic's configs, including the inherited ones.
@@ -107,6 +111,7 @@ impl EffectiveConfigs<'_> {
                 "set cleanup.policy=delete, or leave remote storage off",
             );
         }
+
         let bytes = RetentionLimits::of(self, "bytes");
         let ms = RetentionLimits::of(self, "ms");
         // Any negative number of bytes means unlimited; for milliseconds, only -1 is allowed.

@@ -85,7 +85,7 @@ impl ConfigValidator {
             ConfigType::String | ConfigType::List => {
                 let listed = parse_list(text)?;
                 let is_version = listed.first() == Some(&OLDEST_VERSION);
-                Some(if is_version { Self::Version(listed) } else { Self::In(listed) })
+                if is_version { Some(Self::Version(listed)) } else { Some(Self::In(listed)) }
             }
             ConfigType::Boolean | ConfigType::Class | ConfigType::Password => None,
         }
@@ -176,8 +176,8 @@ fn is_version(known: &[&str], text: &str) -> bool {
         _ => text.to_owned(),
     };
     let production_count = known.iter().position(|version| *version == LATEST_PRODUCTION).map_or(0, |last| last + 1);
-    let release_of = |version: &&str| version.split_once("-IV").map_or(*version, |(release, _)| release) == name;
-    known.contains(&name.as_str()) || known.iter().take(production_count).any(release_of)
+    let has_that_release = |version: &&str| version.split("-IV").next() == Some(name.as_str());
+    known.contains(&name.as_str()) || known.iter().take(production_count).any(has_that_release)
 }
 
 /// Whether these are pairs of a partition and a broker (the list may be empty), or a single `*`.

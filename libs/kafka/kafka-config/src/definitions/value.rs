@@ -35,7 +35,7 @@ pub(super) enum ParsedValue<'a> {
 impl ConfigType {
     /// The type with this name, as Kafka writes it.
     pub(super) fn of_name(name: &str) -> Option<Self> {
-        Some(match name {
+        let config_type = match name {
             "BOOLEAN" => Self::Boolean,
             "STRING" => Self::String,
             "INT" => Self::Int,
@@ -46,7 +46,8 @@ impl ConfigType {
             "CLASS" => Self::Class,
             "PASSWORD" => Self::Password,
             _ => return None,
-        })
+        };
+        Some(config_type)
     }
 
     /// Kafka's number for the type, in responses to DescribeConfigs. The numbers follow the order above, starting from
@@ -63,7 +64,8 @@ impl ConfigType {
             Self::Boolean if value.eq_ignore_ascii_case("false") => Some(ParsedValue::Boolean(false)),
             Self::Boolean => None,
             Self::String | Self::Password => Some(ParsedValue::Text(value)),
-            Self::Class => Some(ParsedValue::Text(value)).filter(|_| !value.is_empty()),
+            Self::Class if value.is_empty() => None,
+            Self::Class => Some(ParsedValue::Text(value)),
             Self::Int => value.parse::<i32>().ok().map(|number| ParsedValue::Integer(number.into())),
             Self::Short => value.parse::<i16>().ok().map(|number| ParsedValue::Integer(number.into())),
             Self::Long => value.parse().ok().map(ParsedValue::Integer),
@@ -109,7 +111,7 @@ fn parse_java_double(value: &str) -> Option<f64> {
     let digits = value.strip_suffix(['f', 'F', 'd', 'D']).unwrap_or(value);
     // Rust accepts more words, in upper and lower case.
     let is_number = digits.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'.' | b'e' | b'E' | b'+' | b'-'));
-    digits.parse().ok().filter(|_| is_number)
+    if is_number { digits.parse().ok() } else { None }
 }
 
 /// Whether a value has a part that a broker resolves through a config provider: `${provider:key}`,

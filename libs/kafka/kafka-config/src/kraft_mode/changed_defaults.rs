@@ -100,12 +100,13 @@ impl BrokerConfig {
             let value = match *name {
                 METRIC_REPORTERS => self.list_reporters(new.get(name)),
                 _ if new.get(name).is_some() => None,
-                _ if name.starts_with("remote.") => {
-                    has_remote_storage.then(|| self.written.get(REMOTE_THREADS).unwrap_or("10").to_owned())
-                }
+                _ if name.starts_with("remote.") && !has_remote_storage => None,
+                _ if name.starts_with("remote.") => Some(self.written.get(REMOTE_THREADS).unwrap_or("10").to_owned()),
                 _ => Some((*old).to_owned()),
             };
-            value.into_iter().for_each(|value| new.set_with_comment(name, value, comment));
+            if let Some(value) = value {
+                new.set_with_comment(name, value, comment);
+            }
         }
     }
 

@@ -20,14 +20,16 @@ impl BrokerConfig {
         // The metadata log is in the first of `log.dirs`. Otherwise Kafka would start an empty one there, and treat all replicas as strays.
         node.remove(METADATA_LOG_DIR);
         let (listeners, advertised) = self.find_listeners();
-        advertised.iter().for_each(|it| node.set("advertised.listeners", it));
+        if let Some(advertised) = &advertised {
+            node.set("advertised.listeners", advertised);
+        }
         node.set("listeners", &listeners);
         if let Some(address) = voters.0.get(&id)
             && let Some((_, port)) = split_address(address)
         {
             // Kafka advertises `listeners` only while nothing else is named, and refuses to advertise 0.0.0.0.
             let of_broker =
-                advertised.filter(|it| !it.is_empty()).unwrap_or_else(|| listeners.replace("://0.0.0.0:", "://:"));
+                advertised.filter(|list| !list.is_empty()).unwrap_or_else(|| listeners.replace("://0.0.0.0:", "://:"));
             node.set("advertised.listeners", of_broker);
             VoterListener { name: self.controllers_listener(), bound: &format!(":{port}"), voter_address: address }
                 .add_to(&mut node);
@@ -59,9 +61,10 @@ impl BrokerConfig {
         let list = advertised.unwrap_or(listeners);
         let (_, address) = list
             .split(',')
-            .filter_map(|it| it.trim().split_once("://"))
-            .find(|(it, _)| it.eq_ignore_ascii_case(name))?;
-        Some(address.rsplit_once(':')?.0.to_owned()).filter(|host| !["", "0.0.0.0"].contains(&host.as_str()))
+            .filter_map(|entry| entry.trim().split_once("://"))
+            .find(|(listener, _)| listener.eq_ignore_ascii_case(name))?;
+        let (host, _) = address.rsplit_once(':')?;
+        if ["", "0.0.0.0"].contains(&host) { None } else { Some(host.to_owned()) }
     }
 }
 
@@ -72,14 +75,14 @@ impl BrokerConfig {
 pub fn propose_voters(brokers: &[(NodeId, BrokerConfig)]) -> Result<QuorumVoters, NodeId> {
     let lists: Vec<_> = brokers.iter().map(|(_, config)| config.find_listeners().0).collect();
     let entries = lists.iter().flat_map(|list| list.split(','));
-    let taken: BTreeSet<u16> = entries.filter_map(|it| it.rsplit_once(':')?.1.trim().parse().ok()).collect();
+    let taken: BTreeSet<u16> = entries.filter_map(|entry| entry.rsplit_once(':')?.1.trim().parse().ok()).collect();
     let mut voters = QuorumVoters::default();
     for (id, config) in brokers {
         // A single node may advertise an address that only works from outside its container.
         let host = if brokers.len() == 1 { "localhost".to_owned() } else { config.find_host().ok_or(*id)? };
         let mut addresses =
             (FIRST_PORT..=u16::MAX).filter(|port| !taken.contains(port)).map(|port| format!("{host}:{port}"));
-        let address = addresses.find(|address| !voters.0.values().any(|it| it == address)).ok_or(*id)?;
+        let address = addresses.find(|address| !voters.0.values().any(|other| other == address)).ok_or(*id)?;
         voters.0.insert(*id, address);
     }
     Ok(voters)

@@ -36,7 +36,11 @@ pub fn check_for_kafka_4(kind: ConfigResourceType, name: &str, value: &str) -> R
 /// The settings of listeners are left alone, because they are copied into the broker's file without such entries.
 pub fn clean_broker_list_value(name: &str, value: &str) -> Option<String> {
     let is_copied = LISTS.contains(&name) || name.starts_with("listener.name.");
-    Some(remove_empty_and_duplicates(name, value)).filter(|repaired| !is_copied && repaired != value)
+    if is_copied {
+        return None;
+    }
+    let repaired = remove_empty_and_duplicates(name, value);
+    if repaired == value { None } else { Some(repaired) }
 }
 
 /// How a config was changed instead of being copied.
@@ -90,13 +94,11 @@ pub fn translate(record: ConfigRecord, is_set: impl Fn(&str) -> bool) -> (Vec<Co
             // For each side Kafka uses the old one unless the side's own is set (KIP-937).
             let names = ["before", "after"].map(|side| format!("{prefix}message.timestamp.{side}.max.ms"));
             let names: Vec<String> = names.into_iter().filter(|name| !is_set(name)).collect();
-            let change = change(
-                names.is_empty(),
-                match names.as_slice() {
-                    [] => "the limits of both sides are set and take precedence".to_owned(),
-                    names => format!("became {} of the same value", names.join(" and ")),
-                },
-            );
+            let what = match names.as_slice() {
+                [] => "the limits of both sides are set and take precedence".to_owned(),
+                names => format!("became {} of the same value", names.join(" and ")),
+            };
+            let change = change(names.is_empty(), what);
             (names.into_iter().map(|name| ConfigRecord { name, ..record.clone() }).collect(), change)
         }
         "segment.bytes" => {
@@ -125,7 +127,7 @@ pub struct TranslatedConfig {
 impl TranslatedConfig {
     /// Whether configs with other names take its place.
     pub fn is_renamed(&self) -> bool {
-        self.replacements.iter().any(|it| it.name != self.original.name)
+        self.replacements.iter().any(|replacement| replacement.name != self.original.name)
     }
 }
 

@@ -159,9 +159,11 @@ impl BrokerConfig {
             let own = self.get(&format!("listener.name.{}.{CLIENT_AUTH}", name.to_lowercase()));
             // A protocol that can't be read, for example behind a config provider, may be one with a login.
             let protocol = SecurityProtocol::in_map(self.get(PROTOCOL_MAP), name).ok().flatten();
-            protocol.is_none_or(|it| it.has_login(own.or(self.get(CLIENT_AUTH))))
+            protocol.is_none_or(|protocol| protocol.has_login(own.or(self.get(CLIENT_AUTH))))
         };
-        self.has_authorizer() || self.listeners().iter().filter_map(|it| it.split_once("://")).any(|it| has_login(it.0))
+        let listeners = self.listeners();
+        self.has_authorizer()
+            || listeners.iter().filter_map(|listener| listener.split_once("://")).any(|(name, _)| has_login(name))
     }
 
     /// The name of the controllers' listener in the broker's new configuration.
@@ -181,7 +183,7 @@ impl BrokerConfig {
     /// it, including its security.
     fn protocols_with_controllers(&self) -> Option<&str> {
         let listener = self.controllers_listener();
-        let is_controllers = |it: &str| it.trim().starts_with(&format!("{listener}:"));
+        let is_controllers = |entry: &str| entry.trim().starts_with(&format!("{listener}:"));
         self.properties.get(PROTOCOL_MAP).filter(|protocols| protocols.split(',').any(is_controllers))
     }
 
@@ -204,6 +206,7 @@ impl BrokerConfig {
             properties.set(PROTOCOL_MAP, protocols);
             return;
         }
+
         let protocols = self.properties.get(PROTOCOL_MAP).unwrap_or(PROTOCOLS);
         let protocol = match (self.needs_login(), self.properties.get("ssl.keystore.location").is_some()) {
             (false, _) => "PLAINTEXT",
@@ -211,6 +214,7 @@ impl BrokerConfig {
             (true, true) => "SASL_SSL",
         };
         properties.set(PROTOCOL_MAP, format!("{protocols},{listener}:{protocol}"));
+
         if self.adds_login() {
             // PLAIN, because SCRAM credentials are in the log, which can't be read before there is a leader.
             let listener = format!("listener.name.{}", listener.to_lowercase());
@@ -235,8 +239,11 @@ impl BrokerConfig {
                     "metrics.jmx.blacklist" | "metrics.jmx.whitelist" | "log.message.timestamp.difference.max.ms",
                     Some(advice),
                 ) => {
-                    let unset = advice.replacements.iter().filter(|name| self.written.get(name).is_none());
-                    unset.for_each(|name| target.set(name, value));
+                    for name in &advice.replacements {
+                        if self.written.get(name).is_none() {
+                            target.set(name, value);
+                        }
+                    }
                 }
                 ("log.segment.bytes", Some(_)) => target.set(key, SEGMENT_BYTES_MIN),
                 _ => {}
@@ -292,7 +299,8 @@ pub fn replace_secrets(config: &Properties) -> Properties {
     for (key, value) in config.iter().filter(|(key, _)| !is_plugin_key(key)) {
         let is_reference = value.starts_with("${") && value.find('}') == Some(value.len() - 1);
         let is_replaced = is_secret(key) && !is_reference && !key.starts_with("config.providers");
-        replaced.set(key, if is_replaced { PASSWORD_PLACEHOLDER } else { value });
+        let value = if is_replaced { PASSWORD_PLACEHOLDER } else { value };
+        replaced.set(key, value);
     }
     replaced
 }
@@ -304,9 +312,13 @@ fn may_be_secret(key: &str) -> bool {
 
 /// The lines of a configuration for display, without anything that may be a secret.
 pub fn format_redacted_lines(properties: &Properties) -> Vec<String> {
-    let is_shown = |key: &str, value: &str| !may_be_secret(key) || value.contains(PASSWORD_PLACEHOLDER);
-    let value = |key: &str, value: &str| if is_shown(key, value) { value } else { "[redacted]" }.to_owned();
-    properties.iter().map(|(key, it)| format!("{key}={}", value(key, it))).collect()
+    let mut lines = Vec::new();
+    for (key, value) in properties.iter() {
+        let is_shown = !may_be_secret(key) || value.contains(PASSWORD_PLACEHOLDER);
+        let shown = if is_shown { value } else { "[redacted]" };
+        lines.push(format!("{key}={shown}"));
+    }
+    lines
 }
 
 #[cfg(test)]

@@ -18,7 +18,10 @@ pub fn allowed_urls_option(config: &Properties) -> Option<String> {
     let is_url = |key: &str| key.contains("sasl.oauthbearer.") && key.ends_with(".endpoint.url");
     let urls = config.iter().filter(|(key, _)| is_url(key)).map(|(_, url)| url.trim());
     let urls = Vec::from_iter(urls.filter(|url| !url.is_empty()).collect::<BTreeSet<_>>());
-    (!urls.is_empty()).then(|| format!("-Dorg.apache.kafka.sasl.oauthbearer.allowed.urls={}", urls.join(",")))
+    if urls.is_empty() {
+        return None;
+    }
+    Some(format!("-Dorg.apache.kafka.sasl.oauthbearer.allowed.urls={}", urls.join(",")))
 }
 
 #[cfg(test)]

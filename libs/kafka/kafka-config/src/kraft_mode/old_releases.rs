@@ -33,8 +33,12 @@ impl BrokerConfig {
         if release <= BrokerRelease::V2_8 {
             const COMMENT: &str = "As before: Kafka 2 derived this from host.name and port, or their advertised forms.";
             let (listener, advertised) = derive_listeners(written);
-            listener.into_iter().for_each(|it| keep("listeners", it, COMMENT));
-            advertised.into_iter().for_each(|it| keep("advertised.listeners", it, COMMENT));
+            if let Some(listener) = listener {
+                keep("listeners", listener, COMMENT);
+            }
+            if let Some(advertised) = advertised {
+                keep("advertised.listeners", advertised, COMMENT);
+            }
         }
         if release < BrokerRelease::V3_4 {
             let time = written("transactional.id.expiration.ms").unwrap_or(SEVEN_DAYS_MS).to_owned();

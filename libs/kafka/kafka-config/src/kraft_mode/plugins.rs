@@ -53,12 +53,12 @@ impl PluginClass {
     /// `None` if every release has it, or it is not a class name, like the short names of Kafka's own assignors.
     fn named(name: &str, setting: &str) -> Option<Self> {
         let name = name.trim();
-        let is_class = name.contains('.') && name.chars().all(|it| it.is_ascii_alphanumeric() || "._$".contains(it));
-        (is_class && !BUILT_IN.iter().any(|it| name.starts_with(it))).then(|| Self {
-            name: name.to_owned(),
-            setting: setting.to_owned(),
-            class_path: String::new(),
-        })
+        let is_class = name.contains('.')
+            && name.chars().all(|character| character.is_ascii_alphanumeric() || "._$".contains(character));
+        if !is_class || BUILT_IN.iter().any(|package| name.starts_with(package)) {
+            return None;
+        }
+        Some(Self { name: name.to_owned(), setting: setting.to_owned(), class_path: String::new() })
     }
 }
 
@@ -69,14 +69,18 @@ pub fn list_plugins(config: &Properties) -> BTreeSet<PluginClass> {
     for (key, value) in config.all() {
         let def = ConfigDefs::broker().resolve_name(key);
         let names = match def {
-            Some(def) if def.name == "sasl.jaas.config" => jaas::parse(value).map(|it| it.class).unwrap_or_default(),
+            Some(def) if def.name == "sasl.jaas.config" => {
+                jaas::parse(value).map(|module| module.class).unwrap_or_default()
+            }
             Some(def) if def.config_type == ConfigType::Class || WITH_CLASSES.contains(&def.name) => value.to_owned(),
             None if key.starts_with("config.providers.") && key.ends_with(".class") => value.to_owned(),
             _ => continue,
         };
-        let class_path = key.strip_suffix(".class.name").and_then(|it| config.get(&format!("{it}.class.path")));
+        let class_path = key.strip_suffix(".class.name").and_then(|prefix| config.get(&format!("{prefix}.class.path")));
         let classes = names.split(',').filter_map(|name| PluginClass::named(name, key));
-        found.extend(classes.map(|it| PluginClass { class_path: class_path.unwrap_or_default().to_owned(), ..it }));
+        found.extend(
+            classes.map(|class| PluginClass { class_path: class_path.unwrap_or_default().to_owned(), ..class }),
+        );
     }
     found
 }
@@ -85,15 +89,17 @@ pub fn list_plugins(config: &Properties) -> BTreeSet<PluginClass> {
 pub fn list_login_modules(sections: &jaas::JaasSections) -> impl Iterator<Item = PluginClass> {
     let used = sections.iter().filter(|(name, _)| name.ends_with("KafkaServer"));
     used.flat_map(|(name, modules)| {
-        modules.iter().filter_map(move |it| PluginClass::named(&it.class, &format!("{name} in its JAAS file")))
+        modules.iter().filter_map(move |module| PluginClass::named(&module.class, &format!("{name} in its JAAS file")))
     })
 }
 
 /// The same for the appenders and layouts in a file for Log4j 1. A server starts without one that it can't load, and lacks that log.
 pub fn list_appenders(logging: &Properties) -> impl Iterator<Item = PluginClass> {
-    let is_class =
-        |key: &str| key.strip_prefix("log4j.appender.").is_some_and(|it| !it.trim_end_matches(".layout").contains('.'));
-    let is_bridged = |name: &str| name.trim().strip_prefix("org.apache.log4j.").is_some_and(|it| BRIDGED.contains(&it));
+    let is_class = |key: &str| {
+        key.strip_prefix("log4j.appender.").is_some_and(|rest| !rest.trim_end_matches(".layout").contains('.'))
+    };
+    let is_bridged =
+        |name: &str| name.trim().strip_prefix("org.apache.log4j.").is_some_and(|class| BRIDGED.contains(&class));
     let named = logging.iter().filter(move |(key, name)| is_class(key) && !is_bridged(name));
     named.filter_map(|(key, name)| PluginClass::named(name, &format!("{key} in its logging file")))
 }

@@ -88,16 +88,19 @@ impl FromStr for TargetRelease {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        [Self::Kafka3_9, Self::Kafka4].into_iter().find(|it| it.to_string() == text).ok_or("set it to 3.9 or 4")
+        [Self::Kafka3_9, Self::Kafka4]
+            .into_iter()
+            .find(|release| release.to_string() == text)
+            .ok_or("set it to 3.9 or 4")
     }
 }
 
 impl fmt::Display for TargetRelease {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Kafka3_9 => "3.9",
-            Self::Kafka4 => "4",
-        })
+        match self {
+            Self::Kafka3_9 => f.write_str("3.9"),
+            Self::Kafka4 => f.write_str("4"),
+        }
     }
 }
 

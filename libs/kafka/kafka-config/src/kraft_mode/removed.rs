@@ -102,7 +102,7 @@ pub struct SettingAdvice {
 impl SettingAdvice {
     /// The replacements as one phrase, if there are any.
     pub fn describe_replacements(&self) -> Option<String> {
-        (!self.replacements.is_empty()).then(|| self.replacements.join(" and "))
+        if self.replacements.is_empty() { None } else { Some(self.replacements.join(" and ")) }
     }
 }
 
@@ -127,11 +127,11 @@ pub fn advice(key: &str, value: &str) -> Option<SettingAdvice> {
     let replaced =
         |replacements: Vec<String>, why: String| Some(SettingAdvice { setting: key.to_owned(), replacements, why });
     if key == "authorizer.class.name" {
-        return ZOOKEEPERS_AUTHORIZERS.contains(&value.trim()).then(|| SettingAdvice {
-            setting: key.to_owned(),
-            replacements: vec![format!("{key}={STANDARD_AUTHORIZER}")],
-            why: format!("{} keeps its rules in ZooKeeper", value.trim()),
-        });
+        let class = value.trim();
+        if !ZOOKEEPERS_AUTHORIZERS.contains(&class) {
+            return None;
+        }
+        return replaced(vec![format!("{key}={STANDARD_AUTHORIZER}")], format!("{class} keeps its rules in ZooKeeper"));
     }
     if key == "log.segment.bytes" && value.trim().parse().is_ok_and(|bytes: i64| bytes < SEGMENT_BYTES_MIN) {
         return replaced(vec![format!("{key}={SEGMENT_BYTES_MIN}")], "the minimum in Kafka 4.x (KIP-1030)".to_owned());
@@ -139,12 +139,13 @@ pub fn advice(key: &str, value: &str) -> Option<SettingAdvice> {
     if key.starts_with("remote.log.manager.") && key.ends_with(".thread.pool.size") && value.trim() == "-1" {
         return replaced(Vec::new(), "Kafka 4.x has a default of its own, and refuses -1".to_owned());
     }
+
     let fits = |removed: &&RemovedSetting| match removed.name.strip_suffix('*') {
         Some(prefix) => key.starts_with(prefix),
         None => key == removed.name,
     };
     let removed = REMOVED.iter().find(fits)?;
-    replaced(removed.replacements.iter().map(|it| (*it).to_owned()).collect(), removed.why.to_owned())
+    replaced(removed.replacements.iter().map(|name| (*name).to_owned()).collect(), removed.why.to_owned())
 }
 
 /// The advice for several files, without duplicates: advice that applies to many brokers is given once.

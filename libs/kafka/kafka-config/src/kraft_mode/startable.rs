@@ -29,18 +29,19 @@ fn check_listeners(config: &BrokerConfig) -> Vec<String> {
     if listeners.iter().collect::<BTreeSet<_>>().len() < listeners.len() {
         refusals.push("two of the broker's listeners have the same name".to_owned());
     }
-    for name in list_listener_names(config, "controller.listener.names").iter().filter(|it| listeners.contains(it)) {
+    for name in list_listener_names(config, "controller.listener.names").iter().filter(|name| listeners.contains(name))
+    {
         refusals.push(format!("{name} is both a listener of the broker and of the controllers"));
     }
     if let Some(protocols) = read_list(config, "listener.security.protocol.map") {
         let mapped: BTreeSet<_> =
             protocols.split(',').filter_map(|entry| Some(entry.split_once(':')?.0.trim().to_uppercase())).collect();
-        for name in listeners.iter().filter(|it| !mapped.contains(*it)) {
+        for name in listeners.iter().filter(|name| !mapped.contains(*name)) {
             refusals.push(format!("listener.security.protocol.map lacks the listener {name}"));
         }
     }
     let advertised = list_listener_names(config, "advertised.listeners");
-    for name in advertised.iter().filter(|it| !listeners.is_empty() && !listeners.contains(it)) {
+    for name in advertised.iter().filter(|name| !listeners.is_empty() && !listeners.contains(name)) {
         refusals.push(format!("advertised.listeners has {name}, which is not in listeners"));
     }
     refusals
@@ -62,8 +63,9 @@ fn check_inter_broker_listener(config: &BrokerConfig) -> Vec<String> {
 
 /// The names in a list of listeners, in upper case; none if the list is absent or unreadable.
 fn list_listener_names(config: &BrokerConfig, key: &str) -> Vec<String> {
-    let entries = read_list(config, key).unwrap_or_default().split(',').map(str::trim).filter(|it| !it.is_empty());
-    entries.map(|it| it.split_once("://").map_or(it, |(name, _)| name).to_uppercase()).collect()
+    let entries =
+        read_list(config, key).unwrap_or_default().split(',').map(str::trim).filter(|entry| !entry.is_empty());
+    entries.map(|entry| entry.split("://").next().unwrap_or(entry).to_uppercase()).collect()
 }
 
 /// The value of `key`, unless an entry of it is a reference that only the broker can resolve.

@@ -19,10 +19,18 @@ impl VoterListener<'_> {
     /// With `kraft.version` 1 the log keeps the address that each voter advertises, and `controller.quorum.voters` no longer counts (KIP-853).
     /// By default that address has the machine's name, which changes with each new container.
     pub fn add_to(self, node: &mut Properties) {
-        let advertised = (self.bound != self.voter_address).then_some(("advertised.listeners", self.voter_address));
-        for (key, address) in [("listeners", self.bound)].into_iter().chain(advertised) {
-            let others = node.get(key).map(|it| format!("{it},")).unwrap_or_default();
-            node.set(key, format!("{others}{}://{address}", self.name));
+        self.append(node, "listeners", self.bound);
+        if self.bound != self.voter_address {
+            self.append(node, "advertised.listeners", self.voter_address);
         }
+    }
+
+    fn append(self, node: &mut Properties, key: &str, address: &str) {
+        let entry = format!("{}://{address}", self.name);
+        let list = match node.get(key) {
+            Some(others) => format!("{others},{entry}"),
+            None => entry,
+        };
+        node.set(key, list);
     }
 }

@@ -19,10 +19,12 @@ pub fn in_kraft_mode(id: NodeId, old: &BrokerConfig, controller: &Properties) ->
     let mut protocols = get(PROTOCOL_MAP)?.split(',').filter_map(|entry| entry.split_once(':'));
     let protocol =
         protocols.find(|(name, _)| name.trim() == controller_listener).ok_or_else(|| missing(PROTOCOL_MAP))?.1.trim();
+
     let mut new = old.as_broker(id, &QuorumAddresses { node_id: id, voters, data_dir: Default::default() });
     let name = old.controllers_listener();
     let listener = format!("listener.name.{}.", name.to_lowercase());
     let login = format!("{listener}plain.sasl.jaas.config");
+
     let has_listener_tls_settings = new.iter().any(|(key, _)| key.starts_with(&format!("{listener}ssl.")));
     if protocol.ends_with("SSL") && !old.reaches_controllers() && !has_listener_tls_settings {
         // Until now the broker reached the controllers at the brokers' own listener, with the same certificate.
@@ -31,9 +33,12 @@ pub fn in_kraft_mode(id: NodeId, old: &BrokerConfig, controller: &Properties) ->
         }
     }
     let authority = format!("listener.name.{}.ssl.truststore.certificates", controller_listener.to_lowercase());
-    if let Some(certificates) = controller.get(&authority).filter(|_| protocol.ends_with("SSL")) {
+    if protocol.ends_with("SSL")
+        && let Some(certificates) = controller.get(&authority)
+    {
         add_authority(&mut new, name, certificates)?;
     }
+
     if old.has_controller_listener() {
         // The operator has configured how brokers talk to the controllers; the credentials may still be missing.
         let has_login = new.iter().any(|(key, _)| key.starts_with(&listener) && key.ends_with("sasl.jaas.config"));
@@ -48,6 +53,7 @@ pub fn in_kraft_mode(id: NodeId, old: &BrokerConfig, controller: &Properties) ->
         new.set(PROTOCOL_MAP, map);
         new.remove(&format!("{listener}sasl.enabled.mechanisms"));
     }
+
     if protocol.starts_with("SASL_") && controller.get("sasl.mechanism.controller.protocol") == Some("GSSAPI") {
         new.remove(&login);
         add_kerberos_login(&mut new, old, &listener, get("sasl.kerberos.service.name")?)?;
@@ -56,7 +62,8 @@ pub fn in_kraft_mode(id: NodeId, old: &BrokerConfig, controller: &Properties) ->
         // A user who is not a super user may lack ClusterAction, and a broker does not start without it.
         let authorizer = controller.get("authorizer.class.name").is_some_and(|class| !class.trim().is_empty());
         let super_users = controller.get("super.users").unwrap_or_default();
-        let is_super = |user: &str| super_users.split(';').any(|it| it.trim().strip_prefix("User:") == Some(user));
+        let is_super =
+            |user: &str| super_users.split(';').any(|entry| entry.trim().strip_prefix("User:") == Some(user));
         let module = build_broker_jaas_config(get(&users)?, |user| !authorizer || is_super(user))
             .map_err(|reason| ConfigError::new(format!("{users}: {reason}")))?;
         new.set("sasl.mechanism.controller.protocol", "PLAIN");
@@ -107,7 +114,7 @@ fn add_kerberos_login(
         let name = listener.split(':').next().unwrap_or_default();
         let mechanisms = new.get_for_listener(name, "sasl.enabled.mechanisms").unwrap_or("GSSAPI");
         mechanisms.contains("GSSAPI")
-            && matches!(SecurityProtocol::in_map(new.get(PROTOCOL_MAP), name), Ok(Some(it)) if it.sasl)
+            && matches!(SecurityProtocol::in_map(new.get(PROTOCOL_MAP), name), Ok(Some(protocol)) if protocol.sasl)
     };
     match module.map(str::to_owned) {
         Some(module) => new.set(&key, module),
