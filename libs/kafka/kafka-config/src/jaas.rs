@@ -109,14 +109,16 @@ pub fn parse_file(text: &str) -> Result<JaasSections, ConfigError> {
 fn parse_module(class: String, tokens: &mut JaasLexer<'_>) -> Result<LoginModule, ConfigError> {
     match tokens.read_token()? {
         Some(JaasToken::Word(flag)) if CONTROL_FLAGS.contains(&flag.to_ascii_lowercase().as_str()) => {}
-        _ => return Err(ConfigError::new(format!("the class is followed by none of {}", CONTROL_FLAGS.join(", ")))),
+        _ => {
+            return Err(ConfigError::new(format!("the class must be followed by one of {}", CONTROL_FLAGS.join(", "))));
+        }
     }
     let mut options = BTreeMap::new();
     loop {
         let name = match tokens.read_token()? {
             Some(JaasToken::Sign(';')) => break,
             Some(JaasToken::Word(name)) => name,
-            Some(_) => return Err(ConfigError::new("there is something else where an option's name belongs")),
+            Some(_) => return Err(ConfigError::new("an option does not begin with its name")),
             None => return Err(ConfigError::new("there is no ; at its end")),
         };
         let has_equals_sign = matches!(tokens.read_token()?, Some(JaasToken::Sign('=')));
@@ -250,7 +252,7 @@ mod tests {
             ("a.B required password \"hunter2\";", "an option has no value"),
             ("a.B required password=;", "an option has no value"),
             ("a.B required password=hunter2!;", "quotation marks"),
-            ("a.B required \"hunter2\"=x;", "where an option's name belongs"),
+            ("a.B required \"hunter2\"=x;", "does not begin with its name"),
             ("a.B required password=\"\\101hunter2\";", "character number"),
             ("a.B required; c.D required;", "more than one"),
         ] {

@@ -232,7 +232,7 @@ fn inspect_service(service: &BrokerService, target: &LaunchTarget<'_>) -> Vec<La
     if unit.list("ExecStart").len() > 1 {
         findings.push(Obstacle.about(
             "its service has several lines with ExecStart",
-            "make ExecStartPre of those that don't start the broker, and run `systemctl daemon-reload`",
+            "change those that don't start the broker to ExecStartPre, and run `systemctl daemon-reload`",
         ));
     }
 

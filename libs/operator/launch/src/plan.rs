@@ -210,14 +210,14 @@ fn inspect_process(process: &JavaProcess, overruled: &[&str], target: &LaunchTar
     if !options.is_empty() {
         findings.push(Change.about(
             format!("it loses options that Java {version} does not have: {options}"),
-            "if they have chosen or tuned the collector, watch the first broker's pauses",
+            "if these options select or tune the garbage collector, watch the first broker's GC pauses",
         ));
     }
 
     let names = overruled.join(", ");
     if !names.is_empty() {
         findings.push(Change.about(
-            format!("its service sets {names}, but it does not run with that; the values that it runs with are kept"),
+            format!("its service sets {names}, but the running broker has other values, and those are kept"),
             "if an edit of the service is waiting for a restart, restart the broker first, or add those options to \
              brokers.add_options of zk2kraft.toml",
         ));

@@ -29,7 +29,7 @@ pub async fn plan_restoration(request: &RestoreRequest, zookeeper: &ZooKeeperTar
     let present = backup::read_without_access_lists(zookeeper).await?;
     let blocked = blockers(&kept, &present, request.despite_brokers);
     if !blocked.is_empty() {
-        let failure = Failure::blocked("nothing was put back");
+        let failure = Failure::blocked("nothing was restored");
         return Err(blocked.into_iter().fold(failure, |failure, (reason, step)| failure.why(reason).next(step)));
     }
     let paths: Vec<_> = request.paths.iter().map(|path| format!("/{}", path.trim_matches('/'))).collect();
@@ -48,7 +48,7 @@ pub async fn restore(plan: RestorePlan, zookeeper: &ZooKeeperTarget) -> Result<(
     let session = zookeeper.connector.connect().await?;
     plan.carry_out(session.as_ref()).await.map_err(|error| {
         Failure::from(error)
-            .while_doing("not everything was put back")
+            .while_doing("not all znodes were restored")
             .next("run the same command again: it does the rest")
     })?;
     if let Err(error) = session.close().await {

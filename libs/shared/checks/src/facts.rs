@@ -1,4 +1,4 @@
-//! The input of the rules. A step gathers what the rules of its stage read, and notes that in
+//! The input of the rules. A step gathers what the rules for its occasion read, and notes that in
 //! [`ClusterFacts::gathered`].
 //!
 //! What could not be found out is a fact too, such as [`BrokerFacts::query_failures`], and has its own finding.
@@ -231,7 +231,7 @@ pub struct ZooKeeperFacts {
     pub problems: Vec<ImportProblem>,
     /// What can't be copied exactly as it is.
     pub warnings: Vec<ImportWarning>,
-    /// The topics that the brokers' controller has been deleting for longer than that takes; only looked for before a
+    /// The topics that the brokers' controller has been deleting for unusually long; only checked before a
     /// takeover.
     pub stuck_deletions: BTreeSet<String>,
     /// The brokers on which such a topic has replicas, as far as that was read.

@@ -203,7 +203,7 @@ fn list_logins(settings: &BrokerSettings, listener: &str) -> Vec<Option<ClientLo
 
 fn describe_outlook(software: &ClientSoftware, facts: &ClusterFacts) -> String {
     if facts.controllers.target != TargetRelease::Kafka4 {
-        return "Kafka 3.9 has dropped no client".to_owned();
+        return "Kafka 3.9 still supports all clients".to_owned();
     }
     if !software.is_named() {
         return "judged by its requests; brokers have no name either".to_owned();

@@ -87,7 +87,7 @@ async fn brokers_that_would_be_unserved_are_all_listed() {
     let alive = cluster.migrate(&[]).await;
     assert_refused(&alive, 3, &["6 brokers (1-6): alive", "--unserved-brokers"]);
     let taken = cluster.migrate(&["--unserved-brokers", "node.id=2"]).await;
-    assert_refused(&taken, 3, &["broker 2: a controller is to have the same id"]);
+    assert_refused(&taken, 3, &["broker 2: its id is also the node.id of a controller"]);
     assert_nothing_was_made(&cluster);
     brokers.release().await;
 }

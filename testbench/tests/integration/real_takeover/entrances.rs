@@ -43,7 +43,7 @@ const BLOCKERS: &[(Code, BlockerCause, &str)] = &[
         ControllerLines(&[WITH_LOGIN, "zk2kraft.quorum.voters=3000@192.0.2.1:1"]),
         "pose as a controller",
     ),
-    (Code::NodeIdTaken, ControllerLines(&["node.id=2", "zk2kraft.relay.plaintext="]), "the same id"),
+    (Code::NodeIdTaken, ControllerLines(&["node.id=2", "zk2kraft.relay.plaintext="]), "also the node.id"),
     (Code::BrokersUnserved, ControllerLines(&["listeners=", "zk2kraft.relay.plaintext="]), "left without a controller"),
     (
         Code::ControllerListenerOpen,
@@ -58,7 +58,7 @@ const BLOCKERS: &[(Code, BlockerCause, &str)] = &[
     (Code::AnonymousSuperUser, ControllerLines(&[AUTHORIZER, "super.users=User:ANONYMOUS"]), "would be super users"),
     (Code::ControllerNotSuperUser, ControllerLines(&[AUTHORIZER]), "not among the super.users"),
     (Code::NamedUsersOnly, ControllerLines(&["authorizer.class.name=a.B"]), "can't run this authorizer"),
-    (Code::BrokerUsersMissing, ControllerLines(&["authorizer.class.name=a.B"]), "who is a broker"),
+    (Code::BrokerUsersMissing, ControllerLines(&["authorizer.class.name=a.B"]), "which users are brokers"),
     (Code::Orphaned, OwnerlessZnode("/brokers/ids/9"), "belongs to no session"),
     (Code::OldClients, OnMachine("sed -i s/version=12/version=3/ metrics"), "Fetch version 3"),
     (

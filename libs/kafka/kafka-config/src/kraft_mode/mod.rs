@@ -291,7 +291,7 @@ fn is_plugin_key(key: &str) -> bool {
     !is_kafka_setting(key) && advice(key, "").is_none() && !has_kafkas_prefix
 }
 
-/// A configuration for a trial: with [`PASSWORD_PLACEHOLDER`] in place of each secret, and without the settings of
+/// A configuration for a smoke test: with [`PASSWORD_PLACEHOLDER`] in place of each secret, and without the settings of
 /// plug-ins. Kafka accepts that if it accepts `config`, because it validates neither when it reads a file. A config
 /// provider keeps its settings, because Kafka runs it even then.
 pub fn replace_secrets(config: &Properties) -> Properties {
@@ -367,7 +367,7 @@ mod tests {
     }
 
     #[test]
-    fn a_trial_learns_no_secret() {
+    fn a_smoke_test_learns_no_secret() {
         for (key, value, expected) in [
             ("ssl.key.password", "hush", Some(PASSWORD_PLACEHOLDER)),
             ("listener.name.controller.plain.sasl.jaas.config", "login", Some(PASSWORD_PLACEHOLDER)),

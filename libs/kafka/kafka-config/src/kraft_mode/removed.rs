@@ -59,8 +59,8 @@ pub const REMOVED: [RemovedSetting; 34] = [
         "passwords in dynamic configs are not encrypted in the metadata log: protect the controllers' directories",
     ),
     removed("delegation.token.master.key", &["delegation.token.secret.key"], "it was renamed"),
-    removed("controlled.shutdown.max.retries", &[], "the controller answers heartbeats until the broker may go"),
-    removed("controlled.shutdown.retry.backoff.ms", &[], "the controller answers heartbeats until the broker may go"),
+    removed("controlled.shutdown.max.retries", &[], "the broker sends heartbeats until it may shut down"),
+    removed("controlled.shutdown.retry.backoff.ms", &[], "the broker sends heartbeats until it may shut down"),
     removed("offsets.commit.required.acks", &[], "commits are always acknowledged by all in-sync replicas"),
     removed("leader.imbalance.per.broker.percentage", &[], "KRaft's controller balances by partition"),
     removed(

@@ -216,7 +216,7 @@ fn every_command_of_a_service_is_harmless_or_taken_out_or_a_finding() {
 }
 
 #[test]
-fn the_service_does_what_a_wrapper_did_as_root_and_a_trial_gets_its_sandbox() {
+fn the_service_does_what_a_wrapper_did_as_root_and_a_smoke_test_gets_its_sandbox() {
     let old = JavaProcess { output: Some(OutputFile { path: "/out".to_owned(), appends: true }), ..process("", "") };
     let supplied = ProcessContext::parse("", "User: root\nMax open files 1024 1024 files");
     let lines =

@@ -99,7 +99,7 @@ impl SavedConversion {
         self.export.push(format!("--broker-dir={id}={place}/{rest}"));
     }
 
-    /// That of the working directory.
+    /// Reads the conversion that was saved in the working directory.
     ///
     /// # Errors
     /// There is none in this folder.
@@ -111,7 +111,8 @@ impl SavedConversion {
         })
     }
 
-    /// One that has stopped the brokers, and has not ended. Brokers that run again may have changed, so they are read anew.
+    /// A conversion that has stopped the brokers, and has not ended.
+    /// Brokers that run again may have changed, so they are read anew.
     ///
     /// # Errors
     /// Docker can't be asked.

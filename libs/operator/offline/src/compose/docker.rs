@@ -64,7 +64,7 @@ impl ServiceContainer {
         let id = project.run(&["ps", "--quiet", service]).await?;
         if id.lines().count() != 1 {
             return Err(Failure::failed(format!(
-                "the service {service} has {} containers that run",
+                "the service {service} has {} running containers",
                 id.lines().count()
             ))
             .next("start it as it is; each broker needs a service of its own"));
@@ -123,10 +123,11 @@ impl ServiceContainer {
     }
 }
 
-/// A container of the new image that waits. It is removed when this is dropped, and after ten minutes at the latest.
-pub(super) struct TrialContainer(String);
+/// An idle container of the new image, in which the smoke tests run. It is removed when this is dropped, and after ten
+/// minutes at the latest.
+pub(super) struct SmokeTestContainer(String);
 
-impl TrialContainer {
+impl SmokeTestContainer {
     /// It can read the volumes of the container `beside`.
     pub(super) async fn start(image: &str, beside: &str, user: &str) -> Result<Self, Failure> {
         let volumes = format!("--volumes-from={beside}:ro");
@@ -151,9 +152,9 @@ impl TrialContainer {
     }
 }
 
-impl Drop for TrialContainer {
+impl Drop for SmokeTestContainer {
     fn drop(&mut self) {
-        let record = RecordedCommand::begin("Docker", "end the trial", &format!("docker rm --force {}", self.0));
+        let record = RecordedCommand::begin("Docker", "end the smoke test", &format!("docker rm --force {}", self.0));
         record.end(&std::process::Command::new("docker").args(["rm", "--force", &self.0]).output());
     }
 }

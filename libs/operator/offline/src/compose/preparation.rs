@@ -25,7 +25,7 @@ use preflight::{ZooKeeperSource, gather};
 use serde_json::{Value, json};
 
 use super::conversion::{BrokerAddress, SavedConversion, ZOOKEEPER_FILE};
-use super::docker::{ServiceContainer, TrialContainer};
+use super::docker::{ServiceContainer, SmokeTestContainer};
 use super::node::{QuorumLogin, derive_admin_settings, derive_node};
 use super::override_file::{has_override, require_override_is_read};
 use super::project::{ComposeProject, USUAL_OVERRIDE};
@@ -106,7 +106,7 @@ fn find_addresses(
     {
         return Err(Failure::blocked(format!("broker {id} runs, and its service is not named"))
             .with_code(MessageCode::BrokerUnnamed.about(id))
-            .next("name all, because they are converted at once"));
+            .next("name the services of all brokers, because they are converted together"));
     }
     let find = |ComposeBroker { container, broker }: &ComposeBroker| {
         let registered =
@@ -250,8 +250,8 @@ fn require_no_override(project: &ComposeProject) -> Result<(), Failure> {
         .next("if it is yours, move its lines into your compose file, because compose reads only one such file"))
 }
 
-/// Reads and tries everything, and writes the folder `kraft`. The brokers go on as they are. `on_progress` is called with
-/// each line for the operator.
+/// Reads the cluster, smoke-tests the new image, and writes the folder `kraft`. The brokers keep running unchanged.
+/// `on_progress` is called with each line for the operator.
 ///
 /// # Errors
 /// A broker or ZooKeeper can't be read, or there is a blocker.
@@ -308,8 +308,8 @@ pub async fn prepare_conversion(
     let login = QuorumLogin { user: format!("node-{}", generate_digits(8)?), password: generate_digits(48)? };
 
     on_progress(&format!("trying {}", request.image));
-    let trial = TrialContainer::start(&request.image, &first.container.id, &user).await?;
-    let image = TriedImage::inspect(trial.reach()?, &request.image).await?;
+    let smoke_test = SmokeTestContainer::start(&request.image, &first.container.id, &user).await?;
+    let image = TriedImage::inspect(smoke_test.reach()?, &request.image).await?;
     let mut facts = ClusterFacts { accepted: request.accepted.clone(), ..ClusterFacts::default() };
     facts.controllers.target = image.version.target();
     let mut volume_lines = String::new();

@@ -78,7 +78,7 @@ pub(super) fn plan_quorum(
     }));
     reasons.extend(judged.lost_topics.iter().map(|topic| {
         format!(
-            "ZooKeeper has nothing of topic {topic}, so Kafka would set its messages aside: if it was deleted on purpose, move its directories \
+            "ZooKeeper has no metadata for topic {topic}, so Kafka would set its messages aside: if it was deleted on purpose, move its directories \
              out of the volumes; otherwise check that this is the brokers' ZooKeeper, with its own volume"
         )
     }));

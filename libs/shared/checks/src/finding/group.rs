@@ -1,4 +1,4 @@
-//! Findings that say the same thing of several brokers, topics and the like, told once.
+//! Findings that say the same thing of several brokers, topics and the like, reported once.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -33,7 +33,7 @@ impl FindingGroup<'_> {
         PrintableText(summarize_subjects(&self.subjects)).to_string()
     }
 
-    /// The other way on, if there is one.
+    /// How to accept these findings instead of fixing them, if that is possible.
     pub fn describe_acceptance(&self) -> Option<String> {
         if self.accept.is_empty() {
             return None;

@@ -97,7 +97,7 @@ impl BrokerAbsence<'_> {
         if !self.outdated.is_empty() {
             let file = write_partitions(&format!("elect-without-broker-{id}.json"), &self.outdated);
             steps.push(format!(
-                "let replicas lead that are out of sync, which loses their newest messages: `{}`",
+                "elect out-of-sync replicas as leaders, which loses the newest messages: `{}`",
                 tools.elect_out_of_sync(&file)
             ));
             files.push(file);
@@ -121,7 +121,7 @@ impl BrokerAbsence<'_> {
             files.push(file);
         }
         if needs_stand_in {
-            steps.push("stop that broker once its folder has no partition any longer".to_owned());
+            steps.push("stop that broker once no partition is left in its folder".to_owned());
         }
 
         let steps: String = (1..).zip(steps).map(|(number, step)| format!("\n{number}. {step}")).collect();

@@ -40,7 +40,8 @@ pub(super) fn log_directories(facts: &ClusterFacts) -> Vec<Finding> {
     let is_written_later = facts.brokers.old_release() == Some(BrokerRelease::V2_8)
         && facts.brokers.protocols.values().min().is_some_and(|oldest| *oldest >= ProtocolVersion::OLDEST_SUPPORTED);
     if !is_written_later {
-        let cause = "no partition.metadata, so a broker in KRaft mode would set it aside, and begin without messages";
+        let cause =
+            "no partition.metadata, so a broker in KRaft mode would set it aside, and start with an empty replica";
         let remedy = "restart that broker with inter.broker.protocol.version 2.8 or later: it writes the file";
         for path in &directories.without_topic_id {
             found.push(Finding::new(Code::TopicIdMissing, FindingSubject::Directory(path.clone()), cause, remedy));

@@ -46,7 +46,7 @@ pub(super) fn unknown_settings(ClusterFacts { brokers, controllers, machines, ..
         (true, _) => Some(Finding::new(
             code_after_login,
             *id,
-            format!("it can't be asked as the controllers will ask it ({why})"),
+            format!("it can't be queried with the controllers' client settings ({why})"),
             "check zk2kraft.client.* in secrets/controllers.properties and zk2kraft.toml, and that this machine reaches the brokers",
         )),
         (false, Some(_)) => None,

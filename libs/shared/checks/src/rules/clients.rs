@@ -67,7 +67,10 @@ pub(super) fn old_clients(facts: &ClusterFacts) -> Vec<Finding> {
     }
 
     if !earlier.is_empty() {
-        let cause = format!("Kafka 4 refuses these requests, of which none has come for a day:{}", join(&earlier));
+        let cause = format!(
+            "Kafka 4 refuses these requests, although none of them was sent in the last day:{}",
+            join(&earlier)
+        );
         let remedy = "make sure that these clients are gone, and don't only run less often".to_owned();
         found.push(Finding::with_lines(Code::OldClientsEarlier, subject(), cause, remedy));
     }
@@ -78,7 +81,7 @@ pub(super) fn old_clients(facts: &ClusterFacts) -> Vec<Finding> {
             Code::ClientsCounted,
             subject(),
             cause,
-            "check yourself the clients that have not run in that time",
+            "clients that have not run in that time are not covered, so check those yourself",
         ));
     }
     found
@@ -99,7 +102,7 @@ pub(super) fn unsupported_software(facts: &ClusterFacts) -> Vec<Finding> {
             cause += ". The listener has other logins too, and the brokers don't show which one it uses";
         }
         if connections == 0 {
-            cause += ". It is not connected now, and may be a job";
+            cause += ". It is not connected now, and may be a scheduled job";
         }
         let remedy = format!(
             "{upgrade}. A broker remembers the old name until it is restarted, so accept this once you have upgraded every program that uses it, including jobs; {GO_TO_3_9}"

@@ -23,7 +23,7 @@ pub(super) fn taken_ids(facts: &ClusterFacts) -> Vec<Finding> {
             Finding::new(
                 Code::NodeIdTaken,
                 id,
-                "a controller is to have the same id, and can't",
+                "its id is also the node.id of a controller",
                 "choose a node.id that no broker has",
             )
         })
@@ -184,7 +184,7 @@ pub(super) fn joined_networks(facts: &ClusterFacts) -> Vec<Finding> {
         );
         let remedy = format!(
             "name the controllers by their addresses in the network of {name}, and give {}NAME of the other listeners their own; or, if \
-             only those can reach the controllers' ports without a login who can reach {name} at the brokers, set {}={name}",
+             a firewall limits the controllers' ports without a login to the hosts that can reach {name} at the brokers, set {}={name}",
             keys::RELAY_PREFIX,
             keys::FIREWALLED_LISTENERS
         );
@@ -442,9 +442,9 @@ mod tests {
         let mut facts = ClusterFacts::default();
         facts.controllers.relays.insert("PLAINTEXT".into(), kafka_config::SecurityProtocol::PLAINTEXT);
         facts.brokers.add_answer(NodeId(1), Err(ChannelError::transient("no route")));
-        for stage in [crate::CheckOccasion::Takeover, crate::CheckOccasion::InCharge] {
+        for occasion in [crate::CheckOccasion::Takeover, crate::CheckOccasion::InCharge] {
             assert_eq!(
-                crate::check_part(stage, &[crate::FactSource::Settings], &facts)
+                crate::check_part(occasion, &[crate::FactSource::Settings], &facts)
                     .iter()
                     .map(|it| it.code)
                     .collect::<Vec<_>>(),
@@ -489,14 +489,14 @@ mod tests {
             };
             let mut facts = ClusterFacts { controllers, ..ClusterFacts::default() };
             facts.brokers.settings.insert(NodeId(1), BrokerSettings::of([("listeners", listeners)]));
-            for stage in [
+            for occasion in [
                 crate::CheckOccasion::Launch,
                 crate::CheckOccasion::Start,
                 crate::CheckOccasion::Takeover,
                 crate::CheckOccasion::InCharge,
             ] {
-                let is_found = crate::check(stage, &facts).iter().any(|it| it.code == Code::AnonymousSuperUser);
-                assert_eq!(is_found, is_refused, "{relay}, {auth}, {listeners}, {stage:?}");
+                let is_found = crate::check(occasion, &facts).iter().any(|it| it.code == Code::AnonymousSuperUser);
+                assert_eq!(is_found, is_refused, "{relay}, {auth}, {listeners}, {occasion:?}");
             }
         }
     }

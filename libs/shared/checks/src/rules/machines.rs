@@ -52,7 +52,7 @@ fn explain(fault: &MachineFault) -> Option<(Code, String, String)> {
         ),
         MachineFault::ReleaseDoesNotRun(why) => unfit(
             format!("the new release does not run: {why}"),
-            "unpack all of it, where the server's user can read it. The controllers' user is that in controllers.user: let \
+            "unpack all of it, where the server's user can read it. The controllers run as controllers.user: let \
              others read the release (`chmod -R o+rX`), or name the brokers' user there",
         ),
         MachineFault::ConfigRefused(why) => (
@@ -78,7 +78,7 @@ fn explain(fault: &MachineFault) -> Option<(Code, String, String)> {
         ),
         MachineFault::PluginTrialFailed { user, why } => (
             Code::PluginTrialFailed,
-            format!("Kafka's controller was tried alone with the authorizer and the principal builder, and did not get to work: {why}"),
+            format!("Kafka's controller did not become ready in a smoke test with the authorizer and the principal builder: {why}"),
             format!(
                 "brokers and controllers will log in there as {user}: have your authorizer allow that user everything, from 127.0.0.1 too, \
                  under the name that the builder gives it; give the classes their files on this machine, and their settings in zk2kraft.toml"
@@ -98,7 +98,7 @@ fn explain(fault: &MachineFault) -> Option<(Code, String, String)> {
         MachineFault::NoAgent(why) => (
             Code::AgentUnusable,
             format!("beside its old release it needs the Java agent in KRaft mode: {why}"),
-            "docs/guides/old-releases.md has what the agent needs, and the way without it".to_owned(),
+            "docs/guides/old-releases.md explains what the agent needs, and how to migrate without it".to_owned(),
         ),
         MachineFault::ChangedFile(what) => (
             Code::FileChanged,
@@ -109,7 +109,7 @@ fn explain(fault: &MachineFault) -> Option<(Code, String, String)> {
         MachineFault::VolatileDirectory(path) => (
             Code::LogDirectoryVolatile,
             format!("a reboot may empty {path}. On ZooKeeper the broker would refill it, but in KRaft mode it does not start"),
-            "move it to a lasting disk, or have its service format it before each start: the runbook in `installation` will have the command".to_owned(),
+            "move it to a persistent disk, or have its service format it before each start: the runbook in `installation` will have the command".to_owned(),
         ),
         MachineFault::ControllersExposed { cause, remedy } => (Code::ControllersExposed, cause.clone(), remedy.clone()),
         MachineFault::ClosedPort(_) => return None,
@@ -254,7 +254,7 @@ pub(super) fn logging_files(facts: &ClusterFacts) -> Vec<Finding> {
     let finding = |machine: &MachineFacts| {
         let path = machine.logging_file.as_ref()?;
         let cause = format!(
-            "Kafka 4 has Log4j 2, which reads {path} only as far as its bridge for Log4j 1 goes, without KafkaLog4jAppender, and with a T in %d{{ISO8601}}"
+            "Kafka 4 has Log4j 2, which reads {path} through its limited bridge for Log4j 1: KafkaLog4jAppender is missing, and there is a T in %d{{ISO8601}}"
         );
         let remedy = "look at the first broker's logs. After the migration convert the file, and name it with -Dlog4j2.configurationFile in KAFKA_LOG4J_OPTS";
         Some(Finding::new(Code::LoggingChanges, subject(machine), cause, remedy))

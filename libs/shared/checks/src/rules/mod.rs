@@ -1,4 +1,4 @@
-//! The table of all rules, with the source of the facts that each needs, and the stages at which each is applied.
+//! The table of all rules, with the source of the facts that each needs, and the occasions on which each is applied.
 
 mod absent_brokers;
 mod broker_files;
@@ -49,8 +49,8 @@ pub enum CheckOccasion {
 
 type CheckRule = fn(&ClusterFacts) -> Vec<Finding>;
 
-/// A rule without a stage is only for [`check_all`]: the copy and the claim refuse the same by themselves, or it blocks
-/// nothing.
+/// A rule without an occasion is only for [`check_all`]: the copy and the claim refuse the same by themselves, or it
+/// blocks nothing.
 const RULES: &[(CheckRule, FactSource, &[CheckOccasion])] = {
     use CheckOccasion::{FirstStart, HandOver, InCharge, Launch, Permit, Report, Restart, Start, Takeover};
     use FactSource::{
@@ -133,18 +133,18 @@ pub fn check_all(facts: &ClusterFacts) -> Vec<Finding> {
     order_findings(RULES.iter().flat_map(|(rule, ..)| rule(facts)).collect(), facts)
 }
 
-/// Applies the rules of one stage. A rule whose source was not gathered reports that as a blocker. Every other finding
-/// is also one of [`check_all`] for the same facts.
-pub fn check(stage: CheckOccasion, facts: &ClusterFacts) -> Vec<Finding> {
-    let missing = list_due_rules(stage).filter(|(_, source)| !facts.gathered.contains(source));
+/// Applies the rules for one occasion. A rule whose source was not gathered reports that as a blocker. Every other
+/// finding is also one of [`check_all`] for the same facts.
+pub fn check(occasion: CheckOccasion, facts: &ClusterFacts) -> Vec<Finding> {
+    let missing = list_due_rules(occasion).filter(|(_, source)| !facts.gathered.contains(source));
     let missing = missing.filter_map(|(_, source)| report_not_gathered(source, facts));
-    order_findings(list_due_rules(stage).flat_map(|(rule, _)| rule(facts)).chain(missing).collect(), facts)
+    order_findings(list_due_rules(occasion).flat_map(|(rule, _)| rule(facts)).chain(missing).collect(), facts)
 }
 
-/// Applies only those rules of a stage that need these sources, which the caller has just read. It is for a step that
-/// reads its sources at different moments, and says nothing about the other rules.
-pub fn check_part(stage: CheckOccasion, sources: &[FactSource], facts: &ClusterFacts) -> Vec<Finding> {
-    let rules = list_due_rules(stage).filter(|(_, source)| sources.contains(source));
+/// Applies only those rules for an occasion that need these sources, which the caller has just read. It is for a step
+/// that reads its sources at different moments, and says nothing about the other rules.
+pub fn check_part(occasion: CheckOccasion, sources: &[FactSource], facts: &ClusterFacts) -> Vec<Finding> {
+    let rules = list_due_rules(occasion).filter(|(_, source)| sources.contains(source));
     order_findings(rules.flat_map(|(rule, _)| rule(facts)).collect(), facts)
 }
 
@@ -154,8 +154,8 @@ pub fn check_controller_login(facts: &ClusterFacts) -> Vec<Finding> {
     order_findings(controllers::password_in_clear(facts), facts)
 }
 
-fn list_due_rules(stage: CheckOccasion) -> impl Iterator<Item = (CheckRule, FactSource)> {
-    RULES.iter().filter(move |(.., stages)| stages.contains(&stage)).map(|(rule, source, _)| (*rule, *source))
+fn list_due_rules(occasion: CheckOccasion) -> impl Iterator<Item = (CheckRule, FactSource)> {
+    RULES.iter().filter(move |(.., occasions)| occasions.contains(&occasion)).map(|(rule, source, _)| (*rule, *source))
 }
 
 fn report_not_gathered(source: FactSource, facts: &ClusterFacts) -> Option<Finding> {
@@ -179,11 +179,11 @@ mod tests {
 
     use super::*;
 
-    /// If a row changes, so must the steps that apply its stage with [`check_part`].
+    /// If a row changes, so must the steps that check its occasion with [`check_part`].
     #[test]
     fn a_stage_passes_only_with_each_of_its_sources() {
         use FactSource::*;
-        for (stage, sources) in [
+        for (occasion, sources) in [
             (CheckOccasion::Launch, &[ControllerFile, Registrations][..]),
             (CheckOccasion::FirstStart, &[ControllerFile, ZnodeAccess]),
             (CheckOccasion::Start, &[ControllerFile, Registrations, AccessControl, Settings]),
@@ -196,15 +196,15 @@ mod tests {
         ] {
             let check_without = |missing: Option<FactSource>| {
                 let gathered = sources.iter().copied().filter(|it| Some(*it) != missing).collect();
-                let found = check(stage, &ClusterFacts { gathered, ..ClusterFacts::default() });
+                let found = check(occasion, &ClusterFacts { gathered, ..ClusterFacts::default() });
                 found.iter().map(|it| (it.severity, it.subject.to_string())).collect::<Vec<_>>()
             };
-            assert_eq!(check_without(None), [], "{stage:?}");
+            assert_eq!(check_without(None), [], "{occasion:?}");
             for source in sources {
                 assert_eq!(
                     check_without(Some(*source)),
                     [(Severity::Blocker, source.describe().to_owned())],
-                    "{stage:?}"
+                    "{occasion:?}"
                 );
             }
         }

@@ -40,8 +40,8 @@ pub(super) fn unsupported_releases(ClusterFacts { brokers, controllers, .. }: &C
 
 pub(super) fn releases_to_follow(ClusterFacts { brokers, controllers, .. }: &ClusterFacts) -> Vec<Finding> {
     let version = controllers.metadata_version;
-    let way = "new brokers run with a small Java agent until the end of the migration. docs/guides/old-releases.md has what it changes, \
-                 and the way without it, which takes an upgrade to Kafka 3.9 first";
+    let way = "new brokers run with a small Java agent until the end of the migration. docs/guides/old-releases.md explains what it changes, \
+                 and how to migrate without it, which takes an upgrade to Kafka 3.9 first";
     let finding = |(id, release): (&NodeId, &BrokerRelease)| match release.highest_metadata_version() {
         Some(fits) if fits < version => Some(Finding::new(
             Code::MetadataVersion,
@@ -65,7 +65,7 @@ pub(super) fn check_message_format(key: &str, format: &str) -> Option<(String, S
     if ProtocolVersion::parse(format)? >= ProtocolVersion::WITH_LEADER_EPOCHS {
         return None;
     }
-    let cause = format!("{key} is {format}, which has no leader epochs, so replicas could come to differ unnoticed");
+    let cause = format!("{key} is {format}, which has no leader epochs, so replicas could diverge unnoticed");
     let how = if key == MESSAGE_FORMAT {
         "from every broker's file, with one rolling restart"
     } else {

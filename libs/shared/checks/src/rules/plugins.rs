@@ -22,7 +22,7 @@ pub(super) fn unaccepted_classes(facts: &ClusterFacts) -> Vec<Finding> {
         return Vec::new();
     }
     let remedy = format!(
-        "list those who need that, and whom the class allows everything, in {}; then accept this finding, or write {}=true into a controller's own file",
+        "list the users who need such changes, and to whom the class allows everything, in {}; then accept this finding, or write {}=true into a controller's own file",
         keys::ADMIN_USERS,
         keys::NAMED_USERS_ONLY
     );
@@ -62,7 +62,7 @@ pub(super) fn missing_broker_users(facts: &ClusterFacts) -> Vec<Finding> {
              {kind}:ANONYMOUS, and every client that reaches the controllers' relays without a login can then act as a broker",
             keys::BROKER_USERS
         );
-        let cause = "the controllers can't ask it who is a broker, so they would refuse the brokers' requests";
+        let cause = "the controllers can't run this class to find out which users are brokers, so they would refuse the brokers' requests";
         Some(Finding::new(Code::BrokerUsersMissing, subject(settings.foreign_authorizer().or(builder)?), cause, remedy))
     };
     list_settings(facts).filter_map(finding).collect()

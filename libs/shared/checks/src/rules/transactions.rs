@@ -21,7 +21,7 @@ pub(super) fn stuck_transactions(facts: &ClusterFacts) -> Vec<Finding> {
         Vec::from_iter(stuck.iter().map(|((topic, number), offset)| format!("{topic}-{number} at offset {offset}")));
     let subject = FindingSubject::Other(abbreviate_list(&affected, NAMED_MAX, affected.len()));
     let cause = "a transaction has been open for over a minute, by its timestamps, so `read_committed` consumers and compaction \
-                 stop there. It may hang, or only be long";
+                 stop there. It may be hanging, or just long-running";
     let remedy = format!(
         "check again after `transaction.max.timeout.ms` (15 minutes by default). If the offset is the same, it hangs: abort it \
          as in `{}`, with the tool of Kafka 3.0 or later (docs/guides/troubleshooting.md)",

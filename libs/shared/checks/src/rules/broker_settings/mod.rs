@@ -260,8 +260,9 @@ fn mechanism_unknown(broker: &BrokerSettings) -> Option<SettingFault> {
     }
     let is_known = |name: &str| [GSSAPI, OAUTHBEARER].contains(&name) || name.parse::<SaslMechanism>().is_ok();
     let other = broker.get(MECHANISM).filter(|name| !is_known(name))?;
-    let cause =
-        format!("brokers authenticate to each other with {other} ({MECHANISM}), which a controller can't follow");
+    let cause = format!(
+        "brokers authenticate to each other with {other} ({MECHANISM}), which zk2kraft's controllers don't support"
+    );
     Some((cause, "switch them to PLAIN, SCRAM, Kerberos, OAUTHBEARER or mTLS first".to_owned()))
 }
 
