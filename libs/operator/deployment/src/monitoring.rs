@@ -11,7 +11,7 @@ const PAGE: &str = "docs/reference/monitoring.md";
 /// A hostile broker could otherwise open a port on the controllers' machines, so only the operator adds options. They give Kafka's
 /// controllers this `access`, such as "JMX at port 9090".
 fn advise_on_options(file: &MigrationFile, access: &str, options: &[String]) -> String {
-    if options.iter().all(|it| file.controllers.add_options.contains(it)) {
+    if options.iter().all(|option| file.controllers.add_options.contains(option)) {
         return format!(
             "after the hand-over: move those alerts to {access}, which Kafka's controllers will have instead"
         );

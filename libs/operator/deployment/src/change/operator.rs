@@ -319,8 +319,11 @@ fn explain_failed_start(restart: &BrokerRestart, output: &ScriptOutput) -> Failu
         }
     }
     commands.push(&restart.start);
-    Failure::failed(format!("the broker on {host} has its files, and does not run"))
-        .whys((!journal.is_empty()).then_some(journal))
+    let mut failure = Failure::failed(format!("the broker on {host} has its files, and does not run"));
+    if !journal.is_empty() {
+        failure = failure.why(journal);
+    }
+    failure
         .next("if it was started, fix what its log shows")
         .next(format!("start it with `{}`, then run the same command again", commands.join("; ")))
 }

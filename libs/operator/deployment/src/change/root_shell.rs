@@ -135,7 +135,10 @@ impl MachineChanger for RootShell {
     async fn restart(&self, restart: &BrokerRestart, stop_by: Instant) -> Result<SwitchOutcome, Failure> {
         // The deadline is in the machine's own time, so its clock need not agree with ours.
         let (second, read_at) = restart.clock;
-        let last_second = stop_by.checked_duration_since(read_at).map_or(0, |left| second + left.as_secs());
+        let last_second = match stop_by.checked_duration_since(read_at) {
+            Some(time_left) => second + time_left.as_secs(),
+            None => 0,
+        };
         let script = render_restart(restart, last_second);
         let advise =
             |failure: Failure| failure.next("fix that, then run the same command again: it goes on with this broker");

@@ -78,11 +78,19 @@ pub struct ContainerFiles {
     pub(crate) classes: BTreeSet<PluginClass>,
 }
 
+/// The files that a broker's settings and options name. It has no `Debug`, because they may contain passwords.
+struct NamedFiles {
+    /// The content of each, by its path.
+    originals: BTreeMap<String, Vec<u8>>,
+    /// The paths of those in the old image that are too large to be copied.
+    too_large: BTreeSet<String>,
+}
+
 /// Names the copy of each file after its content, so that brokers with the same file share it. Returns the names by the old paths, and
 /// the contents by the names. A file that names others is named after them.
 fn name_copies(originals: BTreeMap<String, Vec<u8>>) -> (CopiedPaths, BTreeMap<String, Vec<u8>>) {
     let names_another =
-        |bytes: &[u8]| list_named_paths(&String::from_utf8_lossy(bytes)).any(|it| originals.contains_key(it));
+        |bytes: &[u8]| list_named_paths(&String::from_utf8_lossy(bytes)).any(|path| originals.contains_key(path));
     let mut ordered = Vec::from_iter(&originals);
     ordered.sort_by_key(|(_, bytes)| names_another(bytes));
     let mut copied = CopiedPaths::default();
@@ -136,6 +144,7 @@ impl ContainerBroker {
                 .because(&failure)
                 .next("see that it runs, then run the same command again")
         })?;
+
         let dirs = found.list_log_dirs();
         let reading = shell_command!(
             "describe_container; emit_file meta-0 {}",
@@ -143,16 +152,18 @@ impl ContainerBroker {
         );
         let script = found.introduce_to(begin_script()).then(reading);
         let output = found.machine.run("read the broker's container", &script).await?;
-        let meta = read_log_directory(&output, 0, &PathBuf::new()).ok().and_then(|it| it.properties);
+
+        let meta = read_log_directory(&output, 0, &PathBuf::new()).ok().and_then(|dir| dir.properties);
         let Some((_, meta)) = meta else {
             return Err(Failure::failed(format!(
                 "the first log directory of {name} has no meta.properties that can be read"
             ))
             .next("wait until that broker has started, then run the same command again"));
         };
+
         let status = output.text("status");
         let number =
-            |field| status.lines().find_map(|it| it.strip_prefix(field)?.split_whitespace().next()?.parse().ok());
+            |field| status.lines().find_map(|line| line.strip_prefix(field)?.split_whitespace().next()?.parse().ok());
         Ok(Self {
             process: parse_process(&output).with_absolute_paths(),
             id: meta.node_id,
@@ -162,7 +173,7 @@ impl ContainerBroker {
             addresses: output
                 .text("addresses")
                 .lines()
-                .filter(|it| !it.starts_with("127."))
+                .filter(|address| !address.starts_with("127."))
                 .map(str::to_owned)
                 .collect(),
             found,
@@ -176,7 +187,7 @@ impl ContainerBroker {
 
     /// Whether this is a name or an address that its next container may not have.
     pub fn is_passing_host(&self, host: &str, definition: &ContainerDefinition) -> bool {
-        self.addresses.iter().any(|it| it == host) || !definition.keeps_name && host == self.host_name
+        self.addresses.iter().any(|address| address == host) || !definition.keeps_name && host == self.host_name
     }
 
     fn script(&self) -> ShellScript {
@@ -260,12 +271,14 @@ impl ContainerBroker {
             log,
             try_ports(addresses)
         );
+
         let began = SystemTime::now();
         let output = match self.call("inspect the broker's container", look).await {
             Ok(output) => output,
             Err(failure) => return (facts.with(describe_failure(&failure)), Vec::new()),
         };
         add_conditions(&mut facts, &output, began);
+
         let mut listed = Vec::new();
         let mut troubles = Vec::new();
         for (number, dir) in dirs.iter().enumerate() {
@@ -274,6 +287,7 @@ impl ContainerBroker {
                 Err(cause) => troubles.push((cause.to_string(), "repair it".to_owned())),
             }
         }
+
         let written = self.found.config.log_dirs();
         let is_lasting =
             |dir: &&PathBuf| written.contains(dir) && is_within(&dir.to_string_lossy(), &definition.lasting_mounts);
@@ -293,6 +307,7 @@ impl ContainerBroker {
                 ));
             }
         }
+
         if output.has("records") && self.found.config.get("process.roles").is_none() {
             troubles.push(describe_leftover_log(&log, false));
         }
@@ -320,6 +335,37 @@ impl ContainerBroker {
         Ok(paths)
     }
 
+    /// Reads the files that these texts name, and that the next container will not have by itself.
+    async fn read_named_files(
+        &self,
+        mut texts: Vec<String>,
+        definition: &ContainerDefinition,
+    ) -> Result<NamedFiles, Failure> {
+        let mut originals = BTreeMap::<String, Vec<u8>>::new();
+        let mut too_large = BTreeSet::new();
+        // A JAAS file may name a keytab.
+        for _ in 0..2 {
+            let named =
+                texts.iter().flat_map(|text| list_named_paths(text)).filter(|path| !originals.contains_key(*path));
+            let paths = self.select_passing(named.map(str::to_owned).collect(), definition).await?;
+            let mut reading = shell_command!(":");
+            for (number, path) in paths.iter().enumerate() {
+                reading += shell_command!("; read_named_file file-{} {}", number, path);
+            }
+            let output = self.call("read the files that the broker names", reading).await?;
+            texts.clear();
+            for (number, path) in paths.into_iter().enumerate() {
+                if let Some(bytes) = output.bytes(&format!("file-{number}")) {
+                    texts.extend(String::from_utf8(bytes.to_vec()).ok().filter(|text| text.contains("LoginModule")));
+                    originals.insert(path, bytes.to_vec());
+                } else if output.has(&format!("large-file-{number}")) && !is_within(&path, &definition.mounts) {
+                    too_large.insert(path);
+                }
+            }
+        }
+        Ok(NamedFiles { originals, too_large })
+    }
+
     /// Reads the files that the broker names, and derives its launch with the settings `new`. `options` are those for Java to add, and to drop.
     ///
     /// # Errors
@@ -332,37 +378,27 @@ impl ContainerBroker {
         [added, dropped]: [&[String]; 2],
     ) -> Result<ContainerFiles, Failure> {
         let options =
-            self.process.options().into_iter().filter(|it| !dropped.iter().any(|begin| it.starts_with(begin)));
+            self.process.options().into_iter().filter(|option| !dropped.iter().any(|begin| option.starts_with(begin)));
         let values = new.iter().chain(self.found.config.written().iter()).map(|(_, value)| value);
-        let mut texts = Vec::from_iter(options.chain(values).map(str::to_owned));
+        let texts = Vec::from_iter(options.chain(values).map(str::to_owned));
+        let NamedFiles { originals, too_large } = self.read_named_files(texts, definition).await?;
         let mut needed_in_image = definition.programs.clone();
-        let mut originals = BTreeMap::<String, Vec<u8>>::new();
-        // A JAAS file may name a keytab.
-        for _ in 0..2 {
-            let named = texts.iter().flat_map(|it| list_named_paths(it)).filter(|it| !originals.contains_key(*it));
-            let paths = self.select_passing(named.map(str::to_owned).collect(), definition).await?;
-            let mut reading = shell_command!(":");
-            for (number, path) in paths.iter().enumerate() {
-                reading += shell_command!("; read_named_file file-{} {}", number, path);
-            }
-            let output = self.call("read the files that the broker names", reading).await?;
-            texts.clear();
-            for (number, path) in paths.into_iter().enumerate() {
-                if let Some(bytes) = output.bytes(&format!("file-{number}")) {
-                    texts.extend(String::from_utf8(bytes.to_vec()).ok().filter(|it| it.contains("LoginModule")));
-                    originals.insert(path, bytes.to_vec());
-                } else if output.has(&format!("large-file-{number}")) && !is_within(&path, &definition.mounts) {
-                    needed_in_image.insert(path);
-                }
-            }
-        }
+        needed_in_image.extend(too_large);
+
         let (copied, copies) = name_copies(originals);
         let source = &self.found.config_path;
         let is_source_passing = !self.select_passing([source.clone()].into(), definition).await?.is_empty();
         let lasting_source = if is_source_passing { None } else { Some(source.clone()) };
-        let settings = new.iter().fold(Properties::new(), |all, (key, value)| all.with(key, copied.redirect(value)));
+
+        let mut settings = Properties::new();
+        for (key, value) in new.iter() {
+            settings = settings.with(key, copied.redirect(value));
+        }
         let listeners =
             Vec::from_iter(new.iter().filter(|(key, _)| ["listeners", "advertised.listeners"].contains(key)));
+        let passing_name = if definition.keeps_name { None } else { Some(self.host_name.as_str()) };
+        let mut added_options = Vec::from_iter(allowed_urls_option(new));
+        added_options.extend_from_slice(added);
         let target = ContainerTarget {
             name: self.name(),
             release: &image.release,
@@ -371,11 +407,12 @@ impl ContainerBroker {
             supplied: &definition.variables,
             addresses: &self.addresses,
             node_address: definition.node_address.as_deref(),
-            passing_name: (!definition.keeps_name).then_some(&self.host_name),
-            added_options: &Vec::from_iter(allowed_urls_option(new).into_iter().chain(added.iter().cloned())),
+            passing_name,
+            added_options: &added_options,
             dropped_options: dropped,
         };
         let launch = ContainerLaunch::derive(&self.process, &copied, &listeners, &target);
+
         let mut classes = list_plugins(&self.found.referenced.resolve(new));
         classes.extend(list_login_modules(&self.found.read_jaas().await?));
         Ok(ContainerFiles { settings, launch, copied, lasting_source, copies, needed_in_image, classes })

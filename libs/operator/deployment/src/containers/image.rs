@@ -29,7 +29,7 @@ impl TriedImage {
         let script = begin_script().then(shell_command!("inspect_image"));
         let output = container.run("look at the new image", &script).await?;
         let installed = InstalledRelease::parse(&output, None);
-        let version = installed.version.as_ref().and_then(|it| it.parse().ok());
+        let version = installed.version.as_ref().and_then(|version| version.parse().ok());
         match (version, installed.java.as_ref().map(|java| java.version)) {
             (Some(version), Ok(java_version)) => {
                 Ok(Self { container, release: output.text("release"), version, java_version, installed })
@@ -55,22 +55,24 @@ impl TriedImage {
     pub async fn try_files(&self, files: &ContainerFiles, facts: &mut MachineFacts) -> Result<(), Failure> {
         let variable = |name: &str| files.launch.variables.get(name).map_or("", String::as_str);
         let as_arguments =
-            |words: Vec<&str>| words.iter().map(|it| shell_command!(" {}", it)).collect::<ShellCommand>();
+            |words: Vec<&str>| words.iter().map(|word| shell_command!(" {}", word)).collect::<ShellCommand>();
         let flags =
-            ["KAFKA_JVM_PERFORMANCE_OPTS", "KAFKA_OPTS"].into_iter().flat_map(|it| variable(it).split_whitespace());
+            ["KAFKA_JVM_PERFORMANCE_OPTS", "KAFKA_OPTS"].into_iter().flat_map(|name| variable(name).split_whitespace());
+
         // The files and variables that such a reference leads to are not in this container.
         let has_references = files.settings.get("config.providers").is_some();
         let trial = shell_command!(
             "list_missing{}; try_options{}; {}; {}",
             as_arguments(files.needed_in_image.iter().map(String::as_str).collect()),
-            as_arguments(flags.filter(|it| it.starts_with("-XX:")).collect()),
+            as_arguments(flags.filter(|flag| flag.starts_with("-XX:")).collect()),
             load_classes(&files.classes),
             validate_config_command(&files.settings),
         );
         let output = self.call("have the new image read the broker's new file", variable("CLASSPATH"), trial).await?;
+
         add_release(facts, &self.installed, &output, files.classes.clone());
         if has_references {
-            facts.faults.retain(|it| !matches!(it, MachineFault::ConfigRefused(_)));
+            facts.faults.retain(|fault| !matches!(fault, MachineFault::ConfigRefused(_)));
             facts.faults.push(MachineFault::NotChecked("its new file, because that has config.providers".to_owned()));
         }
         facts.faults.extend(output.text("missing").lines().map(|name| MachineFault::Unusable {
@@ -78,20 +80,26 @@ impl TriedImage {
             remedy:
                 "build an image that has it, or change the container's definition so that it does without".to_owned(),
         }));
+
         let mut stores = files.settings.iter().filter(|(key, _)| key.ends_with("store.location"));
-        let has_copied_store = stores.any(|(_, path)| files.copies.keys().any(|it| path.ends_with(it)));
-        facts.faults.extend(has_copied_store.then(|| MachineFault::LaunchChanges {
-            cause: "it will read copies of its certificates, which your renewals don't reach".to_owned(),
-            remedy: "before they expire, renew the copies too, or name a mounted store in the new settings".to_owned(),
-        }));
-        facts.faults.extend(output.has("refused-options").then(|| MachineFault::Unusable {
-            cause: format!(
-                "Java {} does not start with its options: {}",
-                self.java_version,
-                output.text("refused-options").replace('\n', " ")
-            ),
-            remedy: "take that option out of the container's definition".to_owned(),
-        }));
+        let has_copied_store = stores.any(|(_, path)| files.copies.keys().any(|copy| path.ends_with(copy)));
+        if has_copied_store {
+            facts.faults.push(MachineFault::LaunchChanges {
+                cause: "it will read copies of its certificates, which your renewals don't reach".to_owned(),
+                remedy: "before they expire, renew the copies too, or name a mounted store in the new settings"
+                    .to_owned(),
+            });
+        }
+        if output.has("refused-options") {
+            facts.faults.push(MachineFault::Unusable {
+                cause: format!(
+                    "Java {} does not start with its options: {}",
+                    self.java_version,
+                    output.text("refused-options").replace('\n', " ")
+                ),
+                remedy: "take that option out of the container's definition".to_owned(),
+            });
+        }
         Ok(())
     }
 

@@ -9,7 +9,7 @@ pub(super) const IMAGE_VOLUME: &str = "/var/lib/kafka/data";
 pub(super) fn meets_image_volume(log_dir: &Path, mounts: &[String]) -> bool {
     let volume = Path::new(IMAGE_VOLUME);
     let is_hidden = log_dir.starts_with(volume)
-        && !mounts.iter().map(Path::new).any(|it| it.starts_with(volume) && log_dir.starts_with(it));
+        && !mounts.iter().map(Path::new).any(|mount| mount.starts_with(volume) && log_dir.starts_with(mount));
     is_hidden || volume.parent() == Some(log_dir)
 }
 
@@ -20,21 +20,41 @@ pub fn list_called_programs(command: &[&str]) -> Vec<String> {
         [shell, flags, script, ..] if is_shell(shell) && flags.starts_with('-') && flags.ends_with('c') => script,
         _ => "",
     };
-    let mut open_quote = None;
-    let unquoted = script.chars().map(|it| match open_quote {
-        None if it != '"' && it != '\'' => it,
-        _ => {
-            open_quote = open_quote.or(Some(it)).filter(|quote| open_quote.is_none() || *quote != it);
-            '?'
-        }
-    });
-    let unquoted = String::from_iter(unquoted).replace("\\\n", " ");
+    let unquoted = mask_quoted_text(script).replace("\\\n", " ");
     let is_plain = |word: &&str| {
-        word.starts_with(|it: char| it == '/' || it.is_ascii_alphabetic())
-            && word.chars().all(|it| it.is_ascii_alphanumeric() || "/._-".contains(it))
+        word.starts_with(|first: char| first == '/' || first.is_ascii_alphabetic())
+            && word.chars().all(|character| character.is_ascii_alphanumeric() || "/._-".contains(character))
     };
-    let called = unquoted.split(['|', '&', ';', '\n']).filter_map(|it| it.split_whitespace().next()).filter(is_plain);
-    command.first().copied().into_iter().chain(called).map(str::to_owned).collect()
+    let first_words = unquoted.split(['|', '&', ';', '\n']).filter_map(|part| part.split_whitespace().next());
+
+    let mut programs = Vec::new();
+    if let Some(program) = command.first() {
+        programs.push((*program).to_owned());
+    }
+    programs.extend(first_words.filter(is_plain).map(str::to_owned));
+    programs
+}
+
+/// The script with `?` in the place of each quotation mark, and of each character between two of them.
+fn mask_quoted_text(script: &str) -> String {
+    let mut masked = String::new();
+    let mut open_quote = None;
+    for character in script.chars() {
+        match open_quote {
+            None if character == '"' || character == '\'' => {
+                open_quote = Some(character);
+                masked.push('?');
+            }
+            None => masked.push(character),
+            Some(quote) => {
+                if character == quote {
+                    open_quote = None;
+                }
+                masked.push('?');
+            }
+        }
+    }
+    masked
 }
 
 #[cfg(test)]

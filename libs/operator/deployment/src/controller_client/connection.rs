@@ -54,7 +54,8 @@ impl RemoteController {
         let purpose = format!("send the controller the request `{}`", name_request(request));
         let record = RecordedCommand::begin(&self.host, &purpose, &self.command);
         let answer = ask_remote(&self.host, &self.command, request, progress).await;
-        record.end_with(if answer.is_ok() { "succeeded" } else { "failed" });
+        let result = if answer.is_ok() { "succeeded" } else { "failed" };
+        record.end_with(result);
         answer
     }
 }
@@ -88,9 +89,12 @@ async fn ask_remote<T: DeserializeOwned>(
                     continue;
                 }
                 let failure = not_reached(host, command, &reason, stderr);
-                let unknown = "it may have done what you asked all the same: `zk2kraft status` shows it";
-                let again = "if that controller has died, another one leads soon: run the same command again";
-                Err(if request.survives_disconnect() { failure.why(unknown).next(again) } else { failure })
+                if !request.survives_disconnect() {
+                    return Err(failure);
+                }
+                Err(failure
+                    .why("it may have done what you asked all the same: `zk2kraft status` shows it")
+                    .next("if that controller has died, another one leads soon: run the same command again"))
             }
             Err(_) => {
                 let reason = format!("there was no answer within {} s", REMOTE_STATUS_TIMEOUT.as_secs());

@@ -49,20 +49,22 @@ impl ControllerClient {
         mut progress: impl FnMut(RequestProgress),
     ) -> Result<T, Failure> {
         // The last answer may be an hour old, so a step is only sent to a controller that has just said that it leads.
-        let known = self.cached_leader.lock().clone().filter(|_| !request.survives_disconnect());
-        if let Some(leader) = known {
+        let known = self.cached_leader.lock().clone();
+        if let Some(leader) = known
+            && !request.survives_disconnect()
+        {
             match leader.ask_with_progress(request, &mut progress).await {
                 // Such a request can be repeated, and the next leader may answer it.
                 Err(failure) if failure.exit() != ExitStatus::Blocked => *self.cached_leader.lock() = None,
                 answer => {
-                    *self.cached_leader.lock() = answer.is_ok().then_some(leader);
+                    *self.cached_leader.lock() = if answer.is_ok() { Some(leader) } else { None };
                     return answer;
                 }
             }
         }
         let leader = self.find_leader().await?;
         let answer = leader.ask_with_progress(request, progress).await;
-        *self.cached_leader.lock() = answer.is_ok().then_some(leader);
+        *self.cached_leader.lock() = if answer.is_ok() { Some(leader) } else { None };
         answer
     }
 

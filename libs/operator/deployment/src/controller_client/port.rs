@@ -92,18 +92,15 @@ impl ActiveController for ControllerClient {
         let report: RollbackReport = self
             .ask(&ControlRequest::Rollback { dry_run, election_seconds: election_max.as_secs(), despite_brokers })
             .await?;
-        let is_plain = report.restart.is_empty()
-            && report.leftover_topics.is_empty()
-            && report.marked_for_deletion.is_empty()
-            && report.absent.is_empty()
-            && report.leftover_replicas.is_empty();
-        Ok(RoleReturn {
-            remarks: if is_plain {
-                Vec::new()
-            } else {
-                describe_rollback(&RollbackReport { steps: Vec::new(), ..report.clone() })
-            },
-            troubles: report.troubles,
-        })
+        let has_leftovers = !report.leftover_topics.is_empty()
+            || !report.marked_for_deletion.is_empty()
+            || !report.leftover_replicas.is_empty();
+        let names_brokers = !report.restart.is_empty() || !report.absent.is_empty();
+        let remarks = if has_leftovers || names_brokers {
+            describe_rollback(&RollbackReport { steps: Vec::new(), ..report.clone() })
+        } else {
+            Vec::new()
+        };
+        Ok(RoleReturn { remarks, troubles: report.troubles })
     }
 }

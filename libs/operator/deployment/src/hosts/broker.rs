@@ -75,8 +75,10 @@ impl<'a> BrokerHost<'a> {
             .await
             .map_err(|failure| place.doubt(failure))?;
         place.check_id(&found.config)?;
+
         let script = found.introduce_to(begin_script(file, id)).then(shell_command!("read_service"));
         let output = found.machine.run("read the broker's service, and list the Javas", &script).await?;
+
         let mut broker = Self {
             file,
             id,
@@ -142,7 +144,10 @@ impl<'a> BrokerHost<'a> {
     }
 
     pub(crate) fn runs_on_zookeeper(&self) -> bool {
-        self.found.process.as_ref().is_some_and(|it| it.has_old_file || self.config().get("process.roles").is_none())
+        self.found
+            .process
+            .as_ref()
+            .is_some_and(|process| process.has_old_file || self.config().get("process.roles").is_none())
     }
 
     pub(super) fn locate_starter(&self) -> String {
@@ -177,6 +182,7 @@ impl<'a> BrokerHost<'a> {
     pub async fn inspect(&self, new: Option<&Properties>, addresses: &[String]) -> (MachineFacts, Vec<BrokerDir>) {
         let mut facts = MachineFacts::new(self.host(), Some(self.id));
         facts.faults.extend(self.zookeeper_dependency.as_ref().map(describe_failure));
+
         let dirs = self.found.list_log_dirs();
         let logs: BTreeSet<_> = dirs.iter().map(|dir| dir.join(PARTITION_DIR)).chain([self.metadata_log()]).collect();
         let mut script = self
@@ -195,6 +201,7 @@ impl<'a> BrokerHost<'a> {
         if runs_on_zookeeper {
             script = script.then(read_clients());
         }
+
         let look = async {
             let began = SystemTime::now();
             let output = self.found.machine.run("inspect the broker's machine", &script).await?;
@@ -205,6 +212,7 @@ impl<'a> BrokerHost<'a> {
             Ok(both) => both,
             Err(failure) => return (facts.with(describe_failure(&failure)), Vec::new()),
         };
+
         trial.add_to(&mut facts);
         if let Some(running) = &self.found.process
             && runs_on_zookeeper
@@ -213,9 +221,16 @@ impl<'a> BrokerHost<'a> {
             process.context.directory = self.found.resolve(Path::new("")).display().to_string();
             facts.monitoring = advise_on_monitoring(self.file, &process);
         }
-        let counters = (runs_on_zookeeper && trial.has_tools()).then(|| BrokerCounters::of(&output));
-        self.clients.replace(counters.as_ref().map(|it| assemble_reading(&output, it, &list_summaries(&output), &[])));
-        facts.requests = counters.map(|it| it.map(|it| it.requests));
+
+        if runs_on_zookeeper && trial.has_tools() {
+            let counters = BrokerCounters::of(&output);
+            self.clients.replace(Some(assemble_reading(&output, &counters, &list_summaries(&output), &[])));
+            facts.requests = Some(counters.map(|counters| counters.requests));
+        } else {
+            self.clients.replace(None);
+            facts.requests = None;
+        }
+
         let listed = self.add_log_directories(&mut facts, &output, &logs);
         (facts, listed)
     }
@@ -256,6 +271,7 @@ impl<'a> BrokerHost<'a> {
                     .push(MachineFault::LogDirectory { cause: cause.to_string(), remedy: "repair it".to_owned() }),
             }
         }
+
         let is_migrating = has_migration_settings(self.config());
         let is_leftover = |name: String| output.has(&name) && !(is_migrating && output.text(&name).is_empty());
         let is_converted = self.config().get("process.roles").is_some();
@@ -276,14 +292,19 @@ impl<'a> BrokerHost<'a> {
             _ => Ok(Properties::new()),
         };
         facts.faults.extend(logging.as_ref().ok().and_then(find_narrow_logger));
+
+        let unchecked = |file: &str, failure: Failure| {
+            MachineFault::NotChecked(format!("the classes in its {file} file ({failure})"))
+        };
         let mut classes = list_plugins(&self.found.referenced.resolve(new));
-        let unread = [
-            self.found.read_jaas().await.map(|it| classes.extend(list_login_modules(&it))).err().map(|it| ("JAAS", it)),
-            logging.map(|it| classes.extend(list_appenders(&it))).err().map(|it| ("logging", it)),
-        ];
-        let unchecked =
-            |(file, failure)| MachineFault::NotChecked(format!("the classes in its {file} file ({failure})"));
-        facts.faults.extend(unread.into_iter().flatten().map(unchecked));
+        match self.found.read_jaas().await {
+            Ok(jaas) => classes.extend(list_login_modules(&jaas)),
+            Err(failure) => facts.faults.push(unchecked("JAAS", failure)),
+        }
+        match logging {
+            Ok(logging) => classes.extend(list_appenders(&logging)),
+            Err(failure) => facts.faults.push(unchecked("logging", failure)),
+        }
         classes
     }
 
@@ -309,12 +330,12 @@ impl<'a> BrokerHost<'a> {
         };
         let cause = "for its extra restart on ZooKeeper, lines are added to its present file".to_owned();
         let remedy = "pause your configuration management until the broker runs in KRaft mode".to_owned();
-        match output
-            .text("managers")
-            .lines()
-            .next()
-            .or(output.has("generated").then_some("the tool that generates that file"))
-        {
+        let managers = output.text("managers");
+        let mut manager = managers.lines().next();
+        if manager.is_none() && output.has("generated") {
+            manager = Some("the tool that generates that file");
+        }
+        match manager {
             Some(manager) => {
                 MachineFault::LaunchUncertain { cause: format!("{cause}, and {manager} may take them out"), remedy }
             }
@@ -325,9 +346,12 @@ impl<'a> BrokerHost<'a> {
     /// Checks who owns the log directories, because the config file may have no broker id.
     fn find_other_owner(&self, dirs: &[BrokerDir]) -> Option<MachineFault> {
         let owners: Vec<_> = dirs.iter().filter_map(|dir| Some(&dir.properties.as_ref()?.1)).collect();
-        let is_own =
-            !owners.is_empty() && owners.iter().all(|it| it.node_id == self.id && it.cluster_id == self.file.cluster);
-        (!is_own).then(|| MachineFault::Unusable {
+        let is_own = !owners.is_empty()
+            && owners.iter().all(|owner| owner.node_id == self.id && owner.cluster_id == self.file.cluster);
+        if is_own {
+            return None;
+        }
+        Some(MachineFault::Unusable {
             cause: format!("the log directories in {} are not those of this broker", self.found.config_path),
             remedy: format!("correct brokers.config or brokers.hosts in {FILE_NAME}"),
         })
@@ -354,9 +378,11 @@ fn describe_private_directory(dir: &Path) -> MachineFault {
 
 /// Each release moves classes from the package `kafka` to `org.apache.kafka`.
 fn find_narrow_logger(logging: &Properties) -> Option<MachineFault> {
-    let with_appender = |logger| logging.get(logger).filter(|it| it.contains(','));
-    let value =
-        with_appender("log4j.logger.kafka").filter(|_| with_appender("log4j.logger.org.apache.kafka").is_none())?;
+    let with_appender = |logger| logging.get(logger).filter(|value| value.contains(','));
+    let value = with_appender("log4j.logger.kafka")?;
+    if with_appender("log4j.logger.org.apache.kafka").is_some() {
+        return None;
+    }
     Some(MachineFault::LaunchChanges {
         cause: "its file for Log4j has an appender only for the logger kafka, and the new release logs much as org.apache.kafka".to_owned(),
         remedy: format!("add log4j.logger.org.apache.kafka={value} to that file; the broker need not be restarted"),

@@ -88,10 +88,12 @@ impl<'a> BrokerPlace<'a> {
     pub(super) fn find_zookeeper_dependency(&self, output: &ScriptOutput) -> Option<Failure> {
         let names = output.text("zookeeper-services").replace('\n', ", ");
         let service = self.file.brokers.service_of(self.id)?;
-        (!names.is_empty()).then(|| {
-            Failure::blocked(format!("{service} requires {names}, so shutting ZooKeeper down would stop the broker"))
-                .next(format!("take {names} out of Requires=, Requisite=, BindsTo= and PartOf= in {service}, and run `systemctl daemon-reload`; After= may stay, and the broker need not be restarted"))
-        })
+        if names.is_empty() {
+            return None;
+        }
+        let failure =
+            Failure::blocked(format!("{service} requires {names}, so shutting ZooKeeper down would stop the broker"));
+        Some(failure.next(format!("take {names} out of Requires=, Requisite=, BindsTo= and PartOf= in {service}, and run `systemctl daemon-reload`; After= may stay, and the broker need not be restarted")))
     }
 
     /// Configuration management may purge drop-ins that it does not know.
@@ -122,6 +124,7 @@ impl<'a> BrokerPlace<'a> {
             .call("read the broker's state", shell_command!("read_state"))
             .await
             .map_err(|failure| self.doubt(failure))?;
+
         let read = |name| output.bytes(name).map(ConfigFile::new);
         let locate = |path: &str| format!("{}:{path}", self.machine.host);
         let (location, file, unused_file) = match (read("kraft-config"), read("own-file")) {
@@ -132,15 +135,13 @@ impl<'a> BrokerPlace<'a> {
             ),
             (None, own) => (locate(&self.config), own.unwrap_or_default(), None),
         };
-        file.parse().map_or(Ok(()), |it| self.check_id(&it.into()))?;
+        if let Ok(settings) = file.parse() {
+            self.check_id(&settings.into())?;
+        }
+
         // An operator who has moved on to files of their own has one for KRaft mode in the old place.
         let has_lost_drop_in =
-            output.has("other-launch") && unused_file.as_ref().is_some_and(|it| !it.file.is_for_kraft_mode());
-        let [old, new] = ["old-process", "activity"].map(|it| parse_process(&output.nested(it).unwrap_or_default()));
-        let is_compared = !new.words.is_empty() && !self.file.accept.covers(Code::LaunchDiffers, self.id);
-        let old_settings = read("zookeeper-file").and_then(|it| it.parse().ok()).unwrap_or_default();
-        let listeners =
-            old.words.iter().rev().find_map(|it| it.strip_prefix("listeners=")).or(old_settings.get("listeners"));
+            output.has("other-launch") && unused_file.as_ref().is_some_and(|unused| !unused.file.is_for_kraft_mode());
         let service_fault = if has_lost_drop_in {
             Some(self.explain_lost_drop_in(output.has("kraft-file")))
         } else if let Some(dependency) = self.find_zookeeper_dependency(&output) {
@@ -148,17 +149,28 @@ impl<'a> BrokerPlace<'a> {
         } else {
             self.judge_next_start(&output, &file).await
         };
+
         let ignored_change = self.find_ignored_change(&output, &file, unused_file.as_ref()).await;
+
+        let old = parse_process(&output.nested("old-process").unwrap_or_default());
+        let new = parse_process(&output.nested("activity").unwrap_or_default());
+        let is_compared = !new.words.is_empty() && !self.file.accept.covers(Code::LaunchDiffers, self.id);
+        let old_settings = read("zookeeper-file").and_then(|old_file| old_file.parse().ok()).unwrap_or_default();
+        let listeners =
+            old.words.iter().rev().find_map(|word| word.strip_prefix("listeners=")).or(old_settings.get("listeners"));
+        let losses = if is_compared {
+            list_losses(&old, &new, &self.file.brokers.drop_options, listeners.unwrap_or_default())
+        } else {
+            Vec::new()
+        };
+        let journal = redact_output(&output.text("journal"), &old);
+
         Ok(BrokerState {
             location,
             file,
             unused_file,
             copies: locate(&locate_copies(self.file, self.id)),
-            losses: if is_compared {
-                list_losses(&old, &new, &self.file.brokers.drop_options, listeners.unwrap_or_default())
-            } else {
-                Vec::new()
-            },
+            losses,
             zookeeper_file: read("zookeeper-file"),
             kraft_file: read("kraft-file"),
             has_original_file: output.has("original-file"),
@@ -166,7 +178,7 @@ impl<'a> BrokerPlace<'a> {
             is_running: output.has("running"),
             is_switching: output.has("switching"),
             has_failed: output.has("failed"),
-            journal: Some(redact_output(&output.text("journal"), &old)).filter(|it| !it.is_empty()),
+            journal: if journal.is_empty() { None } else { Some(journal) },
             service_fault,
             ignored_change,
         })

@@ -105,7 +105,7 @@ impl<'a> ControllerHost<'a> {
 
     pub(super) fn script(&self) -> ShellScript {
         let Self { file, id, .. } = self;
-        let service = controller_unit(file, *id).0;
+        let service = if self.uses_systemd() { controller_unit(file, *id).0 } else { String::new() };
         ShellScript::new(FUNCTIONS)
             .for_user(&file.controllers.user)
             .with("has_one_tenant", file.statefulset.is_some().to_string())
@@ -116,7 +116,7 @@ impl<'a> ControllerHost<'a> {
             .with("named_java", file.brokers.java.as_deref().unwrap_or_default())
             .with("kafka_file", file.controllers.kafka_file(*id))
             .with("own_file", self.own_file())
-            .with("service", if self.uses_systemd() { service.as_str() } else { "" })
+            .with("service", service)
     }
 
     pub(super) async fn call(&self, purpose: &str, command: ShellCommand) -> Result<ScriptOutput, Failure> {
@@ -141,6 +141,7 @@ impl<'a> ControllerHost<'a> {
         let reading = self.call("read the controller's state", shell_command!("read_state"));
         let (output, status) = tokio::join!(reading, place.ask(&ControlRequest::Status));
         let output = output?;
+
         let data_dir = format!("{}:{}", self.host(), self.file.controllers.data_dir(self.id));
         if let Some(meta) = output.bytes("meta").map(Properties::from_latin1).transpose()? {
             let cluster = meta.get("cluster.id").unwrap_or_default();
@@ -155,6 +156,7 @@ impl<'a> ControllerHost<'a> {
                 .next(format!("choose another controllers.data_directory in {FILE_NAME}")));
             }
         }
+
         let data_dir = classify_data_dir(&output);
         Ok(ControllerState {
             data_dir,
@@ -162,14 +164,16 @@ impl<'a> ControllerHost<'a> {
             has_files_set_aside: output.has("raft-set-aside"),
             has_failed: output.has("failed"),
             // A controller still answers for a moment after its work has ended.
-            status: status.ok().filter(|_| data_dir == DataDirState::Ours),
+            status: if data_dir == DataDirState::Ours { status.ok() } else { None },
         })
     }
 
     /// Adds the service to the files that the controller needs, each by its path there.
     pub(super) fn with_unit(&self, mut files: BTreeMap<String, Vec<u8>>) -> BTreeMap<String, Vec<u8>> {
-        let (name, text) = controller_unit(self.file, self.id);
-        files.extend(self.uses_systemd().then(|| (format!("{UNITS}/{name}"), text.into_bytes())));
+        if self.uses_systemd() {
+            let (name, text) = controller_unit(self.file, self.id);
+            files.insert(format!("{UNITS}/{name}"), text.into_bytes());
+        }
         files
     }
 
@@ -191,22 +195,35 @@ impl<'a> ControllerHost<'a> {
         }
         wanted.insert(self.file.controllers.program.clone(), program.checksum.clone());
         let output = self.call("compare the controller's files with this folder", reading).await?;
+
         let found = output.text("checksums");
         let installed = output.bytes(&self.own_file());
         let old = Properties::from_latin1(installed.unwrap_or_default())?;
-        wanted.retain(|path, sum| !found.lines().any(|it| it == format!("{sum}  {path}")));
-        let changed = [keys::PEER_VOTERS, keys::VOTERS, keys::LISTENER_NAMES]
-            .into_iter()
-            .find_map(|key| Some((old.get(key)?, new.get(key)?)).filter(|(old, new)| old != new))
-            .map(|(old, new)| format!("they have {old}, but the hosts, ids, ports and listener under [controllers] in {FILE_NAME} give {new}"));
-        let authority = old
-            .get(keys::PEER_TRUSTSTORE)
-            .filter(|path| wanted.contains_key(*path) && found.contains(path))
-            .map(|_| "their certificates are from another authority than those in secrets/".to_owned());
+        wanted.retain(|path, sum| !found.lines().any(|line| line == format!("{sum}  {path}")));
+
+        let mut quorum_changes = Vec::new();
+        for key in [keys::PEER_VOTERS, keys::VOTERS, keys::LISTENER_NAMES] {
+            if let Some(old_value) = old.get(key)
+                && let Some(new_value) = new.get(key)
+                && old_value != new_value
+            {
+                quorum_changes.push(format!(
+                    "they have {old_value}, but the hosts, ids, ports and listener under [controllers] in {FILE_NAME} give {new_value}"
+                ));
+                break;
+            }
+        }
+        if let Some(truststore) = old.get(keys::PEER_TRUSTSTORE)
+            && wanted.contains_key(truststore)
+            && found.contains(truststore)
+        {
+            quorum_changes.push("their certificates are from another authority than those in secrets/".to_owned());
+        }
+
         let replaced = wanted.keys().filter_map(|path| Some((path.clone(), output.bytes(path)?.to_vec())));
         Ok(OutdatedFiles {
             replaced: ReplacedFiles(replaced.collect()),
-            quorum_changes: changed.into_iter().chain(authority).collect(),
+            quorum_changes,
             paths: wanted.into_keys().collect(),
             installed_settings: installed.map(|_| old),
             new_settings: new,
@@ -218,7 +235,7 @@ impl<'a> ControllerHost<'a> {
     pub async fn read_journal(&self) -> Result<String, Failure> {
         self.call("read the controller's log", shell_command!("read_journal \"$service\""))
             .await
-            .map(|it| it.text("journal"))
+            .map(|output| output.text("journal"))
     }
 
     /// Where the program is uploaded to. Controllers may share a machine.
@@ -247,16 +264,18 @@ impl<'a> ControllerHost<'a> {
     pub async fn listen(&self, program: &OwnProgram) -> Result<(), Failure> {
         let addresses =
             Vec::from_iter(self.file.list_listeners().map(|(name, _)| self.file.bound_address(name, self.id)));
-        let binds_name = addresses.iter().any(|it| it.starts_with(&format!("{}:", self.host())));
+        let binds_name = addresses.iter().any(|address| address.starts_with(&format!("{}:", self.host())));
         if binds_name && self.has_name_on_loopback().await? {
             return Err(Failure::blocked(
                 "its own name resolves to the loopback interface there, so no other machine would reach its controller",
             )
             .next(format!("write listen_host = \"0.0.0.0\" under [controllers] in {FILE_NAME}")));
         }
+
         let copy = self.locate_program_copy();
         self.call("make a folder for this program", shell_command!("prepare_upload")).await?;
         self.machine.upload(&program.path, &copy).await?;
+
         let sandbox =
             if self.uses_systemd() { encode_command(&render_lines(&list_sandbox_lines(&[]))) } else { String::new() };
         let command = shell_command!("{} controller listen{}", copy, as_arguments(addresses));
@@ -266,12 +285,13 @@ impl<'a> ControllerHost<'a> {
             .then(shell_command!("check_program {} {}", copy, program.checksum))
             .then(shell_command!("listen {} {}", copy, command.to_string()));
         let output = self.machine.run("try the controller's ports and its sandbox", &script).await?;
-        match output.has("listening") {
-            false => Err(Failure::failed("a controller could not listen there")
-                .why(output.text("not-listening"))
-                .next(format!("in {FILE_NAME}, choose another controllers.first_port, or set controllers.listen_host if that name is not one of the machine's own addresses"))),
-            true => Ok(()),
+
+        if output.has("listening") {
+            return Ok(());
         }
+        Err(Failure::failed("a controller could not listen there")
+            .why(output.text("not-listening"))
+            .next(format!("in {FILE_NAME}, choose another controllers.first_port, or set controllers.listen_host if that name is not one of the machine's own addresses")))
     }
 
     /// Stops the process with which `check` has tried the ports.
@@ -298,17 +318,24 @@ impl<'a> ControllerHost<'a> {
         let release = self.find_release().await?;
         let classes = kafka_properties.map(list_plugins).unwrap_or_default();
         let mut inspection = shell_command!("inspect_services; inspect_machine \"$data\"; {}", try_ports(addresses));
-        if let Some(kafkas) = kafka_properties.filter(|_| release.is_runnable()) {
+        if let Some(kafkas) = kafka_properties
+            && release.is_runnable()
+        {
             inspection += shell_command!("; {}; {}", validate_config_command(kafkas), load_classes(&classes));
         }
         let began = SystemTime::now();
         let output = self.call_tool("inspect the controller's machine", release.java_home(), inspection).await?;
         add_conditions(facts, &output, began);
         add_release(facts, &release, &output, classes);
-        facts.faults.extend(output.has("no-systemd").then_some(MachineFault::NoSystemd));
+        if output.has("no-systemd") {
+            facts.faults.push(MachineFault::NoSystemd);
+        }
 
-        let lacks_class = facts.faults.iter().any(|it| matches!(it, MachineFault::MissingClass(..)));
-        if let Some(kafkas) = kafka_properties.filter(|_| release.is_runnable() && !lacks_class) {
+        let lacks_class = facts.faults.iter().any(|fault| matches!(fault, MachineFault::MissingClass(..)));
+        if let Some(kafkas) = kafka_properties
+            && release.is_runnable()
+            && !lacks_class
+        {
             facts.faults.extend(self.try_plugins(kafkas, release.java_home()).await);
         }
         if self.uses_systemd() && facts.faults.is_empty() {
@@ -321,11 +348,20 @@ impl<'a> ControllerHost<'a> {
     /// Kafka's own.
     async fn try_plugins(&self, kafka_properties: &Properties, java_home: &str) -> Option<MachineFault> {
         let trial = PluginTrial::of(kafka_properties)?;
-        let fault = self.run_trial(&trial, java_home).await.map_or_else(Some, |output| trial.assess_trial(&output));
-        let Some(strangers) = trial.without_super_users().filter(|_| fault.is_none()) else { return fault };
+        let fault = match self.run_trial(&trial, java_home).await {
+            Ok(output) => trial.assess_trial(&output),
+            Err(fault) => Some(fault),
+        };
+        if fault.is_some() {
+            return fault;
+        }
+
         // This time the authorizer may refuse.
-        let output = self.run_trial(&PluginTrial::of(&strangers)?, java_home).await;
-        output.map_or_else(Some, |output| find_broken_plugin(&output))
+        let without_super_users = trial.without_super_users()?;
+        match self.run_trial(&PluginTrial::of(&without_super_users)?, java_home).await {
+            Ok(output) => find_broken_plugin(&output),
+            Err(fault) => Some(fault),
+        }
     }
 
     async fn run_trial(&self, trial: &PluginTrial<'_>, java_home: &str) -> Result<ScriptOutput, MachineFault> {
@@ -347,7 +383,7 @@ impl<'a> ControllerHost<'a> {
             .await?
             .version
             .ok_or_else(|| "there is no Kafka".to_owned())
-            .and_then(|it| it.parse::<KafkaRelease>().map_err(|error| error.to_string()))
+            .and_then(|version| version.parse::<KafkaRelease>().map_err(|error| error.to_string()))
             .map_err(missing)
     }
 
@@ -367,7 +403,8 @@ impl<'a> ControllerHost<'a> {
     /// The machine can't be reached, or Kafka would not start.
     pub async fn check_kafka(&self, file: &Properties) -> Result<(), Failure> {
         let release = self.find_release().await?;
-        let java_home = release.java.clone().map_err(|it| it.while_doing(format!("on {}", self.host())))?.home;
+        let java_home =
+            release.java.clone().map_err(|failure| failure.while_doing(format!("on {}", self.host())))?.home;
         let validating = self.call_tool("have Kafka read its file", &java_home, validate_config_command(file));
         let launching = async {
             let mut facts = MachineFacts::default();
@@ -377,14 +414,16 @@ impl<'a> ControllerHost<'a> {
         match parse_storage_tool_output(&output.text("kafka")).unwrap_or_else(|error| Some(error.to_string())) {
             None => {
                 // The rules of an authorizer may have changed since `check`.
-                let fault = self.try_plugins(file, &java_home).await;
-                let machines = fault.into_iter().map(|it| MachineFacts::new(self.host(), None).with(it)).collect();
+                let mut machines = Vec::new();
+                if let Some(fault) = self.try_plugins(file, &java_home).await {
+                    machines.push(MachineFacts::new(self.host(), None).with(fault));
+                }
                 let mut found = check_part(
                     CheckOccasion::Restart,
                     &[FactSource::Machines],
                     &ClusterFacts { machines, ..ClusterFacts::default() },
                 );
-                found.retain(|it| it.severity == Severity::Blocker);
+                found.retain(|finding| finding.severity == Severity::Blocker);
                 refuse(&found, &format!("Kafka's controller would not work on {}", self.host()))
             }
             Some(why) => Err(Failure::blocked(format!("Kafka's controller would not start on {}", self.host()))
@@ -432,7 +471,11 @@ impl<'a> ControllerHost<'a> {
             "make_report {} --name={}{}",
             encode(audit_log),
             name,
-            self.file.accept.iter().map(|it| shell_command!(" --accept {}", it.to_string())).collect::<ShellCommand>()
+            self.file
+                .accept
+                .iter()
+                .map(|acceptance| shell_command!(" --accept {}", acceptance.to_string()))
+                .collect::<ShellCommand>()
         );
         Ok(self.machine.run_to_end("make the report", &self.script().then(report)).await?.text("page"))
     }

@@ -45,9 +45,11 @@ impl ControllerHost<'_> {
                 start_kafka: ":".to_owned(),
             };
         }
+
         let commands = &file.commands;
-        if let (Some(start), Some(stop), Some(start_kafka)) =
-            (&commands.start_controller, &commands.stop_controller, &commands.start_kafka_controller)
+        if let Some(start) = &commands.start_controller
+            && let Some(stop) = &commands.stop_controller
+            && let Some(start_kafka) = &commands.start_kafka_controller
         {
             return ControllerCommands {
                 start: fill(start, &self.own_file()),
@@ -55,6 +57,7 @@ impl ControllerHost<'_> {
                 start_kafka: fill(start_kafka, &file.controllers.kafka_file(id)),
             };
         }
+
         let ours = controller_unit(file, id).0;
         let kafkas = kafka_service(id);
         // At the hand-over the cluster has no controller while the last two run, and each reload takes up to a second.

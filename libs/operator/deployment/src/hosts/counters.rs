@@ -46,7 +46,7 @@ pub(crate) fn assemble_reading(
 ) -> ClientReading {
     ClientReading {
         process: output.text("process"),
-        counters: counters.as_ref().map(|it| it.clients.clone()).map_err(Clone::clone),
+        counters: counters.as_ref().map(|counters| counters.clients.clone()).map_err(Clone::clone),
         log: parse_summaries(summaries, own_addresses),
     }
 }
@@ -64,7 +64,9 @@ impl BrokerCounters {
     /// Each line has `DOMAIN:KEY=VALUE,..:ATTRIBUTE`, a tab, and a number.
     fn parse(text: &str) -> Result<Self, MissingFact> {
         let mut counters = Self::default();
-        text.lines().for_each(|line| _ = counters.add_line(line));
+        for line in text.lines() {
+            _ = counters.add_line(line);
+        }
         // Every broker has answered our own requests, so without any nothing was read.
         if counters.requests.by_version.is_empty() || counters.requests.uptime.is_zero() {
             let line = text.lines().find(|line| line.contains("Error") || line.contains("Exception"));
@@ -80,12 +82,14 @@ impl BrokerCounters {
         let (name, value) = line.split_once('\t')?;
         let (bean, attribute) = name.rsplit_once(':')?;
         let tags: BTreeMap<_, _> = bean.split_once(':')?.1.split(',').filter_map(|tag| tag.split_once('=')).collect();
+
         let tag = |key| tags.get(key).map(|value| value.trim_matches('"').to_owned());
         let request = || Some((tag("request")?, tag("version")?.parse().ok()?));
         // Sums are printed as `3.0` or `1.2E7`.
         let total = || format!("{:.0}", value.parse::<f64>().ok()?).parse::<u64>().ok();
         let error = || Some(format!("{}.{}", tag("request")?, tag("error").filter(|error| error != "NONE")?));
-        let rate = || value.parse::<f64>().ok().filter(|it| it.is_finite());
+        let rate = || value.parse::<f64>().ok().filter(|rate| rate.is_finite());
+
         let by_version = &mut self.requests.by_version;
         let errors = &mut self.clients.errors;
         // Each network thread has its own bean for a listener.

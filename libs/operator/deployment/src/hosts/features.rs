@@ -47,13 +47,16 @@ impl ControllerHost<'_> {
         let mut last_try = None;
         loop {
             let (_, described) = self.run_features_tool(&java_home, &client, shell_command!("describe")).await?;
-            if find_metadata_version(&described).is_some_and(|it| it.starts_with(&format!("{release}-"))) {
+            if find_metadata_version(&described).is_some_and(|version| version.starts_with(&format!("{release}-"))) {
                 return Ok(());
             }
-            match last_try.filter(|_| Instant::now() > deadline) {
-                Some((true, _)) => return Err(describe_unconfirmed_upgrade(self.host(), release, described)),
-                Some((false, said)) => return Err(describe_refusal(self.host(), release, said)),
-                None => {}
+            if let Some((was_accepted, said)) = last_try
+                && Instant::now() > deadline
+            {
+                if was_accepted {
+                    return Err(describe_unconfirmed_upgrade(self.host(), release, described));
+                }
+                return Err(describe_refusal(self.host(), release, said));
             }
             let (is_raised, said) = self
                 .run_features_tool(&java_home, &client, shell_command!("upgrade {} {}", flag, release.to_string()))

@@ -20,8 +20,8 @@ pub(crate) fn validate_config_command(config: &Properties) -> ShellCommand {
 
 /// The command that makes Java load each of these classes, as `$user`.
 pub(crate) fn load_classes(classes: &BTreeSet<PluginClass>) -> ShellCommand {
-    let load = |(number, it): (usize, &PluginClass)| {
-        shell_command!("; load_class class-{} {} {}", number, it.class_path, it.name)
+    let load = |(number, class): (usize, &PluginClass)| {
+        shell_command!("; load_class class-{} {} {}", number, class.class_path, class.name)
     };
     shell_command!(":{}", classes.iter().enumerate().map(load).collect::<ShellCommand>())
 }
@@ -29,10 +29,14 @@ pub(crate) fn load_classes(classes: &BTreeSet<PluginClass>) -> ShellCommand {
 /// Why Java could not load a class, by its output. A plug-in has no `main`, which Java notices only once it has loaded
 /// it.
 fn find_load_error(java_output: &str) -> Option<String> {
-    let last =
-        java_output.lines().rfind(|it| !it.starts_with("Picked up")).unwrap_or("Java did not answer within a minute");
-    (last != "loaded" && !java_output.contains("Main method"))
-        .then(|| last.trim().trim_start_matches("Caused by: ").to_owned())
+    let last = java_output
+        .lines()
+        .rfind(|line| !line.starts_with("Picked up"))
+        .unwrap_or("Java did not answer within a minute");
+    if last == "loaded" || java_output.contains("Main method") {
+        return None;
+    }
+    Some(last.trim().trim_start_matches("Caused by: ").to_owned())
 }
 
 pub(crate) fn try_ports(addresses: &[String]) -> ShellCommand {
@@ -42,24 +46,28 @@ pub(crate) fn try_ports(addresses: &[String]) -> ShellCommand {
 
 /// How many seconds a clock is off at least, if it was read between these two moments.
 fn find_skew(clock: u64, began: SystemTime, ended: SystemTime) -> u64 {
-    let [began, ended] =
-        [began, ended].map(|it| it.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().as_secs());
+    let began = began.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().as_secs();
+    let ended = ended.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().as_secs();
     began.saturating_sub(clock).max(clock.saturating_sub(ended))
 }
 
 /// Adds the clock, the room and the closed ports that a script has reported, which started at `began`.
 pub(crate) fn add_conditions(facts: &mut MachineFacts, output: &ScriptOutput, began: SystemTime) {
-    facts.clock_skew_seconds = output.text("clock").parse().ok().map(|it| find_skew(it, began, SystemTime::now()));
-    facts.free_mib =
-        output.text("free-space").split_whitespace().nth(3).and_then(|kib| kib.parse::<u64>().ok()).map(|it| it / 1024);
+    facts.clock_skew_seconds =
+        output.text("clock").parse().ok().map(|clock| find_skew(clock, began, SystemTime::now()));
+    facts.free_mib = output
+        .text("free-space")
+        .split_whitespace()
+        .nth(3)
+        .and_then(|kib| kib.parse::<u64>().ok())
+        .map(|kib| kib / 1024);
     facts.available_mib = output.text("available-mib").parse().ok();
-    match output.has("closed-ports") {
-        true => {
-            facts.faults.extend(output.text("closed-ports").lines().map(|it| MachineFault::ClosedPort(it.to_owned())))
+    if output.has("closed-ports") {
+        for address in output.text("closed-ports").lines() {
+            facts.faults.push(MachineFault::ClosedPort(address.to_owned()));
         }
-        false => {
-            facts.faults.push(MachineFault::NotChecked("its connections, because it lacks bash or timeout".to_owned()))
-        }
+    } else {
+        facts.faults.push(MachineFault::NotChecked("its connections, because it lacks bash or timeout".to_owned()));
     }
 }
 

@@ -40,8 +40,8 @@ impl BrokerPlace<'_> {
             return Ok(Some(refusal));
         }
         let listed = host.list_log_directories().await?;
-        let empty = listed.iter().find(|it| it.properties.is_none());
-        Ok(empty.map(|it| format!("its log directory {} is not formatted", it.path.display())))
+        let empty = listed.iter().find(|dir| dir.properties.is_none());
+        Ok(empty.map(|dir| format!("its log directory {} is not formatted", dir.path.display())))
     }
 
     /// Why the broker may not start with `file`, if it has not started with that yet. `output` is that of `read_state`.
@@ -120,7 +120,7 @@ impl BrokerPlace<'_> {
                     .next(format!("upgrade Kafka as in {RUNBOOK}")),
             );
         }
-        let old = old.and_then(|it| it.file.parse().ok()).unwrap_or_default();
+        let old = old.and_then(|unused| unused.file.parse().ok()).unwrap_or_default();
         self.judge_controller_settings(&old, &file.parse().ok()?).await
     }
 }

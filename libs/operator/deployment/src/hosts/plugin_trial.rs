@@ -85,7 +85,7 @@ impl<'a> PluginTrial<'a> {
 pub(super) fn find_broken_plugin(output: &ScriptOutput) -> Option<MachineFault> {
     let errors = output.text("errors");
     let mut errors = errors.lines().filter_map(|line| line.get(line.find("java.lang.")?..));
-    let error = errors.find(|it| it.split(':').next().is_some_and(|class| class.ends_with("Error")))?;
+    let error = errors.find(|error| error.split(':').next().is_some_and(|class| class.ends_with("Error")))?;
     Some(MachineFault::PluginBroken(error.to_owned()))
 }
 

@@ -25,7 +25,7 @@ pub(crate) fn parse_summaries(summaries: &[String], own_addresses: &[String]) ->
     }
     let mut log = RefusalLog::default();
     let mut counts = BTreeMap::<&str, u64>::new();
-    for line in summaries.iter().flat_map(|it| it.lines()) {
+    for line in summaries.iter().flat_map(|summary| summary.lines()) {
         log.reaches_start |= line == "start";
         if let Some((count, fragment)) = line.split_once('\t') {
             let highest = counts.entry(fragment).or_default();
@@ -71,7 +71,7 @@ fn parse_denial(fragment: &str) -> Option<(String, RefusedClient)> {
         _ => "CLUSTER",
     };
     let client = RefusedClient {
-        user: (user != "User:ANONYMOUS").then(|| excerpt(user).to_owned()),
+        user: if user == "User:ANONYMOUS" { None } else { Some(excerpt(user).to_owned()) },
         resource: Some(format!("{resource_type} {}", excerpt(name))),
         ..make_client(address)
     };

@@ -47,7 +47,10 @@ impl BrokerHost<'_> {
     /// # Errors
     /// The machine can't be reached.
     pub(super) async fn try_release_once(&self, new: Option<&Properties>) -> Result<Rc<ReleaseTrial>, Failure> {
-        let earlier = self.trial.take().filter(|it| it.settings.as_ref() == new && it.with_agent == self.needs_agent);
+        let earlier = self
+            .trial
+            .take()
+            .filter(|earlier| earlier.settings.as_ref() == new && earlier.with_agent == self.needs_agent);
         let trial = match earlier {
             Some(trial) => trial,
             None => Rc::new(self.try_release(new).await?),
@@ -62,19 +65,24 @@ impl BrokerHost<'_> {
             Some(new) => self.derive_launch(new).await,
             None => Ok(None),
         };
-        let has_tools = self.run_tools(new, launch.iter().flatten().next(), &mut facts).await?;
-        match (new.filter(|_| has_tools), &launch) {
-            (None, _) => {}
-            (Some(_), Err(failure)) => facts.faults.push(describe_failure(failure)),
-            (Some(new), Ok(Some(launch))) => {
-                let tried = self.try_launch(launch, &mut facts.faults).await;
-                facts.changes = describe_changes(self, new, Some(launch), tried.as_ref());
-            }
-            (Some(new), Ok(None)) => {
-                facts.faults.push(MachineFault::NotChecked(
-                    "its new launch, because commands.start_broker does not use {launcher}".to_owned(),
-                ));
-                facts.changes = describe_changes(self, new, None, None);
+        let derived = launch.as_ref().ok().and_then(Option::as_ref);
+        let has_tools = self.run_tools(new, derived, &mut facts).await?;
+
+        if let Some(new) = new
+            && has_tools
+        {
+            match &launch {
+                Err(failure) => facts.faults.push(describe_failure(failure)),
+                Ok(Some(launch)) => {
+                    let tried = self.try_launch(launch, &mut facts.faults).await;
+                    facts.changes = describe_changes(self, new, Some(launch), tried.as_ref());
+                }
+                Ok(None) => {
+                    facts.faults.push(MachineFault::NotChecked(
+                        "its new launch, because commands.start_broker does not use {launcher}".to_owned(),
+                    ));
+                    facts.changes = describe_changes(self, new, None, None);
+                }
             }
         }
         let launch = launch.ok().flatten();
@@ -88,18 +96,20 @@ impl BrokerHost<'_> {
         launch: Option<&BrokerLaunch>,
         facts: &mut MachineFacts,
     ) -> Result<bool, Failure> {
-        let mut script = self.script().with("class_path", launch.map_or("", |it| &it.plan.class_path));
-        facts.logging_file = launch.and_then(|it| it.plan.logging_file.clone());
+        let mut script = self.script().with("class_path", launch.map_or("", |launch| &launch.plan.class_path));
+        facts.logging_file = launch.and_then(|launch| launch.plan.logging_file.clone());
         let classes = match new {
             Some(new) => self.list_classes(new, facts).await,
             None => BTreeSet::new(),
         };
+
         let variables = new.map(list_variables).unwrap_or_default();
         // Other names can't be exported by a shell.
         let (variables, odd): (Vec<_>, Vec<_>) = variables.into_iter().partition(|name| is_shell_safe(name, "_"));
         if let Some(new) = new {
-            script =
-                variables.iter().fold(script, |script, name| script.then(shell_command!("pass_variable {}", name)));
+            for name in &variables {
+                script = script.then(shell_command!("pass_variable {}", name));
+            }
             script = script.then(validate_config_command(new)).then(load_classes(&classes));
         }
         if self.needs_agent {
@@ -109,16 +119,20 @@ impl BrokerHost<'_> {
             true => self.found.machine.run("have the new release read the broker's new file", &script).await?,
             false => ScriptOutput::default(),
         };
+
         add_release(facts, &self.release, &output, classes);
         let mut unset = variables.iter().filter(|name| output.has(&format!("unset-{name}"))).chain(&odd);
         if let Some(name) = unset.next() {
-            facts.faults.retain(|it| !matches!(it, MachineFault::ConfigRefused(_)));
+            facts.faults.retain(|fault| !matches!(fault, MachineFault::ConfigRefused(_)));
             let what = format!("its new file, because the variable {name} was not found in its process");
             facts.faults.push(MachineFault::NotChecked(what));
         }
-        let is_broken = |it: &MachineFault| matches!(it, MachineFault::ReleaseDoesNotRun(_));
+
+        let is_broken = |fault: &MachineFault| matches!(fault, MachineFault::ReleaseDoesNotRun(_));
         let has_tools = self.release.is_runnable() && !facts.faults.iter().any(is_broken);
-        facts.faults.extend(self.check_agent(&output).filter(|_| self.needs_agent && has_tools));
+        if self.needs_agent && has_tools {
+            facts.faults.extend(self.check_agent(&output));
+        }
         Ok(has_tools)
     }
 }

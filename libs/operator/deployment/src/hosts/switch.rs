@@ -34,6 +34,7 @@ impl BrokerHost<'_> {
     pub(crate) async fn plan_switch(&self, order: &SwitchOrder) -> Result<Result<BrokerRestart, Failure>, Failure> {
         let found = self.read_files().await?;
         let planner = self.begin_plan(&found);
+
         let mut checks = Vec::new();
         let mut check_after_stop = None;
         let steps = match &order.target {
@@ -53,9 +54,9 @@ impl BrokerHost<'_> {
             SwitchTarget::ZooKeeperMode => {
                 let old = self.read_old_process().await?;
                 let has_our_launch = self.unit.is_some() || self.file.commands.uses_launcher();
+                let must_try_old_launch = self.is_running() && has_our_launch;
                 if let Some(old) = &old
-                    && self.is_running()
-                    && has_our_launch
+                    && must_try_old_launch
                     && let Some(refusal) = self.try_old_launch(old).await?
                 {
                     return Ok(Err(refusal));
@@ -97,7 +98,8 @@ impl BrokerHost<'_> {
             Some(tried) => Some(tried),
             None => self.derive_launch(&order.new_file.parse()?).await?,
         };
-        Ok(planner.plan_kraft_mode(order, launch.as_ref().map(|it| &it.plan), with_agent.then_some(AGENT_JAR)))
+        let agent = if with_agent { Some(AGENT_JAR) } else { None };
+        Ok(planner.plan_kraft_mode(order, launch.as_ref().map(|launch| &launch.plan), agent))
     }
 
     fn render_stop(&self, order: &SwitchOrder, is_in_kraft_mode: bool) -> String {

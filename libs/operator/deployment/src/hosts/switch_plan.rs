@@ -114,7 +114,9 @@ impl SwitchPlanner<'_> {
         agent: Option<&[u8]>,
     ) -> SwitchSteps {
         let SwitchSteps { mut before_stop, mut after_stop } = SwitchSteps::default();
-        if let Some((folder, jar)) = self.file.brokers.agent_of(self.id).zip(agent) {
+        if let Some(folder) = self.file.brokers.agent_of(self.id)
+            && let Some(jar) = agent
+        {
             before_stop.push(MachineStep::write(format!("{folder}/{JAR}"), FileRights::of_root("644"), jar));
         }
         if let Some(report) = &self.found.old_process {
@@ -133,15 +135,18 @@ impl SwitchPlanner<'_> {
         }
 
         // An earlier attempt may have written these two files, and the operator may have repaired them.
-        if let Some(launch) = launch.filter(|_| !self.found.is_environment_edited) {
+        if let Some(launch) = launch
+            && !self.found.is_environment_edited
+        {
             let path = self.locate_environment();
             let agent_line = agent.and(render_agent_line(self.file, self.id)).unwrap_or_default();
             let text = launch.environment.clone() + &agent_line;
             after_stop.push(self.write_copy(&path, text.clone()));
             after_stop.push(MachineStep::write(path, FileRights::of_user(&self.found.user, "600"), text));
         }
+
         let starter_path = locate_starter(self.file, self.id);
-        let starter = launch.filter(|_| !self.found.is_starter_edited);
+        let starter = if self.found.is_starter_edited { None } else { launch };
         if let Some(launch) = starter {
             after_stop.push(self.write_copy(&starter_path, launch.starter.clone()));
         }
@@ -184,7 +189,10 @@ impl SwitchPlanner<'_> {
 
     /// Takes the agent out of the file of variables. Returns nothing if the agent is gone, or was not named by us.
     pub(super) fn plan_agent_unloading(&self) -> Option<MachineStep> {
-        let environment = self.found.environment.as_ref().filter(|_| self.found.has_agent)?;
+        if !self.found.has_agent {
+            return None;
+        }
+        let environment = self.found.environment.as_ref()?;
         let text = String::from_utf8_lossy(&environment.bytes).replace(&render_agent_line(self.file, self.id)?, "");
         Some(MachineStep::write(&environment.path, environment.rights.clone(), text))
     }

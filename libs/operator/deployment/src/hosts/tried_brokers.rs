@@ -44,10 +44,10 @@ impl<'a> TriedBrokers<'a> {
         let output = place
             .call("see whether the broker's launch has changed", shell_command!("fingerprint_launch"))
             .await
-            .map_err(|it| place.doubt(it))?;
+            .map_err(|failure| place.doubt(failure))?;
         let fingerprint = output.text("fingerprint");
-        let is_valid = |it: &TriedBroker<'_>| {
-            !fingerprint.is_empty() && it.fingerprint == fingerprint && it.read_at.elapsed() < TRIAL_VALIDITY
+        let is_valid = |tried: &TriedBroker<'_>| {
+            !fingerprint.is_empty() && tried.fingerprint == fingerprint && tried.read_at.elapsed() < TRIAL_VALIDITY
         };
         let (host, read_at) = match earlier.filter(is_valid) {
             Some(TriedBroker { mut host, read_at, .. }) => {
@@ -64,7 +64,7 @@ impl<'a> TriedBrokers<'a> {
 
     /// Hands a broker over to the switch that follows its check.
     pub(crate) fn take(&self, id: NodeId) -> Option<BrokerHost<'a>> {
-        self.0.borrow_mut().remove(&id).map(|it| it.host)
+        self.0.borrow_mut().remove(&id).map(|tried| tried.host)
     }
 }
 

@@ -68,7 +68,7 @@ async fn save_broker(setup: &MigrationSetup, id: NodeId) -> Result<InstalledServ
         id,
         host: broker.host().to_owned(),
         user: if is_shell_safe(&user, "._-@") { user } else { file.brokers.user_of(id).to_owned() },
-        java_home: broker.java().map(|it| it.home).unwrap_or_default(),
+        java_home: broker.java().map(|java| java.home).unwrap_or_default(),
         settings: parse_settings(&output, &config)?,
         old_settings: parse_settings(&output, "old").unwrap_or_default(),
         files: save_copies(setup, broker.host(), &output)?,

@@ -83,7 +83,7 @@ impl HoldInspector<'_> {
         let unit = ServiceUnit::parse_with_ours(&self.service, &launch.text("unit"));
         let supplied = parse_variables(launch);
         let in_force = unit.render_settings();
-        let programs = Vec::from_iter(unit.list_programs().into_iter().filter(|it| in_force.contains(it)));
+        let programs = Vec::from_iter(unit.list_programs().into_iter().filter(|program| in_force.contains(program)));
         let mut reading = shell_command!(":");
         for (number, program) in programs.iter().enumerate() {
             reading += shell_command!("; read_script script-{} {}", number, program);
@@ -131,6 +131,33 @@ impl HoldInspector<'_> {
         texts
     }
 
+    /// Reports the `targets` of the paths in these texts, the `links` in the new release and in the log directories, and
+    /// the `users` of the old release's folders.
+    async fn follow_paths(
+        &self,
+        launch: &ScriptOutput,
+        texts: &[(String, String)],
+        old_folders: &[&str],
+    ) -> Result<ScriptOutput, Failure> {
+        let named =
+            String::from_iter(texts.iter().flat_map(|(_, text)| list_paths(text)).map(|path| format!("{path}\n")));
+        let settings = Properties::from_latin1(launch.bytes("settings").unwrap_or_default()).unwrap_or_default();
+        let log_dirs: ShellCommand =
+            BrokerConfig::from(settings).log_dirs().iter().map(|dir| shell_command!(" {}", dir)).collect();
+        let mut users = ShellCommand::default();
+        for folder in old_folders {
+            users += shell_command!("list_release_users {} {}; ", self.service, folder);
+        }
+        let reading = shell_command!(
+            "follow_paths {} | emit targets; follow_links {}{} | emit links; {{ {}}} | emit users",
+            encode(named),
+            self.file.brokers.release,
+            log_dirs,
+            users
+        );
+        self.call(reading).await
+    }
+
     async fn search_for_old_release(
         &self,
         launch: &ScriptOutput,
@@ -146,41 +173,30 @@ impl HoldInspector<'_> {
         }
 
         let texts = self.list_launch_texts(launch, service);
-        let named =
-            String::from_iter(texts.iter().flat_map(|(_, text)| list_paths(text)).map(|path| format!("{path}\n")));
-        let settings = Properties::from_latin1(launch.bytes("settings").unwrap_or_default()).unwrap_or_default();
-        let log_dirs: ShellCommand =
-            BrokerConfig::from(settings).log_dirs().iter().map(|it| shell_command!(" {}", it)).collect();
-        let users: ShellCommand =
-            folders.iter().map(|it| shell_command!("list_release_users {} {}; ", self.service, it)).collect();
-        let output = self
-            .call(shell_command!(
-                "follow_paths {} | emit targets; follow_links {}{} | emit links; {{ {}}} | emit users",
-                encode(named),
-                self.file.brokers.release,
-                log_dirs,
-                users
-            ))
-            .await?;
+        let output = self.follow_paths(launch, &texts, &folders).await?;
 
         let is_old = |path: &str| folders.iter().any(|folder| Path::new(path).starts_with(folder));
         let targets = output.text("targets");
-        let targets = BTreeMap::from_iter(targets.lines().filter_map(|it| it.split_once('\t')));
+        let targets = BTreeMap::from_iter(targets.lines().filter_map(|line| line.split_once('\t')));
         for (place, text) in &texts {
             for path in list_paths(text) {
                 if is_old(path) {
                     search.holds.insert(format!("{host}: {path} in {place}"));
-                } else if let Some(target) = targets.get(path).filter(|it| is_old(it)) {
+                } else if let Some(target) = targets.get(path)
+                    && is_old(target)
+                {
                     search.holds.insert(format!("{host}: {path} in {place} leads to {target}"));
                 }
             }
         }
-        for (link, target) in output.text("links").lines().filter_map(|it| it.split_once('\t')) {
+
+        for (link, target) in output.text("links").lines().filter_map(|line| line.split_once('\t')) {
             if is_old(target) && !is_old(link) {
                 search.holds.insert(format!("{host}: {link} leads to {target}"));
             }
         }
         search.holds.extend(output.text("users").lines().map(|user| format!("{host}: {user}")));
+
         search.searched.extend([
             "the paths in each broker's file, service, scripts and variables, and where their links lead".to_owned(),
             "the links in its log directories and in the new release".to_owned(),
@@ -191,8 +207,9 @@ impl HoldInspector<'_> {
 
     async fn inspect(&self) -> Result<MachineHolds, Failure> {
         let servers = self.file.zookeeper_servers();
-        let ports: BTreeSet<u16> = servers.iter().filter_map(|it| it.rsplit(':').next()?.parse().ok()).collect();
-        let ports: ShellCommand = ports.iter().map(|it| shell_command!(" {}", format!("{it:04X}"))).collect();
+        let ports: BTreeSet<u16> =
+            servers.iter().filter_map(|server| server.rsplit(':').next()?.parse().ok()).collect();
+        let ports: ShellCommand = ports.iter().map(|port| shell_command!(" {}", format!("{port:04X}"))).collect();
         let home = self.file.brokers.directory_of(self.id);
         let reading =
             shell_command!("list_zookeeper_users{} | emit users; read_launch_files {} {}", ports, self.service, home);

@@ -31,7 +31,9 @@ fn fill_page(page: &str, values: &[(&str, String)]) -> String {
 /// The settings that count in the controllers' files, as a paragraph.
 fn list_controller_settings() -> String {
     let owners = [SettingOwner::Controller, SettingOwner::Hidden, SettingOwner::Plugin];
-    let names = Vec::from_iter(roles().filter(|it| owners.contains(&it.role)).map(|it| format!("`{}`", it.name)));
+    let names = Vec::from_iter(
+        roles().filter(|setting| owners.contains(&setting.role)).map(|setting| format!("`{}`", setting.name)),
+    );
     Vec::from_iter(names.chunks(4).map(|line| line.join(", "))).join(",\n")
 }
 

@@ -77,7 +77,7 @@ fn describe_monitoring(controllers: &ControllersSection) -> String {
 }
 
 fn join_ids(ids: impl IntoIterator<Item = NodeId>, separator: &str) -> String {
-    Vec::from_iter(ids.into_iter().map(|it| it.to_string())).join(separator)
+    Vec::from_iter(ids.into_iter().map(|id| id.to_string())).join(separator)
 }
 
 /// The whole page.
@@ -103,17 +103,19 @@ pub(super) fn render_runbook(
         );
         cases.push(render_case(controller, &kafka_service(id), &paths));
     }
+
     let mut rows = Vec::new();
     for server in brokers.iter().chain(controllers) {
         for StayingFile { path, owner, group, mode } in &server.files {
             rows.push(format!("| {} | {} | {path} | {owner} | {group} | {mode} |", server.id, server.host));
         }
     }
-    let first_broker = brokers.first().map(|it| it.id);
-    let next_broker = brokers.last().map(|it| NodeId(it.id.0.saturating_add(1)));
+
+    let first_broker = brokers.first().map(|broker| broker.id);
+    let next_broker = brokers.last().map(|broker| NodeId(broker.id.0.saturating_add(1)));
     let values = vec![
         ("reach", file.reach.replace("{host}", "\"$host\"")),
-        ("brokers", join_ids(brokers.iter().map(|it| it.id), " ")),
+        ("brokers", join_ids(brokers.iter().map(|broker| broker.id), " ")),
         ("broker", join_ids(first_broker, "")),
         ("next broker", join_ids(next_broker, "")),
         ("directory", file.brokers.directory.replace("{id}", "<id>")),
@@ -124,7 +126,8 @@ pub(super) fn render_runbook(
         ("monitoring", describe_monitoring(&file.controllers)),
         ("brokers login", BROKERS_LOGIN.to_owned()),
     ];
-    let mechanism = controllers.first().and_then(|it| it.settings.get("sasl.mechanism.controller.protocol"));
+    let mechanism =
+        controllers.first().and_then(|controller| controller.settings.get("sasl.mechanism.controller.protocol"));
     fill_runbook(include_str!("runbook.md"), file, mechanism, values)
 }
 

@@ -105,7 +105,8 @@ impl<'a> BrokerPods<'a> {
             .run(&["logs", "--tail=12", &previous, pod, "--container", &self.section.container], b"")
             .await;
         let journal = logs.unwrap_or_else(|_| text(&status["state"]["waiting"]["message"]).to_owned());
-        Some(redact_output(journal.trim(), &JavaProcess::default())).filter(|it| !it.is_empty())
+        let journal = redact_output(journal.trim(), &JavaProcess::default());
+        if journal.is_empty() { None } else { Some(journal) }
     }
 
     /// The refusals in the end of a broker's standard output, as `summarize_log` prints them; `None` if that can't be read. It is
@@ -131,21 +132,27 @@ impl<'a> BrokerPods<'a> {
         let pod = self.name_pod(id)?;
         let known = self.tried.borrow().get(&id).cloned();
         let tried = known.ok_or_else(|| Failure::failed(format!("the new image was not tried for broker {id}")))?;
+
         let _turn = self.writing.lock().await;
         let snapshot = self.look().await?;
         let mut secret = snapshot.secret.clone();
+
         let TriedBroker { files, way_back, .. } = &*tried;
         let old_file = files.copied.redirect(&String::from_utf8_lossy(&order.expected_file.to_bytes()));
-        let script = files.launch.render_for_migration(pod, way_back, with_agent.then_some(JAR));
+        let agent = if with_agent { Some(JAR) } else { None };
+        let script = files.launch.render_for_migration(pod, way_back, agent);
         secret.set(&format!("{pod}.properties"), order.new_file.to_bytes());
         secret.set(&format!("{pod}.zookeeper"), old_file);
         secret.set(&format!("{pod}.sh"), script);
-        files.copies.iter().for_each(|(name, bytes)| secret.set(name, bytes));
+        for (name, bytes) in &files.copies {
+            secret.set(name, bytes);
+        }
         secret.set(SCRIPT_KEY, format!("exec bash {CONTAINER_FOLDER}/\"${POD_VARIABLE}\".sh\n"));
         secret.set(&format!("{pod}.source"), files.lasting_source.as_deref().unwrap_or_default());
         if with_agent {
             secret.set(JAR, AGENT_JAR);
         }
+
         secret.set(OLD_TEMPLATE, snapshot.find_own_template()?.to_string());
         if secret.read(OLD_STRATEGY).is_none() {
             secret.set(OLD_STRATEGY, snapshot.set["spec"]["updateStrategy"].to_string());
@@ -205,8 +212,9 @@ impl BrokerServers for BrokerPods<'_> {
         let launch = snapshot.find_launch(pod).ok_or_else(|| {
             Failure::failed(format!("the StatefulSet {} has no pod {pod}", self.section.name)).next("scale it up again")
         })?;
-        let [new, old] =
-            ["properties", "zookeeper"].map(|it| snapshot.secret.read(&format!("{pod}.{it}")).map(ConfigFile::new));
+
+        let new = snapshot.secret.read(&format!("{pod}.properties")).map(ConfigFile::new);
+        let old = snapshot.secret.read(&format!("{pod}.zookeeper")).map(ConfigFile::new);
         let status = snapshot.find_status(pod);
         let secret = self.section.name_secret();
         let mut state = BrokerState {
@@ -219,13 +227,17 @@ impl BrokerServers for BrokerPods<'_> {
             has_failed: is_hopeless(&status["state"]),
             ..BrokerState::default()
         };
+
         if launch != PodLaunch::Own {
             state.service_fault = snapshot.find_mixture();
             if let Some(file) = new {
                 state.location = format!("{pod}.properties in the Secret {secret}");
                 state.file = file;
             } else {
-                let shared = snapshot.config_map.as_ref().map_or("", |it| text(&it["data"][SETTINGS_KEY]));
+                let shared = match &snapshot.config_map {
+                    Some(config_map) => text(&config_map["data"][SETTINGS_KEY]),
+                    None => "",
+                };
                 state.location = format!("{SETTINGS_KEY} in the ConfigMap {secret}");
                 state.file = ConfigFile::new(shared);
                 state.unused_file = Some(UnusedFile::default());
@@ -242,8 +254,11 @@ impl BrokerServers for BrokerPods<'_> {
         } else {
             state.file = old.unwrap_or_default();
         }
+
         // The operator's file is made by an image, so no edit of ours can be carried back there.
-        state.kraft_file = (launch != PodLaunch::Own && state.zookeeper_file.is_some()).then(|| state.file.clone());
+        if launch != PodLaunch::Own && state.zookeeper_file.is_some() {
+            state.kraft_file = Some(state.file.clone());
+        }
         if state.has_failed {
             state.journal = self.read_journal(pod, status).await;
         }
@@ -273,7 +288,7 @@ impl BrokerServers for BrokerPods<'_> {
         let unlisted = || {
             Failure::failed(format!("{pod} is next, and {FILE_NAME} does not name its broker under [brokers.hosts]"))
         };
-        hosts.iter().find(|(_, it)| *it == pod).map(|(id, _)| Some(NodeId(*id))).ok_or_else(unlisted)
+        hosts.iter().find(|(_, host)| *host == pod).map(|(id, _)| Some(NodeId(*id))).ok_or_else(unlisted)
     }
 
     async fn prepare_switch<'a>(
@@ -291,10 +306,12 @@ impl BrokerServers for BrokerPods<'_> {
                 Failure::blocked(format!("{pod} runs in KRaft mode by your own manifests")).next("change it there")
             );
         }
+
         match &order.target {
             SwitchTarget::KraftMode { .. } if launch == Some(PodLaunch::Kraft) => switch.goal = PodLaunch::Kraft,
             SwitchTarget::KraftMode { with_agent, .. } => {
-                (switch.goal, switch.owner) = (PodLaunch::Kraft, self.save_files(id, &order, *with_agent).await?.owner);
+                switch.goal = PodLaunch::Kraft;
+                switch.owner = self.save_files(id, &order, *with_agent).await?.owner;
                 self.require_settled().await?;
             }
             SwitchTarget::ZooKeeperMode => {}
@@ -400,7 +417,7 @@ impl PodSwitch<'_, '_> {
         }
         let line = snapshot.read_line();
         if snapshot.find_launch(pod) != Some(self.goal) {
-            let planned = line.plan_move(self.goal).filter(|it| snapshot.name_pods()[it.ordinal] == pod);
+            let planned = line.plan_move(self.goal).filter(|planned| snapshot.name_pods()[planned.ordinal] == pod);
             let LineMove { template, partition, .. } =
                 planned.ok_or_else(|| Failure::failed(format!("{pod} is not next in its StatefulSet")))?;
             let template = match template {
@@ -415,7 +432,9 @@ impl PodSwitch<'_, '_> {
 
     /// Kubernetes replaces a pod by itself only while all others are ready, and never one below the partition.
     async fn replace(&self, pod: &str, old: Option<Value>) -> Result<(), Failure> {
-        let is_seen = |it: &SetSnapshot<'_>| it.set["status"]["observedGeneration"] == it.set["metadata"]["generation"];
+        let is_seen = |snapshot: &SetSnapshot<'_>| {
+            snapshot.set["status"]["observedGeneration"] == snapshot.set["metadata"]["generation"]
+        };
         while !is_seen(&*self.pods.look().await?) {
             sleep(POLL_INTERVAL).await;
         }
@@ -425,8 +444,8 @@ impl PodSwitch<'_, '_> {
         loop {
             sleep(POLL_INTERVAL).await;
             let Ok(snapshot) = self.pods.look().await else { continue };
-            let is_new = snapshot.find_pod(pod).map(|it| &it["metadata"]["uid"])
-                != old.as_ref().map(|it| &it["metadata"]["uid"]);
+            let is_new = snapshot.find_pod(pod).map(|found| &found["metadata"]["uid"])
+                != old.as_ref().map(|old| &old["metadata"]["uid"]);
             if is_new && (snapshot.is_running(pod) || is_hopeless(&snapshot.find_status(pod)["state"])) {
                 return Ok(());
             }
@@ -439,6 +458,9 @@ impl PreparedSwitch for PodSwitch<'_, '_> {
     async fn run(&self, stop_by: Instant) -> Result<SwitchOutcome, Failure> {
         let pod = self.pods.name_pod(self.id)?;
         let switching = async { self.replace(pod, self.move_line(pod, stop_by).await?).await };
-        Ok(switching.await.map_or_else(SwitchOutcome::Failed, |()| SwitchOutcome::Launched))
+        match switching.await {
+            Ok(()) => Ok(SwitchOutcome::Launched),
+            Err(failure) => Ok(SwitchOutcome::Failed(failure)),
+        }
     }
 }

@@ -40,7 +40,7 @@ pub(super) struct ChartChanges<'a> {
 
 /// JSON is YAML too, so each entry takes one line.
 fn render_list(name: &str, entries: &Value) -> String {
-    let lines = String::from_iter(list(entries).filter(|it| is_added(it)).map(|it| format!("  - {it}\n")));
+    let lines = String::from_iter(list(entries).filter(|entry| is_added(entry)).map(|entry| format!("  - {entry}\n")));
     format!("{name}:\n{lines}")
 }
 
@@ -60,7 +60,7 @@ fn split_image(image: &str) -> Value {
 /// The text of [`OBJECTS_FILE`]. `manifests` are texts of YAML.
 pub(super) fn render_objects(manifests: &[String]) -> String {
     let mut text = "# The objects that the release adopts. Don't edit this before the end of the migration, which writes it again.\nextraDeploy:\n".to_owned();
-    for object in manifests.iter().flat_map(|it| it.split("\n---\n")) {
+    for object in manifests.iter().flat_map(|manifest| manifest.split("\n---\n")) {
         // The chart takes each for a template.
         text += &format!("  - {}", indent(&object.replace("{{", "{{ \"{{\" }}"), "    ").trim_start());
     }
@@ -68,7 +68,7 @@ pub(super) fn render_objects(manifests: &[String]) -> String {
 }
 
 fn list_or_none(names: impl IntoIterator<Item = impl std::fmt::Display>) -> String {
-    let lines = Vec::from_iter(names.into_iter().map(|it| format!("- `{}`", PrintableText(it))));
+    let lines = Vec::from_iter(names.into_iter().map(|name| format!("- `{}`", PrintableText(name))));
     if lines.is_empty() { "- none".to_owned() } else { lines.join("\n") }
 }
 
@@ -130,12 +130,17 @@ impl ChartChanges<'_> {
         let is_own_secret = |value: &str| value.contains(&format!("@{{{SECRETS_KEY}:"));
         let follows_chart = |key: &str, value: &str| {
             let is_secret = kafka_config::is_secret(key) && value.contains("@{");
-            value.contains("@{/") || !is_own_secret(value) && (is_secret || value.starts_with("@{KAFKA_"))
+            let refers_to_file = value.contains("@{/");
+            let refers_to_variable = is_secret || value.starts_with("@{KAFKA_");
+            refers_to_file || (refers_to_variable && !is_own_secret(value))
         };
+
         let container = section.find_container(&self.set["spec"]["template"]["spec"]);
         let user = &container["securityContext"]["runAsUser"];
         let user_line = if user.is_null() { String::new() } else { format!("securityContext.runAsUser: {user}\n") };
-        let flags: ShellCommand = section.kubectl().list_flags().iter().map(|it| shell_command!(" {}", it)).collect();
+        let flags: ShellCommand =
+            section.kubectl().list_flags().iter().map(|flag| shell_command!(" {}", flag)).collect();
+
         let values = vec![
             ("name", section.name.clone()),
             ("container", section.container.clone()),
@@ -162,7 +167,7 @@ impl ChartChanges<'_> {
                 "claims",
                 Vec::from_iter(
                     list(&self.set["spec"]["volumeClaimTemplates"])
-                        .map(|it| format!("{}-$pod", super::text(&it["metadata"]["name"]))),
+                        .map(|claim| format!("{}-$pod", super::text(&claim["metadata"]["name"]))),
                 )
                 .join(" "),
             ),

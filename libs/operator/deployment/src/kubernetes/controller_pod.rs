@@ -74,8 +74,8 @@ fn derive_jmx_variable(process: &JavaProcess) -> Option<Value> {
         return None;
     };
     // A pod's own name leads to its address.
-    options.retain(|it| !it.contains("{host}"));
-    let is_off = |name: &str| options.iter().any(|it| it.ends_with(&format!("jmxremote.{name}=false")));
+    options.retain(|option| !option.contains("{host}"));
+    let is_off = |name: &str| options.iter().any(|option| option.ends_with(&format!("jmxremote.{name}=false")));
     if !is_off("authenticate") || !is_off("ssl") {
         return None;
     }
@@ -90,7 +90,7 @@ impl StatefulSetSection {
         labels.retain(|key, _| {
             model.set["spec"]["selector"]["matchLabels"][key].is_null() && self.select_controllers()[key].is_null()
         });
-        for selector in model.services.iter().map(|it| &it["spec"]["selector"]) {
+        for selector in model.services.iter().map(|service| &service["spec"]["selector"]) {
             if has_labels(&Value::Object(labels.clone()), selector) {
                 labels.retain(|key, _| selector[key].is_null());
             }
@@ -114,18 +114,20 @@ impl StatefulSetSection {
 
     /// Adds the containers that read the brokers' JMX port, with their volumes. One that needs the brokers' data is left out.
     fn add_exporters(&self, spec: &mut Value, brokers: &Value) {
-        let is_exporter = |it: &&Value| it["name"] != *self.container && it.to_string().to_lowercase().contains("jmx");
+        let is_exporter = |container: &&Value| {
+            container["name"] != *self.container && container.to_string().to_lowercase().contains("jmx")
+        };
         for sidecar in list(&brokers["containers"]).filter(is_exporter) {
             let find_volume = |mount: &Value| {
                 list(&brokers["volumes"])
-                    .find(|it| it["name"] == mount["name"] && it["persistentVolumeClaim"].is_null())
+                    .find(|volume| volume["name"] == mount["name"] && volume["persistentVolumeClaim"].is_null())
             };
             let Some(volumes) = list(&sidecar["volumeMounts"]).map(find_volume).collect::<Option<Vec<_>>>() else {
                 continue;
             };
             push(&mut spec["containers"], sidecar.clone());
             for volume in volumes {
-                if !list(&spec["volumes"]).any(|it| it == volume) {
+                if !list(&spec["volumes"]).any(|present| present == volume) {
                     push(&mut spec["volumes"], volume.clone());
                 }
             }
@@ -170,7 +172,9 @@ impl StatefulSetSection {
         let mut annotations = template["metadata"]["annotations"].as_object().cloned().unwrap_or_default();
         annotations.retain(|key, _| !key.starts_with("checksum/") && !key.starts_with("kubectl.kubernetes.io/"));
         let containers = Vec::from_iter(
-            list(&brokers["containers"]).chain(list(&brokers["initContainers"])).map(|it| text(&it["name"])),
+            list(&brokers["containers"])
+                .chain(list(&brokers["initContainers"]))
+                .map(|container| text(&container["name"])),
         );
         annotations.retain(|key, _| {
             !containers.iter().any(|name| key.ends_with(&format!("/{name}")) && *name != self.container)

@@ -63,10 +63,11 @@ impl<'a> ControllerSet<'a> {
     /// # Errors
     /// The API server can't be asked, or only the volumes are left.
     async fn read(&self) -> Result<Option<Value>, Failure> {
-        let names = [vec![format!("statefulset/{}", self.section.name_controllers())], self.name_claims()].concat();
+        let mut names = vec![format!("statefulset/{}", self.section.name_controllers())];
+        names.extend(self.name_claims());
         let mut found = self.kubectl().get(&Vec::from_iter(names.iter().map(String::as_str))).await?;
-        found.retain(|it| it["metadata"]["deletionTimestamp"].is_null());
-        match found.iter().find(|it| it["kind"] == "StatefulSet") {
+        found.retain(|object| object["metadata"]["deletionTimestamp"].is_null());
+        match found.iter().find(|object| object["kind"] == "StatefulSet") {
             None if !found.is_empty() => Err(Failure::failed(format!("the StatefulSet {} is gone, but its volumes are there", self.section.name_controllers()))
                 .next(format!("create it again with `kubectl apply`, from {DURING_MIGRATION}, or from manifests/controllers.yaml if that is there"))),
             set => Ok(set.cloned()),
@@ -80,7 +81,7 @@ impl<'a> ControllerSet<'a> {
 
     /// Whether anything of ours is left in the API server.
     pub async fn has_traces(&self) -> Result<bool, Failure> {
-        Ok(self.read().await?.is_some_and(|it| is_ours(&it)))
+        Ok(self.read().await?.is_some_and(|set| is_ours(&set)))
     }
 
     async fn derive(&self, supervisor: Option<&str>) -> Result<[Value; 3], Failure> {
@@ -96,6 +97,7 @@ impl<'a> ControllerSet<'a> {
             Some(set) => set,
             None => self.derive(None).await?[2].take(),
         };
+
         let names =
             Vec::from_iter(self.setup.file.controllers.hosts.iter().map(|host| format!("pod/{}", name_pod(host))));
         let pods = kubectl.get(&Vec::from_iter(names.iter().map(String::as_str))).await?;
@@ -105,6 +107,7 @@ impl<'a> ControllerSet<'a> {
         } else {
             kubectl.get(&Vec::from_iter(names.iter().map(String::as_str))).await.ok()
         };
+
         let policies = kubectl.get(&["networkpolicies"]).await?;
         let template = &set["spec"]["template"];
         Ok(ControllerSurroundings {
@@ -150,7 +153,8 @@ impl<'a> ControllerSet<'a> {
     pub async fn remove(&self) -> Result<(), Failure> {
         let others = ["service", "poddisruptionbudget", "statefulset"]
             .map(|kind| format!("{kind}/{}", self.section.name_controllers()));
-        let names = [self.name_claims(), others.to_vec()].concat();
+        let mut names = self.name_claims();
+        names.extend(others);
         let arguments = ["delete", "--ignore-not-found"].into_iter().chain(names.iter().map(String::as_str));
         self.kubectl().run(&Vec::from_iter(arguments), b"").await?;
         self.setup.folder.remove_nested(DURING_MIGRATION);
@@ -169,7 +173,7 @@ impl<'a> ControllerSet<'a> {
         Ok(self
             .read()
             .await?
-            .is_some_and(|it| !it["spec"]["template"].to_string().contains(&self.setup.file.controllers.program)))
+            .is_some_and(|set| !set["spec"]["template"].to_string().contains(&self.setup.file.controllers.program)))
     }
 
     /// Copies the files of Kafka's controllers into their Secret, unless they run from that already.
@@ -180,10 +184,12 @@ impl<'a> ControllerSet<'a> {
         let controllers = &self.setup.file.controllers;
         let mut files = BTreeMap::new();
         for (id, host) in controllers.members() {
-            let paths = [self.setup.paths_for(id), vec![controllers.kafka_file(id)]].concat();
-            let script = paths
-                .iter()
-                .fold(begin_script(), |script, path| script.then(shell_command!("emit_file {0} {0}", path)));
+            let mut paths = self.setup.paths_for(id);
+            paths.push(controllers.kafka_file(id));
+            let mut script = begin_script();
+            for path in &paths {
+                script = script.then(shell_command!("emit_file {0} {0}", path));
+            }
             let output = self.section.reach_pod(host)?.run("read the files of Kafka's controller", &script).await?;
             files.extend(
                 paths.iter().filter_map(|path| {

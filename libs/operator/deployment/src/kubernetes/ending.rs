@@ -38,7 +38,7 @@ impl BrokerPods<'_> {
         let read = |ending: &str| snapshot.secret.read(&format!("{pod}.{ending}")).unwrap_or_default();
         let broker = ContainerBroker::read(self.section.reach_pod(&pod)?).await?;
         let mut settings = Properties::from_latin1(&read("properties"))?;
-        for (key, value) in broker.found.process.iter().flat_map(|it| &it.overrides) {
+        for (key, value) in broker.found.process.iter().flat_map(|process| &process.overrides) {
             settings.set(key, value);
         }
         let source = String::from_utf8_lossy(&read("source")).into_owned();
@@ -47,12 +47,13 @@ impl BrokerPods<'_> {
             .await?;
         let variables = ProcessContext::parse(&output.text("variables"), "").environment;
 
-        let mut hosts = Vec::from_iter(variables.get(NODE_VARIABLE).map(|it| (it.clone(), NODE_VARIABLE)));
-        hosts.extend(broker.addresses.iter().map(|it| (it.clone(), "POD_IP")));
+        let mut hosts = Vec::from_iter(variables.get(NODE_VARIABLE).map(|address| (address.clone(), NODE_VARIABLE)));
+        hosts.extend(broker.addresses.iter().map(|address| (address.clone(), "POD_IP")));
         if broker.host_name != pod {
             hosts.push((broker.host_name.clone(), "HOSTNAME"));
         }
-        let chart_file = output.bytes("source").and_then(|it| Properties::from_latin1(it).ok()).map(|it| (source, it));
+        let chart_file =
+            output.bytes("source").and_then(|bytes| Properties::from_latin1(bytes).ok()).map(|file| (source, file));
         let exports = remove_temporary_lines(&String::from_utf8_lossy(&read("sh")));
         let mut found = PodSettings { pod, settings, exports, hosts, variables, chart_file };
         found.remove_service_links();
@@ -62,7 +63,9 @@ impl BrokerPods<'_> {
     /// Has a pod fill in the shared file, as its next start will, and compares the result with its own.
     async fn try_shared_files(&self, files: &SharedFiles, pod: &PodSettings) -> Result<(), Failure> {
         let script = format!("set -e\n{}\nfill_settings\n", files.render_filling());
-        let [script, settings, secrets] = [script, files.render_settings(), files.secrets.text()].map(encode);
+        let script = encode(script);
+        let settings = encode(files.render_settings());
+        let secrets = encode(files.secrets.text());
         let trial = begin_script().then(shell_command!("try_shared_files {} {} {}", script, settings, secrets));
         let output = self.section.reach_pod(&pod.pod)?.run("try the file for all brokers", &trial).await?;
         let filled = Properties::from_latin1(output.bytes("filled").unwrap_or_default())?;
@@ -80,7 +83,7 @@ impl BrokerPods<'_> {
 
     /// `None` if the pods no longer have files of their own, or the operator's manifests start them in another way.
     async fn derive_shared_files(&self, snapshot: &SetSnapshot<'_>) -> Result<Option<SharedFiles>, Failure> {
-        let is_ours = snapshot.read_line().pods.iter().all(|it| *it == PodLaunch::Kraft);
+        let is_ours = snapshot.read_line().pods.iter().all(|launch| *launch == PodLaunch::Kraft);
         if !is_ours || snapshot.secret.read(SCRIPT_KEY).is_none() {
             return Ok(None);
         }
@@ -127,7 +130,7 @@ impl BrokerPods<'_> {
                 removed.extend(OWN_FILES.map(|ending| format!("{pod}.{ending}")));
             }
         }
-        secret.retain(|key| !removed.iter().any(|it| it == key) && !key.ends_with(".zookeeper"));
+        secret.retain(|key| !removed.iter().any(|removed_key| removed_key == key) && !key.ends_with(".zookeeper"));
         self.section.kubectl().write(&secret.0).await
     }
 
@@ -265,7 +268,7 @@ impl BrokerPods<'_> {
         folder.write_nested(OBJECTS_FILE, &ours)?;
         let name = |object: &Value| format!("{}/{}", text(&object["kind"]), text(&object["metadata"]["name"]));
         let mut displaced = Vec::from_iter(without_ours?.iter().map(name));
-        displaced.retain(|it| !rendered.iter().any(|object| name(object) == *it));
+        displaced.retain(|own| !rendered.iter().any(|object| name(object) == *own));
         if displaced.is_empty() {
             return Ok(());
         }

@@ -34,7 +34,7 @@ impl ControllerSurroundings<'_> {
         let spec = &self.template["spec"];
         let required = list(&spec["affinity"]["podAntiAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"]);
         let spread = list(&spec["topologySpreadConstraints"])
-            .filter(|it| it["whenUnsatisfiable"] == "DoNotSchedule" && it["maxSkew"] == 1);
+            .filter(|constraint| constraint["whenUnsatisfiable"] == "DoNotSchedule" && constraint["maxSkew"] == 1);
         required.chain(spread).any(|rule| rule["topologyKey"] == key)
     }
 
@@ -51,7 +51,7 @@ impl ControllerSurroundings<'_> {
 
     fn judge_placement(&self) -> Option<MachineFault> {
         let remedy = format!("the cluster stops if that fails. Move one of them, as in {GUIDE}");
-        let names = BTreeSet::from_iter(self.pods.iter().map(|it| text(&it["spec"]["nodeName"])));
+        let names = BTreeSet::from_iter(self.pods.iter().map(|pod| text(&pod["spec"]["nodeName"])));
         if names.len() < self.pods.len() {
             return Some(report("two controllers share a node", remedy));
         }
@@ -59,7 +59,7 @@ impl ControllerSurroundings<'_> {
             let what = "whether two controllers share a zone, because that needs the right to get nodes";
             return Some(MachineFault::NotChecked(what.to_owned()));
         };
-        let zones = Vec::from_iter(nodes.iter().filter_map(|it| it["metadata"]["labels"][ZONE_KEY].as_str()));
+        let zones = Vec::from_iter(nodes.iter().filter_map(|node| node["metadata"]["labels"][ZONE_KEY].as_str()));
         if BTreeSet::from_iter(&zones).len() < zones.len() {
             return Some(report("two controllers share a zone", remedy));
         }
@@ -68,13 +68,13 @@ impl ControllerSurroundings<'_> {
 
     fn judge_policies(&self) -> Option<MachineFault> {
         let protects = |policy: &&Value, labels: &Value| {
-            list(&policy["spec"]["policyTypes"]).any(|it| it == "Ingress")
+            list(&policy["spec"]["policyTypes"]).any(|kind| kind == "Ingress")
                 && is_selected(labels, &policy["spec"]["podSelector"])
         };
-        if self.policies.iter().any(|it| protects(&it, &self.template["metadata"]["labels"])) {
+        if self.policies.iter().any(|policy| protects(&policy, &self.template["metadata"]["labels"])) {
             return None;
         }
-        let policy = self.policies.iter().find(|it| protects(it, self.broker_labels))?;
+        let policy = self.policies.iter().find(|policy| protects(policy, self.broker_labels))?;
         Some(report(
             format!(
                 "the NetworkPolicy {} protects the brokers, and none protects the controllers",

@@ -52,10 +52,10 @@ pub(super) struct TriedBroker {
 
 /// A number of bytes as Kubernetes or Java writes it. `unit` is the size of a K without `i`.
 fn parse_size(size: &str, unit: f64) -> Option<f64> {
-    let number = size.trim_end_matches(|it: char| it.is_ascii_alphabetic());
+    let number = size.trim_end_matches(|character: char| character.is_ascii_alphabetic());
     let suffix = size.strip_prefix(number)?.to_uppercase();
     let base = if suffix.ends_with('I') { 1024.0 } else { unit };
-    let power = (0..).zip(["", "K", "M", "G", "T"]).find(|(_, it)| *it == suffix.trim_end_matches('I'))?.0;
+    let power = (0..).zip(["", "K", "M", "G", "T"]).find(|(_, prefix)| *prefix == suffix.trim_end_matches('I'))?.0;
     Some(number.parse::<f64>().ok()? * base.powi(power))
 }
 
@@ -93,20 +93,22 @@ impl PodBroker<'_, '_> {
         let trial = pods.find_trial_pod().await?;
         let options = [&setup.file.brokers.add_options[..], &setup.file.brokers.drop_options];
         let files = broker.derive_files(new, &trial.image, &self.definition, options).await?;
+
         let earlier = pods.tried.borrow().get(&broker.id).cloned();
         let mut trials = pods.trials.lock().await;
         let mut facts = MachineFacts::default();
-        match earlier
-            .filter(|it| it.files.settings == files.settings && it.files.launch.variables == files.launch.variables)
-        {
+        match earlier.filter(|earlier| {
+            earlier.files.settings == files.settings && earlier.files.launch.variables == files.launch.variables
+        }) {
             Some(earlier) => facts = earlier.facts.clone(),
             None => trial.image.try_files(&files, &mut facts).await?,
         }
         if self.needs_agent && trials.agent_refusal.is_none() {
             trials.agent_refusal = Some(trial.image.try_agent().await?);
         }
-        facts.faults.retain(|it| !matches!(it, MachineFault::NoAgent(_)));
+        facts.faults.retain(|fault| !matches!(fault, MachineFault::NoAgent(_)));
         facts.faults.extend(trials.agent_refusal.clone().flatten().map(MachineFault::NoAgent));
+
         let major = if trial.image.version.is_4() { 4 } else { 3 };
         let tried = Rc::new(TriedBroker {
             files,
@@ -114,7 +116,7 @@ impl PodBroker<'_, '_> {
             way_back: WayBack {
                 new_jar: format!("{}/libs/kafka-clients-{major}.*", trial.image.release),
                 metadata_log: broker.locate_metadata_log().display().to_string(),
-                log_dirs: broker.found.list_log_dirs().iter().map(|it| it.display().to_string()).collect(),
+                log_dirs: broker.found.list_log_dirs().iter().map(|dir| dir.display().to_string()).collect(),
                 proof_prefix: PROOF_TOPIC_PREFIX.to_owned(),
             },
             facts,
@@ -139,7 +141,7 @@ impl PodBroker<'_, '_> {
         ];
         lines.extend(describe_settings_changes(self.broker.found.config.written(), &files.settings));
         lines.extend(files.copied.0.keys().map(|path| format!("{path} is copied into that Secret, so renew it there")));
-        lines.iter().map(|it| it.replace(name, "POD")).collect()
+        lines.iter().map(|line| line.replace(name, "POD")).collect()
     }
 }
 
@@ -150,6 +152,7 @@ impl BrokerInspector for PodBroker<'_, '_> {
         let trying = async { Some(self.try_image(new?).await) };
         let reading = self.broker.read_clients(self.pods.summarize_output(self.broker.name()));
         let ((mut facts, dirs), read, tried) = tokio::join!(looking, reading, trying);
+
         facts.faults.extend(self.risks.iter().cloned());
         if self.runs_on_zookeeper() {
             facts.monitoring = advise_on_monitoring(&self.pods.setup.file, &self.broker.process);
@@ -163,13 +166,15 @@ impl BrokerInspector for PodBroker<'_, '_> {
             Some(Err(failure)) => facts.faults.push(describe_failure(&failure)),
             None => {}
         }
-        facts.requests = Some(match read {
+
+        match read {
             Ok((counters, clients)) => {
-                self.clients.replace(self.runs_on_zookeeper().then_some(clients));
-                counters.map(|it| it.requests)
+                let clients = if self.runs_on_zookeeper() { Some(clients) } else { None };
+                self.clients.replace(clients);
+                facts.requests = Some(counters.map(|counters| counters.requests));
             }
-            Err(failure) => Err(MissingFact::new(failure)),
-        });
+            Err(failure) => facts.requests = Some(Err(MissingFact::new(failure))),
+        }
         (facts, dirs)
     }
 
@@ -189,7 +194,7 @@ impl BrokerInspector for PodBroker<'_, '_> {
 impl<'a> BrokerPods<'a> {
     async fn find_trial_pod(&self) -> Result<Rc<TrialPod<'a>>, Failure> {
         let mut trials = self.trials.lock().await;
-        if let Some(pod) = trials.pod.clone().filter(|it| it.began.elapsed() < TRIAL_POD_KEPT_FOR) {
+        if let Some(pod) = trials.pod.clone().filter(|pod| pod.began.elapsed() < TRIAL_POD_KEPT_FOR) {
             return Ok(pod);
         }
         let own = self.section.read_pod_template(&self.setup.folder).await?;
@@ -236,7 +241,7 @@ impl<'a> BrokerPods<'a> {
         let definition = ContainerDefinition {
             node_address: snapshot
                 .find_pod(broker.name())
-                .and_then(|it| it["status"]["hostIP"].as_str())
+                .and_then(|pod| pod["status"]["hostIP"].as_str())
                 .map(str::to_owned),
             ..self.section.describe_container(spec)
         };
@@ -244,12 +249,15 @@ impl<'a> BrokerPods<'a> {
             &broker.process,
             text(&self.section.find_container(spec)["resources"]["limits"]["memory"]),
         ));
+
         let is_pending = snapshot.read_line().template == PodLaunch::Own
-            && snapshot.list_pods_beside("updateRevision").iter().any(|it| it == broker.name());
-        risks.extend(is_pending.then(|| MachineFault::Unusable {
-            cause: "its pod is older than the template of its StatefulSet".to_owned(),
-            remedy: "finish that update first, or undo it".to_owned(),
-        }));
+            && snapshot.list_pods_beside("updateRevision").iter().any(|pod| pod == broker.name());
+        if is_pending {
+            risks.push(MachineFault::Unusable {
+                cause: "its pod is older than the template of its StatefulSet".to_owned(),
+                remedy: "finish that update first, or undo it".to_owned(),
+            });
+        }
         Ok(PodBroker { pods: self, broker, definition, needs_agent, addresses, clients: RefCell::default(), risks })
     }
 
@@ -258,7 +266,9 @@ impl<'a> BrokerPods<'a> {
         let file = &self.setup.file;
         let pod = self.name_pod(id)?;
         let snapshot = self.look().await?;
-        snapshot.find_mixture().map_or(Ok(()), Err)?;
+        if let Some(mixture) = snapshot.find_mixture() {
+            return Err(mixture);
+        }
         // Its files have passed this gate, and its pod may keep failing.
         if snapshot.find_launch(pod) == Some(PodLaunch::Kraft) {
             return Ok(KraftConfig { settings: self.read_state(id).await?.file.parse()?, ..KraftConfig::default() });
@@ -267,7 +277,10 @@ impl<'a> BrokerPods<'a> {
         let config = &found.broker.found.config;
         let PreparedConfig { new, remarks } =
             RestartGate::new(id, baseline, &file.accept).pass_on_machine(file, &found, config).await?;
-        let settings = self.tried.borrow().get(&id).map_or(new, |it| it.files.settings.clone());
+        let settings = match self.tried.borrow().get(&id) {
+            Some(tried) => tried.files.settings.clone(),
+            None => new,
+        };
         Ok(KraftConfig { settings, min_in_sync: config.min_in_sync(), remarks, clients: found.clients.take() })
     }
 
@@ -291,10 +304,12 @@ impl<'a> BrokerPods<'a> {
                 return Ok((vec![MachineFacts::new(&name, None).with(describe_failure(&failure))], Vec::new()));
             }
         };
+
         let stand_in = ControllerHost::on(file, first, trial.image.container.clone());
-        let endpoints = facts.zookeeper.registrations.values().flat_map(|it| &it.endpoints);
-        let relayed =
-            endpoints.filter(|(name, _)| file.brokers.listeners.contains_key(*name)).map(|(_, it)| it.to_string());
+        let endpoints = facts.zookeeper.registrations.values().flat_map(|registration| &registration.endpoints);
+        let relayed = endpoints
+            .filter(|(name, _)| file.brokers.listeners.contains_key(*name))
+            .map(|(_, endpoint)| endpoint.to_string());
         let servers = file.zookeeper_servers();
         let (machine, ports) = match stand_in.listen(&program).await {
             Ok(()) => {
@@ -311,7 +326,8 @@ impl<'a> BrokerPods<'a> {
             }
             Err(failure) => (MachineFacts::default().with(describe_failure(&failure)), Vec::new()),
         };
-        let old_release = facts.brokers.old_release().filter(|it| it.is_migratable_with_agent());
+
+        let old_release = facts.brokers.old_release().filter(|release| release.is_migratable_with_agent());
         let for_brokers = self.setup.derive_file_for_brokers(first).ok();
         let inspect = async |id: NodeId| {
             let found = match self.read_pod(id, old_release.is_some(), Some(&ports)).await {
@@ -324,10 +340,13 @@ impl<'a> BrokerPods<'a> {
                     );
                 }
             };
+
             let config = &found.broker.found.config;
-            let dynamic = facts.image.as_ref().map(|it| needed_at_start(it, id)).unwrap_or_default();
-            let new = for_brokers.as_ref().map(|it| convert_settings(id, config, &dynamic, it, old_release));
-            let (mut machine, dirs) = found.inspect(new.as_ref().and_then(|it| it.as_ref().ok()), &[]).await;
+            let dynamic = facts.image.as_ref().map(|image| needed_at_start(image, id)).unwrap_or_default();
+            let new =
+                for_brokers.as_ref().map(|controller| convert_settings(id, config, &dynamic, controller, old_release));
+            let (mut machine, dirs) =
+                found.inspect(new.as_ref().and_then(|converted| converted.as_ref().ok()), &[]).await;
             machine
                 .faults
                 .extend(new.and_then(Result::err).map(|error| MachineFault::ConfigRefused(error.to_string())));
@@ -341,6 +360,7 @@ impl<'a> BrokerPods<'a> {
             .buffered(PARALLEL_MACHINES_MAX)
             .collect()
             .await;
+
         // The node's memory and its disk are not those that a controller gets.
         let mut machine = MachineFacts {
             host: name,

@@ -78,7 +78,9 @@ impl Kubectl<'_> {
         let objects: Result<Vec<Value>, _> = serde_json::Deserializer::from_str(&printed).into_iter().collect();
         let objects =
             objects.map_err(|error| Failure::failed("the output of kubectl can't be read").because(&error))?;
-        let unpack = |it: Value| if it["items"].is_array() { list(&it["items"]).cloned().collect() } else { vec![it] };
+        let unpack = |object: Value| {
+            if object["items"].is_array() { list(&object["items"]).cloned().collect() } else { vec![object] }
+        };
         Ok(objects.into_iter().flat_map(unpack).collect())
     }
 
@@ -118,14 +120,14 @@ impl Kubectl<'_> {
     pub(super) async fn wait_for_pod(&self, name: &str) -> Result<Value, Failure> {
         for _ in 0..300 {
             let pod = self.get(&["pod", name]).await?.pop().unwrap_or_default();
-            let states = Vec::from_iter(list(&pod["status"]["containerStatuses"]).map(|it| &it["state"]));
+            let states = Vec::from_iter(list(&pod["status"]["containerStatuses"]).map(|status| &status["state"]));
             if !states.is_empty()
-                && states.iter().all(|it| it["running"].is_object())
+                && states.iter().all(|state| state["running"].is_object())
                 && pod["metadata"]["deletionTimestamp"].is_null()
             {
                 return Ok(pod);
             }
-            if states.iter().any(|it| is_hopeless(it)) {
+            if states.iter().any(|state| is_hopeless(state)) {
                 break;
             }
             tokio::time::sleep(Duration::from_secs(1)).await;
@@ -133,7 +135,7 @@ impl Kubectl<'_> {
         let events =
             self.get(&["events", &format!("--field-selector=involvedObject.name={name},type=Warning")]).await?;
         Err(Failure::failed(format!("the pod {name} does not start"))
-            .whys(events.iter().rev().take(3).map(|it| text(&it["message"]).to_owned()))
+            .whys(events.iter().rev().take(3).map(|event| text(&event["message"]).to_owned()))
             .next(
                 "fix that, in zk2kraft.toml if it is about the image or the volumes, and otherwise in controller-pod.yaml, then run the same command again",
             ))

@@ -17,7 +17,7 @@ const RECONCILERS: [(&str, &str, &str); 4] = [
 ];
 
 fn is_marked(set: &Value, beginning: &str) -> bool {
-    let keys = |kind| set["metadata"][kind].as_object().into_iter().flat_map(|it| it.keys());
+    let keys = |kind| set["metadata"][kind].as_object().into_iter().flat_map(|marks| marks.keys());
     keys("labels").chain(keys("annotations")).any(|key| key.starts_with(beginning))
 }
 
@@ -49,18 +49,21 @@ impl StatefulSetSection {
         let names_zookeeper = |text: &str| ["zookeeper", "2181"].iter().any(|word| text.to_lowercase().contains(word));
         let is_suspect = |container: &Value, command: &Value| {
             let command = command.to_string();
-            let mut used = list(&container["env"]).filter(|it| command.contains(text(&it["name"])));
-            names_zookeeper(&command) || used.any(|it| names_zookeeper(text(&it["value"])))
+            let mut used = list(&container["env"]).filter(|variable| command.contains(text(&variable["name"])));
+            names_zookeeper(&command) || used.any(|variable| names_zookeeper(text(&variable["value"])))
         };
         let broker = self.find_container(spec);
-        list(&spec["initContainers"]).any(|it| is_suspect(it, &it["command"]) || is_suspect(it, &it["args"]))
+        list(&spec["initContainers"])
+            .any(|container| is_suspect(container, &container["command"]) || is_suspect(container, &container["args"]))
             || list_handlers(broker).any(|command| is_suspect(broker, command))
     }
 
     /// What the broker's container has in the template `live`, and lacks in the operator's rendered manifests. Helm replaces a list in
     /// the values, so ours may have displaced the operator's.
     pub(super) fn find_lost_parts(&self, live: &Value, rendered: &[Value]) -> Option<String> {
-        let set = rendered.iter().find(|it| it["kind"] == "StatefulSet" && it["metadata"]["name"] == *self.name)?;
+        let set = rendered
+            .iter()
+            .find(|object| object["kind"] == "StatefulSet" && object["metadata"]["name"] == *self.name)?;
         if self.classify(&set["spec"]["template"]) != PodLaunch::Kraft {
             return None;
         }
@@ -68,8 +71,8 @@ impl StatefulSetSection {
         let next = self.find_container(&set["spec"]["template"]["spec"]);
         let mut lost = Vec::new();
         for (field, key) in [("env", "name"), ("volumeMounts", "mountPath")] {
-            let is_kept = |entry: &&Value| list(&next[field]).any(|it| it[key] == entry[key]);
-            lost.extend(list(&now[field]).filter(|it| !is_kept(it)).map(|it| text(&it[key])));
+            let is_kept = |entry: &&Value| list(&next[field]).any(|other| other[key] == entry[key]);
+            lost.extend(list(&now[field]).filter(|entry| !is_kept(entry)).map(|entry| text(&entry[key])));
         }
         if lost.is_empty() {
             return None;
@@ -79,36 +82,42 @@ impl StatefulSetSection {
 
     /// What may undo the migration of a broker, or keep its pod from starting without ZooKeeper.
     pub(super) fn find_risks(&self, set: &Value) -> Vec<MachineFault> {
-        let reconcilers = RECONCILERS.iter().filter(|(mark, ..)| is_marked(set, mark)).map(|(_, name, pause)| {
-            MachineFault::LaunchUncertain {
-                cause: format!("{name} manages its StatefulSet, and may put the old template back at any time"),
-                remedy: format!("{pause} until your manifests have the new state"),
+        let mut risks = Vec::new();
+        for (mark, name, pause) in RECONCILERS {
+            if is_marked(set, mark) {
+                risks.push(MachineFault::LaunchUncertain {
+                    cause: format!("{name} manages its StatefulSet, and may put the old template back at any time"),
+                    remedy: format!("{pause} until your manifests have the new state"),
+                });
             }
-        });
-        let helm = is_marked(set, "meta.helm.sh/").then(|| MachineFault::LaunchChanges {
-            cause: "Helm manages its StatefulSet, and `helm upgrade` would return migrated brokers to ZooKeeper"
-                .to_owned(),
-            remedy: "don't upgrade that release until your chart has the new state; `finalize` asks for that"
-                .to_owned(),
-        });
-        let waits = self.may_wait_for_zookeeper(set).then(|| MachineFault::LaunchUncertain {
-            cause:
-                "an init container or a probe of its pod names ZooKeeper, so the pod may not start once that is gone"
+        }
+        if is_marked(set, "meta.helm.sh/") {
+            risks.push(MachineFault::LaunchChanges {
+                cause: "Helm manages its StatefulSet, and `helm upgrade` would return migrated brokers to ZooKeeper"
                     .to_owned(),
-            remedy: "if it waits for ZooKeeper, take that out of the StatefulSet first".to_owned(),
-        });
-        reconcilers.chain(helm).chain(waits).collect()
+                remedy: "don't upgrade that release until your chart has the new state; `finalize` asks for that"
+                    .to_owned(),
+            });
+        }
+        if self.may_wait_for_zookeeper(set) {
+            risks.push(MachineFault::LaunchUncertain {
+                cause: "an init container or a probe of its pod names ZooKeeper, so the pod may not start once that is gone".to_owned(),
+                remedy: "if it waits for ZooKeeper, take that out of the StatefulSet first".to_owned(),
+            });
+        }
+        risks
     }
 
     /// Why the operator's rendered manifests would not keep the brokers in KRaft mode, if they would not.
     pub(super) fn find_old_state(&self, rendered: &[Value]) -> Option<String> {
-        let Some(set) = rendered.iter().find(|it| it["kind"] == "StatefulSet" && it["metadata"]["name"] == *self.name)
+        let Some(set) =
+            rendered.iter().find(|object| object["kind"] == "StatefulSet" && object["metadata"]["name"] == *self.name)
         else {
             return Some(format!("they have no StatefulSet {}", self.name));
         };
         let template = &set["spec"]["template"];
         let all = String::from_iter(
-            rendered.iter().filter(|it| it["kind"] == "ConfigMap").chain([template]).map(Value::to_string),
+            rendered.iter().filter(|object| object["kind"] == "ConfigMap").chain([template]).map(Value::to_string),
         );
         let has_setting = |key: &str| all.to_lowercase().replace('_', ".").contains(key);
         match self.classify(template) {

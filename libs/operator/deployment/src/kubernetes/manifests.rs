@@ -56,18 +56,18 @@ pub(super) fn select(object: &Value, keys: &[&str]) -> Value {
 
 /// The commands of a container's probes and hooks.
 pub(super) fn list_handlers(container: &Value) -> impl Iterator<Item = &Value> {
-    HANDLERS.iter().filter_map(|it| container.pointer(it)?.pointer("/exec/command"))
+    HANDLERS.iter().filter_map(|handler| container.pointer(handler)?.pointer("/exec/command"))
 }
 
 impl StatefulSetSection {
     /// The broker's container in the `spec` of a pod.
     pub(super) fn find_container<'a>(&self, spec: &'a Value) -> &'a Value {
-        list(&spec["containers"]).find(|it| it["name"] == *self.container).unwrap_or(&Value::Null)
+        list(&spec["containers"]).find(|container| container["name"] == *self.container).unwrap_or(&Value::Null)
     }
 
     pub(super) fn classify(&self, template: &Value) -> PodLaunch {
         let container = self.find_container(&template["spec"]);
-        match list(&template["spec"]["volumes"]).any(|it| it["name"] == FILES_VOLUME) {
+        match list(&template["spec"]["volumes"]).any(|volume| volume["name"] == FILES_VOLUME) {
             false => PodLaunch::Own,
             true if container["image"] == *self.image && container["command"] == render_command() => PodLaunch::Kraft,
             true => PodLaunch::Mixed,
@@ -78,26 +78,29 @@ impl StatefulSetSection {
     pub(super) fn describe_container(&self, spec: &Value) -> ContainerDefinition {
         let container = self.find_container(spec);
         let is_empty = |name: &Value| {
-            list(&spec["volumes"])
-                .any(|it| it["name"] == *name && !(it["emptyDir"].is_null() && it["ephemeral"].is_null()))
+            list(&spec["volumes"]).any(|volume| {
+                volume["name"] == *name && !(volume["emptyDir"].is_null() && volume["ephemeral"].is_null())
+            })
         };
         let paths = |is_meant: &dyn Fn(&Value) -> bool| {
             list(&container["volumeMounts"])
-                .filter(|it| is_meant(&it["name"]))
-                .map(|it| text(&it["mountPath"]).to_owned())
+                .filter(|mount| is_meant(&mount["name"]))
+                .map(|mount| text(&mount["mountPath"]).to_owned())
                 .collect()
         };
         ContainerDefinition {
             mounts: paths(&|_| true),
             lasting_mounts: paths(&|name| !is_empty(name)),
             prepared_mounts: paths(&|name| {
-                list(&spec["initContainers"]).flat_map(|it| list(&it["volumeMounts"])).any(|it| it["name"] == *name)
+                list(&spec["initContainers"])
+                    .flat_map(|init| list(&init["volumeMounts"]))
+                    .any(|mount| mount["name"] == *name)
             }),
             variables: list(&container["env"])
-                .map(|it| (text(&it["name"]).to_owned(), text(&it["value"]).to_owned()))
+                .map(|variable| (text(&variable["name"]).to_owned(), text(&variable["value"]).to_owned()))
                 .collect(),
             programs: list_handlers(container)
-                .flat_map(|it| list_called_programs(&Vec::from_iter(list(it).map(text))))
+                .flat_map(|command| list_called_programs(&Vec::from_iter(list(command).map(text))))
                 .collect(),
             keeps_name: spec["hostNetwork"] != true,
             ..ContainerDefinition::default()
@@ -109,7 +112,9 @@ impl StatefulSetSection {
         let mut template = own.clone();
         let mut container = self.find_container(&own["spec"]).clone();
         let spec = &mut template["spec"];
-        container.as_object_mut().map(|it| it.remove("args"));
+        if let Some(fields) = container.as_object_mut() {
+            fields.remove("args");
+        }
         container["image"] = json!(self.image);
         container["command"] = render_command();
         for (name, field) in [(POD_VARIABLE, "metadata.name"), (NODE_VARIABLE, "status.hostIP")] {
@@ -119,6 +124,7 @@ impl StatefulSetSection {
             container["securityContext"]["runAsUser"] = json!(user);
             container["securityContext"]["runAsGroup"] = json!(group);
         }
+
         // Without a group the files belong to root.
         let mode = if spec["securityContext"]["fsGroup"].is_null() { 0o444 } else { 0o440 };
         // The Secret comes last, so its script is the one that counts until the end of the migration.
@@ -132,11 +138,12 @@ impl StatefulSetSection {
             json!({"name": FILES_VOLUME, "mountPath": CONTAINER_FOLDER, "readOnly": true}),
         );
         if container["securityContext"]["readOnlyRootFilesystem"] == true
-            && !list(&container["volumeMounts"]).any(|it| it["mountPath"] == "/tmp")
+            && !list(&container["volumeMounts"]).any(|mount| mount["mountPath"] == "/tmp")
         {
             push(&mut spec["volumes"], json!({"name": TMP_VOLUME, "emptyDir": {}}));
             push(&mut container["volumeMounts"], json!({"name": TMP_VOLUME, "mountPath": "/tmp"}));
         }
+
         self.replace_container(spec, &container);
         template
     }
@@ -154,13 +161,13 @@ impl StatefulSetSection {
         for key in restored.iter().filter(|(is_ours, _)| *is_ours).flat_map(|(_, keys)| *keys) {
             container[key] = old[key].clone();
         }
-        let without_ours = |entries: &Value| -> Value { list(entries).filter(|it| !is_added(it)).cloned().collect() };
-        (container["env"], container["volumeMounts"]) =
-            (without_ours(&container["env"]), without_ours(&container["volumeMounts"]));
-        container
-            .as_object_mut()
-            .into_iter()
-            .for_each(|it| it.retain(|_, value| !value.is_null() && *value != json!([])));
+        let without_ours =
+            |entries: &Value| -> Value { list(entries).filter(|entry| !is_added(entry)).cloned().collect() };
+        container["env"] = without_ours(&container["env"]);
+        container["volumeMounts"] = without_ours(&container["volumeMounts"]);
+        if let Some(fields) = container.as_object_mut() {
+            fields.retain(|_, value| !value.is_null() && *value != json!([]));
+        }
         template["spec"]["volumes"] = without_ours(&mixed["spec"]["volumes"]);
         self.replace_container(&mut template["spec"], &container);
         template
@@ -168,7 +175,7 @@ impl StatefulSetSection {
 
     fn replace_container(&self, spec: &mut Value, container: &Value) {
         spec["containers"] = list(&spec["containers"])
-            .map(|it| if it["name"] == *self.container { container } else { it })
+            .map(|other| if other["name"] == *self.container { container } else { other })
             .cloned()
             .collect();
     }
@@ -193,7 +200,8 @@ impl StatefulSetSection {
         container["command"] = json!(["bash", "-c", command]);
         push(&mut container["volumeMounts"], json!({"name": TMP_VOLUME, "mountPath": "/tmp"}));
         let mut containers = vec![container];
-        containers.extend(list(&own["spec"]["containers"]).filter(|it| it["name"] != *self.container).cloned());
+        containers
+            .extend(list(&own["spec"]["containers"]).filter(|sidecar| sidecar["name"] != *self.container).cloned());
         template["spec"]["containers"] = json!(containers);
         push(&mut template["spec"]["volumes"], json!({"name": TMP_VOLUME, "emptyDir": {}}));
         template
@@ -214,14 +222,16 @@ impl StatefulSetSection {
         // It must find a place while every controller has one.
         spec["affinity"] = select(&spec["affinity"], &["nodeAffinity"]);
         spec["topologySpreadConstraints"] = json!([]);
-        let is_shared = |it: &&Value| {
-            ["configMap", "secret", "projected", "image"].iter().any(|kind| !it[kind].is_null())
-                && it["name"] != FILES_VOLUME
-                && !list(&own["spec"]["volumes"]).any(|other| other["name"] == it["name"])
+
+        let is_shared = |volume: &&Value| {
+            ["configMap", "secret", "projected", "image"].iter().any(|kind| !volume[kind].is_null())
+                && volume["name"] != FILES_VOLUME
+                && !list(&own["spec"]["volumes"]).any(|other| other["name"] == volume["name"])
         };
         let volumes = Vec::from_iter(list(&brokers["volumes"]).filter(is_shared).cloned());
-        let is_kept =
-            |it: &&Value| volumes.iter().any(|volume| volume["name"] == it["name"]) && it["subPathExpr"].is_null();
+        let is_kept = |mount: &&Value| {
+            volumes.iter().any(|volume| volume["name"] == mount["name"]) && mount["subPathExpr"].is_null()
+        };
         let mounts = list(&self.find_container(brokers)["volumeMounts"]).filter(is_kept).cloned();
         let data = json!({"name": "kraft-trial", "mountPath": controllers.data_directory});
         for mount in mounts.chain([data]) {
@@ -231,6 +241,7 @@ impl StatefulSetSection {
             push(&mut spec["volumes"], volume);
         }
         push(&mut spec["volumes"], json!({"name": "kraft-trial", "emptyDir": {}}));
+
         spec["restartPolicy"] = json!("Never");
         let mut metadata = pod["metadata"].take();
         metadata["name"] = json!(name);
@@ -244,7 +255,7 @@ impl StatefulSetSection {
         let mut spec = set["spec"]["template"]["spec"].clone();
         let old_image = self.find_container(&spec)["image"].clone();
         let mut containers =
-            Vec::from_iter(list(&spec["initContainers"]).filter(|it| it["image"] == old_image).cloned());
+            Vec::from_iter(list(&spec["initContainers"]).filter(|container| container["image"] == old_image).cloned());
         let mut last = containers.first()?.clone();
         for container in containers.iter_mut().chain([&mut last]) {
             container["image"] = json!(self.image);
@@ -253,12 +264,14 @@ impl StatefulSetSection {
         }
         last["name"] = json!(self.container);
         last["command"] = json!(["true"]);
+
         spec["initContainers"] = json!(containers);
         spec["containers"] = json!([last]);
         spec["affinity"] = select(&spec["affinity"], &["nodeAffinity"]);
         spec["topologySpreadConstraints"] = json!([]);
         spec["restartPolicy"] = json!("Never");
         spec["activeDeadlineSeconds"] = json!(60);
+
         for claim in list(&set["spec"]["volumeClaimTemplates"]) {
             push(&mut spec["volumes"], json!({"name": claim["metadata"]["name"], "emptyDir": {}}));
         }
@@ -267,6 +280,7 @@ impl StatefulSetSection {
                 *volume = json!({"name": volume["name"], "emptyDir": {}});
             }
         }
+
         let mut labels = own["metadata"]["labels"].clone();
         labels[TEMPORARY] = json!(self.name);
         Some(json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name, "labels": labels}, "spec": spec}))
@@ -285,6 +299,7 @@ impl StatefulSetSection {
         let labels = self.select_controllers();
         let controllers = &file.controllers;
         let ControllersSection { first_id, directory, data_directory, .. } = controllers;
+
         // Without a file Log4j 2 writes to the standard output.
         let logging =
             if file.target_release() == TargetRelease::Kafka4 { " KAFKA_LOG4J_OPTS=-Dlog4j2.level=INFO" } else { "" };
@@ -297,14 +312,19 @@ impl StatefulSetSection {
              exec {}/bin/kafka-server-start.sh {directory}/controller-$id.properties; }}\n",
             file.brokers.release
         );
+
         // Three controllers that formatted themselves would be a cluster without topics, whose brokers delete their replicas.
         let await_format = format!(
             "trap exit TERM\nuntil [[ -e {data_directory}/$id/meta.properties ]]; do\n    \
              echo 'This volume is empty. The runbook has the command that formats it.'\n    sleep 5\ndone\nstart_kafka\n"
         );
-        let rest = supervisor.map_or(await_format, |it| {
-            format!("files={directory} data={data_directory}/$id program={}\n{it}", controllers.program)
-        });
+        let rest = match supervisor {
+            Some(supervisor) => {
+                format!("files={directory} data={data_directory}/$id program={}\n{supervisor}", controllers.program)
+            }
+            None => await_format,
+        };
+
         let mut template = self.complete_template(own, &labels, &(start + &rest));
         if supervisor.is_some() {
             // An exporter is there from the hand-over on, but has nothing to read until then.
@@ -319,6 +339,7 @@ impl StatefulSetSection {
             annotations["prometheus.io/port"] = json!(controllers.port(ControllerPort::Metrics).to_string());
             annotations["prometheus.io/path"] = json!("/metrics");
         }
+
         let spec = &mut template["spec"];
         push(&mut spec["containers"][0]["volumeMounts"], json!({"name": "data", "mountPath": data_directory}));
         if supervisor.is_some() {
@@ -335,8 +356,12 @@ impl StatefulSetSection {
             spec["containers"][0]["readinessProbe"] =
                 json!({"tcpSocket": {"port": controllers.port(ControllerPort::Own)}, "periodSeconds": 5});
         }
+
         let mut claim = json!({"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": self.storage}}});
-        self.storage_class.iter().for_each(|class| claim["storageClassName"] = json!(class));
+        if let Some(class) = &self.storage_class {
+            claim["storageClassName"] = json!(class);
+        }
+
         let metadata = mark_like_brokers(&name, &labels, brokers);
         let object = |version: &str, kind: &str, spec: Value| json!({"apiVersion": version, "kind": kind, "metadata": metadata, "spec": spec});
         let ports = json!([{"name": "tcp-controller", "port": controllers.port(ControllerPort::Own)}]);

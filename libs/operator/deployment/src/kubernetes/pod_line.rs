@@ -34,13 +34,13 @@ pub(super) struct LineMove {
 impl PodLine {
     /// The next move towards `goal`; `None` if all pods are there.
     pub(super) fn plan_move(&self, goal: PodLaunch) -> Option<LineMove> {
-        let is_due = |it: &PodLaunch| *it != goal;
+        let is_due = |launch: &PodLaunch| *launch != goal;
         if (goal, self.template, self.current) == (PodLaunch::Own, PodLaunch::Kraft, PodLaunch::Own) {
             let ordinal = self.pods.iter().position(is_due)?;
             return Some(LineMove { ordinal, template: PodLaunch::Kraft, partition: ordinal + 1 });
         }
         let ordinal = self.pods.iter().rposition(is_due)?;
-        let partition = self.pods[..ordinal].iter().rposition(is_due).map_or(0, |it| it + 1);
+        let partition = self.pods[..ordinal].iter().rposition(is_due).map_or(0, |lower| lower + 1);
         Some(LineMove { ordinal, template: goal, partition })
     }
 }

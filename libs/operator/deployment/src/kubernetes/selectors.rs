@@ -13,7 +13,7 @@ pub(super) fn has_labels(labels: &Value, wanted: &Value) -> bool {
 pub(super) fn is_selected(labels: &Value, selector: &Value) -> bool {
     let holds = |expression: &Value| {
         let value = &labels[text(&expression["key"])];
-        let is_listed = list(&expression["values"]).any(|it| it == value);
+        let is_listed = list(&expression["values"]).any(|listed| listed == value);
         match text(&expression["operator"]) {
             "In" => is_listed,
             "NotIn" => !is_listed,

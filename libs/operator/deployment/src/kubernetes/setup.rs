@@ -58,7 +58,7 @@ impl StatefulSetSection {
 
     /// The value of `reach`.
     pub fn render_reach(&self) -> String {
-        let flags = String::from_iter(self.kubectl().list_flags().iter().map(|it| format!(" {}", it.quoted())));
+        let flags = String::from_iter(self.kubectl().list_flags().iter().map(|flag| format!(" {}", flag.quoted())));
         format!("{}{flags} exec --stdin {{pod}} --container {} --", self.kubectl().program, self.container.quoted())
     }
 
@@ -135,6 +135,7 @@ impl FoundStatefulSet {
         // Inside a pod there is none.
         section.context =
             section.kubectl().run(&["config", "current-context"], b"").await.unwrap_or_default().trim().to_owned();
+
         let snapshot = SetSnapshot::take(&section).await?;
         let names = snapshot.name_pods();
         let has_files = snapshot.secret.exists() || snapshot.config_map.is_some();
@@ -149,6 +150,7 @@ impl FoundStatefulSet {
             ))
             .next("the migration needs both names: if they are left from an earlier attempt, delete them"));
         }
+
         let template = set["spec"]["template"].clone();
         let first = names.first().map_or("", String::as_str);
         for container in list(&template["spec"]["containers"]) {
@@ -158,16 +160,17 @@ impl FoundStatefulSet {
                 .reach_pod(first)?
                 .run("find the broker's container", &looking)
                 .await
-                .is_ok_and(|it| it.has("file"))
+                .is_ok_and(|output| output.has("file"))
             {
                 break;
             }
         }
         section.storage_class =
             set["spec"]["volumeClaimTemplates"][0]["spec"]["storageClassName"].as_str().map(str::to_owned);
+
         let brokers =
             try_join_all(names.iter().map(async |name| ContainerBroker::read(section.reach_pod(name)?).await)).await?;
-        let user = brokers.first().map(|it| it.owner[0]).filter(|it| *it != 0).unwrap_or(USER_BESIDE_ROOT);
+        let user = brokers.first().map(|broker| broker.owner[0]).filter(|user| *user != 0).unwrap_or(USER_BESIDE_ROOT);
         if let Some(broker) = brokers.first()
             && folder.read_nested(POD_TEMPLATE_FILE).is_none()
         {
@@ -182,7 +185,12 @@ impl FoundStatefulSet {
             let yaml = section.kubectl().render(&[object]).await?;
             folder.write_nested(POD_TEMPLATE_FILE, format!("{HEADING}{yaml}").as_bytes())?;
         }
-        Ok(Self { pods: brokers.iter().map(|it| (it.id.0, it.name().to_owned())).collect(), section, user, template })
+        Ok(Self {
+            pods: brokers.iter().map(|broker| (broker.id.0, broker.name().to_owned())).collect(),
+            section,
+            user,
+            template,
+        })
     }
 
     /// Puts the controllers into pods, and takes the release from a pod of the image. Returns what that is.

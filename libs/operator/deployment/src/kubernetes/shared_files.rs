@@ -73,7 +73,8 @@ fn escape(value: &str) -> String {
 }
 
 fn is_variable_name(name: &str) -> bool {
-    !name.starts_with(|it: char| it.is_ascii_digit()) && name.chars().all(|it| it.is_ascii_alphanumeric() || it == '_')
+    !name.starts_with(|first: char| first.is_ascii_digit())
+        && name.chars().all(|character| character.is_ascii_alphanumeric() || character == '_')
 }
 
 impl PodSettings {
@@ -86,10 +87,10 @@ impl PodSettings {
                 && (value.starts_with("tcp://") || value.starts_with("udp://"))
                 && self.settings.get(&format!("{service}.service.host")).is_some()
             {
-                beginnings.extend(["port", "service.host", "service.port"].map(|it| format!("{service}.{it}")));
+                beginnings.extend(["port", "service.host", "service.port"].map(|ending| format!("{service}.{ending}")));
             }
         }
-        let links = self.settings.keys().filter(|key| beginnings.iter().any(|it| key.starts_with(it)));
+        let links = self.settings.keys().filter(|key| beginnings.iter().any(|beginning| key.starts_with(beginning)));
         for key in Vec::from_iter(links.map(str::to_owned)) {
             self.settings.remove(&key);
         }
@@ -99,17 +100,21 @@ impl PodSettings {
         let (path, file) = self.chart_file.as_ref()?;
         let value = self.settings.get(key)?;
         // The controllers' listener has copies of the settings of the one between brokers, such as a store's password.
-        let ending = key.strip_prefix("listener.name.").and_then(|it| it.split_once('.')).map_or(key, |(_, rest)| rest);
-        let mut candidates = Vec::from_iter(file.iter().filter(|(other, it)| *it == value && other.ends_with(ending)));
+        let ending = match key.strip_prefix("listener.name.").and_then(|rest| rest.split_once('.')) {
+            Some((_listener, setting)) => setting,
+            None => key,
+        };
+        let mut candidates =
+            Vec::from_iter(file.iter().filter(|(other, other_value)| *other_value == value && other.ends_with(ending)));
         candidates.sort_by_key(|(other, _)| *other != key);
         candidates.first().map(|(other, _)| format!("@{{{path}:{other}}}"))
     }
 
     fn refer_to_variables(&self, key: &str) -> Option<String> {
         let value = self.settings.get(key)?;
-        let usable = || self.variables.iter().filter(|(name, it)| is_variable_name(name) && !it.is_empty());
+        let usable = || self.variables.iter().filter(|(name, content)| is_variable_name(name) && !content.is_empty());
         let spelled = key.to_uppercase().replace(['.', '-'], "_");
-        let mut same = Vec::from_iter(usable().filter(|(_, it)| *it == value).map(|(name, _)| name));
+        let mut same = Vec::from_iter(usable().filter(|(_, content)| *content == value).map(|(name, _)| name));
         same.sort_by_key(|name| !name.ends_with(&spelled));
         // Two values may be equal by chance, such as `true`.
         let name = same
@@ -124,13 +129,14 @@ impl PodSettings {
         let mut has_reference = false;
         for at in (1..parts.len()).step_by(2) {
             let is_name = parts[at - 1].trim_end_matches([' ', '=']).ends_with("username");
-            let variable = self.variables.iter().find(|(name, it)| is_variable_name(name) && **it == parts[at]);
-            if let Some((name, _)) = variable.filter(|(_, it)| !is_name && it.len() >= PASSWORD_LENGTH_MIN) {
+            let variable =
+                self.variables.iter().find(|(name, content)| is_variable_name(name) && **content == parts[at]);
+            if let Some((name, _)) = variable.filter(|(_, content)| !is_name && content.len() >= PASSWORD_LENGTH_MIN) {
                 parts[at] = format!("@{{{name}}}");
                 has_reference = true;
             }
         }
-        has_reference.then(|| parts.join("\""))
+        if has_reference { Some(parts.join("\"")) } else { None }
     }
 
     fn generalize(&self, key: &str) -> Option<String> {
@@ -145,7 +151,8 @@ impl PodSettings {
 /// The one result that `form` has for every pod.
 fn find_common(pods: &[PodSettings], form: impl Fn(&PodSettings) -> Option<String>) -> Option<String> {
     let first = form(pods.first()?)?;
-    pods.iter().all(|pod| form(pod).as_ref() == Some(&first)).then_some(first)
+    let is_common = pods.iter().all(|pod| form(pod).as_ref() == Some(&first));
+    if is_common { Some(first) } else { None }
 }
 
 fn find_reference(pods: &[PodSettings], key: &str) -> Option<String> {
@@ -185,7 +192,9 @@ impl SharedFiles {
             return reference;
         }
         // Any other password of that login would get into the ConfigMap.
-        if let Some(login) = find_common(pods, |pod| pod.refer_within_login(key)).filter(|it| has_only_references(it)) {
+        if let Some(login) =
+            find_common(pods, |pod| pod.refer_within_login(key)).filter(|login| has_only_references(login))
+        {
             return login;
         }
         if let Some(value) = common {
@@ -220,9 +229,12 @@ impl SharedFiles {
 
     /// The text of [`OPTIONS_KEY`], if there is one.
     pub(super) fn find_secret_options(&self) -> Option<&str> {
-        let mut options =
-            self.exports.split(|it: char| it.is_whitespace() || it == '"').filter(|it| it.starts_with('-'));
-        options.any(|it| redact_option(it) != it).then_some(&self.exports)
+        let mut options = self
+            .exports
+            .split(|character: char| character.is_whitespace() || character == '"')
+            .filter(|word| word.starts_with('-'));
+        let has_secret = options.any(|option| redact_option(option) != option);
+        if has_secret { Some(&self.exports) } else { None }
     }
 
     /// The text of [`SETTINGS_KEY`].
@@ -288,14 +300,14 @@ fn has_only_references(login: &str) -> bool {
 }
 
 fn name_variable(key: &str) -> String {
-    key.to_uppercase().replace(|it: char| !it.is_ascii_alphanumeric(), "_")
+    key.to_uppercase().replace(|character: char| !character.is_ascii_alphanumeric(), "_")
 }
 
 /// A result of [`PodSettings::generalize`] as one word for bash.
 fn quote_form(form: &str) -> ShellCommand {
     let mut parts = form.split("@{");
     let mut word = shell_command!("{}", parts.next().unwrap_or_default());
-    for (name, rest) in parts.filter_map(|it| it.split_once('}')) {
+    for (name, rest) in parts.filter_map(|part| part.split_once('}')) {
         word += if name.is_empty() { shell_command!("@{}", rest) } else { shell_command!("\"${{{}}}\"{}", name, rest) };
     }
     word

@@ -31,18 +31,21 @@ impl FilesSecret {
     }
 
     pub(super) fn retain(&mut self, is_kept: impl Fn(&str) -> bool) {
-        self.0["data"].as_object_mut().into_iter().for_each(|data| data.retain(|key, _| is_kept(key)));
+        if let Some(data) = self.0["data"].as_object_mut() {
+            data.retain(|key, _| is_kept(key));
+        }
     }
 
     /// The names of the files that were copied from the old containers. Each begins with a checksum.
     pub(super) fn list_copies(&self) -> Vec<String> {
         let is_copy = |key: &&String| {
-            key.split_once('-').is_some_and(|(sum, _)| sum.len() == 8 && sum.chars().all(|it| it.is_ascii_hexdigit()))
+            key.split_once('-')
+                .is_some_and(|(sum, _)| sum.len() == 8 && sum.chars().all(|digit| digit.is_ascii_hexdigit()))
         };
         self.0["data"]
             .as_object()
             .into_iter()
-            .flat_map(|it| it.keys())
+            .flat_map(|data| data.keys())
             .filter(|key| is_copy(key) || *key == super::shared_files::OPTIONS_KEY)
             .cloned()
             .collect()
@@ -72,7 +75,7 @@ impl<'a> SetSnapshot<'a> {
         let name = section.name_secret();
         let set_name = format!("statefulset/{}", section.name);
         let mut found = kubectl.get(&[&set_name, &format!("secret/{name}"), &format!("configmap/{name}")]).await?;
-        let mut take = |kind: &str| found.extract_if(.., |it| it["kind"] == kind).next();
+        let mut take = |kind: &str| found.extract_if(.., |object| object["kind"] == kind).next();
         let set = take("StatefulSet").ok_or_else(|| {
             Failure::failed(format!("the namespace {} has no StatefulSet {}", section.namespace, section.name))
                 .next("check that name, and your context")
@@ -106,23 +109,25 @@ impl<'a> SetSnapshot<'a> {
     /// The objection to going on, if the operator's manifests were applied over ours. They may have changed more than the image.
     pub(super) fn find_mixture(&self) -> Option<Failure> {
         let line = self.read_line();
-        (line.template == PodLaunch::Mixed || line.pods.contains(&PodLaunch::Mixed)).then(|| {
-            Failure::blocked(format!("the StatefulSet {} has parts of your manifests and parts of ours", self.section.name))
-                .why("they were applied during the migration, or statefulset.image in zk2kraft.toml is not the image that it has")
-                .with_code(MessageCode::ManifestsMixed)
-                .next("`zk2kraft rollback` takes ours out, and keeps your changes; then begin again")
-        })
+        if line.template != PodLaunch::Mixed && !line.pods.contains(&PodLaunch::Mixed) {
+            return None;
+        }
+        let failure = Failure::blocked(format!("the StatefulSet {} has parts of your manifests and parts of ours", self.section.name))
+            .why("they were applied during the migration, or statefulset.image in zk2kraft.toml is not the image that it has")
+            .with_code(MessageCode::ManifestsMixed)
+            .next("`zk2kraft rollback` takes ours out, and keeps your changes; then begin again");
+        Some(failure)
     }
 
     /// The names of its pods, by ordinal.
     pub(super) fn name_pods(&self) -> Vec<String> {
         (0..self.set["spec"]["replicas"].as_u64().unwrap_or(1))
-            .map(|it| format!("{}-{it}", self.section.name))
+            .map(|ordinal| format!("{}-{ordinal}", self.section.name))
             .collect()
     }
 
     fn find_part(&self, kind: &str, name: &str) -> Option<&Value> {
-        self.parts.iter().find(|it| it["kind"] == kind && it["metadata"]["name"] == name)
+        self.parts.iter().find(|part| part["kind"] == kind && part["metadata"]["name"] == name)
     }
 
     pub(super) fn find_pod(&self, name: &str) -> Option<&Value> {
@@ -130,14 +135,17 @@ impl<'a> SetSnapshot<'a> {
     }
 
     pub(super) fn is_terminating(&self, name: &str) -> bool {
-        self.find_pod(name).is_some_and(|it| !it["metadata"]["deletionTimestamp"].is_null())
+        self.find_pod(name).is_some_and(|pod| !pod["metadata"]["deletionTimestamp"].is_null())
     }
 
     /// The status of the broker's container in a pod that is not being deleted.
     pub(super) fn find_status(&self, name: &str) -> &Value {
-        let statuses =
-            self.find_pod(name).filter(|_| !self.is_terminating(name)).map(|it| &it["status"]["containerStatuses"]);
-        statuses.into_iter().flat_map(list).find(|it| it["name"] == *self.section.container).unwrap_or(&Value::Null)
+        if self.is_terminating(name) {
+            return &Value::Null;
+        }
+        let Some(pod) = self.find_pod(name) else { return &Value::Null };
+        let mut statuses = list(&pod["status"]["containerStatuses"]);
+        statuses.find(|status| status["name"] == *self.section.container).unwrap_or(&Value::Null)
     }
 
     pub(super) fn is_running(&self, name: &str) -> bool {
@@ -145,9 +153,10 @@ impl<'a> SetSnapshot<'a> {
     }
 
     fn find_revision(&self, name: &str) -> Option<&Value> {
-        self.find_pod(name)
-            .filter(|_| !self.is_terminating(name))
-            .map(|it| &it["metadata"]["labels"]["controller-revision-hash"])
+        if self.is_terminating(name) {
+            return None;
+        }
+        Some(&self.find_pod(name)?["metadata"]["labels"]["controller-revision-hash"])
     }
 
     /// A pod's own image may have been rewritten at its admission, so its revision counts.
@@ -161,20 +170,22 @@ impl<'a> SetSnapshot<'a> {
         let current = self.classify_revision(&self.set["status"]["currentRevision"]).unwrap_or(template);
         let partition = self.set["spec"]["updateStrategy"]["rollingUpdate"]["partition"].as_u64().unwrap_or_default();
         let classify = |(ordinal, name): (u64, String)| {
-            let present = self.find_revision(&name).and_then(|it| self.classify_revision(it));
-            present.unwrap_or(if ordinal >= partition { template } else { current })
+            let present = self.find_revision(&name).and_then(|revision| self.classify_revision(revision));
+            let replacement = if ordinal >= partition { template } else { current };
+            present.unwrap_or(replacement)
         };
         PodLine { pods: (0..).zip(self.name_pods()).map(classify).collect(), template, current }
     }
 
     pub(super) fn find_launch(&self, name: &str) -> Option<PodLaunch> {
-        self.name_pods().iter().zip(self.read_line().pods).find(|(it, _)| *it == name).map(|(_, launch)| launch)
+        self.name_pods().iter().zip(self.read_line().pods).find(|(pod, _)| *pod == name).map(|(_, launch)| launch)
     }
 
     /// The pods that have the operator's launch, but not from the revision that the field of the status names.
     pub(super) fn list_pods_beside(&self, field: &str) -> Vec<String> {
-        let is_beside =
-            |it: &Value| *it != self.set["status"][field] && self.classify_revision(it) == Some(PodLaunch::Own);
+        let is_beside = |revision: &Value| {
+            *revision != self.set["status"][field] && self.classify_revision(revision) == Some(PodLaunch::Own)
+        };
         self.name_pods().into_iter().filter(|name| self.find_revision(name).is_some_and(is_beside)).collect()
     }
 }

@@ -37,8 +37,8 @@ pub(super) async fn try_init_containers(
     for _ in 0..90 {
         let status = section.kubectl().get(&["pod", &name]).await?.pop().unwrap_or_default()["status"].take();
         let statuses = Vec::from_iter(list(&status["initContainerStatuses"]));
-        let exit_code = |it: &Value| it["state"]["terminated"]["exitCode"].as_i64();
-        if let Some(failed) = statuses.iter().find(|it| exit_code(it).is_some_and(|code| code != 0)) {
+        let exit_code = |container: &Value| container["state"]["terminated"]["exitCode"].as_i64();
+        if let Some(failed) = statuses.iter().find(|container| exit_code(container).is_some_and(|code| code != 0)) {
             // Other lines may have a password.
             let message = text(&failed["state"]["terminated"]["message"]);
             let missing = message
@@ -50,7 +50,7 @@ pub(super) async fn try_init_containers(
                 missing.unwrap_or("its reason is not known")
             )));
         }
-        if !statuses.is_empty() && statuses.iter().all(|it| exit_code(it) == Some(0)) {
+        if !statuses.is_empty() && statuses.iter().all(|container| exit_code(container) == Some(0)) {
             return Ok(None);
         }
         if status["phase"] == "Failed" {

@@ -43,8 +43,8 @@ impl<'a> JavaCandidate<'a> {
             _ => JavaOrigin::Default,
         };
         // The folder goes into units and scripts.
-        let home = fields.next().filter(|it| it.starts_with('/') && is_shell_safe(it, "/._-+@"))?;
-        let version = fields.next().and_then(|it| it.parse().ok());
+        let home = fields.next().filter(|home| home.starts_with('/') && is_shell_safe(home, "/._-+@"))?;
+        let version = fields.next().and_then(|version| version.parse().ok());
         Some(Self { origin, home, version, open_part: fields.next().unwrap_or_default() })
     }
 
@@ -72,9 +72,10 @@ impl InstalledRelease {
     /// `named_java` is the folder that the operator has named, if any.
     pub(crate) fn parse(output: &ScriptOutput, named_java: Option<&str>) -> Self {
         let version = output.text("clients-jar").lines().find_map(|name| read_jar_version(name, "kafka-clients-"));
-        let is_3 = version.as_ref().is_some_and(|it| it.starts_with("3."));
+        let is_3 = version.as_ref().is_some_and(|version| version.starts_with("3."));
+        let needed_java = if is_3 { 8 } else { 17 };
         let java = match output.text("release-open-part").as_str() {
-            "" => choose_java(&output.text("javas"), if is_3 { 8 } else { 17 }, named_java),
+            "" => choose_java(&output.text("javas"), needed_java, named_java),
             part => Err(refuse_open_release(part, &output.text("release-folder"))),
         };
         Self { version, java }
@@ -114,11 +115,14 @@ fn advise_on_owner(part: &str) -> String {
 
 fn choose_java(listing: &str, needed: u32, named: Option<&str>) -> Result<JavaRuntime, Failure> {
     let mut candidates = Vec::from_iter(listing.lines().filter_map(JavaCandidate::parse));
-    let brokers_home = candidates.iter().find(|it| it.origin == JavaOrigin::Server).map(|it| it.home);
-    candidates.retain(|it| named.is_none_or(|named| it.home == named));
+    let brokers_home = candidates.iter().find(|java| java.origin == JavaOrigin::Server).map(|java| java.home);
+    candidates.retain(|java| named.is_none_or(|named| java.home == named));
     candidates.sort_by(|one, other| one.rank().cmp(&other.rank()));
     for JavaCandidate { home, version, open_part, .. } in &candidates {
-        if let Some(version) = version.filter(|it| *it >= needed && open_part.is_empty()) {
+        if let Some(version) = *version
+            && version >= needed
+            && open_part.is_empty()
+        {
             return Ok(JavaRuntime { home: (*home).to_owned(), version, is_the_brokers: brokers_home == Some(home) });
         }
     }
@@ -126,7 +130,7 @@ fn choose_java(listing: &str, needed: u32, named: Option<&str>) -> Result<JavaRu
     let place = named.unwrap_or("the usual places");
     let mut failure =
         Failure::failed(format!("the new release needs Java {needed} or later, and none was found in {place}"));
-    if let Some(JavaCandidate { home, open_part, .. }) = candidates.iter().find(|it| !it.open_part.is_empty()) {
+    if let Some(JavaCandidate { home, open_part, .. }) = candidates.iter().find(|java| !java.open_part.is_empty()) {
         failure = failure
             .why(format!("the Java in {home} was not looked at, because another user can change {open_part}"))
             .next(format!("if that is the one, {}", advise_on_owner(open_part)));

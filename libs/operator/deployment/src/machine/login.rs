@@ -21,7 +21,7 @@ pub(crate) static LOGINS: LoginPacer = LoginPacer::new();
 fn is_turned_away(stderr: &str) -> bool {
     ["kex_exchange_identification: ", "ssh_exchange_identification: ", "Connection closed by "]
         .iter()
-        .any(|it| stderr.starts_with(it))
+        .any(|beginning| stderr.starts_with(beginning))
 }
 
 /// Decides when a login may begin.

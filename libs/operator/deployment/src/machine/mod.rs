@@ -47,7 +47,7 @@ const ERROR_LINES_MAX: usize = 40;
 pub fn is_shell_safe(text: &str, allowed: &str) -> bool {
     !text.is_empty()
         && !text.starts_with('-')
-        && text.chars().all(|it| it.is_ascii_alphanumeric() || allowed.contains(it))
+        && text.chars().all(|character| character.is_ascii_alphanumeric() || allowed.contains(character))
 }
 
 /// A shell in a session of its own. So Ctrl-C does not reach it, and what asks for a password fails, because it has no
@@ -61,7 +61,7 @@ pub(crate) fn detached_shell(command: &str) -> Command {
 /// Whether a host means the machine on which it is used, as `localhost` and `127.0.1.1` do.
 pub fn is_loopback_address(host: &str) -> bool {
     let address = host.trim_matches(['[', ']']).parse::<std::net::IpAddr>();
-    address.is_ok_and(|it| it.is_loopback()) || host.split('.').next() == Some("localhost")
+    address.is_ok_and(|address| address.is_loopback()) || host.split('.').next() == Some("localhost")
 }
 
 /// The pod that has this name in DNS.
@@ -93,7 +93,7 @@ impl RemoteMachine {
     }
 
     fn is_container(&self) -> bool {
-        ["kubectl ", "docker "].iter().any(|it| self.reach.starts_with(it))
+        ["kubectl ", "docker "].iter().any(|program| self.reach.starts_with(program))
     }
 
     /// Runs a script that may be stopped at any point. `purpose` completes "to ...", for the record of scripts.
@@ -149,14 +149,14 @@ impl RemoteMachine {
             Some(parsed) => {
                 let failure =
                     Failure::failed(format!("a command on {} has failed", self.host)).whys(error_lines(&output));
-                Ok(Err(match parsed.text("user").as_str() {
-                    // In a container root is neither needed nor to be had.
-                    _ if self.is_container() => failure,
-                    "root" => failure,
-                    user => failure.next(format!(
-                        "it ran as the user {user}: have `reach` run commands as root, for example with sudo"
-                    )),
-                }))
+                let user = parsed.text("user");
+                // In a container root is neither needed nor to be had.
+                if self.is_container() || user == "root" {
+                    return Ok(Err(failure));
+                }
+                let advice =
+                    format!("it ran as the user {user}: have `reach` run commands as root, for example with sudo");
+                Ok(Err(failure.next(advice)))
             }
             None => Err(self.unreachable(error_lines(&output).join(" "))),
         }

@@ -106,7 +106,8 @@ fn replace_encoded(text: &str, label: &str, replace: impl Fn(&str) -> String) ->
     let mut parts = text.split(label);
     let mut replaced = parts.next().unwrap_or_default().to_owned();
     for part in parts {
-        let rest = part.trim_start_matches(|it: char| it.is_ascii_alphanumeric() || "+/=".contains(it));
+        let rest =
+            part.trim_start_matches(|character: char| character.is_ascii_alphanumeric() || "+/=".contains(character));
         replaced += &replace(&part[..part.len() - rest.len()]);
         replaced += rest;
     }
@@ -116,8 +117,8 @@ fn replace_encoded(text: &str, label: &str, replace: impl Fn(&str) -> String) ->
 /// The calls of a script with the size of each file in its place, and with its commands in plain text.
 fn remove_secrets(calls: &str) -> String {
     let decode = |encoded: &str| STANDARD.decode(encoded).unwrap_or_default();
-    let calls = replace_encoded(calls, HIDDEN_LABEL, |it| format!("<{} bytes>", decode(it).len()));
-    replace_encoded(&calls, SHOWN_LABEL, |it| format!("<{}>", String::from_utf8_lossy(&decode(it))))
+    let calls = replace_encoded(calls, HIDDEN_LABEL, |encoded| format!("<{} bytes>", decode(encoded).len()));
+    replace_encoded(&calls, SHOWN_LABEL, |encoded| format!("<{}>", String::from_utf8_lossy(&decode(encoded))))
 }
 
 #[cfg(test)]

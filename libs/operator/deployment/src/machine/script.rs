@@ -116,7 +116,10 @@ impl ScriptOutput {
 
     /// A value that is such a report itself.
     pub(crate) fn nested(&self, name: &str) -> Option<Self> {
-        self.has(name).then(|| Self::of_lines(self.text(name).lines()))
+        if !self.has(name) {
+            return None;
+        }
+        Some(Self::of_lines(self.text(name).lines()))
     }
 
     pub(crate) fn of_lines<'a>(lines: impl Iterator<Item = &'a str>) -> Self {

@@ -46,7 +46,8 @@ impl ContainerTunnel {
     /// # Errors
     /// No port or thread can be had.
     pub fn forward_zookeeper(&self, client: &mut ZkClientConfig) -> Result<Arc<dyn ZkConnector>, Failure> {
-        let forwarded = client.connect.servers().iter().map(|it| Ok(self.forward(&it.host, it.port)?.to_string()));
+        let forwarded =
+            client.connect.servers().iter().map(|server| Ok(self.forward(&server.host, server.port)?.to_string()));
         let servers: Vec<_> = forwarded.collect::<io::Result<_>>().map_err(Failure::from_error)?;
         let name = client.connect.to_string();
         client.connect = format!("{}{}", servers.join(","), client.connect.chroot()).parse()?;
@@ -152,9 +153,10 @@ async fn connect_from(
     let mut command = super::detached_shell(&line);
     let mut child =
         command.kill_on_drop(true).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
-    let (Some(mut input), Some(mut output)) = (child.stdin.take(), child.stdout.take()) else {
-        return Err(io::Error::other("the command has no pipes").into());
-    };
+    let no_pipes = || io::Error::other("the command has no pipes");
+    let mut input = child.stdin.take().ok_or_else(no_pipes)?;
+    let mut output = child.stdout.take().ok_or_else(no_pipes)?;
+
     if output.read_u8().await.is_err() {
         record.end_with("failed: no connection");
         let mut said = Vec::new();
@@ -170,12 +172,12 @@ async fn connect_from(
         let error = io::Error::new(kind, format!("from {}: {said}", container.host));
         // The relay's bash begins its messages with the host, which is its `$0`.
         let is_from_relay = format!(": {said}").contains(&format!(": {host}: "));
-        return Err(if is_from_relay {
-            TunnelError::HostUnreachable(error)
-        } else {
-            TunnelError::ContainerUnusable(error)
-        });
+        if is_from_relay {
+            return Err(TunnelError::HostUnreachable(error));
+        }
+        return Err(TunnelError::ContainerUnusable(error));
     }
+
     let (near, far) = duplex(BUFFER_BYTES);
     tokio::spawn(async move {
         let (mut requests, mut answers) = split(far);

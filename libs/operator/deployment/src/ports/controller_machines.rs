@@ -49,7 +49,7 @@ impl<'a> ControllerMachines<'a> {
     pub(super) fn find_host(&self, id: NodeId) -> Result<ControllerHost<'_>, Failure> {
         ControllerHost::list_all(&self.setup.file)?
             .into_iter()
-            .find(|it| it.id == id)
+            .find(|host| host.id == id)
             .ok_or_else(|| Failure::usage(format!("there is no controller {id}")))
     }
 
@@ -80,7 +80,10 @@ impl ControllerServers for ControllerMachines<'_> {
     }
 
     fn name_log_command(&self, id: NodeId) -> Option<String> {
-        self.setup.file.commands.start_controller.is_none().then(|| format!("journalctl --unit zk2kraft-{id}"))
+        if self.setup.file.commands.start_controller.is_some() {
+            return None;
+        }
+        Some(format!("journalctl --unit zk2kraft-{id}"))
     }
 
     async fn read_state(&self, id: NodeId) -> Result<ControllerState, Failure> {

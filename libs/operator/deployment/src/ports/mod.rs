@@ -37,7 +37,9 @@ impl<'a> ServerPorts<'a> {
     /// The implementations that `zk2kraft.toml` asks for.
     pub fn of(setup: &'a MigrationSetup) -> Self {
         let tasks = Rc::new(OperatorTasks::default());
-        if let Some((brokers, controllers)) = BrokerPods::of(setup).zip(ControllerSet::of(setup)) {
+        if let Some(brokers) = BrokerPods::of(setup)
+            && let Some(controllers) = ControllerSet::of(setup)
+        {
             return Self {
                 brokers: Box::new(brokers),
                 controllers: Box::new(ControllerPods::new(setup, controllers)),

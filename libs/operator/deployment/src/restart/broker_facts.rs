@@ -16,8 +16,8 @@ pub type InspectedBroker = (MachineFacts, Option<(BrokerFile, BrokerLogs)>);
 /// Keeps ZooKeeper's closed ports only if all are closed: a server may be down.
 pub fn ignore_partial_zk_outage(mut machine: MachineFacts, servers: &[String]) -> MachineFacts {
     let closed: Vec<_> = servers.iter().cloned().map(MachineFault::ClosedPort).collect();
-    if !closed.iter().all(|it| machine.faults.contains(it)) {
-        machine.faults.retain(|it| !closed.contains(it));
+    if !closed.iter().all(|fault| machine.faults.contains(fault)) {
+        machine.faults.retain(|fault| !closed.contains(fault));
     }
     machine
 }
@@ -31,7 +31,9 @@ pub fn convert_settings(
     old_release: Option<BrokerRelease>,
 ) -> Result<Properties, ConfigError> {
     let mut new = in_kraft_mode(id, &old.clone().with_settings(dynamic), controller)?;
-    old_release.into_iter().for_each(|release| old.keep_behaviour_of(release, &mut new));
+    if let Some(release) = old_release {
+        old.keep_behaviour_of(release, &mut new);
+    }
     Ok(new)
 }
 
@@ -43,9 +45,12 @@ pub async fn find_changed_settings(
     facts: &ClusterFacts,
     security: &ChannelSecurity,
 ) -> Vec<MachineFault> {
-    let registered = facts.zookeeper.registrations.get(&id).filter(|_| facts.brokers.settings.contains_key(&id));
-    let endpoint = registered.and_then(|it| resolve_endpoint(it.endpoints.get(listener)?).ok());
+    if !facts.brokers.settings.contains_key(&id) {
+        return Vec::new();
+    }
+    let registration = facts.zookeeper.registrations.get(&id);
+    let endpoint = registration.and_then(|registration| resolve_endpoint(registration.endpoints.get(listener)?).ok());
     let Some(endpoint) = endpoint else { return Vec::new() };
-    let running = read_start_settings(&endpoint, id, security).await;
-    running.iter().flat_map(|it| differences(file, it)).map(|it| MachineFault::ChangedFile(it.to_string())).collect()
+    let Ok(running) = read_start_settings(&endpoint, id, security).await else { return Vec::new() };
+    differences(file, &running).iter().map(|difference| MachineFault::ChangedFile(difference.to_string())).collect()
 }

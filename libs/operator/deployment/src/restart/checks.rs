@@ -64,9 +64,11 @@ pub(crate) fn describe_settings(
 
 /// Those of `replicas` that a restart would set aside, because they lack their topic's id, or are about to lose it by a move to another disk.
 pub(crate) fn find_replicas_without_id(dirs: &[BrokerDir], replicas: &BTreeSet<String>) -> BTreeSet<String> {
-    let without_id = dirs.iter().flat_map(|dir| &dir.replicas).filter(|it| it.topic_id.is_none()).map(ReplicaDir::name);
-    let moving = dirs.iter().flat_map(|dir| &dir.marked).filter_map(|it| it.strip_suffix("-future")?.rsplit_once('.'));
-    without_id.chain(moving.map(|(name, _)| name.to_owned())).filter(|it| replicas.contains(it)).collect()
+    let without_id =
+        dirs.iter().flat_map(|dir| &dir.replicas).filter(|replica| replica.topic_id.is_none()).map(ReplicaDir::name);
+    let moving =
+        dirs.iter().flat_map(|dir| &dir.marked).filter_map(|name| name.strip_suffix("-future")?.rsplit_once('.'));
+    without_id.chain(moving.map(|(name, _)| name.to_owned())).filter(|name| replicas.contains(name)).collect()
 }
 
 /// Refuses a restart that would set aside one of these `replicas`.

@@ -63,7 +63,7 @@ impl BrokerDisks {
 }
 
 pub(crate) fn has_migration_settings(broker: &BrokerConfig) -> bool {
-    broker.get("zookeeper.metadata.migration.enable").is_some_and(|it| it.eq_ignore_ascii_case("true"))
+    broker.get("zookeeper.metadata.migration.enable").is_some_and(|value| value.eq_ignore_ascii_case("true"))
 }
 
 /// The reason and the command for a metadata log that a migration which was rolled back has left in a log directory.

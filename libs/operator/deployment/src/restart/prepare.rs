@@ -116,11 +116,13 @@ impl<'a> RestartGate<'a> {
         if !refusals.is_empty() {
             return Err(config_rejected_failure(self.id, refusals));
         }
+
         let (mut machine, dirs) =
             host.inspect(Some(&new), &file.advertised_addresses(&file.controllers.listener)).await;
         // A broker that is down has no counts. One that has just answered the controller has, even if its machine hides
         // them.
-        let runs_on_zookeeper = self.before.started_with.as_ref().is_ok_and(|it| !it.contains_key("process.roles"));
+        let runs_on_zookeeper =
+            self.before.started_with.as_ref().is_ok_and(|settings| !settings.contains_key("process.roles"));
         if runs_on_zookeeper && !host.runs_on_zookeeper() {
             let why = format!(
                 "it runs on ZooKeeper, but no process was started with {} as that is now",
@@ -128,10 +130,12 @@ impl<'a> RestartGate<'a> {
             );
             machine.requests = Some(Err(MissingFact::new(why)));
         }
+
         self.facts.machines.push(machine);
         self.facts.gathered.extend([FactSource::Machines, FactSource::NewRelease, FactSource::Requests]);
         self.facts.controllers.target = file.target_release();
         self.apply_rules()?;
+
         // A topic that is being created or deleted lacks its id for a moment.
         let doubted = find_replicas_without_id(&dirs, &self.before.replicas_to_check);
         if !doubted.is_empty() {
@@ -164,16 +168,19 @@ impl<'a> RestartGate<'a> {
                 self.remarks.push(format!("it is not known whether broker {id} was started with this file: {why}"))
             }
         }
+
         let controller = self.read_controller_file()?;
         self.facts = describe_settings(id, old, &before.needed_at_start, &controller);
         self.facts.controllers.target = find_target(&controller);
         self.facts.controllers.metadata_version = (before.metadata_level.and_then(MetadataVersion::from_level))
             .ok_or_else(|| self.explain_failed_conversion("the controllers' log has no metadata version yet"))?;
+
         let mut new = in_kraft_mode(id, &old.clone().with_settings(&before.needed_at_start), &controller)
             .map_err(|error| self.explain_failed_conversion(format!("the controller's configuration: {error}")))?;
         if let Some(release) = before.old_release {
             old.keep_behaviour_of(release, &mut new);
         }
+
         if !before.needed_at_start.is_empty() {
             let names: Vec<_> = before.needed_at_start.keys().map(String::as_str).collect();
             self.remarks.push(format!(
@@ -214,7 +221,7 @@ impl<'a> RestartGate<'a> {
         refuse(&differences, &format!("the controllers have other settings than the file of broker {id}"))
             .map_err(|failure| failure.next("restart the controllers one by one, and run this again"))?;
         refuse(&blockers, &format!("broker {id} can't be restarted with the new release")).map_err(|failure| {
-            match Vec::from_iter(blockers.iter().flat_map(|it| it.accept.clone())) {
+            match Vec::from_iter(blockers.iter().flat_map(|finding| finding.accept.clone())) {
                 all if all.is_empty() => failure,
                 all => failure.next_by(OperatorAction::Accept(all), "or, once you know that it does no harm, go on"),
             }
@@ -224,7 +231,7 @@ impl<'a> RestartGate<'a> {
 
 /// The release that the controllers' file names. They refuse an invalid value.
 fn find_target(controller: &Properties) -> TargetRelease {
-    controller.get(keys::TARGET_RELEASE).and_then(|it| it.trim().parse().ok()).unwrap_or_default()
+    controller.get(keys::TARGET_RELEASE).and_then(|value| value.trim().parse().ok()).unwrap_or_default()
 }
 
 #[cfg(test)]

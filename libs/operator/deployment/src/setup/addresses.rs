@@ -44,12 +44,12 @@ impl MigrationFile {
 
     /// The address at which controller `id` listens for one of these.
     pub(crate) fn bound_address(&self, listener: &str, id: NodeId) -> String {
-        self.find_address(listener, id, |it| it.listen.as_ref(), self.controllers.listen_host.as_deref())
+        self.find_address(listener, id, |addresses| addresses.listen.as_ref(), self.controllers.listen_host.as_deref())
     }
 
     /// The address at which others reach it there.
     pub fn advertised_address(&self, listener: &str, id: NodeId) -> String {
-        self.find_address(listener, id, |it| it.advertise.as_ref(), None)
+        self.find_address(listener, id, |addresses| addresses.advertise.as_ref(), None)
     }
 
     /// The same for all controllers.
@@ -71,12 +71,12 @@ impl MigrationFile {
         usual_host: Option<&str>,
     ) -> String {
         let (index, (_, host)) =
-            self.controllers.members().enumerate().find(|(_, it)| it.0 == id).unwrap_or((0, (id, "")));
+            self.controllers.members().enumerate().find(|(_, (member, _))| *member == id).unwrap_or((0, (id, "")));
         let port = self.list_listeners().find(|(name, _)| *name == listener).map_or(0, |(_, port)| port);
         match self.controllers.addresses.get(listener).and_then(select) {
             Some(AddressList::Shared(address)) => address.replace("{host}", host),
             Some(AddressList::InOrderOfHosts(all)) => {
-                all.get(index).map(|it| it.replace("{host}", host)).unwrap_or_default()
+                all.get(index).map(|address| address.replace("{host}", host)).unwrap_or_default()
             }
             None => format!("{}:{port}", usual_host.unwrap_or(host)),
         }
@@ -91,21 +91,22 @@ impl MigrationFile {
         }
         for (name, ListenerAddresses { listen, advertise }) in &controllers.addresses {
             let wrong = |why: &str| Err(ConfigError::new(format!("controllers.addresses.{name}: {why}")));
-            if !self.list_listeners().any(|(it, _)| it == name) {
-                let names: Vec<_> = self.list_listeners().map(|(it, _)| it).collect();
+            if !self.list_listeners().any(|(listener, _)| listener == name) {
+                let names: Vec<_> = self.list_listeners().map(|(listener, _)| listener).collect();
                 return wrong(&format!("the controllers have only {}", names.join(", ")));
             }
             if advertise.is_some() && [QUORUM, METRICS].contains(&name.as_str()) {
                 return wrong("it can only have listen, because it is reached by controllers.hosts and first_port");
             }
-            let is_short = |it: &AddressList| matches!(it, AddressList::InOrderOfHosts(all) if all.len() != controllers.hosts.len());
+            let is_short = |list: &AddressList| matches!(list, AddressList::InOrderOfHosts(all) if all.len() != controllers.hosts.len());
             if listen.iter().chain(advertise).any(is_short) {
                 return wrong("a list must have one address for each of controllers.hosts");
             }
             let advertised = self.advertised_addresses(name);
             let bound = controllers.members().map(|(id, _)| self.bound_address(name, id));
-            if let Some(odd) =
-                bound.chain(advertised.clone()).find(|it| !is_shell_safe(it, "._-:") || parse_host_port(it).is_err())
+            if let Some(odd) = bound
+                .chain(advertised.clone())
+                .find(|address| !is_shell_safe(address, "._-:") || parse_host_port(address).is_err())
             {
                 return wrong(&format!("{odd:?} is not HOST:PORT"));
             }

@@ -127,7 +127,7 @@ fn parse_command_line(text: &str) -> Option<BrokerOptions<'_>> {
     }
     // With `==` Java reads only that file. The last such option wins.
     let jaas = java.iter().rev().find_map(|word| word.strip_prefix(JAAS_OPTION));
-    Some(BrokerOptions { jaas: jaas.map(|it| it.trim_start_matches('=').trim_start_matches("file:")), overrides })
+    Some(BrokerOptions { jaas: jaas.map(|path| path.trim_start_matches('=').trim_start_matches("file:")), overrides })
 }
 
 impl BrokerMachine {
@@ -164,13 +164,16 @@ impl BrokerMachine {
         processes.retain(|process| wanted.matches(process));
 
         match identity {
-            BrokerIdentity::User(_) => processes.retain(|it| it.user_id.to_string() == output.text("user-id")),
+            BrokerIdentity::User(_) => {
+                processes.retain(|process| process.user_id.to_string() == output.text("user-id"))
+            }
             BrokerIdentity::OnlyTenant => {}
             BrokerIdentity::LockHolder => match Self::find_lock_holder(&machine, &processes, wanted).await? {
                 Some(broker) => return Ok(broker),
                 None => processes.clear(),
             },
         }
+
         match (processes.as_slice(), config) {
             ([process], _) => Self::begin(&machine, user).read_settings(Some(process), wanted).await,
             ([], Some(path)) if identity == BrokerIdentity::LockHolder => {
@@ -182,9 +185,10 @@ impl BrokerMachine {
             ([], None) => Err(Failure::failed(format!("no broker runs on {}", machine.host))
                 .why(format!("no Java process there has the class {MAIN_CLASS}, and the lock of its log directories"))
                 .next("name another machine in --broker, or the path of the broker's file in --broker-config")),
-            (several, _) => {
-                Err(describe_ambiguity(&machine.host, several.iter().map(|it| (it.pid, it.config.to_owned()))))
-            }
+            (several, _) => Err(describe_ambiguity(
+                &machine.host,
+                several.iter().map(|process| (process.pid, process.config.to_owned())),
+            )),
         }
     }
 
@@ -213,7 +217,9 @@ impl BrokerMachine {
             let reading = async {
                 let mut broker =
                     Self::begin(machine, &process.user_id.to_string()).read_settings(Some(process), wanted).await?;
-                Ok(broker.confirm_lock().await?.then_some(broker))
+                let holds_lock = broker.confirm_lock().await?;
+                let holder = if holds_lock { Some(broker) } else { None };
+                Ok(holder)
             };
             match reading.await {
                 Ok(broker) => holders.extend(broker.map(|broker| (process.pid, broker))),
@@ -226,7 +232,10 @@ impl BrokerMachine {
             holders.retain(|(_, broker)| has_named_file(broker));
         }
         if holders.len() > 1 {
-            return Err(describe_ambiguity(&machine.host, holders.into_iter().map(|(pid, it)| (pid, it.config_path))));
+            return Err(describe_ambiguity(
+                &machine.host,
+                holders.into_iter().map(|(pid, broker)| (pid, broker.config_path)),
+            ));
         }
         match (holders.pop(), first_failure) {
             (None, Some(failure)) => Err(failure),
@@ -251,13 +260,14 @@ impl BrokerMachine {
         process: Option<&BrokerProcess<'_>>,
         wanted: WantedFiles<'_>,
     ) -> Result<Self, Failure> {
-        let started_with = process.map(|it| it.config).or(wanted.config).unwrap_or_default();
+        let started_with = process.map(|process| process.config).or(wanted.config).unwrap_or_default();
         let has_old_file = wanted.has_kraft_config && started_with != wanted.kraft_config;
         let path = match wanted.config {
             _ if wanted.has_kraft_config => wanted.kraft_config,
             Some(own) if started_with == wanted.kraft_config => own,
             _ => started_with,
         };
+
         let mut overrides = Vec::new();
         if let Some(&BrokerProcess { pid, start_time, .. }) = process {
             let reading = shell_command!(
@@ -270,14 +280,18 @@ impl BrokerMachine {
                 self.unusable("the broker's command line", "after its file it has more than `--override KEY=VALUE`")
             })?;
             overrides = options.overrides.iter().map(|&(key, value)| (key.to_owned(), value.to_owned())).collect();
-            self.working_directory = Some(output.text("directory")).filter(|it| !it.is_empty());
+            let directory = output.text("directory");
+            self.working_directory = if directory.is_empty() { None } else { Some(directory) };
             self.process =
                 Some(RunningBroker { pid, start_time, command_line, has_old_file, overrides: overrides.clone() });
         }
+
         self.config_path = self.resolve_and_validate_path(path)?;
         let mut written = self.read_config_file().await?;
-        for (key, value) in overrides.iter().filter(|_| !has_old_file) {
-            written.set(key, value);
+        if !has_old_file {
+            for (key, value) in &overrides {
+                written.set(key, value);
+            }
         }
         self.referenced = self.read_referenced(&written).await?;
         self.config = BrokerConfig::with_files(written, &self.referenced);
@@ -315,7 +329,10 @@ impl BrokerMachine {
 
     /// The user as which it runs, if it was found as the holder of its lock.
     pub fn user(&self) -> Option<&str> {
-        Some(self.user.as_str()).filter(|it| self.process.is_some() && !it.is_empty())
+        if self.process.is_none() || self.user.is_empty() {
+            return None;
+        }
+        Some(&self.user)
     }
 
     /// Tells a script the broker's user, and its process. The script forgets a process that has ended since.
@@ -334,7 +351,8 @@ impl BrokerMachine {
     /// # Errors
     /// That file can't be read.
     pub async fn read_jaas(&self) -> Result<JaasSections, Failure> {
-        let Some(path) = self.process.as_ref().and_then(|it| parse_command_line(&it.command_line)?.jaas) else {
+        let Some(path) = self.process.as_ref().and_then(|process| parse_command_line(&process.command_line)?.jaas)
+        else {
             return Ok(JaasSections::new());
         };
         jaas::parse_file(&String::from_utf8_lossy(&self.read_file(path).await?))
@@ -361,15 +379,18 @@ impl BrokerMachine {
 
     /// The absolute paths of its log directories.
     pub fn list_log_dirs(&self) -> Vec<PathBuf> {
-        let named = Some(self.config.log_dirs()).filter(|it| !it.is_empty());
-        named.unwrap_or_else(|| vec![DEFAULT_LOG_DIR.into()]).iter().map(|dir| self.resolve(dir)).collect()
+        let mut dirs = self.config.log_dirs();
+        if dirs.is_empty() {
+            dirs.push(DEFAULT_LOG_DIR.into());
+        }
+        dirs.iter().map(|dir| self.resolve(dir)).collect()
     }
 
     /// The name of the service that has started it, and runs nothing else.
     pub async fn find_service(&self) -> Result<Option<String>, Failure> {
         let finding = shell_command!("[ -z \"$pid\" ] || find_service");
         let name = self.run("find the broker's service", finding).await?.text("service");
-        Ok(Some(name).filter(|it| is_shell_safe(it, "._-@")))
+        if is_shell_safe(&name, "._-@") { Ok(Some(name)) } else { Ok(None) }
     }
 
     /// The absolute path for one in its file.
@@ -390,9 +411,10 @@ impl BrokerMachine {
             _ => path.to_owned(),
         };
         let is_usable = absolute.starts_with('/') && is_shell_safe(&absolute, "/._-+@");
-        is_usable
-            .then_some(absolute)
-            .ok_or_else(|| self.unusable(path, "it is not an absolute path of letters, digits and /._-+@"))
+        if !is_usable {
+            return Err(self.unusable(path, "it is not an absolute path of letters, digits and /._-+@"));
+        }
+        Ok(absolute)
     }
 
     /// Reads as the broker's user, because that user has chosen the path.
@@ -412,7 +434,7 @@ impl BrokerMachine {
             folder
         );
         let Ok(output) = self.run("look at the new release", listing).await else { return (None, true) };
-        let release = InstalledRelease::parse(&output, None).version.and_then(|it| it.parse().ok());
+        let release = InstalledRelease::parse(&output, None).version.and_then(|version| version.parse().ok());
         (release.map(KafkaRelease::target), output.text("open-part").is_empty() && !output.has("private"))
     }
 
@@ -433,9 +455,11 @@ impl BrokerMachine {
                 (path.as_str(), output.text("list").into_bytes())
             }
         };
-        Some(select_certificates(&String::from_utf8_lossy(&text)))
-            .filter(|it| !it.is_empty())
-            .ok_or_else(|| self.unusable(name, "it has no certificate"))
+        let certificates = select_certificates(&String::from_utf8_lossy(&text));
+        if certificates.is_empty() {
+            return Err(self.unusable(name, "it has no certificate"));
+        }
+        Ok(certificates)
     }
 
     async fn run(&self, purpose: &str, command: ShellCommand) -> Result<ScriptOutput, Failure> {

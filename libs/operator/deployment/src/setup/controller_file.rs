@@ -50,6 +50,7 @@ impl MigrationFile {
             [own.as_str()].into_iter().chain(self.relays().map(|(name, _)| name.as_str()).filter(is_translated));
         let bound: Vec<_> = bound.map(|name| format!("{name}://{}", self.bound_address(name, id))).collect();
         let protocols = brokers.listeners.iter().map(|(name, protocol)| format!(",{name}:{protocol}"));
+
         let mut placed = Properties::new()
             .with(keys::PROCESS_ROLES, "controller")
             .with(keys::NODE_ID, id)
@@ -62,13 +63,16 @@ impl MigrationFile {
             .with(PROTOCOL_MAP, format!("{own}:{}{}", controllers.protocol, protocols.collect::<String>()))
             .with(keys::METRICS_LISTENER, self.bound_address(METRICS, id))
             .with(keys::PEER_VOTERS, at(QUORUM));
-        self.relays().for_each(|(listener, _)| placed.set(&keys::relay(listener), at(listener)));
+        for (listener, _) in self.relays() {
+            placed.set(&keys::relay(listener), at(listener));
+        }
         if is_translated(&QUORUM) {
             placed.set(keys::PEER_LISTENER, self.bound_address(QUORUM, id));
         }
         if self.accept.mentions(Code::NamedUsersOnly) {
             placed.set(keys::NAMED_USERS_ONLY, true);
         }
+
         let quorum =
             [(keys::PEER_KEYSTORE, quorum_keystore(host)), (keys::PEER_TRUSTSTORE, QUORUM_AUTHORITY.to_owned())];
         let mut file = ControllerFile { properties: placed, required_secret_files: BTreeSet::new() };
@@ -76,15 +80,16 @@ impl MigrationFile {
             quorum.into_iter().map(|(key, name)| (key, format!("{SECRETS}{name}"))).chain(self.settings())
         {
             let value = value.replace("{host}", host);
-            let names = value
-                .split(SECRETS)
-                .skip(1)
-                .filter_map(|rest| rest.split(|it: char| !it.is_ascii_alphanumeric() && !"._-".contains(it)).next());
+            let names = value.split(SECRETS).skip(1).filter_map(|rest| {
+                rest.split(|character: char| !character.is_ascii_alphanumeric() && !"._-".contains(character)).next()
+            });
             file.required_secret_files.extend(names.map(str::to_owned));
             file.properties.set(key, value.replace(SECRETS, &format!("{directory}/")));
         }
         // A password may contain anything, so nothing is replaced in these.
-        secrets.iter().for_each(|(key, value)| file.properties.set(key, value));
+        for (key, value) in secrets.iter() {
+            file.properties.set(key, value);
+        }
         file
     }
 
@@ -95,18 +100,14 @@ impl MigrationFile {
 
     /// The brokers' listeners that the controllers stand in for, each with its port.
     pub fn relays(&self) -> impl Iterator<Item = (&String, u16)> {
-        let between = &self.brokers.inter_broker_listener;
-        let ports = &self.controllers;
-        let for_clients = self
-            .brokers
-            .listeners
-            .keys()
-            .filter(move |name| *name != between)
-            .zip(ports.port(ControllerPort::Clients)..);
-        [(between, ports.port(ControllerPort::InterBroker))]
-            .into_iter()
-            .chain(for_clients)
-            .filter(|_| !self.brokers.migration_mode)
+        let mut relays = Vec::new();
+        if !self.brokers.migration_mode {
+            let between = &self.brokers.inter_broker_listener;
+            relays.push((between, self.controllers.port(ControllerPort::InterBroker)));
+            let for_clients = self.brokers.listeners.keys().filter(|name| *name != between);
+            relays.extend(for_clients.zip(self.controllers.port(ControllerPort::Clients)..));
+        }
+        relays.into_iter()
     }
 }
 

@@ -113,7 +113,11 @@ impl<'a> ControllerDraft<'a> {
             key.starts_with("password.encoder.")
                 || [SET_ACL, "zookeeper.session.timeout.ms", "zookeeper.ssl.client.enable"].contains(&key)
         };
-        self.broker.all().filter(|(key, _)| is_copied(key)).for_each(|(key, _)| self.copy(key));
+        for (key, _) in self.broker.all() {
+            if is_copied(key) {
+                self.copy(key);
+            }
+        }
         self.settings.set(keys::BROKER_SESSION, self.broker.kraft_session().as_millis());
         let login = self.jaas.get("Client").and_then(|modules| modules.first());
         if login.is_some()
@@ -122,14 +126,16 @@ impl<'a> ControllerDraft<'a> {
             // The operator supplies the file if the brokers have a keytab in place of a password, or their JAAS file is not known.
             self.settings.set_template("zookeeper.auth.sasl.file", &SettingTemplate::secret_file("zookeeper-login"));
             let option = |name: &str| login?.options.get(name);
-            if let (Some(user), Some(password)) = (option("username"), option("password")) {
+            if let Some(user) = option("username")
+                && let Some(password) = option("password")
+            {
                 self.files.insert(
                     "zookeeper-login".into(),
                     Properties::new().with("username", user).with("password", password),
                 );
             }
         }
-        if self.broker.get("zookeeper.ssl.client.enable").is_some_and(|it| it.eq_ignore_ascii_case("true")) {
+        if self.broker.get("zookeeper.ssl.client.enable").is_some_and(|value| value.eq_ignore_ascii_case("true")) {
             let store = find_store("truststore", |key| self.broker.get(&format!("zookeeper.{key}")));
             self.add_truststore("zookeeper.", &SettingTemplate::secret_file("zookeeper-ca.pem"), store);
             if self.broker.get("zookeeper.ssl.keystore.location").is_some() {
@@ -161,8 +167,12 @@ impl<'a> ControllerDraft<'a> {
     fn add_listeners(&mut self) {
         let between = self.inter_broker_listener();
         let for_brokers: Vec<_> = self.broker_settings.listeners_for_controller().collect();
-        let names: Vec<_> =
-            self.broker.listeners().iter().filter_map(|it| Some(it.split_once("://")?.0.to_uppercase())).collect();
+        let names: Vec<_> = self
+            .broker
+            .listeners()
+            .iter()
+            .filter_map(|listener| Some(listener.split_once("://")?.0.to_uppercase()))
+            .collect();
         let has_any_login = names.iter().any(|name| self.broker_settings.has_login_at(name));
         self.listeners = for_brokers.iter().map(|name| (name.clone(), self.protocol_of(name))).collect();
         for name in names.into_iter().filter(|name| !for_brokers.contains(name)) {
@@ -196,24 +206,38 @@ impl<'a> ControllerDraft<'a> {
         }
     }
 
+    /// The value of `ssl.client.auth` that is in effect at a listener with TLS.
+    fn find_client_auth(&self, listener: &str, has_sasl: bool) -> String {
+        if has_sasl {
+            return self.broker_settings.client_auth_with_sasl(listener);
+        }
+        match self.broker_settings.mtls_settings(listener) {
+            Some((auth, _)) => auth,
+            None => "none".to_owned(),
+        }
+    }
+
     fn add_certificates(&mut self) {
         let between = self.inter_broker_listener();
-        let mut with_tls: Vec<_> =
-            self.listeners.iter().filter(|(_, it)| it.tls).map(|(name, it)| (name.clone(), it.sasl)).collect();
+        let mut with_tls: Vec<_> = self
+            .listeners
+            .iter()
+            .filter(|(_, protocol)| protocol.tls)
+            .map(|(name, protocol)| (name.clone(), protocol.sasl))
+            .collect();
         with_tls.sort_by_key(|(name, _)| *name != between);
+
         let own_keystore = SettingTemplate::secret_file("{host}.pem");
         let brokers_authorities = SettingTemplate::secret_file("brokers-ca.pem");
         let mut keystores = Vec::new();
         for (number, (name, has_sasl)) in (1..).zip(with_tls) {
-            let [keystore, truststore] =
-                ["keystore", "truststore"].map(|store| find_store(store, |key| self.get_for_listener(&name, key)));
-            let auth = match has_sasl {
-                true => self.broker_settings.client_auth_with_sasl(&name),
-                false => self.broker_settings.mtls_settings(&name).map_or_else(|| "none".to_owned(), |(auth, _)| auth),
-            };
+            let keystore = find_store("keystore", |key| self.get_for_listener(&name, key));
+            let truststore = find_store("truststore", |key| self.get_for_listener(&name, key));
+            let auth = self.find_client_auth(&name, has_sasl);
             if !keystores.contains(&keystore) {
                 keystores.push(keystore.clone());
             }
+
             // The brokers' truststore usually has the CA of their own certificates. Without one, their chain shows the CA.
             let signers = truststore.clone().or_else(|| keystore.clone());
             if number == 1 {
@@ -221,16 +245,18 @@ impl<'a> ControllerDraft<'a> {
                 self.add_truststore(keys::CLIENT_PREFIX, &brokers_authorities, signers);
             }
             self.copy_for_listener(&TLS_POLICY, &name, &name);
+
             // Its clients may trust another authority. One that vouches for them must not vouch for a broker.
-            if let Some(index @ 1..) = keystores.iter().position(|it| *it == keystore) {
+            if let Some(index @ 1..) = keystores.iter().position(|known| *known == keystore) {
                 let file = SettingTemplate::numbered_pem_file("{host}-keystore", index + 1);
                 self.set_store(&key_at(&name, ""), "keystore", &file);
-                self.add_truststore(
-                    keys::CLIENT_PREFIX,
-                    &brokers_authorities,
-                    keystore.into_iter().chain(truststore.clone().filter(|_| auth == "none")),
-                );
+                let mut signers = Vec::from_iter(keystore);
+                if auth == "none" {
+                    signers.extend(truststore.clone());
+                }
+                self.add_truststore(keys::CLIENT_PREFIX, &brokers_authorities, signers);
             }
+
             if auth != "none" {
                 // No more authorities than the broker has here may vouch for a client.
                 self.add_truststore(
@@ -243,9 +269,10 @@ impl<'a> ControllerDraft<'a> {
                 self.set_store(keys::CLIENT_PREFIX, "keystore", &own_keystore);
             }
         }
+
         // Unlike for other keys, an empty value differs from a missing one.
-        if let Some(value) =
-            self.broker.written().get_for_listener(&between, VERIFY_HOST).filter(|_| !keystores.is_empty())
+        if !keystores.is_empty()
+            && let Some(value) = self.broker.written().get_for_listener(&between, VERIFY_HOST)
         {
             self.settings.set(&format!("{}{VERIFY_HOST}", keys::CLIENT_PREFIX), value.trim());
         }
@@ -274,7 +301,7 @@ impl<'a> ControllerDraft<'a> {
         section?
             .iter()
             .find(|module| module.class == class)
-            .map(|it| LoginModule { class: it.class.clone(), options: it.options.clone() })
+            .map(|module| LoginModule { class: module.class.clone(), options: module.options.clone() })
     }
 
     /// The first part of the brokers' principals, and a login module with which a controller is one more of them.
@@ -290,12 +317,15 @@ impl<'a> ControllerDraft<'a> {
 
     fn add_keytabs(&mut self) {
         let has_kerberos = |name: &String| {
-            self.get_for_listener(name, MECHANISMS).unwrap_or(GSSAPI).split(',').any(|it| it.trim() == GSSAPI)
+            self.get_for_listener(name, MECHANISMS)
+                .unwrap_or(GSSAPI)
+                .split(',')
+                .any(|mechanism| mechanism.trim() == GSSAPI)
         };
         let names: Vec<_> = self
             .listeners
             .iter()
-            .filter(|(name, it)| it.sasl && has_kerberos(name))
+            .filter(|(name, protocol)| protocol.sasl && has_kerberos(name))
             .map(|(name, _)| name.clone())
             .collect();
         for name in names {
@@ -312,6 +342,7 @@ impl<'a> ControllerDraft<'a> {
         if !protocol.sasl {
             return;
         }
+
         let mechanism = self.broker.get(MECHANISM).unwrap_or(GSSAPI);
         self.settings.set(&key("security.protocol"), protocol);
         self.settings.set(&key("sasl.mechanism"), mechanism);
@@ -320,14 +351,17 @@ impl<'a> ControllerDraft<'a> {
             self.settings.set(&key(KERBEROS_SERVICE), service);
             return self.settings.set_template(&key("sasl.jaas.config"), &login);
         }
+
         const TOKEN_URL: &str = "sasl.oauthbearer.token.endpoint.url";
-        if let Some(url) = self
+        let token_url = self
             .get_for_listener(&between, &format!("oauthbearer.{TOKEN_URL}"))
-            .or(self.get_for_listener(&between, TOKEN_URL))
-            .filter(|_| mechanism == OAUTHBEARER)
+            .or(self.get_for_listener(&between, TOKEN_URL));
+        if mechanism == OAUTHBEARER
+            && let Some(url) = token_url
         {
             self.settings.set(&key(TOKEN_URL), url);
         }
+
         match self.login_module(&between, mechanism) {
             Some(mut module) => {
                 // The passwords of all other users stay with the brokers.
@@ -343,20 +377,28 @@ impl<'a> ControllerDraft<'a> {
 
     /// The controllers can't run an authorizer or a principal builder, but must know of it, and hand it over with its settings.
     fn add_plugins(&mut self) {
-        let with_builder: Vec<_> =
-            self.listeners.keys().filter(|it| self.broker_settings.foreign_builder_at(it).is_some()).cloned().collect();
+        let with_builder: Vec<_> = self
+            .listeners
+            .keys()
+            .filter(|name| self.broker_settings.foreign_builder_at(name).is_some())
+            .cloned()
+            .collect();
         if self.broker_settings.foreign_authorizer().is_none() && with_builder.is_empty() {
             return;
         }
+
         self.copy(AUTHORIZER);
         self.copy(PRINCIPAL_BUILDER);
-        self.listeners.clone().keys().for_each(|name| self.copy(&key_at(name, PRINCIPAL_BUILDER)));
+        for name in self.listeners.clone().keys() {
+            self.copy(&key_at(name, PRINCIPAL_BUILDER));
+        }
         // Nothing shows which of them are secret.
         for key in self.broker.list_plugin_keys() {
             if let Some(value) = self.broker.get(key) {
                 self.settings.copy(key, value, true);
             }
         }
+
         let user_at = |name: String| {
             let kind = if with_builder.contains(&name) { LOGIN_PRINCIPAL_TYPE } else { "User" };
             Some(format!("{kind}:{}", self.find_brokers_login(&name)?))
@@ -375,7 +417,8 @@ impl<'a> ControllerDraft<'a> {
     fn find_brokers_login(&self, listener: &str) -> Option<String> {
         match self.broker.get(MECHANISM).unwrap_or(GSSAPI) {
             _ if !self.protocol_of(listener).sasl => None,
-            GSSAPI => self.get_for_listener(listener, KERBEROS_RULES).is_none().then(|| self.keytab_login(listener).0),
+            GSSAPI if self.get_for_listener(listener, KERBEROS_RULES).is_some() => None,
+            GSSAPI => Some(self.keytab_login(listener).0),
             mechanism => self.login_module(listener, mechanism)?.options.remove("username"),
         }
     }
@@ -387,50 +430,72 @@ impl<'a> ControllerDraft<'a> {
         if all.is_empty() {
             all.push(self.broker_settings.clone());
         }
-        let revealed: Vec<_> = all.iter().map(|it| it.cluster.clone().revealed_by(&in_file)).collect();
+
+        self.match_cluster_settings(&all, &in_file);
+        if in_file.has_hidden() {
+            self.add_hidden_settings();
+        }
+        if !migration_mode {
+            for broker in &all {
+                self.match_address_limits(&broker.static_address_limits);
+                if !broker.protects_requests_of_brokers() {
+                    self.match_address_limits(&broker.address_limits());
+                }
+            }
+        }
+
+        let limits = brokers.releases.values().filter_map(|release| release.highest_metadata_version());
+        if let Some(version) = limits.min() {
+            self.settings.set(keys::METADATA_VERSION, version);
+        }
+        if migration_mode {
+            self.settings.set(keys::BROKER_PROTOCOL_VERSION, MetadataVersion::LATEST_PRODUCTION);
+        }
+    }
+
+    /// Gives the controllers the values on which these brokers agree.
+    fn match_cluster_settings(&mut self, brokers: &[BrokerSettings], in_file: &ClusterSettings) {
+        let revealed: Vec<_> = brokers.iter().map(|broker| broker.cluster.clone().revealed_by(in_file)).collect();
         let revealed: Vec<_> = revealed.iter().map(|settings| ((), settings)).collect();
         // A fix may bring up further settings, as the authorizer does its super users.
         for _ in 0..2 {
             let ours = ClusterSettings::of_file(self.settings.public().iter().chain(self.settings.secret().iter()));
-            for fix in compare(&revealed, &ours)
-                .into_iter()
-                .filter(|it| it.kind == MismatchKind::Differs)
-                .flat_map(|it| it.fixes)
-            {
-                match fix {
-                    ConfigFix::Add(line) => Properties::parse(&line)
-                        .unwrap_or_default()
-                        .iter()
-                        .for_each(|(key, value)| self.settings.copy(key, value, false)),
-                    ConfigFix::Copy(key) => self.copy(key),
-                    ConfigFix::Remove(key) => self.settings.remove(key),
-                }
+            let mut mismatches = compare(&revealed, &ours);
+            mismatches.retain(|mismatch| mismatch.kind == MismatchKind::Differs);
+            for fix in mismatches.into_iter().flat_map(|mismatch| mismatch.fixes) {
+                self.apply_fix(fix);
             }
         }
-        if in_file.has_hidden() {
-            let is_needed = |key: &str| key == AUTHORIZER || role_of(key) == Some(SettingOwner::Hidden);
-            let hidden = self.broker.all().filter(|(key, _)| is_needed(key));
-            let copy = hidden.fold(
-                Properties::new().with("broker.id", self.broker.get("broker.id").unwrap_or("0")),
-                |all, (key, value)| all.with(key, value),
-            );
-            self.files.insert("broker.properties".into(), copy);
-            self.settings.set_template(keys::BROKER_FILE, &SettingTemplate::secret_file("broker.properties"));
-        }
-        for broker in all.iter().filter(|_| !migration_mode) {
-            let in_effect = (!broker.protects_requests_of_brokers()).then(|| broker.address_limits());
-            for theirs in [&broker.static_address_limits].into_iter().chain(&in_effect) {
-                let lines =
-                    AddressLimits::read(BROKERS_PREFIX, |key| self.settings.get(key)).lines_to_match_broker(theirs);
-                for (key, value) in lines.iter().filter_map(|line| line.split_once('=')) {
-                    self.settings.set(key, value);
+    }
+
+    fn apply_fix(&mut self, fix: ConfigFix) {
+        match fix {
+            ConfigFix::Add(line) => {
+                for (key, value) in Properties::parse(&line).unwrap_or_default().iter() {
+                    self.settings.copy(key, value, false);
                 }
             }
+            ConfigFix::Copy(key) => self.copy(key),
+            ConfigFix::Remove(key) => self.settings.remove(key),
         }
-        let limits = brokers.releases.values().filter_map(|release| release.highest_metadata_version());
-        limits.min().into_iter().for_each(|version| self.settings.set(keys::METADATA_VERSION, version));
-        if migration_mode {
-            self.settings.set(keys::BROKER_PROTOCOL_VERSION, MetadataVersion::LATEST_PRODUCTION);
+    }
+
+    /// Gives the controllers a file with the settings that a running broker does not show.
+    fn add_hidden_settings(&mut self) {
+        let mut copy = Properties::new().with("broker.id", self.broker.get("broker.id").unwrap_or("0"));
+        for (key, value) in self.broker.all() {
+            if key == AUTHORIZER || role_of(key) == Some(SettingOwner::Hidden) {
+                copy = copy.with(key, value);
+            }
+        }
+        self.files.insert("broker.properties".into(), copy);
+        self.settings.set_template(keys::BROKER_FILE, &SettingTemplate::secret_file("broker.properties"));
+    }
+
+    fn match_address_limits(&mut self, of_broker: &AddressLimits) {
+        let lines = AddressLimits::read(BROKERS_PREFIX, |key| self.settings.get(key)).lines_to_match_broker(of_broker);
+        for (key, value) in lines.iter().filter_map(|line| line.split_once('=')) {
+            self.settings.set(key, value);
         }
     }
 }
@@ -442,8 +507,12 @@ fn find_store<'a>(store: &str, get: impl Fn(&str) -> Option<&'a str>) -> Option<
         return Some(CertificateStore::Inline(text.to_owned()));
     }
     let path = get("location")?.to_owned();
-    Some(match get("type").map_or(path.ends_with(".pem"), |it| it.eq_ignore_ascii_case("PEM")) {
-        true => CertificateStore::Pem(path),
-        false => CertificateStore::Java { path, password: Secret::new(get("password").unwrap_or_default()) },
-    })
+    let is_pem = match get("type") {
+        Some(store_type) => store_type.eq_ignore_ascii_case("PEM"),
+        None => path.ends_with(".pem"),
+    };
+    if is_pem {
+        return Some(CertificateStore::Pem(path));
+    }
+    Some(CertificateStore::Java { path, password: Secret::new(get("password").unwrap_or_default()) })
 }

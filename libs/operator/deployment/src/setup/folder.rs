@@ -47,10 +47,12 @@ impl MigrationFolder {
         let path = std::env::current_dir()
             .map_err(|error| Failure::failed("the working directory can't be used").because(&error))?;
         // The file has a command that is run, often as root.
-        let sudo_user = std::env::var("SUDO_UID").ok().and_then(|it| it.parse().ok());
+        let sudo_user = std::env::var("SUDO_UID").ok().and_then(|id| id.parse().ok());
         let trusted: Vec<_> = [0, geteuid().as_raw()].into_iter().chain(sudo_user).collect();
         for name in [FILE_NAME, "secrets"] {
-            if fs::metadata(path.join(name)).is_ok_and(|it| is_controlled_by_others(it.uid(), it.mode(), &trusted)) {
+            if fs::metadata(path.join(name))
+                .is_ok_and(|metadata| is_controlled_by_others(metadata.uid(), metadata.mode(), &trusted))
+            {
                 return Err(Failure::failed(format!(
                     "{name} in this folder belongs to another user, or any user may change it"
                 ))
@@ -93,7 +95,7 @@ impl MigrationFolder {
     /// Writes `zk2kraft.toml`, which must not exist.
     pub fn create(&self, text: &str) -> Result<(), Failure> {
         let path = self.path.join(FILE_NAME);
-        PrivateFile::begin_new(&path).and_then(|it| it.finish(text.as_bytes())).map_err(Failure::unwritten(&path))
+        PrivateFile::begin_new(&path).and_then(|file| file.finish(text.as_bytes())).map_err(Failure::unwritten(&path))
     }
 
     /// The text of `zk2kraft.toml` as it is now.
@@ -104,7 +106,7 @@ impl MigrationFolder {
 
     /// Turns a broker's line under `[brokers.hosts]` into a comment, if it has one.
     pub fn unlist_broker(&self, id: NodeId) -> Result<(), Failure> {
-        let Some(mut expected) = self.read()?.filter(|it| it.brokers.host_of(id).is_some()) else { return Ok(()) };
+        let Some(mut expected) = self.read()?.filter(|file| file.brokers.host_of(id).is_some()) else { return Ok(()) };
         expected.brokers.hosts.remove(&id.0);
         let text = replace_line(&self.read_text()?, &id.to_string(), |line| format!("# Retired: {line}"));
         if MigrationFile::parse(&text).ok() != Some(expected) {
@@ -134,11 +136,10 @@ impl MigrationFolder {
 
     /// The lines with secrets; none if there is no such file yet.
     pub fn read_secret_lines(&self) -> Result<Properties, Failure> {
-        Ok(if self.has_secret(SECRET_LINES) {
-            Properties::read(&self.secret(SECRET_LINES))?
-        } else {
-            Properties::new()
-        })
+        if !self.has_secret(SECRET_LINES) {
+            return Ok(Properties::new());
+        }
+        Ok(Properties::read(&self.secret(SECRET_LINES))?)
     }
 
     /// Adds lines with secrets. Those with other keys stay, because the operator may have written them.
@@ -253,7 +254,9 @@ impl MigrationFolder {
         let has_login = properties.get(&format!("{CLIENT_PREFIX}sasl.mechanism")).is_none()
             || properties.get(&format!("{CLIENT_PREFIX}sasl.jaas.config")).is_some();
         if !has_login || client.iter().any(|(_, lacks_file)| *lacks_file) {
-            client.iter().for_each(|(key, _)| properties.remove(key));
+            for (key, _) in &client {
+                properties.remove(key);
+            }
         }
         self.write_secret(LOCAL_FILE, &properties.text()).map(|()| self.secret(LOCAL_FILE))
     }
@@ -301,7 +304,9 @@ impl MigrationFolder {
                 .next("find out why that machine has answered with such a path"));
         }
         let path = self.path.join(name);
-        path.parent().map_or(Ok(()), create_private_dir)?;
+        if let Some(parent) = path.parent() {
+            create_private_dir(parent)?;
+        }
         write_private(&path, bytes).map_err(Failure::unwritten(&path))
     }
 
@@ -343,7 +348,7 @@ impl MigrationFolder {
 
 /// Replaces each line of TOML that sets this key, and keeps the operator's comments.
 pub(super) fn replace_line(text: &str, key: &str, replace: impl Fn(&str) -> String) -> String {
-    let sets_it = |line: &str| line.split_once('=').is_some_and(|(it, _)| it.trim().trim_matches('"') == key);
+    let sets_it = |line: &str| line.split_once('=').is_some_and(|(name, _)| name.trim().trim_matches('"') == key);
     text.split_inclusive('\n').map(|line| if sets_it(line) { replace(line) } else { line.to_owned() }).collect()
 }
 
@@ -449,7 +454,9 @@ mod tests {
             || ["quorum-ca.pem", "a-quorum.pem", "a.key", "a.csr"].map(|name| fs::read(folder.secret(name)).unwrap());
         let before = kept();
 
-        missing.keys().for_each(|name| fs::write(folder.secret(name), "certificate").unwrap());
+        for name in missing.keys() {
+            fs::write(folder.secret(name), "certificate").unwrap();
+        }
         assert!(local().get("zk2kraft.client.ssl.keystore.location").is_some());
         assert_eq!(kept(), before);
         let paths: Vec<_> = folder.collect_files_for(&file, (NodeId(3001), "b")).unwrap().into_keys().collect();

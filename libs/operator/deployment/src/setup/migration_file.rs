@@ -125,7 +125,7 @@ impl CommandsSection {
 
     /// Whether brokers without a service get a launch from us.
     pub(crate) fn uses_launcher(&self) -> bool {
-        self.start_broker.as_ref().is_some_and(|it| it.contains("{launcher}"))
+        self.start_broker.as_ref().is_some_and(|command| command.contains("{launcher}"))
     }
 }
 
@@ -201,7 +201,7 @@ impl BrokersSection {
 
     /// The name of its service, with `.service`.
     pub fn service_of(&self, id: NodeId) -> Option<String> {
-        let name = self.services.get(&id.0).or(self.service.as_ref()).filter(|it| !it.is_empty())?;
+        let name = self.services.get(&id.0).or(self.service.as_ref()).filter(|name| !name.is_empty())?;
         Some(format!("{}.service", name.trim_end_matches(".service").replace("{id}", &id.to_string())))
     }
 
@@ -220,13 +220,19 @@ impl BrokersSection {
         if !self.directory.ends_with("{id}") || self.hosts.keys().any(is_taken) {
             return Err(ConfigError::new("brokers.directory: name a new folder whose name ends with {id}"));
         }
-        if self.add_options.iter().chain(&self.drop_options).any(|it| it.len() < 2 || it.contains(char::is_whitespace))
+        if self
+            .add_options
+            .iter()
+            .chain(&self.drop_options)
+            .any(|option| option.len() < 2 || option.contains(char::is_whitespace))
         {
             return Err(ConfigError::new(
                 "brokers.add_options and brokers.drop_options: write each option as one word",
             ));
         }
-        if !commands.uses_launcher() && commands.start_broker.as_ref().is_some_and(|it| !it.contains("{config}")) {
+        if !commands.uses_launcher()
+            && commands.start_broker.as_ref().is_some_and(|command| !command.contains("{config}"))
+        {
             return Err(ConfigError::new(
                 "commands.start_broker: it must contain {launcher}, as in docs/guides/machines.md, or {config}",
             ));
@@ -332,7 +338,10 @@ impl MigrationFile {
     pub(crate) fn parse(text: &str) -> Result<Self, ConfigError> {
         let file: Self = toml::from_str(text)
             .map_err(|error| {
-                let line = error.span().map_or(0, |span| text[..span.start].matches('\n').count() + 1);
+                let line = match error.span() {
+                    Some(span) => text[..span.start].matches('\n').count() + 1,
+                    None => 0,
+                };
                 format!("line {line}: {}", error.message())
             })
             .map_err(ConfigError::new)?;
@@ -349,13 +358,15 @@ impl MigrationFile {
         if hosts.len().is_multiple_of(2) || hosts.iter().collect::<BTreeSet<_>>().len() < hosts.len() {
             return Err(ConfigError::new("controllers.hosts: name an odd number of different machines, usually three"));
         }
+
         let is_plain_option =
-            |it: &String| it.starts_with('-') && is_shell_safe(it.trim_start_matches('-'), "/._-+@=:,");
+            |option: &String| option.starts_with('-') && is_shell_safe(option.trim_start_matches('-'), "/._-+@=:,");
         if !controllers.options_for("host").iter().all(is_plain_option) {
             return Err(ConfigError::new(
                 "controllers.add_options: write each option as one word of letters, digits and /._-+@=:,",
             ));
         }
+
         let paths = [
             ("controllers.directory", &controllers.directory),
             ("controllers.data_directory", &controllers.data_directory),
@@ -364,23 +375,31 @@ impl MigrationFile {
             ("brokers.release", &brokers.release),
             ("brokers.directory", &brokers.directory.replace("{id}", "0")),
         ];
-        let paths = paths.into_iter().chain(brokers.configs.values().map(|it| ("brokers.configs", it)));
+        let paths = paths.into_iter().chain(brokers.configs.values().map(|path| ("brokers.configs", path)));
         let optional = [("brokers.java", &brokers.java), ("brokers.agent", &brokers.agent)];
         let mut paths = paths.chain(optional.into_iter().filter_map(|(key, path)| Some((key, path.as_ref()?))));
         if let Some((key, _)) = paths.find(|(_, path)| !path.starts_with('/') || !is_shell_safe(path, "/._-+@")) {
             return Err(ConfigError::new(format!("{key}: write an absolute path of letters, digits and /._-+@")));
         }
-        let service = brokers.service.as_ref().map(|it| ("brokers.service", it.replace("{id}", "0")));
-        if let Some((key, _)) = service
-            .into_iter()
-            .chain(brokers.services.values().filter(|it| !it.is_empty()).map(|it| ("brokers.services", it.clone())))
-            .chain([("controllers.user", controllers.user.clone())])
-            .chain(brokers.user.iter().map(|it| ("brokers.user", it.clone())))
-            .chain(brokers.users.values().map(|it| ("brokers.users", it.clone())))
-            .find(|(_, name)| !is_shell_safe(name, "._-@"))
-        {
+
+        let mut names = Vec::new();
+        if let Some(service) = &brokers.service {
+            names.push(("brokers.service", service.replace("{id}", "0")));
+        }
+        for service in brokers.services.values().filter(|service| !service.is_empty()) {
+            names.push(("brokers.services", service.clone()));
+        }
+        names.push(("controllers.user", controllers.user.clone()));
+        if let Some(user) = &brokers.user {
+            names.push(("brokers.user", user.clone()));
+        }
+        for user in brokers.users.values() {
+            names.push(("brokers.users", user.clone()));
+        }
+        if let Some((key, _)) = names.iter().find(|(_, name)| !is_shell_safe(name, "._-@")) {
             return Err(ConfigError::new(format!("{key}: write a name of letters, digits and ._-@")));
         }
+
         let CommandsSection {
             stop_broker,
             start_broker,
@@ -396,16 +415,17 @@ impl MigrationFile {
                 [start_controller, stop_controller, start_kafka_controller],
             ),
         ] {
-            if group.iter().any(|it| it.is_some()) && !group.iter().all(|it| it.is_some()) {
+            if group.iter().any(|command| command.is_some()) && !group.iter().all(|command| command.is_some()) {
                 return Err(ConfigError::new(format!("commands: give all of {names} or none")));
             }
         }
         let needs_agent = brokers.agent.is_some() && !self.commands.uses_launcher();
-        if needs_agent && start_broker.as_ref().is_some_and(|it| !it.contains("{agent}")) {
+        if needs_agent && start_broker.as_ref().is_some_and(|command| !command.contains("{agent}")) {
             return Err(ConfigError::new(
                 "commands.start_broker: it must contain {agent}, as in docs/guides/old-releases.md",
             ));
         }
+
         if !self.reach.contains("{host}") && !self.reach.contains("{pod}") {
             return Err(ConfigError::new("reach: it must contain {host}, as in \"ssh {host} sudo\""));
         }
@@ -421,7 +441,7 @@ impl MigrationFile {
         for (key, protocol) in brokers
             .listeners
             .values()
-            .map(|it| ("brokers.listeners", it))
+            .map(|protocol| ("brokers.listeners", protocol))
             .chain([("controllers.protocol", &controllers.protocol)])
         {
             protocol.parse::<SecurityProtocol>().map_err(|why| ConfigError::new(format!("{key}: {why}")))?;
@@ -429,6 +449,7 @@ impl MigrationFile {
         if self.restarts_by_operator && self.statefulset.is_some() {
             return Err(ConfigError::new("restarts_by_operator: it is for machines, and these brokers are in pods"));
         }
+
         self.validate_addresses()?;
         brokers.validate_launch(&self.commands)?;
         match self.settings.iter().find(|(_, value)| value.is_table() || value.is_array()) {
@@ -448,14 +469,14 @@ impl MigrationFile {
     /// The path of the controllers' own `krb5.conf` on their machines, if they have one.
     pub(crate) fn locate_kerberos_config(&self) -> Option<String> {
         let (_, path) = self.settings().find(|(key, _)| *key == "java.security.krb5.conf")?;
-        Some(path.replace(SECRETS, &format!("{}/", self.controllers.directory)))
-            .filter(|it| is_shell_safe(it, "/._-+@"))
+        let path = path.replace(SECRETS, &format!("{}/", self.controllers.directory));
+        if is_shell_safe(&path, "/._-+@") { Some(path) } else { None }
     }
 
     /// The `host:port` of each of ZooKeeper's servers.
     pub fn zookeeper_servers(&self) -> Vec<String> {
         let servers = self.zookeeper.split('/').next().unwrap_or_default().split(',').map(str::trim);
-        servers.map(|it| if it.contains(':') { it.to_owned() } else { format!("{it}:2181") }).collect()
+        servers.map(|server| if server.contains(':') { server.to_owned() } else { format!("{server}:2181") }).collect()
     }
 
     /// The failure if `who` belongs to the cluster `other`.
@@ -472,9 +493,10 @@ impl MigrationFile {
 
     /// The settings, each value as a text.
     pub(super) fn settings(&self) -> impl Iterator<Item = (&str, String)> {
-        self.settings
-            .iter()
-            .map(|(key, value)| (key.as_str(), value.as_str().map_or_else(|| value.to_string(), str::to_owned)))
+        self.settings.iter().map(|(key, value)| match value.as_str() {
+            Some(text) => (key.as_str(), text.to_owned()),
+            None => (key.as_str(), value.to_string()),
+        })
     }
 
     /// The file, with comments.
@@ -489,13 +511,15 @@ impl MigrationFile {
             .map(|(name, protocol)| format!("{} = {}", quoted(name), quoted(protocol)))
             .collect();
         let machines: String = brokers.hosts.iter().map(|(id, host)| format!("{id} = {}\n", quoted(host))).collect();
+
         let line = |comment: &str, key: &str, value: &Option<String>| {
-            value.as_ref().map(|it| format!("{comment}{key} = {}\n", quoted(it))).unwrap_or_default()
+            value.as_ref().map(|text| format!("{comment}{key} = {}\n", quoted(text))).unwrap_or_default()
         };
         let exceptions = |key: &str, values: &BTreeMap<i32, String>| {
-            let pairs = Vec::from_iter(values.iter().map(|(id, it)| format!("{id} = {}", quoted(it)))).join(", ");
+            let pairs = Vec::from_iter(values.iter().map(|(id, value)| format!("{id} = {}", quoted(value)))).join(", ");
             if pairs.is_empty() { pairs } else { format!("{key} = {{ {pairs} }}\n") }
         };
+
         let services = line("", "service", &brokers.service)
             + &line("# Only a process of this user counts as a broker.\n", "user", &brokers.user)
             + &exceptions("users", &brokers.users)
@@ -510,17 +534,26 @@ impl MigrationFile {
             false => "",
         };
         let listen_host = line("", "listen_host", &controllers.listen_host);
-        let statefulset = self.statefulset.as_ref().map_or_else(String::new, |it| {
-            let StatefulSetSection { context, namespace, name, container, image, storage, .. } = it;
-            let names = [("context", context), ("namespace", namespace), ("name", name), ("container", container), ("image", image)];
-            let [names, sizes] = [&names[..], &[("storage", storage)]]
-                .map(|all| String::from_iter(all.iter().map(|(key, value)| format!("{key} = {}\n", quoted(value)))));
+
+        let render_statefulset = |section: &StatefulSetSection| {
+            let StatefulSetSection { context, namespace, name, container, image, storage, .. } = section;
+            let names = [
+                ("context", context),
+                ("namespace", namespace),
+                ("name", name),
+                ("container", container),
+                ("image", image),
+            ];
+            let names = String::from_iter(names.iter().map(|(key, value)| format!("{key} = {}\n", quoted(value))));
+            let size = format!("storage = {}\n", quoted(storage));
             format!(
-                "\n[statefulset]\n{names}# The volume of each controller. controller-pod.yaml has the rest of their pods.\n{sizes}{}# `finalize` needs a command that prints your own manifests, as in source = \"helm template kafka ./chart\".\n{}",
-                line("", "storage_class", &it.storage_class),
-                line("", "source", &it.source)
+                "\n[statefulset]\n{names}# The volume of each controller. controller-pod.yaml has the rest of their pods.\n{size}{}# `finalize` needs a command that prints your own manifests, as in source = \"helm template kafka ./chart\".\n{}",
+                line("", "storage_class", &section.storage_class),
+                line("", "source", &section.source)
             )
-        });
+        };
+        let statefulset = self.statefulset.as_ref().map(render_statefulset).unwrap_or_default();
+
         let settings: String =
             self.settings().map(|(key, value)| format!("{} = {}\n", quoted(key), quoted(&value))).collect();
         format!(
@@ -590,8 +623,8 @@ listeners = {{ {} }}
 /// A file with two brokers and three controllers, for tests.
 #[cfg(any(test, feature = "testkit"))]
 pub fn example_file() -> MigrationFile {
-    let listeners =
-        [("CLIENTS", "SASL_SSL"), ("INTERNAL", "PLAINTEXT")].map(|(name, it)| (name.to_owned(), it.to_owned()));
+    let listeners = [("CLIENTS", "SASL_SSL"), ("INTERNAL", "PLAINTEXT")]
+        .map(|(name, protocol)| (name.to_owned(), protocol.to_owned()));
     MigrationFile {
         cluster: "id".into(),
         zookeeper: "zk:2181/kafka".into(),

@@ -53,7 +53,7 @@ impl MigrationSetup {
     }
 
     fn member(&self, id: NodeId) -> (NodeId, &str) {
-        self.file.controllers.members().find(|(it, _)| *it == id).unwrap_or((id, ""))
+        self.file.controllers.members().find(|(member, _)| *member == id).unwrap_or((id, ""))
     }
 
     /// The files that belong on a controller's machine, each by its path there.

@@ -39,7 +39,8 @@ pub struct SavedSecrets {
 /// The paths in a value that lead out of the folder of secrets. An address such as `https://host/path` has none.
 fn list_local_paths(value: &str) -> impl Iterator<Item = &str> {
     let words = value.split(['=', '"', '\'', ' ', ',', ';']);
-    words.filter(|word| word.starts_with('/') || word.contains("file:") || word.contains("../") || word.contains("${"))
+    let marks = ["file:", "../", "${"];
+    words.filter(move |word| word.starts_with('/') || marks.iter().any(|mark| word.contains(mark)))
 }
 
 impl SavedSetup {
@@ -52,36 +53,33 @@ impl SavedSetup {
         let script =
             ShellScript::new(include_str!("recovery.sh")).then(shell_command!("find_setup {} {}", DIRECTORY, cluster));
         let read = async |host: &String| {
-            Some(
-                RemoteMachine::new(reach, host)
-                    .ok()?
-                    .run("look for a copy of zk2kraft.toml", &script)
-                    .await
-                    .ok()?
-                    .text("setup")
-                    + "\n",
-            )
-            .filter(|it| it.len() > 1)
+            let machine = RemoteMachine::new(reach, host).ok()?;
+            let copy = machine.run("look for a copy of zk2kraft.toml", &script).await.ok()?.text("setup");
+            if copy.is_empty() { None } else { Some(copy + "\n") }
         };
         let copies: Vec<_> = join_all(hosts.iter().map(read)).await.into_iter().flatten().collect();
         if copies.is_empty() {
             return Ok(None);
         }
+
         let unusable = |why: &str| {
             Failure::blocked("zk2kraft is installed for this cluster, and its folder can't be rebuilt").why(why)
         };
-        let is_common = |copy: &&String| 2 * copies.iter().filter(|it| it == copy).count() > hosts.len();
+        let is_common = |copy: &&String| 2 * copies.iter().filter(|other| other == copy).count() > hosts.len();
         let copy = copies.iter().find(is_common).ok_or_else(|| {
             unusable("no majority of the machines in --controllers has answered with the same copy")
                 .next("name the same machines as at first, and start those that are down")
                 .next(format!("if that migration has ended, delete zk2kraft-ID.toml in {DIRECTORY} there"))
         })?;
+
         let text = replace_line(copy, "reach", |_| format!("reach = {}\n", toml::Value::from(reach)));
-        let has_source = |file: &MigrationFile| file.statefulset.as_ref().is_some_and(|it| it.source.is_some());
-        let has_lost_source = MigrationFile::parse(&text).is_ok_and(|it| has_source(&it));
+        let has_source =
+            |file: &MigrationFile| file.statefulset.as_ref().is_some_and(|section| section.source.is_some());
+        let has_lost_source = MigrationFile::parse(&text).is_ok_and(|file| has_source(&file));
         let text = replace_line(&text, "source", |line| format!("# {line}"));
-        let file =
-            MigrationFile::parse(&text).ok().filter(|it| it.reach == reach && it.cluster == cluster && !has_source(it));
+        let file = MigrationFile::parse(&text)
+            .ok()
+            .filter(|file| file.reach == reach && file.cluster == cluster && !has_source(file));
         let file = file.ok_or_else(|| {
             unusable(&format!("the copy of {FILE_NAME} can't be used"))
                 .next("use the version of zk2kraft that has begun the migration")
@@ -96,10 +94,12 @@ impl SavedSetup {
     pub async fn fetch_secrets(&self) -> Result<SavedSecrets, Failure> {
         let mut secrets = BTreeMap::new();
         let mut failures = Vec::new();
-        for fetched in join_all(self.file.controllers.members().map(|it| self.fetch_secrets_of(it))).await {
+        for fetched in join_all(self.file.controllers.members().map(|member| self.fetch_secrets_of(member))).await {
             match fetched {
                 Ok(files) => {
-                    files.into_iter().for_each(|(name, bytes)| secrets.entry(name).or_insert_with(Vec::new).push(bytes))
+                    for (name, bytes) in files {
+                        secrets.entry(name).or_insert_with(Vec::new).push(bytes);
+                    }
                 }
                 Err(failure) => failures.push(failure),
             }
@@ -112,7 +112,7 @@ impl SavedSetup {
         let mut files = BTreeMap::new();
         for (name, copies) in secrets {
             // One machine may have been given the files of another folder.
-            let commonest = copies.iter().max_by_key(|copy| copies.iter().filter(|it| it == copy).count());
+            let commonest = copies.iter().max_by_key(|copy| copies.iter().filter(|other| other == copy).count());
             files.extend(commonest.map(|bytes| (name, bytes.clone())));
         }
         Ok(SavedSecrets { files, failures })
@@ -123,7 +123,8 @@ impl SavedSetup {
     pub fn list_orders(&self, secrets: &SavedSecrets) -> Vec<String> {
         let mut orders =
             Vec::from_iter(self.file.commands.list().map(|(key, command)| format!("commands.{key} = {command}")));
-        let lines = secrets.files.get(SECRET_LINES).and_then(|it| Properties::from_latin1(it).ok()).unwrap_or_default();
+        let lines =
+            secrets.files.get(SECRET_LINES).and_then(|bytes| Properties::from_latin1(bytes).ok()).unwrap_or_default();
         for (key, value) in self.file.settings() {
             orders.extend(list_local_paths(&value).map(|path| format!("{key} names {path}")));
         }

@@ -57,11 +57,13 @@ impl BrokerHost<'_> {
         if self.unit.is_none() && !self.file.commands.uses_launcher() {
             return Ok(None);
         }
+
         let brokers = &self.file.brokers;
         let mut added_options = Vec::from_iter(allowed_urls_option(settings));
         added_options.extend_from_slice(&brokers.add_options);
-        let programs = self.unit.as_ref().map(|it| it.list_programs()).unwrap_or_default();
-        let script = self.begin_trial(&self.unit.as_ref().map(|it| it.list_sandbox_lines()).unwrap_or_default());
+
+        let programs = self.unit.as_ref().map(|unit| unit.list_programs()).unwrap_or_default();
+        let script = self.begin_trial(&self.unit.as_ref().map(|unit| unit.list_sandbox_lines()).unwrap_or_default());
         let mut script = script.then(shell_command!("read_launch"));
         for (number, program) in programs.iter().enumerate() {
             script = script.then(shell_command!("emit_script script-{} {}", number, program));
@@ -71,10 +73,11 @@ impl BrokerHost<'_> {
             Failure::failed("its new launch is derived from its running process, and it has none")
                 .next(format!("start broker {} as it was", self.id))
         })?;
+
         // The operator's own list of addresses may be longer than ours.
-        added_options.retain(|it| {
-            brokers.add_options.contains(it)
-                || it.split('=').next().and_then(|name| process.find_option(name)).is_none()
+        added_options.retain(|option| {
+            brokers.add_options.contains(option)
+                || option.split('=').next().and_then(|name| process.find_option(name)).is_none()
         });
         let environment_file = format!("{}/{ENVIRONMENT_FILE}", brokers.directory_of(self.id));
         let target = LaunchTarget {
@@ -88,23 +91,28 @@ impl BrokerHost<'_> {
             dropped_options: &brokers.drop_options,
         };
         let plan = LaunchPlan::derive(&process, self.describe_service(programs, &output).as_ref(), &target);
-        let edited_environment = output.has("edited-environment").then(|| output.text("edited-environment"));
+        let edited_environment =
+            if output.has("edited-environment") { Some(output.text("edited-environment")) } else { None };
         Ok(Some(BrokerLaunch { process, plan, environment_file, release: brokers.release.clone(), edited_environment }))
     }
 
     fn describe_service(&self, programs: Vec<String>, output: &ScriptOutput) -> Option<BrokerService> {
         let supplied = ProcessContext::parse(&output.text("environ"), &output.text("status"));
         // Only root can signal the processes of other users.
-        let has_neighbours = output.text("neighbours").lines().any(|it| it == "same-user" || supplied.user == "root");
+        let has_neighbours =
+            output.text("neighbours").lines().any(|neighbour| neighbour == "same-user" || supplied.user == "root");
         Some(BrokerService {
             unit: self.unit.clone()?,
             supplied,
             scripts: programs
                 .into_iter()
                 .enumerate()
-                .map(|(number, it)| (it, output.text(&format!("script-{number}"))))
+                .map(|(number, program)| (program, output.text(&format!("script-{number}"))))
                 .collect(),
-            stop_timeout_seconds: output.text("stop-timeout").strip_suffix('s').and_then(|it| it.parse().ok()),
+            stop_timeout_seconds: output
+                .text("stop-timeout")
+                .strip_suffix('s')
+                .and_then(|seconds| seconds.parse().ok()),
             has_neighbours,
         })
     }
@@ -121,24 +129,36 @@ impl BrokerHost<'_> {
             LaunchConcern::Doubt => MachineFault::LaunchUncertain { cause, remedy },
             LaunchConcern::Change => MachineFault::LaunchChanges { cause, remedy },
         }));
+
         let start = shell_command!("{}/bin/kafka-server-start.sh trial", release);
         let call = try_launch(process, edited_environment.as_ref().unwrap_or(&plan.environment), &start);
         let script = self.begin_trial(&plan.sandbox).then(call);
-        let report = self.found.machine.run("try the broker's new launch", &script).await;
-        let report = report.map_err(|failure| faults.push(describe_failure(&failure))).ok()?;
-        let tried = Some(parse_process(&report)).filter(|it| !it.words.is_empty());
-        faults.extend(match TrialOutcome::of(&report, process) {
-            TrialOutcome::Launched(_) => None,
-            TrialOutcome::PortInUse => Some(MachineFault::NotChecked(
+        let report = match self.found.machine.run("try the broker's new launch", &script).await {
+            Ok(report) => report,
+            Err(failure) => {
+                faults.push(describe_failure(&failure));
+                return None;
+            }
+        };
+
+        match TrialOutcome::of(&report, process) {
+            TrialOutcome::Launched(_) => {}
+            TrialOutcome::PortInUse => faults.push(MachineFault::NotChecked(
                 "the end of its new launch, because that needs a port which the broker has".to_owned(),
             )),
-            TrialOutcome::Failed(why) => Some(MachineFault::Unusable {
+            TrialOutcome::Failed(why) => faults.push(MachineFault::Unusable {
                 cause: format!("its new launch was tried as {}, and has failed: {why}", process.context.user),
                 remedy: format!("that user must be able to read {release}, and to write its logs. To replace an option, use brokers.drop_options and brokers.add_options in {FILE_NAME}; the broker need not be restarted"),
             }),
-        });
-        let lost = tried.iter().flat_map(|new| list_lost_options(process, new, &self.file.brokers.drop_options));
-        faults.extend(lost.map(MachineFault::LaunchLacks));
-        tried
+        }
+
+        let tried = parse_process(&report);
+        if tried.words.is_empty() {
+            return None;
+        }
+        for option in list_lost_options(process, &tried, &self.file.brokers.drop_options) {
+            faults.push(MachineFault::LaunchLacks(option));
+        }
+        Some(tried)
     }
 }

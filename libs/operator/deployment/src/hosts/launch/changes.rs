@@ -19,26 +19,35 @@ pub fn describe_settings_changes(old: &Properties, new: &Properties) -> Vec<Stri
         };
         these.iter().filter(|(key, value)| others.get(key) != Some(value)).map(render).collect()
     };
-    let mut lines = [list('-', old, new), list('+', new, old)].concat();
-    lines.sort_by_cached_key(|it| it[4..].split('=').next().map(str::to_owned));
+    let mut lines = list('-', old, new);
+    lines.extend(list('+', new, old));
+    lines.sort_by_cached_key(|line| line[4..].split('=').next().map(str::to_owned));
     lines
 }
 
 fn compare_command_lines(launch: &BrokerLaunch, tried: &JavaProcess) -> Vec<String> {
     let list = |process: &JavaProcess, release: &str| -> Vec<_> {
         let words = process.words.first().map(String::as_str).into_iter().chain(process.options());
-        words.map(|it| launch.process.pin_to_release(it)).chain([format!("the jars of {release}")]).collect()
+        words.map(|word| launch.process.pin_to_release(word)).chain([format!("the jars of {release}")]).collect()
     };
     let old = list(&launch.process, launch.process.release_folder().unwrap_or("its release"));
     let new = list(tried, &launch.release);
-    let (kept, removed): (Vec<_>, Vec<_>) = old.iter().partition(|it| new.contains(it));
-    let shown = Vec::from_iter(kept.into_iter().filter(|it| it.starts_with("-Xmx") || it.starts_with("-javaagent")));
-    let marked = [('-', removed), ('+', new.iter().filter(|it| !old.contains(it)).collect()), (' ', shown)];
-    let mut lines: Vec<_> = marked
-        .iter()
-        .flat_map(|(sign, words)| words.iter().map(move |it| format!("  {sign} {}", redact_option(it))))
-        .collect();
-    lines.extend(launch.plan.class_path.split_terminator(':').map(|it| format!("    the jars {it}")));
+
+    let mut lines = Vec::new();
+    for removed in old.iter().filter(|word| !new.contains(word)) {
+        lines.push(format!("  - {}", redact_option(removed)));
+    }
+    for added in new.iter().filter(|word| !old.contains(word)) {
+        lines.push(format!("  + {}", redact_option(added)));
+    }
+    for kept in old.iter().filter(|word| new.contains(word)) {
+        if kept.starts_with("-Xmx") || kept.starts_with("-javaagent") {
+            lines.push(format!("    {}", redact_option(kept)));
+        }
+    }
+    for jars in launch.plan.class_path.split_terminator(':') {
+        lines.push(format!("    the jars {jars}"));
+    }
     lines.push("    and the others as before".to_owned());
     lines
 }
@@ -46,11 +55,9 @@ fn compare_command_lines(launch: &BrokerLaunch, tried: &JavaProcess) -> Vec<Stri
 /// The same for a restart on ZooKeeper, for which the operator's file gets the `added` settings.
 pub fn describe_first_restart(host: &BrokerHost<'_>, added: &Properties) -> Vec<String> {
     let path = host.file.brokers.config.replace("{id}", "ID");
-    [
-        vec![format!("first a restart with migration settings, for which {path} gets")],
-        describe_settings_changes(&Properties::new(), added),
-    ]
-    .concat()
+    let mut lines = vec![format!("first a restart with migration settings, for which {path} gets")];
+    lines.extend(describe_settings_changes(&Properties::new(), added));
+    lines
 }
 
 /// `tried` is the command line of the trial.
@@ -65,27 +72,28 @@ pub(crate) fn describe_changes(
     let rest = if brokers.migration_mode { "" } else { ", which stays as it is" };
     let mut lines = vec![format!("new {}, from {}{rest}", brokers.kraft_config_of(id), brokers.config_of(id))];
     lines.extend(describe_settings_changes(host.config().written(), new));
-    let overrides = Vec::from_iter(host.found.process.iter().flat_map(|it| &it.overrides).map(|(key, _)| key.as_str()));
-    lines.extend((!overrides.is_empty()).then(|| format!("    and what --override has set: {}", overrides.join(", "))));
-    if let Some(launch) = launch {
-        let names = Some(launch.plan.variable_names.join(", ")).filter(|it| !it.is_empty());
-        lines.push(format!(
-            "new {}, which sets {}",
-            launch.environment_file,
-            names.as_deref().unwrap_or("no variable")
-        ));
-        lines.push(format!("new {}", host.locate_starter()));
-        lines.extend(launch.plan.describe_starter().iter().map(|it| format!("  + {it}")));
-        lines.extend(
-            tried
-                .iter()
-                .flat_map(|it| [vec!["its command line".to_owned()], compare_command_lines(launch, it)].concat()),
-        );
+    let overrides =
+        Vec::from_iter(host.found.process.iter().flat_map(|process| &process.overrides).map(|(key, _)| key.as_str()));
+    if !overrides.is_empty() {
+        lines.push(format!("    and what --override has set: {}", overrides.join(", ")));
     }
+
+    if let Some(launch) = launch {
+        let names = launch.plan.variable_names.join(", ");
+        let names = if names.is_empty() { "no variable" } else { &names };
+        lines.push(format!("new {}, which sets {names}", launch.environment_file));
+        lines.push(format!("new {}", host.locate_starter()));
+        lines.extend(launch.plan.describe_starter().iter().map(|line| format!("  + {line}")));
+        if let Some(tried) = tried {
+            lines.push("its command line".to_owned());
+            lines.extend(compare_command_lines(launch, tried));
+        }
+    }
+
     let general = |line: &String| {
         let paths = [&brokers.directory, &brokers.config].into_iter().chain(&brokers.service);
         let line = line.replace(&format!("://{}:", host.host()), "://HOST:");
-        paths.fold(line, |line, it| line.replace(&it.replace("{id}", &id.to_string()), &it.replace("{id}", "ID")))
+        paths.fold(line, |line, path| line.replace(&path.replace("{id}", &id.to_string()), &path.replace("{id}", "ID")))
     };
     lines.iter().map(general).collect()
 }

@@ -81,35 +81,47 @@ impl ControllerHost<'_> {
         if output.has("unit") {
             return Ok(None);
         }
+
         let controllers = &self.file.controllers;
         let added_options = controllers.options_for(self.host());
         self.require_closed_files(&added_options).await?;
         let monitoring = self.find_monitoring().await?;
         let exporter_files =
-            monitoring.exporter.as_ref().and_then(|it| it.release_files(controllers.exporter.as_deref()));
-        let exporter = monitoring.exporter.as_ref().filter(|_| exporter_files.is_some());
+            monitoring.exporter.as_ref().and_then(|found| found.release_files(controllers.exporter.as_deref()));
+        let exporter = if exporter_files.is_some() { monitoring.exporter.as_ref() } else { None };
+
         let host = controllers.listen_host.as_deref().unwrap_or(self.host());
         let kerberos_config = self.file.locate_kerberos_config();
         let launch = ControllerLaunch {
             id: self.id.0,
             user: &controllers.user,
             release: &self.file.brokers.release,
-            has_log4j_2: release.version.as_ref().is_some_and(|it| it.parse().is_ok_and(|it: KafkaRelease| it.is_4())),
+            has_log4j_2: release
+                .version
+                .as_ref()
+                .is_some_and(|version| version.parse().is_ok_and(|version: KafkaRelease| version.is_4())),
             java_home: &release.java.clone()?.home,
             config: &controllers.kafka_file(self.id),
             folder,
             data_dir: &controllers.data_dir(self.id),
-            exporter: exporter.map(|it| it.exporter.render_option(folder, host, port)),
+            exporter: exporter.map(|found| found.exporter.render_option(folder, host, port)),
             added_options: &added_options,
             kerberos_config: kerberos_config.as_deref(),
             logs_allowed_operations: monitoring.logs_allowed_operations,
             partitions,
             available_mib: output.text("available-mib").parse().unwrap_or(u64::MAX),
         };
+
+        let has_exporter = exporter_files.is_some();
+        let mut files = Vec::new();
+        if let Some(exporter_files) = exporter_files {
+            files.extend(exporter_files);
+        }
         let (name, logging) = launch.render_logging();
+        files.push((name, logging.into_bytes()));
         Ok(Some(DerivedService {
-            has_exporter: exporter_files.is_some(),
-            files: exporter_files.into_iter().flatten().chain([(name, logging.into_bytes())]).collect(),
+            has_exporter,
+            files,
             variables: launch.export_variables(),
             unit: launch.render_unit(),
             monitoring,
@@ -128,10 +140,15 @@ impl ControllerHost<'_> {
         facts: &mut MachineFacts,
     ) -> Result<(), Failure> {
         let Some(service) = self.derive_service(release, ".", 0, 0).await? else { return Ok(()) };
-        let origin = service.monitoring.exporter.as_ref().filter(|_| service.has_exporter).map(|it| &it.origin);
+        let origin = match &service.monitoring.exporter {
+            Some(found) if service.has_exporter => Some(&found.origin),
+            _ => None,
+        };
         let why = match self.launch_in_trial(&service).await? {
             TrialOutcome::Launched(_) => {
-                facts.changes.extend(origin.map(|it| format!("new copy of {it}, the exporter that {FILE_NAME} names")));
+                facts
+                    .changes
+                    .extend(origin.map(|origin| format!("new copy of {origin}, the exporter that {FILE_NAME} names")));
                 if service.monitoring.logs_allowed_operations {
                     facts.changes.push("Kafka's controller will log allowed operations, as the brokers do".to_owned());
                     facts.faults.push(MachineFault::LaunchChanges {
@@ -156,7 +173,7 @@ impl ControllerHost<'_> {
         };
         Err(Failure::blocked(format!("the launch of Kafka's controller was tried on {}, and has failed", self.host()))
             .why(why)
-            .whys(origin.map(|it| format!("it was tried with a copy of {it}")))
+            .whys(origin.map(|origin| format!("it was tried with a copy of {origin}")))
             .next(format!(
                 "the user {} must be able to read the release. Fix that there; or write your own {}, as in docs/guides/machines.md",
                 self.file.controllers.user,
@@ -168,7 +185,8 @@ impl ControllerHost<'_> {
     /// finalization with Kafka too.
     async fn launch_in_trial(&self, service: &DerivedService) -> Result<TrialOutcome, Failure> {
         let controllers = &self.file.controllers;
-        let lines = [list_sandbox_lines(&[]), vec![UnitLine::new("User", &controllers.user)]].concat();
+        let mut lines = list_sandbox_lines(&[]);
+        lines.push(UnitLine::new("User", &controllers.user));
         let sandbox = if service.has_user { encode_command(&render_lines(&lines)) } else { String::new() };
         let mut script = self.script().with("sandbox", sandbox).then(shell_command!(
             "begin_trial {}; create_folder \"$trial/logs\" \"$user_id\" 700",
@@ -178,7 +196,7 @@ impl ControllerHost<'_> {
             script = script.then(shell_command!("put \"$trial\"/{} \"$user_id\" 600 {}", name, encode(bytes)));
         }
         // Our controller has these ports until the hand-over.
-        let ports = [ControllerPort::Peers, ControllerPort::Metrics].map(|it| controllers.port(it));
+        let ports = [ControllerPort::Peers, ControllerPort::Metrics].map(|port| controllers.port(port));
         let running = JavaProcess { ports: ports.into(), ..JavaProcess::default() };
         let variables = shell_command!("cd \"$trial\"; {} LOG_DIR=\"$trial/logs\"", service.variables);
         let start = shell_command!("{}/bin/kafka-server-start.sh trial", self.file.brokers.release);

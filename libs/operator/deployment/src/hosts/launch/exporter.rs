@@ -27,9 +27,11 @@ impl FoundExporter {
 
     /// Its files by their names, if `zk2kraft.toml` names it with this checksum. No other code leaves a broker's machine.
     pub(super) fn release_files(&self, named: Option<&str>) -> Option<[(&'static str, Vec<u8>); 2]> {
+        if named != Some(&self.checksum()) {
+            return None;
+        }
         let rules = MetricsExporter::adapt_rules(&String::from_utf8_lossy(&self.rules));
-        (named == Some(&self.checksum()))
-            .then(|| [("exporter.jar", self.jar.clone()), ("exporter.yml", rules.into_bytes())])
+        Some([("exporter.jar", self.jar.clone()), ("exporter.yml", rules.into_bytes())])
     }
 }
 
@@ -46,6 +48,7 @@ impl BrokerHost<'_> {
     async fn read_monitoring(&self) -> Result<BrokerMonitoring, Failure> {
         let Some(process) = self.read_old_process().await? else { return Ok(BrokerMonitoring::default()) };
         let exporter = MetricsExporter::find(&process);
+
         let mut reading = shell_command!(":");
         if let Some(MetricsExporter { jar, rules, .. }) = &exporter {
             reading +=
@@ -55,6 +58,7 @@ impl BrokerHost<'_> {
             reading += shell_command!("; emit_servers_file logging {} || true", path);
         }
         let output = self.call("read the broker's exporter and its settings for logging", reading).await?;
+
         let read = |name| output.bytes(name).unwrap_or_default().to_vec();
         Ok(BrokerMonitoring {
             exporter: exporter.map(|exporter| FoundExporter {
@@ -83,6 +87,7 @@ impl ControllerHost<'_> {
         let named = self.file.controllers.exporter.as_deref();
         let mut brokers = Vec::from_iter(&self.file.brokers.hosts);
         brokers.sort_by_key(|(_, host)| *host != self.host());
+
         let mut others = Vec::new();
         let mut unread = Vec::new();
         for (id, _) in brokers {
@@ -98,8 +103,9 @@ impl ControllerHost<'_> {
             if named.is_none() || checksum.as_deref() == named {
                 return Ok(BrokerMonitoring { unread, ..found });
             }
-            others.extend(found.exporter.map(|it| format!("{} has {}", it.origin, it.checksum())));
+            others.extend(found.exporter.map(|other| format!("{} has {}", other.origin, other.checksum())));
         }
+
         if named.is_none() {
             return Err(Failure::failed("no broker can be read, to see how Kafka's controllers must be monitored")
                 .whys(unread.into_iter().take(3))

@@ -24,7 +24,9 @@ pub(super) enum TrialOutcome {
 /// The call that runs the script `variables` and then `start`, beside the `running` server. `begin_trial` comes first.
 pub(super) fn try_launch(running: &JavaProcess, variables: &str, start: &ShellCommand) -> ShellCommand {
     let ports = Vec::from_iter(running.ports.iter().map(u16::to_string)).join(" ");
-    let [java, variables, start] = [include_str!("trial_java.sh"), variables, &start.to_string()].map(encode);
+    let java = encode(include_str!("trial_java.sh"));
+    let variables = encode(variables);
+    let start = encode(start.to_string());
     shell_command!("try_launch {} {} \"$(decode {})\" \"$(decode {})\"", java, ports, variables, start)
 }
 
@@ -34,8 +36,8 @@ impl TrialOutcome {
     }
 
     fn parse(output: &str, running: &JavaProcess) -> Self {
-        let is_version = |word: &&str| word.split('.').take(2).filter(|it| it.parse::<u8>().is_ok()).count() == 2;
-        match output.lines().filter_map(|it| it.split(' ').next()).rfind(is_version) {
+        let is_version = |word: &&str| word.split('.').take(2).filter(|part| part.parse::<u8>().is_ok()).count() == 2;
+        match output.lines().filter_map(|line| line.split(' ').next()).rfind(is_version) {
             Some(version) if output.ends_with("launched") => Self::Launched(version.to_owned()),
             _ if output.contains("already in use") => Self::PortInUse,
             _ if output.is_empty() => Self::Failed("it printed nothing within 100 s".to_owned()),

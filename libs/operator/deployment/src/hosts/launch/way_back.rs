@@ -18,11 +18,13 @@ impl BrokerHost<'_> {
         if self.file.accept.covers(Code::OldLaunchFails, self.id) {
             return Ok(None);
         }
+
         let (variables, start) = choose_commands(old, self.unit.as_ref());
-        let mut sandbox = self.unit.as_ref().map(|it| it.list_sandbox_lines()).unwrap_or_default();
+        let mut sandbox = self.unit.as_ref().map(|unit| unit.list_sandbox_lines()).unwrap_or_default();
         sandbox.push(UnitLine::new("User", &old.context.user));
         let script = self.begin_trial(&sandbox).then(try_launch(old, &variables.to_string(), &start));
         let report = self.found.machine.run("try the broker's old launch", &script).await?;
+
         let why = match TrialOutcome::of(&report, old) {
             // Confluent Platform 8 is Kafka 4.
             TrialOutcome::Launched(version) if version.starts_with(['4', '8']) => {
@@ -48,7 +50,7 @@ impl BrokerHost<'_> {
 /// command line stands for it.
 fn choose_commands(old: &JavaProcess, unit: Option<&ServiceUnit>) -> (ShellCommand, ShellCommand) {
     let (mut variables, mut start) = replay_command_line(old);
-    if let Some(script) = unit.and_then(|it| it.find_start_script()) {
+    if let Some(script) = unit.and_then(|unit| unit.find_start_script()) {
         // A script that chooses its own Java or goes into the background would escape the trial.
         let escapes = shell_command!(
             "{{ echo \"$EXTRA_ARGS\" | grep -q daemon || grep -qsE '^[^#]*JAVA_HOME=|^ *([.]|source) |^(exec|EXTRA_ARGS).*-daemon' {0} \"$(dirname {0})\"/kafka-run-class*; }}",
@@ -57,8 +59,9 @@ fn choose_commands(old: &JavaProcess, unit: Option<&ServiceUnit>) -> (ShellComma
         variables =
             shell_command!("if {}; then {}; set -- {}; else set -- {} trial; fi", escapes, variables, start, script);
         start = shell_command!("\"$@\"");
-    } else if let Some(program) =
-        unit.map(|it| it.start_program()).filter(|it| it.starts_with('/') && !it.contains(['$', '%']))
+    } else if let Some(program) = unit
+        .map(|unit| unit.start_program())
+        .filter(|program| program.starts_with('/') && !program.contains(['$', '%']))
     {
         variables = shell_command!("! LC_ALL=C ls {} 2>&1 | grep 'No such' || exit; {}", program, variables);
     }
@@ -67,15 +70,20 @@ fn choose_commands(old: &JavaProcess, unit: Option<&ServiceUnit>) -> (ShellComma
 
 /// The commands that prepare a shell as the process had it, and the one that starts Java.
 fn replay_command_line(old: &JavaProcess) -> (ShellCommand, ShellCommand) {
-    let home = old.words.first().and_then(|it| it.strip_suffix("/bin/java")).unwrap_or_default();
+    let home = old.words.first().and_then(|java| java.strip_suffix("/bin/java")).unwrap_or_default();
     let needed = old
         .context
         .environment
         .iter()
         .filter(|(name, _)| ["PATH", "CLASSPATH", "LD_LIBRARY_PATH"].contains(&name.as_str()));
     let variables: ShellCommand = needed.map(|(name, value)| shell_command!(" {}={}", name, value)).collect();
-    let arguments: ShellCommand =
-        old.words.iter().skip(1).take_while(|it| *it != "kafka.Kafka").map(|it| shell_command!(" {}", it)).collect();
+    let arguments: ShellCommand = old
+        .words
+        .iter()
+        .skip(1)
+        .take_while(|word| *word != "kafka.Kafka")
+        .map(|word| shell_command!(" {}", word))
+        .collect();
     (
         shell_command!("cd {} 2>/dev/null; export JAVA_HOME={}{}", old.context.directory, home, variables),
         shell_command!("\"$trial/bin/java\"{} kafka.Kafka trial", arguments),

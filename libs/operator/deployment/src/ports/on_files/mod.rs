@@ -66,8 +66,9 @@ impl BrokerProbe for LocalMachine<'_> {
     }
 
     fn write_file(&self, file: &ConfigFile) {
-        let new = Some(self.root.join("own-1/server.properties")).filter(|it| it.exists());
-        fs::write(new.unwrap_or_else(|| self.root.join("broker.properties")), file.to_bytes()).unwrap();
+        let new = self.root.join("own-1/server.properties");
+        let path = if new.exists() { new } else { self.root.join("broker.properties") };
+        fs::write(path, file.to_bytes()).unwrap();
     }
 
     fn fill_disk(&self) {
@@ -75,7 +76,8 @@ impl BrokerProbe for LocalMachine<'_> {
     }
 
     fn hold_stop(&self, is_held: bool) {
-        run_shell(self.root, if is_held { "touch held" } else { "rm held" });
+        let script = if is_held { "touch held" } else { "rm held" };
+        run_shell(self.root, script);
     }
 
     fn count_stops(&self) -> usize {
@@ -115,6 +117,7 @@ async fn run_with(
     let at = |name: &str| root.join(name).display().to_string();
     fs::write(at("server"), SERVER).unwrap();
     run_shell(root, LAY_OUT);
+
     // As on a full disk, a file can be created, and nothing can be written into it.
     file.reach = format!("trap '' XFSZ; [ ! -e {} ] || ulimit -f 0; env", at("full"));
     file.brokers.config = at("broker.properties");
@@ -135,6 +138,7 @@ async fn run_with(
         stop_controller: command("stop ours"),
         start_kafka_controller: command("start kafka new kafka.Kafka {config}"),
     };
+
     let setup = MigrationSetup { folder: MigrationFolder::at(root), file, missing: [].into() };
     let changer: Rc<dyn MachineChanger> = match choice {
         ChangerChoice::RootShell => Rc::new(RootShell),

@@ -60,10 +60,7 @@ impl ControllerDraft<'_> {
         self.add_truststore(&self.own_key(""), &SettingTemplate::secret_file("controllers-ca.pem"), signers);
         self.copy_for_listener(&TLS_POLICY, between, self.broker.controllers_listener());
 
-        let auth = match self.protocol_of(between).sasl {
-            true => self.broker_settings.client_auth_with_sasl(between),
-            false => self.broker_settings.mtls_settings(between).map_or_else(|| "none".to_owned(), |(auth, _)| auth),
-        };
+        let auth = self.find_client_auth(between, self.protocol_of(between).sasl);
         if auth != "none" {
             self.settings.set(&self.own_key(CLIENT_AUTH), auth);
         }
@@ -104,10 +101,11 @@ impl ControllerDraft<'_> {
         if self.settings.get(AUTHORIZER).is_none() {
             return;
         }
-        let mut users =
-            Vec::from_iter(self.settings.get(SUPER_USERS).into_iter().flat_map(|it| it.split(';')).map(str::to_owned));
+        let mut users = Vec::from_iter(
+            self.settings.get(SUPER_USERS).into_iter().flat_map(|users| users.split(';')).map(str::to_owned),
+        );
         for user in names.into_iter().map(|name| format!("User:{name}")) {
-            if !users.iter().any(|it| it.trim() == user) {
+            if !users.iter().any(|present| present.trim() == user) {
                 users.push(user);
             }
         }
@@ -132,6 +130,7 @@ impl ControllerDraft<'_> {
             self.add_kerberos_user();
             return Ok(());
         }
+
         let key = self.own_key("plain.sasl.jaas.config");
         let module = match earlier.get(&key).and_then(|text| jaas::parse(text).ok()) {
             Some(module) => module,
@@ -139,9 +138,9 @@ impl ControllerDraft<'_> {
                 // A client of the brokers with the same name would be a super user at the controllers.
                 let suffix = generate_hex(8)?;
                 let passwords = [generate_hex(48)?, generate_hex(48)?];
-                let [controller, broker] = ["controller", "broker"].map(|role| format!("{role}-{suffix}"));
-                let [as_controller, as_broker] =
-                    [&controller, &broker].map(|name| format!("{}{name}", jaas::USER_OPTION_PREFIX));
+                let controller = format!("controller-{suffix}");
+                let as_controller = format!("{}{controller}", jaas::USER_OPTION_PREFIX);
+                let as_broker = format!("{}broker-{suffix}", jaas::USER_OPTION_PREFIX);
                 let options = [
                     ("username", &controller),
                     ("password", &passwords[0]),
@@ -156,6 +155,7 @@ impl ControllerDraft<'_> {
                 )
             }
         };
+
         self.settings.set(&self.own_key(MECHANISMS), "PLAIN");
         self.settings.set(&key, module.text());
         let names = module.options.keys().filter_map(|option| option.strip_prefix(jaas::USER_OPTION_PREFIX));

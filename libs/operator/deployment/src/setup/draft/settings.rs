@@ -32,7 +32,7 @@ impl SettingTemplate {
     /// `check` shows that the login fails.
     pub(super) fn keytab_login(service: &str, realm: Option<&str>) -> Self {
         let is_plain = |name: &&str| is_shell_safe(name, "._-");
-        let service = Some(service).filter(is_plain).unwrap_or("kafka");
+        let service = if is_plain(&service) { service } else { "kafka" };
         let realm = realm.filter(is_plain).map(|realm| format!("@{realm}")).unwrap_or_default();
         let keytab = Self::secret_file("{host}.keytab").0;
         let principal = format!("{service}/{{host}}{realm}");

@@ -85,7 +85,9 @@ fn no_rule_has_anything_against_what_is_drafted_and_no_secret_is_among_the_setti
         );
 
         let folder = tempfile::tempdir().unwrap();
-        draft.files.iter().for_each(|(name, content)| content.write(&folder.path().join(name)).unwrap());
+        for (name, content) in &draft.files {
+            content.write(&folder.path().join(name)).unwrap();
+        }
         let own =
             file.controller_file((NodeId(3000), "192.0.2.1"), draft.settings.secret(), folder.path().to_str().unwrap());
         let controllers = controller::describe_controller(&ControllerConfig::of(own.properties).unwrap()).unwrap();
