@@ -37,7 +37,7 @@ rules:
   - apiGroups: ["", networking.k8s.io]
     resources: [services, networkpolicies]
     verbs: [list]
-  # Brokers are restarted by deleting their pods, and each trial has a pod with a name of its own.
+  # Brokers are restarted by deleting their pods, and each smoke test has a pod with a name of its own.
   - apiGroups: [""]
     resources: [pods]
     verbs: [get, list, watch, create, delete]

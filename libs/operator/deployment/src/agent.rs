@@ -13,7 +13,7 @@ pub const AGENT_JAR: &[u8] = include_bytes!("../agent/agent.jar");
 /// Its name beside a broker.
 pub(crate) const JAR: &str = "agent.jar";
 
-/// The call that has the new release start with the agent.
+/// The shell call that checks whether the new release starts with the agent.
 pub(crate) fn try_agent() -> ShellCommand {
     shell_command!("try_agent {}", encode(AGENT_JAR))
 }

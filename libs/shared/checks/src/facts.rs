@@ -532,7 +532,7 @@ pub enum MachineFault {
     ReleaseDoesNotRun(String),
     /// Kafka's controller does not work with its authorizer or principal builder: the user as which it has logged in,
     /// and its last error.
-    PluginTrialFailed {
+    PluginTestFailed {
         /// The user as which brokers and controllers log in there.
         user: String,
         /// The last error that it has logged.

@@ -139,7 +139,7 @@ codes! {
          only for the users that you name (docs/guides/plug-ins.md); accept that by name";
     BrokerUsersMissing = "BROKER_USERS_MISSING", Blocker,
         "with such a class, `zk2kraft.broker.users` must name the users as which brokers log in at each other";
-    PluginTrialFailed = "PLUGIN_TRIAL_FAILED", Blocker,
+    PluginTestFailed = "PLUGIN_TEST_FAILED", Blocker,
         "Kafka's controller does not start with such a class, or the class refuses the user of brokers and controllers";
     ControlPlaneListener = "CONTROL_PLANE_LISTENER", Blocker,
         "brokers with `control.plane.listener.name` look for the controller at that listener, and the controllers' file has no relay for it";

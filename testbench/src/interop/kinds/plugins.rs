@@ -115,7 +115,7 @@ pub(super) async fn run(run: &ScenarioRun, classes: PluginClasses) -> Result<(),
     if classes == PluginClasses::OwnAuthorizer {
         run.run_shell(&format!("sed -i s/^controller-/former-/ {ALLOWED}"))?;
         let migrate = in_use.cluster.attempt("migrate --yes").await?;
-        let is_refused = migrate.was_refused_with("PLUGIN_TRIAL_FAILED") && migrate.blames("ClusterAction");
+        let is_refused = migrate.was_refused_with("PLUGIN_TEST_FAILED") && migrate.blames("ClusterAction");
         run.check("nothing is finalized once the class refuses that user again", is_refused, migrate);
         run.run_shell(&format!("sed -i s/^former-/controller-/ {ALLOWED}"))?;
     }
@@ -125,7 +125,7 @@ pub(super) async fn run(run: &ScenarioRun, classes: PluginClasses) -> Result<(),
 /// Follows the advice of `check`.
 async fn allow_controllers_user(run: &ScenarioRun, in_use: &ClusterInUse<'_>) -> Result<(), Failure> {
     let check = in_use.check().await?;
-    let findings = check.select_findings("PLUGIN_TRIAL_FAILED");
+    let findings = check.select_findings("PLUGIN_TEST_FAILED");
     let remedy = findings.first().and_then(|it| it["remedy"].as_str()).unwrap_or_default();
     let user = remedy.split(|it: char| !it.is_alphanumeric() && it != '-').find(|word| word.starts_with("controller-"));
     let is_named = check.was_refused() && user.is_some();

@@ -147,7 +147,7 @@ const ROWS: &[BlockerRow] = &[
     (Code::ControllerCertificate, Start, &[Script(OTHER_CERTIFICATE)], "does not name 127.0.0.1"),
     (Code::TopicIdMissing, Migration, &[Topic("a", ""), Script("mkdir logs-1/a-0")], "no partition.metadata"),
     (Code::FileMissing, Migration, &[Script("echo odd > secrets/127.0.0.1-quorum.pem")], "controllers need it"),
-    (Code::PluginTrialFailed, Migration, &[Script(OWN_AUTHORIZER)], "in a smoke test"),
+    (Code::PluginTestFailed, Migration, &[Script(OWN_AUTHORIZER)], "in a smoke test"),
 ];
 
 /// How many clusters run at the same time. They spend most of the time waiting.
@@ -185,7 +185,7 @@ const CHECKED_TOGETHER: [&[Code]; 4] = {
             RegistrationUnreadable,
             TopicNameReserved,
             AccessDenied,
-            PluginTrialFailed,
+            PluginTestFailed,
         ],
         &[DescribeDenied, ZnodeUnreadable, DeletionStuck, FileMissing, AgentUnusable, MigrationLeft],
         &[BrokersSilent, TopicConfigRefused, AuthorizerMissing, MigrationUnderWay],

@@ -46,16 +46,16 @@ pub struct BrokerRestart {
     pub(crate) clock: (u64, Instant),
 }
 
-/// The one who changes the machines.
+/// Changes the machines, or leaves that to the operator.
 #[async_trait(?Send)]
 pub trait MachineChanger {
-    /// Has a change made, and returns what its checks have reported.
+    /// Makes a change or hands it to the operator, and returns what its checks have reported.
     ///
     /// # Errors
     /// The machine can't be reached, a check or a step has failed, or the change now waits for the operator.
     async fn apply(&self, change: MachineChange) -> Result<ScriptOutput, Failure>;
 
-    /// Has a broker restarted, as [`rollout::port::PreparedSwitch::run`] describes it.
+    /// Restarts a broker or hands that to the operator, as [`rollout::port::PreparedSwitch::run`] describes it.
     ///
     /// # Errors
     /// As that.

@@ -221,7 +221,7 @@ impl OperatorTasks {
         Ok(tasks)
     }
 
-    /// A stage may ask for the same change twice, and only the last look at the machine counts.
+    /// A stage may ask for the same change twice, and only the latest inspection of the machine counts.
     fn withdraw(&self, change: &MachineChange) {
         let is_same = |task: &OperatorTask| task.host == change.machine.host && task.purpose == change.purpose;
         self.pending.borrow_mut().retain(|pending| !is_same(&pending.task));
@@ -261,7 +261,10 @@ impl MachineChanger for OperatorTasks {
             }
         };
         if Instant::now() > stop_by {
-            let failure = Failure::failed(format!("{} has answered too late for the permit", change.machine.host));
+            let failure = Failure::failed(format!(
+                "{} answered only after the permit for the restart had expired",
+                change.machine.host
+            ));
             return Ok(SwitchOutcome::Failed(failure.next("run the same command again")));
         }
 
@@ -283,7 +286,8 @@ impl MachineChanger for OperatorTasks {
             pending.add_command(&render_wait_for_end(&output.text("running"), &change.machine.host)?);
         }
         if is_running && restart.check_after_stop.is_some() {
-            pending.task.purpose = format!("{}: first its stop, after which its disks are checked", change.purpose);
+            pending.task.purpose =
+                format!("{}: stop it first, so that its log directories can be checked", change.purpose);
         } else {
             for (number, step) in numbered {
                 pending.add_step(number, step, &output)?;
@@ -319,7 +323,7 @@ fn explain_failed_start(restart: &BrokerRestart, output: &ScriptOutput) -> Failu
         }
     }
     commands.push(&restart.start);
-    let mut failure = Failure::failed(format!("the broker on {host} has its files, and does not run"));
+    let mut failure = Failure::failed(format!("the broker on {host} has its new files, but does not run"));
     if !journal.is_empty() {
         failure = failure.why(journal);
     }

@@ -265,7 +265,7 @@ impl ContainerBroker {
             .enumerate()
             .map(|(number, dir)| shell_command!("list_log_directory {} {}; ", number, dir))
             .collect();
-        let look = shell_command!(
+        let inspection = shell_command!(
             "{}list_metadata_log records {1}; inspect_machine {1}; {2}",
             listings,
             log,
@@ -273,7 +273,7 @@ impl ContainerBroker {
         );
 
         let began = SystemTime::now();
-        let output = match self.call("inspect the broker's container", look).await {
+        let output = match self.call("inspect the broker's container", inspection).await {
             Ok(output) => output,
             Err(failure) => return (facts.with(describe_failure(&failure)), Vec::new()),
         };

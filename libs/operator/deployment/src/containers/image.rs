@@ -27,7 +27,7 @@ impl TriedImage {
     /// The container can't be reached, or the image has no Kafka that a cluster can be migrated to.
     pub async fn inspect(container: RemoteMachine, image: &str) -> Result<Self, Failure> {
         let script = begin_script().then(shell_command!("inspect_image"));
-        let output = container.run("look at the new image", &script).await?;
+        let output = container.run("inspect the new image", &script).await?;
         let installed = InstalledRelease::parse(&output, None);
         let version = installed.version.as_ref().and_then(|version| version.parse().ok());
         match (version, installed.java.as_ref().map(|java| java.version)) {
@@ -48,7 +48,7 @@ impl TriedImage {
         self.container.run(purpose, &script.then(command)).await
     }
 
-    /// Has the release read a broker's new file, and load its classes, and Java start with its options.
+    /// Checks that the release accepts a broker's new file and loads its classes, and that Java starts with its options.
     ///
     /// # Errors
     /// The container can't be reached.
@@ -61,24 +61,28 @@ impl TriedImage {
 
         // The files and variables that such a reference leads to are not in this container.
         let has_references = files.settings.get("config.providers").is_some();
-        let trial = shell_command!(
+        let smoke_test = shell_command!(
             "list_missing{}; try_options{}; {}; {}",
             as_arguments(files.needed_in_image.iter().map(String::as_str).collect()),
             as_arguments(flags.filter(|flag| flag.starts_with("-XX:")).collect()),
             load_classes(&files.classes),
             validate_config_command(&files.settings),
         );
-        let output = self.call("have the new image read the broker's new file", variable("CLASSPATH"), trial).await?;
+        let output =
+            self.call("have the new image read the broker's new file", variable("CLASSPATH"), smoke_test).await?;
 
         add_release(facts, &self.installed, &output, files.classes.clone());
         if has_references {
             facts.faults.retain(|fault| !matches!(fault, MachineFault::ConfigRefused(_)));
             facts.faults.push(MachineFault::NotChecked("its new file, because that has config.providers".to_owned()));
         }
-        facts.faults.extend(output.text("missing").lines().map(|name| MachineFault::Unusable {
-            cause: format!("the new image lacks {name}, which its options, its settings or a probe name"),
-            remedy:
-                "build an image that has it, or change the container's definition so that it does without".to_owned(),
+        facts.faults.extend(output.text("missing").lines().map(|name| {
+            MachineFault::Unusable {
+                cause: format!("the new image lacks {name}, which its options, its settings or a probe name"),
+                remedy:
+                    "build an image that has it, or change the container's definition so that it no longer needs it"
+                        .to_owned(),
+            }
         }));
 
         let mut stores = files.settings.iter().filter(|(key, _)| key.ends_with("store.location"));

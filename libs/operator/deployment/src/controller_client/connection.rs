@@ -93,8 +93,8 @@ async fn ask_remote<T: DeserializeOwned>(
                     return Err(failure);
                 }
                 Err(failure
-                    .why("it may have done what you asked all the same: `zk2kraft status` shows it")
-                    .next("if that controller has died, another one leads soon: run the same command again"))
+                    .why("it may still have carried out the request: `zk2kraft status` shows whether it did")
+                    .next("if that controller has died, another one will soon be elected: run the same command again"))
             }
             Err(_) => {
                 let reason = format!("there was no answer within {} s", REMOTE_STATUS_TIMEOUT.as_secs());
@@ -107,7 +107,9 @@ async fn ask_remote<T: DeserializeOwned>(
 fn not_reached(host: &str, command: &str, reason: &str, stderr: String) -> Failure {
     let failure = Failure::failed(format!("the controller at {host} did not answer")).why(reason);
     let failure = if stderr.is_empty() { failure } else { failure.whys(stderr.lines().map(str::to_owned)) };
-    failure.next(format!("try this command, which must wait in silence until you press Ctrl-C: {command}"))
+    failure.next(format!(
+        "try this command, which should print nothing, and keep running until you press Ctrl-C: {command}"
+    ))
 }
 
 /// What a command has written to stderr.

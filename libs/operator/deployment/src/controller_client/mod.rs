@@ -69,14 +69,14 @@ impl ControllerClient {
     }
 
     async fn find_leader(&self) -> Result<RemoteController, Failure> {
-        let mut looks = FuturesUnordered::new();
+        let mut statuses = FuturesUnordered::new();
         for (id, host) in self.file.controllers.members() {
             let controller = RemoteController::new(&self.file, id, host);
-            looks.push(async move { (controller.ask::<StatusReport>(&ControlRequest::Status).await, controller) });
+            statuses.push(async move { (controller.ask::<StatusReport>(&ControlRequest::Status).await, controller) });
         }
         let mut reasons = Vec::new();
         // The first that leads will do, because another machine may be off and answer late.
-        while let Some((status, controller)) = looks.next().await {
+        while let Some((status, controller)) = statuses.next().await {
             let host = controller.host();
             match status {
                 Ok(status) if status.cluster_id != self.file.cluster => {

@@ -25,7 +25,7 @@ use super::counters::{BrokerCounters, assemble_reading, read_metrics};
 use super::inspection::{add_conditions, describe_failure, try_ports};
 use super::log_listing::{is_volatile, read_log_directory};
 use super::refusal_log::list_summaries;
-use super::release_trial::ReleaseTrial;
+use super::release_smoke_test::ReleaseSmokeTest;
 use crate::machine::{InstalledRelease, ScriptOutput, ShellScript};
 use crate::monitoring::advise_on_monitoring;
 use crate::restart::disks::{BrokerDisks, describe_leftover_log, has_migration_settings};
@@ -33,7 +33,7 @@ use crate::setup::{BrokerIdentity, BrokerMachine, FILE_NAME, MigrationFile};
 
 pub(super) const FUNCTIONS: &str = concat!(
     include_str!("../machine/process.sh"),
-    include_str!("launch/trial.sh"),
+    include_str!("launch/smoke_test.sh"),
     include_str!("broker.sh"),
     include_str!("refusal_log.sh"),
     include_str!("switch.sh")
@@ -50,8 +50,8 @@ pub struct BrokerHost<'a> {
     pub(super) unit: Option<ServiceUnit>,
     /// Whether it needs the Java agent in KRaft mode.
     pub(super) needs_agent: bool,
-    /// Its latest trial of the new release.
-    pub(super) trial: RefCell<Option<Rc<ReleaseTrial>>>,
+    /// Its latest smoke test of the new release.
+    pub(super) smoke_test: RefCell<Option<Rc<ReleaseSmokeTest>>>,
     /// What its latest inspection has read of its clients, if it ran on ZooKeeper.
     pub clients: RefCell<Option<ClientReading>>,
     /// Why it would go down together with ZooKeeper.
@@ -86,7 +86,7 @@ impl<'a> BrokerHost<'a> {
             release: InstalledRelease::parse(&output, file.brokers.java.as_deref()),
             unit: None,
             needs_agent: false,
-            trial: RefCell::default(),
+            smoke_test: RefCell::default(),
             clients: RefCell::default(),
             zookeeper_dependency: None,
             clock: (0, Instant::now()),
@@ -178,7 +178,7 @@ impl<'a> BrokerHost<'a> {
 
     /// Looks for whatever would keep the broker from starting with its `new` file, and from reaching these addresses.
     /// Changes nothing. A later call with the same file repeats everything but the
-    /// `ReleaseTrial`.
+    /// `ReleaseSmokeTest`.
     pub async fn inspect(&self, new: Option<&Properties>, addresses: &[String]) -> (MachineFacts, Vec<BrokerDir>) {
         let mut facts = MachineFacts::new(self.host(), Some(self.id));
         facts.faults.extend(self.zookeeper_dependency.as_ref().map(describe_failure));
@@ -202,18 +202,18 @@ impl<'a> BrokerHost<'a> {
             script = script.then(read_clients());
         }
 
-        let look = async {
+        let inspecting = async {
             let began = SystemTime::now();
             let output = self.found.machine.run("inspect the broker's machine", &script).await?;
             add_conditions(&mut facts, &output, began);
             Ok(output)
         };
-        let (output, trial) = match try_join(look, self.try_release_once(new)).await {
+        let (output, smoke_test) = match try_join(inspecting, self.try_release_once(new)).await {
             Ok(both) => both,
             Err(failure) => return (facts.with(describe_failure(&failure)), Vec::new()),
         };
 
-        trial.add_to(&mut facts);
+        smoke_test.add_to(&mut facts);
         if let Some(running) = &self.found.process
             && runs_on_zookeeper
         {
@@ -222,7 +222,7 @@ impl<'a> BrokerHost<'a> {
             facts.monitoring = advise_on_monitoring(self.file, &process);
         }
 
-        if runs_on_zookeeper && trial.has_tools() {
+        if runs_on_zookeeper && smoke_test.has_tools() {
             let counters = BrokerCounters::of(&output);
             self.clients.replace(Some(assemble_reading(&output, &counters, &list_summaries(&output), &[])));
             facts.requests = Some(counters.map(|counters| counters.requests));
@@ -384,7 +384,7 @@ fn find_narrow_logger(logging: &Properties) -> Option<MachineFault> {
         return None;
     }
     Some(MachineFault::LaunchChanges {
-        cause: "its file for Log4j has an appender only for the logger kafka, and the new release logs much as org.apache.kafka".to_owned(),
+        cause: "its Log4j file has an appender only for the logger kafka, but much of the new release logs under org.apache.kafka".to_owned(),
         remedy: format!("add log4j.logger.org.apache.kafka={value} to that file; the broker need not be restarted"),
     })
 }

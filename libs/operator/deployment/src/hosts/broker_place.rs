@@ -31,7 +31,7 @@ fn locate_drop_in(service: &str, name: &str) -> String {
     format!("/etc/systemd/system/{service}.d/{name}")
 }
 
-/// The functions for a broker's machine, with the variables that need no look at it.
+/// The functions for a broker's machine, with the variables that are known without reading it.
 pub(super) fn begin_script(file: &MigrationFile, id: NodeId) -> ShellScript {
     let brokers = &file.brokers;
     let home = file.brokers.directory_of(id);
@@ -108,7 +108,7 @@ impl<'a> BrokerPlace<'a> {
             false => format!("put it back from installation/{host} in this folder"),
         };
         Failure::blocked(format!(
-            "the next start of broker {} would not be in KRaft mode, because {host}:{starter} is gone or overruled",
+            "the next start of broker {} would not be in KRaft mode, because {host}:{starter} is missing or overridden",
             self.id
         ))
         .next(format!("{step}, run `systemctl daemon-reload`, and have your configuration management leave it alone"))

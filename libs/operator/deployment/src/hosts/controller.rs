@@ -23,7 +23,7 @@ use serde_json::Value;
 use super::inspection::{
     add_conditions, add_release, describe_failure, load_classes, try_ports, validate_config_command,
 };
-use super::plugin_trial::{PluginTrial, find_broken_plugin};
+use super::plugin_smoke_test::{PluginSmokeTest, find_broken_plugin};
 use super::units::controller_unit;
 use crate::controller_client::RemoteController;
 use crate::machine::{
@@ -32,7 +32,7 @@ use crate::machine::{
 use crate::restart::parse_storage_tool_output;
 use crate::setup::{FILE_NAME, MigrationFile};
 
-const FUNCTIONS: &str = concat!(include_str!("launch/trial.sh"), include_str!("controller.sh"));
+const FUNCTIONS: &str = concat!(include_str!("launch/smoke_test.sh"), include_str!("controller.sh"));
 pub(super) const UNITS: &str = "/etc/systemd/system";
 
 /// The executable of this process.
@@ -125,7 +125,7 @@ impl<'a> ControllerHost<'a> {
 
     /// The release that will take over there, with its Java.
     pub(crate) async fn find_release(&self) -> Result<InstalledRelease, Failure> {
-        let output = self.call("look at the new release, and list the Javas", shell_command!("list_installed")).await?;
+        let output = self.call("inspect the new release, and list the Javas", shell_command!("list_installed")).await?;
         Ok(InstalledRelease::parse(&output, self.file.brokers.java.as_deref()))
     }
 
@@ -149,11 +149,8 @@ impl<'a> ControllerHost<'a> {
                 return Err(self.file.wrong_cluster_failure(cluster, &data_dir));
             }
             if meta.get("node.id") != Some(self.id.to_string().as_str()) {
-                return Err(Failure::failed(format!(
-                    "{data_dir} belongs to another server than controller {}",
-                    self.id
-                ))
-                .next(format!("choose another controllers.data_directory in {FILE_NAME}")));
+                return Err(Failure::failed(format!("{data_dir} does not belong to controller {}", self.id))
+                    .next(format!("choose another controllers.data_directory in {FILE_NAME}")));
             }
         }
 
@@ -217,7 +214,7 @@ impl<'a> ControllerHost<'a> {
             && wanted.contains_key(truststore)
             && found.contains(truststore)
         {
-            quorum_changes.push("their certificates are from another authority than those in secrets/".to_owned());
+            quorum_changes.push("their certificates are from a different CA than those in secrets/".to_owned());
         }
 
         let replaced = wanted.keys().filter_map(|path| Some((path.clone(), output.bytes(path)?.to_vec())));
@@ -257,7 +254,7 @@ impl<'a> ControllerHost<'a> {
         Ok(is_loopback_address(&output.text("address")))
     }
 
-    /// Has a copy of the program listen at the controller's ports, in the sandbox of its service.
+    /// Makes a copy of the program listen at the controller's ports, in the sandbox of its service.
     ///
     /// # Errors
     /// The program does not run there, or can't have a port.
@@ -296,7 +293,7 @@ impl<'a> ControllerHost<'a> {
 
     /// Stops the process with which `check` has tried the ports.
     pub async fn stop_listening(&self) -> Result<(), Failure> {
-        self.call("end the trial of the controller's ports", shell_command!("stop_all_listeners")).await.map(drop)
+        self.call("end the smoke test of the controller's ports", shell_command!("stop_all_listeners")).await.map(drop)
     }
 
     /// Looks for whatever would keep the two controllers from running, or from reaching these addresses.
@@ -347,9 +344,9 @@ impl<'a> ControllerHost<'a> {
     /// Runs Kafka's controller alone for a moment, if its file has an authorizer or a principal builder that is not
     /// Kafka's own.
     async fn try_plugins(&self, kafka_properties: &Properties, java_home: &str) -> Option<MachineFault> {
-        let trial = PluginTrial::of(kafka_properties)?;
-        let fault = match self.run_trial(&trial, java_home).await {
-            Ok(output) => trial.assess_trial(&output),
+        let smoke_test = PluginSmokeTest::of(kafka_properties)?;
+        let fault = match self.run_smoke_test(&smoke_test, java_home).await {
+            Ok(output) => smoke_test.assess(&output),
             Err(fault) => Some(fault),
         };
         if fault.is_some() {
@@ -357,15 +354,19 @@ impl<'a> ControllerHost<'a> {
         }
 
         // This time the authorizer may refuse.
-        let without_super_users = trial.without_super_users()?;
-        match self.run_trial(&PluginTrial::of(&without_super_users)?, java_home).await {
+        let without_super_users = smoke_test.without_super_users()?;
+        match self.run_smoke_test(&PluginSmokeTest::of(&without_super_users)?, java_home).await {
             Ok(output) => find_broken_plugin(&output),
             Err(fault) => Some(fault),
         }
     }
 
-    async fn run_trial(&self, trial: &PluginTrial<'_>, java_home: &str) -> Result<ScriptOutput, MachineFault> {
-        let running = self.call_tool("try Kafka's controller with the plug-ins", java_home, trial.command()?);
+    async fn run_smoke_test(
+        &self,
+        smoke_test: &PluginSmokeTest<'_>,
+        java_home: &str,
+    ) -> Result<ScriptOutput, MachineFault> {
+        let running = self.call_tool("try Kafka's controller with the plug-ins", java_home, smoke_test.command()?);
         running.await.map_err(|failure| describe_failure(&failure))
     }
 

@@ -28,7 +28,7 @@ fn describe_refusal(host: &str, release: KafkaRelease, reason: String) -> Failur
         .next("remove a broker that has left for good with `kafka-cluster.sh unregister --id ID`")
 }
 
-/// The controllers may lose their leader between the upgrade and the look at its result.
+/// The controllers may lose their leader between the upgrade and the check of its result.
 fn describe_unconfirmed_upgrade(host: &str, release: KafkaRelease, described: String) -> Failure {
     Failure::failed(format!("Kafka has accepted metadata.version {release}, but does not show it through {host} yet"))
         .why(described)

@@ -13,7 +13,7 @@ use metadata_core::shell_command;
 use crate::machine::{InstalledRelease, ScriptOutput, encode};
 use crate::restart::parse_storage_tool_output;
 
-/// The command that makes the Kafka release validate a configuration, as `$user`. The trial gets none of its secrets.
+/// The command that makes the Kafka release validate a configuration, as `$user`. The smoke test gets none of its secrets.
 pub(crate) fn validate_config_command(config: &Properties) -> ShellCommand {
     shell_command!("run_kafka_tool kafka-storage.sh {} 'info --config'", encode(replace_secrets(config).text()))
 }
@@ -107,7 +107,7 @@ pub(crate) fn add_unloaded_classes(
     }
 }
 
-/// The fault of a machine that could not be looked at.
+/// The fault of a machine that could not be inspected.
 pub fn describe_failure(failure: &Failure) -> MachineFault {
     let steps: Vec<_> = failure.remedies().iter().map(|step| step.text.as_str()).collect();
     MachineFault::Unusable { cause: failure.to_string(), remedy: steps.join("; ") }

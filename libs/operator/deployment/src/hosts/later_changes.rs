@@ -92,7 +92,7 @@ impl BrokerPlace<'_> {
         }
         let location = self.locate_kraft_file();
         Some(
-            Failure::blocked(format!("{location} has other values than the controllers, which decide by theirs"))
+            Failure::blocked(format!("{location} has different values than the controllers' files, and only the controllers' values take effect"))
                 .why(differences.join("; "))
                 .with_code(MessageCode::EditIgnored)
                 .next(format!("change them there too, as in {RUNBOOK}")),

@@ -1,10 +1,10 @@
 //! What is read and done on the machines of `zk2kraft.toml`.
 //!
-//! - [`BrokerPlace`] takes a quick look at a broker's machine, and `switch` plans its restart, in either direction, from
+//! - [`BrokerPlace`] reads the state of a broker's machine, and `switch` plans its restart, in either direction, from
 //!   `broker_files`;
-//! - [`BrokerHost`] takes a thorough look. `launch` is how it is started,
+//! - [`BrokerHost`] inspects it thoroughly. `launch` is how it is started,
 //!   `log_listing` its log directories, `counters` and `refusal_log` what it knows of its clients, and `old_release` what it needs beside Kafka 2.8 to 3.4;
-//! - `release_trial` is the slow part of that look, and `TriedBrokers` keeps it until the broker's turn;
+//! - `release_smoke_test` is the slow part of that inspection, and `TriedBrokers` keeps it until the broker's turn;
 //! - [`ControllerHost`] looks at a controller's machine, and `controller_plan` has the changes there. `units` has their services;
 //! - `later_changes` judges what a team has done since the end of the migration;
 //! - `inspection` reads what the scripts report of any machine.
@@ -25,9 +25,9 @@ mod later_changes;
 mod launch;
 pub(crate) mod log_listing;
 mod old_release;
-mod plugin_trial;
+mod plugin_smoke_test;
 pub(crate) mod refusal_log;
-mod release_trial;
+mod release_smoke_test;
 mod switch;
 mod tried_brokers;
 mod units;

@@ -94,7 +94,7 @@ impl BrokerHost<'_> {
         order: &SwitchOrder,
         with_agent: bool,
     ) -> Result<SwitchSteps, Failure> {
-        let launch = match self.trial.take().and_then(|trial| trial.launch.clone()) {
+        let launch = match self.smoke_test.take().and_then(|smoke_test| smoke_test.launch.clone()) {
             Some(tried) => Some(tried),
             None => self.derive_launch(&order.new_file.parse()?).await?,
         };

@@ -13,7 +13,7 @@ use super::{BrokerHost, BrokerPlace};
 use crate::setup::MigrationFile;
 
 /// A fingerprint can't cover everything, such as a server that an agent connects to.
-const TRIAL_VALIDITY: Duration = Duration::from_secs(3600);
+const SMOKE_TEST_VALIDITY: Duration = Duration::from_secs(3600);
 
 struct TriedBroker<'a> {
     host: BrokerHost<'a>,
@@ -27,7 +27,7 @@ struct TriedBroker<'a> {
 pub(crate) struct TriedBrokers<'a>(RefCell<BTreeMap<NodeId, TriedBroker<'a>>>);
 
 impl<'a> TriedBrokers<'a> {
-    /// Applies `check` to a broker, and keeps the broker if it passes. One that was kept comes with its trial, unless
+    /// Applies `check` to a broker, and keeps the broker if it passes. One that was kept comes with its smoke test, unless
     /// its process, its service or any of their files has changed since.
     ///
     /// # Errors
@@ -47,7 +47,7 @@ impl<'a> TriedBrokers<'a> {
             .map_err(|failure| place.doubt(failure))?;
         let fingerprint = output.text("fingerprint");
         let is_valid = |tried: &TriedBroker<'_>| {
-            !fingerprint.is_empty() && tried.fingerprint == fingerprint && tried.read_at.elapsed() < TRIAL_VALIDITY
+            !fingerprint.is_empty() && tried.fingerprint == fingerprint && tried.read_at.elapsed() < SMOKE_TEST_VALIDITY
         };
         let (host, read_at) = match earlier.filter(is_valid) {
             Some(TriedBroker { mut host, read_at, .. }) => {
@@ -82,7 +82,7 @@ mod on_files {
     "#;
 
     #[tokio::test]
-    async fn a_trial_counts_until_something_that_it_depends_on_changes() {
+    async fn a_smoke_test_counts_until_something_that_it_depends_on_changes() {
         for (change, is_kept) in [
             ("true", true),
             ("mkdir logs/orders-0; echo 1 >logs/checkpoint; echo pause >gc.log", true),
@@ -108,13 +108,13 @@ mod on_files {
             file.brokers.directory = at("own-{id}");
             file.brokers.release = at("release");
             let brokers = TriedBrokers::default();
-            let has_trial = async |host: &BrokerHost<'_>| {
-                let had_one = host.trial.borrow().is_some();
+            let has_smoke_test = async |host: &BrokerHost<'_>| {
+                let had_one = host.smoke_test.borrow().is_some();
                 host.try_release_once(None).await.map(|_| had_one)
             };
-            assert!(!brokers.check(&file, NodeId(1), false, has_trial).await.unwrap());
+            assert!(!brokers.check(&file, NodeId(1), false, has_smoke_test).await.unwrap());
             assert!(run(change));
-            assert_eq!(brokers.check(&file, NodeId(1), false, has_trial).await.unwrap(), is_kept, "{change}");
+            assert_eq!(brokers.check(&file, NodeId(1), false, has_smoke_test).await.unwrap(), is_kept, "{change}");
 
             let refuse = async |_: &BrokerHost<'_>| Err::<(), _>(Failure::blocked("a blocker"));
             assert!(brokers.check(&file, NodeId(1), false, refuse).await.is_err() && brokers.take(NodeId(1)).is_none());

@@ -39,7 +39,7 @@ impl HoldSearch {
     }
 }
 
-/// What on the brokers' machines needs the old world.
+/// What on the brokers' machines still needs ZooKeeper or the old release.
 #[derive(Debug, Clone, Default)]
 pub struct MachineHolds {
     /// What uses ZooKeeper.

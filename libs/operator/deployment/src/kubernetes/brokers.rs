@@ -22,7 +22,7 @@ use serde_json::{Value, json};
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep};
 
-use super::inspection::{ImageTrials, TriedBroker};
+use super::inspection::{ImageSmokeTests, TriedBroker};
 use super::kubectl::is_hopeless;
 use super::managers::refuse_unfit;
 use super::manifests::POD_VARIABLE;
@@ -43,11 +43,11 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 pub struct BrokerPods<'a> {
     pub(super) setup: &'a MigrationSetup,
     pub(super) section: &'a StatefulSetSection,
-    /// The latest look, and when it began.
+    /// The latest snapshot, and when it began.
     seen: Mutex<Option<(Instant, Rc<SetSnapshot<'a>>)>>,
-    /// Held from a look until the write that follows from it.
+    /// Held from a snapshot until the write that follows from it.
     pub(super) writing: Mutex<()>,
-    pub(super) trials: Mutex<ImageTrials<'a>>,
+    pub(super) smoke_tests: Mutex<ImageSmokeTests<'a>>,
     pub(super) tried: RefCell<BTreeMap<NodeId, Rc<TriedBroker>>>,
 }
 
@@ -60,13 +60,13 @@ impl<'a> BrokerPods<'a> {
             section,
             seen: Mutex::default(),
             writing: Mutex::default(),
-            trials: Mutex::default(),
+            smoke_tests: Mutex::default(),
             tried: RefCell::default(),
         })
     }
 
-    /// Callers that wait together share one look, so a survey of a hundred brokers takes two.
-    pub(super) async fn look(&self) -> Result<Rc<SetSnapshot<'a>>, Failure> {
+    /// Callers that wait together share one snapshot, so a survey of a hundred brokers takes two.
+    pub(super) async fn take_snapshot(&self) -> Result<Rc<SetSnapshot<'a>>, Failure> {
         let asked = Instant::now();
         let mut seen = self.seen.lock().await;
         match seen.clone().filter(|(began, _)| *began > asked) {
@@ -131,10 +131,11 @@ impl<'a> BrokerPods<'a> {
     async fn save_files(&self, id: NodeId, order: &SwitchOrder, with_agent: bool) -> Result<Rc<TriedBroker>, Failure> {
         let pod = self.name_pod(id)?;
         let known = self.tried.borrow().get(&id).cloned();
-        let tried = known.ok_or_else(|| Failure::failed(format!("the new image was not tried for broker {id}")))?;
+        let tried =
+            known.ok_or_else(|| Failure::failed(format!("the new image has had no smoke test for broker {id}")))?;
 
         let _turn = self.writing.lock().await;
-        let snapshot = self.look().await?;
+        let snapshot = self.take_snapshot().await?;
         let mut secret = snapshot.secret.clone();
 
         let TriedBroker { files, way_back, .. } = &*tried;
@@ -163,7 +164,7 @@ impl<'a> BrokerPods<'a> {
 
     /// Refuses the first change while an evicted pod would come back from another revision than it has.
     async fn require_settled(&self) -> Result<(), Failure> {
-        let snapshot = self.look().await?;
+        let snapshot = self.take_snapshot().await?;
         let unsettled = snapshot.list_pods_beside("currentRevision");
         if unsettled.is_empty() || snapshot.read_line().current != PodLaunch::Own {
             return Ok(());
@@ -208,7 +209,7 @@ impl BrokerServers for BrokerPods<'_> {
 
     async fn read_state(&self, id: NodeId) -> Result<BrokerState, Failure> {
         let pod = self.name_pod(id)?;
-        let snapshot = self.look().await?;
+        let snapshot = self.take_snapshot().await?;
         let launch = snapshot.find_launch(pod).ok_or_else(|| {
             Failure::failed(format!("the StatefulSet {} has no pod {pod}", self.section.name)).next("scale it up again")
         })?;
@@ -280,7 +281,7 @@ impl BrokerServers for BrokerPods<'_> {
     }
 
     async fn find_next_in_line(&self, direction: RollDirection) -> Result<Option<NodeId>, Failure> {
-        let snapshot = self.look().await?;
+        let snapshot = self.take_snapshot().await?;
         let hosts = &self.setup.file.brokers.hosts;
         let goal = if direction == RollDirection::Forward { PodLaunch::Kraft } else { PodLaunch::Own };
         let Some(LineMove { ordinal, .. }) = snapshot.read_line().plan_move(goal) else { return Ok(None) };
@@ -297,7 +298,7 @@ impl BrokerServers for BrokerPods<'_> {
         order: SwitchOrder,
     ) -> Result<Box<dyn PreparedSwitch + 'a>, Failure> {
         let pod = self.name_pod(id)?;
-        let snapshot = self.look().await?;
+        let snapshot = self.take_snapshot().await?;
         refuse_unfit(&snapshot.set)?;
         let launch = snapshot.find_launch(pod);
         let mut switch = PodSwitch { pods: self, id, goal: PodLaunch::Own, owner: [0; 2], order: order.clone() };
@@ -326,7 +327,7 @@ impl BrokerServers for BrokerPods<'_> {
     async fn tidy_up_after_rollback(&self, id: NodeId) -> Result<(), Failure> {
         let pod = self.name_pod(id)?;
         let _turn = self.writing.lock().await;
-        let snapshot = self.look().await?;
+        let snapshot = self.take_snapshot().await?;
         if snapshot.find_launch(pod) != Some(PodLaunch::Own) || snapshot.is_terminating(pod) {
             return Err(Failure::failed(format!("{pod} is set up for KRaft mode")));
         }
@@ -408,9 +409,9 @@ impl PodSwitch<'_, '_> {
     async fn move_line(&self, pod: &str, stop_by: Instant) -> Result<Option<Value>, Failure> {
         let pods = self.pods;
         let section = self.pods.section;
-        self.prepare_disks(pods.look().await?.find_launch(pod)).await?;
+        self.prepare_disks(pods.take_snapshot().await?.find_launch(pod)).await?;
         let state = pods.read_state(self.id).await?;
-        let snapshot = pods.look().await?;
+        let snapshot = pods.take_snapshot().await?;
         if state.file != self.order.expected_file || state.is_switching || Instant::now() > stop_by {
             return Err(Failure::failed(format!("{pod} has just changed, or the permit for its restart has expired"))
                 .next("run the same command again"));
@@ -435,7 +436,7 @@ impl PodSwitch<'_, '_> {
         let is_seen = |snapshot: &SetSnapshot<'_>| {
             snapshot.set["status"]["observedGeneration"] == snapshot.set["metadata"]["generation"]
         };
-        while !is_seen(&*self.pods.look().await?) {
+        while !is_seen(&*self.pods.take_snapshot().await?) {
             sleep(POLL_INTERVAL).await;
         }
         if let Some(old) = &old {
@@ -443,7 +444,7 @@ impl PodSwitch<'_, '_> {
         }
         loop {
             sleep(POLL_INTERVAL).await;
-            let Ok(snapshot) = self.pods.look().await else { continue };
+            let Ok(snapshot) = self.pods.take_snapshot().await else { continue };
             let is_new = snapshot.find_pod(pod).map(|found| &found["metadata"]["uid"])
                 != old.as_ref().map(|old| &old["metadata"]["uid"]);
             if is_new && (snapshot.is_running(pod) || is_hopeless(&snapshot.find_status(pod)["state"])) {

@@ -68,8 +68,8 @@ impl BrokerProbe for ModelledPod<'_> {
     }
 }
 
-/// The result of a trial of the image, which the model can't run.
-fn make_trial_result() -> TriedBroker {
+/// The result of a smoke test of the image, which the model can't run.
+fn make_smoke_test_result() -> TriedBroker {
     let target = ContainerTarget {
         name: "k-0",
         release: "/opt/kafka",
@@ -116,7 +116,7 @@ async fn run(case: impl AsyncFn(&dyn BrokerProbe) -> Result<(), Failure>) -> Res
     file.brokers.hosts = [(BROKER.0, "k-0".to_owned())].into();
     let setup = MigrationSetup { folder: MigrationFolder::at(root), file, missing: [].into() };
     let pods = BrokerPods::of(&setup).unwrap();
-    pods.tried.borrow_mut().insert(BROKER, Rc::new(make_trial_result()));
+    pods.tried.borrow_mut().insert(BROKER, Rc::new(make_smoke_test_result()));
     case(&ModelledPod { root, pods }).await
 }
 

@@ -158,10 +158,10 @@ impl<'a> ControllerSet<'a> {
         let arguments = ["delete", "--ignore-not-found"].into_iter().chain(names.iter().map(String::as_str));
         self.kubectl().run(&Vec::from_iter(arguments), b"").await?;
         self.setup.folder.remove_nested(DURING_MIGRATION);
-        self.delete_trial_pods().await
+        self.delete_smoke_test_pods().await
     }
 
-    async fn delete_trial_pods(&self) -> Result<(), Failure> {
+    async fn delete_smoke_test_pods(&self) -> Result<(), Failure> {
         self.kubectl()
             .run(&["delete", "pods", &format!("--selector={TEMPORARY}={}", self.section.name)], b"")
             .await
@@ -224,7 +224,7 @@ impl<'a> ControllerSet<'a> {
                 )
                 .await?;
         }
-        self.delete_trial_pods().await?;
+        self.delete_smoke_test_pods().await?;
         self.setup.folder.remove_nested(DURING_MIGRATION);
         self.kubectl().run(&["annotate", "statefulset", &name, &format!("{TEMPORARY}-")], b"").await.map(drop)
     }

@@ -66,8 +66,8 @@ impl BrokerPods<'_> {
         let script = encode(script);
         let settings = encode(files.render_settings());
         let secrets = encode(files.secrets.text());
-        let trial = begin_script().then(shell_command!("try_shared_files {} {} {}", script, settings, secrets));
-        let output = self.section.reach_pod(&pod.pod)?.run("try the file for all brokers", &trial).await?;
+        let smoke_test = begin_script().then(shell_command!("try_shared_files {} {} {}", script, settings, secrets));
+        let output = self.section.reach_pod(&pod.pod)?.run("try the file for all brokers", &smoke_test).await?;
         let filled = Properties::from_latin1(output.bytes("filled").unwrap_or_default())?;
         let differing = Vec::from_iter(filled.keys().filter(|key| filled.get(key) != pod.settings.get(key)));
         if differing.is_empty() && filled.keys().count() == pod.settings.keys().count() {
@@ -111,7 +111,7 @@ impl BrokerPods<'_> {
     /// One write of the Secret takes each pod's own files away, and so lets the ConfigMap count. No pod is restarted.
     pub(super) async fn switch_to_shared_files(&self) -> Result<(), Failure> {
         let _turn = self.writing.lock().await;
-        let snapshot = self.look().await?;
+        let snapshot = self.take_snapshot().await?;
         let mut secret = snapshot.secret.clone();
         let Some(strategy) = secret.read_json(OLD_STRATEGY) else { return Ok(()) };
         self.write_set(&snapshot, snapshot.template().clone(), strategy).await?;
@@ -161,7 +161,7 @@ impl BrokerPods<'_> {
 
     /// Writes the manifests, the values and the runbook. The controllers' objects must not be applied before the end.
     async fn save_manifests(&self, has_ended: bool) -> Result<(), Failure> {
-        let snapshot = self.look().await?;
+        let snapshot = self.take_snapshot().await?;
         let kubectl = self.section.kubectl();
         let folder = &self.setup.folder;
         let mut set = remove_server_fields(&snapshot.set);
@@ -218,7 +218,7 @@ impl BrokerPods<'_> {
     /// Refuses while the operator's own manifests would undo the migration.
     pub(super) async fn require_new_source(&self) -> Result<(), Failure> {
         self.save_manifests(false).await?;
-        let snapshot = self.look().await?;
+        let snapshot = self.take_snapshot().await?;
         let example =
             ChartChanges { section: self.section, set: &snapshot.set, settings: "", copies: &[] }.suggest_source();
         let refusal = Failure::blocked(
@@ -272,16 +272,20 @@ impl BrokerPods<'_> {
         if displaced.is_empty() {
             return Ok(());
         }
-        Err(Failure::blocked(format!("{OBJECTS_FILE} displaces objects of yours, so nothing was finalized"))
-            .why(format!("Helm would delete {}", displaced.join(", ")))
-            .with_code(MessageCode::SourceOutdated)
-            .next(format!("take that file out of `source` in {FILE_NAME}, and after the end add its entries to your own extraDeploy")))
+        Err(Failure::blocked(format!(
+            "{OBJECTS_FILE} would replace your own extraDeploy objects, so nothing was finalized"
+        ))
+        .why(format!("Helm would delete {}", displaced.join(", ")))
+        .with_code(MessageCode::SourceOutdated)
+        .next(format!(
+            "take that file out of `source` in {FILE_NAME}, and after the end add its entries to your own extraDeploy"
+        )))
     }
 
     /// What leaves the controllers less safe than the brokers.
     pub(super) async fn find_exposure(&self) -> Result<Vec<MachineFault>, Failure> {
         let Some(controllers) = ControllerSet::of(self.setup) else { return Ok(Vec::new()) };
-        controllers.find_exposure(&self.look().await?.template()["metadata"]["labels"]).await
+        controllers.find_exposure(&self.take_snapshot().await?.template()["metadata"]["labels"]).await
     }
 
     /// After the migration: what in the brokers' pods needs ZooKeeper, and the warnings about the controllers.
@@ -289,7 +293,7 @@ impl BrokerPods<'_> {
     /// # Errors
     /// The API server can't be asked.
     pub async fn find_remains(&self) -> Result<(HoldSearch, Vec<String>), Failure> {
-        let snapshot = self.look().await?;
+        let snapshot = self.take_snapshot().await?;
         let mut search = HoldSearch::default();
         if self.section.may_wait_for_zookeeper(&snapshot.set) {
             search.holds.insert("an init container or a probe of the brokers' pods names it".to_owned());

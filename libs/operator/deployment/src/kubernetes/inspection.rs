@@ -1,4 +1,4 @@
-//! What is looked at and tried before a pod gets the new image.
+//! The inspection and the smoke tests before a pod gets the new image.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -21,7 +21,7 @@ use rollout::port::{BrokerServers as _, ClientReading, KraftConfig};
 
 use super::managers::refuse_unfit;
 use super::pod_line::PodLaunch;
-use super::trial::{TrialPod, try_init_containers};
+use super::smoke_test::{SmokeTestPod, try_init_containers};
 use super::{BrokerPods, text};
 use crate::containers::{ContainerBroker, ContainerDefinition, ContainerFiles};
 use crate::hosts::{ControllerHost, OwnProgram, describe_failure, describe_settings_changes};
@@ -32,17 +32,17 @@ use crate::restart::broker_facts::{
 use crate::restart::disks::BrokerLogs;
 use crate::restart::prepare::{BrokerInspector, PreparedConfig, RestartGate};
 
-/// A trial pod ends by itself after an hour.
-const TRIAL_POD_KEPT_FOR: Duration = Duration::from_secs(1800);
+/// A smoke test's pod ends by itself after an hour.
+const SMOKE_TEST_POD_KEPT_FOR: Duration = Duration::from_secs(1800);
 
-/// The trial pod, and why the agent does not work there, once it was tried. Brokers take turns, because each trial starts Java.
+/// The smoke test's pod, and why the agent does not work there, once it was tried. Brokers take turns, because each smoke test starts Java.
 #[derive(Default)]
-pub(super) struct ImageTrials<'a> {
-    pod: Option<Rc<TrialPod<'a>>>,
+pub(super) struct ImageSmokeTests<'a> {
+    pod: Option<Rc<SmokeTestPod<'a>>>,
     agent_refusal: Option<Option<String>>,
 }
 
-/// What a broker's switch needs from its latest trial.
+/// What a broker's switch needs from its latest smoke test.
 pub(super) struct TriedBroker {
     pub(super) files: ContainerFiles,
     pub(super) owner: [u32; 2],
@@ -90,31 +90,31 @@ impl PodBroker<'_, '_> {
     async fn try_image(&self, new: &Properties) -> Result<Rc<TriedBroker>, Failure> {
         let Self { pods, broker, .. } = self;
         let setup = self.pods.setup;
-        let trial = pods.find_trial_pod().await?;
+        let test_pod = pods.find_smoke_test_pod().await?;
         let options = [&setup.file.brokers.add_options[..], &setup.file.brokers.drop_options];
-        let files = broker.derive_files(new, &trial.image, &self.definition, options).await?;
+        let files = broker.derive_files(new, &test_pod.image, &self.definition, options).await?;
 
         let earlier = pods.tried.borrow().get(&broker.id).cloned();
-        let mut trials = pods.trials.lock().await;
+        let mut smoke_tests = pods.smoke_tests.lock().await;
         let mut facts = MachineFacts::default();
         match earlier.filter(|earlier| {
             earlier.files.settings == files.settings && earlier.files.launch.variables == files.launch.variables
         }) {
             Some(earlier) => facts = earlier.facts.clone(),
-            None => trial.image.try_files(&files, &mut facts).await?,
+            None => test_pod.image.try_files(&files, &mut facts).await?,
         }
-        if self.needs_agent && trials.agent_refusal.is_none() {
-            trials.agent_refusal = Some(trial.image.try_agent().await?);
+        if self.needs_agent && smoke_tests.agent_refusal.is_none() {
+            smoke_tests.agent_refusal = Some(test_pod.image.try_agent().await?);
         }
         facts.faults.retain(|fault| !matches!(fault, MachineFault::NoAgent(_)));
-        facts.faults.extend(trials.agent_refusal.clone().flatten().map(MachineFault::NoAgent));
+        facts.faults.extend(smoke_tests.agent_refusal.clone().flatten().map(MachineFault::NoAgent));
 
-        let major = if trial.image.version.is_4() { 4 } else { 3 };
+        let major = if test_pod.image.version.is_4() { 4 } else { 3 };
         let tried = Rc::new(TriedBroker {
             files,
             owner: broker.owner,
             way_back: WayBack {
-                new_jar: format!("{}/libs/kafka-clients-{major}.*", trial.image.release),
+                new_jar: format!("{}/libs/kafka-clients-{major}.*", test_pod.image.release),
                 metadata_log: broker.locate_metadata_log().display().to_string(),
                 log_dirs: broker.found.list_log_dirs().iter().map(|dir| dir.display().to_string()).collect(),
                 proof_prefix: PROOF_TOPIC_PREFIX.to_owned(),
@@ -148,10 +148,10 @@ impl PodBroker<'_, '_> {
 #[async_trait(?Send)]
 impl BrokerInspector for PodBroker<'_, '_> {
     async fn inspect(&self, new: Option<&Properties>, addresses: &[String]) -> (MachineFacts, Vec<BrokerDir>) {
-        let looking = self.broker.inspect(&self.definition, self.addresses.unwrap_or(addresses));
+        let inspecting = self.broker.inspect(&self.definition, self.addresses.unwrap_or(addresses));
         let trying = async { Some(self.try_image(new?).await) };
         let reading = self.broker.read_clients(self.pods.summarize_output(self.broker.name()));
-        let ((mut facts, dirs), read, tried) = tokio::join!(looking, reading, trying);
+        let ((mut facts, dirs), read, tried) = tokio::join!(inspecting, reading, trying);
 
         facts.faults.extend(self.risks.iter().cloned());
         if self.runs_on_zookeeper() {
@@ -192,28 +192,32 @@ impl BrokerInspector for PodBroker<'_, '_> {
 }
 
 impl<'a> BrokerPods<'a> {
-    async fn find_trial_pod(&self) -> Result<Rc<TrialPod<'a>>, Failure> {
-        let mut trials = self.trials.lock().await;
-        if let Some(pod) = trials.pod.clone().filter(|pod| pod.began.elapsed() < TRIAL_POD_KEPT_FOR) {
+    async fn find_smoke_test_pod(&self) -> Result<Rc<SmokeTestPod<'a>>, Failure> {
+        let mut smoke_tests = self.smoke_tests.lock().await;
+        if let Some(pod) = smoke_tests.pod.clone().filter(|pod| pod.began.elapsed() < SMOKE_TEST_POD_KEPT_FOR) {
             return Ok(pod);
         }
         let own = self.section.read_pod_template(&self.setup.folder).await?;
-        let pod =
-            TrialPod::start(self.section, &own, &self.look().await?.template()["spec"], &self.setup.file.controllers)
-                .await?;
-        Ok(Rc::clone(trials.pod.insert(Rc::new(pod))))
+        let pod = SmokeTestPod::start(
+            self.section,
+            &own,
+            &self.take_snapshot().await?.template()["spec"],
+            &self.setup.file.controllers,
+        )
+        .await?;
+        Ok(Rc::clone(smoke_tests.pod.insert(Rc::new(pod))))
     }
 
     /// A chart's values usually have one image for the broker and for its init containers.
     async fn try_init_containers(&self) -> Result<Option<MachineFault>, Failure> {
-        let snapshot = self.look().await?;
+        let snapshot = self.take_snapshot().await?;
         if snapshot.set["metadata"]["annotations"]["meta.helm.sh/release-name"].is_null() {
             return Ok(None);
         }
         let own = self.section.read_pod_template(&self.setup.folder).await?;
         let why = try_init_containers(self.section, &own, &snapshot.set).await?;
         Ok(why.map(|why| MachineFault::LaunchChanges {
-            cause: format!("your chart's values will give the brokers' init containers the new image too. They were tried with it, and {why}"),
+            cause: format!("your chart's values will give the brokers' init containers the new image too. In a smoke test with that image, {why}"),
             remedy: "if a program is missing, build an image that has it, and name that in statefulset.image before you begin".to_owned(),
         }))
     }
@@ -234,7 +238,7 @@ impl<'a> BrokerPods<'a> {
         needs_agent: bool,
         addresses: Option<&'b [String]>,
     ) -> Result<PodBroker<'a, 'b>, Failure> {
-        let (broker, snapshot) = tokio::try_join!(self.read_broker(id), self.look())?;
+        let (broker, snapshot) = tokio::try_join!(self.read_broker(id), self.take_snapshot())?;
         refuse_unfit(&snapshot.set)?;
         let mut risks = self.section.find_risks(&snapshot.set);
         let spec = &snapshot.template()["spec"];
@@ -265,7 +269,7 @@ impl<'a> BrokerPods<'a> {
     pub(super) async fn pass_gate(&self, id: NodeId, baseline: &RestartBaseline) -> Result<KraftConfig, Failure> {
         let file = &self.setup.file;
         let pod = self.name_pod(id)?;
-        let snapshot = self.look().await?;
+        let snapshot = self.take_snapshot().await?;
         if let Some(mixture) = snapshot.find_mixture() {
             return Err(mixture);
         }
@@ -284,7 +288,7 @@ impl<'a> BrokerPods<'a> {
         Ok(KraftConfig { settings, min_in_sync: config.min_in_sync(), remarks, clients: found.clients.take() })
     }
 
-    /// The facts of `check`. The trial pod stands in for the controllers, because it has their labels.
+    /// The facts of `check`. The smoke test's pod stands in for the controllers, because it has their labels.
     ///
     /// # Errors
     /// This program can't be read.
@@ -298,14 +302,14 @@ impl<'a> BrokerPods<'a> {
         let first = NodeId(self.setup.file.controllers.first_id.into());
         let name = self.section.name_controllers();
         let controller = self.setup.derive_kafka_file(first).ok();
-        let trial = match self.find_trial_pod().await {
-            Ok(trial) => trial,
+        let test_pod = match self.find_smoke_test_pod().await {
+            Ok(test_pod) => test_pod,
             Err(failure) => {
                 return Ok((vec![MachineFacts::new(&name, None).with(describe_failure(&failure))], Vec::new()));
             }
         };
 
-        let stand_in = ControllerHost::on(file, first, trial.image.container.clone());
+        let stand_in = ControllerHost::on(file, first, test_pod.image.container.clone());
         let endpoints = facts.zookeeper.registrations.values().flat_map(|registration| &registration.endpoints);
         let relayed = endpoints
             .filter(|(name, _)| file.brokers.listeners.contains_key(*name))
@@ -318,7 +322,7 @@ impl<'a> BrokerPods<'a> {
                 let ports = file
                     .list_listeners()
                     .filter(|(name, _)| is_for_brokers(name))
-                    .map(|(_, port)| format!("{}:{port}", trial.address));
+                    .map(|(_, port)| format!("{}:{port}", test_pod.address));
                 (
                     stand_in.inspect(controller.as_ref(), &Vec::from_iter(relayed.chain(servers.clone()))).await,
                     ports.collect(),

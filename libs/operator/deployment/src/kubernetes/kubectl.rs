@@ -67,7 +67,7 @@ impl Kubectl<'_> {
         let record = self.record(arguments);
         let mut command = tokio::process::Command::from(self.begin(arguments));
         let running = collect_answer(command.kill_on_drop(true), input);
-        let output = timeout(CALL_TIMEOUT, running).await.map_err(|_| failed().why("it has not ended in time"))?;
+        let output = timeout(CALL_TIMEOUT, running).await.map_err(|_| failed().why("it timed out"))?;
         record.end(&output);
         output.map_err(|error| failed().because(&error))
     }

@@ -208,7 +208,7 @@ impl StatefulSetSection {
     }
 
     /// A pod that waits. It has the brokers' files, such as mounted jars, and none of their data.
-    pub(super) fn derive_trial_pod(
+    pub(super) fn derive_smoke_test_pod(
         &self,
         name: &str,
         own: &Value,
@@ -251,7 +251,7 @@ impl StatefulSetSection {
 
     /// A pod that runs those init containers which have the broker's image with the new one, as a chart's values would have them.
     /// It has empty volumes in the place of the claims. `None` if there are no such containers.
-    pub(super) fn derive_init_trial(&self, name: &str, own: &Value, set: &Value) -> Option<Value> {
+    pub(super) fn derive_init_smoke_test(&self, name: &str, own: &Value, set: &Value) -> Option<Value> {
         let mut spec = set["spec"]["template"]["spec"].clone();
         let old_image = self.find_container(&spec)["image"].clone();
         let mut containers =
@@ -442,7 +442,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn what_stays_does_not_name_us_and_the_trial_has_no_data() {
+    fn what_stays_does_not_name_us_and_the_smoke_test_has_no_data() {
         let (section, own) = example();
         let file = crate::setup::example_file();
         let template = super::super::controller_pod::tests::derive_example();
@@ -450,7 +450,7 @@ pub(super) mod tests {
             !json!(section.derive_controllers(&file, &template, &Value::Null, None)).to_string().contains("zk2kraft")
         );
         assert!(!section.derive_kraft_template(&own, [1, 1]).to_string().contains("zk2kraft"));
-        let trial = section.derive_trial_pod("t", &template, &own["spec"], &file.controllers);
-        assert_eq!(section.describe_container(&trial["spec"]).mounts, ["/tmp", "/tls", "/var/lib/kafka-controller"]);
+        let test_pod = section.derive_smoke_test_pod("t", &template, &own["spec"], &file.controllers);
+        assert_eq!(section.describe_container(&test_pod["spec"]).mounts, ["/tmp", "/tls", "/var/lib/kafka-controller"]);
     }
 }

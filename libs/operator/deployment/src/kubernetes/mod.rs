@@ -1,12 +1,12 @@
 //! Brokers in a StatefulSet, and controllers in a second one (`docs/design/kubernetes.md`).
 //!
-//! - `kubectl` is the only way to the API server, and `snapshot` one look at the brokers' objects;
+//! - `kubectl` is the only way to the API server, and `snapshot` has the brokers' objects at one moment;
 //! - `pod_line` decides which pod can change, `manifests` derives objects, and `managers` knows who else writes them. These are pure;
 //! - [`BrokerPods`] is the port for the brokers, with `inspection` for its checks. [`ControllerSet`] makes pods on which controllers are
 //!   installed as on any machine;
 //! - `controller_pod` begins the template of those pods, and `exposure` judges where they run. Both are pure;
 //! - `ending` leaves the team `shared_files` for all brokers, and the changes to its `chart`;
-//! - `trial` is a pod of the new image, and `setup` the part of `init`.
+//! - `smoke_test` has a pod of the new image, and `setup` the part of `init`.
 
 mod brokers;
 mod chart;
@@ -24,8 +24,8 @@ mod pod_line;
 mod selectors;
 mod setup;
 mod shared_files;
+mod smoke_test;
 mod snapshot;
-mod trial;
 
 use serde_json::Value;
 

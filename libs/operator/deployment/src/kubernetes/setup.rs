@@ -13,8 +13,8 @@ use super::controller_pod::{BrokerModel, HEADING, POD_TEMPLATE_FILE};
 use super::controllers::is_ours;
 use super::kubectl::Kubectl;
 use super::managers::refuse_unfit;
+use super::smoke_test::SmokeTestPod;
 use super::snapshot::SetSnapshot;
-use super::trial::TrialPod;
 use super::{list, text};
 use crate::containers::{ContainerBroker, begin_script};
 use crate::hosts::inspection::try_ports;
@@ -155,10 +155,10 @@ impl FoundStatefulSet {
         let first = names.first().map_or("", String::as_str);
         for container in list(&template["spec"]["containers"]) {
             section.container = text(&container["name"]).to_owned();
-            let looking = begin_script().then(metadata_core::shell_command!("read_running_file"));
+            let reading = begin_script().then(metadata_core::shell_command!("read_running_file"));
             if section
                 .reach_pod(first)?
-                .run("find the broker's container", &looking)
+                .run("find the broker's container", &reading)
                 .await
                 .is_ok_and(|output| output.has("file"))
             {
@@ -204,11 +204,11 @@ impl FoundStatefulSet {
         *program = format!("{data_directory}/zk2kraft");
         *user = self.user.to_string();
         let own = self.section.read_pod_template(folder).await?;
-        let trial = TrialPod::start(&self.section, &own, &self.template["spec"], &file.controllers).await?;
-        file.brokers.release.clone_from(&trial.image.release);
+        let test_pod = SmokeTestPod::start(&self.section, &own, &self.template["spec"], &file.controllers).await?;
+        file.brokers.release.clone_from(&test_pod.image.release);
         file.brokers.hosts = self.pods.clone();
         file.statefulset = Some(self.section.clone());
-        Ok(trial.image.version.target())
+        Ok(test_pod.image.version.target())
     }
 
     /// Those of these addresses that a broker can't connect to either.

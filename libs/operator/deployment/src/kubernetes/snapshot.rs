@@ -1,4 +1,4 @@
-//! One look at the brokers' StatefulSet, its revisions, its pods, and the Secret with their new files.
+//! A snapshot of the brokers' StatefulSet, its revisions, its pods, and the Secret with their new files.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -112,10 +112,10 @@ impl<'a> SetSnapshot<'a> {
         if line.template != PodLaunch::Mixed && !line.pods.contains(&PodLaunch::Mixed) {
             return None;
         }
-        let failure = Failure::blocked(format!("the StatefulSet {} has parts of your manifests and parts of ours", self.section.name))
+        let failure = Failure::blocked(format!("the StatefulSet {} mixes your manifests with zk2kraft's changes", self.section.name))
             .why("they were applied during the migration, or statefulset.image in zk2kraft.toml is not the image that it has")
             .with_code(MessageCode::ManifestsMixed)
-            .next("`zk2kraft rollback` takes ours out, and keeps your changes; then begin again");
+            .next("`zk2kraft rollback` removes zk2kraft's changes, and keeps yours; then begin again");
         Some(failure)
     }
 

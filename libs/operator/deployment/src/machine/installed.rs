@@ -132,7 +132,7 @@ fn choose_java(listing: &str, needed: u32, named: Option<&str>) -> Result<JavaRu
         Failure::failed(format!("the new release needs Java {needed} or later, and none was found in {place}"));
     if let Some(JavaCandidate { home, open_part, .. }) = candidates.iter().find(|java| !java.open_part.is_empty()) {
         failure = failure
-            .why(format!("the Java in {home} was not looked at, because another user can change {open_part}"))
+            .why(format!("the Java in {home} was skipped, because another user can change {open_part}"))
             .next(format!("if that is the one, {}", advise_on_owner(open_part)));
     }
     Err(failure.next(format!(

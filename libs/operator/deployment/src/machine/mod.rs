@@ -102,7 +102,7 @@ impl RemoteMachine {
     /// The machine can't be reached, or the script fails or takes longer than two minutes.
     pub async fn run(&self, purpose: &str, script: &ShellScript) -> Result<ScriptOutput, Failure> {
         let late = |_| {
-            Failure::failed(format!("a command on {} has not ended within {} s", self.host, SCRIPT_TIMEOUT.as_secs()))
+            Failure::failed(format!("a command on {} did not finish within {} s", self.host, SCRIPT_TIMEOUT.as_secs()))
                 .next("see whether that machine is overloaded, or the connection to it hangs; then run the same command again")
         };
         timeout(SCRIPT_TIMEOUT, self.pipe_to_shell(purpose, script, true)).await.map_err(late)??

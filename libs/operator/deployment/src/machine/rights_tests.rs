@@ -16,7 +16,7 @@ const FUNCTIONS: &str = concat!(
     include_str!("process.sh"),
     include_str!("../hosts/broker.sh"),
     include_str!("../hosts/switch.sh"),
-    include_str!("../hosts/launch/trial.sh")
+    include_str!("../hosts/launch/smoke_test.sh")
 );
 
 const LAY_OUT: &str = r#"

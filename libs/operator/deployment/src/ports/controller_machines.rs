@@ -24,7 +24,7 @@ use crate::setup::MigrationSetup;
 /// How long Kafka's controllers may take to read the log, and to elect a leader.
 const KAFKA_LEADER_TIMEOUT_SECONDS: &str = "300";
 
-/// The hand-over usually follows the finalization within seconds, and then need not repeat its trial.
+/// The hand-over usually follows the finalization within seconds, and then need not repeat its smoke test.
 const KAFKA_CHECK_VALIDITY: Duration = Duration::from_secs(60);
 
 /// The machines in `controllers.hosts`.
@@ -33,7 +33,7 @@ pub(super) struct ControllerMachines<'a> {
     changer: Rc<dyn MachineChanger>,
     /// Read at its first use, because `status` and `rollback` don't need it.
     program: OnceCell<Result<OwnProgram, Failure>>,
-    /// The file with which each of Kafka's controllers has passed its trial, and when.
+    /// The file with which each of Kafka's controllers has passed its smoke test, and when.
     passed_checks: RefCell<BTreeMap<NodeId, (Properties, Instant)>>,
 }
 

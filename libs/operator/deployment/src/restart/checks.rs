@@ -33,7 +33,7 @@ pub(crate) fn check_started_with_file(
         .with_code(Acceptance::new(Code::FileChanged, id))
         .next_by(
             OperatorAction::accept_for(Code::FileChanged, [id]),
-            "write the settings that are right into the file, then go on",
+            "write the correct settings into the file, then go on",
         ))
 }
 

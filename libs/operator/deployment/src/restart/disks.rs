@@ -30,10 +30,10 @@ impl BrokerDisks {
     /// # Errors
     /// A `meta.properties` can't be read.
     pub fn inspect(dirs: &[PathBuf]) -> Result<Self, Error> {
-        let look = |dir: &PathBuf| {
+        let read_dir = |dir: &PathBuf| {
             Ok(BrokerDir::of_listing(dir, MetaProperties::read_versioned(&dir.join(META_PROPERTIES))?, [].into_iter()))
         };
-        Ok(Self::of(&dirs.iter().map(look).collect::<Result<Vec<_>, Error>>()?))
+        Ok(Self::of(&dirs.iter().map(read_dir).collect::<Result<Vec<_>, Error>>()?))
     }
 
     /// Summarizes directories that were already read.
@@ -71,7 +71,7 @@ pub(crate) fn describe_leftover_log(log: &Path, has_migration_settings: bool) ->
     // With migration settings it has the directory open, and shuts down at the next election if that is gone.
     let when = if has_migration_settings { "is stopped" } else { "does not run in KRaft mode" };
     let reason =
-        format!("{} is left from an earlier attempt, so the controllers would turn the broker away", log.display());
+        format!("{} is left from an earlier attempt, so the controllers would reject the broker", log.display());
     (reason, format!("as the broker's user, while it {when}: rm -r {}", log.quoted()))
 }
 

@@ -18,7 +18,7 @@ const PROCESS_FUNCTIONS: &str = include_str!("../machine/process.sh");
 const MAIN_CLASS: &str = "kafka.Kafka";
 const JAAS_OPTION: &str = "-Djava.security.auth.login.config=";
 
-/// How a broker is told from a process that only looks like one.
+/// How to distinguish a broker from a process that only looks like one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum BrokerIdentity<'a> {
     /// It runs as this user, whom `zk2kraft.toml` names. Without a name that is the user who runs our scripts.
@@ -433,7 +433,7 @@ impl BrokerMachine {
              [ ! -d \"$release\" ] || as_user test -x \"$release/bin/kafka-server-start.sh\" || emit private </dev/null",
             folder
         );
-        let Ok(output) = self.run("look at the new release", listing).await else { return (None, true) };
+        let Ok(output) = self.run("inspect the new release", listing).await else { return (None, true) };
         let release = InstalledRelease::parse(&output, None).version.and_then(|version| version.parse().ok());
         (release.map(KafkaRelease::target), output.text("open-part").is_empty() && !output.has("private"))
     }

@@ -76,8 +76,8 @@ fn explain(fault: &MachineFault) -> Option<(Code, String, String)> {
             format!("the authorizer or the principal builder loads in the new release, but fails when it is used: {why}"),
             "put a build for that release into `libs` on every machine, with all libraries that it needs: Kafka 4 lacks some that 3.9 has".to_owned(),
         ),
-        MachineFault::PluginTrialFailed { user, why } => (
-            Code::PluginTrialFailed,
+        MachineFault::PluginTestFailed { user, why } => (
+            Code::PluginTestFailed,
             format!("Kafka's controller did not become ready in a smoke test with the authorizer and the principal builder: {why}"),
             format!(
                 "brokers and controllers will log in there as {user}: have your authorizer allow that user everything, from 127.0.0.1 too, \

@@ -11,7 +11,7 @@ use launch::{
 use metadata_core::shell_command;
 
 use super::parse_process;
-use super::trial::{TrialOutcome, try_launch};
+use super::smoke_test::{SmokeTestOutcome, try_launch};
 use crate::hosts::{BrokerHost, describe_failure};
 use crate::machine::{ScriptOutput, ShellScript, encode};
 use crate::setup::FILE_NAME;
@@ -43,8 +43,8 @@ impl BrokerHost<'_> {
         self.release.java.clone()
     }
 
-    /// Makes a folder for a trial with the settings of a service, or without any.
-    pub(super) fn begin_trial(&self, sandbox: &[UnitLine]) -> ShellScript {
+    /// Makes a folder for a smoke test with the settings of a service, or without any.
+    pub(super) fn begin_smoke_test(&self, sandbox: &[UnitLine]) -> ShellScript {
         let sandbox = self.unit.as_ref().map(|_| encode(render_lines(sandbox))).unwrap_or_default();
         self.script().with("sandbox", sandbox).then(shell_command!("begin_trial \"$home\""))
     }
@@ -63,7 +63,8 @@ impl BrokerHost<'_> {
         added_options.extend_from_slice(&brokers.add_options);
 
         let programs = self.unit.as_ref().map(|unit| unit.list_programs()).unwrap_or_default();
-        let script = self.begin_trial(&self.unit.as_ref().map(|unit| unit.list_sandbox_lines()).unwrap_or_default());
+        let script =
+            self.begin_smoke_test(&self.unit.as_ref().map(|unit| unit.list_sandbox_lines()).unwrap_or_default());
         let mut script = script.then(shell_command!("read_launch"));
         for (number, program) in programs.iter().enumerate() {
             script = script.then(shell_command!("emit_script script-{} {}", number, program));
@@ -117,7 +118,7 @@ impl BrokerHost<'_> {
         })
     }
 
-    /// Adds the findings of a launch and of its trial. Returns the command line that the start script has made.
+    /// Adds the findings of a launch and of its smoke test. Returns the command line that the start script has made.
     pub(crate) async fn try_launch(
         &self,
         launch: &BrokerLaunch,
@@ -132,7 +133,7 @@ impl BrokerHost<'_> {
 
         let start = shell_command!("{}/bin/kafka-server-start.sh trial", release);
         let call = try_launch(process, edited_environment.as_ref().unwrap_or(&plan.environment), &start);
-        let script = self.begin_trial(&plan.sandbox).then(call);
+        let script = self.begin_smoke_test(&plan.sandbox).then(call);
         let report = match self.found.machine.run("try the broker's new launch", &script).await {
             Ok(report) => report,
             Err(failure) => {
@@ -141,13 +142,13 @@ impl BrokerHost<'_> {
             }
         };
 
-        match TrialOutcome::of(&report, process) {
-            TrialOutcome::Launched(_) => {}
-            TrialOutcome::PortInUse => faults.push(MachineFault::NotChecked(
+        match SmokeTestOutcome::of(&report, process) {
+            SmokeTestOutcome::Launched(_) => {}
+            SmokeTestOutcome::PortInUse => faults.push(MachineFault::NotChecked(
                 "the end of its new launch, because that needs a port which the broker has".to_owned(),
             )),
-            TrialOutcome::Failed(why) => faults.push(MachineFault::Unusable {
-                cause: format!("its new launch was tried as {}, and has failed: {why}", process.context.user),
+            SmokeTestOutcome::Failed(why) => faults.push(MachineFault::Unusable {
+                cause: format!("the smoke test of its new launch failed as user {}: {why}", process.context.user),
                 remedy: format!("that user must be able to read {release}, and to write its logs. To replace an option, use brokers.drop_options and brokers.add_options in {FILE_NAME}; the broker need not be restarted"),
             }),
         }

@@ -60,7 +60,7 @@ pub fn describe_first_restart(host: &BrokerHost<'_>, added: &Properties) -> Vec<
     lines
 }
 
-/// `tried` is the command line of the trial.
+/// `tried` is the command line of the smoke test.
 pub(crate) fn describe_changes(
     host: &BrokerHost<'_>,
     new: &Properties,

@@ -8,7 +8,7 @@ use metadata_core::foreign_text::ShellCommand;
 use metadata_core::shell_command;
 
 use super::exporter::{BrokerMonitoring, FoundExporter};
-use super::trial::{TrialOutcome, try_launch};
+use super::smoke_test::{SmokeTestOutcome, try_launch};
 use crate::change::{FileRights, MachineStep};
 use crate::hosts::ControllerHost;
 use crate::hosts::units::locate_kafka_unit;
@@ -29,7 +29,7 @@ struct DerivedService {
 
 fn describe_exporter_left_out(found: &FoundExporter) -> MachineFault {
     MachineFault::LaunchChanges {
-        cause: "Kafka's controller will have no exporter, because we copy no code from a broker's machine unless you name it"
+        cause: "Kafka's controller will have no exporter, because zk2kraft copies no code from a broker's machine unless you name it"
             .to_owned(),
         remedy: format!(
             "if you trust {} and its rules, write exporter = \"{}\" under [controllers] in {FILE_NAME}",
@@ -41,7 +41,9 @@ fn describe_exporter_left_out(found: &FoundExporter) -> MachineFault {
 
 fn describe_unread_broker(cause: &str) -> MachineFault {
     MachineFault::LaunchChanges {
-        cause: format!("Kafka's controller will be monitored like another broker, because one was not read: {cause}"),
+        cause: format!(
+            "Kafka's controller will be monitored like another broker, because one could not be read: {cause}"
+        ),
         remedy: "fix that, and run `zk2kraft check` again".to_owned(),
     }
 }
@@ -144,15 +146,15 @@ impl ControllerHost<'_> {
             Some(found) if service.has_exporter => Some(&found.origin),
             _ => None,
         };
-        let why = match self.launch_in_trial(&service).await? {
-            TrialOutcome::Launched(_) => {
+        let why = match self.smoke_test_launch(&service).await? {
+            SmokeTestOutcome::Launched(_) => {
                 facts
                     .changes
                     .extend(origin.map(|origin| format!("new copy of {origin}, the exporter that {FILE_NAME} names")));
                 if service.monitoring.logs_allowed_operations {
                     facts.changes.push("Kafka's controller will log allowed operations, as the brokers do".to_owned());
                     facts.faults.push(MachineFault::LaunchChanges {
-                        cause: "the brokers log allowed operations, and until the hand-over those that a controller allows are in no log".to_owned(),
+                        cause: "the brokers log allowed operations, but until the hand-over the controllers don't log those that they allow".to_owned(),
                         remedy: "if you need a record of each change of topics, configs and ACLs, have your administrators pause for the migration".to_owned(),
                     });
                 }
@@ -166,14 +168,14 @@ impl ControllerHost<'_> {
                 }
                 return Ok(());
             }
-            TrialOutcome::PortInUse => {
+            SmokeTestOutcome::PortInUse => {
                 "it needs a port that is in use, such as a JMX_PORT in the release's scripts".to_owned()
             }
-            TrialOutcome::Failed(why) => why,
+            SmokeTestOutcome::Failed(why) => why,
         };
-        Err(Failure::blocked(format!("the launch of Kafka's controller was tried on {}, and has failed", self.host()))
+        Err(Failure::blocked(format!("the smoke test of Kafka's controller failed on {}", self.host()))
             .why(why)
-            .whys(origin.map(|origin| format!("it was tried with a copy of {origin}")))
+            .whys(origin.map(|origin| format!("the smoke test used a copy of {origin}")))
             .next(format!(
                 "the user {} must be able to read the release. Fix that there; or write your own {}, as in docs/guides/machines.md",
                 self.file.controllers.user,
@@ -181,9 +183,9 @@ impl ControllerHost<'_> {
             )))
     }
 
-    /// systemd needs an account for the sandbox. So `check` tries that with our program, and the trial before the
+    /// systemd needs an account for the sandbox. So `check` tries that with our program, and the smoke test before the
     /// finalization with Kafka too.
-    async fn launch_in_trial(&self, service: &DerivedService) -> Result<TrialOutcome, Failure> {
+    async fn smoke_test_launch(&self, service: &DerivedService) -> Result<SmokeTestOutcome, Failure> {
         let controllers = &self.file.controllers;
         let mut lines = list_sandbox_lines(&[]);
         lines.push(UnitLine::new("User", &controllers.user));
@@ -201,7 +203,7 @@ impl ControllerHost<'_> {
         let variables = shell_command!("cd \"$trial\"; {} LOG_DIR=\"$trial/logs\"", service.variables);
         let start = shell_command!("{}/bin/kafka-server-start.sh trial", self.file.brokers.release);
         let script = script.then(try_launch(&running, &variables, &start));
-        Ok(TrialOutcome::of(&self.machine.run("try the launch of Kafka's controller", &script).await?, &running))
+        Ok(SmokeTestOutcome::of(&self.machine.run("try the launch of Kafka's controller", &script).await?, &running))
     }
 
     /// The steps that write the service, unless the machine has one or needs none. Its exporter takes over the port of

@@ -1,7 +1,7 @@
 //! The edge of the crate [`launch`]: reads what it needs, and tries what it derives.
 //!
 //! - `process` turns the report of `process.sh` into a value, and `broker` makes a broker's new launch from that;
-//! - `trial` runs a launch beside the server that it will replace, and `way_back` does that for the old one;
+//! - `smoke_test` runs a launch beside the server that it will replace, and `way_back` does that for the old one;
 //! - `changes` words the difference, and `controller` has the service of Kafka's controller, for which `exporter` reads how
 //!   the brokers are watched.
 
@@ -10,7 +10,7 @@ mod changes;
 mod controller;
 mod exporter;
 mod process;
-mod trial;
+mod smoke_test;
 mod way_back;
 
 pub(super) use self::broker::BrokerLaunch;

@@ -6,7 +6,7 @@ use launch::{JavaProcess, ServiceUnit, UnitLine};
 use metadata_core::foreign_text::ShellCommand;
 use metadata_core::shell_command;
 
-use super::trial::{TrialOutcome, try_launch};
+use super::smoke_test::{SmokeTestOutcome, try_launch};
 use crate::hosts::BrokerHost;
 
 impl BrokerHost<'_> {
@@ -22,19 +22,19 @@ impl BrokerHost<'_> {
         let (variables, start) = choose_commands(old, self.unit.as_ref());
         let mut sandbox = self.unit.as_ref().map(|unit| unit.list_sandbox_lines()).unwrap_or_default();
         sandbox.push(UnitLine::new("User", &old.context.user));
-        let script = self.begin_trial(&sandbox).then(try_launch(old, &variables.to_string(), &start));
+        let script = self.begin_smoke_test(&sandbox).then(try_launch(old, &variables.to_string(), &start));
         let report = self.found.machine.run("try the broker's old launch", &script).await?;
 
-        let why = match TrialOutcome::of(&report, old) {
+        let why = match SmokeTestOutcome::of(&report, old) {
             // Confluent Platform 8 is Kafka 4.
-            TrialOutcome::Launched(version) if version.starts_with(['4', '8']) => {
+            SmokeTestOutcome::Launched(version) if version.starts_with(['4', '8']) => {
                 format!("it starts release {version} now, which can't use ZooKeeper")
             }
-            TrialOutcome::Launched(_) | TrialOutcome::PortInUse => return Ok(None),
-            TrialOutcome::Failed(why) => why,
+            SmokeTestOutcome::Launched(_) | SmokeTestOutcome::PortInUse => return Ok(None),
+            SmokeTestOutcome::Failed(why) => why,
         };
         Ok(Some(
-            Failure::failed(format!("the old launch of broker {} was tried, and no longer works", self.id))
+            Failure::failed(format!("the smoke test of broker {}'s old launch failed", self.id))
                 .why(why)
                 .with_code(Acceptance::new(Code::OldLaunchFails, self.id))
                 .next(format!("on {} put its old release, its Java and its service back as they were, then run the same command again", self.host()))
@@ -51,7 +51,7 @@ impl BrokerHost<'_> {
 fn choose_commands(old: &JavaProcess, unit: Option<&ServiceUnit>) -> (ShellCommand, ShellCommand) {
     let (mut variables, mut start) = replay_command_line(old);
     if let Some(script) = unit.and_then(|unit| unit.find_start_script()) {
-        // A script that chooses its own Java or goes into the background would escape the trial.
+        // A script that chooses its own Java or goes into the background would escape the smoke test.
         let escapes = shell_command!(
             "{{ echo \"$EXTRA_ARGS\" | grep -q daemon || grep -qsE '^[^#]*JAVA_HOME=|^ *([.]|source) |^(exec|EXTRA_ARGS).*-daemon' {0} \"$(dirname {0})\"/kafka-run-class*; }}",
             script

@@ -92,7 +92,9 @@ impl DraftSettings {
     pub(super) fn copy(&mut self, key: &str, value: &str, may_be_secret: bool) {
         let names_store = key.contains("ssl.") && key.ends_with("store.location") && !may_be_secret;
         if OWN_KEY_PREFIXES.iter().any(|prefix| key.starts_with(prefix)) || names_store {
-            self.refuse(format!("{key} in the broker's file was not copied, because zk2kraft itself would obey it"));
+            self.refuse(format!(
+                "{key} in the broker's file was not copied, because it would change zk2kraft's own behaviour"
+            ));
         } else {
             self.add(key, value, may_be_secret || is_secret(key));
         }

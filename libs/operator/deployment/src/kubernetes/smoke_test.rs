@@ -1,4 +1,4 @@
-//! A pod of the new image, for as long as something is tried there.
+//! A pod of the new image, for the duration of the smoke tests.
 
 use std::time::Duration;
 
@@ -31,7 +31,7 @@ pub(super) async fn try_init_containers(
 ) -> Result<Option<String>, Failure> {
     // Scripts take the broker's number from the end of the pod's name.
     let name = format!("{}-trial-{}-0", section.name, crate::setup::generate_digits(6)?);
-    let Some(pod) = section.derive_init_trial(&name, own, set) else { return Ok(None) };
+    let Some(pod) = section.derive_init_smoke_test(&name, own, set) else { return Ok(None) };
     let _guard = PodGuard(section, name.clone());
     section.kubectl().write(&pod).await?;
     for _ in 0..90 {
@@ -58,17 +58,17 @@ pub(super) async fn try_init_containers(
         }
         sleep(Duration::from_secs(1)).await;
     }
-    Ok(Some("they have not ended within a minute".to_owned()))
+    Ok(Some("they did not finish within a minute".to_owned()))
 }
 
-pub(super) struct TrialPod<'a> {
+pub(super) struct SmokeTestPod<'a> {
     _guard: PodGuard<'a>,
     pub(super) image: TriedImage,
     pub(super) address: String,
     pub(super) began: Instant,
 }
 
-impl<'a> TrialPod<'a> {
+impl<'a> SmokeTestPod<'a> {
     /// `own` is the template of the controllers' pods, and `brokers` the `spec` of the brokers' template.
     ///
     /// # Errors
@@ -82,7 +82,7 @@ impl<'a> TrialPod<'a> {
         let name = format!("{}-trial-{}", section.name, crate::setup::generate_digits(6)?);
         let began = Instant::now();
         let guard = PodGuard(section, name.clone());
-        section.kubectl().write(&section.derive_trial_pod(&name, own, brokers, controllers)).await?;
+        section.kubectl().write(&section.derive_smoke_test_pod(&name, own, brokers, controllers)).await?;
         let address = text(&section.kubectl().wait_for_pod(&name).await?["status"]["podIP"]).to_owned();
         Ok(Self {
             _guard: guard,

@@ -1,4 +1,4 @@
-//! Tries Kafka's controller with an authorizer or a principal builder that is not Kafka's own. The classes have only ever run in brokers,
+//! A smoke test of Kafka's controller with an authorizer or a principal builder that is not Kafka's own. The classes have only ever run in brokers,
 //! and have never met the user of the controllers' listener. If they refused it after the hand-over, the cluster would have no controller.
 
 use checks::MachineFault;
@@ -13,14 +13,14 @@ use metadata_core::shell_command;
 
 use crate::machine::{ScriptOutput, encode};
 
-/// A trial with the file of Kafka's controller.
-pub(super) struct PluginTrial<'a> {
+/// A smoke test with the file of Kafka's controller.
+pub(super) struct PluginSmokeTest<'a> {
     file: &'a Properties,
     listener: &'a str,
     login: ListenerSettings,
 }
 
-impl<'a> PluginTrial<'a> {
+impl<'a> PluginSmokeTest<'a> {
     /// `None` if the file has no such class.
     pub(super) fn of(file: &'a Properties) -> Option<Self> {
         let settings = BrokerSettings::of(file.iter());
@@ -29,7 +29,7 @@ impl<'a> PluginTrial<'a> {
         Some(Self { file, listener, login: ListenerSettings::read(file, listener).unwrap_or_default() })
     }
 
-    /// The file for a second trial, if the authorizer may have let a super user pass without running the code with which it decides.
+    /// The file for a second smoke test, if the authorizer may have let a super user pass without running the code with which it decides.
     pub(super) fn without_super_users(&self) -> Option<Properties> {
         BrokerSettings::of(self.file.iter()).foreign_authorizer().and(self.file.get(SUPER_USERS))?;
         let mut file = self.file.clone();
@@ -37,7 +37,7 @@ impl<'a> PluginTrial<'a> {
         Some(file)
     }
 
-    /// The trial has no TLS, because the certificates may not be on the machine yet.
+    /// The smoke test has no TLS, because the certificates may not be on the machine yet.
     ///
     /// # Errors
     /// The controllers log in with a keytab or a certificate, which may not be there either.
@@ -72,8 +72,8 @@ impl<'a> PluginTrial<'a> {
         file
     }
 
-    pub(super) fn assess_trial(&self, output: &ScriptOutput) -> Option<MachineFault> {
-        let refusal = || MachineFault::PluginTrialFailed {
+    pub(super) fn assess(&self, output: &ScriptOutput) -> Option<MachineFault> {
+        let refusal = || MachineFault::PluginTestFailed {
             user: self.login.login.clone().unwrap_or_else(|| "ANONYMOUS".to_owned()),
             why: find_reason(&output.text("errors")).to_owned(),
         };
@@ -111,7 +111,7 @@ mod tests {
             (&format!("{mtls}principal.builder.class=a.B"), Some(false)),
         ] {
             let file = Properties::parse(&format!("controller.listener.names=C\n{lines}")).unwrap();
-            assert_eq!(PluginTrial::of(&file).map(|it| it.command().is_ok()), expected, "{lines}");
+            assert_eq!(PluginSmokeTest::of(&file).map(|it| it.command().is_ok()), expected, "{lines}");
         }
     }
 }

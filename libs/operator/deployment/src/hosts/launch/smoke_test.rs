@@ -1,4 +1,4 @@
-//! The trial of a launch. Kafka's start script, Java, every option and every agent run as they will, but Kafka only
+//! The smoke test of a launch. Kafka's start script, Java, every option and every agent run as they will, but Kafka only
 //! prints its version.
 
 use launch::{JavaProcess, redact_output};
@@ -10,9 +10,9 @@ use crate::machine::{ScriptOutput, encode};
 /// Java names the cause first, and then says that it gives up.
 const SHOWN_LINES_MAX: usize = 6;
 
-/// What came of a trial.
+/// The result of a smoke test.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum TrialOutcome {
+pub(super) enum SmokeTestOutcome {
     /// Kafka has printed this version.
     Launched(String),
     /// An agent wants a port that the running server has, and that is not on the command line.
@@ -30,7 +30,7 @@ pub(super) fn try_launch(running: &JavaProcess, variables: &str, start: &ShellCo
     shell_command!("try_launch {} {} \"$(decode {})\" \"$(decode {})\"", java, ports, variables, start)
 }
 
-impl TrialOutcome {
+impl SmokeTestOutcome {
     pub(super) fn of(report: &ScriptOutput, running: &JavaProcess) -> Self {
         Self::parse(&report.text("output"), running)
     }
@@ -48,7 +48,7 @@ impl TrialOutcome {
 
 #[cfg(test)]
 mod tests {
-    use super::TrialOutcome::{Failed, Launched, PortInUse};
+    use super::SmokeTestOutcome::{Failed, Launched, PortInUse};
     use super::*;
 
     #[test]
@@ -59,7 +59,7 @@ mod tests {
             ("Unrecognized VM option 'A'\n\tat b\nError", Failed("Unrecognized VM option 'A' | Error".to_owned())),
             ("java.net.BindException: Address already in use", PortInUse),
         ] {
-            assert_eq!(TrialOutcome::parse(output, &JavaProcess::default()), expected);
+            assert_eq!(SmokeTestOutcome::parse(output, &JavaProcess::default()), expected);
         }
     }
 }

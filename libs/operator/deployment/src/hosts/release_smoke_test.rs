@@ -1,4 +1,4 @@
-//! The slow part of the look at a broker's machine: the new release reads the new file, loads its classes, and is
+//! The slow part of the inspection of a broker's machine: the new release reads the new file, loads its classes, and is
 //! launched. Each of these starts Java.
 
 use std::collections::BTreeSet;
@@ -15,8 +15,8 @@ use super::launch::{BrokerLaunch, describe_changes};
 use crate::agent::try_agent;
 use crate::machine::{ScriptOutput, is_shell_safe};
 
-/// What has come of trying the new release beside a broker.
-pub(super) struct ReleaseTrial {
+/// The result of the smoke test of the new release beside a broker.
+pub(super) struct ReleaseSmokeTest {
     /// The file that was tried, if one could be made.
     settings: Option<Properties>,
     with_agent: bool,
@@ -26,7 +26,7 @@ pub(super) struct ReleaseTrial {
     pub(super) launch: Option<BrokerLaunch>,
 }
 
-impl ReleaseTrial {
+impl ReleaseSmokeTest {
     /// Whether the release's tools run. Without them nothing can be read, and that has its own finding.
     pub(super) fn has_tools(&self) -> bool {
         self.has_tools
@@ -46,20 +46,20 @@ impl BrokerHost<'_> {
     ///
     /// # Errors
     /// The machine can't be reached.
-    pub(super) async fn try_release_once(&self, new: Option<&Properties>) -> Result<Rc<ReleaseTrial>, Failure> {
+    pub(super) async fn try_release_once(&self, new: Option<&Properties>) -> Result<Rc<ReleaseSmokeTest>, Failure> {
         let earlier = self
-            .trial
+            .smoke_test
             .take()
             .filter(|earlier| earlier.settings.as_ref() == new && earlier.with_agent == self.needs_agent);
-        let trial = match earlier {
-            Some(trial) => trial,
+        let smoke_test = match earlier {
+            Some(smoke_test) => smoke_test,
             None => Rc::new(self.try_release(new).await?),
         };
-        self.trial.replace(Some(Rc::clone(&trial)));
-        Ok(trial)
+        self.smoke_test.replace(Some(Rc::clone(&smoke_test)));
+        Ok(smoke_test)
     }
 
-    async fn try_release(&self, new: Option<&Properties>) -> Result<ReleaseTrial, Failure> {
+    async fn try_release(&self, new: Option<&Properties>) -> Result<ReleaseSmokeTest, Failure> {
         let mut facts = MachineFacts::new(self.host(), Some(self.id));
         let launch = match new {
             Some(new) => self.derive_launch(new).await,
@@ -86,7 +86,7 @@ impl BrokerHost<'_> {
             }
         }
         let launch = launch.ok().flatten();
-        Ok(ReleaseTrial { settings: new.cloned(), with_agent: self.needs_agent, facts, has_tools, launch })
+        Ok(ReleaseSmokeTest { settings: new.cloned(), with_agent: self.needs_agent, facts, has_tools, launch })
     }
 
     /// Has the release read the file, load its classes and try the agent. Returns whether its tools run.
