@@ -162,31 +162,44 @@ impl BrokerEvidence {
         if !delivery.answered_everything {
             return vec![MissingEvidence::FullState];
         }
+
         let mut lacks = Vec::new();
         if !delivery.refused.is_empty() {
             lacks.push(MissingEvidence::Refuses(delivery.refused.clone()));
         }
         let waits = delivery.unanswered.map(|request| now.saturating_duration_since(request.since));
-        lacks.extend(waits.filter(|waits| *waits > ANSWERS_WITHIN).map(MissingEvidence::Unanswered));
-        let Some(acts) = self.observed_requests else { return lacks };
-        let missing = acts.missing_evidence(own);
-        lacks.extend(if acts.is_left_out && !missing.is_empty() { vec![MissingEvidence::LeftOut] } else { missing });
+        if let Some(waits) = waits
+            && waits > ANSWERS_WITHIN
+        {
+            lacks.push(MissingEvidence::Unanswered(waits));
+        }
+
+        let Some(observed) = self.observed_requests else { return lacks };
+        let missing = observed.missing_evidence(own);
+        if observed.is_left_out && !missing.is_empty() {
+            lacks.push(MissingEvidence::LeftOut);
+        } else {
+            lacks.extend(missing);
+        }
         lacks
     }
 }
 
 impl ObservedRequests {
     fn missing_evidence(self, own: NodeId) -> Vec<MissingEvidence> {
-        let name = match self.reported_controller {
-            None => Some(MissingEvidence::ControllerNotReported),
-            Some(named) => (named != own).then_some(MissingEvidence::ReportsOtherController(named)),
-        };
+        let mut missing = Vec::new();
+        match self.reported_controller {
+            None => missing.push(MissingEvidence::ControllerNotReported),
+            Some(named) if named != own => missing.push(MissingEvidence::ReportsOtherController(named)),
+            Some(_) => {}
+        }
         // It is not prompted for an ISR before it has asked for producer ids.
-        let request = match self.producer_ids {
-            false => Some(MissingEvidence::ProducerIds),
-            true => (!self.isr && !self.is_alone).then_some(MissingEvidence::Isr),
-        };
-        name.into_iter().chain(request).collect()
+        if !self.producer_ids {
+            missing.push(MissingEvidence::ProducerIds);
+        } else if !self.isr && !self.is_alone {
+            missing.push(MissingEvidence::Isr);
+        }
+        missing
     }
 }
 

@@ -73,6 +73,7 @@ impl ServingSettings {
         if let Some(every) = millis(properties, "unclean.leader.election.interval.ms")? {
             admin.unclean_elections.check_interval = every;
         }
+
         let windows: u32 = positive(properties, "controller.quota.window.num")?.unwrap_or(11);
         let seconds: u32 = positive(properties, "controller.quota.window.size.seconds")?.unwrap_or(1);
         admin.mutation_burst = Duration::from_secs(u64::from(windows) * u64::from(seconds));
@@ -81,6 +82,7 @@ impl ServingSettings {
         admin.named_users = named_users(properties, admin.authorizer.as_ref())?;
         settings.names_authorizer = properties.get(AUTHORIZER_CLASS).is_some();
         admin.tokens = tokens(properties)?;
+
         admin.brokers_address_limits = AddressLimits::read(BROKERS_PREFIX, |key| properties.get(key));
         if !admin.brokers_address_limits.are_valid() {
             let keys = format!("{BROKERS_PREFIX}{PER_IP} or {BROKERS_PREFIX}{PER_IP_OVERRIDES}");
@@ -89,9 +91,11 @@ impl ServingSettings {
                 "the first must be a number, and the second a list such as 10.0.0.7:0,10.0.0.8:0",
             ));
         }
+
         let ignored = find_ignored_settings(|key| properties.get(key)).into_iter();
         settings.notes =
             ignored.map(|(key, why)| format!("{key} has no effect while these controllers lead: {why}")).collect();
+
         if let Some(session) = millis(properties, keys::BROKER_SESSION)? {
             settings.broker_session = session;
         }
@@ -182,7 +186,7 @@ fn named_users(properties: &Properties, authorizer: Option<&AclAuthorizer>) -> R
         ListenerSettings::read(properties, names.split(',').next().unwrap_or_default().trim()).unwrap_or_default();
     let own = own.users.iter().flat_map(|users| users.names()).map(KafkaPrincipal::user);
     let mut brokers = principals(properties, keys::BROKER_USERS)?;
-    brokers.extend(own.filter(|user| authorizer.is_some_and(|it| it.super_users.contains(user))));
+    brokers.extend(own.filter(|user| authorizer.is_some_and(|authorizer| authorizer.super_users.contains(user))));
     Ok(NamedUsers {
         has_foreign_authorizer: BrokerSettings::of(properties.iter()).foreign_authorizer().is_some(),
         admins: principals(properties, keys::ADMIN_USERS)?,
@@ -192,8 +196,8 @@ fn named_users(properties: &Properties, authorizer: Option<&AclAuthorizer>) -> R
 
 fn tokens(properties: &Properties) -> Result<Option<TokenSettings>, ConfigError> {
     // The second one is its name up to Kafka 3.0.
-    let keys = ["delegation.token.secret.key", "delegation.token.master.key"];
-    let [secret, former] = keys.map(|key| properties.get_resolved(key));
+    let secret = properties.get_resolved("delegation.token.secret.key");
+    let former = properties.get_resolved("delegation.token.master.key");
     let Some(secret) = secret?.or(former?) else { return Ok(None) };
     let mut settings = TokenSettings::new(secret);
     if let Some(max) = millis(properties, "delegation.token.max.lifetime.ms")? {

@@ -116,8 +116,8 @@ pub struct MetadataWriter {
 
 impl MetadataWriter {
     /// A writer to `log`, behind `gate`. The locks serialize it with other writers.
-    pub fn new(log: Arc<dyn MetadataLog>, gate: Gate, turns: WriteLocks) -> Self {
-        Self { log, gate, locks: turns, migration: None, commit_watermark: None }
+    pub fn new(log: Arc<dyn MetadataLog>, gate: Gate, locks: WriteLocks) -> Self {
+        Self { log, gate, locks, migration: None, commit_watermark: None }
     }
 
     /// The same, where brokers in ZooKeeper mode may change settings as well. While they can, during dual-write,
@@ -141,7 +141,8 @@ impl MetadataWriter {
     /// The migration, if settings have to be changed through it.
     fn shares_settings(&self) -> Option<&MigrationHandle> {
         let (migration, takes_over) = self.migration.as_ref()?;
-        (*takes_over || migration.watch().borrow().dual_write.shares_settings).then_some(migration)
+        let is_shared = *takes_over || migration.watch().borrow().dual_write.shares_settings;
+        if is_shared { Some(migration) } else { None }
     }
 
     /// Returns the leadership in which this controller may write.
@@ -182,7 +183,10 @@ impl MetadataWriter {
     /// Returns once the leader of `epoch` has looked whether a broker is the controller in ZooKeeper.
     async fn wait_for_authority(&self, epoch: KRaftLeaderEpoch) {
         let migrates = self.log.image().zk_migration_state() == ZkMigrationState::Migration;
-        let Some((migration, _)) = self.migration.as_ref().filter(|_| migrates) else { return };
+        if !migrates {
+            return;
+        }
+        let Some((migration, _)) = &self.migration else { return };
         let is_checked = |status: &MigrationStatus| {
             status.leadership.is_some_and(|led| led.epoch >= epoch) && status.authority != LeaderAuthority::Unchecked
         };
@@ -193,8 +197,9 @@ impl MetadataWriter {
     /// Returns once the leader of `epoch` knows which topics earlier leaders have deleted, if a write of this class may create one.
     async fn wait_for_deleted_topics(&self, class: WriteClass, epoch: KRaftLeaderEpoch) {
         let migrates = self.log.image().zk_migration_state() == ZkMigrationState::Migration;
-        if let Some((migration, _)) =
-            self.migration.as_ref().filter(|_| migrates && class == WriteClass::Administrative)
+        if migrates
+            && class == WriteClass::Administrative
+            && let Some((migration, _)) = &self.migration
         {
             migration.deleted_topics().wait_for_history(epoch).await;
         }
@@ -315,7 +320,7 @@ impl MetadataWriter {
     ) -> Result<CommittedWrite<A>, MetadataWriteError> {
         let decide = |image: &MetadataImage| {
             decide(image)
-                .and_then(|it| self.keep_apart_from_deleted_topics(it, image))
+                .and_then(|decided| self.keep_apart_from_deleted_topics(decided, image))
                 .map_err(MetadataWriteError::Undecided)
         };
         tokio::select! {
@@ -326,7 +331,8 @@ impl MetadataWriter {
             } => {}
             () = self.wait_until_deposed(led) => return Err(MetadataWriteError::NotLeading),
         }
-        let shares_settings = self.shares_settings().filter(|_| class == WriteClass::Settings);
+
+        let shares_settings = if class == WriteClass::Settings { self.shares_settings() } else { None };
         if self.gate.try_pass(class).map_err(MetadataWriteError::HeldBack)?.is_none() {
             if shares_settings.is_none() {
                 // A broker forwards one request at a time: one that changes nothing must not delay those behind it.
@@ -342,11 +348,14 @@ impl MetadataWriter {
                 () = self.wait_until_deposed(led) => return Err(MetadataWriteError::NotLeading),
             };
         }
+
         if let Some(migration) = shares_settings {
             let changed = async {
                 let written = self.change_settings(migration, &decide).await?;
                 let end_offset = written.as_ref().map(|written| written.end.end_offset);
-                if let Some((end_offset, commit)) = end_offset.zip(self.commit_watermark.as_ref()) {
+                if let Some(end_offset) = end_offset
+                    && let Some(commit) = &self.commit_watermark
+                {
                     commit(end_offset).await.map_err(MetadataWriteError::Log)?;
                 }
                 Ok::<_, MetadataWriteError>(written)
@@ -361,6 +370,7 @@ impl MetadataWriter {
                 return Ok(written);
             }
         }
+
         let _turn = self.locks.turn.lock().await;
         for _ in 0..ATTEMPTS_MAX {
             let epoch = self.check_leadership().await?.epoch;

@@ -117,7 +117,7 @@ fn refusals(
     message: &QueuedMessage,
     answered: ResponseErrors,
 ) -> Result<Vec<String>, ChannelError> {
-    let ResponseErrors { codes, id_conflicts: of_other_topics } = answered;
+    let ResponseErrors { codes, id_conflicts } = answered;
     let top_level_code = codes.first().copied().unwrap_or_default();
     check_authorized(top_level_code)?;
     for error in errors_in(&codes) {
@@ -125,10 +125,10 @@ fn refusals(
         tracing::warn!(broker = %receiver.id, request = message.name(), error, "a broker in ZooKeeper mode refuses a request");
     }
     // For these two errors the partitions or topics are named instead.
-    let told = [KafkaError::KafkaStorageError, KafkaError::InconsistentTopicId].map(KafkaError::code);
-    let refused: Vec<i16> = codes.into_iter().filter(|code| !told.contains(code)).collect();
+    let described_separately = [KafkaError::KafkaStorageError, KafkaError::InconsistentTopicId].map(KafkaError::code);
+    let refused: Vec<i16> = codes.into_iter().filter(|code| !described_separately.contains(code)).collect();
     let refused = errors_in(&refused).into_iter().map(|error| format!("{error} ({})", message.name()));
-    Ok(refused.chain(of_other_topics).collect())
+    Ok(refused.chain(id_conflicts).collect())
 }
 
 /// Whether a response with this code shows that the broker accepts requests from a controller at all.
@@ -161,7 +161,9 @@ async fn connect_to_registered_run(route: &BrokerRoute, own: NodeId) -> Result<B
     let BrokerRoute { receiver, security, oldest_release } = route;
     let mut link = connect(receiver, security, own).await?;
     check_release(link.read_release(own).await?, oldest_release)?;
-    if let (ControllerMode::KRaft, Some(epoch)) = (receiver.mode, receiver.epoch) {
+    if receiver.mode == ControllerMode::KRaft
+        && let Some(epoch) = receiver.epoch
+    {
         let outdated = StopReplicaRequest::default().with_is_k_raft_controller(true).with_broker_epoch(epoch.0 - 1);
         if send_empty_stop_replica(&mut link, outdated, own).await? != KafkaError::StaleBrokerEpoch.code() {
             let reason = "it has been restarted, and is registered again once the session of its previous run has \
@@ -207,18 +209,18 @@ async fn send_message(
     let own = message.controller();
     let mut id_conflicts = None;
     let codes = match message {
-        QueuedMessage::LeaderAndIsr(it) => {
-            let answer = send_leader_and_isr(link, opened_logs, to, &mut leader_and_isr(it)).await?;
-            queue.note_offline_replicas(it, &answer);
-            id_conflicts = topic_ids::describe_id_conflicts(&answer, it);
+        QueuedMessage::LeaderAndIsr(request) => {
+            let answer = send_leader_and_isr(link, opened_logs, to, &mut leader_and_isr(request)).await?;
+            queue.note_offline_replicas(request, &answer);
+            id_conflicts = topic_ids::describe_id_conflicts(&answer, request);
             if let Some(reason) = &id_conflicts {
                 tracing::warn!(broker = %to, reason, "a broker refuses requests for replicas under other topic ids");
             }
-            let known_epoch = known_epoch_error_code(it.stamp);
+            let known_epoch = known_epoch_error_code(request.stamp);
             let partitions = answer.topics.iter().flat_map(|topic| &topic.partition_errors);
-            std::iter::once(answer.error_code)
-                .chain(partitions.map(|it| it.error_code).filter(|code| Some(*code) != known_epoch))
-                .collect()
+            let mut codes = vec![answer.error_code];
+            codes.extend(partitions.map(|partition| partition.error_code).filter(|code| Some(*code) != known_epoch));
+            codes
         }
         QueuedMessage::UpdateMetadata(stamp, encoded) => {
             let version = ControlVersions::read(link, own).await?.update_metadata;
@@ -227,7 +229,7 @@ async fn send_message(
             let answer = link.ask_encoded::<UpdateMetadataRequest>(&body, turn, version, own);
             vec![answer.await?.error_code]
         }
-        QueuedMessage::StopReplica(it) => delete(to, link, opened_logs, it).await?,
+        QueuedMessage::StopReplica(request) => delete(to, link, opened_logs, request).await?,
     };
     Ok(ResponseErrors { codes, id_conflicts })
 }
@@ -235,18 +237,31 @@ async fn send_message(
 /// The error for each partition whose leader epoch the broker knows already, if it takes this controller for one in
 /// ZooKeeper mode: it has nothing to do there.
 fn known_epoch_error_code(stamp: propagate::RequestStamp) -> Option<i16> {
-    (stamp.mode == ControllerMode::ZooKeeper).then_some(KafkaError::StaleControllerEpoch.code())
+    match stamp.mode {
+        ControllerMode::ZooKeeper => Some(KafkaError::StaleControllerEpoch.code()),
+        ControllerMode::KRaft => None,
+    }
 }
 
 /// The name of each error in `codes`, with a count if it repeats.
 fn errors_in(codes: &[i16]) -> Vec<String> {
     let mut counted: BTreeMap<i16, usize> = BTreeMap::new();
-    codes.iter().filter(|code| **code != 0).for_each(|code| *counted.entry(*code).or_default() += 1);
-    let told = |(code, count): (i16, usize)| {
-        let name = KafkaError::of_code(code).map_or_else(|| format!("error {code}"), |error| error.to_string());
+    for code in codes.iter().filter(|code| **code != 0) {
+        *counted.entry(*code).or_default() += 1;
+    }
+    let describe = |(code, count): (i16, usize)| {
+        let name = error_name(code);
         if count > 1 { format!("{name}, {count} times") } else { name }
     };
-    counted.into_iter().map(told).collect()
+    counted.into_iter().map(describe).collect()
+}
+
+/// Kafka's name for an error code, or its number if it is unknown.
+pub(super) fn error_name(code: i16) -> String {
+    match KafkaError::of_code(code) {
+        Some(error) => error.to_string(),
+        None => format!("error {code}"),
+    }
 }
 
 /// In a probe, a broker responds to each request within this time.

@@ -53,15 +53,22 @@ pub(super) async fn delete(
             // The error concerns the whole request, and StopReplica would get the same one.
             return fail_on_stale_epoch(answer.error_code).map(|()| vec![answer.error_code]);
         }
-        let codes = answer.topics.iter().flat_map(|it| &it.partition_errors).map(|it| it.error_code);
+
+        let codes =
+            answer.topics.iter().flat_map(|topic| &topic.partition_errors).map(|partition| partition.error_code);
         failures.extend(codes.filter(|code| *code == KafkaError::KafkaStorageError.code()));
         for topic in asked {
             let of_topic = keep_confirmed(&answer, topic);
-            namesakes.extend((of_topic.partitions.len() < topic.partitions.len()).then_some((&*topic.name, topic.id)));
-            confirmed.extend((!of_topic.partitions.is_empty()).then_some(of_topic));
+            if of_topic.partitions.len() < topic.partitions.len() {
+                namesakes.push((&*topic.name, topic.id));
+            }
+            if !of_topic.partitions.is_empty() {
+                confirmed.push(of_topic);
+            }
         }
         unasked = later;
     }
+
     if !namesakes.is_empty() {
         // Most often because the topics were created again since.
         let topics = format_topic_list(namesakes.into_iter());
@@ -70,14 +77,15 @@ pub(super) async fn delete(
     if confirmed.is_empty() {
         return Ok(failures);
     }
+
     let request = StopReplicaRequest { stamp: request.stamp, topics: confirmed };
     let version = ControlVersions::read(link, controller_id).await?.stop_replica;
     let answer = link.ask(&stop_replica(&request), version, controller_id).await?;
     fail_on_stale_epoch(answer.error_code)?;
-    Ok(std::iter::once(answer.error_code)
-        .chain(answer.partition_errors.iter().map(|it| it.error_code))
-        .chain(failures)
-        .collect())
+    let mut codes = vec![answer.error_code];
+    codes.extend(answer.partition_errors.iter().map(|partition| partition.error_code));
+    codes.extend(failures);
+    Ok(codes)
 }
 
 /// A broker that refuses a deletion for an outdated epoch may go on leading the topic, for example after it has renewed its session. So

@@ -34,8 +34,10 @@ impl DeliveryMonitor {
     pub(crate) async fn wait_until_delivered(&self, end: Offset, wait_max: Duration) {
         let deadline = Instant::now() + wait_max;
         for (_, queue) in self.queues() {
-            let behind_since = queue.delivery().unanswered.map(|oldest| oldest.since);
-            let deadline = behind_since.map_or(deadline, |since| deadline.min(since + wait_max));
+            let deadline = match queue.delivery().unanswered {
+                Some(oldest) => deadline.min(oldest.since + wait_max),
+                None => deadline,
+            };
             drop(timeout_at(deadline, queue.wait_for_answers(end)).await);
         }
     }

@@ -35,21 +35,29 @@ impl OpenedLogs {
                 .with_replicas(vec![broker(at)])
                 .with_is_new(partition.is_new)
         };
-        let topics = request.topic_states.iter().filter_map(|topic| {
-            let closed = topic.partition_states.iter().filter(|it| self.0.insert((topic.topic_id, it.partition_index)));
-            let closed = Some(closed.map(leaderless).collect::<Vec<_>>()).filter(|it| !it.is_empty())?;
-            Some(
-                LeaderAndIsrTopicState::default()
-                    .with_topic_name(topic.topic_name.clone())
-                    .with_partition_states(closed),
-            )
-        });
+        let mut topics = Vec::new();
+        for topic in &request.topic_states {
+            let mut closed = Vec::new();
+            for partition in &topic.partition_states {
+                if self.0.insert((topic.topic_id, partition.partition_index)) {
+                    closed.push(leaderless(partition));
+                }
+            }
+            if !closed.is_empty() {
+                let state = LeaderAndIsrTopicState::default().with_topic_name(topic.topic_name.clone());
+                topics.push(state.with_partition_states(closed));
+            }
+        }
+        if topics.is_empty() {
+            return None;
+        }
+
         let opening = LeaderAndIsrRequest::default()
             .with_controller_id(request.controller_id)
             .with_controller_epoch(request.controller_epoch)
             .with_broker_epoch(request.broker_epoch)
-            .with_topic_states(topics.collect());
-        Some(opening).filter(|it| !it.topic_states.is_empty())
+            .with_topic_states(topics);
+        Some(opening)
     }
 
     /// Forgets the replicas in a request, because they may be deleted.
@@ -74,8 +82,9 @@ pub(super) async fn send_leader_and_isr(
     let version = ControlVersions::of(release).leader_and_isr;
     if release < BrokerRelease::V3_2 {
         // These releases have no leader recovery state (KIP-704). The first change of the ISR ends it in the log.
-        let partitions = request.topic_states.iter_mut().flat_map(|topic| &mut topic.partition_states);
-        partitions.for_each(|partition| partition.leader_recovery_state = 0);
+        for partition in request.topic_states.iter_mut().flat_map(|topic| &mut topic.partition_states) {
+            partition.leader_recovery_state = 0;
+        }
     }
     if release <= BrokerRelease::V3_0
         && let Some(opening) = opened_logs.open_for(request, to)

@@ -67,17 +67,13 @@ impl TcpBrokerChannel {
                 rules: probes.rules.clone(),
             };
             asking.spawn(async move {
-                let outcome = match connect_and_authorize(&receiver, &context.security, own).await {
-                    Ok(mut link) => {
-                        ProbeOutcome::Reached(check_broker(&mut link, &receiver, &context, own).await.map(|()| link))
-                    }
-                    Err(trouble) => ProbeOutcome::Unreachable(trouble),
-                };
+                let outcome = probe_broker(&receiver, &context, own).await;
                 (receiver, outcome)
             });
         }
         let mut outcomes = asking.join_all().await;
         outcomes.sort_by_key(|(receiver, _)| receiver.id);
+
         // All brokers have their names from the same controller, and the response is large, so one of them is asked.
         if let Some((_, outcome)) = outcomes.iter_mut().find(|(_, outcome)| outcome.error().is_none())
             && let ProbeOutcome::Reached(Ok(link)) = outcome
@@ -85,12 +81,16 @@ impl TcpBrokerChannel {
         {
             *outcome = ProbeOutcome::Reached(Err(trouble));
         }
+
         for (receiver, outcome) in &outcomes {
-            self.troubles.note(receiver.id, outcome.error().map_or(Ok(()), Err));
+            match outcome.error() {
+                Some(error) => self.troubles.note(receiver.id, Err(error)),
+                None => self.troubles.note(receiver.id, Ok(())),
+            }
             probes.note(receiver, outcome);
         }
         let known = probes.known();
-        receivers.iter().filter_map(|it| Some((it.id, known.get(&it.id)?.result.clone()))).collect()
+        receivers.iter().filter_map(|receiver| Some((receiver.id, known.get(&receiver.id)?.result.clone()))).collect()
     }
 }
 
@@ -110,19 +110,19 @@ impl ProbeCache {
 
     /// Forgets passed probes, so that those brokers are probed again. Those that have refused the controller keep their pause.
     pub(super) fn expire(&self) {
-        self.known().retain(|_, it| it.result != ProbeResult::Passed);
+        self.known().retain(|_, attempt| attempt.result != ProbeResult::Passed);
     }
 
     fn is_due(&self, receiver: &RequestReceiver) -> bool {
         let known = self.known();
         known
             .get(&receiver.id)
-            .is_none_or(|it| it.incarnation_id != receiver.incarnation_id || it.due <= Instant::now())
+            .is_none_or(|attempt| attempt.incarnation_id != receiver.incarnation_id || attempt.due <= Instant::now())
     }
 
     fn note(&self, receiver: &RequestReceiver, outcome: &ProbeOutcome) {
         let mut known = self.known();
-        let mut pauses = known.remove(&receiver.id).map(|it| it.pauses).unwrap_or_default();
+        let mut pauses = known.remove(&receiver.id).map(|attempt| attempt.pauses).unwrap_or_default();
         let pause = match outcome.error() {
             None => {
                 pauses.note_success();
@@ -166,6 +166,15 @@ struct ProbeContext {
     rules: Option<Arc<dyn SettingsRules>>,
 }
 
+async fn probe_broker(receiver: &RequestReceiver, context: &ProbeContext, own: NodeId) -> ProbeOutcome {
+    let mut link = match connect_and_authorize(receiver, &context.security, own).await {
+        Ok(link) => link,
+        Err(trouble) => return ProbeOutcome::Unreachable(trouble),
+    };
+    let checked = check_broker(&mut link, receiver, context, own).await;
+    ProbeOutcome::Reached(checked.map(|()| link))
+}
+
 /// Connects, and finds out whether the broker takes requests from this controller. The epoch is outdated for every broker.
 async fn connect_and_authorize(
     receiver: &RequestReceiver,
@@ -191,16 +200,18 @@ async fn check_broker(
     let release = link.read_release(own).await?;
     check_release(release, oldest_release)?;
     ids.check_replicas(link, own, receiver.id).await?;
+
     let in_migration_mode = receiver.mode != ControllerMode::ZooKeeper;
     let rules = rules.as_ref().ok_or_else(|| "this controller has no rules for the settings of brokers".to_owned())?;
     let settings = read_settings(link, own, receiver.id).await?;
-    let has_authorizer = settings.as_ref().is_ok_and(|it| it.get(AUTHORIZER).is_some());
-    let asks_for_producer_ids = settings.as_ref().is_ok_and(|it| !it.takes_producer_ids_itself());
+    let has_authorizer = settings.as_ref().is_ok_and(|settings| settings.get(AUTHORIZER).is_some());
+    let asks_for_producer_ids = settings.as_ref().is_ok_and(|settings| !settings.takes_producer_ids_itself());
     let reasons = rules.find_objections(receiver, settings);
     if !reasons.is_empty() {
         // It has accepted the controller, and may be restarted with other settings at any moment.
         return Err(ChannelError::Transient(reasons.join(", and ")));
     }
+
     if has_authorizer {
         check_describe_right(link, own).await?;
     }
@@ -210,13 +221,17 @@ async fn check_broker(
     if has_authorizer && asks_for_producer_ids {
         check_idempotent_write(link, own).await?;
     }
-    match release.highest_metadata_version().zip(*metadata) {
-        Some((highest, metadata)) if metadata > highest => Err(ChannelError::Refused(format!(
+
+    if let Some(highest) = release.highest_metadata_version()
+        && let Some(metadata) = *metadata
+        && metadata > highest
+    {
+        return Err(ChannelError::Refused(format!(
             "it runs {release}, from which brokers in KRaft mode can't replicate at metadata version {metadata}: start the \
              controllers on new directories, with zk2kraft.metadata.version={highest}"
-        ))),
-        _ => Ok(()),
+        )));
     }
+    Ok(())
 }
 
 /// After the takeover the controller uses up a broker's producer ids, to make it call. This request takes none, because it has an id without

@@ -100,11 +100,11 @@ impl RequestQueue {
         let Some(QueueEntry { unanswered, .. }) = inner.requests.pop_front() else { return };
         inner.has_refused |= !refused.is_empty();
         match &**done {
-            QueuedMessage::UpdateMetadata(_, it) if it.request_type() == RequestType::Full => {
+            QueuedMessage::UpdateMetadata(_, update) if update.request_type() == RequestType::Full => {
                 inner.delivery.refused = refused
             }
             // The second half of the full state.
-            QueuedMessage::LeaderAndIsr(it) if it.request_type == RequestType::Full => {
+            QueuedMessage::LeaderAndIsr(request) if request.request_type == RequestType::Full => {
                 inner.delivery.refused.extend(refused);
                 inner.delivery.answered_everything = true;
             }

@@ -586,7 +586,9 @@ async fn nothing_is_deleted_on_a_broker_that_has_other_ids_than_the_log() {
     };
     let mut delta = MetadataDelta::new(&MetadataImage::empty());
     let records: [MetadataRecord; 3] = [broker.into(), record(2, "orders").into(), partition.into()];
-    records.iter().for_each(|record| delta.replay(record).unwrap());
+    for record in &records {
+        delta.replay(record).unwrap();
+    }
     let image = delta.apply(Position::START, TimestampMs(0));
     let BrokerRequest::UpdateMetadata(Planned { stamp, .. }) = request(1) else { panic!("it is one") };
     for order in MetadataPropagator::new(stamp.controller, "PLAINTEXT").plan(&image) {

@@ -43,6 +43,7 @@ use migration::propagate::LeaderAndIsrRequest;
 use tokio::sync::OnceCell;
 
 use super::METADATA_VERSION;
+use super::connection::error_name;
 
 /// The first version with topic ids. Every broker from 3.1 on supports it.
 const FETCH_VERSION: i16 = 13;
@@ -87,15 +88,18 @@ impl TopicIds {
         if link.read_release(own).await? < BrokerRelease::V3_1 {
             return Ok(());
         }
-        let mut others = find_mismatches(link, topics, own, broker_id).await?;
-        if !others.unknown_ids.is_empty() {
+        let mut mismatches = find_mismatches(link, topics, own, broker_id).await?;
+        if !mismatches.unknown_ids.is_empty() {
             // Most of these topics were created or deleted since they were read. Those that still exist are checked
             // again.
             let mut left = source.list_assigned_topics().await.map_err(|error| error.to_string())?;
-            left.retain(|topic| topic.id.is_some_and(|id| others.unknown_ids.contains(&id)));
-            others.unknown_ids = find_mismatches(link, &left, own, broker_id).await?.unknown_ids;
+            left.retain(|topic| topic.id.is_some_and(|id| mismatches.unknown_ids.contains(&id)));
+            mismatches.unknown_ids = find_mismatches(link, &left, own, broker_id).await?.unknown_ids;
         }
-        others.describe(topics, broker_id).map_or(Ok(()), |reason| Err(ChannelError::Transient(reason)))
+        match mismatches.describe(topics, broker_id) {
+            Some(reason) => Err(ChannelError::Transient(reason)),
+            None => Ok(()),
+        }
     }
 
     /// Checks that a broker knows each topic's name under the id that its znode has. Call [`Self::check_replicas`] first, which
@@ -106,7 +110,9 @@ impl TopicIds {
         let chunks = topics.split_inclusive(|topic| {
             partitions += topic.replicas.len();
             let is_full = partitions >= PARTITIONS_PER_REQUEST;
-            partitions = if is_full { 0 } else { partitions };
+            if is_full {
+                partitions = 0;
+            }
             is_full
         });
         let mut misnamed = Vec::new();
@@ -146,12 +152,12 @@ async fn find_mismatches(
     own: NodeId,
     broker_id: NodeId,
 ) -> Result<TopicIdMismatches, ChannelError> {
-    let mut others = TopicIdMismatches::default();
+    let mut mismatches = TopicIdMismatches::default();
     for request in build_fetch_requests(topics, own, broker_id) {
         let answer = link.ask(&request, FETCH_VERSION, own).await?;
-        others.record_response(&answer)?;
+        mismatches.record_response(&answer)?;
     }
-    Ok(others)
+    Ok(mismatches)
 }
 
 /// The Fetch requests that cover all replicas of a broker whose topics have an id.
@@ -189,7 +195,7 @@ struct TopicIdMismatches {
 impl TopicIdMismatches {
     fn record_response(&mut self, answer: &FetchResponse) -> Result<(), ChannelError> {
         if answer.error_code != 0 {
-            return Err(format!("it responds to Fetch with {}", name(answer.error_code)).into());
+            return Err(format!("it responds to Fetch with {}", error_name(answer.error_code)).into());
         }
         for topic in &answer.responses {
             let id = TopicId(from_kafka(topic.topic_id));
@@ -224,6 +230,7 @@ impl TopicIdMismatches {
             let found = replicas().filter(|(_, replica)| among.contains(replica));
             format_topic_list(found.map(|(name, (id, partition))| (format!("{name}-{partition}"), id)))
         };
+
         if !self.on_disks.is_empty() {
             let differing: BTreeSet<TopicId> = self.on_disks.iter().map(|(id, _)| *id).collect();
             let agrees = |replica| !self.on_disks.contains(&replica) && !self.offline.contains(&replica);
@@ -242,6 +249,7 @@ impl TopicIdMismatches {
                 directories(&self.on_disks)
             ));
         }
+
         if !self.offline.is_empty() {
             return Some(format!(
                 "a log directory has failed, so the topic ids of these partitions can't be compared: {}. Replace the \
@@ -249,14 +257,15 @@ impl TopicIdMismatches {
                 directories(&self.offline)
             ));
         }
+        if self.unknown_ids.is_empty() {
+            return None;
+        }
         let unknown = with_ids().filter(|(_, id)| self.unknown_ids.contains(id));
-        (!self.unknown_ids.is_empty()).then(|| {
-            format!(
-                "it knows these topics under other ids than their znodes have, or does not know them yet: {}. If this \
-                 persists, delete /controller in ZooKeeper before the takeover: the next controller reads the ids again",
-                format_topic_list(unknown.map(|(topic, id)| (&topic.name, id)))
-            )
-        })
+        Some(format!(
+            "it knows these topics under other ids than their znodes have, or does not know them yet: {}. If this \
+             persists, delete /controller in ZooKeeper before the takeover: the next controller reads the ids again",
+            format_topic_list(unknown.map(|(topic, id)| (&topic.name, id)))
+        ))
     }
 }
 
@@ -284,10 +293,6 @@ pub(super) fn describe_id_conflicts(answer: &LeaderAndIsrResponse, request: &Lea
          roll the migration back, correct the ids as docs/guides/troubleshooting.md describes, and start again",
         format_topic_list(named.map(|topic| (&*topic.name, topic.id)))
     ))
-}
-
-fn name(code: i16) -> String {
-    KafkaError::of_code(code).map_or_else(|| format!("error {code}"), |error| error.to_string())
 }
 
 #[cfg(test)]

@@ -32,10 +32,10 @@ pub(super) struct EncodedUpdate {
 impl EncodedUpdate {
     fn is_of(&self, request: &UpdateMetadataRequest) -> bool {
         let own = &self.request;
-        Arc::ptr_eq(&own.topics, &request.topics)
-            && Arc::ptr_eq(&own.live_brokers, &request.live_brokers)
-            && own.request_type == request.request_type
-            && (own.stamp.controller, own.stamp.mode) == (request.stamp.controller, request.stamp.mode)
+        let has_same_content =
+            Arc::ptr_eq(&own.topics, &request.topics) && Arc::ptr_eq(&own.live_brokers, &request.live_brokers);
+        let has_same_sender = own.stamp.controller == request.stamp.controller && own.stamp.mode == request.stamp.mode;
+        has_same_content && has_same_sender && own.request_type == request.request_type
     }
 
     /// Whether it contains the full state.
@@ -77,9 +77,11 @@ impl EncodingCache {
     /// A request as it is queued for one broker.
     pub(super) fn message(&self, request: BrokerRequest) -> QueuedMessage {
         match request {
-            BrokerRequest::UpdateMetadata(it) => QueuedMessage::UpdateMetadata(it.stamp, self.shared(it)),
-            BrokerRequest::LeaderAndIsr(it) => QueuedMessage::LeaderAndIsr(it),
-            BrokerRequest::StopReplica(it) => QueuedMessage::StopReplica(it),
+            BrokerRequest::UpdateMetadata(request) => {
+                QueuedMessage::UpdateMetadata(request.stamp, self.shared(request))
+            }
+            BrokerRequest::LeaderAndIsr(request) => QueuedMessage::LeaderAndIsr(request),
+            BrokerRequest::StopReplica(request) => QueuedMessage::StopReplica(request),
         }
     }
 
@@ -108,8 +110,8 @@ impl QueuedMessage {
     pub(super) fn controller(&self) -> NodeId {
         let stamp = match self {
             Self::UpdateMetadata(stamp, _) => stamp,
-            Self::LeaderAndIsr(it) => &it.stamp,
-            Self::StopReplica(it) => &it.stamp,
+            Self::LeaderAndIsr(request) => &request.stamp,
+            Self::StopReplica(request) => &request.stamp,
         };
         stamp.controller.id
     }

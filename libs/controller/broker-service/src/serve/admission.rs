@@ -67,7 +67,7 @@ fn may_read(image: &MetadataImage, id: NodeId) -> bool {
     // Only its first records say whether a log is for a migration, and a request that waits for them would get them.
     let may_be_migrating = image.features().metadata_version().is_none()
         || matches!(image.zk_migration_state(), ZkMigrationState::PreMigration | ZkMigrationState::Migration);
-    id.0 < 0 || !may_be_migrating || image.cluster().broker(id).is_some_and(|it| !it.is_migrating_zk_broker)
+    id.0 < 0 || !may_be_migrating || image.cluster().broker(id).is_some_and(|broker| !broker.is_migrating_zk_broker)
 }
 
 /// Applies the table to a registration in KRaft mode. `has_a_log` is `None` if the broker has not asked for the log.
@@ -122,7 +122,7 @@ impl BrokerAdmission {
     /// Whether the process that asks as this broker gets the log. One that has gone back to ZooKeeper mode asks before its
     /// registration has replaced that of its run in KRaft mode, but only after it has created its znode.
     pub(super) fn may_fetch(&self, image: &MetadataImage, id: NodeId) -> bool {
-        let is_fenced = image.cluster().broker(id).is_some_and(|it| it.fenced);
+        let is_fenced = image.cluster().broker(id).is_some_and(|broker| broker.fenced);
         may_read(image, id) && !(is_fenced && (self.in_zookeeper)().contains(&id))
     }
 
@@ -163,7 +163,11 @@ impl BrokerAdmission {
         let began = Instant::now();
         let uncompared = (self.uncompared)();
         loop {
-            let has_a_log = self.applicants().get(&id).filter(|it| it.last_fetch_at >= began).map(|it| it.has_a_log);
+            let has_a_log = self
+                .applicants()
+                .get(&id)
+                .filter(|applicant| applicant.last_fetch_at >= began)
+                .map(|applicant| applicant.has_a_log);
             let verdict = check_kraft_mode(image, id, has_a_log, &uncompared);
             if verdict != Err(RegistrationRefusal::LogNotRequested) || began.elapsed() >= ASKS_WITHIN {
                 self.applicants().entry(id).and_modify(|applicant| applicant.refusal = verdict.clone().err());
@@ -177,7 +181,8 @@ impl BrokerAdmission {
     pub(super) fn refusals(&self) -> BTreeMap<NodeId, RegistrationRefusal> {
         let applicants = self.applicants();
         let recent = applicants.iter().filter(|(_, applicant)| applicant.last_fetch_at.elapsed() < APPLICANT_KEPT);
-        let mut refusals: BTreeMap<_, _> = recent.filter_map(|(id, it)| Some((*id, it.refusal.clone()?))).collect();
+        let mut refusals: BTreeMap<_, _> =
+            recent.filter_map(|(id, applicant)| Some((*id, applicant.refusal.clone()?))).collect();
         refusals.extend(self.without_agent().keys().map(|id| (*id, RegistrationRefusal::AgentMissing)));
         refusals
     }
@@ -307,7 +312,9 @@ mod tests {
             sleep(Duration::from_secs(10)).await;
             let fetches = async {
                 sleep(Duration::from_millis(500)).await;
-                has_a_log.into_iter().for_each(|has_a_log| admission.note_fetch(&image, id, has_a_log));
+                if let Some(has_a_log) = has_a_log {
+                    admission.note_fetch(&image, id, has_a_log);
+                }
             };
             assert_eq!(tokio::join!(admission.check_kraft_mode(&image, id), fetches).0.err(), expected);
         }

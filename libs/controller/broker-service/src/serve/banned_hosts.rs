@@ -49,11 +49,11 @@ impl BannedHosts {
             };
         }
         let advertised = || image.cluster().brokers().flat_map(|(_, broker)| broker.endpoints.values());
-        if !is_refused || self.is_any_of(advertised().map(|it| it.host.as_str()).collect(), address).await {
+        if !is_refused || self.is_any_of(advertised().map(|endpoint| endpoint.host.as_str()).collect(), address).await {
             return None;
         }
         let is_in_file = self.is_listed(&self.from_files, address, |limit| limit == 0).await;
-        Some(if is_in_file { HostBan::Total } else { HostBan::AsClient })
+        if is_in_file { Some(HostBan::Total) } else { Some(HostBan::AsClient) }
     }
 
     async fn is_listed(&self, limits: &AddressLimits, address: IpAddr, is_meant: fn(u32) -> bool) -> bool {
@@ -62,13 +62,16 @@ impl BannedHosts {
     }
 
     async fn is_any_of(&self, hosts: BTreeSet<&str>, address: IpAddr) -> bool {
-        join_all(hosts.into_iter().map(|host| self.resolve(host))).await.iter().any(|it| it.contains(&address))
+        let resolved = join_all(hosts.into_iter().map(|host| self.resolve(host))).await;
+        resolved.iter().any(|addresses| addresses.contains(&address))
     }
 
     fn limits_in_effect(&self, image: &MetadataImage) -> BTreeSet<AddressLimits> {
         let dynamic = |id| {
             let configs = image.config(&ConfigResource::broker(id));
-            configs.map(|it| AddressLimits::read("", |key| it.get(key).map(String::as_str))).unwrap_or_default()
+            configs
+                .map(|configs| AddressLimits::read("", |key| configs.get(key).map(String::as_str)))
+                .unwrap_or_default()
         };
         let default = dynamic(None).or(&self.from_files);
         let of_brokers: BTreeSet<_> = image.cluster().brokers().map(|(id, _)| dynamic(Some(id)).or(&default)).collect();
@@ -82,12 +85,13 @@ impl BannedHosts {
         }
         let mut addresses = {
             let mut names = self.names.lock();
-            let name = names.entry(host.to_owned()).or_insert_with(|| (None, watch::Sender::new(None)));
-            if name.0.is_none_or(|asked| asked.elapsed() >= RESOLVED_FOR) {
-                name.0 = Some(Instant::now());
-                tokio::spawn(look_up(host.to_owned(), name.1.clone()));
+            let (looked_up_at, addresses) =
+                names.entry(host.to_owned()).or_insert_with(|| (None, watch::Sender::new(None)));
+            if looked_up_at.is_none_or(|at| at.elapsed() >= RESOLVED_FOR) {
+                *looked_up_at = Some(Instant::now());
+                tokio::spawn(look_up(host.to_owned(), addresses.clone()));
             }
-            name.1.subscribe()
+            addresses.subscribe()
         };
         addresses.wait_for(Option::is_some).await.ok().and_then(|known| known.clone()).unwrap_or_default()
     }
@@ -95,7 +99,7 @@ impl BannedHosts {
 
 async fn look_up(host: String, addresses: ResolvedAddresses) {
     match timeout(LOOKUP_MAX, lookup_host((host.as_str(), 0))).await.unwrap_or_else(|late| Err(late.into())) {
-        Ok(found) => drop(addresses.send_replace(Some(found.map(|it| it.ip().to_canonical()).collect()))),
+        Ok(found) => drop(addresses.send_replace(Some(found.map(|socket| socket.ip().to_canonical()).collect()))),
         Err(error) => {
             tracing::warn!(host, %error, "a name can't be resolved; the limits for connections use its last addresses, if any");
             addresses.send_modify(|known| _ = known.get_or_insert_default());

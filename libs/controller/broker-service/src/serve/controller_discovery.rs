@@ -77,6 +77,12 @@ impl RunEvidence {
         }
         evidence
     }
+
+    /// Whether the broker reaches this controller, has not asked it to change an ISR, and was not prompted yet.
+    fn is_due_for_prompt(&self) -> bool {
+        let reaches_controller = self.requests.reported_controller.is_some() && self.requests.producer_ids;
+        reaches_controller && !self.requests.isr && !self.is_prompted
+    }
 }
 
 /// A kind of request to the controller.
@@ -122,12 +128,16 @@ impl DiscoveryLog {
     /// Those of `brokers` that are due to be prompted for an ISR change, each with its `min.insync.replicas`.
     fn to_prompt(&self, brokers: &[(NodeId, BrokerEpoch, ListenerEndpoint)]) -> BTreeMap<NodeId, Option<usize>> {
         let all = self.all();
-        let runs =
-            brokers.iter().filter_map(|(id, epoch, _)| Some((*id, all.get(id).filter(|it| it.epoch == *epoch)?)));
-        let due = runs.filter(|(_, it)| {
-            it.requests.reported_controller.is_some() && it.requests.producer_ids && !it.requests.isr && !it.is_prompted
-        });
-        due.map(|(id, it)| (id, it.min_in_sync)).collect()
+        let mut due = BTreeMap::new();
+        for (id, epoch, _) in brokers {
+            if let Some(evidence) = all.get(id)
+                && evidence.epoch == *epoch
+                && evidence.is_due_for_prompt()
+            {
+                due.insert(*id, evidence.min_in_sync);
+            }
+        }
+        due
     }
 }
 
@@ -136,7 +146,7 @@ pub(super) struct DiscoveryTrigger<'a> {
     pub(super) own: NodeId,
     pub(super) log: &'a Arc<dyn MetadataLog>,
     pub(super) writer: &'a MetadataWriter,
-    pub(super) presence: &'a RelayEndpoints,
+    pub(super) relays: &'a RelayEndpoints,
     pub(super) deliveries: &'a DeliveryMonitor,
     pub(super) discoveries: &'a DiscoveryLog,
     pub(super) left_out: &'a CurrentBrokers,
@@ -182,37 +192,48 @@ impl DiscoveryTrigger<'_> {
                 has_waited = false;
                 continue;
             }
+
             // A broker that has not heard of this controller yet would ask the old one.
-            let (mut brokers, mut others) = self.list_informed();
-            let first_told = Instant::now();
-            while !has_waited && !brokers.is_empty() && others > 0 && first_told.elapsed() < FULL_STATE_WAIT_MAX {
-                // Until all of a hundred brokers have asked, they hand out 100,000 producer ids. Partitions that have
-                // just got another leader must not wait for that.
-                tokio::time::sleep(TOLD_LOOK_EVERY).await;
-                (brokers, others) = self.list_informed();
-            }
+            let brokers = if has_waited { self.list_informed().0 } else { self.wait_until_all_informed().await };
             has_waited |= !brokers.is_empty();
             self.prompt(&brokers).await;
             self.clean_up().await;
+
             for (id, epoch, at) in brokers {
                 let requests = self.discoveries.read_requests(id, epoch);
-                if (requests.reported_controller != Some(self.own) || !requests.producer_ids) && spoken_with.insert(id)
-                {
-                    conversations.push(async move {
-                        if let Err(reason) = self.query_and_drain_producer_ids(id, epoch, &at).await {
-                            tracing::debug!(broker = %id, %reason, "a broker can't be made to ask for producer ids now");
-                        }
-                        id
-                    });
+                let has_asked = requests.reported_controller == Some(self.own) && requests.producer_ids;
+                if !has_asked && spoken_with.insert(id) {
+                    conversations.push(self.trigger_producer_id_request(id, epoch, at));
                 }
             }
         }
     }
 
+    /// The brokers that have the full state. If some have it and others don't, this waits a while for the others.
+    async fn wait_until_all_informed(&self) -> Vec<(NodeId, BrokerEpoch, ListenerEndpoint)> {
+        let (mut informed, mut others) = self.list_informed();
+        let began = Instant::now();
+        while !informed.is_empty() && others > 0 && began.elapsed() < FULL_STATE_WAIT_MAX {
+            // Until all of a hundred brokers have asked, they hand out 100,000 producer ids. Partitions that have
+            // just got another leader must not wait for that.
+            tokio::time::sleep(TOLD_LOOK_EVERY).await;
+            (informed, others) = self.list_informed();
+        }
+        informed
+    }
+
+    /// Returns `id` when the attempt has ended. If it has failed, the next check tries again.
+    async fn trigger_producer_id_request(&self, id: NodeId, epoch: BrokerEpoch, at: ListenerEndpoint) -> NodeId {
+        if let Err(reason) = self.query_and_drain_producer_ids(id, epoch, &at).await {
+            tracing::debug!(broker = %id, %reason, "a broker can't be made to ask for producer ids now");
+        }
+        id
+    }
+
     /// The brokers that have to prove that they work with this controller.
     fn brokers_to_prove(&self) -> Vec<(NodeId, BrokerEpoch, ListenerEndpoint)> {
         let left_out = (self.left_out)();
-        let mut brokers = brokers_without_migration_flag(&self.log.image(), &self.presence.inter_broker_listener);
+        let mut brokers = brokers_without_migration_flag(&self.log.image(), &self.relays.inter_broker_listener);
         brokers.retain(|(id, ..)| !left_out.contains(id));
         brokers
     }
@@ -220,9 +241,10 @@ impl DiscoveryTrigger<'_> {
     /// Those of them that have the full state, and the number of the others.
     fn list_informed(&self) -> (Vec<(NodeId, BrokerEpoch, ListenerEndpoint)>, usize) {
         let deliveries = self.deliveries.snapshot();
-        let is_told = |id: &NodeId| deliveries.get(id).is_some_and(|delivery| delivery.answered_everything);
-        let (told, others): (Vec<_>, Vec<_>) = self.brokers_to_prove().into_iter().partition(|(id, ..)| is_told(id));
-        (told, others.len())
+        let is_informed = |id: &NodeId| deliveries.get(id).is_some_and(|delivery| delivery.answered_everything);
+        let (informed, others): (Vec<_>, Vec<_>) =
+            self.brokers_to_prove().into_iter().partition(|(id, ..)| is_informed(id));
+        (informed, others.len())
     }
 
     /// Prompts those of `brokers` for an ISR change that are due.
@@ -232,19 +254,23 @@ impl DiscoveryTrigger<'_> {
         let deliveries = self.deliveries.snapshot();
         let alive = || {
             let brokers = image.cluster().brokers();
-            brokers.filter(|(id, it)| !it.fenced && !it.in_controlled_shutdown && !left_out.contains(id))
+            brokers.filter(|(id, broker)| !broker.fenced && !broker.in_controlled_shutdown && !left_out.contains(id))
         };
         let is_alone = alive().count() == 1;
-        brokers
-            .iter()
-            .for_each(|(id, epoch, _)| self.discoveries.note(*id, *epoch, |it| it.requests.is_alone = is_alone));
+        for (id, epoch, _) in brokers {
+            self.discoveries.note(*id, *epoch, |evidence| evidence.requests.is_alone = is_alone);
+        }
+
         let due = self.discoveries.to_prompt(brokers);
         if due.is_empty() || is_alone {
             return;
         }
-        let keeps_up = |id| deliveries.get(&id).is_some_and(|it| it.answered_everything && it.last_error.is_none());
+
+        let keeps_up = |id| {
+            deliveries.get(&id).is_some_and(|delivery| delivery.answered_everything && delivery.last_error.is_none())
+        };
         let followers =
-            alive().filter(|(id, it)| !it.is_migrating_zk_broker || keeps_up(*id)).map(|(id, _)| id).collect();
+            alive().filter(|(id, broker)| !broker.is_migrating_zk_broker || keeps_up(*id)).map(|(id, _)| id).collect();
         let Ok(topic_id) = generate_id().map(TopicId) else { return };
         let decide = |image: &MetadataImage| {
             Ok(plan_isr_prompts(&ClusterFitness { image, in_zookeeper: None }, &due, &followers, topic_id))
@@ -253,7 +279,7 @@ impl DiscoveryTrigger<'_> {
         match self.writer.write_within(WriteClass::Administrative, WRITTEN_WITHIN, decide).await {
             Ok(prompted) => {
                 for (id, epoch, _) in brokers.iter().filter(|(id, ..)| prompted.contains(id)) {
-                    self.discoveries.note(*id, *epoch, |it| it.is_prompted = true);
+                    self.discoveries.note(*id, *epoch, |evidence| evidence.is_prompted = true);
                 }
             }
             Err(error) => tracing::debug!(%error, "brokers were not prompted"),
@@ -277,18 +303,19 @@ impl DiscoveryTrigger<'_> {
         epoch: BrokerEpoch,
         at: &ListenerEndpoint,
     ) -> Result<(), ChannelError> {
-        let mut connection = BrokerConnection::open(at, &self.presence.channel, self.own).await?;
+        let mut connection = BrokerConnection::open(at, &self.relays.channel, self.own).await?;
         let no_topics = MetadataRequest::default().with_topics(Some(Vec::new())).with_allow_auto_topic_creation(false);
         let answer = connection.ask(&no_topics, METADATA_VERSION).await?;
         let min_in_sync = connection.read_setting(id, MIN_INSYNC_REPLICAS).await?.and_then(|value| value.parse().ok());
         let protocol = connection.read_setting(id, PROTOCOL_VERSION).await?;
         let has_own_ids =
             protocol.as_deref().and_then(ProtocolVersion::parse).is_some_and(ProtocolVersion::is_before_3_0);
-        self.discoveries.note(id, epoch, |it| {
-            it.requests.reported_controller = Some(node(answer.controller_id));
-            it.requests.producer_ids |= has_own_ids;
-            it.min_in_sync = min_in_sync.filter(|_| !has_own_ids);
+        self.discoveries.note(id, epoch, |evidence| {
+            evidence.requests.reported_controller = Some(node(answer.controller_id));
+            evidence.requests.producer_ids |= has_own_ids;
+            evidence.min_in_sync = if has_own_ids { None } else { min_in_sync };
         });
+
         let request = InitProducerIdRequest::default().with_transactional_id(None).with_transaction_timeout_ms(60_000);
         for _ in 0..PRODUCER_IDS_MAX / PRODUCER_IDS_AT_ONCE {
             if self.discoveries.read_requests(id, epoch).producer_ids {

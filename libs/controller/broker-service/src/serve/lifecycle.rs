@@ -80,6 +80,7 @@ impl LifecycleService {
         self.wait_for_image(REGISTERED_WITHIN, |image| image.features().metadata_version())
             .await
             .map_err(KafkaError::code)?;
+
         let admitted = match request.is_migrating_zk_broker {
             true => Ok(()),
             false => {
@@ -91,9 +92,14 @@ impl LifecycleService {
             tracing::warn!(code = %refusal.code().about(id), broker = %id, %refusal, "a broker's registration was refused");
             return Err(refusal.error().code());
         }
+
         self.note_heartbeat(id, leader.epoch);
         let found = |image: &MetadataImage| {
-            image.cluster().broker(id).filter(|it| it.incarnation_id == incarnation_id).map(|it| it.epoch)
+            image
+                .cluster()
+                .broker(id)
+                .filter(|broker| broker.incarnation_id == incarnation_id)
+                .map(|broker| broker.epoch)
         };
         self.wait_for_image(REGISTERED_WITHIN, found).await.map_err(KafkaError::code)
     }
@@ -143,21 +149,28 @@ impl LifecycleService {
         };
         let departure = self.migration.handle_broker_heartbeat(id, heartbeat).map_err(|error| error.code())?;
         self.note_heartbeat(id, leader.epoch);
+
         let own_registration = |image: &MetadataImage| {
-            image.cluster().broker(id).filter(|it| it.epoch == heartbeat.epoch).map(|it| it.as_ref().clone())
+            image
+                .cluster()
+                .broker(id)
+                .filter(|broker| broker.epoch == heartbeat.epoch)
+                .map(|broker| broker.as_ref().clone())
         };
         let failed: Vec<_> = request.offline_log_dirs.iter().map(|id| DirectoryId(from_kafka(*id))).collect();
         if !failed.is_empty() {
             // The broker repeats this until the response confirms that it was written.
             self.migration.note_directories_failed(id, &failed);
             let without = |image: &MetadataImage| {
-                own_registration(image).filter(|it| !it.directories.iter().any(|directory| failed.contains(directory)))
+                own_registration(image)
+                    .filter(|broker| !broker.directories.iter().any(|directory| failed.contains(directory)))
             };
             self.wait_for_image(REGISTERED_WITHIN, without).await.map_err(KafkaError::code)?;
         }
+
         let mut registered = own_registration(&self.log.image()).ok_or(KafkaError::StaleBrokerEpoch.code())?;
         let done = |image: &MetadataImage| {
-            own_registration(image).filter(|it| is_heartbeat_settled(&heartbeat, departure, it, image, id))
+            own_registration(image).filter(|broker| is_heartbeat_settled(&heartbeat, departure, broker, image, id))
         };
         if let Ok(then) = self.wait_for_image(DONE_WITHIN, done).await {
             registered = then;
@@ -174,7 +187,7 @@ impl LifecycleService {
         let id = node(request.broker_id);
         let epoch = BrokerEpoch(request.broker_epoch);
         self.writer.write(WriteClass::BrokerLifecycle, |image| shut_down(image, id, epoch)).await?;
-        let leads_nothing = |image: &MetadataImage| (!leads(image, id)).then_some(());
+        let leads_nothing = |image: &MetadataImage| if leads(image, id) { None } else { Some(()) };
         match self.wait_for_image(LEADERSHIP_MOVED_WITHIN, leads_nothing).await {
             Err(KafkaError::RequestTimedOut) | Ok(()) => {}
             Err(error) => return Err(error),
@@ -218,7 +231,7 @@ impl LifecycleService {
             let sends_heartbeats = broker_registry::watched_czxid(broker.incarnation_id).is_none();
             sends_heartbeats && !(broker.fenced && broker.is_migrating_zk_broker)
         };
-        let expected = image.cluster().brokers().filter(|(_, it)| may_be_running(it)).map(|(id, _)| id);
+        let expected = image.cluster().brokers().filter(|(_, broker)| may_be_running(broker)).map(|(id, _)| id);
         let ended = self.heartbeat_tracker.lock().take_expired(epoch, expected, session, Instant::now());
         for id in ended {
             // A fenced broker has shut down cleanly, or was never unfenced.

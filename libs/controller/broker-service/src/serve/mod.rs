@@ -186,7 +186,8 @@ impl BrokerService {
         options: ServeOptions,
     ) -> Self {
         let watched = migration.watch_live_brokers();
-        let in_zookeeper = Arc::new(move || watched.borrow().iter().flat_map(|it| it.keys().copied()).collect());
+        let in_zookeeper =
+            Arc::new(move || watched.borrow().iter().flat_map(|brokers| brokers.keys().copied()).collect());
         let admission = Arc::new(BrokerAdmission::new(
             Arc::clone(&options.uncompared),
             in_zookeeper,
@@ -249,8 +250,8 @@ impl BrokerService {
         loop {
             tokio::time::sleep(LISTING_LOOK_EVERY).await;
             if !decide(&self.log.image()).is_empty() {
-                let writing = self.writer.write_unprompted(WriteClass::BrokerLifecycle, |it| {
-                    Ok(ControllerResult { records: decide(it), answer: () })
+                let writing = self.writer.write_unprompted(WriteClass::BrokerLifecycle, |image| {
+                    Ok(ControllerResult { records: decide(image), answer: () })
                 });
                 // Those that don't lead are refused, and the leader tries again.
                 _ = writing.await;
@@ -259,12 +260,10 @@ impl BrokerService {
     }
 
     async fn trigger_discovery(&self) {
-        let Some(among) = &self.options.relay_endpoints else { return std::future::pending().await };
+        let Some(relays) = &self.options.relay_endpoints else { return std::future::pending().await };
         let Self { log, writer, discoveries, .. } = self;
         let ServeOptions { node_id, deliveries, left_out, .. } = &self.options;
-        DiscoveryTrigger { own: *node_id, log, writer, presence: among, deliveries, discoveries, left_out }
-            .watch()
-            .await;
+        DiscoveryTrigger { own: *node_id, log, writer, relays, deliveries, discoveries, left_out }.watch().await;
     }
 
     /// Deletes the topics that were created for the proof, before the brokers get their own controller back. If that
@@ -301,19 +300,19 @@ impl BrokerService {
             let broker = image.cluster().broker(id).filter(|broker| broker.is_migrating_zk_broker && !broker.fenced);
             let Some(broker) = broker else { return BrokerEvidence::default() };
             let asks_here = watched_czxid(broker.incarnation_id).is_some();
-            let acts = asks_here.then(|| ObservedRequests {
-                is_left_out: left_out.contains(&id),
-                ..self.discoveries.read_requests(id, broker.epoch)
-            });
+            let observed_requests = if asks_here {
+                let requests = self.discoveries.read_requests(id, broker.epoch);
+                Some(ObservedRequests { is_left_out: left_out.contains(&id), ..requests })
+            } else {
+                None
+            };
+
             let delivery = deliveries.remove(&id);
             let answered = delivery.as_ref().map(|delivery| delivery.offline.clone()).unwrap_or_default();
             let offline = offline_partitions(&image, id, &answered);
             let has_failed = presence.log_dir_failures > 0 || !offline.is_empty();
-            BrokerEvidence {
-                delivery,
-                observed_requests: acts,
-                failed_directory: has_failed.then(|| PartitionNames::of(&image, &offline)),
-            }
+            let failed_directory = has_failed.then(|| PartitionNames::of(&image, &offline));
+            BrokerEvidence { delivery, observed_requests, failed_directory }
         };
         Some(alive.iter().map(|(id, presence)| (*id, evidence_for(*id, presence))).collect())
     }
@@ -333,95 +332,113 @@ impl BrokerService {
         {
             return Err(self.report_unauthorized(caller, request, version));
         }
+
         let Self { observing, lifecycle, partitions, admin, .. } = self;
-        Ok(match request {
+        let response = match request {
             Request::ApiVersions(_) => {
                 Response::ApiVersions(api_versions(&self.log.image(), self.options.migration_enable, version))
             }
-            Request::Fetch(it) => Response::Fetch(observing.fetch(it, version).await),
-            Request::FetchSnapshot(it) => Response::FetchSnapshot(observing.fetch_snapshot(it).await),
-            Request::DescribeQuorum(it) => Response::DescribeQuorum(observing.describe_quorum(it, version).await),
-            Request::DescribeCluster(it) => {
-                let mut answer = observing.describe_cluster(it, version).await;
-                if it.include_cluster_authorized_operations && answer.error_code == 0 {
+            Request::Fetch(request) => Response::Fetch(observing.fetch(request, version).await),
+            Request::FetchSnapshot(request) => Response::FetchSnapshot(observing.fetch_snapshot(request).await),
+            Request::DescribeQuorum(request) => {
+                Response::DescribeQuorum(observing.describe_quorum(request, version).await)
+            }
+            Request::DescribeCluster(request) => {
+                let mut answer = observing.describe_cluster(request, version).await;
+                if request.include_cluster_authorized_operations && answer.error_code == 0 {
                     answer.cluster_authorized_operations = admin.operations_on_cluster(caller);
                 }
                 Response::DescribeCluster(answer)
             }
-            Request::DescribeConfigs(it) => {
-                Response::DescribeConfigs(admin.describe_configs(caller, it, version, self.options.node_id))
+            Request::DescribeConfigs(request) => {
+                Response::DescribeConfigs(admin.describe_configs(caller, request, version, self.options.node_id))
             }
-            Request::DescribeAcls(it) => Response::DescribeAcls(admin.describe_acls(it)?),
-            Request::BrokerRegistration(it) => Response::BrokerRegistration(lifecycle.register(it).await),
-            Request::BrokerHeartbeat(it) => Response::BrokerHeartbeat(lifecycle.handle_heartbeat(it).await),
-            Request::ControlledShutdown(it) => Response::ControlledShutdown(lifecycle.shut_down(it).await?),
-            Request::UnregisterBroker(it) => {
-                Response::UnregisterBroker(lifecycle.unregister(NodeId(it.broker_id.0)).await?)
+            Request::DescribeAcls(request) => Response::DescribeAcls(admin.describe_acls(request)?),
+            Request::BrokerRegistration(request) => Response::BrokerRegistration(lifecycle.register(request).await),
+            Request::BrokerHeartbeat(request) => Response::BrokerHeartbeat(lifecycle.handle_heartbeat(request).await),
+            Request::ControlledShutdown(request) => Response::ControlledShutdown(lifecycle.shut_down(request).await?),
+            Request::UnregisterBroker(request) => {
+                Response::UnregisterBroker(lifecycle.unregister(NodeId(request.broker_id.0)).await?)
             }
-            Request::AlterPartition(it) => {
-                let answer = partitions.alter(it, version).await;
+            Request::AlterPartition(request) => {
+                let answer = partitions.alter(request, version).await;
                 // The ISRs of a broker that is always refused never grow.
                 let mut changes = answer.topics.iter().flat_map(|topic| &topic.partitions);
                 if answer.error_code == 0 && changes.any(|change| change.error_code == 0) {
-                    self.discoveries.note_request(node(it.broker_id), BrokerEpoch(it.broker_epoch), RequestKind::Isr);
+                    self.discoveries.note_request(
+                        node(request.broker_id),
+                        BrokerEpoch(request.broker_epoch),
+                        RequestKind::Isr,
+                    );
                 }
                 Response::AlterPartition(answer)
             }
-            Request::AssignReplicasToDirs(it) => {
-                Response::AssignReplicasToDirs(partitions.assign_directories(it).await)
+            Request::AssignReplicasToDirs(request) => {
+                Response::AssignReplicasToDirs(partitions.assign_directories(request).await)
             }
-            Request::AllocateProducerIds(it) => {
-                let answer = partitions.allocate_producer_ids(it).await;
+            Request::AllocateProducerIds(request) => {
+                let answer = partitions.allocate_producer_ids(request).await;
                 if answer.error_code == 0 {
                     self.discoveries.note_request(
-                        node(it.broker_id),
-                        BrokerEpoch(it.broker_epoch),
+                        node(request.broker_id),
+                        BrokerEpoch(request.broker_epoch),
                         RequestKind::ProducerIds,
                     );
                 }
                 Response::AllocateProducerIds(answer)
             }
-            Request::CreateTopics(it) => Response::CreateTopics(admin.create_topics(caller, it, version).await?),
-            Request::DeleteTopics(it) => Response::DeleteTopics(admin.delete_topics(caller, it, version).await?),
-            Request::CreatePartitions(it) => {
-                Response::CreatePartitions(admin.create_partitions(caller, it, version).await?)
+            Request::CreateTopics(request) => {
+                Response::CreateTopics(admin.create_topics(caller, request, version).await?)
             }
-            Request::AlterConfigs(it) => Response::AlterConfigs(admin.alter_configs(caller, it).await?),
-            Request::IncrementalAlterConfigs(it) => {
-                Response::IncrementalAlterConfigs(admin.incremental_alter_configs(caller, it).await?)
+            Request::DeleteTopics(request) => {
+                Response::DeleteTopics(admin.delete_topics(caller, request, version).await?)
             }
-            Request::AlterPartitionReassignments(it) => {
-                Response::AlterPartitionReassignments(admin.reassign(it).await?)
+            Request::CreatePartitions(request) => {
+                Response::CreatePartitions(admin.create_partitions(caller, request, version).await?)
             }
-            Request::ListPartitionReassignments(it) => {
-                Response::ListPartitionReassignments(admin.list_reassignments(it).await?)
+            Request::AlterConfigs(request) => Response::AlterConfigs(admin.alter_configs(caller, request).await?),
+            Request::IncrementalAlterConfigs(request) => {
+                Response::IncrementalAlterConfigs(admin.incremental_alter_configs(caller, request).await?)
             }
-            Request::ElectLeaders(it) => Response::ElectLeaders(admin.elect_leaders(it).await?),
-            Request::AlterClientQuotas(it) => Response::AlterClientQuotas(admin.alter_quotas(it).await?),
-            Request::AlterUserScramCredentials(it) => Response::AlterUserScramCredentials(admin.alter_scram(it).await?),
-            Request::CreateAcls(it) => Response::CreateAcls(admin.create_acls(it).await?),
-            Request::DeleteAcls(it) => Response::DeleteAcls(admin.delete_acls(it).await?),
-            Request::CreateDelegationToken(it) => {
-                Response::CreateDelegationToken(admin.create_token(caller, it, version).await?)
+            Request::AlterPartitionReassignments(request) => {
+                Response::AlterPartitionReassignments(admin.reassign(request).await?)
             }
-            Request::RenewDelegationToken(it) => Response::RenewDelegationToken(admin.renew_token(caller, it).await?),
-            Request::ExpireDelegationToken(it) => {
-                Response::ExpireDelegationToken(admin.expire_token(caller, it).await?)
+            Request::ListPartitionReassignments(request) => {
+                Response::ListPartitionReassignments(admin.list_reassignments(request).await?)
             }
-            Request::UpdateFeatures(it) => Response::UpdateFeatures(admin.update_features(it, version).await?),
+            Request::ElectLeaders(request) => Response::ElectLeaders(admin.elect_leaders(request).await?),
+            Request::AlterClientQuotas(request) => Response::AlterClientQuotas(admin.alter_quotas(request).await?),
+            Request::AlterUserScramCredentials(request) => {
+                Response::AlterUserScramCredentials(admin.alter_scram(request).await?)
+            }
+            Request::CreateAcls(request) => Response::CreateAcls(admin.create_acls(request).await?),
+            Request::DeleteAcls(request) => Response::DeleteAcls(admin.delete_acls(request).await?),
+            Request::CreateDelegationToken(request) => {
+                Response::CreateDelegationToken(admin.create_token(caller, request, version).await?)
+            }
+            Request::RenewDelegationToken(request) => {
+                Response::RenewDelegationToken(admin.renew_token(caller, request).await?)
+            }
+            Request::ExpireDelegationToken(request) => {
+                Response::ExpireDelegationToken(admin.expire_token(caller, request).await?)
+            }
+            Request::UpdateFeatures(request) => {
+                Response::UpdateFeatures(admin.update_features(request, version).await?)
+            }
             // Authentication is either complete or not needed, so these are not expected here.
             Request::SaslHandshake(_) | Request::SaslAuthenticate(_) => return Err(KafkaError::IllegalSaslState),
             // An envelope can't contain another one.
             Request::Envelope(_) => return Err(KafkaError::InvalidRequest),
-        })
+        };
+        Ok(response)
     }
 
     /// The error for a caller that lacks this permission on the cluster, after adding it to the report.
     fn report_unauthorized(&self, caller: &RequestCaller, request: &Request, version: i16) -> KafkaError {
         let (id, reads_log) = match request {
-            Request::BrokerRegistration(it) => (node(it.broker_id), false),
-            Request::Fetch(it) => (observer::replica_of(it, version), true),
-            Request::FetchSnapshot(it) => (node(it.replica_id), true),
+            Request::BrokerRegistration(request) => (node(request.broker_id), false),
+            Request::Fetch(request) => (observer::replica_of(request, version), true),
+            Request::FetchSnapshot(request) => (node(request.replica_id), true),
             _ => return KafkaError::ClusterAuthorizationFailed,
         };
         // Otherwise the migration would wait for a broker with the wrong user without a visible reason.
@@ -440,6 +457,7 @@ impl BrokerService {
             self.note_refusal(ListenerRefusal::of_envelope(KafkaError::ClusterAuthorizationFailed, caller));
             return refused(KafkaError::ClusterAuthorizationFailed);
         }
+
         let forwarded = match ForwardedRequest::open(envelope.clone()) {
             Ok(forwarded) => forwarded,
             Err(error) => {
@@ -451,6 +469,7 @@ impl BrokerService {
                 return refused(error);
             }
         };
+
         let ForwardedRequest { request, caller: client, .. } = &forwarded;
         tracing::debug!(principal = %client.principal, request = request.name(), "forwarded");
         let answer = match self.answer_direct(client, request, forwarded.version()).await {
@@ -517,7 +536,7 @@ impl BrokerServer {
     ) -> Result<(Self, impl Future<Output = ()> + Send + 'static), BindError> {
         let security = options.security.clone();
         let limits = options.limits;
-        let among = options.relay_endpoints.clone();
+        let relays = options.relay_endpoints.clone();
         let network = Arc::clone(&options.network);
         let service = Arc::new(BrokerService::new(log, migration, writer, options));
         let clone_service = || Arc::<BrokerService>::clone(&service);
@@ -525,33 +544,34 @@ impl BrokerServer {
         let port = port.map_err(|reason| BindError { address: listen.to_owned(), broker_listener: None, reason })?;
         let address = port.address;
         let mut ports = vec![port];
-        let verified = among
+
+        let verified = relays
             .as_ref()
-            .map(|it| Arc::new(VerifiedBrokers::new(it.inter_broker_listener.clone(), it.channel.clone())));
-        for (name, listener) in among.iter().flat_map(|among| &among.listeners) {
-            let RelayListener { endpoint, bound_address, has_foreign_builder, security, uses_mtls: by_certificate } =
-                listener;
+            .map(|relays| Arc::new(VerifiedBrokers::new(relays.inter_broker_listener.clone(), relays.channel.clone())));
+        for (name, listener) in relays.iter().flat_map(|relays| &relays.listeners) {
+            let RelayListener { endpoint, bound_address, has_foreign_builder, security, uses_mtls } = listener;
             let at = bound_address.clone().unwrap_or_else(|| format!("{}:{}", endpoint.host, endpoint.port));
-            let channel = among.as_ref().map(|among| among.channel.clone()).unwrap_or_default();
+            let channel = relays.as_ref().map(|relays| relays.channel.clone()).unwrap_or_default();
             let log = Arc::clone(&service.log);
-            let login = match (by_certificate, endpoint.security_protocol >= SASL_PLAINTEXT) {
+            let login = match (uses_mtls, endpoint.security_protocol >= SASL_PLAINTEXT) {
                 (true, _) => ClientLogin::Certificate,
                 (false, true) => ClientLogin::Sasl,
                 (false, false) => ClientLogin::None,
             };
-            let verified = verified.clone().filter(|_| matches!(login, ClientLogin::Sasl));
-            let neighbours =
+            let verified = if matches!(login, ClientLogin::Sasl) { verified.clone() } else { None };
+            let targets =
                 Arc::new(RegisteredBrokers::new(log, name.clone(), listener, channel, verified, &service.options));
+
             let handler: Arc<dyn RequestHandler> =
                 if *has_foreign_builder { Arc::new(LoginService(clone_service())) } else { clone_service() };
-            let port =
-                wire::listen_as_relay(&*network, &at, handler, limits, security.clone(), login, neighbours).await;
+            let port = wire::listen_as_relay(&*network, &at, handler, limits, security.clone(), login, targets).await;
             ports.push(port.map_err(|reason| BindError {
                 address: at,
                 broker_listener: Some(name.clone()),
                 reason,
             })?);
         }
+
         let running = Arc::clone(&service);
         Ok((Self { address, service, _ports: ports }, async move { running.run().await }))
     }

@@ -150,14 +150,13 @@ impl ObserverService {
     }
 
     fn endpoint_of(&self, leader: Option<NodeId>) -> Vec<fetch_response::NodeEndpoint> {
-        let advertised = leader.and_then(|leader| Some((leader, self.advertised.get(&leader)?)));
-        let endpoint = advertised.map(|(leader, at)| {
-            fetch_response::NodeEndpoint::default()
-                .with_node_id(broker(leader))
-                .with_host(text(&at.host))
-                .with_port(at.port.into())
-        });
-        endpoint.into_iter().collect()
+        let Some(leader) = leader else { return Vec::new() };
+        let Some(at) = self.advertised.get(&leader) else { return Vec::new() };
+        let endpoint = fetch_response::NodeEndpoint::default()
+            .with_node_id(broker(leader))
+            .with_host(text(&at.host))
+            .with_port(at.port.into());
+        vec![endpoint]
     }
 
     /// The partition's part of the response, and the leader.
@@ -178,6 +177,7 @@ impl ObserverService {
             (data.with_current_leader(leader), now.leader)
         };
         let refused = |(error, now): FetchRefusal| with_leader_info(data.clone().with_error_code(error.code()), now);
+
         let checked = self.check_leader_epoch(asked.current_leader_epoch).await;
         if !matches!(checked, Err((KafkaError::NotLeaderOrFollower, _))) {
             let has_a_log =
@@ -188,6 +188,7 @@ impl ObserverService {
             Ok(now) => now,
             Err(refusal) => return refused(refusal),
         };
+
         let mut seen = Offset::ZERO;
         while !self.admission.may_fetch(&self.log.image(), replica) {
             match timeout_at(until, self.log.wait_for_commit(seen)).await {
@@ -195,6 +196,7 @@ impl ObserverService {
                 _ => return with_leader_info(data, now),
             }
         }
+
         let fetched = loop {
             match self.log.fetch(follower, BYTES_MAX).await {
                 Ok(FetchOutcome::Batches { bytes, high_watermark, .. })
@@ -235,6 +237,7 @@ impl ObserverService {
                 }
             }
         };
+
         let start = self.log.extent().epochs.first().map_or(0, |(_, start)| start.0);
         let data = data.clone().with_log_start_offset(start);
         let data = match fetched {
@@ -272,7 +275,8 @@ impl ObserverService {
             return;
         }
         self.catch_up_starts.lock().remove(&replica);
-        let (now, at) = (Instant::now(), now());
+        let now = Instant::now();
+        let at = super::now();
         let mut observers = self.observers.lock();
         observers.retain(|_, observer| now.duration_since(observer.fetched) < OBSERVER_SESSION_TIMEOUT);
         let before = observers.get(&replica).and_then(|observer| observer.caught_up_at);
@@ -288,10 +292,11 @@ impl ObserverService {
         let [topic] = &request.topics[..] else {
             return response.with_error_code(KafkaError::UnknownTopicOrPartition.code());
         };
-        let asked = topic.partitions.iter().find(|asked| asked.partition == 0 && topic.name.as_str() == METADATA_TOPIC);
-        let Some(asked) = asked.filter(|_| topic.partitions.len() == 1) else {
-            return response.with_error_code(KafkaError::UnknownTopicOrPartition.code());
+        let asked = match &topic.partitions[..] {
+            [asked] if asked.partition == 0 && topic.name.as_str() == METADATA_TOPIC => asked,
+            _ => return response.with_error_code(KafkaError::UnknownTopicOrPartition.code()),
         };
+
         let id = SnapshotId {
             end_offset: Offset(asked.snapshot_id.end_offset),
             epoch: KRaftLeaderEpoch(asked.snapshot_id.epoch),
@@ -311,6 +316,7 @@ impl ObserverService {
                 Err(error) => (data.with_error_code(error.code()), now),
             },
         };
+
         let leader = fetch_snapshot_response::LeaderIdAndEpoch::default()
             .with_leader_id(broker(now.leader.unwrap_or(NodeId::NONE)))
             .with_leader_epoch(now.epoch.0);
@@ -344,12 +350,14 @@ impl ObserverService {
         version: i16,
     ) -> DescribeQuorumResponse {
         let response = DescribeQuorumResponse::default();
-        let asked = request.topics.first().and_then(|topic| Some((topic, topic.partitions.first()?)));
-        if !asked.is_some_and(|(topic, partition)| {
-            topic.topic_name.as_str() == METADATA_TOPIC && partition.partition_index == 0
-        }) {
+        let asks_for_metadata_log = request.topics.first().is_some_and(|topic| {
+            let is_partition_zero = topic.partitions.first().is_some_and(|partition| partition.partition_index == 0);
+            topic.topic_name.as_str() == METADATA_TOPIC && is_partition_zero
+        });
+        if !asks_for_metadata_log {
             return response.with_error_code(KafkaError::UnknownTopicOrPartition.code());
         }
+
         let data = describe_quorum_response::PartitionData::default();
         let data = match self.check_leads().await {
             Err((_, now)) => data
@@ -366,6 +374,7 @@ impl ObserverService {
                     .with_observers(self.described_observers())
             }
         };
+
         let nodes = self.advertised.iter().map(|(id, at)| {
             let listener = describe_quorum_response::Listener::default()
                 .with_name(text(&at.listener))
@@ -397,7 +406,10 @@ impl ObserverService {
             let why = "this is a controller: ask a broker about brokers";
             return response.with_error_code(error.code()).with_error_message(Some(text(why)));
         }
-        let leader = self.check_leads().await.map_or_else(|(_, now)| now.leader, |_| Some(self.own));
+        let leader = match self.check_leads().await {
+            Ok(_) => Some(self.own),
+            Err((_, now)) => now.leader,
+        };
         let controllers = self.advertised.iter().map(|(id, at)| {
             DescribeClusterBroker::default()
                 .with_broker_id(broker(*id))
@@ -423,11 +435,15 @@ impl ObserverService {
                 let heard = member
                     .since_last_message
                     .map(|silent| at.0 - i64::try_from(silent.as_millis()).unwrap_or(i64::MAX));
-                let caught_up = heard.filter(|_| end.is_some_and(|end| end >= high_watermark));
-                let directory = member.directory_id.filter(|_| version >= 2);
+                let is_caught_up = end.is_some_and(|end| end >= high_watermark);
+                let caught_up = if is_caught_up { heard } else { None };
+                let directory = match member.directory_id {
+                    Some(id) if version >= 2 => to_kafka(id.0),
+                    _ => uuid::Uuid::nil(),
+                };
                 describe_quorum_response::ReplicaState::default()
                     .with_replica_id(broker(member.id))
-                    .with_replica_directory_id(directory.map_or(uuid::Uuid::nil(), |id| to_kafka(id.0)))
+                    .with_replica_directory_id(directory)
                     .with_log_end_offset(end.map_or(-1, |end| end.0))
                     .with_last_fetch_timestamp(heard.unwrap_or(-1))
                     .with_last_caught_up_timestamp(caught_up.unwrap_or(-1))
@@ -465,5 +481,6 @@ fn only_partition(request: &FetchRequest, version: i16) -> Option<&FetchPartitio
 
 /// The id of the observer.
 pub(super) fn replica_of(request: &FetchRequest, version: i16) -> NodeId {
-    node(if version >= 15 { request.replica_state.replica_id } else { request.replica_id })
+    let id = if version >= 15 { request.replica_state.replica_id } else { request.replica_id };
+    node(id)
 }

@@ -50,10 +50,10 @@ type ZooKeeperPresence = watch::Receiver<Option<BTreeMap<NodeId, BrokerPresence>
 /// The brokers in the image that are alive in ZooKeeper mode.
 pub fn live_zk_mode_brokers(migration: &MigrationHandle, image: &MetadataImage) -> BTreeSet<NodeId> {
     let ended = migration.ended_broker_runs(image);
-    let there = migration.watch_live_brokers();
-    let there = there.borrow();
-    let there = there.as_ref().map(|there| there.keys().copied());
-    alive_in_zookeeper(image, there, |id| ended.contains(&id))
+    let watched = migration.watch_live_brokers();
+    let registered = watched.borrow();
+    let ids = registered.as_ref().map(|brokers| brokers.keys().copied());
+    alive_in_zookeeper(image, ids, |id| ended.contains(&id))
 }
 
 /// When a replica that is not in sync may lead, in addition to the settings of topics and the cluster's defaults for
@@ -97,8 +97,8 @@ impl PartitionService {
         let id = node(request.broker_id);
         let epoch = BrokerEpoch(request.broker_epoch);
         let decide = |image: &_| {
-            let there = live_zk_mode_brokers(&self.migration, image);
-            let fitness = ClusterFitness { image, in_zookeeper: Some(&there) };
+            let alive = live_zk_mode_brokers(&self.migration, image);
+            let fitness = ClusterFitness { image, in_zookeeper: Some(&alive) };
             alter_partitions(&fitness, id, epoch, &convert_isr_changes(request, version, image)?, version)
         };
         match self.writer.write(WriteClass::LeaderAndIsr, decide).await {
@@ -130,8 +130,8 @@ impl PartitionService {
         let epoch = BrokerEpoch(request.broker_epoch);
         let places: Vec<_> = directory_assignments(request).collect();
         let decide = |image: &_| {
-            let there = live_zk_mode_brokers(&self.migration, image);
-            let fitness = ClusterFitness { image, in_zookeeper: Some(&there) };
+            let alive = live_zk_mode_brokers(&self.migration, image);
+            let fitness = ClusterFitness { image, in_zookeeper: Some(&alive) };
             assign_directories(&fitness, self.unclean.by_default, id, epoch, &places)
         };
         match self.writer.write(WriteClass::LeaderAndIsr, decide).await {
@@ -183,8 +183,8 @@ impl PartitionService {
                     continue;
                 }
                 let decide = |image: &_| {
-                    let there = live_zk_mode_brokers(&self.migration, image);
-                    let fitness = ClusterFitness { image, in_zookeeper: Some(&there) };
+                    let alive = live_zk_mode_brokers(&self.migration, image);
+                    let fitness = ClusterFitness { image, in_zookeeper: Some(&alive) };
                     let records = follow_offline_replicas(&fitness, self.unclean.by_default, id, &offline);
                     Ok(ControllerResult { answer: !records.is_empty(), records })
                 };
@@ -204,8 +204,8 @@ impl PartitionService {
         loop {
             tokio::time::sleep(every).await;
             let decide = |image: &_| {
-                let there = live_zk_mode_brokers(&self.migration, image);
-                let fitness = ClusterFitness { image, in_zookeeper: Some(&there) };
+                let alive = live_zk_mode_brokers(&self.migration, image);
+                let fitness = ClusterFitness { image, in_zookeeper: Some(&alive) };
                 let records = rebalance_leaders(&fitness, imbalance_percent, &unreachable());
                 let answer = records.len();
                 Ok(ControllerResult { records, answer })
@@ -221,13 +221,13 @@ impl PartitionService {
     /// Runs due elections. Returns the delay until the next check; `None` for at once, because something was written.
     async fn elect(&self, epoch: KRaftLeaderEpoch, elections: &Mutex<ElectionScanner>) -> Option<Duration> {
         let decide = |image: &_| {
-            let there = live_zk_mode_brokers(&self.migration, image);
-            let fitness = ClusterFitness { image, in_zookeeper: Some(&there) };
+            let alive = live_zk_mode_brokers(&self.migration, image);
+            let fitness = ClusterFitness { image, in_zookeeper: Some(&alive) };
             let mut elections = elections.lock();
             let records = elections.find_due(&fitness, self.unclean.by_default, RECORDS_PER_BATCH_MAX);
             // A broker that is down keeps its partitions until it is fenced.
             let is_gone = |id, broker: &BrokerRegistration| {
-                broker.is_migrating_zk_broker && !broker.fenced && !there.contains(&id)
+                broker.is_migrating_zk_broker && !broker.fenced && !alive.contains(&id)
             };
             let answer = (records.len(), image.cluster().brokers().any(|(id, broker)| is_gone(id, broker)));
             Ok(ControllerResult { records, answer })
@@ -259,7 +259,7 @@ impl PartitionService {
         now: LeaderAndEpoch,
         image: &MetadataImage,
         ended: &BTreeSet<NodeId>,
-        there: &mut ZooKeeperPresence,
+        zk_presence: &mut ZooKeeperPresence,
         look_again: Duration,
     ) -> metadata_core::error::Result<()> {
         let mut end = image.position().end_offset;
@@ -271,7 +271,7 @@ impl PartitionService {
                 () = tokio::time::sleep(RUNS_CHECKED_EVERY), if now.active => {}
                 committed = self.log.wait_for_commit(end) => end = committed?,
                 other = self.log.wait_for_leadership(Some(now)) => return other.map(drop),
-                changed = there.changed() => match changed {
+                changed = zk_presence.changed() => match changed {
                     Ok(()) => return Ok(()),
                     // The watch on ZooKeeper has ended.
                     Err(_) => std::future::pending().await,
@@ -293,7 +293,7 @@ fn convert_isr_changes(
 ) -> Result<Vec<(TopicPartition, alter_partition::IsrChange)>, KafkaError> {
     let mut all = Vec::new();
     for topic in &request.topics {
-        let by_name = image.topics().id(&topic.topic_name).filter(|_| version < 2);
+        let by_name = if version < 2 { image.topics().id(&topic.topic_name) } else { None };
         let topic_id = by_name.unwrap_or(TopicId(from_kafka(topic.topic_id)));
         for asked in &topic.partitions {
             let place = TopicPartition { topic_id, partition: PartitionId(asked.partition_index) };
@@ -304,9 +304,10 @@ fn convert_isr_changes(
 }
 
 fn convert_isr_change(asked: &Asked) -> Result<alter_partition::IsrChange, KafkaError> {
-    let known = |epoch: i64| (epoch >= 0).then_some(BrokerEpoch(epoch));
+    let known = |epoch: i64| if epoch >= 0 { Some(BrokerEpoch(epoch)) } else { None };
     // Before version 3 it contains only the ids.
-    let with_epochs = asked.new_isr_with_epochs.iter().map(|it| (node(it.broker_id), known(it.broker_epoch)));
+    let with_epochs =
+        asked.new_isr_with_epochs.iter().map(|member| (node(member.broker_id), known(member.broker_epoch)));
     let isr = asked.new_isr.iter().map(|id| (node(*id), None)).chain(with_epochs).collect();
     Ok(alter_partition::IsrChange {
         leader_epoch: LeaderEpoch(asked.leader_epoch),

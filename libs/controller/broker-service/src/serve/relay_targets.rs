@@ -138,9 +138,9 @@ impl RelayTargets for RegisteredBrokers {
 
     async fn describe_self(&self) -> Option<MetadataResponseBroker> {
         let leads = self.log.wait_for_leadership(None).await.ok()?.active;
-        let is_listed =
-            leads && self.log.image().cluster().brokers().any(|(_, it)| it.is_migrating_zk_broker && !it.fenced);
-        is_listed.then(|| entry_of(self.own.0, &self.own.1))
+        let is_listed = leads
+            && self.log.image().cluster().brokers().any(|(_, broker)| broker.is_migrating_zk_broker && !broker.fenced);
+        if is_listed { Some(entry_of(self.own.0, &self.own.1)) } else { None }
     }
 
     fn delegation_token_owner(&self, token_id: &str) -> Option<KafkaPrincipal> {
@@ -193,11 +193,13 @@ fn needs_brokers_classes(
 
 /// Before the copy, the log does not have the ACLs that the brokers apply.
 fn may_authorize_by_host(image: &MetadataImage, authorizer: &AclAuthorizer, user: Option<&KafkaPrincipal>) -> bool {
-    image.zk_migration_state() == ZkMigrationState::PreMigration
-        || user.map_or_else(
-            || image.acls().has_host_specific_entry(),
-            |user| authorizer.may_depend_on_host(image.acls(), user),
-        )
+    if image.zk_migration_state() == ZkMigrationState::PreMigration {
+        return true;
+    }
+    match user {
+        Some(user) => authorizer.may_depend_on_host(image.acls(), user),
+        None => image.acls().has_host_specific_entry(),
+    }
 }
 
 #[cfg(test)]

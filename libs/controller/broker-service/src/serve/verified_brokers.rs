@@ -39,17 +39,23 @@ impl VerifiedBrokers {
     pub(super) async fn select(&self, image: &MetadataImage, candidates: &[NodeId]) -> Vec<NodeId> {
         let brokers: Vec<_> = candidates.iter().filter_map(|id| Some((*id, &**image.cluster().broker(*id)?))).collect();
         self.verdicts.send_modify(|verdicts| {
-            verdicts.retain(|(id, run), _| image.cluster().broker(*id).is_some_and(|it| it.incarnation_id == *run));
-            brokers.iter().for_each(|(id, broker)| self.start_verification(verdicts, *id, broker));
+            verdicts
+                .retain(|(id, run), _| image.cluster().broker(*id).is_some_and(|broker| broker.incarnation_id == *run));
+            for (id, broker) in &brokers {
+                self.start_verification(verdicts, *id, broker);
+            }
         });
         let brokers_in_state = |verdicts: &VerificationStates, is_meant: fn(&VerificationState) -> bool| {
-            let found = brokers.iter().filter(|(id, it)| verdicts.get(&(*id, it.incarnation_id)).is_some_and(is_meant));
+            let found =
+                brokers.iter().filter(|(id, broker)| verdicts.get(&(*id, broker.incarnation_id)).is_some_and(is_meant));
             found.map(|(id, _)| *id).collect::<Vec<_>>()
         };
-        let verified =
-            |verdicts: &VerificationStates| brokers_in_state(verdicts, |it| matches!(it, VerificationState::Verified));
+        let verified = |verdicts: &VerificationStates| {
+            brokers_in_state(verdicts, |state| matches!(state, VerificationState::Verified))
+        };
         let is_settled = |all: &VerificationStates| {
-            !verified(all).is_empty() || brokers_in_state(all, |it| matches!(it, VerificationState::Pending)).is_empty()
+            !verified(all).is_empty()
+                || brokers_in_state(all, |state| matches!(state, VerificationState::Pending)).is_empty()
         };
         self.verdicts.subscribe().wait_for(is_settled).await.map(|all| verified(&all)).unwrap_or_default()
     }

@@ -20,17 +20,17 @@ impl AdminService {
     ) -> Result<CreateAclsResponse, KafkaError> {
         self.require_authorizer()?;
         let mut entries = Vec::with_capacity(request.creations.len());
-        for it in &request.creations {
+        for creation in &request.creations {
             let entry = AccessControlEntry {
                 pattern: ResourcePattern {
-                    resource_type: it.resource_type,
-                    name: it.resource_name.as_str().into(),
-                    pattern_type: it.resource_pattern_type,
+                    resource_type: creation.resource_type,
+                    name: creation.resource_name.as_str().into(),
+                    pattern_type: creation.resource_pattern_type,
                 },
-                principal: it.principal.as_str().into(),
-                host: it.host.as_str().into(),
-                operation: it.operation,
-                permission_type: it.permission_type,
+                principal: creation.principal.as_str().into(),
+                host: creation.host.as_str().into(),
+                operation: creation.operation,
+                permission_type: creation.permission_type,
             };
             entries.push((AclId(generate_id()?), entry));
         }
@@ -48,14 +48,14 @@ impl AdminService {
         request: &DeleteAclsRequest,
     ) -> Result<DeleteAclsResponse, KafkaError> {
         self.require_authorizer()?;
-        let filters = request.filters.iter().map(|it| AclFilter {
-            resource_type: it.resource_type_filter,
-            resource_name: it.resource_name_filter.as_ref().map(|name| name.to_string()),
-            pattern_type: it.pattern_type_filter,
-            principal: it.principal_filter.as_ref().map(|principal| principal.to_string()),
-            host: it.host_filter.as_ref().map(|host| host.to_string()),
-            operation: it.operation,
-            permission_type: it.permission_type,
+        let filters = request.filters.iter().map(|filter| AclFilter {
+            resource_type: filter.resource_type_filter,
+            resource_name: filter.resource_name_filter.as_ref().map(|name| name.to_string()),
+            pattern_type: filter.pattern_type_filter,
+            principal: filter.principal_filter.as_ref().map(|principal| principal.to_string()),
+            host: filter.host_filter.as_ref().map(|host| host.to_string()),
+            operation: filter.operation,
+            permission_type: filter.permission_type,
         });
         let filters: Vec<_> = filters.collect();
         let decide = |fitness: &ClusterFitness<'_>| Ok(acls::delete(fitness.image, &filters));

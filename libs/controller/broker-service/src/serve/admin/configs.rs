@@ -20,18 +20,18 @@ impl AdminService {
         caller: &RequestCaller,
         request: &IncrementalAlterConfigsRequest,
     ) -> Result<IncrementalAlterConfigsResponse, KafkaError> {
-        let wanted = request.resources.iter().map(|it| {
-            let resource = resource(it.resource_type, &it.resource_name);
+        let wanted = request.resources.iter().map(|asked| {
+            let resource = resource(asked.resource_type, &asked.resource_name);
             let ops =
-                it.configs.iter().map(|config| Ok((config.name.to_string(), op(config)?))).collect::<Result<_, _>>();
+                asked.configs.iter().map(|config| Ok((config.name.to_string(), op(config)?))).collect::<Result<_, _>>();
             ops.map(|ops| ConfigAlteration { resource, ops, replaces_all: false })
         });
         let outcomes = self.alter_resources(caller, request.validate_only, wanted.collect()).await?;
-        let responses = request.resources.iter().zip(outcomes).map(|(it, outcome)| {
+        let responses = request.resources.iter().zip(outcomes).map(|(asked, outcome)| {
             let (code, message) = code_and_message(&outcome);
             incremental_alter_configs_response::AlterConfigsResourceResponse::default()
-                .with_resource_type(it.resource_type)
-                .with_resource_name(it.resource_name.clone())
+                .with_resource_type(asked.resource_type)
+                .with_resource_name(asked.resource_name.clone())
                 .with_error_code(code)
                 .with_error_message(message)
         });
@@ -43,20 +43,19 @@ impl AdminService {
         caller: &RequestCaller,
         request: &AlterConfigsRequest,
     ) -> Result<AlterConfigsResponse, KafkaError> {
-        let wanted = request.resources.iter().map(|it| {
-            let resource = resource(it.resource_type, &it.resource_name);
-            let ops = it
-                .configs
-                .iter()
-                .map(|config| Ok((config.name.to_string(), set(&config.name, config.value.as_ref())?)));
+        let wanted = request.resources.iter().map(|asked| {
+            let resource = resource(asked.resource_type, &asked.resource_name);
+            let ops = asked.configs.iter().map(|config| {
+                Ok((config.name.to_string(), ConfigOp::Set(required_value(&config.name, config.value.as_ref())?)))
+            });
             Ok(ConfigAlteration { resource, ops: ops.collect::<Result<_, ApiError>>()?, replaces_all: true })
         });
         let outcomes = self.alter_resources(caller, request.validate_only, wanted.collect()).await?;
-        let responses = request.resources.iter().zip(outcomes).map(|(it, outcome)| {
+        let responses = request.resources.iter().zip(outcomes).map(|(asked, outcome)| {
             let (code, message) = code_and_message(&outcome);
             alter_configs_response::AlterConfigsResourceResponse::default()
-                .with_resource_type(it.resource_type)
-                .with_resource_name(it.resource_name.clone())
+                .with_resource_type(asked.resource_type)
+                .with_resource_name(asked.resource_name.clone())
                 .with_error_code(code)
                 .with_error_message(message)
         });
@@ -70,17 +69,19 @@ impl AdminService {
         validate_only: bool,
         wanted: Vec<Result<ConfigAlteration, ApiError>>,
     ) -> Result<Vec<Result<(), ApiError>>, KafkaError> {
-        let may = |alteration: ConfigAlteration| match alteration.resource.resource_type {
+        let check_allowed = |alteration: ConfigAlteration| match alteration.resource.resource_type {
             ConfigResourceType::Topic => {
                 let name = &alteration.resource.name;
-                let may = self.authorize(caller, AclAction::on_topic(Operation::AlterConfigs, name));
-                if may { Ok(alteration) } else { Err(topic_denied(Operation::AlterConfigs, name)) }
+                let is_allowed = self.authorize(caller, AclAction::on_topic(Operation::AlterConfigs, name));
+                if is_allowed { Ok(alteration) } else { Err(topic_denied(Operation::AlterConfigs, name)) }
             }
             _ if self.authorize(caller, AclAction::on_cluster(Operation::AlterConfigs)) => Ok(alteration),
             _ => Err(ApiError::new(KafkaError::ClusterAuthorizationFailed, "not allowed: AlterConfigs on the cluster")),
         };
-        let wanted: Vec<Result<ConfigAlteration, ApiError>> = wanted.into_iter().map(|it| it.and_then(may)).collect();
-        let allowed: Vec<ConfigAlteration> = wanted.iter().filter_map(|it| it.as_ref().ok().cloned()).collect();
+        let wanted: Vec<Result<ConfigAlteration, ApiError>> =
+            wanted.into_iter().map(|alteration| alteration.and_then(check_allowed)).collect();
+        let allowed: Vec<ConfigAlteration> =
+            wanted.iter().filter_map(|alteration| alteration.as_ref().ok().cloned()).collect();
         let topics = &self.topic_defaults();
         let controllers = &self.options.controllers;
         let decide = |fitness: &ClusterFitness<'_>| Ok(alter_configs(fitness.image, topics, controllers, &allowed));
@@ -97,24 +98,24 @@ fn resource(code: i8, name: &str) -> ConfigResource {
     ConfigResource { resource_type: ConfigResourceType::from_code(code), name: name.into() }
 }
 
-fn set(name: &str, value: Option<&StrBytes>) -> Result<ConfigOp, ApiError> {
-    let none = || ApiError::new(KafkaError::InvalidRequest, format!("config {name} has no value: delete it instead"));
-    value.map(|value| ConfigOp::Set(value.to_string())).ok_or_else(none)
+fn required_value(name: &str, value: Option<&StrBytes>) -> Result<String, ApiError> {
+    match value {
+        Some(value) => Ok(value.to_string()),
+        None => {
+            Err(ApiError::new(KafkaError::InvalidRequest, format!("config {name} has no value: delete it instead")))
+        }
+    }
 }
 
 /// Kafka's codes: `AlterConfigOp.OpType`.
 fn op(config: &incremental_alter_configs_request::AlterableConfig) -> Result<ConfigOp, ApiError> {
     let name = &config.name;
-    let op = match config.config_operation {
-        1 => return Ok(ConfigOp::Delete),
-        code @ (0 | 2 | 3) => (code, set(name, config.value.as_ref())?),
-        code => {
-            return Err(ApiError::new(KafkaError::InvalidRequest, format!("operation {code} on {name} is unknown")));
-        }
-    };
-    Ok(match op {
-        (2, ConfigOp::Set(values)) => ConfigOp::Append(values),
-        (3, ConfigOp::Set(values)) => ConfigOp::Subtract(values),
-        (_, set) => set,
-    })
+    let value = || required_value(name, config.value.as_ref());
+    match config.config_operation {
+        0 => Ok(ConfigOp::Set(value()?)),
+        1 => Ok(ConfigOp::Delete),
+        2 => Ok(ConfigOp::Append(value()?)),
+        3 => Ok(ConfigOp::Subtract(value()?)),
+        code => Err(ApiError::new(KafkaError::InvalidRequest, format!("operation {code} on {name} is unknown"))),
+    }
 }

@@ -45,6 +45,7 @@ impl AdminService {
             operation: request.operation,
             permission_type: request.permission_type,
         };
+
         let image = self.log.image();
         let found = match find(&image, &filter) {
             Ok(found) => found,
@@ -53,6 +54,7 @@ impl AdminService {
                 return Ok(DescribeAclsResponse::default().with_error_code(code).with_error_message(message));
             }
         };
+
         let mut resources: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for (_, entry) in found {
             let description = AclDescription::default()
@@ -81,11 +83,11 @@ impl AdminService {
         own: NodeId,
     ) -> DescribeConfigsResponse {
         let image = self.log.image();
-        let results = request.resources.iter().map(|it| {
-            let described = self.describe_resource(caller, &image, it, own);
+        let results = request.resources.iter().map(|resource| {
+            let described = self.describe_resource(caller, &image, resource, own);
             let (code, message) = code_and_message(&described);
-            let resource_type = ConfigResourceType::from_code(it.resource_type);
-            let wanted = it.configuration_keys.as_ref().filter(|keys| !keys.is_empty());
+            let resource_type = ConfigResourceType::from_code(resource.resource_type);
+            let wanted = resource.configuration_keys.as_ref().filter(|keys| !keys.is_empty());
             let mut configs = described.unwrap_or_default();
             configs.retain(|config| wanted.is_none_or(|keys| keys.iter().any(|key| key.as_str() == config.name)));
             let configs = configs.into_iter().map(|config| {
@@ -96,8 +98,8 @@ impl AdminService {
             DescribeConfigsResult::default()
                 .with_error_code(code)
                 .with_error_message(message)
-                .with_resource_type(it.resource_type)
-                .with_resource_name(it.resource_name.clone())
+                .with_resource_type(resource.resource_type)
+                .with_resource_name(resource.resource_name.clone())
                 .with_configs(configs.collect())
         });
         DescribeConfigsResponse::default().with_results(results.collect())
@@ -186,9 +188,10 @@ fn entry(
 ) -> DescribeConfigsResourceResult {
     let DescribedConfig { name, value, source } = config;
     let is_sensitive = is_sensitive(resource_type, name);
-    let value = value.as_deref().filter(|_| !is_sensitive).map(text);
+    let value = if is_sensitive { None } else { value.as_deref().map(text) };
     let synonym =
         DescribeConfigsSynonym::default().with_name(text(name)).with_value(value.clone()).with_source(*source as i8);
+    let synonyms = if with_synonyms { vec![synonym] } else { Vec::new() };
     let def = ConfigDefs::of(resource_type).and_then(|defs| defs.resolve_name(name));
     DescribeConfigsResourceResult::default()
         .with_name(text(name))
@@ -196,7 +199,7 @@ fn entry(
         .with_is_sensitive(is_sensitive)
         .with_config_source(*source as i8)
         .with_config_type(def.map_or(0, |def| def.config_type.code()))
-        .with_synonyms(if with_synonyms { vec![synonym] } else { Vec::new() })
+        .with_synonyms(synonyms)
 }
 
 #[cfg(test)]

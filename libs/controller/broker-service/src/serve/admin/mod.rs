@@ -217,17 +217,18 @@ impl AdminService {
         let wanted: Vec<_> = request
             .feature_updates
             .iter()
-            .map(|it| features::FeatureUpdate {
-                name: it.feature.to_string(),
-                level: it.max_version_level,
-                direction: match (version, it.upgrade_type) {
-                    (0, _) if it.allow_downgrade => Some(UpgradeType::Down),
+            .map(|update| features::FeatureUpdate {
+                name: update.feature.to_string(),
+                level: update.max_version_level,
+                direction: match (version, update.upgrade_type) {
+                    (0, _) if update.allow_downgrade => Some(UpgradeType::Down),
                     (0, _) | (_, 1) => Some(UpgradeType::Up),
                     (_, 2 | 3) => Some(UpgradeType::Down),
                     _ => None,
                 },
             })
             .collect();
+
         let voters = self.migration.watch().borrow().voters.clone();
         let others = voters
             .into_iter()
@@ -239,13 +240,14 @@ impl AdminService {
             Ok(ControllerResult { records, answer: decided.answer })
         };
         let outcomes = self.writer.write(WriteClass::MetadataVersion, decide).await?;
-        let result = |(it, outcome): (
+
+        let result = |(update, outcome): (
             &kafka_protocol::messages::update_features_request::FeatureUpdateKey,
             Result<(), ApiError>,
         )| {
             let (code, message) = code_and_message(&outcome);
             update_features_response::UpdatableFeatureResult::default()
-                .with_feature(it.feature.clone())
+                .with_feature(update.feature.clone())
                 .with_error_code(code)
                 .with_error_message(message)
         };
@@ -256,7 +258,10 @@ impl AdminService {
     /// Deletes expired delegation tokens while this controller leads. Runs until it is dropped.
     pub(super) async fn sweep_expired_tokens(&self) {
         // Tokens may exist even if this controller can't create any.
-        let every = self.options.tokens.as_ref().map_or(EXPIRY_CHECK_DEFAULT, |tokens| tokens.check_expiry_every);
+        let every = match &self.options.tokens {
+            Some(tokens) => tokens.check_expiry_every,
+            None => EXPIRY_CHECK_DEFAULT,
+        };
         loop {
             let sweep = |image: &MetadataImage| {
                 let records: Vec<MetadataRecord> = sweep(image, now());

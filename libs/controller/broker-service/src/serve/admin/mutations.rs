@@ -72,6 +72,7 @@ impl RequestQuota<'_> {
         let Some((sharers, rate)) = &self.quota else { return Ok(()) };
         let burst = self.buckets.burst;
         let now = self.buckets.since.elapsed();
+
         let mut buckets = self.buckets.locked();
         if buckets.len() >= BUCKETS_BEFORE_TIDYING && !buckets.contains_key(sharers) {
             buckets.retain(|_, (rate, bucket)| !bucket.fill(*rate, burst, now));
@@ -80,6 +81,7 @@ impl RequestQuota<'_> {
             buckets.entry(sharers.clone()).or_insert_with(|| (*rate, MutationBucket::full(*rate, burst, now)));
         *last_rate = *rate;
         bucket.fill(*rate, burst, now);
+
         let mut taken = self.taken();
         let exhausted_for = bucket.exhausted_for(*rate);
         if self.knows_error && !exhausted_for.is_zero() {
@@ -90,6 +92,7 @@ impl RequestQuota<'_> {
             );
             return Err(ApiError::new(KafkaError::ThrottlingQuotaExceeded, why));
         }
+
         bucket.take(partitions);
         taken.partitions += partitions;
         if !self.knows_error {

@@ -30,15 +30,17 @@ impl AdminService {
     ) -> Result<AlterPartitionReassignmentsResponse, KafkaError> {
         let mut wanted = Vec::new();
         for topic in &request.topics {
-            wanted.extend(topic.partitions.iter().map(|it| PartitionReassignment {
+            wanted.extend(topic.partitions.iter().map(|asked| PartitionReassignment {
                 topic: topic.name.to_string(),
-                partition: PartitionId(it.partition_index),
-                target: it.replicas.as_ref().map(|ids| ids.iter().copied().map(node).collect()),
+                partition: PartitionId(asked.partition_index),
+                target: asked.replicas.as_ref().map(|ids| ids.iter().copied().map(node).collect()),
             }));
         }
+
         let unclean = self.options.unclean_elections.by_default;
         let decide = |fitness: &ClusterFitness<'_>| Ok(reassign(fitness, &wanted, unclean));
         let mut outcomes = self.write_within(request.timeout_ms, false, decide).await?.into_iter();
+
         let mut responses = Vec::new();
         for topic in &request.topics {
             let partition = |(partition, outcome): (i32, Result<(), ApiError>)| {
@@ -48,7 +50,7 @@ impl AdminService {
                     .with_error_code(code)
                     .with_error_message(message)
             };
-            let indexes = topic.partitions.iter().map(|it| it.partition_index);
+            let indexes = topic.partitions.iter().map(|asked| asked.partition_index);
             let partitions = indexes.zip(&mut outcomes).map(partition).collect();
             responses
                 .push(ReassignableTopicResponse::default().with_name(topic.name.clone()).with_partitions(partitions));
@@ -64,7 +66,10 @@ impl AdminService {
         self.writer.confirm_leadership(self.writer.check_leads().await?).await?;
         let image = self.log.image();
         let wanted: Option<BTreeSet<(&str, i32)>> = request.topics.as_ref().map(|topics| {
-            topics.iter().flat_map(|it| it.partition_indexes.iter().map(|index| (it.name.as_str(), *index))).collect()
+            topics
+                .iter()
+                .flat_map(|topic| topic.partition_indexes.iter().map(|index| (topic.name.as_str(), *index)))
+                .collect()
         });
         let mut topics = Vec::new();
         for (name, topic_id) in image.topics().iter_by_name() {
@@ -101,8 +106,9 @@ impl AdminService {
             _ => return Err(KafkaError::InvalidRequest),
         };
         let named: Option<Vec<(String, PartitionId)>> = request.topic_partitions.as_ref().map(|topics| {
-            let partitions =
-                topics.iter().flat_map(|it| it.partitions.iter().map(|partition| (it.topic.to_string(), *partition)));
+            let partitions = topics
+                .iter()
+                .flat_map(|topic| topic.partitions.iter().map(|partition| (topic.topic.to_string(), *partition)));
             partitions.map(|(topic, partition)| (topic, PartitionId(partition))).collect()
         });
         let decide = |fitness: &ClusterFitness<'_>| Ok(elect_leaders(fitness, wanted, named.as_deref()));
@@ -116,8 +122,8 @@ impl AdminService {
                 .with_partition_id(partition.0)
                 .with_error_code(code)
                 .with_error_message(message);
-            match results.iter_mut().rfind(|it| **it.topic == *topic) {
-                Some(it) => it.partition_result.push(result),
+            match results.iter_mut().rfind(|listed| **listed.topic == *topic) {
+                Some(listed) => listed.partition_result.push(result),
                 None => results.push(
                     ReplicaElectionResult::default().with_topic(topic_name(&topic)).with_partition_result(vec![result]),
                 ),

@@ -3,6 +3,7 @@
 use decisions::elections::ClusterFitness;
 use decisions::quotas::{QuotaAlteration, alter};
 use kafka_common::KafkaError;
+use kafka_protocol::messages::alter_client_quotas_request::OpData;
 use kafka_protocol::messages::alter_client_quotas_response::{EntityData, EntryData};
 use kafka_protocol::messages::{AlterClientQuotasRequest, AlterClientQuotasResponse};
 
@@ -20,20 +21,28 @@ impl AdminService {
                 entity: entry
                     .entity
                     .iter()
-                    .map(|it| (it.entity_type.to_string(), it.entity_name.as_ref().map(|name| name.to_string())))
+                    .map(|part| (part.entity_type.to_string(), part.entity_name.as_ref().map(|name| name.to_string())))
                     .collect(),
-                ops: entry.ops.iter().map(|op| (op.key.to_string(), (!op.remove).then_some(op.value))).collect(),
+                ops: entry.ops.iter().map(key_and_value).collect(),
             })
             .collect();
         let decide = |fitness: &ClusterFitness<'_>| Ok(alter(fitness.image, &wanted));
         let outcomes = self.write_settings(request.validate_only, decide).await?;
         let entries = request.entries.iter().zip(outcomes).map(|(entry, outcome)| {
             let (code, message) = code_and_message(&outcome);
-            let entity = entry.entity.iter().map(|it| {
-                EntityData::default().with_entity_type(it.entity_type.clone()).with_entity_name(it.entity_name.clone())
+            let entity = entry.entity.iter().map(|part| {
+                EntityData::default()
+                    .with_entity_type(part.entity_type.clone())
+                    .with_entity_name(part.entity_name.clone())
             });
             EntryData::default().with_error_code(code).with_error_message(message).with_entity(entity.collect())
         });
         Ok(AlterClientQuotasResponse::default().with_entries(entries.collect()))
     }
+}
+
+/// The value is `None` if the quota is to be removed.
+fn key_and_value(op: &OpData) -> (String, Option<f64>) {
+    let value = if op.remove { None } else { Some(op.value) };
+    (op.key.to_string(), value)
 }

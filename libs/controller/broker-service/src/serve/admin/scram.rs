@@ -15,17 +15,18 @@ impl AdminService {
         request: &AlterUserScramCredentialsRequest,
     ) -> Result<AlterUserScramCredentialsResponse, KafkaError> {
         let deletions = request.deletions.iter();
-        let deletions: Vec<_> =
-            deletions.map(|it| ScramDeletion { user: it.name.to_string(), mechanism: it.mechanism }).collect();
+        let deletions: Vec<_> = deletions
+            .map(|deletion| ScramDeletion { user: deletion.name.to_string(), mechanism: deletion.mechanism })
+            .collect();
         let upsertions: Vec<_> = request
             .upsertions
             .iter()
-            .map(|it| ScramUpsertion {
-                user: it.name.to_string(),
-                mechanism: it.mechanism,
-                iterations: it.iterations,
-                salt: it.salt.to_vec(),
-                salted_password: it.salted_password.to_vec(),
+            .map(|upsertion| ScramUpsertion {
+                user: upsertion.name.to_string(),
+                mechanism: upsertion.mechanism,
+                iterations: upsertion.iterations,
+                salt: upsertion.salt.to_vec(),
+                salted_password: upsertion.salted_password.to_vec(),
             })
             .collect();
         let decide = |fitness: &ClusterFitness<'_>| Ok(alter(fitness.image, &deletions, &upsertions));

@@ -33,6 +33,7 @@ impl AdminService {
             (Some(kind), Some(name)) if !name.is_empty() => named(kind, name),
             _ => requester.clone(),
         };
+
         if owner != requester {
             let name = owner.to_string();
             let action =
@@ -45,11 +46,16 @@ impl AdminService {
                 return Err(KafkaError::UnsupportedVersion);
             }
         }
+
         let wanted = TokenRequest {
             owner,
             requester,
-            renewers: request.renewers.iter().map(|it| named(&it.principal_type, &it.principal_name)).collect(),
-            max_lifetime: millis(request.max_lifetime_ms).filter(|it| !it.is_zero()),
+            renewers: request
+                .renewers
+                .iter()
+                .map(|renewer| named(&renewer.principal_type, &renewer.principal_name))
+                .collect(),
+            max_lifetime: millis(request.max_lifetime_ms).filter(|lifetime| !lifetime.is_zero()),
         };
         let token_id = generate_id()?.to_string();
         let now = now();
@@ -57,6 +63,7 @@ impl AdminService {
             tokens::create(fitness.image, self.options.tokens.as_ref(), now, &token_id, &wanted)
         };
         let made = self.write_settings(false, decide).await?;
+
         let response = match version {
             // The token has been created by now. If the response can't be sent, no client knows its secret.
             ..3 => CreateDelegationTokenResponse::default(),
@@ -80,7 +87,7 @@ impl AdminService {
         request: &RenewDelegationTokenRequest,
     ) -> Result<RenewDelegationTokenResponse, KafkaError> {
         check_token_request_allowed(caller)?;
-        let period = millis(request.renew_period_ms).filter(|it| !it.is_zero());
+        let period = millis(request.renew_period_ms).filter(|period| !period.is_zero());
         let decide = |fitness: &ClusterFitness<'_>| {
             let settings = self.options.tokens.as_ref();
             tokens::renew(fitness.image, settings, now(), &caller.principal, &request.hmac, period)

@@ -38,27 +38,31 @@ impl AdminService {
         request: &CreateTopicsRequest,
         version: i16,
     ) -> Result<CreateTopicsResponse, KafkaError> {
-        let every = self.allows(caller, &AclAction::on_cluster(Operation::Create));
+        let may_create_any = self.allows(caller, &AclAction::on_cluster(Operation::Create));
         let allowed = |topic: &&CreatableTopic| {
-            every || self.authorize(caller, AclAction::on_topic(Operation::Create, &topic.name))
+            may_create_any || self.authorize(caller, AclAction::on_topic(Operation::Create, &topic.name))
         };
         let (allowed, denied): (Vec<_>, Vec<_>) = request.topics.iter().partition(allowed);
         let wanted: Vec<NewTopic> = allowed.into_iter().map(new_topic).collect::<Result<_, _>>()?;
+
         let quota = self.mutations.request(&self.log.image(), caller, version >= 6);
         let deleted = self.migration.deleted_topics();
-        let names = wanted.iter().map(|it| &*it.name).collect::<Vec<_>>();
+        let names = wanted.iter().map(|topic| &*topic.name).collect::<Vec<_>>();
         // A name that is still taken afterwards is refused below.
         _ = tokio::time::timeout(DELIVERED_WITHIN, deleted.wait_until_free(&names, &self.log.image())).await;
+
         let decide = |fitness: &ClusterFitness<'_>, charge: MutationCharge<'_>| {
             let check_name = |name: &str| self.writer.check_topic_name(name, fitness.image);
             create_topics::create_topics(fitness, &self.topic_defaults(), &wanted, charge, check_name)
         };
         let outcomes = self.write_charged(&quota, request.timeout_ms, request.validate_only, decide).await?;
+
         let denied =
             denied.into_iter().map(|topic| (topic.name.to_string(), Err(topic_denied(Operation::Create, &topic.name))));
         let outcomes = wanted.into_iter().map(|topic| topic.name).zip(outcomes).chain(denied);
         let image = self.log.image();
         let inherited = self.options.topics.inherited(&image);
+
         let result = |(name, outcome): (String, Result<CreatedTopic, ApiError>)| {
             let (code, message) = code_and_message(&outcome);
             let result = CreatableTopicResult::default()
@@ -113,6 +117,7 @@ impl AdminService {
                 assignments: assignments.map(|all| all.iter().map(|one| nodes(&one.broker_ids)).collect()),
             });
         }
+
         let quota = self.mutations.request(&self.log.image(), caller, version >= 3);
         let decide = |fitness: &ClusterFitness<'_>, charge: MutationCharge<'_>| {
             create_partitions::create_partitions(fitness, &wanted, charge)
@@ -131,24 +136,29 @@ impl AdminService {
     ) -> Result<DeleteTopicsResponse, KafkaError> {
         if !self.options.delete_topics {
             // Clients that use an old version do not know the error.
-            return Err(if version < 3 { KafkaError::InvalidRequest } else { KafkaError::TopicDeletionDisabled });
+            let error = if version < 3 { KafkaError::InvalidRequest } else { KafkaError::TopicDeletionDisabled };
+            return Err(error);
         }
+
         let image = self.log.image();
-        let every = self.allows(caller, &AclAction::on_cluster(Operation::Delete));
-        let may = |operation, name: &str| every || self.authorize(caller, AclAction::on_topic(operation, name));
+        let may_delete_any = self.allows(caller, &AclAction::on_cluster(Operation::Delete));
+        let may =
+            |operation, name: &str| may_delete_any || self.authorize(caller, AclAction::on_topic(operation, name));
         let asked = TopicsToDelete::of(request, &image, may);
         let ids: Vec<TopicId> = asked.found.keys().copied().collect();
         if !ids.is_empty() {
             self.writer.wait_until_deletions_allowed(DELETION_WAIT_MAX).await?;
         }
+
         let quota = self.mutations.request(&image, caller, version >= 5);
         let decide = |fitness: &ClusterFitness<'_>, charge: MutationCharge<'_>| {
             delete_topics::delete_topics(fitness.image, &ids, charge)
         };
         let outcomes = self.write_charged(&quota, request.timeout_ms, false, decide).await?;
+
         let result = |name: Option<TopicName>, id: Option<TopicId>, outcome: &Result<(), ApiError>| {
             let (code, message) = code_and_message(outcome);
-            let id = id.map_or_else(Default::default, |id| to_kafka(id.0));
+            let id = id.map(|id| to_kafka(id.0)).unwrap_or_default();
             DeletableTopicResult::default()
                 .with_name(name)
                 .with_topic_id(id)
@@ -186,12 +196,12 @@ impl AdminService {
 }
 
 fn new_topic(topic: &CreatableTopic) -> Result<NewTopic, KafkaError> {
-    let assignments = topic.assignments.iter().map(|it| ManualAssignment {
-        partition: PartitionId(it.partition_index),
-        replicas: it.broker_ids.iter().copied().map(node).collect(),
+    let assignments = topic.assignments.iter().map(|assignment| ManualAssignment {
+        partition: PartitionId(assignment.partition_index),
+        replicas: assignment.broker_ids.iter().copied().map(node).collect(),
     });
-    let config = |it: &kafka_protocol::messages::create_topics_request::CreatableTopicConfig| {
-        (it.name.to_string(), it.value.as_ref().map(|value| value.to_string()))
+    let config = |config: &kafka_protocol::messages::create_topics_request::CreatableTopicConfig| {
+        (config.name.to_string(), config.value.as_ref().map(|value| value.to_string()))
     };
     Ok(NewTopic {
         name: topic.name.to_string(),
@@ -229,7 +239,9 @@ impl TopicsToDelete {
         let mut asked = Self::default();
         let mut names = DistinctAndRepeated::default();
         let mut ids = DistinctAndRepeated::default();
-        request.topic_names.iter().for_each(|name| names.add(name.to_string()));
+        for name in &request.topic_names {
+            names.add(name.to_string());
+        }
         for topic in &request.topics {
             let id = TopicId(from_kafka(topic.topic_id));
             let name = topic.name.as_ref().map(|name| name.to_string());
@@ -242,9 +254,11 @@ impl TopicsToDelete {
                 }
             }
         }
+
         let twice = || invalid("this topic is in the request twice");
         asked.failed.extend(names.twice.into_iter().map(|name| (Some(name), None, twice())));
         asked.failed.extend(ids.twice.iter().map(|id| (None, Some(*id), twice())));
+
         for id in ids.once {
             match image.topics().name(id) {
                 None => {
@@ -255,30 +269,30 @@ impl TopicsToDelete {
                     asked.found.insert(id, name.to_string());
                 }
                 Some(name) => {
-                    let known = may(Operation::Describe, name).then(|| name.to_string());
+                    let known = if may(Operation::Describe, name) { Some(name.to_string()) } else { None };
                     asked.failed.push((known, Some(id), denied()));
                 }
             }
         }
+
         for name in names.once {
-            let refused = if !may(Operation::Describe, &name) {
-                denied()
-            } else {
-                match image.topics().id(&name) {
-                    None => ApiError::new(KafkaError::UnknownTopicOrPartition, format!("there is no topic {name:?}")),
-                    Some(_) if !may(Operation::Delete, &name) => denied(),
-                    Some(id) if ids.twice.contains(&id) || asked.found.contains_key(&id) => {
-                        asked.found.remove(&id);
-                        asked.failed.push((Some(name), Some(id), invalid("its id is in the request too")));
-                        continue;
-                    }
-                    Some(id) => {
-                        asked.found.insert(id, name);
-                        continue;
-                    }
-                }
+            if !may(Operation::Describe, &name) {
+                asked.failed.push((Some(name), None, denied()));
+                continue;
+            }
+            let Some(id) = image.topics().id(&name) else {
+                let why = format!("there is no topic {name:?}");
+                asked.failed.push((Some(name), None, ApiError::new(KafkaError::UnknownTopicOrPartition, why)));
+                continue;
             };
-            asked.failed.push((Some(name), None, refused));
+            if !may(Operation::Delete, &name) {
+                asked.failed.push((Some(name), None, denied()));
+            } else if ids.twice.contains(&id) || asked.found.contains_key(&id) {
+                asked.found.remove(&id);
+                asked.failed.push((Some(name), Some(id), invalid("its id is in the request too")));
+            } else {
+                asked.found.insert(id, name);
+            }
         }
         asked
     }
@@ -297,13 +311,13 @@ impl<T> Default for DistinctAndRepeated<T> {
 }
 
 impl<T: Ord> DistinctAndRepeated<T> {
-    fn add(&mut self, it: T) {
-        if self.twice.contains(&it) {
+    fn add(&mut self, item: T) {
+        if self.twice.contains(&item) {
             return;
         }
-        match self.once.take(&it) {
+        match self.once.take(&item) {
             Some(before) => self.twice.insert(before),
-            None => self.once.insert(it),
+            None => self.once.insert(item),
         };
     }
 }

@@ -52,7 +52,9 @@ mod tests {
         ];
         for (what, heard_in, is_expected, expires_at) in cases {
             let mut heartbeats = HeartbeatTracker::default();
-            heard_in.into_iter().for_each(|of| heartbeats.record(id, KRaftLeaderEpoch(of), start));
+            if let Some(of) = heard_in {
+                heartbeats.record(id, KRaftLeaderEpoch(of), start);
+            }
             let expired = (1..20).find(|second| {
                 let now = start + Duration::from_secs(*second);
                 heartbeats.take_expired(epoch, is_expected.then_some(id), session, now) == [id]
