@@ -96,17 +96,20 @@ pub struct AclFilter {
 
 impl AclFilter {
     fn check(&self) -> Result<(), ApiError> {
-        let is = |code: i8, known: bool| code == ANY || known;
-        if !is(self.resource_type, ResourceType::from_code(self.resource_type).is_some()) {
+        let is_valid_code = |code: i8, known: bool| code == ANY || known;
+        if !is_valid_code(self.resource_type, ResourceType::from_code(self.resource_type).is_some()) {
             return invalid(format!("{} is not a resource type", self.resource_type));
         }
-        if !is(self.pattern_type, self.pattern_type == MATCH || PatternType::from_code(self.pattern_type).is_some()) {
+        if !is_valid_code(
+            self.pattern_type,
+            self.pattern_type == MATCH || PatternType::from_code(self.pattern_type).is_some(),
+        ) {
             return invalid(format!("{} is not a pattern type", self.pattern_type));
         }
-        if !is(self.operation, Operation::from_code(self.operation).is_some()) {
+        if !is_valid_code(self.operation, Operation::from_code(self.operation).is_some()) {
             return invalid(format!("{} is not an operation", self.operation));
         }
-        if !is(self.permission_type, PermissionType::from_code(self.permission_type).is_some()) {
+        if !is_valid_code(self.permission_type, PermissionType::from_code(self.permission_type).is_some()) {
             return invalid(format!("{} is not a permission type", self.permission_type));
         }
         Ok(())
@@ -116,12 +119,11 @@ impl AclFilter {
     pub fn matches(&self, entry: &AccessControlEntry) -> bool {
         let code = |wanted: i8, present: i8| wanted == ANY || wanted == present;
         let text = |wanted: &Option<String>, present: &str| wanted.as_ref().is_none_or(|wanted| wanted == present);
-        code(self.resource_type, entry.pattern.resource_type)
-            && self.matches_pattern(&entry.pattern)
-            && text(&self.principal, &entry.principal)
-            && text(&self.host, &entry.host)
-            && code(self.operation, entry.operation)
-            && code(self.permission_type, entry.permission_type)
+        let matches_resource =
+            code(self.resource_type, entry.pattern.resource_type) && self.matches_pattern(&entry.pattern);
+        let matches_client = || text(&self.principal, &entry.principal) && text(&self.host, &entry.host);
+        let matches_right = code(self.operation, entry.operation) && code(self.permission_type, entry.permission_type);
+        matches_resource && matches_right && matches_client()
     }
 
     fn matches_pattern(&self, pattern: &ResourcePattern) -> bool {

@@ -52,15 +52,15 @@ pub fn alter_configs(
     controllers: &BTreeSet<NodeId>,
     wanted: &[ConfigAlteration],
 ) -> ControllerResult<ConfigResults> {
-    let alter = |it: &ConfigAlteration| {
+    let alter = |alteration: &ConfigAlteration| {
         // As in `ConfigurationControlManager.validateAlterConfig`: an invalid name is reported before a missing
         // resource.
-        let node = check_name(&it.resource)?;
-        let records = alter(image, defaults, it)?;
-        check_exists(image, controllers, &it.resource, node)?;
+        let node = check_name(&alteration.resource)?;
+        let records = alter(image, defaults, alteration)?;
+        check_exists(image, controllers, &alteration.resource, node)?;
         Ok((records, ()))
     };
-    super::decide_each(wanted, |it| it.resource.clone(), alter)
+    super::decide_each(wanted, |alteration| alteration.resource.clone(), alter)
 }
 
 fn alter(
@@ -86,6 +86,7 @@ fn alter(
             records.push(config_record(&wanted.resource, key, value));
         }
     };
+
     for (key, op) in &wanted.ops {
         if !named.insert(key) {
             return Err(ApiError::new(KafkaError::InvalidRequest, format!("config {key} is in the request twice")));
@@ -104,6 +105,7 @@ fn alter(
         };
         change(key, value, &mut after);
     }
+
     if wanted.replaces_all {
         for key in before.keys().filter(|key| !named.contains(key)) {
             change(key, None, &mut after);
@@ -148,14 +150,19 @@ fn check_topic(
     // Until the finalization any broker may go back to ZooKeeper mode.
     if image.zk_migration_state() == ZkMigrationState::Migration {
         check_topic_in_zookeeper_mode(after)?;
-        let format = after.get("message.format.version").and_then(|it| ProtocolVersion::parse(it));
-        if let Some((format, _)) = format.zip(defaults.newest_message_format).filter(|(format, newest)| format > newest)
+        let format = after.get("message.format.version").and_then(|version| ProtocolVersion::parse(version));
+        if let Some(format) = format
+            && let Some(newest) = defaults.newest_message_format
+            && format > newest
         {
             let conflict = format!("message.format.version is {format}, with which the oldest broker would not start");
             return Err(ConfigRefusal::Conflict { conflict, remedy: "leave it out" });
         }
         let is_obeyed = defaults.newest_message_format.is_some_and(ProtocolVersion::is_before_3_0);
-        if let Some(format) = format.filter(|it| is_obeyed && *it < ProtocolVersion::WITH_LEADER_EPOCHS) {
+        if is_obeyed
+            && let Some(format) = format
+            && format < ProtocolVersion::WITH_LEADER_EPOCHS
+        {
             let conflict = format!(
                 "message.format.version is {format}, which has no leader epochs, so new brokers could not replicate the topic"
             );
@@ -173,11 +180,17 @@ fn check_for_target(
     before: &BTreeMap<String, String>,
     after: &BTreeMap<String, String>,
 ) -> Result<(), ConfigRefusal> {
-    let mut changed = after.iter().filter(|(name, value)| before.get(*name) != Some(value));
     match target {
-        TargetRelease::Kafka3_9 => Ok(()),
-        TargetRelease::Kafka4 => changed.try_for_each(|(name, value)| check_for_kafka_4(kind, name, value)),
+        TargetRelease::Kafka3_9 => {}
+        TargetRelease::Kafka4 => {
+            for (name, value) in after {
+                if before.get(name) != Some(value) {
+                    check_for_kafka_4(kind, name, value)?;
+                }
+            }
+        }
     }
+    Ok(())
 }
 
 /// Whether the resource's name is valid, and the node that it names, if any (`ControllerConfigurationValidator`).

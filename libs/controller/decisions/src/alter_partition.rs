@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 
 use kafka_common::KafkaError;
 use metadata_core::id::{BrokerEpoch, LeaderEpoch, NodeId, PartitionEpoch};
-use metadata_core::image::{LeaderRecoveryState, PartitionRegistration, TopicPartition};
+use metadata_core::image::{LeaderRecoveryState, MetadataImage, PartitionRegistration, TopicPartition};
 use metadata_core::record::PartitionChangeRecord;
 
 use super::ControllerResult;
@@ -55,55 +55,93 @@ pub fn alter_partitions(
     if image.cluster().broker(broker).is_none_or(|registered| registered.epoch != epoch) {
         return Err(KafkaError::StaleBrokerEpoch);
     }
+
     // If a partition is listed twice, the second change applies to the result of the first.
     let mut changed: BTreeMap<TopicPartition, PartitionRegistration> = BTreeMap::new();
     let mut decided = ControllerResult::answer(Vec::with_capacity(wanted.len()));
     for (place, wanted) in wanted {
-        let outcome = (|| {
-            image.topics().name(place.topic_id).ok_or(KafkaError::UnknownTopicId)?;
-            let known = image.topics().partition(place.topic_id, place.partition).map(AsRef::as_ref);
-            let now = changed.get(place).or(known).ok_or(KafkaError::UnknownTopicOrPartition)?;
-            if let Err(error) = check(fitness, broker, now, wanted) {
-                let stops_asking = match error {
-                    KafkaError::InvalidUpdateVersion => true,
-                    KafkaError::IneligibleReplica => version == 0,
-                    KafkaError::FencedLeaderEpoch => {
-                        version == 0 && now.leader == Some(broker) && !has_isr(now, wanted)
-                    }
-                    _ => false,
-                };
-                if !(stops_asking && needs_new_epoch(image, now)) {
-                    return Err(error);
+        let decision = find_current(image, &changed, *place)
+            .and_then(|now| decide_change(fitness, broker, *place, now, wanted, version));
+        let outcome = match decision {
+            Ok(IsrDecision { record: None, then, .. }) => Ok(then),
+            Ok(IsrDecision { record: Some(record), then, error }) => {
+                decided.records.push(record.into());
+                changed.insert(*place, then.clone());
+                match error {
+                    Some(error) => Err(error),
+                    None => Ok(then),
                 }
-                let topic_id = place.topic_id;
-                let partition_id = place.partition;
-                let record = PartitionChangeRecord { topic_id, partition_id, leader: broker, ..Default::default() };
-                let then = now.merge(&record).map_err(|_| KafkaError::UnknownServerError)?;
-                return Ok((then, Some((record, Some(KafkaError::FencedLeaderEpoch)))));
             }
-            let fitness = fitness.of_partition(now);
-            let mut change = PartitionChangeBuilder::of(*place, now, &fitness);
-            change.isr = wanted.isr.iter().map(|(id, _)| *id).collect();
-            change.recovery = wanted.recovery;
-            change.raise_epoch_for_old_brokers = raises_epoch_for_old_brokers(image);
-            let Some(record) = change.build() else { return Ok((now.clone(), None)) };
-            let then = now.merge(&record).map_err(|_| KafkaError::UnknownServerError)?;
-            // A reassignment has finished and removed the leader.
-            let error = (then.leader != now.leader).then_some(KafkaError::NewLeaderElected);
-            Ok((then, Some((record, error))))
-        })();
-        let outcome = outcome.and_then(|(then, record)| {
-            let Some((record, error)) = record else { return Ok(then) };
-            decided.records.push(record.into());
-            changed.insert(*place, then.clone());
-            error.map_or(Ok(then), Err)
-        });
+            Err(error) => Err(error),
+        };
         if version == 0 && outcome == Err(KafkaError::NotController) {
             return Err(KafkaError::NotController);
         }
         decided.answer.push((*place, outcome.map_err(|error| map_error_for_version(error, version))));
     }
     Ok(decided)
+}
+
+/// What follows from a leader's request for one partition.
+struct IsrDecision {
+    /// `None` if the partition has the requested state already.
+    record: Option<PartitionChangeRecord>,
+    /// The partition's state afterwards.
+    then: PartitionRegistration,
+    /// What the leader gets instead of that state, although the record is written.
+    error: Option<KafkaError>,
+}
+
+/// The state of a partition after the changes that were decided for earlier items of the same request.
+pub(super) fn find_current<'a>(
+    image: &'a MetadataImage,
+    changed: &'a BTreeMap<TopicPartition, PartitionRegistration>,
+    place: TopicPartition,
+) -> Result<&'a PartitionRegistration, KafkaError> {
+    image.topics().name(place.topic_id).ok_or(KafkaError::UnknownTopicId)?;
+    let known = image.topics().partition(place.topic_id, place.partition).map(AsRef::as_ref);
+    changed.get(&place).or(known).ok_or(KafkaError::UnknownTopicOrPartition)
+}
+
+fn decide_change(
+    fitness: &ClusterFitness<'_>,
+    broker: NodeId,
+    place: TopicPartition,
+    now: &PartitionRegistration,
+    wanted: &IsrChange,
+    version: i16,
+) -> Result<IsrDecision, KafkaError> {
+    let image = fitness.image;
+    if let Err(error) = check(fitness, broker, now, wanted) {
+        let stops_asking = match error {
+            KafkaError::InvalidUpdateVersion => true,
+            KafkaError::IneligibleReplica => version == 0,
+            KafkaError::FencedLeaderEpoch => version == 0 && now.leader == Some(broker) && !has_isr(now, wanted),
+            _ => false,
+        };
+        if !(stops_asking && needs_new_epoch(image, now)) {
+            return Err(error);
+        }
+        let record = PartitionChangeRecord {
+            topic_id: place.topic_id,
+            partition_id: place.partition,
+            leader: broker,
+            ..Default::default()
+        };
+        let then = now.merge(&record).map_err(|_| KafkaError::UnknownServerError)?;
+        return Ok(IsrDecision { record: Some(record), then, error: Some(KafkaError::FencedLeaderEpoch) });
+    }
+
+    let fitness = fitness.of_partition(now);
+    let mut change = PartitionChangeBuilder::of(place, now, &fitness);
+    change.isr = wanted.isr.iter().map(|(id, _)| *id).collect();
+    change.recovery = wanted.recovery;
+    change.raise_epoch_for_old_brokers = raises_epoch_for_old_brokers(image);
+    let Some(record) = change.build() else { return Ok(IsrDecision { record: None, then: now.clone(), error: None }) };
+    let then = now.merge(&record).map_err(|_| KafkaError::UnknownServerError)?;
+    // A reassignment has finished and removed the leader.
+    let error = (then.leader != now.leader).then_some(KafkaError::NewLeaderElected);
+    Ok(IsrDecision { record: Some(record), then, error })
 }
 
 fn has_isr(now: &PartitionRegistration, wanted: &IsrChange) -> bool {
@@ -139,6 +177,7 @@ fn check(
     if wanted.partition_epoch < now.partition_epoch {
         return Err(KafkaError::InvalidUpdateVersion);
     }
+
     let recovering = wanted.recovery == LeaderRecoveryState::Recovering;
     let mut ids: Vec<NodeId> = wanted.isr.iter().map(|(id, _)| *id).collect();
     let replicas_only = ids.iter().all(|id| now.replicas.contains(id));
@@ -146,15 +185,19 @@ fn check(
     ids.sort_unstable();
     let distinct = ids.windows(2).all(|two| two[0] != two[1]);
     let recovers_again = recovering && now.leader_recovery_state == LeaderRecoveryState::Recovered;
-    if !replicas_only || !distinct || !ids.contains(&broker) || recovers_again || recovering && !alone {
+    let is_valid_isr = replicas_only && distinct && ids.contains(&broker);
+    let recovers_with_followers = recovering && !alone;
+    if !is_valid_isr || recovers_again || recovers_with_followers {
         return Err(KafkaError::InvalidRequest);
     }
-    let may = fitness.of_partition(now);
+
+    let of_partition = fitness.of_partition(now);
     let eligible = |(id, epoch): &(NodeId, Option<BrokerEpoch>)| {
         let registered = fitness.image.cluster().broker(*id);
-        let same_process = registered.is_some_and(|it| epoch.is_none_or(|epoch| epoch == it.epoch));
+        let same_process = registered.is_some_and(|registered| epoch.is_none_or(|epoch| epoch == registered.epoch));
         // A replica that was in sync may remain as long as it may stay at all.
-        same_process && (may.may_lead(*id) || now.isr.contains(id) && may.may_stay(*id))
+        let may_remain = || now.isr.contains(id) && of_partition.may_stay(*id);
+        same_process && (of_partition.may_lead(*id) || may_remain())
     };
     if wanted.isr.iter().all(eligible) { Ok(()) } else { Err(KafkaError::IneligibleReplica) }
 }

@@ -5,10 +5,11 @@ use std::collections::BTreeMap;
 
 use kafka_common::KafkaError;
 use metadata_core::id::{BrokerEpoch, DirectoryId, NodeId};
-use metadata_core::image::{PartitionRegistration, TopicPartition};
+use metadata_core::image::{MetadataImage, PartitionRegistration, TopicPartition};
 use metadata_core::record::{MetadataRecord, NO_LEADER_CHANGE, PartitionChangeRecord};
 
 use super::ControllerResult;
+use super::alter_partition::find_current;
 use super::elections::{ClusterFitness, decide_election, needs_new_epoch, revives_uncleanly};
 use super::partition::BrokerFitness as _;
 
@@ -35,38 +36,25 @@ pub fn assign_directories(
     if image.cluster().broker(broker).is_none_or(|registered| registered.epoch != epoch) {
         return Err(KafkaError::StaleBrokerEpoch);
     }
+
     // If a partition is listed twice, the last directory counts.
     let mut changed: BTreeMap<TopicPartition, PartitionRegistration> = BTreeMap::new();
     let mut decided = ControllerResult::answer(Vec::with_capacity(places.len()));
     for (directory, place) in places {
-        let outcome = (|| {
-            image.topics().name(place.topic_id).ok_or(KafkaError::UnknownTopicId)?;
-            let known = image.topics().partition(place.topic_id, place.partition).map(AsRef::as_ref);
-            let now = changed.get(place).or(known).ok_or(KafkaError::UnknownTopicOrPartition)?;
-            let replica = now.replicas.iter().position(|id| *id == broker).ok_or(KafkaError::NotLeaderOrFollower)?;
-            let mut directories = now.directories_per_replica();
-            match directories.get_mut(replica) {
-                Some(present) if present != directory => *present = *directory,
-                _ => return Ok(None),
-            }
-            let record = PartitionChangeRecord {
-                topic_id: place.topic_id,
-                partition_id: place.partition,
-                directories: Some(directories),
-                // The partition epoch goes up, and a leader that does not learn of it could no longer change the ISR.
-                leader: now.leader.filter(|_| needs_new_epoch(image, now)).unwrap_or(NO_LEADER_CHANGE),
-                ..PartitionChangeRecord::default()
-            };
-            let then = now.merge(&record).map_err(|_| KafkaError::UnknownServerError)?;
-            Ok(Some((record, then)))
-        })();
-        decided.answer.push(outcome.map(|change| {
-            if let Some((record, then)) = change {
+        let change =
+            find_current(image, &changed, *place).and_then(|now| move_replica(image, *place, now, broker, *directory));
+        let outcome = match change {
+            Ok(Some((record, then))) => {
                 decided.records.push(record.into());
                 changed.insert(*place, then);
+                Ok(())
             }
-        }));
+            Ok(None) => Ok(()),
+            Err(error) => Err(error),
+        };
+        decided.answer.push(outcome);
     }
+
     let elected = changed.iter().filter_map(|(place, now)| {
         let before = image.topics().partition(place.topic_id, place.partition)?;
         // A new, empty replica reports its directory too, and must not become the leader for that.
@@ -75,6 +63,37 @@ pub fn assign_directories(
     });
     decided.records.extend(elected.map(MetadataRecord::from));
     Ok(decided)
+}
+
+/// The record that puts the replica of `broker` into `directory`, and the state after it; `None` if it is there already.
+fn move_replica(
+    image: &MetadataImage,
+    place: TopicPartition,
+    now: &PartitionRegistration,
+    broker: NodeId,
+    directory: DirectoryId,
+) -> Result<Option<(PartitionChangeRecord, PartitionRegistration)>, KafkaError> {
+    let replica = now.replicas.iter().position(|id| *id == broker).ok_or(KafkaError::NotLeaderOrFollower)?;
+    let mut directories = now.directories_per_replica();
+    match directories.get_mut(replica) {
+        Some(present) if *present != directory => *present = directory,
+        _ => return Ok(None),
+    }
+
+    let leader = match now.leader {
+        // The partition epoch goes up, and a leader that does not learn of it could no longer change the ISR.
+        Some(leader) if needs_new_epoch(image, now) => leader,
+        _ => NO_LEADER_CHANGE,
+    };
+    let record = PartitionChangeRecord {
+        topic_id: place.topic_id,
+        partition_id: place.partition,
+        directories: Some(directories),
+        leader,
+        ..PartitionChangeRecord::default()
+    };
+    let then = now.merge(&record).map_err(|_| KafkaError::UnknownServerError)?;
+    Ok(Some((record, then)))
 }
 
 #[cfg(test)]

@@ -112,9 +112,10 @@ impl AclAuthorizer {
         // `User:*` stands for every principal, even if it is not a user
         // (`StandardAuthorizerData.WILDCARD_KAFKA_PRINCIPAL`).
         let concerns = |entry: &AccessControlEntry| {
-            (*entry.principal == *who || &*entry.principal == ANY_USER)
-                && (*entry.host == *host || &*entry.host == WILDCARD)
+            let concerns_principal = *entry.principal == *who || &*entry.principal == ANY_USER;
+            concerns_principal && (*entry.host == *host || &*entry.host == WILDCARD)
         };
+
         let mut found = false;
         let mut allowed = false;
         for pattern in matching_patterns(acls, action) {
@@ -149,10 +150,12 @@ fn format_java_host_address(address: IpAddr) -> String {
 fn matching_patterns<'a>(acls: &'a AclsImage, action: &AclAction<'_>) -> Vec<&'a ResourcePattern> {
     let resource_type = action.resource_type.code();
     let name = action.name;
-    let is_literal = |it: &ResourcePattern| it.pattern_type == PatternType::Literal.code() && *it.name == *name;
-    let is_prefix = |it: &ResourcePattern| it.pattern_type == PatternType::Prefixed.code() && !it.name.is_empty();
+    let is_literal =
+        |pattern: &ResourcePattern| pattern.pattern_type == PatternType::Literal.code() && *pattern.name == *name;
+    let is_prefix =
+        |pattern: &ResourcePattern| pattern.pattern_type == PatternType::Prefixed.code() && !pattern.name.is_empty();
     let mut patterns = acls.find_prefix_patterns(resource_type, name);
-    patterns.retain(|it| is_prefix(it) || is_literal(it));
+    patterns.retain(|pattern| is_prefix(pattern) || is_literal(pattern));
     // In a request, the wildcard is a name like any other.
     if name != WILDCARD {
         let wildcard =
@@ -168,15 +171,16 @@ fn is_denied_by(wanted: Operation, denied: Operation) -> bool {
 
 /// Some operations imply others (`StandardAuthorizerData`: `IMPLIES_DESCRIBE`, `IMPLIES_DESCRIBE_CONFIGS`).
 fn is_allowed_by(wanted: Operation, allowed: Operation) -> bool {
-    allowed == Operation::All
-        || allowed == wanted
-        || match wanted {
-            Operation::Describe => {
-                matches!(allowed, Operation::Read | Operation::Write | Operation::Delete | Operation::Alter)
-            }
-            Operation::DescribeConfigs => allowed == Operation::AlterConfigs,
-            _ => false,
+    if allowed == Operation::All || allowed == wanted {
+        return true;
+    }
+    match wanted {
+        Operation::Describe => {
+            matches!(allowed, Operation::Read | Operation::Write | Operation::Delete | Operation::Alter)
         }
+        Operation::DescribeConfigs => allowed == Operation::AlterConfigs,
+        _ => false,
+    }
 }
 
 #[cfg(test)]

@@ -20,20 +20,30 @@ pub fn list_controller(
     active: NodeId,
     relays: &BTreeMap<String, ListenerEndpoint>,
 ) -> Vec<MetadataRecord> {
-    let brokers = || image.cluster().brokers().map(|(_, broker)| broker);
-    let is_due = image.zk_migration_state() == ZkMigrationState::Migration
-        && !relays.is_empty()
-        && brokers().any(|it| !it.is_migrating_zk_broker)
-        && brokers().any(|it| !it.fenced && watched_czxid(it.incarnation_id).is_some());
-    let wanted = is_due.then(|| {
+    let mut wanted = None;
+    if !relays.is_empty() && has_brokers_of_both_kinds(image) {
         let unfenced = BrokerRegistration { fenced: false, ..(&RegisterBrokerRecord::default()).into() };
-        BrokerRegistration { epoch: LISTED_CONTROLLER_EPOCH, endpoints: relays.clone(), ..unfenced }
-    });
-    let is_listed = image.cluster().listed_controllers().any(|(id, it)| id == active && Some(&**it) == wanted.as_ref());
-    let stale = image.cluster().unlist_controllers().filter(|it| it.broker_id != active || wanted.is_none());
-    let version = image.metadata_version_or_lowest().register_broker_record_version();
-    let new = wanted.iter().filter(|_| !is_listed).map(|it| it.to_record(active, version).into());
-    stale.map(MetadataRecord::from).chain(new).collect()
+        wanted = Some(BrokerRegistration { epoch: LISTED_CONTROLLER_EPOCH, endpoints: relays.clone(), ..unfenced });
+    }
+
+    let stale = image.cluster().unlist_controllers().filter(|record| record.broker_id != active || wanted.is_none());
+    let mut records: Vec<_> = stale.map(MetadataRecord::from).collect();
+    let Some(wanted) = wanted else { return records };
+
+    let is_listed = image.cluster().listed_controllers().any(|(id, listed)| id == active && **listed == wanted);
+    if !is_listed {
+        let version = image.metadata_version_or_lowest().register_broker_record_version();
+        records.push(wanted.to_record(active, version).into());
+    }
+    records
+}
+
+/// Whether a migration has both brokers in KRaft mode and running brokers without migration settings.
+fn has_brokers_of_both_kinds(image: &MetadataImage) -> bool {
+    let brokers = || image.cluster().brokers().map(|(_, broker)| broker);
+    image.zk_migration_state() == ZkMigrationState::Migration
+        && brokers().any(|broker| !broker.is_migrating_zk_broker)
+        && brokers().any(|broker| !broker.fenced && watched_czxid(broker.incarnation_id).is_some())
 }
 
 #[cfg(test)]

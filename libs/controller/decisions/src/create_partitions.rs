@@ -47,6 +47,7 @@ fn grow(
     let Some(topic_id) = image.topics().id(name) else {
         return refuse(KafkaError::UnknownTopicOrPartition, format!("there is no topic {name:?}"));
     };
+
     // The partition numbers of a sound topic have no gaps; in any case the highest one counts.
     let next = image.topics().partitions(topic_id).map(|(id, _)| id.0.saturating_add(1)).max().unwrap_or(0);
     let first = image.topics().partitions(topic_id).next();
@@ -58,6 +59,7 @@ fn grow(
         );
         return refuse(KafkaError::InvalidPartitions, why);
     }
+
     let more = usize::try_from(growth.total - next).unwrap_or(usize::MAX);
     super::check_record_count(more)?;
     let replicas = match &growth.assignments {
@@ -78,6 +80,7 @@ fn grow(
             placed.collect::<Result<_, _>>()?
         }
     };
+
     charge(more)?;
     let numbered = (next..).map(PartitionId).zip(replicas);
     numbered.map(|(partition, replicas)| new_partition(fitness, topic_id, partition, replicas)).collect()

@@ -135,14 +135,20 @@ fn create(
         assignment::check_consecutive(image, &topic.assignments, 0, None)?
     };
     charge(replicas.len())?;
+
     let mut records: Vec<MetadataRecord> =
         vec![TopicRecord { name: topic.name.clone(), topic_id: topic.id, ..TopicRecord::default() }.into()];
     let resource = ConfigResource::topic(topic.name.as_str());
     records.extend(configs.iter().map(|(key, value)| config_record(&resource, key, Some(value.clone()))));
+
+    let replication_factor = match replicas.first() {
+        Some(first) => i16::try_from(first.len()).unwrap_or(i16::MAX),
+        None => 0,
+    };
     let created = CreatedTopic {
         id: topic.id,
         partitions: i32::try_from(replicas.len()).unwrap_or(i32::MAX),
-        replication_factor: replicas.first().map_or(0, |first| i16::try_from(first.len()).unwrap_or(i16::MAX)),
+        replication_factor,
         configs,
     };
     for (number, replicas) in (0..).zip(replicas) {

@@ -47,11 +47,17 @@ pub fn elect_leaders(
         decided.answer.push((topic.to_owned(), partition, outcome));
     };
     match partitions {
-        Some(partitions) => partitions.iter().for_each(|(topic, partition)| elect(topic, *partition, false)),
+        Some(partitions) => {
+            for (topic, partition) in partitions {
+                elect(topic, *partition, false);
+            }
+        }
         None => {
             let topics = fitness.image.topics();
             for (name, topic_id) in topics.iter_by_name() {
-                topics.partitions(topic_id).for_each(|(partition, _)| elect(name, partition, true));
+                for (partition, _) in topics.partitions(topic_id) {
+                    elect(name, partition, true);
+                }
             }
         }
     }
@@ -69,7 +75,7 @@ pub fn rebalance_leaders(
     let has_threshold = fitness.image.zk_migration_state() == ZkMigrationState::Migration;
     let mut by_preferred: BTreeMap<NodeId, (i64, Vec<_>)> = BTreeMap::new();
     for (place, now) in fitness.image.topics().all_partitions() {
-        let Some(preferred) = now.replicas.first().copied().filter(|it| !unreachable.contains(it)) else { continue };
+        let Some(preferred) = now.replicas.first().copied().filter(|id| !unreachable.contains(id)) else { continue };
         let (count, led_by_others) = by_preferred.entry(preferred).or_default();
         *count += 1;
         if now.leader != Some(preferred) {
@@ -96,10 +102,16 @@ pub fn return_partitions(
     let change = |place: &TopicPartition| {
         let now = fitness.image.topics().partition(place.topic_id, place.partition)?;
         let may_lead = now.isr.contains(&broker) && fitness.of_partition(now).may_lead(broker);
-        let partition_id = place.partition;
-        let topic_id = place.topic_id;
-        (may_lead && now.leader != Some(broker))
-            .then(|| PartitionChangeRecord { partition_id, topic_id, leader: broker, ..Default::default() }.into())
+        if !may_lead || now.leader == Some(broker) {
+            return None;
+        }
+        let record = PartitionChangeRecord {
+            partition_id: place.partition,
+            topic_id: place.topic_id,
+            leader: broker,
+            ..Default::default()
+        };
+        Some(record.into())
     };
     partitions.iter().filter_map(change).take(RECORDS_PER_BATCH_MAX).collect()
 }
@@ -118,6 +130,7 @@ fn elect_partition_leader(
     if needless {
         return Err(ApiError::new(KafkaError::ElectionNotNeeded, "this partition already has such a leader"));
     }
+
     let image = fitness.image;
     let fitness = fitness.of_partition(now);
     let mut change = PartitionChangeBuilder::of(place, now, &fitness);

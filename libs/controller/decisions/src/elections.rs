@@ -28,7 +28,9 @@ pub fn alive_in_zookeeper(
 ) -> BTreeSet<NodeId> {
     let mut alive: BTreeSet<NodeId> = match znode_ids {
         Some(ids) => ids.collect(),
-        None => image.cluster().brokers().filter(|(_, it)| it.is_migrating_zk_broker).map(|(id, _)| id).collect(),
+        None => {
+            image.cluster().brokers().filter(|(_, broker)| broker.is_migrating_zk_broker).map(|(id, _)| id).collect()
+        }
     };
     alive.retain(|id| !has_ended(*id));
     alive
@@ -54,14 +56,14 @@ impl BrokerFitness for ClusterFitness<'_> {
     /// Apart from brokers that may lead, this includes live brokers in ZooKeeper mode that are fenced: right after the
     /// copy all are, until they have read the log, and they keep leading.
     fn may_stay(&self, id: NodeId) -> bool {
-        self.may_lead(id)
-            || match self.image.cluster().broker(id) {
-                Some(broker) if broker.in_controlled_shutdown => false,
-                Some(broker) => {
-                    broker.is_migrating_zk_broker && self.in_zookeeper.is_none_or(|there| there.contains(&id))
-                }
-                None => false,
-            }
+        if self.may_lead(id) {
+            return true;
+        }
+        let Some(broker) = self.image.cluster().broker(id) else { return false };
+        if broker.in_controlled_shutdown {
+            return false;
+        }
+        broker.is_migrating_zk_broker && self.in_zookeeper.is_none_or(|alive| alive.contains(&id))
     }
 
     fn directory(&self, id: NodeId) -> DirectoryId {
@@ -126,9 +128,9 @@ impl StableBrokers {
     /// Whether the leader and the whole ISR may stay, and no reassignment could be waiting for its end.
     fn is_settled(&self, now: &PartitionRegistration) -> bool {
         let stays = |id: &NodeId| {
-            let Some(told) = self.0.get(id) else { return false };
+            let Some(reported) = self.0.get(id) else { return false };
             let place = now.replicas.iter().position(|replica| replica == id);
-            place.and_then(|place| now.directories.get(place)).is_none_or(|directory| is_online(*directory, told))
+            place.and_then(|place| now.directories.get(place)).is_none_or(|directory| is_online(*directory, reported))
         };
         now.leader.as_ref().is_some_and(stays) && now.isr.iter().all(stays) && !now.is_being_reassigned()
     }
@@ -222,6 +224,7 @@ impl ElectionScanner {
         self.reconsiders_leaderless |= staying != self.staying
             || electable != self.electable
             || self.last_image.as_ref().is_none_or(|seen| has_unclean_config_changed(seen, fitness.image));
+
         match self.last_image.replace(fitness.image.clone()) {
             Some(seen) if !seen.topics().is_empty() && staying.includes(&self.staying) => {
                 self.unsettled.extend(topics.partitions_changed_since(seen.topics()));
@@ -234,10 +237,14 @@ impl ElectionScanner {
         }
         self.staying = staying;
         self.electable = electable;
+
         let due = self.unsettled.iter().filter_map(|place| {
             let now = now(place)?;
             let change = decide_election(fitness, unclean, *place, now)?;
-            (self.reconsiders_leaderless || !revives_uncleanly(now, &change)).then_some(change)
+            if !self.reconsiders_leaderless && revives_uncleanly(now, &change) {
+                return None;
+            }
+            Some(change)
         });
         let due: Vec<_> = due.map(MetadataRecord::from).take(max).collect();
         self.reconsiders_leaderless &= !due.is_empty();
@@ -279,9 +286,12 @@ pub(crate) fn decide_election(
 /// has neither, `unclean` counts: the setting in the controller's own file.
 pub fn allows_unclean(image: &MetadataImage, place: TopicPartition, unclean: bool) -> bool {
     let topic = image.topics().name(place.topic_id).map(|name| ConfigResource::topic(name.as_ref()));
-    let said = |resource: ConfigResource| image.config(&resource).and_then(|configs| configs.get(UNCLEAN).cloned());
-    let said = topic.and_then(said).or_else(|| said(ConfigResource::broker(None)));
-    said.map_or(unclean, |value| value.eq_ignore_ascii_case("true"))
+    let read = |resource: ConfigResource| image.config(&resource).and_then(|configs| configs.get(UNCLEAN).cloned());
+    let configured = topic.and_then(read).or_else(|| read(ConfigResource::broker(None)));
+    match configured {
+        Some(value) => value.eq_ignore_ascii_case("true"),
+        None => unclean,
+    }
 }
 
 #[cfg(test)]

@@ -76,6 +76,7 @@ fn check(
     let Some(version) = MetadataVersion::from_level(*level).filter(|version| supported.contains(*version)) else {
         return refuse(format!("level {level} is not supported by this controller, only {supported}"));
     };
+
     let now = image.metadata_version_or_lowest();
     match direction {
         None => return refuse("neither an upgrade nor a downgrade was requested".to_owned()),
@@ -95,6 +96,7 @@ fn check(
             "metadata.version is {now} and can't be downgraded: metadata that {version} does not support would be lost"
         ));
     }
+
     for (id, broker) in image.cluster().brokers() {
         let range = broker.features.get(MetadataVersion::FEATURE_NAME);
         if range.is_none_or(|range| !(range.min..=range.max).contains(level)) {

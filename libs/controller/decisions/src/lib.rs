@@ -64,11 +64,14 @@ pub(crate) fn decide_each<T, K: Ord, A>(
     decide: impl Fn(&T) -> Result<(Vec<MetadataRecord>, A), ApiError>,
 ) -> ControllerResult<Vec<Result<A, ApiError>>> {
     let mut times: BTreeMap<K, usize> = BTreeMap::new();
-    wanted.iter().for_each(|it| *times.entry(key(it)).or_default() += 1);
+    for item in wanted {
+        *times.entry(key(item)).or_default() += 1;
+    }
+
     let mut decided = ControllerResult::answer(Vec::with_capacity(wanted.len()));
-    for it in wanted {
-        let outcome = match times.get(&key(it)) {
-            Some(1) => decide(it),
+    for item in wanted {
+        let outcome = match times.get(&key(item)) {
+            Some(1) => decide(item),
             _ => Err(ApiError::new(KafkaError::InvalidRequest, "this is in the request twice")),
         };
         let outcome = outcome.and_then(|(records, answer)| check_texts(&records).map(|()| (records, answer)));

@@ -42,9 +42,11 @@ pub fn mutation_rate(image: &MetadataImage, user: &str, client_id: &str) -> Opti
     let any_user = (USER, None);
     let named_client = (CLIENT, Some(client_id));
     let any_client = (CLIENT, None);
+
     let both = (user, client_id);
     let of_user = (user, "");
     let of_client = ("", client_id);
+
     type Level<'a> = (&'a [EntityComponent<'a>], (&'a str, &'a str));
     let levels: [Level<'_>; 8] = [
         (&[named_user, named_client], both),
@@ -56,6 +58,7 @@ pub fn mutation_rate(image: &MetadataImage, user: &str, client_id: &str) -> Opti
         (&[named_client], of_client),
         (&[any_client], of_client),
     ];
+
     levels.into_iter().find_map(|(entity, (user, client_id))| {
         let quotas = image.quotas().get(&QuotaEntity::of(entity.iter().copied()))?;
         let rate = quotas.get(MUTATION_RATE)?.0;

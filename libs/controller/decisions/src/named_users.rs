@@ -36,12 +36,15 @@ impl NamedUsers {
 
     /// Whether `who` may do this; `None` if the access control entries decide.
     pub fn allows(&self, who: &KafkaPrincipal, action: &AclAction<'_>) -> Option<bool> {
+        if !self.is_in_charge_of(who) {
+            return None;
+        }
         let is_for_brokers = match (action.operation, action.resource_type) {
             (Operation::ClusterAction, _) => true,
             (Operation::Create, ResourceType::Topic) => INTERNAL_TOPICS.contains(&action.name),
             _ => false,
         };
-        self.is_in_charge_of(who).then(|| self.admins.contains(who) || (is_for_brokers && self.brokers.contains(who)))
+        Some(self.admins.contains(who) || (is_for_brokers && self.brokers.contains(who)))
     }
 }
 

@@ -102,40 +102,53 @@ impl<'a> PartitionChangeBuilder<'a> {
             topic_id: self.place.topic_id,
             ..PartitionChangeRecord::default()
         };
+
         let (leader, unclean) = self.elect();
         if leader != now.leader {
             record.leader = leader.unwrap_or(NodeId::NONE);
-            if let Some(leader) = leader.filter(|_| unclean) {
+            if unclean && let Some(leader) = leader {
                 self.isr = vec![leader];
                 self.recovery = LeaderRecoveryState::Recovering;
             }
         }
+
         let shrinks = !self.isr.is_empty() && now.isr.iter().any(|id| !self.isr.contains(id));
         let leaves = now.replicas.iter().any(|id| !self.replicas.contains(id));
-        let reassigned = self.replicas[..] != now.replicas[..]
-            || self.adding[..] != now.adding_replicas[..]
-            || self.removing[..] != now.removing_replicas[..];
-        if record.leader == NO_LEADER_CHANGE && (leaves || (shrinks || reassigned) && self.raise_epoch_for_old_brokers)
-        {
+        let changes_replicas = self.replicas[..] != now.replicas[..];
+        let changes_adding = self.adding[..] != now.adding_replicas[..];
+        let changes_removing = self.removing[..] != now.removing_replicas[..];
+        let reassigned = changes_replicas || changes_adding || changes_removing;
+        let raises_for_old_brokers = self.raise_epoch_for_old_brokers && (shrinks || reassigned);
+        if record.leader == NO_LEADER_CHANGE && (leaves || raises_for_old_brokers) {
             // The same leader, but in a new epoch.
             record.leader = now.leader.unwrap_or(NodeId::NONE);
         }
-        record.isr = (!self.isr.is_empty() && self.isr[..] != now.isr[..]).then(|| self.isr.clone());
-        if self.replicas[..] != now.replicas[..] {
-            record.directories = self.fitness.has_directories().then(|| self.directories());
+
+        if !self.isr.is_empty() && self.isr[..] != now.isr[..] {
+            record.isr = Some(self.isr.clone());
+        }
+        if changes_replicas {
+            if self.fitness.has_directories() {
+                record.directories = Some(self.directories());
+            }
             record.replicas = Some(self.replicas);
         }
-        record.removing_replicas = (self.removing[..] != now.removing_replicas[..]).then_some(self.removing);
-        record.adding_replicas = (self.adding[..] != now.adding_replicas[..]).then_some(self.adding);
+        if changes_removing {
+            record.removing_replicas = Some(self.removing);
+        }
+        if changes_adding {
+            record.adding_replicas = Some(self.adding);
+        }
         if self.recovery != now.leader_recovery_state {
             record.leader_recovery_state = self.recovery.code();
         }
+
         let empty = PartitionChangeRecord {
             partition_id: record.partition_id,
             topic_id: record.topic_id,
             ..PartitionChangeRecord::default()
         };
-        (record != empty).then_some(record)
+        if record == empty { None } else { Some(record) }
     }
 
     /// A reassignment is complete once all target replicas are in sync, including those that were replicas before

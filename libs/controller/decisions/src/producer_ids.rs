@@ -29,7 +29,7 @@ pub fn allocate(
         return Err(KafkaError::StaleBrokerEpoch);
     }
     let is_migrating = image.zk_migration_state() == ZkMigrationState::Migration;
-    let range = ReservedRange::containing(image.producer_id()).filter(|_| is_migrating);
+    let range = if is_migrating { ReservedRange::containing(image.producer_id()) } else { None };
     let gap = if is_migrating && range.is_none() { PRODUCER_IDS_LEFT_OUT } else { 0 };
     let first = ProducerId(image.producer_id().map_or(0, |next| next.0).saturating_add(gap));
     let end = first.0.checked_add(i64::from(BLOCK)).filter(|end| range.is_none_or(|range| *end < range.end().0));

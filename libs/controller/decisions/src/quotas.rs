@@ -49,7 +49,7 @@ fn invalid<T>(why: impl Into<String>) -> Result<T, ApiError> {
 
 /// Decides about all entities of a request. A refused one does not affect the others.
 pub fn alter(image: &MetadataImage, wanted: &[QuotaAlteration]) -> ControllerResult<QuotaResults> {
-    super::decide_each(wanted, entity, |it| Ok((records(image, it)?, ())))
+    super::decide_each(wanted, entity, |alteration| Ok((records(image, alteration)?, ())))
 }
 
 fn entity(alteration: &QuotaAlteration) -> QuotaEntity {
@@ -60,12 +60,14 @@ fn records(image: &MetadataImage, wanted: &QuotaAlteration) -> Result<Vec<Metada
     let entity = entity(wanted);
     let is_address = check_entity(wanted, &entity)?;
     let present = image.quotas().get(&entity);
+
     let mut seen: BTreeMap<&str, Option<f64>> = BTreeMap::new();
     for (key, value) in &wanted.ops {
         if seen.insert(key, *value).is_some() {
             return invalid(format!("quota {key} is in the request twice"));
         }
     }
+
     let mut records = Vec::new();
     for (key, value) in seen {
         let now = present.and_then(|present| present.get(key)).copied();

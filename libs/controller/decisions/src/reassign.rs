@@ -107,6 +107,7 @@ fn cancel_reassignment(
     if !now.is_being_reassigned() {
         return Err(ApiError::new(KafkaError::NoReassignmentInProgress, "this partition is not being reassigned"));
     }
+
     let stays = |id: &NodeId| !now.adding_replicas.contains(id);
     let unclean = allows_unclean(fitness.image, place, unclean);
     let online = fitness.of_partition(now);
@@ -119,6 +120,7 @@ fn cancel_reassignment(
     if unclean {
         change.election = ElectionScope::Unclean;
     }
+
     if change.isr.is_empty() && !unclean {
         let why =
             "none of the original replicas is in sync: cancelling would need an unclean election, which is not allowed";

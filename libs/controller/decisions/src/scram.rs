@@ -94,8 +94,8 @@ pub fn alter(
     deletions: &[ScramDeletion],
     upsertions: &[ScramUpsertion],
 ) -> ControllerResult<ScramResults> {
-    let deletions = deletions.iter().map(|it| (&it.user, deleted(image, it)));
-    let upsertions = upsertions.iter().map(|it| (&it.user, upserted(image, it)));
+    let deletions = deletions.iter().map(|deletion| (&deletion.user, deleted(image, deletion)));
+    let upsertions = upsertions.iter().map(|upsertion| (&upsertion.user, upserted(image, upsertion)));
     let mut wanted: BTreeMap<&str, Result<MetadataRecord, ApiError>> = BTreeMap::new();
     for (user, record) in deletions.chain(upsertions) {
         match wanted.entry(user) {

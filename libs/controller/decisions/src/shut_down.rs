@@ -21,7 +21,7 @@ pub fn shut_down(
     if registered.epoch != epoch {
         return Err(KafkaError::StaleBrokerEpoch);
     }
-    let goes = BrokerRegistrationChangeRecord {
+    let record = BrokerRegistrationChangeRecord {
         broker_id: broker,
         broker_epoch: epoch,
         in_controlled_shutdown: 1,
@@ -29,7 +29,7 @@ pub fn shut_down(
     };
     // A fenced broker leads no partitions.
     let needs_no_record = registered.in_controlled_shutdown || registered.fenced;
-    Ok(ControllerResult { records: if needs_no_record { Vec::new() } else { vec![goes.into()] }, answer: () })
+    Ok(ControllerResult { records: if needs_no_record { Vec::new() } else { vec![record.into()] }, answer: () })
 }
 
 /// The partitions that the broker leads.

@@ -66,7 +66,9 @@ pub fn image(state: ZkMigrationState, records: impl IntoIterator<Item = Metadata
 /// The image after these records.
 pub fn then(image: &MetadataImage, records: &[MetadataRecord]) -> MetadataImage {
     let mut delta = MetadataDelta::new(image);
-    records.iter().for_each(|record| delta.replay(record).unwrap());
+    for record in records {
+        delta.replay(record).unwrap();
+    }
     delta.image().clone()
 }
 

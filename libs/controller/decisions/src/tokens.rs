@@ -101,7 +101,10 @@ pub fn create(
     if !wanted.renewers.iter().all(KafkaPrincipal::is_user) {
         return Err(KafkaError::InvalidPrincipalType);
     }
-    let lifetime = wanted.max_lifetime.map_or(settings.max_lifetime, |wanted| wanted.min(settings.max_lifetime));
+    let lifetime = match wanted.max_lifetime {
+        Some(wanted) => wanted.min(settings.max_lifetime),
+        None => settings.max_lifetime,
+    };
     let max_timestamp = after(now, lifetime);
     let text = |principal: &KafkaPrincipal| -> Arc<str> { principal.to_string().into() };
     let token = DelegationToken {
@@ -138,7 +141,10 @@ pub fn renew(
         return Err(KafkaError::DelegationTokenExpired);
     }
     check_owner_or_renewer(token, asker)?;
-    let period = period.map_or(settings.renew_lifetime, |wanted| wanted.min(settings.renew_lifetime));
+    let period = match period {
+        Some(wanted) => wanted.min(settings.renew_lifetime),
+        None => settings.renew_lifetime,
+    };
     Ok(set_expiry(token_id, token, after(now, period)))
 }
 

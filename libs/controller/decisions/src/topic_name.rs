@@ -64,8 +64,9 @@ impl<'a> TakenNames<'a> {
 /// INVALID_TOPIC_EXCEPTION.
 pub(crate) fn check_legal(name: &str) -> Result<(), ApiError> {
     let illegal = |c: char| !(c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-'));
-    if !(name.is_empty() || name == "." || name == ".." || name.len() > TOPIC_NAME_LENGTH_MAX || name.contains(illegal))
-    {
+    let has_legal_length = (1..=TOPIC_NAME_LENGTH_MAX).contains(&name.len());
+    let is_reserved = name == "." || name == "..";
+    if has_legal_length && !is_reserved && !name.contains(illegal) {
         return Ok(());
     }
     let shown: String = name.chars().take(TOPIC_NAME_LENGTH_MAX + 1).collect();

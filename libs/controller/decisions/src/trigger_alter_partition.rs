@@ -51,6 +51,7 @@ pub fn plan_isr_prompts(
     let partitions = topics.tally().topics_most_replicated_first().flat_map(|topic_id| {
         topics.partitions(topic_id).map(move |(partition, now)| (TopicPartition { topic_id, partition }, now))
     });
+
     for (place, now) in partitions {
         if searching.is_empty() {
             break;
@@ -66,6 +67,7 @@ pub fn plan_isr_prompts(
             decided.records.push(record);
         }
     }
+
     let rest = brokers.keys().filter(|id| !decided.answer.contains(id));
     // The next broker follows, so that the replicas are spread over all of them.
     let follower_of = |id: NodeId| followers.range(id..).chain(followers).copied().find(|other| *other != id);
@@ -97,8 +99,8 @@ fn shrink_isr(
         return None;
     }
     let out = now.isr.iter().rev().find(|id| now.leader != Some(**id) && followers.contains(id))?;
-    let may = fitness.of_partition(now);
-    let mut change = PartitionChangeBuilder::of(place, now, &may);
+    let fitness = fitness.of_partition(now);
+    let mut change = PartitionChangeBuilder::of(place, now, &fitness);
     change.isr.retain(|id| id != out);
     change.raise_epoch_for_old_brokers = true;
     change.build().filter(|change| now.leader == Some(change.leader)).map(MetadataRecord::from)
@@ -106,8 +108,11 @@ fn shrink_isr(
 
 /// A topic with one partition for each pair of leader and follower; nothing without a pair.
 fn create_proof_topic(image: &MetadataImage, topic_id: TopicId, pairs: &[(NodeId, NodeId)]) -> Vec<MetadataRecord> {
+    if pairs.is_empty() {
+        return Vec::new();
+    }
     let name = format!("{PROOF_TOPIC_PREFIX}{:016x}", topic_id.0.as_u64_pair().1);
-    let topic = (!pairs.is_empty()).then(|| TopicRecord { name, topic_id, ..TopicRecord::default() }.into());
+    let mut records: Vec<MetadataRecord> = vec![TopicRecord { name, topic_id, ..TopicRecord::default() }.into()];
     let partitions = (0..).zip(pairs).map(|(number, &(leader, follower))| {
         let replicas = vec![leader, follower];
         MetadataRecord::from(PartitionRecord {
@@ -122,7 +127,8 @@ fn create_proof_topic(image: &MetadataImage, topic_id: TopicId, pairs: &[(NodeId
             ..PartitionRecord::default()
         })
     });
-    topic.into_iter().chain(partitions).collect()
+    records.extend(partitions);
+    records
 }
 
 /// Deletes the topics of prompts, except those in which one of the `awaited` brokers has yet to ask for its follower.
