@@ -12,6 +12,7 @@ pub(crate) struct BrokerRun(i64);
 
 impl BrokerRun {
     pub(crate) fn of(registration: &BrokerRegistration) -> Self {
-        Self(if registration.is_migrating_zk_broker { !registration.epoch.0 } else { registration.epoch.0 })
+        let epoch = registration.epoch.0;
+        if registration.is_migrating_zk_broker { Self(!epoch) } else { Self(epoch) }
     }
 }

@@ -31,7 +31,10 @@ pub(super) struct DowntimeTracker(BTreeMap<NodeId, (Instant, Instant)>);
 impl DowntimeTracker {
     /// Takes the brokers that have refused a connection `now`. The series of every other broker ends.
     pub(super) fn record(&mut self, refusing: impl IntoIterator<Item = NodeId>, now: Instant) {
-        let series = |id| (id, (self.0.get(&id).map_or(now, |(first, _)| *first), now));
+        let series = |id| match self.0.get(&id) {
+            Some((first, _)) => (id, (*first, now)),
+            None => (id, (now, now)),
+        };
         self.0 = refusing.into_iter().map(series).collect();
     }
 

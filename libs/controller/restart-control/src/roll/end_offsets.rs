@@ -25,7 +25,8 @@ pub(super) fn sole_replicas(image: &MetadataImage) -> BTreeMap<NodeId, LeaderEpo
     });
     let mut found: BTreeMap<NodeId, LeaderEpochs> = BTreeMap::new();
     for TopicPartition { topic_id, partition } in unreplicated.chain(topics.tally().unsettled()) {
-        if let (Some(name), Some(now)) = (topics.name(topic_id), topics.partition(topic_id, partition))
+        if let Some(name) = topics.name(topic_id)
+            && let Some(now) = topics.partition(topic_id, partition)
             && let [only] = now.isr[..]
         {
             found.entry(only).or_default().insert((Arc::clone(name), partition), now.leader_epoch);
@@ -45,7 +46,8 @@ impl EndOffsets {
     pub(super) fn record(&mut self, image: &MetadataImage, epochs: &LeaderEpochs, ends: &BTreeMap<PartitionName, i64>) {
         self.0.retain(|place, _| image.topics().name(place.topic_id).is_some());
         for (name @ (topic, partition), end) in ends {
-            let (Some(topic_id), Some(epoch)) = (image.topics().id(topic), epochs.get(name)) else { continue };
+            let Some(topic_id) = image.topics().id(topic) else { continue };
+            let Some(epoch) = epochs.get(name) else { continue };
             let known = self.0.entry(TopicPartition { topic_id, partition: *partition }).or_insert((*epoch, *end));
             if known.1 < *end {
                 *known = (*epoch, *end);

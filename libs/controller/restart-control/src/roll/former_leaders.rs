@@ -36,21 +36,28 @@ pub(super) struct FormerLeaders {
 }
 
 fn find_serving_run(image: &MetadataImage, id: NodeId) -> Option<BrokerRun> {
-    image.cluster().broker(id).filter(|it| !it.fenced && !it.in_controlled_shutdown).map(|it| BrokerRun::of(it))
+    image
+        .cluster()
+        .broker(id)
+        .filter(|broker| !broker.fenced && !broker.in_controlled_shutdown)
+        .map(|broker| BrokerRun::of(broker))
 }
 
 impl OwedPartitions {
     /// A broker that is down leads nothing, so it gets the partitions that prefer it.
     fn of(image: &MetadataImage, id: NodeId) -> Self {
         let run = find_serving_run(image, id);
-        let leader = |it: &PartitionRegistration| if run.is_some() { it.leader } else { it.replicas.first().copied() };
-        let led = image.topics().all_partitions().filter(|(_, it)| leader(it) == Some(id));
+        let leader = |partition: &PartitionRegistration| {
+            if run.is_some() { partition.leader } else { partition.replicas.first().copied() }
+        };
+        let led = image.topics().all_partitions().filter(|(_, partition)| leader(partition) == Some(id));
         Self { partitions: led.map(|(place, _)| place).collect(), run, due_since: None }
     }
 
     fn is_any_missing(&self, image: &MetadataImage, id: NodeId) -> bool {
-        let mut present = self.partitions.iter().filter_map(|it| image.topics().partition(it.topic_id, it.partition));
-        present.any(|it| it.replicas.contains(&id) && it.leader != Some(id))
+        let mut present =
+            self.partitions.iter().filter_map(|place| image.topics().partition(place.topic_id, place.partition));
+        present.any(|partition| partition.replicas.contains(&id) && partition.leader != Some(id))
     }
 }
 
@@ -82,12 +89,15 @@ impl FormerLeaders {
 
     /// The brokers that can lead their partitions again.
     pub(super) fn list_due(&self) -> impl Iterator<Item = (NodeId, &[TopicPartition])> {
-        self.owed.iter().filter(|(_, it)| it.due_since.is_some()).map(|(id, it)| (*id, it.partitions.as_slice()))
+        self.owed
+            .iter()
+            .filter(|(_, owed)| owed.due_since.is_some())
+            .map(|(id, owed)| (*id, owed.partitions.as_slice()))
     }
 
     /// Keeps a broker's claim from expiring.
     pub(super) fn postpone(&mut self, id: NodeId) {
-        self.owed.entry(id).and_modify(|it| it.due_since = None);
+        self.owed.entry(id).and_modify(|owed| owed.due_since = None);
     }
 }
 

@@ -22,7 +22,7 @@ use super::downtime::DOWN_AFTER;
 
 fn refuse_for_now(reasons: impl IntoIterator<Item: ToString>) -> Failure {
     Failure::blocked("these brokers can't be restarted now")
-        .whys(reasons.into_iter().map(|it| it.to_string()))
+        .whys(reasons.into_iter().map(|reason| reason.to_string()))
         .with_code(MessageCode::RestartMustWait)
         .next("ask again in a moment")
 }
@@ -33,12 +33,12 @@ fn refuse_for_now(reasons: impl IntoIterator<Item: ToString>) -> Failure {
 /// Blocked: it runs, or has replicas.
 pub fn check_retirement(image: &MetadataImage, id: NodeId, is_in_zookeeper: bool) -> Result<(), Failure> {
     let refusal = Failure::blocked(format!("broker {id} can't be retired"));
-    if is_in_zookeeper || image.cluster().broker(id).is_some_and(|it| !it.fenced) {
+    if is_in_zookeeper || image.cluster().broker(id).is_some_and(|broker| !broker.fenced) {
         return Err(refusal
             .why("it is running, or its session has not ended yet")
             .next("check the id; if it is right, stop the broker, then run the same command again"));
     }
-    if image.topics().tally().brokers().any(|it| it == id) {
+    if image.topics().tally().brokers().any(|with_replicas| with_replicas == id) {
         return Err(refusal
             .why("it still has replicas")
             .with_code(MessageCode::BrokerHasReplicas.about(id))
@@ -111,9 +111,14 @@ fn check_permit(report: &RollReport, brokers: &[NodeId], at_once: usize, by: &st
             "{by} would be restarting {count} brokers, and may restart 1 to {limit} at once"
         )]));
     }
+
     if brokers.iter().all(|id| away.contains(id)) {
-        return brokers.iter().try_for_each(|id| check_start(report, *id));
+        for id in brokers {
+            check_start(report, *id)?;
+        }
+        return Ok(());
     }
+
     report.clients.check()?;
     let mut obstacles = report.list_obstacles();
     let is_next = obstacles.is_empty() && report.next_group.iter().eq(brokers);

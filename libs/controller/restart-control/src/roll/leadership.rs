@@ -10,7 +10,7 @@ use decisions::ControllerResult;
 use decisions::elect_leaders::return_partitions;
 use decisions::elections::ClusterFitness;
 use metadata_core::id::NodeId;
-use metadata_core::image::MetadataImage;
+use metadata_core::image::{MetadataImage, TopicPartition};
 use metadata_core::log::MetadataLog;
 use metadata_core::record::ZkMigrationState;
 use migration::gate::WriteClass;
@@ -48,7 +48,7 @@ impl LeadershipKeeper {
         if let Ok(ledger) = ledger {
             // A permit before the takeover is for a cluster of which the log knows nothing.
             let is_migrating = image.zk_migration_state() == ZkMigrationState::Migration;
-            let permitted = ledger.holders().into_keys().filter(|_| is_migrating).collect();
+            let permitted = if is_migrating { ledger.holders().into_keys().collect() } else { BTreeSet::new() };
             former.update(&permitted, &image, Instant::now());
         }
         former
@@ -75,7 +75,7 @@ impl LeadershipKeeper {
             let due = Vec::from_iter(self.update().list_due().map(|(id, partitions)| (id, partitions.to_vec())));
             let mut pause = UPDATED_EVERY;
             let mut withheld = BTreeSet::new();
-            if !due.is_empty() && self.log.wait_for_leadership(None).await.is_ok_and(|it| it.active) {
+            if !due.is_empty() && self.log.wait_for_leadership(None).await.is_ok_and(|leadership| leadership.active) {
                 let mut report = RollReport::default();
                 restarts.check_listeners(&self.log.image(), &mut report).await;
                 let unreachable = report.select(RollBroker::has_worse_listener);
@@ -86,23 +86,31 @@ impl LeadershipKeeper {
                         pause = RETRIED_AFTER;
                         continue;
                     }
-                    let decide = |image: &MetadataImage| {
-                        let records = return_partitions(&ClusterFitness { image, in_zookeeper: None }, id, &partitions);
-                        Ok(ControllerResult { answer: records.len(), records })
-                    };
-                    match writer.write(WriteClass::LeaderAndIsr, decide).await {
-                        Ok(count @ 1..) => {
-                            tracing::info!(broker = %id, count, "a restarted broker leads its partitions again")
-                        }
-                        outcome => {
-                            tracing::debug!(broker = %id, ?outcome, "no partition was returned");
-                            pause = RETRIED_AFTER;
-                        }
+                    if !return_to_broker(&writer, id, &partitions).await {
+                        pause = RETRIED_AFTER;
                     }
                 }
             }
             *self.unreachable.lock() = withheld;
             sleep(pause).await;
+        }
+    }
+}
+
+/// Makes broker `id` the leader of `partitions` again. Returns whether it got any of them.
+async fn return_to_broker(writer: &MetadataWriter, id: NodeId, partitions: &[TopicPartition]) -> bool {
+    let decide = |image: &MetadataImage| {
+        let records = return_partitions(&ClusterFitness { image, in_zookeeper: None }, id, partitions);
+        Ok(ControllerResult { answer: records.len(), records })
+    };
+    match writer.write(WriteClass::LeaderAndIsr, decide).await {
+        Ok(count @ 1..) => {
+            tracing::info!(broker = %id, count, "a restarted broker leads its partitions again");
+            true
+        }
+        outcome => {
+            tracing::debug!(broker = %id, ?outcome, "no partition was returned");
+            false
         }
     }
 }

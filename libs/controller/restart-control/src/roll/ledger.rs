@@ -73,15 +73,19 @@ impl RollLedger {
     pub fn without_ended_permits(mut self, image: &MetadataImage, renewals: &mut PermitRenewals, now: Instant) -> Self {
         self.permits.retain_mut(|RestartPermit { holder, direction, seconds, brokers }| {
             brokers.retain(|id, old_run| {
-                let new_run = image.cluster().broker(*id).filter(|it| Some(BrokerRun::of(it)) != *old_run);
+                let new_run = image.cluster().broker(*id).filter(|broker| Some(BrokerRun::of(broker)) != *old_run);
                 // A program still restarts a broker that has come back in its old mode by itself, whereas a person has
                 // given up.
-                new_run.is_none_or(|it| {
-                    seconds.is_some() && it.is_migrating_zk_broker != (*direction == RollDirection::Back)
+                new_run.is_none_or(|broker| {
+                    seconds.is_some() && broker.is_migrating_zk_broker != (*direction == RollDirection::Back)
                 })
             });
             let renewed = *renewals.0.entry(holder.clone()).or_insert(now);
-            !brokers.is_empty() && now - renewed < seconds.map_or(PERMIT_VALIDITY, Duration::from_secs)
+            let validity = match seconds {
+                Some(seconds) => Duration::from_secs(*seconds),
+                None => PERMIT_VALIDITY,
+            };
+            !brokers.is_empty() && now - renewed < validity
         });
         self
     }
@@ -93,13 +97,13 @@ impl RollLedger {
 
     /// The brokers that may go down at any moment, each with its operator.
     pub fn holders(&self) -> BTreeMap<NodeId, String> {
-        self.permits.iter().flat_map(|it| it.brokers.keys().map(|id| (*id, it.holder.clone()))).collect()
+        self.permits.iter().flat_map(|permit| permit.brokers.keys().map(|id| (*id, permit.holder.clone()))).collect()
     }
 
     /// Whether this request was granted before.
     pub fn has_granted(&self, request: &PermitRequest<'_>) -> bool {
         let holders = self.holders();
-        let is_held = |id| holders.get(id).is_some_and(|it| it == request.holder);
+        let is_held = |id| holders.get(id).is_some_and(|holder| holder == request.holder);
         self.direction == request.direction && !request.brokers.is_empty() && request.brokers.iter().all(is_held)
     }
 
@@ -112,12 +116,14 @@ impl RollLedger {
         self.direction.require(direction)?;
         check_possible(direction, image)?;
         self.refuse_permits(|id, other| if brokers.contains(&id) { other != holder } else { !are_down })?;
-        let with_run = |id: &NodeId| (*id, image.cluster().broker(*id).map(|it| BrokerRun::of(it)));
-        self.permits.iter_mut().for_each(|it| it.brokers.retain(|id, _| !brokers.contains(id)));
+        let with_run = |id: &NodeId| (*id, image.cluster().broker(*id).map(|broker| BrokerRun::of(broker)));
+        for permit in &mut self.permits {
+            permit.brokers.retain(|id, _| !brokers.contains(id));
+        }
         self.permits.push(RestartPermit {
             holder: holder.to_owned(),
             direction,
-            seconds: valid_for.map(|it| it.min(PERMIT_VALIDITY).as_secs()),
+            seconds: valid_for.map(|validity| validity.min(PERMIT_VALIDITY).as_secs()),
             brokers: brokers.iter().map(with_run).collect(),
         });
         Ok(())
@@ -125,7 +131,7 @@ impl RollLedger {
 
     /// Ends the permits of `holder`.
     pub fn revoke(&mut self, holder: &str) {
-        self.permits.retain(|it| it.holder != holder);
+        self.permits.retain(|permit| permit.holder != holder);
     }
 
     /// Changes the direction. Permits stay open, because their restarts may have begun.
@@ -133,7 +139,9 @@ impl RollLedger {
     /// # Errors
     /// Blocked: there is no way back.
     pub fn turn(&mut self, direction: RollDirection, image: &MetadataImage) -> Result<(), Failure> {
-        check_possible(direction, image).map(|()| self.direction = direction)
+        check_possible(direction, image)?;
+        self.direction = direction;
+        Ok(())
     }
 
     /// Checks that the migration may be finalized.

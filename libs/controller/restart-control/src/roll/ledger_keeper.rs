@@ -52,13 +52,13 @@ impl LedgerKeeper {
                 .because(&error)
                 .next("run the same version on all controllers")
         })?;
-        Ok(self.with_renewals(|it| ledger.without_ended_permits(&self.log.image(), it, Instant::now())))
+        Ok(self.with_renewals(|renewals| ledger.without_ended_permits(&self.log.image(), renewals, Instant::now())))
     }
 
     /// Keeps the open permits of `holder` from expiring.
     pub fn renew(&self, holder: &str) -> Result<(), Failure> {
-        if self.read()?.holders().values().any(|it| it == holder) {
-            self.with_renewals(|it| it.renew(holder, Instant::now()));
+        if self.read()?.holders().values().any(|other| other == holder) {
+            self.with_renewals(|renewals| renewals.renew(holder, Instant::now()));
         }
         Ok(())
     }
@@ -81,7 +81,7 @@ impl LedgerGuard<'_> {
         let text = encode(&ledger)
             .ok_or_else(|| Failure::blocked("too many brokers would be restarted at once").next("restart fewer"))?;
         for (_, holder) in ledger.holders().iter().filter(|(id, _)| !before.contains_key(id)) {
-            self.keeper.with_renewals(|it| it.renew(holder, Instant::now()));
+            self.keeper.with_renewals(|renewals| renewals.renew(holder, Instant::now()));
         }
         self.keeper
             .log

@@ -105,10 +105,13 @@ fn find_place(registration: &BrokerRegistration, is_alive: bool) -> RollPlace {
 
 /// The brokers with a replica that is out of sync, although its partition has a leader.
 pub fn list_lagging_brokers(image: &MetadataImage) -> BTreeSet<NodeId> {
-    let unsettled =
-        image.topics().tally().unsettled().filter_map(|it| image.topics().partition(it.topic_id, it.partition));
-    let led = unsettled.filter(|it| it.leader.is_some());
-    led.flat_map(|it| it.replicas.iter().copied().filter(|id| !it.isr.contains(id))).collect()
+    let unsettled = image
+        .topics()
+        .tally()
+        .unsettled()
+        .filter_map(|place| image.topics().partition(place.topic_id, place.partition));
+    let led = unsettled.filter(|partition| partition.leader.is_some());
+    led.flat_map(|partition| partition.replicas.iter().copied().filter(|id| !partition.isr.contains(id))).collect()
 }
 
 /// The partitions that keep brokers from being restarted.
@@ -128,9 +131,8 @@ impl BlockingPartitions {
         let throttled = LazyCell::new(|| list_throttled_topics(image));
         let mut found = Self::default();
         for TopicPartition { topic_id, partition: number } in topics.tally().unsettled() {
-            let (Some(name), Some(partition)) = (topics.name(topic_id), topics.partition(topic_id, number)) else {
-                continue;
-            };
+            let Some(name) = topics.name(topic_id) else { continue };
+            let Some(partition) = topics.partition(topic_id, number) else { continue };
             let alike = match partition.leader {
                 None => &mut found.leaderless,
                 Some(_) if partition.is_being_reassigned() => &mut found.moving,

@@ -59,6 +59,12 @@ struct ListenerBaseline {
     proved: Option<(IncarnationId, ListenerOutcomes)>,
 }
 
+/// When one run of a broker is next asked about all its partitions, and whether it has failed to answer.
+struct QuerySchedule {
+    due: Instant,
+    has_failed: bool,
+}
+
 /// Remembers how brokers were before their restart. Only the controller that was asked knows their listeners; end
 /// offsets and downtimes are observed by every controller, so that the next leader has them too.
 pub struct RestartTracker {
@@ -68,10 +74,6 @@ pub struct RestartTracker {
     listener_baselines: Mutex<BTreeMap<NodeId, ListenerBaseline>>,
     end_offsets: EndOffsetFiles,
     downtimes: Mutex<DowntimeTracker>,
-}
-
-fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock()
 }
 
 impl RestartTracker {
@@ -93,16 +95,19 @@ impl RestartTracker {
     }
 
     fn is_going_back(&self) -> bool {
-        self.ledger.read().is_ok_and(|it| it.direction() == RollDirection::Back)
+        self.ledger.read().is_ok_and(|ledger| ledger.direction() == RollDirection::Back)
     }
 
     /// Whether a broker runs in the mode that the cluster is moving to. Its end offsets are noted before that, and compared afterwards.
     fn has_arrived(&self, image: &MetadataImage, id: NodeId) -> bool {
-        image.cluster().broker(id).is_some_and(|it| !it.fenced && it.is_migrating_zk_broker == self.is_going_back())
+        image
+            .cluster()
+            .broker(id)
+            .is_some_and(|broker| !broker.fenced && broker.is_migrating_zk_broker == self.is_going_back())
     }
 
     fn lock_listener_baselines(&self) -> MutexGuard<'_, BTreeMap<NodeId, ListenerBaseline>> {
-        locked(&self.listener_baselines)
+        self.listener_baselines.lock()
     }
 
     /// Observes the brokers in ZooKeeper mode during dual-write: which are down, and how far the partitions are written
@@ -113,12 +118,14 @@ impl RestartTracker {
             loop {
                 let image = log.image();
                 let tried = in_dual_write(&image)
+                    .into_iter()
                     .filter(|(_, broker)| broker.is_migrating_zk_broker && broker.fenced)
                     .map(async |(id, _)| {
-                        is_refusing_connections(&*network, self.endpoint(&image, id)?).await.then_some(id)
+                        let is_refusing = is_refusing_connections(&*network, self.endpoint(&image, id)?).await;
+                        if is_refusing { Some(id) } else { None }
                     });
                 let refusing = join_all(tried.collect::<Vec<_>>()).await;
-                locked(&self.downtimes).record(refusing.into_iter().flatten(), Instant::now());
+                self.downtimes.lock().record(refusing.into_iter().flatten(), Instant::now());
                 drop(image);
                 sleep(TRIED_EVERY).await;
             }
@@ -127,51 +134,66 @@ impl RestartTracker {
     }
 
     async fn observe_end_offsets(&self, log: &dyn MetadataLog) {
-        // Per broker incarnation: when all its partitions are next queried, and whether it has failed to answer.
-        let mut rounds: BTreeMap<(NodeId, IncarnationId), (Instant, bool)> = BTreeMap::new();
+        let mut schedules: BTreeMap<(NodeId, IncarnationId), QuerySchedule> = BTreeMap::new();
         loop {
             let image = log.image();
             let began = Instant::now();
-            let running = in_dual_write(&image).filter(|(_, broker)| !broker.fenced);
+            let running = in_dual_write(&image).into_iter().filter(|(_, broker)| !broker.fenced);
             let mut running: Vec<_> = running.map(|(id, broker)| (id, broker.incarnation_id)).collect();
-            rounds.retain(|run, _| running.contains(run));
+            schedules.retain(|run, _| running.contains(run));
             // For a broker that was restarted it is too late, but one without an entry gets an empty one while it needs none.
             let known: BTreeSet<NodeId> = self.end_offsets.load_all().await.keys().copied().collect();
             running.retain(|(id, _)| !self.has_arrived(&image, *id) || !known.contains(id));
             let mut sole = if running.is_empty() { BTreeMap::new() } else { sole_replicas(&image) };
+
             for run @ (id, _) in running {
-                let Some(mut epochs) = sole.remove(&id) else {
+                let Some(epochs) = sole.remove(&id) else {
                     if !known.contains(&id) {
                         self.end_offsets.update(id, |_| {}).await;
                     }
                     continue;
                 };
-                let (due, has_failed) = rounds.entry(run).or_insert((began, false));
-                if self.has_arrived(&image, id) || *has_failed && began < *due {
-                    continue;
-                }
-                if began >= *due {
-                    *due = began + NOTED_EVERY;
-                    *has_failed = false;
-                } else if let Some(known) = self.end_offsets.load_all().await.get(&id) {
-                    epochs = known.still_empty(&image, epochs);
-                }
-                if !epochs.is_empty()
-                    && let Err(reason) = self.note_end_offsets(&image, id, &epochs).await
-                {
-                    tracing::debug!(broker = %id, %reason, "end offsets were not noted");
-                    *due = began + NOTED_AFTER_FAILURE;
-                    *has_failed = true;
-                }
+                let schedule = schedules.entry(run).or_insert(QuerySchedule { due: began, has_failed: false });
+                self.note_due_end_offsets(&image, id, epochs, schedule, began).await;
             }
+
             drop(image);
             sleep((began.elapsed() * EMPTY_PAUSE_TIMES).clamp(EMPTY_PAUSE, NOTED_EVERY)).await;
         }
     }
 
+    /// Asks a broker about all of `epochs` if that is due in the round that `began`, and otherwise about those that seem empty.
+    async fn note_due_end_offsets(
+        &self,
+        image: &MetadataImage,
+        id: NodeId,
+        mut epochs: LeaderEpochs,
+        schedule: &mut QuerySchedule,
+        began: Instant,
+    ) {
+        let is_due = began >= schedule.due;
+        if self.has_arrived(image, id) || (schedule.has_failed && !is_due) {
+            return;
+        }
+
+        if is_due {
+            *schedule = QuerySchedule { due: began + NOTED_EVERY, has_failed: false };
+        } else if let Some(known) = self.end_offsets.load_all().await.get(&id) {
+            epochs = known.still_empty(image, epochs);
+        }
+        if epochs.is_empty() {
+            return;
+        }
+
+        if let Err(reason) = self.note_end_offsets(image, id, &epochs).await {
+            tracing::debug!(broker = %id, %reason, "end offsets were not noted");
+            *schedule = QuerySchedule { due: began + NOTED_AFTER_FAILURE, has_failed: true };
+        }
+    }
+
     /// Whether a broker's listener has refused every connection for some time.
     pub fn is_down(&self, id: NodeId) -> bool {
-        locked(&self.downtimes).is_down(id)
+        self.downtimes.lock().is_down(id)
     }
 
     fn endpoint<'a>(&self, image: &'a MetadataImage, id: NodeId) -> Option<&'a ListenerEndpoint> {
@@ -206,17 +228,32 @@ impl RestartTracker {
         Ok(epochs.len().saturating_sub(ends?.len()))
     }
 
+    /// Fails with the reason if the end offsets of some of the partitions could not be noted.
+    async fn note_all_end_offsets(
+        &self,
+        image: &MetadataImage,
+        id: NodeId,
+        epochs: &LeaderEpochs,
+    ) -> Result<(), String> {
+        match self.note_end_offsets(image, id, epochs).await {
+            Ok(0) => Ok(()),
+            Ok(unknown) => Err(format!("it has none for {unknown} of them")),
+            Err(why) => Err(why.to_string()),
+        }
+    }
+
     /// Compares the end offsets of restarted brokers with those from before, of each until it has shown that it has
     /// everything, and adds the result to `report`.
     pub async fn compare_end_offsets(&self, image: &MetadataImage, report: &mut RollReport) {
         let (restarted, unmeasured) = {
             let known = self.end_offsets.load_all().await;
             let restarted =
-                known.iter().filter(|(id, _)| self.has_arrived(image, **id)).map(|(id, it)| (*id, it.clone()));
+                known.iter().filter(|(id, _)| self.has_arrived(image, **id)).map(|(id, ends)| (*id, ends.clone()));
             // A lack of knowledge never keeps a cluster from going back.
             let is_unknown =
                 |id: &NodeId| !self.is_going_back() && self.has_arrived(image, *id) && !known.contains_key(id);
-            let mut unmeasured: BTreeSet<_> = in_dual_write(image).map(|(id, _)| id).filter(is_unknown).collect();
+            let mut unmeasured: BTreeSet<_> =
+                in_dual_write(image).into_iter().map(|(id, _)| id).filter(is_unknown).collect();
             if !unmeasured.is_empty() {
                 unmeasured = &unmeasured & &sole_replicas(image).into_keys().collect();
             }
@@ -264,12 +301,9 @@ impl RestartTracker {
         old_release: Option<BrokerRelease>,
     ) -> RestartBaseline {
         let needed_at_start = needed_at_start(image, id);
-        let topics = (old_release == Some(BrokerRelease::V2_8)).then(|| image.topics());
-        let own =
-            topics.iter().flat_map(|it| it.all_partitions()).filter(|(_, partition)| partition.replicas.contains(&id));
         let replicas_to_check =
-            own.filter_map(|(key, _)| Some(format!("{}-{}", topics?.name(key.topic_id)?, key.partition))).collect();
-        let metadata_level = image.features().metadata_version().map(|it| it.level());
+            if old_release == Some(BrokerRelease::V2_8) { list_replica_names(image, id) } else { BTreeSet::new() };
+        let metadata_level = image.features().metadata_version().map(|version| version.level());
         let registered = image.cluster().broker(id);
         let endpoint = registered.and_then(|broker| broker.endpoints.get(&self.inter_broker_listener));
         let Some(broker) = registered.filter(|broker| !broker.fenced) else {
@@ -284,39 +318,44 @@ impl RestartTracker {
                 metadata_level,
             };
         };
+
         let started_with = match endpoint {
             Some(endpoint) => read_start_settings(endpoint, id, &self.security).await.map_err(MissingFact::new),
             None => Err(MissingFact::new(format!("it has no listener {}", self.inter_broker_listener))),
         };
+
         let settings = BrokerSettings::of(
             started_with.iter().flatten().filter_map(|(key, value)| Some((&**key, value.as_deref()?))),
         );
         let expect_mechanism = |listener: &String| {
-            let mechanism = settings.list_mechanisms_at(listener).first().map(|it| (*it).to_owned());
+            let mechanism = settings.list_mechanisms_at(listener).first().map(|mechanism| (*mechanism).to_owned());
             (listener.clone(), mechanism)
         };
         let expected = broker.endpoints.keys().map(expect_mechanism).collect();
         let mut before = try_listeners(&*self.security.network(), broker, &expected).await;
-        let silent = before.iter().filter_map(|(listener, answer)| {
-            let refusal = answer.refusal.as_ref().filter(|_| !answer.is_comparable())?;
-            Some(format!("listener {listener} of broker {id} can't be compared after the restart: {refusal}"))
-        });
-        let mut silent: Vec<_> = silent.collect();
+        let mut silent = Vec::new();
+        for (listener, answer) in &before {
+            if !answer.is_comparable()
+                && let Some(refusal) = &answer.refusal
+            {
+                silent
+                    .push(format!("listener {listener} of broker {id} can't be compared after the restart: {refusal}"));
+            }
+        }
         before.retain(|_, answer| answer.is_comparable());
         if broker.is_migrating_zk_broker {
             self.lock_listener_baselines().insert(id, ListenerBaseline { before, proved: None });
         }
+
         if !self.has_arrived(image, id)
             && let Some(epochs) = sole_replicas(image).remove(&id)
-            && let Some(why) = match self.note_end_offsets(image, id, &epochs).await {
-                Ok(unknown) => (unknown > 0).then(|| format!("it has none for {unknown} of them")),
-                Err(why) => Some(why.to_string()),
-            }
+            && let Err(why) = self.note_all_end_offsets(image, id, &epochs).await
         {
             silent.push(format!(
                 "the end offsets of partitions that only broker {id} has can't be compared after the restart: {why}"
             ));
         }
+
         RestartBaseline {
             needed_at_start,
             started_with,
@@ -346,7 +385,7 @@ impl RestartTracker {
                     let expected = known.map(|(name, answer)| (name.clone(), answer.mechanisms.first().cloned()));
                     let now = try_listeners(&*self.security.network(), &broker, &expected.collect()).await;
                     let judged = compare_listeners(&tried.before, &now);
-                    let is_worse = judged.values().any(|it| matches!(it, ListenerOutcome::Worse(_)));
+                    let is_worse = judged.values().any(|outcome| matches!(outcome, ListenerOutcome::Worse(_)));
                     if !is_worse && let Some(tried) = self.lock_listener_baselines().get_mut(&id) {
                         tried.proved = Some((broker.incarnation_id, judged.clone()));
                     }
@@ -358,16 +397,25 @@ impl RestartTracker {
     }
 }
 
+/// The partitions that have a replica on broker `id`, each as `orders-3`.
+fn list_replica_names(image: &MetadataImage, id: NodeId) -> BTreeSet<String> {
+    let topics = image.topics();
+    let own = topics.all_partitions().filter(|(_, partition)| partition.replicas.contains(&id));
+    own.filter_map(|(key, _)| Some(format!("{}-{}", topics.name(key.topic_id)?, key.partition))).collect()
+}
+
 /// The registered brokers during dual-write; none before and afterwards.
-fn in_dual_write(image: &MetadataImage) -> impl Iterator<Item = (NodeId, &Arc<BrokerRegistration>)> {
-    let is_migrating = image.zk_migration_state() == ZkMigrationState::Migration;
-    image.cluster().brokers().filter(move |_| is_migrating)
+fn in_dual_write(image: &MetadataImage) -> Vec<(NodeId, &Arc<BrokerRegistration>)> {
+    if image.zk_migration_state() != ZkMigrationState::Migration {
+        return Vec::new();
+    }
+    image.cluster().brokers().collect()
 }
 
 /// The broker, if it is back in KRaft mode.
 fn running_kraft_broker(image: &MetadataImage, id: NodeId) -> Option<&BrokerRegistration> {
     let broker = image.cluster().broker(id)?;
-    (!broker.fenced && !broker.is_migrating_zk_broker).then_some(broker)
+    if broker.fenced || broker.is_migrating_zk_broker { None } else { Some(broker) }
 }
 
 /// How each listener that could be tried before a restart answers now.

@@ -33,7 +33,9 @@ pub(super) fn choose_restart_group<'a>(
             let mut down: Vec<NodeId> = partition.replicas.iter().copied().filter(|id| chosen.contains(id)).collect();
             if down.len() > may_be_down {
                 down.sort_unstable_by_key(|id| (id != first, *id));
-                down.iter().skip(may_be_down).for_each(|id| _ = chosen.remove(id));
+                for id in down.iter().skip(may_be_down) {
+                    chosen.remove(id);
+                }
             }
         }
     }
@@ -100,7 +102,9 @@ mod tests {
         let topic = TopicRecord { name: "t".to_owned(), topic_id: TOPIC, ..Default::default() };
         let mut delta = MetadataDelta::new(&MetadataImage::empty());
         let records = std::iter::once(topic.into()).chain(partitions.iter().enumerate().map(partition));
-        records.for_each(|record| delta.replay(&record).unwrap());
+        for record in records {
+            delta.replay(&record).unwrap();
+        }
         delta.apply(Position { epoch: KRaftLeaderEpoch(1), end_offset: Offset(9) }, TimestampMs(0))
     }
 

@@ -33,7 +33,10 @@ pub fn partition(number: i32, replicas: &[i32], isr: &[i32]) -> MetadataRecord {
 pub fn image(records: impl IntoIterator<Item = MetadataRecord>) -> MetadataImage {
     let topic = TopicRecord { name: "t".to_owned(), topic_id: TOPIC, ..Default::default() };
     let mut delta = MetadataDelta::new(&MetadataImage::empty());
-    std::iter::once(topic.into()).chain(records).for_each(|record| delta.replay(&record).unwrap());
+    delta.replay(&topic.into()).unwrap();
+    for record in records {
+        delta.replay(&record).unwrap();
+    }
     delta.apply(Position::START, TimestampMs(0))
 }
 

@@ -62,6 +62,7 @@ impl GroupWatch {
     pub(super) fn note(&mut self, seen: GroupActivity, find_end: impl Fn(&PartitionName) -> Option<i64>, now: Instant) {
         self.has_members = seen.has_members;
         let Some(committed) = seen.committed else { return };
+
         let is_first_look = self.partitions.is_none();
         let mut earlier = self.partitions.take().unwrap_or_default();
         let mut partitions = BTreeMap::new();
@@ -81,10 +82,13 @@ impl GroupWatch {
             }
             partitions.insert(name, partition);
         }
+
         if has_committed {
             self.is_in_kraft_mode = seen.is_in_kraft_mode;
-            self.is_partly_stuck =
-                partitions.values().filter_map(|it| it.behind_since).any(|it| now - it >= STUCK_AFTER);
+            self.is_partly_stuck = partitions
+                .values()
+                .filter_map(|partition| partition.behind_since)
+                .any(|since| now - since >= STUCK_AFTER);
         }
         self.commits.note(has_committed, now);
         self.partitions = Some(partitions);

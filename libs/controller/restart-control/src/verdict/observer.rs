@@ -97,8 +97,8 @@ impl ClientObserver {
             return ClientVerdict::default();
         }
         let (remaining, migrated): (Vec<_>, Vec<_>) =
-            image.cluster().brokers().partition(|(_, it)| it.is_migrating_zk_broker);
-        let latest = migrated.iter().max_by_key(|(_, it)| it.epoch).map(|(id, _)| *id);
+            image.cluster().brokers().partition(|(_, broker)| broker.is_migrating_zk_broker);
+        let latest = migrated.iter().max_by_key(|(_, broker)| broker.epoch).map(|(id, _)| *id);
         self.watch.lock().judge(
             RollPosition { latest, has_remaining: !remaining.is_empty() },
             &restarts,
@@ -152,13 +152,14 @@ impl ClientObserver {
         let image = self.log.image();
         let (watched, mut by_leader) = choose_partitions(&image);
         lines.retain(|id, line| {
-            image.cluster().broker(*id).is_some_and(|it| !it.fenced && BrokerRun::of(it) == line.run)
+            image.cluster().broker(*id).is_some_and(|broker| !broker.fenced && BrokerRun::of(broker) == line.run)
         });
-        for (id, broker) in image.cluster().brokers().filter(|(_, it)| !it.fenced) {
+        for (id, broker) in image.cluster().brokers().filter(|(_, broker)| !broker.fenced) {
             if let Some(endpoint) = broker.endpoints.get(&self.inter_broker_listener) {
                 lines.entry(id).or_insert_with(|| BrokerLine::new(broker, endpoint, &self.security));
             }
         }
+
         denied.forget_old(now);
         let is_judging = restarts.last_end().is_some_and(|end| now - end < JUDGED_WITHIN);
         let active_groups = &self.watch.lock().list_active_groups();
@@ -168,6 +169,7 @@ impl ClientObserver {
             async move { (*id, line.read_activity(partitions, denied, active_groups, is_judging).await) }
         });
         let answers = join_all(reads).await;
+
         let mut seen =
             ClusterActivity { has_all_groups: image.cluster().brokers().count() == lines.len(), ..Default::default() };
         for (id, answer) in answers {
@@ -179,21 +181,21 @@ impl ClientObserver {
                 }
             }
         }
+
         let mut silent = BTreeMap::<_, Vec<_>>::new();
-        lines
-            .iter()
-            .filter_map(|(id, line)| Some((line.find_lasting_failure()?, id)))
-            .for_each(|(why, id)| silent.entry(why).or_default().push(id));
-        seen.unseen.extend(
-            silent
-                .iter()
-                .map(|(why, ids)| format!("the clients of broker {} ({why})", abbreviate_list(ids, 3, ids.len()))),
-        );
+        for (id, line) in lines.iter() {
+            if let Some(why) = line.find_lasting_failure() {
+                silent.entry(why).or_default().push(id);
+            }
+        }
+        for (why, ids) in &silent {
+            seen.unseen.push(format!("the clients of broker {} ({why})", abbreviate_list(ids, 3, ids.len())));
+        }
         seen.unseen.extend(denied.describe());
-        seen.unseen.extend(
-            (image.topics().partition_count() > WATCHED_MAX)
-                .then(|| format!("the topics beyond a sample with {WATCHED_MAX} partitions")),
-        );
+        if image.topics().partition_count() > WATCHED_MAX {
+            seen.unseen.push(format!("the topics beyond a sample with {WATCHED_MAX} partitions"));
+        }
+
         self.watch.lock().note(seen, |name| watched.contains(name) && !denied.has_topic(name), now, restarts);
         if !restarts.is_under_way() {
             self.examine_transactions(lines, image.cluster().brokers().count()).await;
@@ -203,7 +205,7 @@ impl ClientObserver {
     /// Asks the coordinators about transactions that have been open for long, if there are any.
     async fn examine_transactions(&self, lines: &mut BrokerLines, brokers: usize) {
         let now = Instant::now();
-        if !self.watch.lock().topics.values().any(|it| it.has_unexamined_transaction(now)) {
+        if !self.watch.lock().topics.values().any(|topic| topic.has_unexamined_transaction(now)) {
             return;
         }
         // Half of their age leaves room for clocks that differ.
@@ -212,11 +214,11 @@ impl ClientObserver {
         let answers = Vec::from_iter(join_all(asked).await.into_iter().flatten());
         let others = if answers.len() == brokers { TransactionStatus::Abandoned } else { TransactionStatus::Unknown };
         let mut ongoing = BTreeMap::<Arc<str>, BTreeSet<PartitionId>>::new();
-        answers.into_iter().flatten().for_each(|(topic, number)| _ = ongoing.entry(topic).or_default().insert(number));
-        self.watch
-            .lock()
-            .topics
-            .iter_mut()
-            .for_each(|(name, topic)| topic.note_transactions(ongoing.get(name), others, now));
+        for (topic, number) in answers.into_iter().flatten() {
+            ongoing.entry(topic).or_default().insert(number);
+        }
+        for (name, topic) in &mut self.watch.lock().topics {
+            topic.note_transactions(ongoing.get(name), others, now);
+        }
     }
 }

@@ -12,9 +12,13 @@ pub(crate) struct RestartPeriods(Vec<(Instant, Option<Instant>)>);
 
 impl RestartPeriods {
     pub(crate) fn note(&mut self, is_under_way: bool, now: Instant) {
-        match self.0.last_mut() {
-            Some((_, end @ None)) => *end = (!is_under_way).then_some(now),
-            _ => self.0.extend(is_under_way.then_some((now, None))),
+        if is_under_way == self.is_under_way() {
+            return;
+        }
+        if is_under_way {
+            self.0.push((now, None));
+        } else if let Some((_, end)) = self.0.last_mut() {
+            *end = Some(now);
         }
     }
 

@@ -31,12 +31,18 @@ pub(super) async fn fetch_offsets(
 ) -> Result<Result<CommittedOffsets, i16>, ChannelError> {
     let request = OffsetFetchRequest::default().with_group_id(GroupId(text(group))).with_topics(None);
     let fetched = broker.ask(&request, OFFSET_FETCH).await?;
+    if fetched.error_code != 0 {
+        return Ok(Err(fetched.error_code));
+    }
     let offsets = fetched.topics.iter().flat_map(|topic| {
         let name: Arc<str> = topic.name.as_str().into();
-        let known = topic.partitions.iter().filter(|it| it.error_code == 0 && it.committed_offset >= 0);
-        known.map(move |it| ((Arc::clone(&name), PartitionId(it.partition_index)), it.committed_offset))
+        let known =
+            topic.partitions.iter().filter(|partition| partition.error_code == 0 && partition.committed_offset >= 0);
+        known.map(move |partition| {
+            ((Arc::clone(&name), PartitionId(partition.partition_index)), partition.committed_offset)
+        })
     });
-    Ok(if fetched.error_code == 0 { Ok(offsets.collect()) } else { Err(fetched.error_code) })
+    Ok(Ok(offsets.collect()))
 }
 
 fn list_ongoing() -> ListTransactionsRequest {
@@ -54,13 +60,8 @@ pub(super) async fn list_partitions_in_transactions(
     began_before: i64,
 ) -> Result<Option<Vec<PartitionName>>, ChannelError> {
     // Kafka 2.8 would log an error for a request that it lacks, and close the connection.
-    if !broker
-        .ask(&ApiVersionsRequest::default(), 0)
-        .await?
-        .api_keys
-        .iter()
-        .any(|it| it.api_key == ListTransactionsRequest::KEY)
-    {
+    let versions = broker.ask(&ApiVersionsRequest::default(), 0).await?;
+    if !versions.api_keys.iter().any(|api| api.api_key == ListTransactionsRequest::KEY) {
         return Ok(None);
     }
     let listed = broker.ask(&list_ongoing(), 0).await?;
@@ -68,12 +69,17 @@ pub(super) async fn list_partitions_in_transactions(
         return Ok(None);
     }
     let mut partitions = Vec::new();
-    for some in listed.transaction_states.chunks(DESCRIBED_MAX) {
-        let ids = some.iter().map(|it| it.transactional_id.clone()).collect();
+    for chunk in listed.transaction_states.chunks(DESCRIBED_MAX) {
+        let ids = chunk.iter().map(|transaction| transaction.transactional_id.clone()).collect();
         let described = broker.ask(&DescribeTransactionsRequest::default().with_transactional_ids(ids), 0).await?;
-        let is_ongoing = described.transaction_states.iter().filter(|it| *it.transaction_state == *"Ongoing");
-        for topic in is_ongoing.filter(|it| it.transaction_start_time_ms < began_before).flat_map(|it| &it.topics) {
-            partitions.extend(topic.partitions.iter().map(|it| (topic.topic.as_str().into(), PartitionId(*it))));
+        let ongoing =
+            described.transaction_states.iter().filter(|transaction| *transaction.transaction_state == *"Ongoing");
+        for topic in ongoing
+            .filter(|transaction| transaction.transaction_start_time_ms < began_before)
+            .flat_map(|transaction| &transaction.topics)
+        {
+            partitions
+                .extend(topic.partitions.iter().map(|number| (topic.topic.as_str().into(), PartitionId(*number))));
         }
     }
     Ok(Some(partitions))

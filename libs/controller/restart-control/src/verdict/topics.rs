@@ -119,7 +119,8 @@ impl PartitionWatch {
                 self.writes.seen_at - since > PAUSE_MAX && !restarts.is_any_between(since, since + PAUSE_MAX);
         }
         let new = OpenTransaction { since: now, begun_after: self.writes.seen_at, examined: None };
-        self.held = (offsets.last_stable < offsets.high_watermark).then(|| self.held.unwrap_or(new));
+        let is_held = offsets.last_stable < offsets.high_watermark;
+        self.held = if is_held { Some(self.held.unwrap_or(new)) } else { None };
         self.releases.note(is_released, now);
         let is_written = offsets.high_watermark != before.high_watermark;
         self.writes.note(is_written, now);
@@ -134,14 +135,12 @@ impl PartitionWatch {
     }
 
     fn held_for(&self) -> Option<Duration> {
-        self.held.map(|it| self.writes.seen_at - it.since)
+        self.held.map(|held| self.writes.seen_at - held.since)
     }
 
     fn judge_transaction(&self, restarts: &RestartPeriods, now: Instant) -> DelayState {
-        let (Some(end), Some(OpenTransaction { since, begun_after, examined })) = (restarts.last_end(), self.held)
-        else {
-            return DelayState::Harmless;
-        };
+        let Some(end) = restarts.last_end() else { return DelayState::Harmless };
+        let Some(OpenTransaction { since, begun_after, examined }) = self.held else { return DelayState::Harmless };
         let state = DelayState::of_standstill(since.max(end), self.writes.seen_at, now);
         let age = self.writes.seen_at - since;
         // A single move may be the one up to a transaction that hangs.
@@ -200,13 +199,13 @@ impl TopicWatch {
     }
 
     pub(super) fn find_last_stable_offset(&self, number: PartitionId) -> Option<i64> {
-        self.partitions.get(&number).map(|it| it.offsets.last_stable)
+        self.partitions.get(&number).map(|partition| partition.offsets.last_stable)
     }
 
     /// Whether a few more looks would show that an open transaction is an ordinary one.
     pub(super) fn is_undecided(&self) -> bool {
-        let is_young = |it: &PartitionWatch| it.held_for().is_some_and(|age| age <= PAUSE_MAX);
-        self.partitions.values().any(|it| is_young(it) && !it.has_ended_transactions())
+        let is_young = |partition: &PartitionWatch| partition.held_for().is_some_and(|age| age <= PAUSE_MAX);
+        self.partitions.values().any(|partition| is_young(partition) && !partition.has_ended_transactions())
     }
 
     pub(super) fn judge_writes(&self, restarts: &RestartPeriods, now: Instant) -> TopicUsage {
@@ -231,27 +230,29 @@ impl TopicWatch {
     }
 
     pub(super) fn judge_transactions(&self, restarts: &RestartPeriods, now: Instant) -> JudgedPartitions {
-        find_worst(self.partitions.iter().map(|(number, it)| (*number, it.judge_transaction(restarts, now))))
+        find_worst(
+            self.partitions.iter().map(|(number, partition)| (*number, partition.judge_transaction(restarts, now))),
+        )
     }
 
     /// The partitions whose transaction has hung since before the first restart, as far as that is known.
     pub(super) fn list_hanging_before(&self, restarts: &RestartPeriods) -> impl Iterator<Item = PartitionId> {
-        let is_hanging = |it: &PartitionWatch| {
-            let earlier = it.held.filter(|held| !restarts.has_any_preceded(held.since));
+        let is_hanging = |partition: &PartitionWatch| {
+            let earlier = partition.held.filter(|held| !restarts.has_any_preceded(held.since));
             match earlier.and_then(|held| held.examined) {
                 Some((_, TransactionStatus::Abandoned)) => true,
-                Some((_, TransactionStatus::Unknown)) => it.held_for() >= Some(TRANSACTION_MAX),
+                Some((_, TransactionStatus::Unknown)) => partition.held_for() >= Some(TRANSACTION_MAX),
                 _ => false,
             }
         };
-        self.partitions.iter().filter(move |(_, it)| is_hanging(it)).map(|(number, _)| *number)
+        self.partitions.iter().filter(move |(_, partition)| is_hanging(partition)).map(|(number, _)| *number)
     }
 
     /// Whether the coordinators should be asked about a transaction.
     pub(super) fn has_unexamined_transaction(&self, now: Instant) -> bool {
-        self.partitions.values().any(|it| {
-            let examined_at = it.held.and_then(|held| held.examined).map(|(at, _)| at);
-            it.held_for() >= Some(PATIENCE) && examined_at.is_none_or(|at| now - at >= EXAMINED_EVERY)
+        self.partitions.values().any(|partition| {
+            let examined_at = partition.held.and_then(|held| held.examined).map(|(at, _)| at);
+            partition.held_for() >= Some(PATIENCE) && examined_at.is_none_or(|at| now - at >= EXAMINED_EVERY)
         })
     }
 
@@ -262,8 +263,10 @@ impl TopicWatch {
         others: TransactionStatus,
         now: Instant,
     ) {
-        for (number, partition) in self.partitions.iter_mut().filter(|(_, it)| it.held_for() >= Some(PATIENCE)) {
-            let is_ongoing = ongoing.is_some_and(|it| it.contains(number));
+        for (number, partition) in
+            self.partitions.iter_mut().filter(|(_, partition)| partition.held_for() >= Some(PATIENCE))
+        {
+            let is_ongoing = ongoing.is_some_and(|ongoing| ongoing.contains(number));
             partition.has_long_transactions |= is_ongoing;
             let status = if is_ongoing { TransactionStatus::Ongoing } else { others };
             partition.held = partition.held.map(|held| OpenTransaction { examined: Some((now, status)), ..held });

@@ -85,11 +85,15 @@ impl ClientWatch {
         restarts: &RestartPeriods,
     ) {
         self.later_looks = self.later_looks.saturating_add(self.began.is_some().into());
-        self.began = self.began.or((!seen.topics.is_empty()).then_some(now));
+        if self.began.is_none() && !seen.topics.is_empty() {
+            self.began = Some(now);
+        }
+
         self.topics.retain(|name, _| is_watched(name));
         for (name, partitions) in seen.topics {
             self.topics.entry(name).or_default().note(&partitions, now, restarts);
         }
+
         if seen.has_all_groups {
             let has_room = self.groups.len() < REMEMBERED_GROUPS_MAX;
             self.groups.retain(|name, group| {
@@ -104,6 +108,7 @@ impl ClientWatch {
         for (name, group) in seen.groups {
             self.groups.entry(name).or_insert_with(|| GroupWatch::new(now)).note(group, find_end, now);
         }
+
         let since = |id| (id, self.loading_since.get(&id).copied().unwrap_or(now));
         self.loading_since = seen.loading.into_iter().map(since).collect();
         self.looked_at = Some(now);
@@ -113,14 +118,14 @@ impl ClientWatch {
 
     /// The groups that were seen to commit.
     pub(super) fn list_active_groups(&self) -> BTreeSet<String> {
-        self.groups.iter().filter(|(_, it)| it.commits.count > 0).map(|(name, _)| name.clone()).collect()
+        self.groups.iter().filter(|(_, group)| group.commits.count > 0).map(|(name, _)| name.clone()).collect()
     }
 
     /// Whether it is too early for a restart. If no broker shows its offsets, waiting would not help.
     pub(super) fn is_learning(&self) -> bool {
-        let Some(span) = self.began.zip(self.looked_at).map(|(first, last)| last - first) else {
-            return self.looked_at.is_none();
-        };
+        let Some(last) = self.looked_at else { return true };
+        let Some(first) = self.began else { return false };
+        let span = last - first;
         if span < BASELINE_MIN || self.later_looks < LATER_LOOKS_MIN {
             return true;
         }
@@ -144,6 +149,7 @@ impl ClientWatch {
         };
         let (coverage, awaited_usage) = self.measure_coverage(restarts, now);
         verdict.coverage = coverage;
+
         let mut unseen_transactions = Vec::new();
         if verdict.is_restarting {
             verdict.awaited.push(AwaitedEvidence::RestartEnd);
@@ -162,7 +168,9 @@ impl ClientWatch {
             unseen_transactions = self.judge_transactions(&mut verdict, restarts, accepted, now);
             self.judge_coordinators(&mut verdict, accepted, now);
         }
-        if roll.latest.is_some() && self.began.is_some() && !verdict.is_compared && !verdict.is_restarting {
+
+        let was_started_later = self.began.is_some() && !verdict.is_compared && !verdict.is_restarting;
+        if roll.latest.is_some() && was_started_later {
             verdict
                 .unseen
                 .push("what clients did before that restart, because this controller was started later".to_owned());
@@ -170,20 +178,24 @@ impl ClientWatch {
         if let Some(topics) = list(&unseen_transactions) {
             verdict.unseen.push(format!("the end of transactions in {topics}, because the brokers don't say"));
         }
-        let hanging = self
-            .topics
-            .iter()
-            .flat_map(|(name, it)| it.list_hanging_before(restarts).map(move |number| format!("{name}-{number}")));
-        verdict.remarks.extend(list(&Vec::from_iter(hanging)).map(|partitions| {
-            format!("a transaction has hung in {partitions} since before this controller saw a restart: `kafka-transactions.sh find-hanging` shows it, and `abort` ends it")
-        }));
+
+        let mut hanging = Vec::new();
+        for (name, topic) in &self.topics {
+            hanging.extend(topic.list_hanging_before(restarts).map(|number| format!("{name}-{number}")));
+        }
+        if let Some(partitions) = list(&hanging) {
+            verdict.remarks.push(format!("a transaction has hung in {partitions} since before this controller saw a restart: `kafka-transactions.sh find-hanging` shows it, and `abort` ends it"));
+        }
         verdict
     }
 
     /// Also returns the topics and groups that may be used any moment.
     fn measure_coverage(&self, restarts: &RestartPeriods, now: Instant) -> (ClientCoverage, Option<AwaitedEvidence>) {
         let began = self.began.unwrap_or(now);
-        let since = restarts.last().map_or(began, |restart| restart.end.max(began));
+        let since = match restarts.last() {
+            Some(restart) => restart.end.max(began),
+            None => began,
+        };
         let mut coverage = ClientCoverage {
             watched_seconds: (now - began).as_secs(),
             seconds_since_restart: (now - since).as_secs(),
@@ -191,6 +203,7 @@ impl ClientWatch {
         };
         let mut awaited_topics = NameSample::default();
         let mut awaited_groups = NameSample::default();
+
         for (name, topic) in &self.topics {
             if INTERNAL_TOPICS.contains(&&**name) {
                 continue;
@@ -214,6 +227,7 @@ impl ClientWatch {
                 coverage.idle_topics.add(name);
             }
         }
+
         for (name, group) in &self.groups {
             let usage = group.commits.judge(restarts, now);
             if usage == OffsetUsage::Awaited && group.has_members {
@@ -228,6 +242,7 @@ impl ClientWatch {
                 OffsetUsage::Awaited | OffsetUsage::Silent => coverage.empty_groups.add(name),
             }
         }
+
         if awaited_topics.count + awaited_groups.count == 0 {
             return (coverage, None);
         }
@@ -253,7 +268,7 @@ impl ClientWatch {
                 DelayState::Awaited => awaited.add(name),
                 DelayState::Stopped(time) => {
                     let partitions =
-                        list(&Vec::from_iter(held.iter().map(|it| format!("{name}-{it}")))).unwrap_or_default();
+                        list(&Vec::from_iter(held.iter().map(|number| format!("{name}-{number}")))).unwrap_or_default();
                     let seconds = time.as_secs();
                     let cause = format!(
                         "a transaction in {partitions} has not ended for {seconds} s, so read_committed consumers get \
@@ -294,5 +309,8 @@ impl ClientWatch {
 }
 
 fn list(names: &[String]) -> Option<String> {
-    (!names.is_empty()).then(|| abbreviate_list(names, NAMED_MAX, names.len()))
+    if names.is_empty() {
+        return None;
+    }
+    Some(abbreviate_list(names, NAMED_MAX, names.len()))
 }

@@ -51,7 +51,7 @@ impl DeniedNames {
 
     pub(super) fn describe(&self) -> impl Iterator<Item = String> {
         let topics = ("topic", abbreviate_list(&self.topics, 3, self.topics.len()));
-        let groups = ("group", abbreviate_list(self.groups.iter().map(|it| excerpt(it)), 3, self.groups.len()));
+        let groups = ("group", abbreviate_list(self.groups.iter().map(|group| excerpt(group)), 3, self.groups.len()));
         let named = [topics, groups].into_iter().filter(|(_, names)| !names.is_empty());
         named.map(|(kind, names)| {
             format!("{kind} {names}, because the controllers' user lacks the right Describe there")
@@ -72,6 +72,34 @@ pub(super) struct BrokerActivity {
 }
 
 impl BrokerActivity {
+    /// Takes the groups that a broker has `listed`, and asks it for the committed offsets of up to `GROUPS_MAX` of them.
+    async fn read_groups(
+        &mut self,
+        broker: &mut BrokerConnection,
+        mut listed: Vec<ListedGroup>,
+        denied: &DeniedNames,
+        active_groups: &BTreeSet<String>,
+    ) -> Result<(), ChannelError> {
+        // One whose members have died must stay in the sample.
+        listed.sort_by_key(|group| (!active_groups.contains(&group.name), !group.has_members));
+        let mut groups = BTreeMap::new();
+        let mut asked = 0;
+        for ListedGroup { name, has_members } in listed {
+            let mut committed = None;
+            if asked < GROUPS_MAX && !denied.groups.contains(&name) {
+                asked += 1;
+                let fetched = requests::fetch_offsets(broker, &name).await?;
+                if fetched == Err(ResponseError::GroupAuthorizationFailed.code()) {
+                    self.denied_groups.push(name.clone());
+                }
+                committed = fetched.ok();
+            }
+            groups.insert(name, GroupActivity { committed, has_members, is_in_kraft_mode: self.is_in_kraft_mode });
+        }
+        self.groups = Some(groups);
+        Ok(())
+    }
+
     pub(super) fn add_to(self, id: NodeId, seen: &mut ClusterActivity, denied: &mut DeniedNames) {
         for (name, (high_watermark, _)) in self.high_watermarks.offsets {
             if let Some((last_stable, _)) = self.last_stable.offsets.get(&name).copied() {
@@ -88,7 +116,9 @@ impl BrokerActivity {
             seen.unseen.push(beyond);
         }
         seen.groups.extend(groups);
-        seen.loading.extend(self.is_loading.then_some(id));
+        if self.is_loading {
+            seen.loading.insert(id);
+        }
     }
 }
 
@@ -175,28 +205,7 @@ impl BrokerLine {
         };
         match list_groups(&mut broker).await? {
             Err(code) => activity.is_loading = code == ResponseError::CoordinatorLoadInProgress.code(),
-            Ok(mut listed) => {
-                // One whose members have died must stay in the sample.
-                listed.sort_by_key(|it| (!active_groups.contains(&it.name), !it.has_members));
-                let mut groups = BTreeMap::new();
-                let mut asked = 0;
-                for ListedGroup { name, has_members } in listed {
-                    let mut committed = None;
-                    if asked < GROUPS_MAX && !denied.groups.contains(&name) {
-                        asked += 1;
-                        let fetched = requests::fetch_offsets(&mut broker, &name).await?;
-                        if fetched == Err(ResponseError::GroupAuthorizationFailed.code()) {
-                            activity.denied_groups.push(name.clone());
-                        }
-                        committed = fetched.ok();
-                    }
-                    groups.insert(
-                        name,
-                        GroupActivity { committed, has_members, is_in_kraft_mode: self.is_in_kraft_mode },
-                    );
-                }
-                activity.groups = Some(groups);
-            }
+            Ok(listed) => activity.read_groups(&mut broker, listed, denied, active_groups).await?,
         }
         if self.is_in_kraft_mode && (is_due || self.was_loading) {
             activity.is_loading |= requests::is_loading_transactions(&mut broker).await?;
@@ -209,7 +218,9 @@ impl BrokerLine {
     pub(super) async fn list_partitions_in_transactions(&mut self, began_before: i64) -> Option<Vec<PartitionName>> {
         let mut broker = self.connection.take()?;
         let listed = limit_time(requests::list_partitions_in_transactions(&mut broker, began_before)).await;
-        self.connection = listed.is_ok().then_some(broker);
+        if listed.is_ok() {
+            self.connection = Some(broker);
+        }
         listed.ok().flatten()
     }
 }
