@@ -27,8 +27,11 @@ impl From<LogOnDisk> for LogAtRest {
 
 impl LogAtRest {
     async fn read_batches(&self, from: Offset, records_max: usize) -> Result<Vec<LogBatch>, Failure> {
-        let last = self.cursor.lock().take().filter(|it| it.next <= from);
-        let mut cursor = last.map_or_else(|| self.log.open_cursor(), Ok)?;
+        let last = self.cursor.lock().take().filter(|cursor| cursor.next <= from);
+        let mut cursor = match last {
+            Some(cursor) => cursor,
+            None => self.log.open_cursor()?,
+        };
         let reading = move || Ok((cursor.read_batches(from, records_max)?, cursor));
         let (batches, cursor) = run_blocking("the log was not read", reading).await?;
         *self.cursor.lock() = Some(cursor);
@@ -65,7 +68,7 @@ impl MetadataLog for LogAtRest {
     async fn read(&self, from: Offset, records_max: usize) -> Result<Vec<LogBatch>> {
         let batches = self.read_batches(from, records_max).await;
         let batches = batches.map_err(|failure| Error::not_applied(ErrorKind::Corrupt, failure.to_string()))?;
-        if from < self.log.end.end_offset && batches.first().is_none_or(|it| it.base_offset != from) {
+        if from < self.log.end.end_offset && batches.first().is_none_or(|batch| batch.base_offset != from) {
             return Err(Error::not_applied(ErrorKind::Conflict, format!("the log has no batch at offset {from}")));
         }
         Ok(batches)

@@ -59,9 +59,10 @@ impl LogOnDisk {
         let image = load_newest_snapshot(&dir, at)?;
         let mut end = image.position();
         let mut loader = ImageLoader::new(image);
-        let mut wanted = at.map(|at| (at, (end.end_offset == at).then(|| loader.image().clone())));
+        let mut image_at = if at == Some(end.end_offset) { Some(loader.image().clone()) } else { None };
         let mut damage = None;
         let mut epochs = Vec::new();
+
         if list_segments(&dir).is_ok_and(|bases| !bases.is_empty()) {
             for item in LogDump::open(&dir).map_err(explain_store_error)? {
                 let batch = match item.map_err(explain_store_error)? {
@@ -77,26 +78,19 @@ impl LogOnDisk {
                 if batch.header.end_offset() <= end.end_offset {
                     continue;
                 }
+
                 replay(&mut loader, &batch)?;
                 end = Position { epoch: batch.header.epoch, end_offset: batch.header.end_offset() };
-                if let Some((at, found)) = &mut wanted
-                    && *at == end.end_offset
-                {
-                    *found = Some(loader.image().clone());
+                if at == Some(end.end_offset) {
+                    image_at = Some(loader.image().clone());
                 }
             }
         }
-        let image = match wanted {
+
+        let image = match at {
+            Some(at) => image_at.ok_or_else(|| missing_image_failure(data_dir, at, end.end_offset))?,
             None if is_handed_over(data_dir) => mark_finalized(loader.image())?,
             None => loader.image().clone(),
-            Some((_, Some(image))) => image,
-            Some((at, None)) => {
-                return Err(Failure::failed(format!("there is no image at offset {at} in {}", data_dir.display()))
-                    .why(format!("the log ends at offset {}, and no batch ends at {at}", end.end_offset))
-                    .next(
-                        "start the controller once: it repairs what a crash left behind, and brings ZooKeeper up to date",
-                    ));
-            }
         };
         Ok(Self { image, end, damage, epochs, partition_dir: dir })
     }
@@ -160,8 +154,14 @@ pub fn is_torn_end(damage: &FileDamage) -> bool {
         file.seek(SeekFrom::Start(damage.position))?;
         file.take(TAIL_BYTES_MAX).read_to_end(&mut tail)
     });
-    // If the batch is complete by now, it was still being written at the first look.
-    read.is_ok() && RecordBatch::parse(&tail).map_or_else(|flaw| flaw.is_truncation(), |_| true)
+    if read.is_err() {
+        return false;
+    }
+    match RecordBatch::parse(&tail) {
+        // If the batch is complete by now, it was still being written when it was first read.
+        Ok(_) => true,
+        Err(flaw) => flaw.is_truncation(),
+    }
 }
 
 /// Kafka 4 leaves the migration state out of its snapshots, but only a finalized log is ever handed over.
@@ -178,7 +178,8 @@ fn mark_finalized(image: &MetadataImage) -> Result<MetadataImage, Failure> {
 /// Whether the log no longer has the image at this offset, because a later snapshot has replaced its beginning.
 pub(crate) fn is_cleaned_past(data_dir: &Path, at: Offset) -> bool {
     let dir = data_dir.join(PARTITION_DIR);
-    let (Ok(segments), Ok(snapshots)) = (list_segments(&dir), list_snapshots(&dir)) else { return false };
+    let Ok(segments) = list_segments(&dir) else { return false };
+    let Ok(snapshots) = list_snapshots(&dir) else { return false };
     !segments.contains(&Offset::ZERO) && snapshots.first().is_some_and(|oldest| oldest.end_offset > at)
 }
 
@@ -188,6 +189,12 @@ fn replay(loader: &mut ImageLoader, batch: &DumpedBatch) -> Result<(), Failure> 
     loader
         .replay_batch(header.base_offset, header.end_offset(), header.epoch, header.timestamp, &records)
         .map_err(|error| inconsistent_log_failure(batch).because(&error))
+}
+
+fn missing_image_failure(data_dir: &Path, at: Offset, end_offset: Offset) -> Failure {
+    Failure::failed(format!("there is no image at offset {at} in {}", data_dir.display()))
+        .why(format!("the log ends at offset {end_offset}, and no batch ends at {at}"))
+        .next("start the controller once: it repairs what a crash left behind, and brings ZooKeeper up to date")
 }
 
 fn inconsistent_log_failure(batch: &DumpedBatch) -> Failure {
@@ -214,6 +221,7 @@ fn load_newest_snapshot(dir: &Path, at: Option<Offset>) -> Result<MetadataImage,
     let snapshots = list_snapshots(dir).unwrap_or_default();
     let newest = snapshots.into_iter().rfind(|id| at.is_none_or(|at| id.end_offset <= at));
     let Some(id) = newest else { return Ok(MetadataImage::empty()) };
+
     let path = dir.join(id.file_name());
     let empty = MetadataImage::empty();
     let mut delta = MetadataDelta::new(&empty);
@@ -324,7 +332,9 @@ mod tests {
             let data_dir = tempfile::tempdir().unwrap();
             let dir = data_dir.path().join(PARTITION_DIR);
             fs::create_dir(&dir).unwrap();
-            files.iter().for_each(|name| fs::write(dir.join(name), "").unwrap());
+            for name in files {
+                fs::write(dir.join(name), "").unwrap();
+            }
             assert_eq!(is_cleaned_past(data_dir.path(), Offset(10)), expected, "{files:?}");
         }
     }

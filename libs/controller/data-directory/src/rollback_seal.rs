@@ -148,7 +148,7 @@ impl RollbackSeal {
 /// user may lack access to a folder above it.
 fn explain_unreadable_seal(file: &Path, error: &io::Error, is_seen: impl Fn(&Path) -> bool) -> Failure {
     let seen = file.ancestors().find(|path| is_seen(path)).unwrap_or(file);
-    match error.kind() {
+    let failure = match error.kind() {
         io::ErrorKind::PermissionDenied if seen != file => {
             Failure::failed(format!("{} can't be entered", seen.display())).because(error)
         }
@@ -156,11 +156,12 @@ fn explain_unreadable_seal(file: &Path, error: &io::Error, is_seen: impl Fn(&Pat
         _ => Failure::failed(format!("{} can't be read", file.display()))
             .because(error)
             .why("it exists, so a rollback of this data directory was begun"),
-    }
-    .next(match error.kind() {
+    };
+    let step = match error.kind() {
         io::ErrorKind::PermissionDenied => "run this as the user who runs the controller, or give this user access",
         _ => "fix the problem, then run this again",
-    })
+    };
+    failure.next(step)
 }
 
 /// Formats milliseconds since 1970 as a date.
@@ -235,11 +236,11 @@ impl SealKeeper {
 #[async_trait]
 impl RollbackKeeper for SealKeeper {
     async fn read_progress(&self) -> Result<RollbackProgress> {
-        Ok(match self.present()? {
-            None => RollbackProgress::NotBegun,
-            Some(seal) if seal.is_done() => RollbackProgress::Sealed,
-            Some(_) => RollbackProgress::Begun,
-        })
+        match self.present()? {
+            None => Ok(RollbackProgress::NotBegun),
+            Some(seal) if seal.is_done() => Ok(RollbackProgress::Sealed),
+            Some(_) => Ok(RollbackProgress::Begun),
+        }
     }
 
     async fn begin(&self, plan: &RollbackPlan) -> Result<()> {
@@ -253,9 +254,10 @@ impl RollbackKeeper for SealKeeper {
 
     async fn abandon(&self) -> Result<()> {
         let removed = fs::remove_file(self.data_dir.join(ROLLBACK_FILE));
-        let removed = removed.and_then(|()| File::open(&self.data_dir)?.sync_all());
-        removed
-            .or_else(|error| if error.kind() == io::ErrorKind::NotFound { Ok(()) } else { Err(self.unwritten(error)) })
+        match removed.and_then(|()| File::open(&self.data_dir)?.sync_all()) {
+            Err(error) if error.kind() != io::ErrorKind::NotFound => Err(self.unwritten(error)),
+            _ => Ok(()),
+        }
     }
 
     async fn seal(&self, plan: &RollbackPlan) -> Result<()> {

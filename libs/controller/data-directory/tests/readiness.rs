@@ -42,7 +42,9 @@ fn image(more: Vec<MetadataRecord>) -> MetadataImage {
         partition.into(),
     ];
     let mut delta = MetadataDelta::new(&MetadataImage::empty());
-    records.iter().chain(&more).for_each(|record| delta.replay(record).unwrap());
+    for record in records.iter().chain(&more) {
+        delta.replay(record).unwrap();
+    }
     delta.apply(Position { epoch: KRaftLeaderEpoch(1), end_offset: Offset(9) }, TimestampMs(0))
 }
 

@@ -72,6 +72,7 @@ impl<'a> ControllerQuery<'a> {
         if !known.api_keys.iter().any(|api| api.api_key == ApiKey::Vote as i16) {
             return Ok(ControllerProbe::Ours);
         }
+
         let topic = TopicData::default()
             .with_topic_name(TopicName(StrBytes::from_static_str(METADATA_TOPIC)))
             .with_partitions(vec![PartitionData::default()]);
@@ -80,12 +81,15 @@ impl<'a> ControllerQuery<'a> {
         check_authorized("DescribeQuorum", quorum.error_code)?;
         let partition = quorum.topics.first().and_then(|topic| topic.partitions.first());
         // A controller that does not lead answers with an error. Before a majority follows there is no high watermark.
-        let Some(led) = partition.filter(|it| it.error_code == 0 && it.high_watermark >= 0) else {
+        let Some(led) = partition.filter(|partition| partition.error_code == 0 && partition.high_watermark >= 0) else {
             return Ok(ControllerProbe::KafkaNonLeader);
         };
+
         let voters = led.current_voters.iter().map(|voter| NodeId(voter.replica_id.0)).collect();
-        let log = self.compare_logs(&mut connection, KRaftLeaderEpoch(led.leader_epoch)).await?;
-        Ok(log.map_or(ControllerProbe::KafkaNonLeader, |log| ControllerProbe::KafkaLeader(voters, log)))
+        match self.compare_logs(&mut connection, KRaftLeaderEpoch(led.leader_epoch)).await? {
+            Some(log) => Ok(ControllerProbe::KafkaLeader(voters, log)),
+            None => Ok(ControllerProbe::KafkaNonLeader),
+        }
     }
 
     /// Compares the leader's log with the one here, by the request with which a follower fetches what comes next
@@ -122,20 +126,25 @@ fn interpret_fetch_response(answer: &FetchResponse) -> Result<Option<KafkasLog>,
     check_authorized("Fetch", answer.error_code)?;
     let partition = answer.responses.first().and_then(|topic| topic.partitions.first());
     let partition = partition.ok_or_else(|| ChannelError::transient("it answers Fetch without the metadata log"))?;
-    let no_longer = [KafkaError::NotLeaderOrFollower, KafkaError::FencedLeaderEpoch, KafkaError::UnknownLeaderEpoch];
-    if no_longer.iter().any(|error| error.code() == partition.error_code) {
+    let no_longer_leads =
+        [KafkaError::NotLeaderOrFollower, KafkaError::FencedLeaderEpoch, KafkaError::UnknownLeaderEpoch];
+    if no_longer_leads.iter().any(|error| error.code() == partition.error_code) {
         return Ok(None);
     }
     check_authorized("Fetch", partition.error_code)?;
     // If it answers with a snapshot, the log here is so old that Kafka's no longer reaches back to its end.
     let differs = partition.diverging_epoch != fetch_response::EpochEndOffset::default();
-    Ok(Some(if differs { KafkasLog::LacksTheEnd } else { KafkasLog::ExtendsOurs }))
+    let log = if differs { KafkasLog::LacksTheEnd } else { KafkasLog::ExtendsOurs };
+    Ok(Some(log))
 }
 
 fn check_authorized(request: &str, code: i16) -> Result<(), ChannelError> {
     if code == 0 {
         return Ok(());
     }
-    let name = KafkaError::of_code(code).map_or_else(|| format!("error {code}"), |error| error.name().to_owned());
+    let name = match KafkaError::of_code(code) {
+        Some(error) => error.name().to_owned(),
+        None => format!("error {code}"),
+    };
     Err(ChannelError::transient(format!("it answers {request} with {name}")))
 }

@@ -42,13 +42,13 @@ struct HandOverBaseline {
 
 impl HandOverBaseline {
     fn read(directory: &Path) -> Result<Self, Failure> {
-        let given = HandOverRecord::read(directory)?.ok_or_else(|| {
+        let record = HandOverRecord::read(directory)?.ok_or_else(|| {
             Failure::failed(format!("{} was not handed over", directory.display())).next("check that path")
         })?;
-        let end = Offset(given.end_offset);
+        let end = Offset(record.end_offset);
         let image =
             if is_cleaned_past(directory, end) { None } else { Some(LogOnDisk::read(directory, Some(end))?.image) };
-        Ok(Self { directory: directory.to_owned(), record: given, image })
+        Ok(Self { directory: directory.to_owned(), record, image })
     }
 
     /// Refuses a log in which Kafka's leader has replaced what was handed over.
@@ -70,11 +70,15 @@ impl HandOverBaseline {
         let now = read_quorum_state(&self.directory)?.voters;
         let path = self.directory.join(KAFKA_PROPERTIES);
         let written = Properties::read(&path).ok().and_then(|file| file.get(VOTERS)?.parse::<QuorumVoters>().ok());
-        let Some(written) = written.filter(|_| !now.is_empty()) else { return Ok(()) };
+        let Some(written) = written else { return Ok(()) };
+        if now.is_empty() {
+            return Ok(());
+        }
         let written: BTreeSet<NodeId> = written.0.into_keys().collect();
         if now.iter().copied().collect::<BTreeSet<_>>() == written {
             return Ok(());
         }
+
         let ids = |ids: &mut dyn Iterator<Item = NodeId>| ids.map(|id| id.to_string()).collect::<Vec<_>>().join(", ");
         Err(Failure::blocked(format!(
             "Kafka's controller {leader} was started with other voters than our controllers had"
@@ -96,7 +100,9 @@ impl HandOverBaseline {
     /// The present leader and its epoch, if there has been one since the hand-over.
     fn read_new_leader(&self) -> Option<(NodeId, i32)> {
         let found = read_quorum_state(&self.directory).ok()?;
-        Some((found.leader?, found.leader_epoch.0)).filter(|(_, epoch)| *epoch > self.record.epoch)
+        let leader = found.leader?;
+        let epoch = found.leader_epoch.0;
+        if epoch > self.record.epoch { Some((leader, epoch)) } else { None }
     }
 }
 
@@ -116,6 +122,7 @@ pub async fn confirm_hand_over(
     let began = Instant::now();
     let deadline = Instant::now() + within;
     let before = HandOverBaseline::read(directory)?;
+
     let (leader, epoch) = loop {
         match before.read_new_leader() {
             Some(led) => break led,
@@ -132,6 +139,7 @@ pub async fn confirm_hand_over(
             None => sleep(LOOK_EVERY).await,
         }
     };
+
     let led_after_seconds = began.elapsed().as_secs_f64();
     before.check_voters(leader)?;
     before.check_unchanged()?;
@@ -139,8 +147,8 @@ pub async fn confirm_hand_over(
         Some(image) => image,
         None => LogOnDisk::read(directory, None)?.image,
     };
-    let (partitions, partitions_online) =
-        count_partitions(&wait_for_leaders(directory, &expected, security, listener, leader, deadline).await?);
+    let answer = wait_for_leaders(directory, &expected, security, listener, leader, deadline).await?;
+    let (partitions, partitions_online) = count_partitions(&answer);
     Ok(HandOverOutcome { leader: leader.0, epoch, led_after_seconds, partitions, partitions_online })
 }
 
@@ -184,7 +192,9 @@ async fn wait_for_leaders(
         let began = Instant::now();
         if began >= next_reading {
             // Topics may have been deleted, and brokers replaced. Kafka is writing these files, so a single read can fail.
-            newest = LogOnDisk::read_async(directory, None).await.map_or(newest, |log| log.image);
+            if let Ok(log) = LogOnDisk::read_async(directory, None).await {
+                newest = log.image;
+            }
             next_reading = began + began.elapsed() * READING_INTERVAL_FACTOR;
         }
     }
@@ -233,7 +243,11 @@ async fn fetch_metadata(
             };
             match asked.await {
                 Ok(answer) if answer.topics.len() >= image.topics().len() => return Ok(answer),
-                Ok(answer) => fullest = fullest.into_iter().chain([answer]).max_by_key(|it| it.topics.len()),
+                Ok(answer) => {
+                    if fullest.as_ref().is_none_or(|fullest| answer.topics.len() >= fullest.topics.len()) {
+                        fullest = Some(answer);
+                    }
+                }
                 Err(why) => reason = why.to_string(),
             }
         }
@@ -247,8 +261,8 @@ async fn fetch_metadata(
 fn list_led_partitions(answer: &MetadataResponse) -> impl Iterator<Item = TopicPartition> {
     answer.topics.iter().flat_map(|topic| {
         let topic_id = TopicId(from_kafka(topic.topic_id));
-        let led = topic.partitions.iter().filter(|it| it.error_code == 0 && it.leader_id.0 >= 0);
-        led.map(move |it| TopicPartition { topic_id, partition: PartitionId(it.partition_index) })
+        let led = topic.partitions.iter().filter(|partition| partition.error_code == 0 && partition.leader_id.0 >= 0);
+        led.map(move |partition| TopicPartition { topic_id, partition: PartitionId(partition.partition_index) })
     })
 }
 

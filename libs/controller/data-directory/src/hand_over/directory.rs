@@ -80,9 +80,12 @@ impl HandOverRecord {
     /// A process holds it, or it can't be changed. Then it is still ours.
     pub fn hand_over(data_dir: &Path) -> Result<Self, Failure> {
         let _hold = DirectoryHold::take(data_dir)?;
-        if let (true, Some(noted)) = (is_handed_over(data_dir), Self::read(data_dir)?) {
+        let is_kafkas = is_handed_over(data_dir);
+        let noted = Self::read(data_dir)?;
+        if is_kafkas && let Some(noted) = noted {
             return Ok(noted);
         }
+
         let noted = Self::capture(data_dir)?;
         noted.write(data_dir)?;
         for entry in fs::read_dir(data_dir).map_err(failed("read", data_dir))? {
@@ -106,7 +109,7 @@ impl HandOverRecord {
     pub fn take_back(data_dir: &Path) -> Result<bool, Failure> {
         Self::check_take_back(data_dir)?;
         let _hold = DirectoryHold::take(data_dir)?;
-        let given = is_handed_over(data_dir);
+        let was_handed_over = is_handed_over(data_dir);
         let noted = match Self::read(data_dir)? {
             Some(noted) => noted,
             None => Self::capture(data_dir)?,
@@ -114,7 +117,7 @@ impl HandOverRecord {
         Self { taken_back: true, ..noted }.write(data_dir)?;
         move_to(&set_aside_dir(data_dir).join(AUDIT_FILE), &data_dir.join(AUDIT_FILE))?;
         move_to(&set_aside_dir(data_dir).join(RAFT_DIR), &data_dir.join(RAFT_DIR))?;
-        Ok(given)
+        Ok(was_handed_over)
     }
 
     /// Refuses a directory in which Kafka's controller has already run.
@@ -124,7 +127,9 @@ impl HandOverRecord {
     pub fn check_take_back(data_dir: &Path) -> Result<(), Failure> {
         let _hold = DirectoryHold::take(data_dir)?;
         let path = data_dir.display();
-        if let (true, Some(noted)) = (is_handed_over(data_dir), Self::read(data_dir)?) {
+        let is_kafkas = is_handed_over(data_dir);
+        let noted = Self::read(data_dir)?;
+        if is_kafkas && let Some(noted) = noted {
             let now = Self::capture(data_dir)?;
             if now.end_offset != noted.end_offset || now.epoch != noted.epoch {
                 return Err(Failure::blocked(format!("{path} can't be taken back: Apache Kafka has started on it"))

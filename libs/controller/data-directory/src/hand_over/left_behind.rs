@@ -84,6 +84,7 @@ pub async fn check_left_behind(data_dir: &DataDir) -> Result<(), Failure> {
     if is_handed_over(&data_dir.path) {
         return Ok(());
     }
+
     let path = data_dir.path.join(KAFKA_PROPERTIES);
     let unreadable = |reason: String| {
         Failure::failed(format!("{} does not say how the other controllers are reached", path.display()))
@@ -98,11 +99,15 @@ pub async fn check_left_behind(data_dir: &DataDir) -> Result<(), Failure> {
         .unwrap_or_default()
         .parse()
         .map_err(|error: kafka_config::ConfigError| unreadable(error.to_string()))?;
+
     let others: BTreeMap<_, _> = voters.0.iter().filter(|(id, _)| **id != data_dir.node_id).collect();
     let elected = read_quorum_state(&data_dir.path)?.voters;
-    if let (true, Some(other)) = (others.is_empty(), elected.iter().find(|id| **id != data_dir.node_id)) {
+    if others.is_empty()
+        && let Some(other) = elected.iter().find(|id| **id != data_dir.node_id)
+    {
         return Err(unreadable(format!("its {VOTERS} names no other voter, but controller {other} was one")));
     }
+
     let log = LogOnDisk::read_async(&data_dir.path, None).await?;
     let left_behind = LeftBehindDirectory {
         path: data_dir.path.clone(),
@@ -116,14 +121,15 @@ pub async fn check_left_behind(data_dir: &DataDir) -> Result<(), Failure> {
     if others.is_empty() {
         return assess_directory(&left_behind, &BTreeMap::new()).map_err(refused);
     }
-    let asking = ControllerQuery::of(&file, &left_behind).map_err(|reason| {
+
+    let query = ControllerQuery::of(&file, &left_behind).map_err(|reason| {
         Failure::failed(format!("the other controllers can't be reached with {}", path.display()))
             .why(reason.to_string())
             .next("correct that key in the file, because Kafka's controller there will use it, too")
     })?;
     let deadline = Instant::now() + LED_WITHIN;
     loop {
-        let asked = others.iter().map(|(id, address)| async { (**id, asking.ask(address).await) });
+        let asked = others.iter().map(|(id, address)| async { (**id, query.ask(address).await) });
         let answers: BTreeMap<NodeId, ControllerProbe> = futures::future::join_all(asked).await.into_iter().collect();
         // They elect a leader as soon as a majority has started.
         let may_be_electing = answers.values().any(|answer| *answer == ControllerProbe::KafkaNonLeader)
@@ -148,12 +154,14 @@ fn assess_directory(here: &LeftBehindDirectory, answers: &BTreeMap<NodeId, Contr
         };
         failure.next_by(OperatorAction::HandOver, "then hand every directory over")
     };
+
     if answers.is_empty() {
         return match is_finalized {
             true => Ok(()),
             false => Err(as_before(Failure::blocked("nothing was handed over").why(not_finalized), "")),
         };
     }
+
     let mut leads = false;
     for (id, answer) in answers {
         if let ControllerProbe::KafkaLeader(voters, log) = answer {
@@ -164,17 +172,20 @@ fn assess_directory(here: &LeftBehindDirectory, answers: &BTreeMap<NodeId, Contr
     if leads {
         return Ok(());
     }
-    let told = answers.iter().map(|(id, answer)| match answer {
+
+    let findings = answers.iter().map(|(id, answer)| match answer {
         ControllerProbe::NoAnswer(reason) => format!("controller {id}: {reason}"),
         ControllerProbe::Ours => format!("controller {id} is one of zk2kraft's, not Kafka's"),
         ControllerProbe::KafkaNonLeader | ControllerProbe::KafkaLeader(..) => {
             format!("controller {id} is Kafka's, but does not lead")
         }
     });
-    let refused = Failure::blocked("none of Kafka's controllers leads")
+    let mut refused = Failure::blocked("none of Kafka's controllers leads")
         .why("the log here may lack the end, so controllers with the complete log must lead first")
-        .whys(told)
-        .whys((!is_finalized).then_some(not_finalized));
+        .whys(findings);
+    if !is_finalized {
+        refused = refused.why(not_finalized);
+    }
     if answers.values().any(|answer| *answer == ControllerProbe::Ours) {
         return Err(as_before(refused, ""));
     }
@@ -182,7 +193,7 @@ fn assess_directory(here: &LeftBehindDirectory, answers: &BTreeMap<NodeId, Contr
         "start Kafka's controllers on the directories that were handed over, at least a majority, then run the same \
          command again",
     );
-    Err(if is_finalized { refused } else { as_before(refused, "if none was handed over, ") })
+    if is_finalized { Err(refused) } else { Err(as_before(refused, "if none was handed over, ")) }
 }
 
 /// Judges the log here by that of Kafka's leader.

@@ -43,120 +43,138 @@ pub struct HandOverAssessment {
 /// Finds all blockers and notes at once. Pure.
 pub fn assess_hand_over(hand_over_facts: &HandOverFacts<'_>) -> HandOverAssessment {
     let HandOverFacts { image, release, .. } = hand_over_facts;
-    let mut judgement = HandOverAssessment::default();
+    let mut assessment = HandOverAssessment::default();
     let state = image.zk_migration_state();
     if state != ZkMigrationState::PostMigration {
-        judgement.blockers.push(format!("the migration is not finalized (its log is in state {state})"));
+        assessment.blockers.push(format!("the migration is not finalized (its log is in state {state})"));
     }
     let version = image.metadata_version_or_lowest();
     let lowest = release.lowest_metadata_version();
     if version < lowest {
-        judgement.blockers.push(format!(
+        assessment.blockers.push(format!(
             "metadata.version is {version}, but Kafka {release} needs at least {lowest}: raise it with kafka-features \
              first"
         ));
     }
-    check_brokers(image, &mut judgement);
-    check_configs(image, *release, &mut judgement);
-    check_successor(hand_over_facts, &mut judgement);
-    judgement
+    check_brokers(image, &mut assessment);
+    check_configs(image, *release, &mut assessment);
+    check_successor(hand_over_facts, &mut assessment);
+    assessment
 }
 
-fn check_brokers(image: &MetadataImage, judgement: &mut HandOverAssessment) {
+fn check_brokers(image: &MetadataImage, assessment: &mut HandOverAssessment) {
     let mut fenced = Vec::new();
     let mut unfenced_count = 0;
     for (id, broker) in image.cluster().brokers() {
         if broker.is_migrating_zk_broker {
-            judgement.blockers.push(format!("broker {id} is registered in ZooKeeper mode: restart it in KRaft mode"));
+            assessment.blockers.push(format!("broker {id} is registered in ZooKeeper mode: restart it in KRaft mode"));
         }
-        unfenced_count += usize::from(!broker.fenced);
         if broker.fenced {
             fenced.push(format!("broker {id}"));
+        } else {
+            unfenced_count += 1;
         }
     }
     if unfenced_count == 0 {
-        judgement.notes.push("no broker is running, so the controllers' settings were not compared".to_owned());
+        assessment.notes.push("no broker is running, so the controllers' settings were not compared".to_owned());
     }
-    judgement.notes.extend(list_with_verb(fenced).map(|who| {
-        format!(
+    if let Some(who) = list_with_verb(fenced) {
+        assessment.notes.push(format!(
             "{who} fenced: no heartbeat was received lately. Remove one that has left for good with `kafka-cluster.sh unregister`, \
              because metadata.version can't be raised beyond the release that it ran last"
-        )
-    }));
+        ));
+    }
+
     let unregistered = image.topics().tally().brokers().filter(|id| image.cluster().broker(*id).is_none());
-    let unregistered = list_with_verb(unregistered.map(|id| format!("broker {id}")).collect());
-    judgement.notes.extend(unregistered.map(|who| format!("{who} assigned replicas, but not registered")));
-    let leaderless = image.topics().all_partitions().filter(|(_, partition)| partition.leader.is_none());
-    let leaderless = leaderless
-        .map(|(key, _)| format!("{}-{}", image.topics().name(key.topic_id).map_or("", |name| name), key.partition));
-    judgement.notes.extend(
-        list_with_verb(leaderless.collect()).map(|which| format!("{which} without a leader, and will remain so")),
-    );
+    if let Some(who) = list_with_verb(unregistered.map(|id| format!("broker {id}")).collect()) {
+        assessment.notes.push(format!("{who} assigned replicas, but not registered"));
+    }
+
+    let mut leaderless = Vec::new();
+    for (key, partition) in image.topics().all_partitions() {
+        if partition.leader.is_none() {
+            let topic = image.topics().name(key.topic_id).map_or("", |name| name);
+            leaderless.push(format!("{topic}-{}", key.partition));
+        }
+    }
+    if let Some(which) = list_with_verb(leaderless) {
+        assessment.notes.push(format!("{which} without a leader, and will remain so"));
+    }
 }
 
 /// "a, b and 7 more are"; `None` for an empty list.
 fn list_with_verb(all: Vec<String>) -> Option<String> {
+    if all.is_empty() {
+        return None;
+    }
     let count = all.len();
     let verb = if count == 1 { "is" } else { "are" };
-    (count > 0).then(|| format!("{} {verb}", abbreviate_list(all, NAMED_MAX, count)))
+    Some(format!("{} {verb}", abbreviate_list(all, NAMED_MAX, count)))
 }
 
-fn check_configs(image: &MetadataImage, release: KafkaRelease, judgement: &mut HandOverAssessment) {
+fn check_configs(image: &MetadataImage, release: KafkaRelease, assessment: &mut HandOverAssessment) {
     let mut facts = ClusterFacts { image: Some(image.clone()), ..ClusterFacts::default() };
     facts.controllers.target = release.target();
     for finding in check_part(CheckOccasion::HandOver, &[FactSource::Metadata], &facts) {
-        let list = if finding.severity == Severity::Blocker { &mut judgement.blockers } else { &mut judgement.notes };
+        let list = if finding.severity == Severity::Blocker { &mut assessment.blockers } else { &mut assessment.notes };
         list.push(format!("{}: {}", finding.subject, finding.sentence()));
     }
+
     let mut changes = BTreeMap::<_, Vec<_>>::new();
-    for it in translate_all_configs(image)
-        .into_iter()
-        .filter(|it| release.is_4() && (it.is_renamed() || it.change.is_left_out))
-    {
-        let names = Vec::from_iter(it.replacements.iter().map(|it| it.name.as_str())).join(" and ");
-        let change = if names.is_empty() { it.change.what } else { format!("the hand-over sets {names} in its place") };
-        changes.entry((it.change.name, change)).or_default().push(it.change.resource);
+    for config in translate_all_configs(image) {
+        let is_ignored = release.is_4() && (config.is_renamed() || config.change.is_left_out);
+        if !is_ignored {
+            continue;
+        }
+        let names =
+            Vec::from_iter(config.replacements.iter().map(|replacement| replacement.name.as_str())).join(" and ");
+        let change =
+            if names.is_empty() { config.change.what } else { format!("the hand-over sets {names} in its place") };
+        changes.entry((config.change.name, change)).or_default().push(config.change.resource);
     }
-    judgement.notes.extend(changes.iter().map(|((name, change), owners)| {
+    assessment.notes.extend(changes.iter().map(|((name, change), owners)| {
         format!("Kafka 4 ignores {name} of {}: {change}", abbreviate_list(owners, NAMED_MAX, owners.len()))
     }));
 }
 
-fn check_successor(standing: &HandOverFacts<'_>, judgement: &mut HandOverAssessment) {
-    let Some(successor) = standing.successor else {
-        judgement.blockers.push(
+fn check_successor(hand_over_facts: &HandOverFacts<'_>, assessment: &mut HandOverAssessment) {
+    let Some(successor) = hand_over_facts.successor else {
+        assessment.blockers.push(
             "this controller serves no brokers, so it is unknown how Kafka's would be reached: set listeners \
              in its file"
                 .to_owned(),
         );
         return;
     };
+
     let configured_voters = successor.voters();
-    if configured_voters != *standing.voters {
+    if configured_voters != *hand_over_facts.voters {
         let ids = |ids: &BTreeSet<NodeId>| ids.iter().map(NodeId::to_string).collect::<Vec<_>>().join(", ");
-        judgement.blockers.push(format!(
+        assessment.blockers.push(format!(
             "Kafka's controllers would be configured with the voters {}, but the quorum has {}: restart our \
              controllers one by one with a controller.quorum.voters that names all of these",
             ids(&configured_voters),
-            ids(standing.voters)
+            ids(hand_over_facts.voters)
         ));
     }
-    judgement.notes.extend(successor.missing.iter().map(|missing| format!("add to kafka.properties: {missing}")));
-    judgement.notes.extend(successor.plugins().map(|(setting, class)| {
+
+    assessment.notes.extend(successor.missing.iter().map(|missing| format!("add to kafka.properties: {missing}")));
+    assessment.notes.extend(successor.plugins().map(|(setting, class)| {
         format!(
             "{setting} applies again: put the jar with {class}, built for Kafka {}, into `libs` on every controller's \
              machine first, because Kafka's controller does not start without it",
-            standing.release
+            hand_over_facts.release
         )
     }));
+
     let mut facts = ClusterFacts::default();
     facts.controllers.own_listener = successor.listener_name().to_owned();
     facts.controllers.file = successor.settings();
     facts.controllers.principal = Some(successor.principal.clone());
     facts.controllers.uncertified_host = successor.find_uncertified_host();
-    facts.controllers.super_users = standing.authorizer.map(|authorizer| authorizer.super_users.clone());
+    facts.controllers.super_users = hand_over_facts.authorizer.map(|authorizer| authorizer.super_users.clone());
     let found = check_part(CheckOccasion::HandOver, &[FactSource::ControllerFile], &facts);
-    judgement
-        .blockers
-        .extend(found.iter().map(|it| format!("{}: {}, and restart them one by one", it.subject, it.sentence())));
+    for finding in &found {
+        assessment.blockers.push(format!("{}: {}, and restart them one by one", finding.subject, finding.sentence()));
+    }
 }

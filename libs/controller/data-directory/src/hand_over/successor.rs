@@ -55,7 +55,8 @@ impl SuccessorConfig {
             config: config.clone(),
             missing: Vec::new(),
         };
-        if settings.protocol.is_some_and(|it| it.tls)
+
+        if settings.protocol.is_some_and(|protocol| protocol.tls)
             && ours.get_for_listener(name, "ssl.truststore.location").is_none()
         {
             successor.missing.push(format!(
@@ -63,6 +64,7 @@ impl SuccessorConfig {
                      certificates: Kafka's controllers connect to each other"
                 ));
         }
+
         // No broker has the quorum's authority in a truststore of its own.
         if let Some(path) = ours.get_for_listener(name, "ssl.truststore.location")
             && ours.get(keys::PEER_TRUSTSTORE) == Some(path)
@@ -73,6 +75,7 @@ impl SuccessorConfig {
             let on_one_line = Vec::from_iter(authority.split_whitespace()).join(" ");
             successor.for_brokers.set(&format!("{prefix}.ssl.truststore.certificates"), on_one_line);
         }
+
         if let Some(mechanism) = settings.mechanism() {
             successor.properties.set("sasl.mechanism.controller.protocol", mechanism);
             // Ours accepted no other, whatever the file lists. By default Kafka's OAUTHBEARER accepts unsigned tokens.
@@ -144,10 +147,11 @@ pub fn find_own_principal(quorum: &QuorumConfig) -> Result<OwnPrincipal, ConfigE
     let name = &quorum.listener_name;
     let settings = ListenerSettings::read(&quorum.properties, name).map_err(ConfigError::new)?;
     let files = listener_files(&quorum.properties, name).map_err(ConfigError::new)?;
-    let read = |principal: Result<_, ConfigError>| {
-        principal.map_or_else(|error| OwnPrincipal::Unreadable(error.to_string()), OwnPrincipal::Known)
+    let read = |principal: Result<_, ConfigError>| match principal {
+        Ok(principal) => OwnPrincipal::Known(principal),
+        Err(error) => OwnPrincipal::Unreadable(error.to_string()),
     };
-    Ok(match (settings, files.filter(|files| files.clients != ClientCertificates::NotAsked)) {
+    let principal = match (settings, files.filter(|files| files.clients != ClientCertificates::NotAsked)) {
         (ListenerSettings { kerberos: Some(service), .. }, _) => read(service.own_user().map_err(ConfigError::new)),
         (ListenerSettings { login: Some(user), .. }, _) => OwnPrincipal::Known(KafkaPrincipal::user(user)),
         (ListenerSettings { users: Some(_), .. }, _) => OwnPrincipal::Missing(format!(
@@ -157,7 +161,8 @@ pub fn find_own_principal(quorum: &QuorumConfig) -> Result<OwnPrincipal, ConfigE
         )),
         (_, Some(files)) => read(certificate_principal(&files).map_err(ConfigError::new)),
         (_, None) => OwnPrincipal::Known(KafkaPrincipal::anonymous()),
-    })
+    };
+    Ok(principal)
 }
 
 /// The host of controller `id`, if Kafka's controllers would not take the certificate at the controllers' listener for that host's. Without an
@@ -165,12 +170,19 @@ pub fn find_own_principal(quorum: &QuorumConfig) -> Result<OwnPrincipal, ConfigE
 pub fn find_uncertified_host(quorum: &QuorumConfig, id: Option<NodeId>) -> Option<String> {
     let properties = &quorum.properties;
     let name = &quorum.listener_name;
-    let is_verified = properties.get_for_listener(name, VERIFY_HOST).is_none_or(|it| !it.trim().is_empty());
-    let files = listener_files(properties, name).ok().flatten().filter(|_| is_verified)?;
+    let is_verified =
+        properties.get_for_listener(name, VERIFY_HOST).is_none_or(|algorithm| !algorithm.trim().is_empty());
+    if !is_verified {
+        return None;
+    }
+    let files = listener_files(properties, name).ok().flatten()?;
     let voters = quorum.voters.as_ref()?.0.iter().filter(|(voter, _)| id.is_none_or(|id| id == **voter));
     let hosts: Vec<_> = voters.filter_map(|(_, address)| Some(split_address(address)?.0)).collect();
-    let names_none = hosts.iter().all(|host| certificate_names_host(&files, host).is_ok_and(|it| !it));
-    hosts.first().filter(|_| names_none).map(|&host| host.to_owned())
+    let names_none = hosts.iter().all(|host| certificate_names_host(&files, host).is_ok_and(|is_named| !is_named));
+    if !names_none {
+        return None;
+    }
+    hosts.first().map(|&host| host.to_owned())
 }
 
 fn select(all: &Properties, is_kept: impl Fn(&str) -> bool) -> Properties {
@@ -190,7 +202,9 @@ fn convert_file(config: &ControllerConfig, protocol: SecurityProtocol) -> Proper
     let data_dir = std::path::absolute(&config.data_dir).unwrap_or_else(|_| config.data_dir.clone());
     let mut file = select(&quorum.as_broker_config().without_zookeeper(), is_kept);
     let voter_address = quorum.voters.as_ref().and_then(|voters| voters.0.get(&config.node_id));
-    if let (Some(bound), Some(voter_address)) = (&config.listener, voter_address) {
+    if let Some(bound) = &config.listener
+        && let Some(voter_address) = voter_address
+    {
         // Ours also listens as a broker.
         file.remove(keys::LISTENERS);
         file.remove(ADVERTISED_LISTENERS);
