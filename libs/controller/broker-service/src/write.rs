@@ -180,7 +180,7 @@ impl MetadataWriter {
             .is_some_and(|(migration, _)| migration.watch().borrow().authority == LeaderAuthority::InDoubt)
     }
 
-    /// Returns once the leader of `epoch` has looked whether a broker is the controller in ZooKeeper.
+    /// Returns once the leader of `epoch` has checked whether a broker is the controller in ZooKeeper.
     async fn wait_for_authority(&self, epoch: KRaftLeaderEpoch) {
         let migrates = self.log.image().zk_migration_state() == ZkMigrationState::Migration;
         if !migrates {
@@ -462,7 +462,7 @@ fn unclean_elections(records: &[MetadataRecord], image: &MetadataImage) -> u64 {
     let is_unclean = |record: &&MetadataRecord| {
         let MetadataRecord::PartitionChange(change) = record else { return false };
         let before = || image.topics().partition(change.topic_id, change.partition_id);
-        // A negative value means no leader, or no change. Most records have one, and need no look at the image.
+        // A negative value means no leader, or no change. Most records have one, and need no lookup in the image.
         change.leader.0 >= 0 && before().is_some_and(|before| !before.isr.contains(&change.leader))
     };
     records.iter().filter(is_unclean).count() as u64

@@ -186,7 +186,7 @@ pub fn describe_holder(path: &Path) -> Option<Failure> {
         .why("only one process at a time can use it, and that one may just be starting or stopping")
         .next_by(
             OperatorAction::ShowStatusOf(path.to_owned()),
-            "try again in a moment, stop that process, or look at it",
+            "try again in a moment, stop that process, or check its status",
         );
     Some(held)
 }

@@ -34,7 +34,7 @@ pub struct RollbackSeal {
     pub begun_ms: i64,
     /// When it was done, in milliseconds since 1970; `None` while it may be unfinished.
     pub done_ms: Option<i64>,
-    /// The stage in which it was begun.
+    /// The state of the migration when it was begun.
     pub stage: String,
     /// What `/controller_epoch` was set to.
     pub raised_to: Option<i32>,
@@ -210,21 +210,21 @@ impl SealKeeper {
         self.mark_done("BY_ANOTHER_CONTROLLER")
     }
 
-    fn mark_done(&self, stage: &str) -> Result<()> {
-        let seal = self.read_or_new_seal(stage)?;
+    fn mark_done(&self, start_state: &str) -> Result<()> {
+        let seal = self.read_or_new_seal(start_state)?;
         if seal.is_done() {
             return Ok(());
         }
         self.write(&RollbackSeal { done_ms: Some(TimestampMs::from(SystemTime::now()).0), ..seal })
     }
 
-    /// The present seal, or else a new one that begins in `stage`.
-    fn read_or_new_seal(&self, stage: &str) -> Result<RollbackSeal> {
+    /// The present seal, or else a new one that begins in `start_state`.
+    fn read_or_new_seal(&self, start_state: &str) -> Result<RollbackSeal> {
         let fresh = || RollbackSeal {
             version: VERSION,
             begun_ms: TimestampMs::from(SystemTime::now()).0,
             done_ms: None,
-            stage: stage.to_owned(),
+            stage: start_state.to_owned(),
             raised_to: None,
             voters: self.voters.iter().map(|id| id.0).collect(),
             kept: Vec::new(),

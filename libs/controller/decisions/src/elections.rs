@@ -195,9 +195,9 @@ pub fn elections(fitness: &ClusterFitness<'_>, unclean: bool, max: usize) -> Vec
 pub struct ElectionScanner {
     last_image: Option<MetadataImage>,
     staying: StableBrokers,
-    /// The partitions of `seen` that have no leader, have a replica in the ISR that may not stay, or are being reassigned.
+    /// The partitions of `last_image` that have no leader, have a replica in the ISR that may not stay, or are being reassigned.
     unsettled: BTreeSet<TopicPartition>,
-    /// The brokers of `seen` that may lead.
+    /// The brokers of `last_image` that may lead.
     electable: BTreeSet<NodeId>,
     /// Whether partitions that already have no leader may get an unclean one. It holds until nothing more is due.
     reconsiders_leaderless: bool,

@@ -124,7 +124,7 @@ async fn it_joins_those_of(release: TestedRelease) {
         server.wait_until_started().await.unwrap();
     }
     may_join(&behind, &its_own).await.unwrap();
-    for (dir, part) in [(&ahead, "lacks what is here"), (&stranger, "leads another cluster")] {
+    for (dir, part) in [(&ahead, "lacks records that are in this directory"), (&stranger, "leads another cluster")] {
         let refused = may_join(dir, &its_own).await.unwrap_err();
         assert!(refused.to_string().contains(part), "{refused}");
     }

@@ -41,7 +41,7 @@ pub(super) fn check_release(release: BrokerRelease, oldest: &OldestRelease) -> R
     let reason = match release {
         _ if release < BrokerRelease::OLDEST_SUPPORTED => "which is too old to be taken over: upgrade it first",
         _ if release < oldest => {
-            "and no broker that old answered when the takeover was ordered: order that anew, or after it start this broker with the others' release"
+            "which is older than any broker that answered when the takeover was ordered: order the takeover again, or, if it has already happened, start this broker with the same release as the others"
         }
         _ => return Ok(()),
     };

@@ -601,11 +601,11 @@ async fn nothing_is_deleted_on_a_broker_that_has_other_ids_than_the_log() {
     assert_eq!(disks.names(), ["orders-0", "unknown-0"]);
 }
 
-/// The topics in ZooKeeper at each look.
-struct Looks(Mutex<Vec<Vec<AssignedTopic>>>);
+/// The topics in ZooKeeper at each reading.
+struct TopicReadings(Mutex<Vec<Vec<AssignedTopic>>>);
 
 #[async_trait]
-impl AssignedTopics for Looks {
+impl AssignedTopics for TopicReadings {
     async fn list_assigned_topics(&self) -> Result<Vec<AssignedTopic>> {
         Ok(self.0.lock().remove(0))
     }
@@ -629,12 +629,13 @@ async fn a_probe_finds_topics_that_a_broker_keeps_under_other_ids() {
         (vec![vec![same.clone(), short_lived], vec![same.clone()]], None),
         (vec![vec![same, unknown.clone()], vec![unknown]], Some("new (")),
     ];
-    for (looks, found) in cases {
+    for (readings, found) in cases {
         let there = [("same", 0, id(1)), ("other", 0, id(9))];
         let known = [(id(1), "same"), (id(2), "other")].into();
         let (disks, port, channel) = Disks::knowing(&there, known).await;
-        let channel =
-            channel.with_topics_of(Arc::new(Looks(Mutex::new(looks)))).with_settings_rules(Arc::new(NoObjections));
+        let channel = channel
+            .with_topics_of(Arc::new(TopicReadings(Mutex::new(readings))))
+            .with_settings_rules(Arc::new(NoObjections));
         channel.probe(&[with_migration_settings(port)], NodeId(3000)).await;
         let troubles = channel.watch_broker_errors().borrow().clone();
         assert_eq!(troubles.len(), usize::from(found.is_some()), "{troubles:?}");

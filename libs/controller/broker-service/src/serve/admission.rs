@@ -168,10 +168,10 @@ impl BrokerAdmission {
                 .get(&id)
                 .filter(|applicant| applicant.last_fetch_at >= began)
                 .map(|applicant| applicant.has_a_log);
-            let verdict = check_kraft_mode(image, id, has_a_log, &uncompared);
-            if verdict != Err(RegistrationRefusal::LogNotRequested) || began.elapsed() >= ASKS_WITHIN {
-                self.applicants().entry(id).and_modify(|applicant| applicant.refusal = verdict.clone().err());
-                return verdict;
+            let outcome = check_kraft_mode(image, id, has_a_log, &uncompared);
+            if outcome != Err(RegistrationRefusal::LogNotRequested) || began.elapsed() >= ASKS_WITHIN {
+                self.applicants().entry(id).and_modify(|applicant| applicant.refusal = outcome.clone().err());
+                return outcome;
             }
             sleep(ADMISSION_POLL).await;
         }
@@ -269,8 +269,8 @@ mod tests {
             ("there is no ZooKeeper mode any more", 7, PostMigration, Entry::Missing, full, true, None),
         ] {
             let uncompared = is_uncompared.then_some(NodeId(id)).into_iter().collect();
-            let verdict = check_kraft_mode(&cluster(state, id, entry), NodeId(id), has_a_log, &uncompared);
-            assert_eq!(verdict.err(), expected, "{what}");
+            let outcome = check_kraft_mode(&cluster(state, id, entry), NodeId(id), has_a_log, &uncompared);
+            assert_eq!(outcome.err(), expected, "{what}");
         }
     }
 

@@ -1,4 +1,4 @@
-//! Lets the program around a controller see how its clients fare.
+//! Lets the program around a controller see which requests of clients succeed.
 
 use kafka_wire::server::{ListenerRefusal, Request, RequestCaller, Response};
 

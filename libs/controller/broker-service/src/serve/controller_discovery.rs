@@ -40,7 +40,7 @@ use crate::proof::ObservedRequests;
 use crate::write::MetadataWriter;
 
 /// How often to check which brokers have not asked yet.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The longest wait at the gate, which is closed while ZooKeeper is far behind. The next check tries again.
 const WRITTEN_WITHIN: Duration = Duration::from_secs(5);
@@ -55,7 +55,7 @@ const PRODUCER_IDS_AT_ONCE: usize = 100;
 /// The longest time for which up-to-date brokers wait for the others to get the full state, and how often this is
 /// checked.
 const FULL_STATE_WAIT_MAX: Duration = Duration::from_secs(5);
-const TOLD_LOOK_EVERY: Duration = Duration::from_millis(50);
+const FULL_STATE_POLL: Duration = Duration::from_millis(50);
 
 /// What one run of a broker has proved.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -173,15 +173,15 @@ impl DiscoveryTrigger<'_> {
         let mut conversations = FuturesUnordered::new();
         let mut spoken_with = BTreeSet::new();
         let mut has_waited = false;
-        let mut look = tokio::time::interval(LOOK_EVERY);
-        look.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        let mut ticks = tokio::time::interval(CHECK_INTERVAL);
+        ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
             tokio::select! {
                 Some(id) = conversations.next() => {
                     spoken_with.remove(&id);
                     continue;
                 }
-                _ = look.tick() => {}
+                _ = ticks.tick() => {}
             }
             if self.writer.check_leads().await.is_err() {
                 // The next leader may have another address. The brokers will find it, because this one responds that it
@@ -216,7 +216,7 @@ impl DiscoveryTrigger<'_> {
         while !informed.is_empty() && others > 0 && began.elapsed() < FULL_STATE_WAIT_MAX {
             // Until all of a hundred brokers have asked, they hand out 100,000 producer ids. Partitions that have
             // just got another leader must not wait for that.
-            tokio::time::sleep(TOLD_LOOK_EVERY).await;
+            tokio::time::sleep(FULL_STATE_POLL).await;
             (informed, others) = self.list_informed();
         }
         informed

@@ -84,8 +84,8 @@ impl LifecycleService {
         let admitted = match request.is_migrating_zk_broker {
             true => Ok(()),
             false => {
-                let verdict = self.admission.check_kraft_mode(&self.log.image(), id).await;
-                verdict.and_then(|()| self.admission.check_agent(id, has_agent))
+                let outcome = self.admission.check_kraft_mode(&self.log.image(), id).await;
+                outcome.and_then(|()| self.admission.check_agent(id, has_agent))
             }
         };
         if let Err(refusal) = admitted.and_then(|()| self.migration.register_broker(request)) {
@@ -104,16 +104,16 @@ impl LifecycleService {
         self.wait_for_image(REGISTERED_WITHIN, found).await.map_err(KafkaError::code)
     }
 
-    /// Waits until `look` finds something in the image, while this controller leads.
+    /// Waits until `find` finds something in the image, while this controller leads.
     async fn wait_for_image<T>(
         &self,
         within: Duration,
-        look: impl Fn(&MetadataImage) -> Option<T>,
+        find: impl Fn(&MetadataImage) -> Option<T>,
     ) -> Result<T, KafkaError> {
-        let looking = async {
+        let waiting = async {
             loop {
                 let image = self.log.image();
-                if let Some(found) = look(&image) {
+                if let Some(found) = find(&image) {
                     return Ok(found);
                 }
                 let now = self.writer.check_leads().await?;
@@ -123,7 +123,7 @@ impl LifecycleService {
                 }
             }
         };
-        timeout(within, looking).await.unwrap_or(Err(KafkaError::RequestTimedOut))
+        timeout(within, waiting).await.unwrap_or(Err(KafkaError::RequestTimedOut))
     }
 
     pub(super) async fn handle_heartbeat(&self, request: &BrokerHeartbeatRequest) -> BrokerHeartbeatResponse {

@@ -114,7 +114,7 @@ pub struct ServeOptions {
     pub unreachable: CurrentBrokers,
     /// The oldest release among the brokers on ZooKeeper. It decides whether those in KRaft mode need the Java agent.
     pub oldest_release: OldestRelease,
-    /// Learns how the clients fare.
+    /// Is notified of every response and refusal that a client gets.
     pub answer_observer: Arc<dyn AnswerObserver>,
 }
 
@@ -159,7 +159,7 @@ impl RelayEndpoints {
 const SASL_PLAINTEXT: i16 = 2;
 
 /// A broker is unfenced a heartbeat after its registration, and should list the controller by then.
-const LISTING_LOOK_EVERY: Duration = Duration::from_millis(200);
+const LISTING_CHECK_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Answers the requests of brokers.
 pub struct BrokerService {
@@ -248,7 +248,7 @@ impl BrokerService {
         let relays = self.options.relay_endpoints.as_ref().map(RelayEndpoints::endpoints).unwrap_or_default();
         let decide = |image: &_| list_controller(image, self.options.node_id, &relays);
         loop {
-            tokio::time::sleep(LISTING_LOOK_EVERY).await;
+            tokio::time::sleep(LISTING_CHECK_INTERVAL).await;
             if !decide(&self.log.image()).is_empty() {
                 let writing = self.writer.write_unprompted(WriteClass::BrokerLifecycle, |image| {
                     Ok(ControllerResult { records: decide(image), answer: () })

@@ -145,17 +145,17 @@ impl PartitionService {
     pub(super) async fn watch(&self) {
         let mut zk_presence = self.migration.watch_live_brokers();
         let mut elections = Mutex::<ElectionScanner>::default();
-        let mut last_periodic_look = tokio::time::Instant::now();
+        let mut last_periodic_check = tokio::time::Instant::now();
         while let Ok(now) = self.log.wait_for_leadership(None).await {
-            if last_periodic_look.elapsed() >= self.unclean.check_interval {
-                last_periodic_look = tokio::time::Instant::now();
+            if last_periodic_check.elapsed() >= self.unclean.check_interval {
+                last_periodic_check = tokio::time::Instant::now();
                 elections.get_mut().reconsider_leaderless();
             }
             let image = self.log.image();
             // Changes from here on count as new.
             zk_presence.mark_unchanged();
             let ended = self.migration.ended_broker_runs(&image);
-            let look_again = match now.active {
+            let next_check_in = match now.active {
                 true => self.elect(now.epoch, &elections).await,
                 false => {
                     // A follower must not keep an old image in memory.
@@ -164,9 +164,10 @@ impl PartitionService {
                 }
             };
             // More changes may be due than one append can hold.
-            let Some(look_again) = look_again else { continue };
-            let look_again = look_again.min(self.unclean.check_interval.saturating_sub(last_periodic_look.elapsed()));
-            if self.wait_for_election_cause(now, &image, &ended, &mut zk_presence, look_again).await.is_err() {
+            let Some(next_check_in) = next_check_in else { continue };
+            let next_check_in =
+                next_check_in.min(self.unclean.check_interval.saturating_sub(last_periodic_check.elapsed()));
+            if self.wait_for_election_cause(now, &image, &ended, &mut zk_presence, next_check_in).await.is_err() {
                 return;
             }
         }
@@ -260,10 +261,10 @@ impl PartitionService {
         image: &MetadataImage,
         ended: &BTreeSet<NodeId>,
         zk_presence: &mut ZooKeeperPresence,
-        look_again: Duration,
+        next_check_in: Duration,
     ) -> metadata_core::error::Result<()> {
         let mut end = image.position().end_offset;
-        let anyway = tokio::time::sleep(look_again);
+        let anyway = tokio::time::sleep(next_check_in);
         tokio::pin!(anyway);
         loop {
             tokio::select! {

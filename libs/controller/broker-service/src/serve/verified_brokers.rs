@@ -27,60 +27,60 @@ type VerificationStates = BTreeMap<(NodeId, IncarnationId), VerificationState>;
 pub(super) struct VerifiedBrokers {
     inter_broker_listener: String,
     security: ChannelSecurity,
-    verdicts: watch::Sender<VerificationStates>,
+    states: watch::Sender<VerificationStates>,
 }
 
 impl VerifiedBrokers {
     pub(super) fn new(inter_broker_listener: String, security: ChannelSecurity) -> Self {
-        Self { inter_broker_listener, security, verdicts: watch::Sender::default() }
+        Self { inter_broker_listener, security, states: watch::Sender::default() }
     }
 
     /// Those of `candidates` that may be given logins. It begins to test the others, and waits only while none has passed.
     pub(super) async fn select(&self, image: &MetadataImage, candidates: &[NodeId]) -> Vec<NodeId> {
         let brokers: Vec<_> = candidates.iter().filter_map(|id| Some((*id, &**image.cluster().broker(*id)?))).collect();
-        self.verdicts.send_modify(|verdicts| {
-            verdicts
+        self.states.send_modify(|states| {
+            states
                 .retain(|(id, run), _| image.cluster().broker(*id).is_some_and(|broker| broker.incarnation_id == *run));
             for (id, broker) in &brokers {
-                self.start_verification(verdicts, *id, broker);
+                self.start_verification(states, *id, broker);
             }
         });
-        let brokers_in_state = |verdicts: &VerificationStates, is_meant: fn(&VerificationState) -> bool| {
+        let brokers_in_state = |states: &VerificationStates, is_meant: fn(&VerificationState) -> bool| {
             let found =
-                brokers.iter().filter(|(id, broker)| verdicts.get(&(*id, broker.incarnation_id)).is_some_and(is_meant));
+                brokers.iter().filter(|(id, broker)| states.get(&(*id, broker.incarnation_id)).is_some_and(is_meant));
             found.map(|(id, _)| *id).collect::<Vec<_>>()
         };
-        let verified = |verdicts: &VerificationStates| {
-            brokers_in_state(verdicts, |state| matches!(state, VerificationState::Verified))
+        let verified = |states: &VerificationStates| {
+            brokers_in_state(states, |state| matches!(state, VerificationState::Verified))
         };
         let is_settled = |all: &VerificationStates| {
             !verified(all).is_empty()
                 || brokers_in_state(all, |state| matches!(state, VerificationState::Pending)).is_empty()
         };
-        self.verdicts.subscribe().wait_for(is_settled).await.map(|all| verified(&all)).unwrap_or_default()
+        self.states.subscribe().wait_for(is_settled).await.map(|all| verified(&all)).unwrap_or_default()
     }
 
-    fn start_verification(&self, verdicts: &mut VerificationStates, id: NodeId, broker: &BrokerRegistration) {
+    fn start_verification(&self, states: &mut VerificationStates, id: NodeId, broker: &BrokerRegistration) {
         let key = (id, broker.incarnation_id);
         // All other brokers have registered at the controllers' listener, with their own login.
         if watched_czxid(broker.incarnation_id).is_none() {
-            verdicts.insert(key, VerificationState::Verified);
+            states.insert(key, VerificationState::Verified);
             return;
         }
-        let pauses = match verdicts.get_mut(&key) {
+        let pauses = match states.get_mut(&key) {
             None => RetryBackoff::default(),
             Some(VerificationState::Failed { retry_at, pauses }) if *retry_at <= Instant::now() => {
                 std::mem::take(pauses)
             }
             Some(_) => return,
         };
-        verdicts.insert(key, VerificationState::Pending);
+        states.insert(key, VerificationState::Pending);
         let endpoint = broker.endpoints.get(&self.inter_broker_listener).cloned();
         let security = self.security.clone();
-        let verdicts = self.verdicts.clone();
+        let states = self.states.clone();
         tokio::spawn(async move {
-            let verdict = run_verification(id, endpoint, &security, pauses).await;
-            verdicts.send_modify(|verdicts| _ = verdicts.insert(key, verdict));
+            let state = run_verification(id, endpoint, &security, pauses).await;
+            states.send_modify(|states| _ = states.insert(key, state));
         });
     }
 }
@@ -96,6 +96,8 @@ async fn run_verification(
         None => Err(ChannelError::Refused("it lacks the listener between brokers".to_owned())),
     };
     let Err(trouble) = outcome else { return VerificationState::Verified };
-    tracing::warn!("no login is relayed to broker {id}, because it has not shown that it is that broker: {trouble}");
+    tracing::warn!(
+        "client logins are not relayed to broker {id}, because its identity could not be verified: {trouble}"
+    );
     VerificationState::Failed { retry_at: Instant::now() + pauses.pause_after(&trouble), pauses }
 }

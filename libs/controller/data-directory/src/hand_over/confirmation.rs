@@ -20,7 +20,7 @@ use super::directory::{HandOverRecord, read_quorum_state};
 use super::successor::{KAFKA_PROPERTIES, VOTERS};
 use crate::on_disk::{LogOnDisk, is_cleaned_past};
 
-const LOOK_EVERY: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Reading a large log takes seconds, on the machine where Kafka's controller has just started. So the next reading begins
 /// only after this many times as long as the last one took.
@@ -136,7 +136,7 @@ pub async fn confirm_hand_over(
                     .next("if they run, put controller.quorum.voters back into their files: the log does not name the voters, so \
                            controller.quorum.bootstrap.servers can't take its place"));
             }
-            None => sleep(LOOK_EVERY).await,
+            None => sleep(POLL_INTERVAL).await,
         }
     };
 
@@ -188,7 +188,7 @@ async fn wait_for_leaders(
         if Instant::now() > deadline {
             return Err(failure);
         }
-        sleep(LOOK_EVERY).await;
+        sleep(POLL_INTERVAL).await;
         let began = Instant::now();
         if began >= next_reading {
             // Topics may have been deleted, and brokers replaced. Kafka is writing these files, so a single read can fail.

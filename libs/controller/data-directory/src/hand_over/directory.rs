@@ -42,10 +42,10 @@ fn failed(what: &str, path: &Path) -> impl Fn(io::Error) -> Failure {
 }
 
 impl HandOverRecord {
-    /// Reads the note in a directory; `None` if it was never handed over.
+    /// Reads the record in a directory; `None` if it was never handed over.
     ///
     /// # Errors
-    /// The note can't be read.
+    /// The record can't be read.
     pub fn read(data_dir: &Path) -> Result<Option<Self>, Failure> {
         let path = set_aside_dir(data_dir).join(RECORD_FILE);
         match fs::read(&path) {
@@ -101,7 +101,7 @@ impl HandOverRecord {
     }
 
     /// Takes a directory back. The next start of our controller opens the quorum's log again. Returns whether the
-    /// directory had been handed over. If it was left behind it gets the note as well, because its log may contain the
+    /// directory had been handed over. If it was left behind it gets the record as well, because its log may contain the
     /// hand-over all the same, and its controller must not stop because of that.
     ///
     /// # Errors
@@ -146,7 +146,7 @@ impl HandOverRecord {
         Ok(())
     }
 
-    /// The note for the present state of the directory.
+    /// The record for the present state of the directory.
     fn capture(data_dir: &Path) -> Result<Self, Failure> {
         let Position { end_offset, .. } = LogOnDisk::read(data_dir, None)?.end;
         Ok(Self { end_offset: end_offset.0, epoch: read_epoch(data_dir)?.0, taken_back: false })
@@ -155,7 +155,7 @@ impl HandOverRecord {
     /// Removes the folder of set-aside files, including the hand-over record.
     ///
     /// # Errors
-    /// The note can't be removed.
+    /// The record can't be removed.
     pub(crate) fn forget(data_dir: &Path) -> Result<(), Failure> {
         remove(&set_aside_dir(data_dir))
     }

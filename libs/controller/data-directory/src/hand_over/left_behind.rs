@@ -34,7 +34,7 @@ use crate::set_aside::is_handed_over;
 
 /// How long Kafka's controllers may take to elect a leader after their start.
 const LED_WITHIN: Duration = Duration::from_secs(15);
-const LOOK_EVERY: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// What is known of a directory that was left behind.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -137,7 +137,7 @@ pub async fn check_left_behind(data_dir: &DataDir) -> Result<(), Failure> {
         if !may_be_electing || Instant::now() > deadline {
             return assess_directory(&left_behind, &answers).map_err(refused);
         }
-        sleep(LOOK_EVERY).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -181,7 +181,7 @@ fn assess_directory(here: &LeftBehindDirectory, answers: &BTreeMap<NodeId, Contr
         }
     });
     let mut refused = Failure::blocked("none of Kafka's controllers leads")
-        .why("the log here may lack the end, so controllers with the complete log must lead first")
+        .why("the log here may lack the newest records, so controllers with the complete log must lead first")
         .whys(findings);
     if !is_finalized {
         refused = refused.why(not_finalized);
@@ -221,7 +221,7 @@ fn compare_with_leader(
         )));
     }
     match log {
-        KafkasLog::LacksTheEnd => Err(Failure::blocked(format!("the log of Kafka's controller {leader} lacks what is here"))
+        KafkasLog::LacksTheEnd => Err(Failure::blocked(format!("the log of Kafka's controller {leader} lacks records that are in this directory"))
             .why(format!(
                 "the log here ends at offset {} in epoch {}, and Kafka's does not go on from there: Kafka would cut off what differs",
                 here.end.end_offset, here.end.epoch

@@ -10,13 +10,13 @@ use super::HandOverRecord;
 const REOPEN_PAUSE: Duration = Duration::from_millis(200);
 
 /// Opens the log again in a directory that was taken back from Kafka, once this controller leads. Runs until this
-/// controller knows that the log is open, and only then removes the note: after an earlier restart it must not take the
+/// controller knows that the log is open, and only then removes the record: after an earlier restart it must not take the
 /// undone hand-over for a valid one.
 pub async fn reopen_log(log: std::sync::Arc<dyn QuorumLog>, data_dir: std::path::PathBuf) {
     let own = log.node_id();
     while log.seal() != Some(QuorumSeal::HandOverUndone) {
         let Ok(now) = log.wait_for_leadership(None).await else { return };
-        // `--undo` leaves its note in any directory, but must not undo a rollback.
+        // `--undo` leaves its record in any directory, but must not undo a rollback.
         let is_rolled_back = matches!(log.seal(), Some(QuorumSeal::RollbackBegun | QuorumSeal::RolledBack));
         if now.leader == Some(own)
             && !is_rolled_back
@@ -30,7 +30,7 @@ pub async fn reopen_log(log: std::sync::Arc<dyn QuorumLog>, data_dir: std::path:
     }
     let forgotten = tokio::task::spawn_blocking(move || HandOverRecord::forget(&data_dir)).await;
     if let Ok(Err(failure)) = forgotten {
-        tracing::warn!(%failure, "the note of the undone hand-over could not be removed");
+        tracing::warn!(%failure, "the record of the undone hand-over could not be removed");
     }
 }
 

@@ -1,5 +1,5 @@
 //! The direction in which operators move the cluster, and the restarts that they were allowed. A decision that an
-//! operator has made from an older look at the cluster is judged against this. Pure.
+//! operator has made from an outdated view of the cluster is judged against this. Pure.
 //!
 //! | request | refused if |
 //! | --- | --- |
@@ -49,7 +49,7 @@ struct RestartPermit {
 }
 
 /// When a leader has last heard from each holder. A new leader starts with none, and so counts every permit from its
-/// own first look: no clock of one machine is compared with another's.
+/// own first reading of the ledger: no clock of one machine is compared with another's.
 #[derive(Debug, Clone, Default)]
 pub struct PermitRenewals(BTreeMap<String, Instant>);
 

@@ -37,7 +37,7 @@ const TRIED_EVERY: Duration = Duration::from_secs(1);
 const NOTED_EVERY: Duration = Duration::from_secs(30);
 
 /// Partitions that seem to be empty are asked for after each pause, because an emptied directory would not show in them.
-/// The pause is at least `EMPTY_PAUSE`, and `EMPTY_PAUSE_TIMES` times as long as the last look.
+/// The pause is at least `EMPTY_PAUSE`, and `EMPTY_PAUSE_TIMES` times as long as the last round.
 const EMPTY_PAUSE: Duration = Duration::from_secs(1);
 const EMPTY_PAUSE_TIMES: u32 = 20;
 

@@ -30,7 +30,7 @@ struct CommitWatch {
     offset: i64,
     /// Whether it was seen to move. A group keeps the offsets of topics that it no longer reads.
     has_moved: bool,
-    /// The first look that saw messages after this offset.
+    /// The first poll that saw messages after this offset.
     behind_since: Option<Instant>,
 }
 
@@ -63,7 +63,7 @@ impl GroupWatch {
         self.has_members = seen.has_members;
         let Some(committed) = seen.committed else { return };
 
-        let is_first_look = self.partitions.is_none();
+        let is_first_poll = self.partitions.is_none();
         let mut earlier = self.partitions.take().unwrap_or_default();
         let mut partitions = BTreeMap::new();
         let mut has_committed = false;
@@ -72,8 +72,8 @@ impl GroupWatch {
             let mut partition = match earlier.remove(&name) {
                 Some(unchanged) if unchanged.offset == offset => unchanged,
                 _ => {
-                    has_committed |= !is_first_look;
-                    CommitWatch { offset, has_moved: !is_first_look, behind_since: None }
+                    has_committed |= !is_first_poll;
+                    CommitWatch { offset, has_moved: !is_first_poll, behind_since: None }
                 }
             };
             // A consumer never commits the marker that ends a transaction.

@@ -25,16 +25,16 @@ pub(super) enum OffsetUsage {
     Silent,
 }
 
-/// The moments are those of the looks that have seen the offset.
+/// The moments are those of the polls that have seen the offset.
 #[derive(Debug, Clone)]
 pub(super) struct OffsetMoves {
     pub(super) seen_at: Instant,
     pub(super) count: u32,
-    /// The look that has seen its last move.
+    /// The poll that has seen its last move.
     moved_at: Instant,
-    /// The look before that one.
+    /// The poll before that one.
     moved_after: Instant,
-    /// The look that has seen the move before the last.
+    /// The poll that has seen the move before the last.
     moved_before: Instant,
 }
 

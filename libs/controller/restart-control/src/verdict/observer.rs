@@ -26,7 +26,7 @@ use super::topics::{PATIENCE, TransactionStatus};
 use super::watch::{ClientWatch, ClusterActivity, RollPosition};
 use crate::roll::{BrokerRun, LeadershipKeeper};
 
-/// The pause between two looks while a verdict is due, and at other times. It is also at least `PAUSE_TIMES` times as long as a look
+/// The pause between two polls while a verdict is due, and at other times. It is also at least `PAUSE_TIMES` times as long as a poll
 /// takes, up to `PAUSE_MAX`.
 const SHORT_PAUSE: Duration = Duration::from_secs(1);
 const LONG_PAUSE: Duration = Duration::from_secs(10);
@@ -89,7 +89,7 @@ impl ClientObserver {
         Self { log, leadership, security, inter_broker_listener, watch: Mutex::default() }
     }
 
-    /// The verdict by the latest look. After the finalization there is none.
+    /// The verdict by the latest poll. After the finalization there is none.
     pub fn judge(&self, accepted: &AcceptedFindings) -> ClientVerdict {
         let restarts = self.leadership.read_periods();
         let image = self.log.image();
@@ -124,7 +124,7 @@ impl ClientObserver {
     pub async fn run(self: Arc<Self>) {
         let mut lines = BrokerLines::new();
         let mut denied = DeniedNames::default();
-        // When the last look ended, and how long it took.
+        // When the last poll ended, and how long it took.
         let mut last = None::<(Instant, Duration)>;
         loop {
             sleep(TICK).await;
@@ -140,15 +140,15 @@ impl ClientObserver {
                 _ => (LONG_PAUSE, PAUSE_MAX),
             };
             let pause = |took: Duration| (took * PAUSE_TIMES).clamp(shortest, longest);
-            // A look during a restart is slow if a broker hangs, which must not delay the verdict.
+            // A poll during a restart is slow if a broker hangs, which must not delay the verdict.
             if last.is_none_or(|(end, took)| began - end >= pause(took) || restarts.last_end() > Some(end - took)) {
-                self.look(&mut lines, &mut denied, &restarts, began).await;
+                self.poll(&mut lines, &mut denied, &restarts, began).await;
                 last = Some((Instant::now(), began.elapsed()));
             }
         }
     }
 
-    async fn look(&self, lines: &mut BrokerLines, denied: &mut DeniedNames, restarts: &RestartPeriods, now: Instant) {
+    async fn poll(&self, lines: &mut BrokerLines, denied: &mut DeniedNames, restarts: &RestartPeriods, now: Instant) {
         let image = self.log.image();
         let (watched, mut by_leader) = choose_partitions(&image);
         lines.retain(|id, line| {

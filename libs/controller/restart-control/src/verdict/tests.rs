@@ -1,4 +1,4 @@
-//! Histories of one topic with two partitions and one group, by default with a look each second. A broker is restarted from second 60 to 80.
+//! Histories of one topic with two partitions and one group, by default with a poll each second. A broker is restarted from second 60 to 80.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -39,8 +39,8 @@ struct ClientHistory {
     status: TransactionStatus,
     /// The second from which the restarted broker answers.
     answers_from: i64,
-    /// The seconds between two looks after the restart.
-    look_every: i64,
+    /// The seconds between two polls after the restart.
+    poll_every: i64,
 }
 
 const HEALTHY: ClientHistory = ClientHistory {
@@ -52,7 +52,7 @@ const HEALTHY: ClientHistory = ClientHistory {
     is_at_restarted_broker: true,
     status: TransactionStatus::Abandoned,
     answers_from: 0,
-    look_every: 1,
+    poll_every: 1,
 };
 
 impl ClientHistory {
@@ -66,7 +66,7 @@ impl ClientHistory {
             let now = start + Duration::from_secs(at.cast_unsigned());
             restarts.note(RESTART.contains(&at), now);
             let roll = RollPosition { latest: (at > RESTART.start).then_some(NodeId(1)), has_remaining: true };
-            if at > RESTART.end && (at - RESTART.end - 1) % self.look_every != 0 {
+            if at > RESTART.end && (at - RESTART.end - 1) % self.poll_every != 0 {
                 return watch.judge(roll, &restarts, accepted, now);
             }
             let is_in_kraft_mode = self.is_at_restarted_broker && at >= RESTART.end;
@@ -203,10 +203,10 @@ fn only_a_transaction_that_hangs_is_a_fault() {
             &["TRANSACTION_HANGS:t"],
         ),
         ("transactions end until the producer has found the new coordinator", hanging, 93, &["TRANSACTION_HANGS:t"]),
-        ("that is seen after 10 s", ClientHistory { look_every: 10, ..hanging }, 101, &["TRANSACTION_HANGS:t"]),
-        ("it is seen after 31 s", ClientHistory { look_every: 31, ..hanging }, 125, &["TRANSACTION_HANGS:t"]),
+        ("that is seen after 10 s", ClientHistory { poll_every: 10, ..hanging }, 101, &["TRANSACTION_HANGS:t"]),
+        ("it is seen after 31 s", ClientHistory { poll_every: 31, ..hanging }, 125, &["TRANSACTION_HANGS:t"]),
         ("they go on after that", short, 7, &[]),
-        ("they do, with a look every 31 s", ClientHistory { look_every: 31, ..short }, 63, &[]),
+        ("they do, with a poll every 31 s", ClientHistory { poll_every: 31, ..short }, 63, &[]),
         (
             "a marker is missing under coordinators of 2.8",
             ClientHistory { status: Unknown, ..held },
@@ -261,11 +261,11 @@ fn slow_looks_make_the_first_restart_wait_longer_and_not_know_less() {
     let start = Instant::now();
     let restarts = RestartPeriods::default();
     let accepted = AcceptedFindings::default();
-    for look_every in [1, 6, 13] {
+    for poll_every in [1, 6, 13] {
         let mut watch = ClientWatch::default();
         let judge_at = |at: i64| {
             let now = start + Duration::from_secs(at.cast_unsigned());
-            if at % look_every == 0 {
+            if at % poll_every == 0 {
                 let offsets = vec![(
                     PartitionId(0),
                     PartitionOffsets { high_watermark: at, last_stable: at, is_in_kraft_mode: false },
@@ -276,7 +276,7 @@ fn slow_looks_make_the_first_restart_wait_longer_and_not_know_less() {
             watch.judge(RollPosition { latest: None, has_remaining: true }, &restarts, &accepted, now)
         };
         let first = (0..200).map(judge_at).find(|it| it.awaited.is_empty());
-        assert_eq!(first.map(|it| it.coverage.topics_on_zookeeper), Some(1), "a look every {look_every} s");
+        assert_eq!(first.map(|it| it.coverage.topics_on_zookeeper), Some(1), "a poll every {poll_every} s");
     }
 }
 

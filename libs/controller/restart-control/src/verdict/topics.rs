@@ -77,9 +77,9 @@ pub(super) enum TransactionStatus {
 /// A transaction that keeps the last stable offset of a partition where it is.
 #[derive(Debug, Clone, Copy)]
 struct OpenTransaction {
-    /// The look that first saw it.
+    /// The poll that first saw it.
     since: Instant,
-    /// The look before that one. On a large cluster they are half a minute apart.
+    /// The poll before that one. On a large cluster they are half a minute apart.
     begun_after: Instant,
     /// When the coordinators were last asked about it, and their answer.
     examined: Option<(Instant, TransactionStatus)>,
@@ -129,7 +129,7 @@ impl PartitionWatch {
         }
     }
 
-    /// A transaction that was open at the first look may have hung for weeks.
+    /// A transaction that was open at the first poll may have hung for weeks.
     fn has_ended_transactions(&self) -> bool {
         self.releases.count >= 2
     }
@@ -190,7 +190,7 @@ fn find_worst(states: impl Iterator<Item = (PartitionId, DelayState)>) -> Judged
 }
 
 impl TopicWatch {
-    /// Takes the partitions that one look has seen.
+    /// Takes the partitions that one poll has seen.
     pub(super) fn note(&mut self, seen: &[(PartitionId, PartitionOffsets)], now: Instant, restarts: &RestartPeriods) {
         for (number, offsets) in seen {
             let partition = self.partitions.entry(*number).or_insert_with(|| PartitionWatch::new(*offsets, now));
@@ -202,7 +202,7 @@ impl TopicWatch {
         self.partitions.get(&number).map(|partition| partition.offsets.last_stable)
     }
 
-    /// Whether a few more looks would show that an open transaction is an ordinary one.
+    /// Whether a few more polls would show that an open transaction is an ordinary one.
     pub(super) fn is_undecided(&self) -> bool {
         let is_young = |partition: &PartitionWatch| partition.held_for().is_some_and(|age| age <= PAUSE_MAX);
         self.partitions.values().any(|partition| is_young(partition) && !partition.has_ended_transactions())

@@ -16,13 +16,13 @@ use super::groups::{GroupActivity, GroupWatch};
 use super::moves::OffsetUsage;
 use super::topics::{DelayState, PartitionOffsets, TopicWatch, UNSEEN_AFTER};
 
-/// No broker is restarted until the looks span this time, or up to `BASELINE_MAX` while it is not known whether an open
+/// No broker is restarted until the polls span this time, or up to `BASELINE_MAX` while it is not known whether an open
 /// transaction is an ordinary one.
 const BASELINE_MIN: Duration = Duration::from_secs(5);
 const BASELINE_MAX: Duration = Duration::from_secs(60);
 
-/// How many looks must have followed the first, however slow they are. It takes two to see that transactions end.
-const LATER_LOOKS_MIN: u32 = 2;
+/// How many polls must have followed the first, however slow they are. It takes two to see that transactions end.
+const LATER_POLLS_MIN: u32 = 2;
 
 /// Groups that have vanished are remembered while there are fewer groups than this, because any client can make up names.
 const REMEMBERED_GROUPS_MAX: usize = 20_000;
@@ -36,7 +36,7 @@ const INTERNAL_TOPICS: [&str; 2] = ["__consumer_offsets", "__transaction_state"]
 /// How many things a sentence names.
 const NAMED_MAX: usize = 3;
 
-/// What one look at all brokers has seen.
+/// What one poll of all brokers has seen.
 #[derive(Debug, Default)]
 pub(super) struct ClusterActivity {
     pub(super) topics: BTreeMap<Arc<str>, Vec<(PartitionId, PartitionOffsets)>>,
@@ -63,11 +63,11 @@ pub(super) struct RollPosition {
 
 #[derive(Debug, Default)]
 pub(super) struct ClientWatch {
-    /// The first look that has seen a partition.
+    /// The first poll that has seen a partition.
     began: Option<Instant>,
-    looked_at: Option<Instant>,
-    /// How many looks have followed that first one.
-    later_looks: u32,
+    polled_at: Option<Instant>,
+    /// How many polls have followed that first one.
+    later_polls: u32,
     pub(super) topics: BTreeMap<Arc<str>, TopicWatch>,
     groups: BTreeMap<String, GroupWatch>,
     loading_since: BTreeMap<NodeId, Instant>,
@@ -76,7 +76,7 @@ pub(super) struct ClientWatch {
 }
 
 impl ClientWatch {
-    /// Takes a look that began `now`. Only the topics that are still `watched` are kept.
+    /// Takes a poll that began `now`. Only the topics that are still `watched` are kept.
     pub(super) fn note(
         &mut self,
         seen: ClusterActivity,
@@ -84,7 +84,7 @@ impl ClientWatch {
         now: Instant,
         restarts: &RestartPeriods,
     ) {
-        self.later_looks = self.later_looks.saturating_add(self.began.is_some().into());
+        self.later_polls = self.later_polls.saturating_add(self.began.is_some().into());
         if self.began.is_none() && !seen.topics.is_empty() {
             self.began = Some(now);
         }
@@ -111,7 +111,7 @@ impl ClientWatch {
 
         let since = |id| (id, self.loading_since.get(&id).copied().unwrap_or(now));
         self.loading_since = seen.loading.into_iter().map(since).collect();
-        self.looked_at = Some(now);
+        self.polled_at = Some(now);
         self.silent = seen.silent;
         self.unseen = seen.unseen;
     }
@@ -123,10 +123,10 @@ impl ClientWatch {
 
     /// Whether it is too early for a restart. If no broker shows its offsets, waiting would not help.
     pub(super) fn is_learning(&self) -> bool {
-        let Some(last) = self.looked_at else { return true };
+        let Some(last) = self.polled_at else { return true };
         let Some(first) = self.began else { return false };
         let span = last - first;
-        if span < BASELINE_MIN || self.later_looks < LATER_LOOKS_MIN {
+        if span < BASELINE_MIN || self.later_polls < LATER_POLLS_MIN {
             return true;
         }
         let mut of_clients = self.topics.iter().filter(|(name, _)| !INTERNAL_TOPICS.contains(&&***name));
@@ -155,7 +155,7 @@ impl ClientWatch {
             verdict.awaited.push(AwaitedEvidence::RestartEnd);
         } else if roll.has_remaining && self.is_learning() {
             verdict.awaited.push(AwaitedEvidence::Baseline);
-        } else if verdict.is_compared && self.looked_at < restarts.last_end() {
+        } else if verdict.is_compared && self.polled_at < restarts.last_end() {
             verdict.awaited.push(AwaitedEvidence::FirstLook);
         } else if verdict.is_compared
             && let Some(id) = roll.latest.filter(|id| self.silent.contains(id))
@@ -176,7 +176,7 @@ impl ClientWatch {
                 .push("what clients did before that restart, because this controller was started later".to_owned());
         }
         if let Some(topics) = list(&unseen_transactions) {
-            verdict.unseen.push(format!("the end of transactions in {topics}, because the brokers don't say"));
+            verdict.unseen.push(format!("the end of transactions in {topics}, because the brokers don't report it"));
         }
 
         let mut hanging = Vec::new();

@@ -6,7 +6,7 @@ use std::time::Duration;
 use metadata_core::id::{KRaftLeaderEpoch, NodeId};
 use tokio::time::Instant;
 
-/// Each broker's last heartbeat with its epoch, because a new leader may hear one before its first look at the sessions.
+/// Each broker's last heartbeat with its epoch, because a new leader may hear one before it first checks the sessions.
 #[derive(Debug, Default)]
 pub(super) struct HeartbeatTracker(BTreeMap<NodeId, (KRaftLeaderEpoch, Instant)>);
 
@@ -37,15 +37,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_session_runs_from_the_last_heartbeat_to_this_leader_or_from_its_first_look() {
+    fn a_session_runs_from_the_last_heartbeat_to_this_leader_or_from_its_first_check() {
         let id = NodeId(1);
         let epoch = KRaftLeaderEpoch(5);
         let session = Duration::from_secs(9);
         let start = Instant::now();
-        // The heartbeat comes at second 0, and the looks from second 1 on.
+        // The heartbeat comes at second 0, and the checks from second 1 on.
         let cases = [
-            ("heard before the first look, and not expected any more", Some(5), false, Some(9)),
-            ("heard before the first look", Some(5), true, Some(9)),
+            ("heard before the first check, and not expected any more", Some(5), false, Some(9)),
+            ("heard before the first check", Some(5), true, Some(9)),
             ("heard only in an earlier leadership", Some(4), true, Some(10)),
             ("never heard", None, true, Some(10)),
             ("not expected, and heard only in an earlier leadership", Some(4), false, None),

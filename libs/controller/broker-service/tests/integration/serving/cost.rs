@@ -22,7 +22,7 @@ struct Sequence<'a> {
 }
 
 impl Sequence<'_> {
-    /// All of them, found by trial so that no request needs code of its own: each copy of an element adds the same to the request.
+    /// All of them, found by experiment so that no request needs code of its own: each copy of an element adds the same to the request.
     fn find_all(frame: &[u8]) -> Vec<Sequence<'_>> {
         let size = |frame: &[u8]| Some(format!("{:?}", decode_request(frame)?).len());
         let grows_evenly = |it: &Sequence<'_>| {
@@ -88,7 +88,7 @@ fn the_cost_of_every_request_of_a_user_without_rights_is_in_proportion_to_its_si
             assert!(is_in_proportion, "{}, at byte {}: {small} and {large} bytes", api.name, sequence.length_at);
         }
     }
-    // Their samples have no short text or list. All but the login and DescribeCluster are refused without a look at their content.
+    // Their samples have no short text or list. All but the login and DescribeCluster are refused before their content is read.
     let expected = "ControlledShutdown SaslAuthenticate FetchSnapshot DescribeCluster BrokerHeartbeat UnregisterBroker AllocateProducerIds";
     assert_eq!(without_sequences.join(" "), expected);
 }

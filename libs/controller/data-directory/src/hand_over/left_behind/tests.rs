@@ -40,9 +40,13 @@ fn a_directory_follows_once_kafkas_controllers_lead_and_have_what_is_in_it() {
         (
             PostMigration,
             vec![leads(KafkasLog::LacksTheEnd), ControllerProbe::KafkaNonLeader],
-            Err("lacks what is here"),
+            Err("lacks records that are in this directory"),
         ),
-        (Migration, vec![leads(KafkasLog::LacksTheEnd), ControllerProbe::KafkaNonLeader], Err("lacks what is here")),
+        (
+            Migration,
+            vec![leads(KafkasLog::LacksTheEnd), ControllerProbe::KafkaNonLeader],
+            Err("lacks records that are in this directory"),
+        ),
         (
             PostMigration,
             vec![leads(KafkasLog::OfAnotherCluster), ControllerProbe::KafkaNonLeader],
@@ -208,7 +212,7 @@ async fn what_listens_at_the_others_addresses_must_be_kafkas_controllers_and_lea
     for (second, third, expected) in [
         (StandIn::Ours, StandIn::Ours, Some("controller 2 is one of zk2kraft's")),
         (StandIn::Leader, StandIn::Follower, None),
-        (StandIn::LeaderWithoutTheEnd, StandIn::Follower, Some("lacks what is here")),
+        (StandIn::LeaderWithoutTheEnd, StandIn::Follower, Some("lacks records that are in this directory")),
         (StandIn::LeaderOfAnotherCluster, StandIn::Follower, Some("leads another cluster")),
     ] {
         let second = started(second).await;

@@ -1,4 +1,4 @@
-//! The lasting connection to one broker, so that a look costs no login.
+//! The lasting connection to one broker, so that a poll costs no login.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -54,12 +54,12 @@ impl DeniedNames {
         let groups = ("group", abbreviate_list(self.groups.iter().map(|group| excerpt(group)), 3, self.groups.len()));
         let named = [topics, groups].into_iter().filter(|(_, names)| !names.is_empty());
         named.map(|(kind, names)| {
-            format!("{kind} {names}, because the controllers' user lacks the right Describe there")
+            format!("{kind} {names}, because the controllers' user lacks the Describe permission there")
         })
     }
 }
 
-/// What one broker has said in one look.
+/// What one broker has said in one poll.
 #[derive(Default)]
 pub(super) struct BrokerActivity {
     high_watermarks: ListedOffsets,
